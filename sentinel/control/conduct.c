@@ -17,12 +17,19 @@ void conduct_end(struct watched_group *w) {
     w->ordered = false;
 }
 
-/* The first ones follow each other at once. */
+/* Failovers that leave the same primary in its place become rarer. The first ones follow each other at once.
+ */
 static void rest(const struct controller *c, struct watched_group *w) {
     bool soon = w->rests_us && c->now_us < w->rests_us + STREAK_US;
     w->streak = soon ? w->streak + 1 : 0;
     unsigned times = w->streak > 8 ? 8 : w->streak;
     w->rests_us = c->now_us + (times < 3 ? 0 : REST_US << times);
+}
+
+void conduct_next_epoch(struct watched_group *w, const struct record_group *before,
+                        const struct record_group *now) {
+    w->down_since_us = w->others_us = 0;
+    if (strcmp(before->primary, now->primary) != 0) w->rests_us = 0;
 }
 
 /* --- beginning --- */
@@ -112,7 +119,8 @@ void conduct_refuse(struct controller *c, struct watched_group *w, const char *f
         w->refused_us = c->now_us;
         c->changed++;
     }
-    if (strcmp(from, controller_id(c)) != 0) w->others_us = c->now_us + OTHERS_US;
+    bool is_open = epoch > watch_record_group(c, w)->epoch;
+    if (is_open && strcmp(from, controller_id(c)) != 0) w->others_us = c->now_us + OTHERS_US;
     controller_say(c, from, c->changed, "refused %s %llu %lld", w->name, (unsigned long long)w->refused,
                    (long long)(c->now_us - w->renewed_us));
 }

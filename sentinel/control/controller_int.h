@@ -126,6 +126,9 @@ int64_t watch_turn_us(const struct controller *c);
 void conduct(struct controller *c, struct watched_group *w);
 /* Another sentinel asks to refuse primaries below an epoch. */
 void conduct_refuse(struct controller *c, struct watched_group *w, const char *from, uint64_t epoch);
+/* What was waited for concerned the epoch before. */
+void conduct_next_epoch(struct watched_group *w, const struct record_group *before,
+                        const struct record_group *now);
 void conduct_end(struct watched_group *w);
 
 #endif

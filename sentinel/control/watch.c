@@ -135,7 +135,7 @@ void watch_record(struct controller *c, const struct record *before) {
         memcpy(w->name, g->name, sizeof(g->name));
         if (!same || !sentinels) w->needs = c->record.version;
         if (!same && g->slots + (was ? was_group->slots : 0) > 0) map = true;
-        if (!same && was_group && was_group->epoch != g->epoch) w->down_since_us = 0;
+        if (was_group && was_group->epoch != g->epoch) conduct_next_epoch(w, was_group, g);
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* nobody remembers what was before */
         w->down_after_us = record_setting_number(g, "down-after-milliseconds", DOWN_AFTER_MS) * 1000;
@@ -385,9 +385,7 @@ void controller_lost(struct controller *c, const char *member_id, int64_t now_us
     controller_leave(c);
 }
 
-void watch_tick(struct controller *c) {
-    int64_t gap_us = c->now_us - c->swept_us;
-    if (gap_us < SWEEP_US) return;
+static void sweep(struct controller *c, int64_t gap_us) {
     c->swept_us = c->now_us;
     /* Who was stopped itself knows nothing of that time. */
     int64_t slept_us = gap_us > 4 * SWEEP_US ? gap_us : 0;
@@ -399,8 +397,15 @@ void watch_tick(struct controller *c) {
             if (!m->down && c->now_us > m->heard_us + w->down_after_us) set_down(c, m, true);
         }
         vote(c, w);
-        conduct(c, w);
     }
+}
+
+void watch_tick(struct controller *c) {
+    int64_t gap_us = c->now_us - c->swept_us;
+    bool sweeps = gap_us >= SWEEP_US;
+    if (sweeps) sweep(c, gap_us);
+    for (unsigned i = 0; i < c->group_count; i++)
+        if (sweeps || c->groups[i].failover) conduct(c, &c->groups[i]);
 }
 
 int64_t controller_wakes_at(const struct controller *c) {

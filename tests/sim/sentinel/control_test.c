@@ -38,6 +38,20 @@ static void a_dead_primary_is_replaced(void **state) {
     assert_true(worst_us < 500000);
 }
 
+static void the_twelfth_death_costs_no_more_than_the_first(void **state) {
+    struct deployment *d = deployment_begin(1, 3, 3, 0);
+    for (int round = 0; round < 12; round++) {
+        int primary = deployment_primary(d);
+        assert_true(primary >= 0);
+        deployment_kill(d, 3 + (unsigned)primary);
+        deployment_run(d, 500000);
+        deployment_start(d, 3 + (unsigned)primary);
+        deployment_run(d, 400000);
+    }
+    assert_in_range(d->longest_gap_us, 0, 500000);
+    ends_well(d, 1);
+}
+
 static void a_sentinel_without_its_disk_takes_its_old_place(void **state) {
     struct deployment *d = deployment_begin(1, 3, 2, 0);
     char lost[RECORD_ID_LEN + 1];
@@ -219,6 +233,7 @@ static void each_rule_is_needed(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_dead_primary_is_replaced),
+        cmocka_unit_test(the_twelfth_death_costs_no_more_than_the_first),
         cmocka_unit_test(a_hand_over_loses_nothing),
         cmocka_unit_test(a_sentinel_without_its_disk_takes_its_old_place),
         cmocka_unit_test(short_pauses_are_no_death),
