@@ -126,10 +126,10 @@ static bool take_epoch(struct call *call, uint64_t *epoch) {
 
 static void answer_refused(struct guard *g, struct session *s) {
     const struct repl *r = g->parts.repl;
-    int64_t asked_us = repl_follows(r) ? r->uplink.asked_us : 0;
+    int64_t age_us = repl_follows(r) ? io_now_us(g->parts.io) - r->uplink.asked_us : 0;
     resp_array(&s->reply, 2);
     resp_int(&s->reply, (int64_t)g->keeper.now.refused);
-    resp_int(&s->reply, asked_us ? (io_now_us(g->parts.io) - asked_us) / 1000 : 0);
+    resp_int(&s->reply, age_us / 1000);
 }
 
 static void cmd_guard_refuse(struct call *call) {

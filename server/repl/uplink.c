@@ -210,6 +210,7 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     const struct uplink_parts *parts = &u->parts;
     memcpy(u->id, id.ptr, STREAM_ID_LEN);
     u->offset = offset;
+    u->asked_us = io_now_us(parts->io); /* the snapshot answers questions that were asked before it */
     log_notice(parts->log, "Full resync from master: %s:%llu", u->id, (unsigned long long)offset);
     struct arrival_conf conf = {.keyspace = parts->keyspace,
                                 .log = parts->log,
@@ -503,6 +504,7 @@ static void on_retry(struct io_timer *timer) {
 void uplink_init(struct uplink *u, const struct uplink_parts *parts) {
     u->parts = *parts;
     u->down_since_us = io_now_us(parts->io);
+    u->asked_us = u->down_since_us; /* the run before may have been asked until now */
     io_timer_init(&u->retry, on_retry);
 }
 

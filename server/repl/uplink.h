@@ -61,7 +61,7 @@ struct uplink {
     bool rejected;       /* … and would not */
     bool named;          /* the primary was told which member of its group this is */
     uint64_t epoch;      /* of the primary that it links to, where that has any */
-    int64_t asked_us;    /* when the primary last asked how far we are; 0: never */
+    int64_t asked_us;    /* no question of a primary that we have answered was asked later */
     uint64_t met_epoch;  /* of a primary that is further than our terms: they may follow; 0: none */
     int64_t patience_us; /* before the next try */
     uint64_t goal;       /* what its primary had when the link came up */
