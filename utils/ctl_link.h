@@ -2,7 +2,7 @@
 #ifndef TORC_CTL_LINK_H
 #define TORC_CTL_LINK_H
 
-#include "sentinel/net/caller.h"
+#include "common/net/caller.h"
 
 struct ctl_link {
     struct io *io;

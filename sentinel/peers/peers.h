@@ -9,7 +9,7 @@
 #define TORC_SENTINEL_PEERS_H
 
 #include "common/base/log.h"
-#include "sentinel/net/caller.h"
+#include "common/net/caller.h"
 #include "sentinel/watch/settings.h"
 
 struct peers;

@@ -12,7 +12,7 @@
 #define TORC_SENTINEL_SERVER_H
 
 #include "common/base/log.h"
-#include "sentinel/net/caller.h"
+#include "common/net/caller.h"
 #include "sentinel/watch/info.h"
 #include "sentinel/watch/settings.h"
 

@@ -12,7 +12,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "common/conf/conf.h"
-#include "sentinel/net/caller.h"
+#include "common/net/caller.h"
 
 #define GROUP_NAME_MAX      255
 #define DOWN_AFTER_MS       300

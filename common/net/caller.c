@@ -1,6 +1,6 @@
 /* An answer is given when its last byte has come: whoever answers is small, the largest reply is INFO. One
  * that sends more than that is no server. */
-#include "sentinel/net/caller.h"
+#include "common/net/caller.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include <errno.h>

@@ -1,12 +1,12 @@
-/* A connection that this sentinel opens: to a server, or to another sentinel.
+/* A connection for a few questions: from a sentinel to a server or its peers, or to a sentinel.
  *
  *      caller_open ─► look the name up ─► connect ─► AUTH ─► up ── caller_ask ─► … ─► answer(reply)
  *                            └───────────────┴─────────┴─────► down: every question is answered by nothing
  *
  * Questions leave at once and are answered in their order. Who opened it is told when it is up and when it is
  * not, and opens it again when he likes. The memory stays where it is until `caller_is_idle`. */
-#ifndef TORC_SENTINEL_CALLER_H
-#define TORC_SENTINEL_CALLER_H
+#ifndef TORC_NET_CALLER_H
+#define TORC_NET_CALLER_H
 
 #include "common/net/lookup.h"
 #include "common/net/outlet.h"
