@@ -31,7 +31,7 @@ bool ctl_link_init(struct ctl_link *l) {
 
 static void close_it(struct ctl_link *l) {
     caller_close(&l->caller);
-    while (!caller_is_idle(&l->caller))
+    while (!caller_is_quiet(&l->caller))
         io_turn(l->io, 100000);
     l->up = l->failed = false;
 }

@@ -117,8 +117,10 @@ static void *help(void *helper) {
 
 /* With the lane locked. The first thread must come up, else the job would never run. */
 static void start_helper(struct io_lane_state *lane, enum io_lane id) {
-    static const char *const names[] = {
-        [IO_LANE_DISK] = "io-disk", [IO_LANE_CPU] = "io-cpu", [IO_LANE_KEYS] = "io-keys"};
+    static const char *const names[] = {[IO_LANE_DISK] = "io-disk",
+                                        [IO_LANE_CPU] = "io-cpu",
+                                        [IO_LANE_KEYS] = "io-keys",
+                                        [IO_LANE_NAMES] = "io-names"};
     struct helper *h = &lane->helpers[lane->helper_count];
     sigset_t all, before;
     h->lane = lane;

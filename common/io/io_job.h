@@ -14,7 +14,13 @@
 #include "common/io/io.h"
 
 /* Each lane has threads of its own, so that a long computation never delays a sync. */
-enum io_lane { IO_LANE_DISK, IO_LANE_CPU, IO_LANE_KEYS, IO_LANE_COUNT }; /* KEYS: handshakes of TLS */
+enum io_lane {
+    IO_LANE_DISK,
+    IO_LANE_CPU,
+    IO_LANE_KEYS,  /* handshakes of TLS */
+    IO_LANE_NAMES, /* lookups, which take seconds where the DNS is dead */
+    IO_LANE_COUNT
+};
 
 struct io_job {
     uint32_t magic;

@@ -35,7 +35,7 @@ static void forget(struct caller *c) {
 }
 
 void caller_deinit(struct caller *c) {
-    must(caller_is_idle(c));
+    must(caller_is_quiet(c));
     mem_free(c->questions);
     c->magic = 0;
 }
@@ -226,15 +226,38 @@ static void connect_to(struct caller *c) {
     io_stream_connect_tls(c->io, &c->stream, &stream_ops, &c->addr, NULL, context);
 }
 
+/* A name that is not found today may still have the address of yesterday. */
 static void found(struct lookup *l) {
     struct caller *c = LIST_OWNER(l, struct caller, lookup);
     must(c->magic == MAGIC);
-    if (c->state != CALLER_LOOKS_UP) return; /* it was closed meanwhile */
-    c->addr = l->found;
-    if (l->error == 0)
+    if (l->error == 0) c->named = l->found;
+    if (c->state != CALLER_LOOKS_UP) return; /* it was closed meanwhile, or did not wait */
+    c->addr = c->named;
+    if (c->addr.len)
         connect_to(c);
     else
         fail(c, io_addr_resolve_error(l->error), EHOSTUNREACH);
+}
+
+/* A lookup that outlasted the attempt before is not waited for again: the DNS may be dead. */
+static void connect_by_name(struct caller *c, const char *host, uint16_t port) {
+    struct lookup *l = &c->lookup;
+    bool same = l->port == port && strcmp(l->host, host) == 0;
+    c->state = CALLER_LOOKS_UP;
+    if (!same && l->busy) {
+        fail(c, "another name is still being looked up", EAGAIN);
+        return;
+    }
+    if (!same) {
+        c->named.len = 0;
+        snprintf(l->host, sizeof(l->host), "%s", host);
+        l->port = port;
+    }
+    c->addr = c->named;
+    if (!l->busy)
+        lookup_start(c->io, l, found);
+    else if (c->addr.len)
+        connect_to(c);
 }
 
 void caller_open(struct caller *c, const char *host, uint16_t port, bool names,
@@ -246,10 +269,7 @@ void caller_open(struct caller *c, const char *host, uint16_t port, bool names,
     if (io_addr_parse(&c->addr, host, port)) {
         connect_to(c);
     } else if (names) {
-        c->state = CALLER_LOOKS_UP;
-        snprintf(c->lookup.host, sizeof(c->lookup.host), "%s", host);
-        c->lookup.port = port;
-        lookup_start(c->io, &c->lookup, found);
+        connect_by_name(c, host, port);
     } else {
         c->state = CALLER_LOOKS_UP;
         fail(c, "it is a name, and resolve-hostnames is off", EHOSTUNREACH);

@@ -4,7 +4,7 @@
  *                            └───────────────┴─────────┴─────► down: every question is answered by nothing
  *
  * Questions leave at once and are answered in their order. Who opened it is told when it is up and when it is
- * not, and opens it again when he likes. The memory stays where it is until `caller_is_idle`. */
+ * not, and opens it again when he likes. The memory stays where it is until `caller_is_quiet`. */
 #ifndef TORC_NET_CALLER_H
 #define TORC_NET_CALLER_H
 
@@ -40,6 +40,7 @@ struct caller {
     const struct caller_login *login; /* borrowed */
     struct tls_options *tls;          /* borrowed */
     struct lookup lookup;
+    struct io_addr named; /* what that name meant when it was found last; len 0: it never was */
     struct io_addr addr;
     struct io_stream stream;
     struct outlet out;
@@ -54,7 +55,7 @@ struct caller {
 
 void caller_init(struct caller *c, struct io *io, struct resp_pool *pool, const struct caller_ops *ops,
                  void *owner);
-void caller_deinit(struct caller *c); /* it is idle */
+void caller_deinit(struct caller *c); /* it is quiet */
 
 /* Only when idle. All is borrowed but `host`. `host` is an address or, where `names` allows that, a name.
  * Without `tls` it speaks in clear text. */
@@ -63,7 +64,10 @@ void caller_open(struct caller *c, const char *host, uint16_t port, bool names,
 /* Without `down`. Questions are answered by nothing. Harmless when idle. */
 void caller_close(struct caller *c);
 static inline bool caller_is_idle(const struct caller *c) {
-    return c->state == CALLER_IDLE && !c->lookup.busy;
+    return c->state == CALLER_IDLE;
+}
+static inline bool caller_is_quiet(const struct caller *c) {
+    return caller_is_idle(c) && !c->lookup.busy;
 }
 static inline bool caller_is_up(const struct caller *c) {
     return c->state == CALLER_UP;

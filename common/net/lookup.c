@@ -18,5 +18,5 @@ void lookup_start(struct io *io, struct lookup *l, void (*done)(struct lookup *l
     l->busy = true;
     l->done = done;
     l->since_us = io_now_us(io);
-    io_job_submit(io, &l->job, IO_LANE_DISK, work, worked);
+    io_job_submit(io, &l->job, IO_LANE_NAMES, work, worked);
 }

@@ -155,7 +155,7 @@ static void judge(struct peer *p, int64_t now_us) {
 
 static void tend(struct peers *ps, struct peer *p, int64_t now_us) {
     if (p->leaving) {
-        if (!caller_is_idle(&p->caller)) return;
+        if (!caller_is_quiet(&p->caller)) return;
         list_remove(&p->link);
         caller_deinit(&p->caller);
         mem_free_sized(p, sizeof(*p));

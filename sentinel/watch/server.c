@@ -98,9 +98,11 @@ static bool status_field(struct slice reply, const char *name, char *out, size_t
     return false;
 }
 
-static void open_beats(struct server *s) {
-    if (caller_is_idle(&s->beats))
-        caller_open(&s->beats, s->host, s->port, s->watch->settings->resolve_hostnames, &s->group->login,
+/* Further connections go where the first one went, whatever its name means by now. */
+static void open_beside(struct server *s, struct caller *c) {
+    char host[IO_ADDR_TEXT_MAX];
+    if (caller_is_idle(c))
+        caller_open(c, io_addr_host(&s->commands.addr, host), s->port, false, &s->group->login,
                     s->watch->settings->tls);
 }
 
@@ -109,7 +111,7 @@ static void on_status(void *owner, struct slice reply) {
     if (reply.ptr == NULL || s->leaving) return;
     bool torc = status_field(reply, "member-id", s->own_id, sizeof(s->own_id));
     s->kind = torc ? SERVER_TORC : SERVER_REDIS;
-    if (torc) open_beats(s);
+    if (torc) open_beside(s, &s->beats);
     s->watch->ops->up(s);
 }
 
@@ -238,12 +240,6 @@ static const struct caller_ops hellos_ops = {hellos_up, hellos_down, on_hello};
 static void says_up(void *owner) {}
 static const struct caller_ops says_ops = {says_up, hellos_down, nothing_pushed};
 
-static void open_quietly(struct server *s, struct caller *c) {
-    if (caller_is_idle(c))
-        caller_open(c, s->host, s->port, s->watch->settings->resolve_hostnames, &s->group->login,
-                    s->watch->settings->tls);
-}
-
 /* One that is not answered is enough. */
 void server_say_hello(struct server *s, const char *text) {
     const char *publish = settings_command(s->group, "PUBLISH");
@@ -281,9 +277,9 @@ void server_tend(struct server *s) {
         int64_t info_ms = often ? ASK_OFTEN_MS : s->watch->info_period_ms;
         if (ms_since(s, s->asked_last_us) >= ping_period_ms(s)) ping(s);
         if (ms_since(s, s->informed_us) >= info_ms) ask_info(s);
-        if (s->kind == SERVER_TORC) open_beats(s);
-        if (s->wants_hellos) open_quietly(s, &s->hellos);
-        if (s->wants_hellos) open_quietly(s, &s->says);
+        if (s->kind == SERVER_TORC) open_beside(s, &s->beats);
+        if (s->wants_hellos) open_beside(s, &s->hellos);
+        if (s->wants_hellos) open_beside(s, &s->says);
     }
     if (!s->wants_hellos) caller_close(&s->hellos);
     if (!s->wants_hellos) caller_close(&s->says);
@@ -341,8 +337,8 @@ void server_leave(struct server *s) {
 }
 
 bool server_is_quiet(const struct server *s) {
-    return caller_is_idle(&s->commands) && caller_is_idle(&s->beats) && caller_is_idle(&s->hellos) &&
-           caller_is_idle(&s->says);
+    return caller_is_quiet(&s->commands) && caller_is_quiet(&s->beats) && caller_is_quiet(&s->hellos) &&
+           caller_is_quiet(&s->says);
 }
 
 void server_destroy(struct server **server) {

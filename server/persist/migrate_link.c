@@ -165,7 +165,7 @@ struct migrate_link *link_open(struct io *io, struct tls_options *tls, struct li
         connect_to(l);
     } else {
         l->resolving = true;
-        io_job_submit(io, &l->job, IO_LANE_CPU, resolve_work, resolve_done);
+        io_job_submit(io, &l->job, IO_LANE_NAMES, resolve_work, resolve_done);
     }
     return l;
 }

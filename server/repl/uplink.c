@@ -491,7 +491,7 @@ static void begin(struct uplink *u) {
     }
     set_state(u, UPLINK_LOOKING_UP);
     c->looking_up = true;
-    io_job_submit(u->parts.io, &c->job, IO_LANE_DISK, look_up, looked_up);
+    io_job_submit(u->parts.io, &c->job, IO_LANE_NAMES, look_up, looked_up);
 }
 
 static void on_retry(struct io_timer *timer) {

@@ -15,6 +15,7 @@ GROUP = "mymaster"
 
 class Deployment:
     connection = redis.Connection  # of the clients that count
+    server_options = ()
 
     def __init__(self, build, engine, folder, servers=3, server=None):
         """`server`: another program that keeps the data, a Redis."""
@@ -68,12 +69,14 @@ class Deployment:
 
     def start_server(self, port, name=None):
         options = ["--save", "", "--repl-diskless-sync-delay", "0", "--enable-debug-command", "local",
-                   "--protected-mode", "no" if self.under(port) else "yes"]
+                   "--protected-mode", "no" if self.under(port) else "yes", *self.server_options]
         return self.start(name or "server-%d" % port, self.other or "torc-server", port, *options)
 
+    def sentinel_options(self, port):
+        return ["--sentinel", "monitor", GROUP, self.host(self.ports[0]), str(self.ports[0]), "2"]
+
     def start_sentinel(self, port):
-        return self.start("sentinel-%d" % port, "torc-sentinel", port, "--sentinel", "monitor", GROUP,
-                          self.host(self.ports[0]), str(self.ports[0]), "2")
+        return self.start("sentinel-%d" % port, "torc-sentinel", port, *self.sentinel_options(port))
 
     def addresses(self):
         return ",".join("%s:%d" % (self.host(port), port) for port in self.sentinel_ports)
@@ -101,6 +104,10 @@ class Deployment:
         record = self.record()
         member = record["group"][0][4]
         return next(int(line[2].rsplit(":", 1)[1]) for line in record["member"] if line[1] == member)
+
+    def replicas(self):
+        primary = self.primary()
+        return [port for port in self.ports if port != primary]
 
     def members(self):
         return {int(line[2].rsplit(":", 1)[1]): line[3:] for line in self.record().get("member", [])}
