@@ -1,13 +1,8 @@
-#include "sentinel/members/roster.h"
-#include "common/base/mem.h"
-#include "common/base/num.h"
-#include "common/resp/resp_reply.h"
-#include "sentinel/record/changes.h"
+/* See roster.h: who is there, as the record has it, and what they say. */
+#include "sentinel/members/roster_int.h"
 #include <stdio.h>
 
 #define LEAVES_US 3000000 /* so long a successor is looked for */
-
-#define CHANGE_US 5000000
 
 /* --- who is there --- */
 
@@ -30,7 +25,7 @@ struct server *roster_primary(const struct roster *r, const struct group_setting
     return group ? roster_find(r, group->primary) : roster_at(r, g, g->host, g->port);
 }
 
-static struct server *add(struct roster *r, struct group_settings *g, const char *host, uint16_t port) {
+struct server *roster_add(struct roster *r, struct group_settings *g, const char *host, uint16_t port) {
     struct server *s = server_create(&r->watch, g, host, port);
     list_append(&r->servers, &s->link);
     list_append(&g->servers, &s->mate);
@@ -53,9 +48,9 @@ static void remove_server(struct roster *r, struct server *s) {
 }
 
 void roster_watch(struct roster *r, struct group_settings *g) {
-    if (roster_at(r, g, g->host, g->port) == NULL) add(r, g, g->host, g->port)->wants_hellos = true;
+    if (roster_at(r, g, g->host, g->port) == NULL) roster_add(r, g, g->host, g->port)->wants_hellos = true;
     for (const struct known *k = g->replicas; k; k = k->next)
-        if (roster_at(r, g, k->host, k->port) == NULL) add(r, g, k->host, k->port);
+        if (roster_at(r, g, k->host, k->port) == NULL) roster_add(r, g, k->host, k->port);
 }
 
 void roster_forget(struct roster *r, struct group_settings *g) {
@@ -117,72 +112,6 @@ void roster_tend(struct roster *r) {
     }
 }
 
-/* --- servers that the record does not have --- */
-
-/* What is to be changed, for as long as that takes. */
-struct newcomer {
-    struct roster *roster;
-    char group[GROUP_NAME_MAX + 1], id[SENTINEL_ID_LEN + 1], host[LOOKUP_HOST_MAX + 1];
-    uint16_t port;
-    bool is_primary;
-};
-
-static bool record_newcomer(void *arg, struct record *r, struct buf *why) {
-    const struct newcomer *n = arg;
-    const struct record_group *g = record_group(r, slice_of(n->group));
-    if (g && record_member(g, slice_of(n->id)))
-        return record_move_member(r, n->group, n->id, n->host, n->port, why);
-    if (g && record_member_at(g, n->host, n->port)) return true; /* another sentinel was faster */
-    if (n->is_primary) return g || record_add_group(r, n->group, n->id, n->host, n->port, why);
-    return record_add_member(r, n->group, n->id, n->host, n->port, why);
-}
-
-static void newcomer_recorded(void *arg, const char *why_not) {
-    struct newcomer *n = arg;
-    struct roster *r = n->roster;
-    if (why_not)
-        log_verbose(r->watch.log, "%s:%u is not recorded as a member of %s: %s", n->host, n->port, n->group,
-                    why_not);
-    mem_free_sized(n, sizeof(*n));
-}
-
-static void record_it(struct roster *r, struct server *s, bool is_primary) {
-    struct newcomer *n = mem_zalloc(sizeof(*n));
-    *n = (struct newcomer){.roster = r, .port = s->port, .is_primary = is_primary};
-    snprintf(n->group, sizeof(n->group), "%s", s->group->name);
-    snprintf(n->host, sizeof(n->host), "%s", s->host);
-    if (s->own_id[0])
-        snprintf(n->id, sizeof(n->id), "%s", s->own_id);
-    else
-        rng_hex(r->rng, n->id, SENTINEL_ID_LEN);
-    controller_change(r->controller, record_newcomer, newcomer_recorded, n, CHANGE_US,
-                      watch_now_us(&r->watch));
-}
-
-static void look_for(struct roster *r, struct group_settings *g, const struct named *one, bool wants_hellos) {
-    struct server *s = roster_at(r, g, one->host, one->port);
-    if (s == NULL && one->port && one->host[0]) s = add(r, g, one->host, one->port);
-    if (s && wants_hellos) s->wants_hellos = true;
-}
-
-/* It follows, or leads, a server of its group. */
-static void judge_candidate(struct roster *r, struct server *s) {
-    const struct record *record = controller_record(r->controller);
-    const struct record_group *g = record_group(record, slice_of(s->group->name));
-    if (record->version == 0 || s->kind == SERVER_UNKNOWN || !s->said.announced) return;
-    if (g && s->own_id[0] && record_member(g, slice_of(s->own_id))) {
-        record_it(r, s, false); /* an old friend at another address */
-    } else if (g == NULL) {
-        if (s->said.role == ROLE_PRIMARY)
-            record_it(r, s, true);
-        else
-            look_for(r, s->group, &s->said.primary, true);
-    } else if (s->said.role == ROLE_REPLICA &&
-               record_member_at(g, s->said.primary.host, s->said.primary.port)) {
-        record_it(r, s, false);
-    }
-}
-
 /* --- what servers say --- */
 
 static enum member_state state_of(const char *word) {
@@ -231,11 +160,11 @@ static void informed(struct server *s) {
     struct roster *r = s->watch->owner;
     if (s->said.role == ROLE_PRIMARY)
         for (unsigned i = 0; i < s->said.replica_count; i++)
-            look_for(r, s->group, &s->said.replicas[i], false);
+            discovery_look_for(r, s->group, &s->said.replicas[i], false);
     if (controller_record(r->controller)->version == 0 && s->said.role == ROLE_REPLICA)
-        look_for(r, s->group, &s->said.primary, true); /* there other sentinels meet */
+        discovery_look_for(r, s->group, &s->said.primary, true); /* there other sentinels meet */
     if (s->id[0] == '\0')
-        judge_candidate(r, s);
+        discovery_judge(r, s);
     else if (s->kind == SERVER_REDIS)
         tell_sight(r, s);
     r->ops->informed(r->owner, s);
@@ -272,7 +201,7 @@ static struct group_settings *settings_of(struct roster *r, const struct record_
 
 static void take_member(struct roster *r, struct group_settings *g, const struct record_member *m) {
     struct server *s = roster_find(r, m->id), *there = roster_at(r, g, m->host, m->port);
-    if (s == NULL) s = there ? there : add(r, g, m->host, m->port);
+    if (s == NULL) s = there ? there : roster_add(r, g, m->host, m->port);
     if (there && there != s) remove_server(r, there);
     server_move(s, m->host, m->port);
     give_id(r, s, m->id); /* another one, where a server lost its disk */
@@ -309,105 +238,8 @@ void roster_record(struct roster *r, const struct record *before, const struct r
         take_group(r, &now->groups[i]);
     LIST_FOR(at, next, &r->servers) {
         struct server *s = LIST_OWNER(at, struct server, link);
-        if (s->id[0] == '\0' && s->said.role != ROLE_UNKNOWN) judge_candidate(r, s);
+        if (s->id[0] == '\0' && s->said.role != ROLE_UNKNOWN) discovery_judge(r, s);
     }
-}
-
-/* --- orders --- */
-
-static void say_refused(void *owner, struct slice reply) {
-    const struct server *s = owner;
-    if (reply.ptr && reply.ptr[0] == '-')
-        log_warning(s->watch->log, "%s:%u refuses an order: %.*s", s->host, s->port, slice_shown(reply) - 2,
-                    reply.ptr);
-}
-
-void roster_adopt(struct roster *r, const struct record_member *m, struct slice text) {
-    struct server *s = roster_find(r, m->id);
-    if (s == NULL || !server_is_up(s) || s->kind != SERVER_TORC) return;
-    const struct slice words[] = {SLICE("GUARD"), SLICE("ADOPT"), slice_of(m->id), text};
-    caller_ask(&s->commands, words, 4, say_refused, s);
-}
-
-/* An array of numbers, and perhaps a text behind them. */
-static bool numbers_of(struct slice reply, uint64_t *out, unsigned count, struct slice *behind) {
-    struct resp_token token;
-    const char *at = reply.ptr, *end = reply.ptr + reply.len;
-    if (at == NULL || !resp_token_next(&at, end, &token) || token.type != '*' || token.count < count)
-        return false;
-    for (unsigned i = 0; i < count; i++) {
-        if (!resp_token_next(&at, end, &token)) return false;
-        if (token.type == ':')
-            out[i] = (uint64_t)token.count;
-        else if (!num_parse_uint64(token.text.ptr, token.text.len, &out[i]))
-            return false;
-    }
-    if (resp_token_next(&at, end, &token) && behind) *behind = token.text;
-    return true;
-}
-
-static void on_refused(void *owner, struct slice reply) {
-    struct server *s = owner;
-    struct roster *r = s->watch->owner;
-    uint64_t told[2];
-    if (numbers_of(reply, told, 2, NULL))
-        controller_refused(r->controller, s->id, told[0], (int64_t)told[1] * 1000, watch_now_us(&r->watch));
-    else
-        say_refused(s, reply);
-}
-
-static void on_detached(void *owner, struct slice reply) {
-    struct server *s = owner;
-    struct roster *r = s->watch->owner;
-    struct slice run = {0};
-    uint64_t told[3];
-    if (!numbers_of(reply, told, 3, &run)) {
-        say_refused(s, reply);
-        return;
-    }
-    struct member_data data = {
-        .epoch = told[0], .offset = told[1], .whole = told[2] < 3 ? (int)told[2] : DATA_NONE};
-    if (run.len == RECORD_ID_LEN) memcpy(data.run, run.ptr, run.len);
-    controller_detached(r->controller, s->id, &data, watch_now_us(&r->watch));
-}
-
-static void order(struct roster *r, const char *word, const struct record_group *g,
-                  const struct record_member *m, uint64_t epoch, caller_answer answer) {
-    struct server *s = roster_find(r, m->id);
-    char digits[24];
-    if (s == NULL || !server_is_up(s)) return;
-    snprintf(digits, sizeof(digits), "%llu", (unsigned long long)epoch);
-    caller_say(&s->commands, answer, s, "GUARD", word, g->name, digits, NULL);
-}
-
-void roster_refuse(struct roster *r, const struct record_group *g, const struct record_member *m,
-                   uint64_t epoch) {
-    order(r, "REFUSE", g, m, epoch, on_refused);
-}
-
-void roster_detach(struct roster *r, const struct record_group *g, const struct record_member *m,
-                   uint64_t epoch) {
-    order(r, "DETACH", g, m, epoch, on_detached);
-}
-
-/* A real Redis: in one step, and its clients ask anew who is primary. Its file remembers the order. */
-void roster_follow(struct roster *r, const struct record_member *m, const char *host, uint16_t port) {
-    struct server *s = roster_find(r, m->id);
-    char digits[8];
-    if (s == NULL || !server_is_up(s)) return;
-    const struct group_settings *g = s->group;
-    const char *slaveof = settings_command(g, "SLAVEOF"), *config = settings_command(g, "CONFIG");
-    const char *client = settings_command(g, "CLIENT"), *multi = settings_command(g, "MULTI");
-    const char *exec = settings_command(g, "EXEC");
-    snprintf(digits, sizeof(digits), "%u", port);
-    if (slaveof == NULL || multi == NULL || exec == NULL) return;
-    caller_say(&s->commands, NULL, NULL, multi, NULL);
-    caller_say(&s->commands, NULL, NULL, slaveof, host ? host : "NO", host ? digits : "ONE", NULL);
-    if (config) caller_say(&s->commands, NULL, NULL, config, "REWRITE", NULL);
-    if (client) caller_say(&s->commands, NULL, NULL, client, "KILL", "TYPE", "normal", NULL);
-    if (client) caller_say(&s->commands, NULL, NULL, client, "KILL", "TYPE", "pubsub", NULL);
-    caller_say(&s->commands, say_refused, s, exec, NULL);
-    server_ask_often(s);
 }
 
 void roster_ask_soon(struct roster *r, const char *group) {

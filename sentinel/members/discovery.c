@@ -1,0 +1,72 @@
+/* Servers that the record does not have, or has at another address. */
+#include "common/base/mem.h"
+#include "sentinel/members/roster_int.h"
+#include "sentinel/record/changes.h"
+#include <stdio.h>
+
+#define CHANGE_US 5000000
+
+/* What is to be changed, for as long as that takes. */
+struct newcomer {
+    struct roster *roster;
+    char group[GROUP_NAME_MAX + 1], id[SENTINEL_ID_LEN + 1], host[LOOKUP_HOST_MAX + 1];
+    uint16_t port;
+    bool is_primary;
+};
+
+static bool record_newcomer(void *arg, struct record *r, struct buf *why) {
+    const struct newcomer *n = arg;
+    const struct record_group *g = record_group(r, slice_of(n->group));
+    if (g && record_member(g, slice_of(n->id)))
+        return record_move_member(r, n->group, n->id, n->host, n->port, why);
+    if (g && record_member_at(g, n->host, n->port)) return true; /* another sentinel was faster */
+    if (n->is_primary) return g || record_add_group(r, n->group, n->id, n->host, n->port, why);
+    return record_add_member(r, n->group, n->id, n->host, n->port, why);
+}
+
+static void newcomer_recorded(void *arg, const char *why_not) {
+    struct newcomer *n = arg;
+    struct roster *r = n->roster;
+    if (why_not)
+        log_verbose(r->watch.log, "%s:%u is not recorded as a member of %s: %s", n->host, n->port, n->group,
+                    why_not);
+    mem_free_sized(n, sizeof(*n));
+}
+
+static void record_it(struct roster *r, struct server *s, bool is_primary) {
+    struct newcomer *n = mem_zalloc(sizeof(*n));
+    *n = (struct newcomer){.roster = r, .port = s->port, .is_primary = is_primary};
+    snprintf(n->group, sizeof(n->group), "%s", s->group->name);
+    snprintf(n->host, sizeof(n->host), "%s", s->host);
+    if (s->own_id[0])
+        snprintf(n->id, sizeof(n->id), "%s", s->own_id);
+    else
+        rng_hex(r->rng, n->id, SENTINEL_ID_LEN);
+    controller_change(r->controller, record_newcomer, newcomer_recorded, n, CHANGE_US,
+                      watch_now_us(&r->watch));
+}
+
+void discovery_look_for(struct roster *r, struct group_settings *g, const struct named *one,
+                        bool wants_hellos) {
+    struct server *s = roster_at(r, g, one->host, one->port);
+    if (s == NULL && one->port && one->host[0]) s = roster_add(r, g, one->host, one->port);
+    if (s && wants_hellos) s->wants_hellos = true;
+}
+
+/* It follows, or leads, a server of its group. */
+void discovery_judge(struct roster *r, struct server *s) {
+    const struct record *record = controller_record(r->controller);
+    const struct record_group *g = record_group(record, slice_of(s->group->name));
+    if (record->version == 0 || s->kind == SERVER_UNKNOWN || !s->said.announced) return;
+    if (g && s->own_id[0] && record_member(g, slice_of(s->own_id))) {
+        record_it(r, s, false); /* an old friend at another address */
+    } else if (g == NULL) {
+        if (s->said.role == ROLE_PRIMARY)
+            record_it(r, s, true);
+        else
+            discovery_look_for(r, s->group, &s->said.primary, true);
+    } else if (s->said.role == ROLE_REPLICA &&
+               record_member_at(g, s->said.primary.host, s->said.primary.port)) {
+        record_it(r, s, false);
+    }
+}

@@ -1,0 +1,99 @@
+/* What the controller orders, in the words of Torc and of Redis, and the answers that it waits for. */
+#include "common/base/num.h"
+#include "sentinel/members/roster_int.h"
+#include <stdio.h>
+
+static void say_refused(void *owner, struct slice reply) {
+    const struct server *s = owner;
+    if (reply.ptr && reply.ptr[0] == '-')
+        log_warning(s->watch->log, "%s:%u refuses an order: %.*s", s->host, s->port, slice_shown(reply) - 2,
+                    reply.ptr);
+}
+
+void roster_adopt(struct roster *r, const struct record_member *m, struct slice text) {
+    struct server *s = roster_find(r, m->id);
+    if (s == NULL || !server_is_up(s) || s->kind != SERVER_TORC) return;
+    const struct slice words[] = {SLICE("GUARD"), SLICE("ADOPT"), slice_of(m->id), text};
+    caller_ask(&s->commands, words, 4, say_refused, s);
+}
+
+/* An array of numbers, and perhaps a text behind them. */
+static bool numbers_of(struct slice reply, uint64_t *out, unsigned count, struct slice *behind) {
+    struct resp_token token;
+    const char *at = reply.ptr, *end = reply.ptr + reply.len;
+    if (at == NULL || !resp_token_next(&at, end, &token) || token.type != '*' || token.count < count)
+        return false;
+    for (unsigned i = 0; i < count; i++) {
+        if (!resp_token_next(&at, end, &token)) return false;
+        if (token.type == ':')
+            out[i] = (uint64_t)token.count;
+        else if (!num_parse_uint64(token.text.ptr, token.text.len, &out[i]))
+            return false;
+    }
+    if (resp_token_next(&at, end, &token) && behind) *behind = token.text;
+    return true;
+}
+
+static void on_refused(void *owner, struct slice reply) {
+    struct server *s = owner;
+    struct roster *r = s->watch->owner;
+    uint64_t told[2];
+    if (numbers_of(reply, told, 2, NULL))
+        controller_refused(r->controller, s->id, told[0], (int64_t)told[1] * 1000, watch_now_us(&r->watch));
+    else
+        say_refused(s, reply);
+}
+
+static void on_detached(void *owner, struct slice reply) {
+    struct server *s = owner;
+    struct roster *r = s->watch->owner;
+    struct slice run = {0};
+    uint64_t told[3];
+    if (!numbers_of(reply, told, 3, &run)) {
+        say_refused(s, reply);
+        return;
+    }
+    struct member_data data = {
+        .epoch = told[0], .offset = told[1], .whole = told[2] < 3 ? (int)told[2] : DATA_NONE};
+    if (run.len == RECORD_ID_LEN) memcpy(data.run, run.ptr, run.len);
+    controller_detached(r->controller, s->id, &data, watch_now_us(&r->watch));
+}
+
+static void order(struct roster *r, const char *word, const struct record_group *g,
+                  const struct record_member *m, uint64_t epoch, caller_answer answer) {
+    struct server *s = roster_find(r, m->id);
+    char digits[24];
+    if (s == NULL || !server_is_up(s)) return;
+    snprintf(digits, sizeof(digits), "%llu", (unsigned long long)epoch);
+    caller_say(&s->commands, answer, s, "GUARD", word, g->name, digits, NULL);
+}
+
+void roster_refuse(struct roster *r, const struct record_group *g, const struct record_member *m,
+                   uint64_t epoch) {
+    order(r, "REFUSE", g, m, epoch, on_refused);
+}
+
+void roster_detach(struct roster *r, const struct record_group *g, const struct record_member *m,
+                   uint64_t epoch) {
+    order(r, "DETACH", g, m, epoch, on_detached);
+}
+
+/* A real Redis: in one step, and its clients ask anew who is primary. Its file remembers the order. */
+void roster_follow(struct roster *r, const struct record_member *m, const char *host, uint16_t port) {
+    struct server *s = roster_find(r, m->id);
+    char digits[8];
+    if (s == NULL || !server_is_up(s)) return;
+    const struct group_settings *g = s->group;
+    const char *slaveof = settings_command(g, "SLAVEOF"), *config = settings_command(g, "CONFIG");
+    const char *client = settings_command(g, "CLIENT"), *multi = settings_command(g, "MULTI");
+    const char *exec = settings_command(g, "EXEC");
+    snprintf(digits, sizeof(digits), "%u", port);
+    if (slaveof == NULL || multi == NULL || exec == NULL) return;
+    caller_say(&s->commands, NULL, NULL, multi, NULL);
+    caller_say(&s->commands, NULL, NULL, slaveof, host ? host : "NO", host ? digits : "ONE", NULL);
+    if (config) caller_say(&s->commands, NULL, NULL, config, "REWRITE", NULL);
+    if (client) caller_say(&s->commands, NULL, NULL, client, "KILL", "TYPE", "normal", NULL);
+    if (client) caller_say(&s->commands, NULL, NULL, client, "KILL", "TYPE", "pubsub", NULL);
+    caller_say(&s->commands, say_refused, s, exec, NULL);
+    server_ask_often(s);
+}
