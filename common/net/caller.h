@@ -24,7 +24,7 @@ struct caller_ops {
 
 /* Who we are to the other side. What it says to that is not told: later answers are. */
 struct caller_login {
-    const char *user, *password; /* NULL: none */
+    char *user, *password; /* NULL: none */
 };
 
 struct question;

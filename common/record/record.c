@@ -144,6 +144,12 @@ int64_t record_setting_number(const struct record_group *g, const char *name, in
 
 /* --- what it means --- */
 
+bool record_is_related(const struct record *a, const struct record *b) {
+    for (unsigned i = 0; i < a->sentinel_count; i++)
+        if (record_sentinel(b, slice_of(a->sentinels[i].id))) return true;
+    return false;
+}
+
 bool record_may_lead(const struct record_group *g, const char *run, bool managed) {
     return g->run[0] ? strcmp(g->run, run) == 0 : !managed;
 }

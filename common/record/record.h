@@ -110,6 +110,9 @@ bool record_is_name(struct slice text);
 
 /* --- what it means --- */
 
+/* Whether both are of one deployment: they have a sentinel in common. */
+bool record_is_related(const struct record *a, const struct record *b);
+
 /* Whether the primary may lead its epoch. `managed`: it had a record before this one. */
 bool record_may_lead(const struct record_group *g, const char *run, bool managed);
 

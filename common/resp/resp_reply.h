@@ -33,5 +33,10 @@ struct resp_token {
 bool resp_token_next(const char **at, const char *end, struct resp_token *out);
 /* Moves *at behind the value that begins there, its elements included. */
 bool resp_value_skip(const char **at, const char *end);
+/* Whether a whole reply is an error that begins with this word. */
+static inline bool resp_is_error(struct slice reply, const char *code) {
+    size_t len = strlen(code);
+    return reply.len > len && reply.ptr[0] == '-' && memcmp(reply.ptr + 1, code, len) == 0;
+}
 
 #endif

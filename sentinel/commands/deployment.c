@@ -58,19 +58,39 @@ static void make(struct call *call, controller_change_fn *change, struct wish *w
     controller_change(d->controller, change, granted, w, CHANGE_US, watch_now_us(&d->roster->watch));
 }
 
-/* "host port" of arguments 3 and 4. */
-static bool take_address(struct call *call, struct wish *w) {
-    int64_t port;
-    struct slice host = call->argv[3];
-    if (host.len == 0 || host.len > LOOKUP_HOST_MAX ||
-        !num_parse_int64(call->argv[4].ptr, call->argv[4].len, &port) || port < 1 || port > 65535) {
+/* "host port", the last two arguments. `host` has room for any. False: the error was replied. */
+static bool read_address(struct call *call, char *host, uint16_t *port) {
+    struct slice name = call->argv[call->argc - 2], digits = call->argv[call->argc - 1];
+    int64_t number;
+    if (name.len == 0 || name.len > LOOKUP_HOST_MAX || !num_parse_int64(digits.ptr, digits.len, &number) ||
+        number < 1 || number > 65535) {
         resp_error(call->reply, "ERR Invalid address");
-        mem_free_sized(w, sizeof(*w));
         return false;
     }
-    snprintf(w->host, sizeof(w->host), "%.*s", (int)host.len, host.ptr);
-    w->port = (uint16_t)port;
+    snprintf(host, LOOKUP_HOST_MAX + 1, "%.*s", (int)name.len, name.ptr);
+    *port = (uint16_t)number;
     return true;
+}
+
+static bool take_address(struct call *call, struct wish *w) {
+    if (read_address(call, w->host, &w->port)) return true;
+    mem_free_sized(w, sizeof(*w));
+    return false;
+}
+
+static void cmd_announce(struct call *call) {
+    struct desk *d = desk_of(call);
+    struct group_settings *g = settings_find(d->settings, call->argv[2]);
+    const struct record_group *recorded = record_group(controller_record(d->controller), call->argv[2]);
+    struct named at;
+    if (!read_address(call, at.host, &at.port)) return;
+    if (g == NULL || recorded == NULL || record_member(recorded, call->argv[3]) == NULL) {
+        resp_error(call->reply, "ERR No such member. If it was removed: 'torc-ctl add' takes it in again, "
+                                "and without its torc.guard it runs by itself");
+        return;
+    }
+    roster_announced(d->roster, g, &at);
+    resp_ok(call->reply);
 }
 
 static bool add_member(void *arg, struct record *r, struct buf *why) {
@@ -160,6 +180,7 @@ static void cmd_forget(struct call *call) {
 const struct sentinel_command deployment_commands[] = {
     {"record", 2, cmd_record, "", "All that the sentinels agreed on, as text."},
     {"add", 5, cmd_add, "<group> <ip> <port>", "A server becomes a replica of the group."},
+    {"announce", 6, cmd_announce, "<group> <member-id> <ip> <port>", "A member says where it is now."},
     {"drop", 5, cmd_drop, "<group> <ip> <port>", "A replica is no member any more."},
     {"acks", 4, cmd_acks, "<group> <number>", "So many replicas have a write before it is acknowledged."},
     {"slots", 4, cmd_slots, "<group> <ranges>", "The slots that the group owns: 0-5460,9000, or \"\"."},

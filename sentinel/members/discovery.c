@@ -33,10 +33,10 @@ static void newcomer_recorded(void *arg, const char *why_not) {
     mem_free_sized(n, sizeof(*n));
 }
 
-static void record_it(struct roster *r, struct server *s, bool is_primary) {
+static void record_it(struct roster *r, const struct server *s, const char *group, bool is_primary) {
     struct newcomer *n = mem_zalloc(sizeof(*n));
     *n = (struct newcomer){.roster = r, .port = s->port, .is_primary = is_primary};
-    snprintf(n->group, sizeof(n->group), "%s", s->group->name);
+    snprintf(n->group, sizeof(n->group), "%s", group);
     snprintf(n->host, sizeof(n->host), "%s", s->host);
     if (s->own_id[0])
         snprintf(n->id, sizeof(n->id), "%s", s->own_id);
@@ -53,20 +53,42 @@ void discovery_look_for(struct roster *r, struct group_settings *g, const struct
     if (s && wants_hellos) s->wants_hellos = true;
 }
 
+void roster_announced(struct roster *r, struct group_settings *g, const struct named *at) {
+    struct server *s = roster_at(r, g, at->host, at->port);
+    server_ask_often(s ? s : roster_add(r, g, at->host, at->port));
+}
+
+static bool has_name(const struct server *s) {
+    struct io_addr addr;
+    return !io_addr_parse(&addr, s->host, s->port);
+}
+
+/* `s` is that member. One that answers at two addresses stays where it is, unless that takes a DNS. */
+static bool has_moved(const struct roster *r, const struct server *member, const struct server *s) {
+    if (member->port == s->port && strcmp(member->host, s->host) == 0) return false;
+    return controller_is_down(r->controller, member->id) ||
+           (has_name(member) && !has_name(s) && !r->settings->announce_hostnames);
+}
+
 /* It follows, or leads, a server of its group. */
+static void judge_newcomer(struct roster *r, const struct server *s) {
+    const struct record_group *g = record_group(controller_record(r->controller), slice_of(s->group->name));
+    if (g == NULL && s->said.role == ROLE_PRIMARY)
+        record_it(r, s, s->group->name, true);
+    else if (g == NULL)
+        discovery_look_for(r, s->group, &s->said.primary, true);
+    else if (s->said.role == ROLE_REPLICA && record_member_at(g, s->said.primary.host, s->said.primary.port))
+        record_it(r, s, g->name, false);
+}
+
 void discovery_judge(struct roster *r, struct server *s) {
-    const struct record *record = controller_record(r->controller);
-    const struct record_group *g = record_group(record, slice_of(s->group->name));
-    if (record->version == 0 || s->kind == SERVER_UNKNOWN || !s->said.announced) return;
-    if (g && s->own_id[0] && record_member(g, slice_of(s->own_id))) {
-        record_it(r, s, false); /* an old friend at another address */
-    } else if (g == NULL) {
-        if (s->said.role == ROLE_PRIMARY)
-            record_it(r, s, true);
-        else
-            discovery_look_for(r, s->group, &s->said.primary, true);
-    } else if (s->said.role == ROLE_REPLICA &&
-               record_member_at(g, s->said.primary.host, s->said.primary.port)) {
-        record_it(r, s, false);
+    if (controller_record(r->controller)->version == 0 || !server_is_up(s)) return;
+    const struct server *member = roster_find(r, s->own_id);
+    if (member) {
+        if (has_moved(r, member, s)) record_it(r, s, member->group->name, false);
+    } else if (s->id[0]) {
+        orders_claim(r, s);
+    } else if (s->said.announced) {
+        judge_newcomer(r, s);
     }
 }

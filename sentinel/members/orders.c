@@ -10,9 +10,36 @@ static void say_refused(void *owner, struct slice reply) {
                     reply.ptr);
 }
 
-void roster_adopt(struct roster *r, const struct record_member *m, struct slice text) {
+/* NULL: it cannot be told anything now. */
+static struct server *reach(const struct roster *r, const struct record_member *m) {
     struct server *s = roster_find(r, m->id);
-    if (s == NULL || !server_is_up(s) || s->kind != SERVER_TORC) return;
+    return s && server_is_up(s) && server_is_member(s) ? s : NULL;
+}
+
+static void on_claimed(void *owner, struct slice reply) {
+    if (reply.ptr && reply.ptr[0] == '+')
+        server_reconnect(owner); /* it has another id now */
+    else
+        say_refused(owner, reply);
+}
+
+/* Hands it the record as it concerns its group. */
+static void hand_record(const struct roster *r, struct server *s, caller_answer answer) {
+    const struct record *record = controller_record(r->controller);
+    struct buf text = {0};
+    record_print_for(record, record_group(record, slice_of(s->group->name)), &text);
+    const struct slice words[] = {SLICE("GUARD"), SLICE("ADOPT"), slice_of(s->id), buf_slice(&text)};
+    caller_ask(&s->commands, words, 4, answer, s);
+    buf_deinit(&text);
+}
+
+void orders_claim(const struct roster *r, struct server *s) {
+    hand_record(r, s, on_claimed);
+}
+
+void roster_adopt(struct roster *r, const struct record_member *m, struct slice text) {
+    struct server *s = reach(r, m);
+    if (s == NULL || s->kind != SERVER_TORC) return;
     const struct slice words[] = {SLICE("GUARD"), SLICE("ADOPT"), slice_of(m->id), text};
     caller_ask(&s->commands, words, 4, say_refused, s);
 }
@@ -61,9 +88,9 @@ static void on_detached(void *owner, struct slice reply) {
 
 static void order(struct roster *r, const char *word, const struct record_group *g,
                   const struct record_member *m, uint64_t epoch, caller_answer answer) {
-    struct server *s = roster_find(r, m->id);
+    struct server *s = reach(r, m);
     char digits[24];
-    if (s == NULL || !server_is_up(s)) return;
+    if (s == NULL) return;
     snprintf(digits, sizeof(digits), "%llu", (unsigned long long)epoch);
     caller_say(&s->commands, answer, s, "GUARD", word, g->name, digits, NULL);
 }
@@ -80,9 +107,9 @@ void roster_detach(struct roster *r, const struct record_group *g, const struct 
 
 /* A real Redis: in one step, and its clients ask anew who is primary. Its file remembers the order. */
 void roster_follow(struct roster *r, const struct record_member *m, const char *host, uint16_t port) {
-    struct server *s = roster_find(r, m->id);
+    struct server *s = reach(r, m);
     char digits[8];
-    if (s == NULL || !server_is_up(s)) return;
+    if (s == NULL) return;
     const struct group_settings *g = s->group;
     const char *slaveof = settings_command(g, "SLAVEOF"), *config = settings_command(g, "CONFIG");
     const char *client = settings_command(g, "CLIENT"), *multi = settings_command(g, "MULTI");

@@ -2,7 +2,8 @@
 #include "sentinel/members/roster_int.h"
 #include <stdio.h>
 
-#define LEAVES_US 3000000 /* so long a successor is looked for */
+#define LEAVES_US 3000000  /* so long a successor is looked for */
+#define GONE_US   60000000 /* after which a server that never became a member is not tried any more */
 
 /* --- who is there --- */
 
@@ -100,11 +101,18 @@ static void try_again(struct roster *r, struct server *s) {
     buf_deinit(&why);
 }
 
+static bool is_gone(const struct roster *r, const struct server *s) {
+    if (s->id[0] || watch_now_us(&r->watch) - (s->reply_us ? s->reply_us : s->since_us) < GONE_US)
+        return false;
+    return record_group(controller_record(r->controller), slice_of(s->group->name)) != NULL;
+}
+
 void roster_tend(struct roster *r) {
     LIST_FOR(at, next, &r->servers) {
         struct server *s = LIST_OWNER(at, struct server, link);
         server_tend(s);
         if (s->leaves_until_us) try_again(r, s);
+        if (is_gone(r, s)) remove_server(r, s);
     }
     LIST_FOR(gone, after, &r->leaving) {
         struct server *s = LIST_OWNER(gone, struct server, link);
@@ -158,12 +166,12 @@ static void tell_sight(struct roster *r, struct server *s) {
 
 static void informed(struct server *s) {
     struct roster *r = s->watch->owner;
-    if (s->said.role == ROLE_PRIMARY)
+    if (s->said.role == ROLE_PRIMARY && (s->id[0] == '\0' || server_is_member(s)))
         for (unsigned i = 0; i < s->said.replica_count; i++)
             discovery_look_for(r, s->group, &s->said.replicas[i], false);
     if (controller_record(r->controller)->version == 0 && s->said.role == ROLE_REPLICA)
         discovery_look_for(r, s->group, &s->said.primary, true); /* there other sentinels meet */
-    if (s->id[0] == '\0')
+    if (!server_is_member(s))
         discovery_judge(r, s);
     else if (s->kind == SERVER_REDIS)
         tell_sight(r, s);
@@ -175,7 +183,7 @@ static void beats(struct server *s) {
     static const char *const words[] = {"SEEN", "RENEWED", "REFUSED"};
     struct member_sight sight = sight_of(s);
     struct controller_answer answer = {.kind = ANSWER_SEEN};
-    if (s->id[0]) answer = controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
+    if (server_is_member(s)) answer = controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
     bool renewed = answer.kind == ANSWER_RENEWED;
     server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_REFUSED ? answer.number : s->beat.seq,
                        renewed ? answer.number : 0);
@@ -238,7 +246,7 @@ void roster_record(struct roster *r, const struct record *before, const struct r
         take_group(r, &now->groups[i]);
     LIST_FOR(at, next, &r->servers) {
         struct server *s = LIST_OWNER(at, struct server, link);
-        if (s->id[0] == '\0' && s->said.role != ROLE_UNKNOWN) discovery_judge(r, s);
+        if (!server_is_member(s) && s->said.role != ROLE_UNKNOWN) discovery_judge(r, s);
     }
 }
 
@@ -253,6 +261,7 @@ void roster_ask_soon(struct roster *r, const char *group) {
 
 static void up(struct server *s) {
     struct roster *r = s->watch->owner;
+    if (s->id[0] && !server_is_member(s)) controller_lost(r->controller, s->id, watch_now_us(&r->watch));
     r->ops->up(r->owner, s);
 }
 static void alive(struct server *s) {

@@ -2,6 +2,7 @@
  *
  *      sentinel monitor … ─► a candidate ── INFO: it is a primary ──► its group is added to the record
  *                                └─ INFO names its replicas ─► candidates ─► members of that group
+ *      a member announces itself ─► a candidate ── it tells its id ──► the member has that address
  *      record changed ─────► connections follow: new members, other addresses, those that were removed
  *
  * What servers say goes to the controller, and what that orders goes to them. */
@@ -64,6 +65,8 @@ void roster_reset(struct roster *r, struct group_settings *g);
 void roster_login_again(struct roster *r, struct group_settings *g);
 /* Its servers are asked for INFO now, and often for a while: much changes there. */
 void roster_ask_soon(struct roster *r, const char *group);
+/* A member says that it is there now, which is looked into. */
+void roster_announced(struct roster *r, struct group_settings *g, const struct named *at);
 /* From the controller. */
 void roster_record(struct roster *r, const struct record *before, const struct record *now);
 void roster_adopt(struct roster *r, const struct record_member *m, struct slice text);

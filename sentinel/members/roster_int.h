@@ -14,4 +14,9 @@ void discovery_look_for(struct roster *r, struct group_settings *g, const struct
 /* A server has said what it is, and the record does not have it there: perhaps it should. */
 void discovery_judge(struct roster *r, struct server *s);
 
+/* --- orders.c --- */
+/* It has a member's address, and an id that the record does not know. It becomes that member if it was taken
+ * out of this deployment, and refuses if it belongs to another. */
+void orders_claim(const struct roster *r, struct server *s);
+
 #endif

@@ -31,16 +31,21 @@ static struct record_member *member_of(const struct record_group *g, const char 
     return m;
 }
 
-/* An address that can stand in the record, and that nobody has but, perhaps, `id`. */
-static bool is_free(const struct record *r, const char *id, const char *host, uint16_t port,
-                    struct buf *why) {
+/* Whether it can stand in the record. */
+static bool is_address(const char *host, uint16_t port, struct buf *why) {
     struct buf text = {0};
     char read[RECORD_HOST_MAX + 1];
     uint16_t number;
     buf_printf(&text, strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
     bool sound = slot_map_parse_address(buf_slice(&text), read, &number);
     buf_deinit(&text);
-    if (!sound) return fail(why, "'%s' port %u is no address", host, port);
+    return sound || fail(why, "'%s' port %u is no address", host, port);
+}
+
+/* An address that nobody has but, perhaps, `id`. */
+static bool is_free(const struct record *r, const char *id, const char *host, uint16_t port,
+                    struct buf *why) {
+    if (!is_address(host, port, why)) return false;
     for (unsigned i = 0; i < r->sentinel_count; i++) {
         const struct record_sentinel *s = &r->sentinels[i];
         if (s->port == port && strcasecmp(s->host, host) == 0 && strcmp(s->id, id) != 0)
@@ -52,6 +57,29 @@ static bool is_free(const struct record *r, const char *id, const char *host, ui
             return fail(why, "%s port %u is a member of group '%s' already", host, port, r->groups[i].name);
     }
     return true;
+}
+
+static void set_text(char **to, const char *text) {
+    mem_free(*to);
+    *to = mem_strdup(text);
+}
+
+/* Somebody has moved to host:port. Who had that address is given the one that became free, until it is found.
+ */
+static void displace(struct record *r, const char *host, uint16_t port, const char *free_host,
+                     uint16_t free_port) {
+    for (unsigned i = 0; i < r->sentinel_count; i++) {
+        struct record_sentinel *s = &r->sentinels[i];
+        if (s->port != port || strcasecmp(s->host, host) != 0) continue;
+        memmove(s->host, free_host, strlen(free_host) + 1);
+        s->port = free_port;
+    }
+    for (unsigned i = 0; i < r->group_count; i++) {
+        struct record_member *m = record_member_at(&r->groups[i], host, port);
+        if (m == NULL) continue;
+        set_text(&m->host, free_host);
+        m->port = free_port;
+    }
 }
 
 static bool is_new_id(const struct record *r, const char *id, struct buf *why) {
@@ -84,15 +112,16 @@ static int sentinel_index(const struct record *r, const char *id, struct buf *wh
 }
 
 bool record_add_sentinel(struct record *r, const char *id, const char *host, uint16_t port, struct buf *why) {
-    if (!is_free(r, id, host, port, why)) return false;
+    if (!is_address(host, port, why)) return false;
     const struct record_sentinel *known = record_sentinel(r, slice_of(id));
     if (known) {
-        if (known->port == port && strcmp(known->host, host) == 0)
+        if (known->port == port && strcasecmp(known->host, host) == 0)
             return fail(why, "sentinel %s is at %s port %u already", id, host, port);
+        displace(r, host, port, known->host, known->port);
         r->sentinels[known - r->sentinels] = sentinel_of(id, host, port);
         return changed(r, NULL);
     }
-    if (!is_new_id(r, id, why)) return false;
+    if (!is_new_id(r, id, why) || !is_free(r, id, host, port, why)) return false;
     if (r->sentinel_count == RECORD_SENTINELS_MAX)
         return fail(why, "there are %d sentinels, which is the most", RECORD_SENTINELS_MAX);
     r->sentinels[r->sentinel_count++] = sentinel_of(id, host, port);
@@ -153,11 +182,6 @@ bool record_remove_group(struct record *r, const char *name, struct buf *why) {
     for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
         r->owner[slot] -= r->owner[slot] != SLOT_MAP_NONE && r->owner[slot] > at;
     return changed(r, NULL);
-}
-
-static void set_text(char **to, const char *text) {
-    mem_free(*to);
-    *to = mem_strdup(text);
 }
 
 bool record_set(struct record *r, const char *group, const char *name, const char *value, struct buf *why) {
@@ -224,8 +248,9 @@ bool record_move_member(struct record *r, const char *group, const char *member_
                         uint16_t port, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     struct record_member *m = g ? member_of(g, member_id, why) : NULL;
-    if (m == NULL || !is_free(r, member_id, host, port, why)) return false;
-    if (m->port == port && strcmp(m->host, host) == 0) return fail(why, "%s is there already", member_id);
+    if (m == NULL || !is_address(host, port, why)) return false;
+    if (m->port == port && strcasecmp(m->host, host) == 0) return fail(why, "%s is there already", member_id);
+    displace(r, host, port, m->host, m->port);
     set_text(&m->host, host);
     m->port = port;
     return changed(r, NULL);

@@ -13,8 +13,7 @@
 
 /* The first record of a deployment: one sentinel, no groups. */
 void record_begin(struct record *r, const char *id, const char *host, uint16_t port);
-/* Adds one, or gives it another address. False when another one, which is said to be there, has the address.
- */
+/* Adds one, at an address that nobody has; or moves it, as record_move_member does. */
 bool record_add_sentinel(struct record *r, const char *id, const char *host, uint16_t port, struct buf *why);
 bool record_remove_sentinel(struct record *r, const char *id, struct buf *why);
 /* `fresh` takes the place of `lost`, which lost its disk. */
@@ -36,7 +35,7 @@ bool record_give_slots(struct record *r, const char *group, const char *slots, s
 
 bool record_add_member(struct record *r, const char *group, const char *member_id, const char *host,
                        uint16_t port, struct buf *why);
-/* Members are their ids: an address may change at any time. */
+/* Members are their ids: an address may change at any time. Who had it before gets this member's old one. */
 bool record_move_member(struct record *r, const char *group, const char *member_id, const char *host,
                         uint16_t port, struct buf *why);
 /* Where writes are acknowledged by replicas, it is `leaving` first, until record_settle. */

@@ -8,6 +8,7 @@
 #define MAGIC        0x5e12e12eu
 #define RETRY_MS     100
 #define CONNECT_MS   1000 /* a connection that takes longer is tried anew */
+#define SILENT_MS    3000 /* without a beat: its machine may have lost the connection without a word */
 #define ASK_OFTEN_MS 1000
 #define OFTEN_MS     15000
 
@@ -106,12 +107,38 @@ static void open_beside(struct server *s, struct caller *c) {
                     s->watch->settings->tls);
 }
 
+static void close_others(struct server *s) {
+    caller_close(&s->beats);
+    caller_close(&s->hellos);
+    caller_close(&s->says);
+    s->beat_us = 0;
+}
+
+/* Only members are watched: any other Torc is to notice that nobody knows where it is. */
+static void tend_beats(struct server *s) {
+    if (s->kind == SERVER_TORC && server_is_member(s))
+        open_beside(s, &s->beats);
+    else
+        caller_close(&s->beats);
+}
+
 static void on_status(void *owner, struct slice reply) {
     struct server *s = owner;
-    if (reply.ptr == NULL || s->leaving) return;
-    bool torc = status_field(reply, "member-id", s->own_id, sizeof(s->own_id));
-    s->kind = torc ? SERVER_TORC : SERVER_REDIS;
-    if (torc) open_beside(s, &s->beats);
+    char run[sizeof(s->own_run)] = "";
+    if (reply.ptr == NULL || s->leaving || resp_is_error(reply, "NOAUTH")) return;
+    if (resp_is_error(reply, "NOPERM"))
+        log_warning(
+            s->watch->log,
+            "%s:%u is watched as a Redis, without fencing: the user of 'auth-user' needs +guard there",
+            s->host, s->port);
+    s->own_id[0] = '\0';
+    s->kind = status_field(reply, "member-id", s->own_id, sizeof(s->own_id)) ? SERVER_TORC : SERVER_REDIS;
+    status_field(reply, "run-id", run, sizeof(run));
+    if (run[0] == '\0' || strcmp(run, s->own_run) != 0)
+        close_others(s); /* they may lead to who was there before */
+    memcpy(s->own_run, run, sizeof(run));
+    s->identified = true;
+    tend_beats(s);
     s->watch->ops->up(s);
 }
 
@@ -120,13 +147,13 @@ static void on_status(void *owner, struct slice reply) {
 static void commands_up(void *owner) {
     struct server *s = owner;
     char name[64];
-    s->refused = false;
+    s->refused = s->identified = false;
     s->asked_us = 0;
     snprintf(name, sizeof(name), "sentinel-%.8s-cmd", s->watch->id);
     const char *client = settings_command(s->group, "CLIENT");
     if (client) caller_say(&s->commands, NULL, NULL, client, "SETNAME", name, NULL);
-    ping(s);
     caller_say(&s->commands, on_status, s, "GUARD", "STATUS", NULL);
+    ping(s);
     ask_info(s);
 }
 
@@ -175,6 +202,10 @@ static uint64_t count_of(struct slice word) {
 
 /* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> */
 static void take_beat(struct server *s, const struct slice *words, struct slice run) {
+    if (!slice_eq(run, slice_of(s->own_run))) { /* another process has this address now */
+        server_reconnect(s);
+        return;
+    }
     s->beat = (struct beat){.seq = count_of(words[1]),
                             .role = role_of(words[2]),
                             .epoch = count_of(words[3]),
@@ -259,7 +290,7 @@ static void open_commands(struct server *s) {
 static void give_up_hanging(struct server *s) {
     if (caller_is_idle(&s->commands)) return;
     int64_t patience_ms = s->group->down_after_ms / 2 > CONNECT_MS ? s->group->down_after_ms / 2 : CONNECT_MS;
-    bool connecting = !caller_is_up(&s->commands) && ms_since(s, s->tried_us) > patience_ms;
+    bool connecting = !server_is_up(s) && ms_since(s, s->tried_us) > patience_ms;
     bool silent =
         caller_is_up(&s->commands) && s->asked_us && !s->beat_us && ms_since(s, s->asked_us) > patience_ms;
     if (!connecting && !silent) return;
@@ -268,16 +299,24 @@ static void give_up_hanging(struct server *s) {
     s->asked_us = asked_us; /* it still is silent since then */
 }
 
+/* Nothing is sent on that connection unasked, so nothing would tell that its other end is gone. */
+static void give_up_silent(struct server *s) {
+    const struct caller *c = &s->beats;
+    int64_t since_us = caller_is_up(c) ? c->heard_us : c->began_us;
+    if (!caller_is_idle(c) && io_now_us(c->io) - since_us > SILENT_MS * 1000) close_others(s);
+}
+
 void server_tend(struct server *s) {
     if (s->leaving) return;
+    give_up_silent(s);
     give_up_hanging(s);
     if (caller_is_idle(&s->commands) && ms_since(s, s->tried_us) >= RETRY_MS) open_commands(s);
-    if (caller_is_up(&s->commands)) {
+    if (server_is_up(s)) {
         bool often = now_of(s) < s->often_until_us;
         int64_t info_ms = often ? ASK_OFTEN_MS : s->watch->info_period_ms;
         if (ms_since(s, s->asked_last_us) >= ping_period_ms(s)) ping(s);
         if (ms_since(s, s->informed_us) >= info_ms) ask_info(s);
-        if (s->kind == SERVER_TORC) open_beside(s, &s->beats);
+        tend_beats(s);
         if (s->wants_hellos) open_beside(s, &s->hellos);
         if (s->wants_hellos) open_beside(s, &s->says);
     }
@@ -314,9 +353,7 @@ const char *server_announced(const struct server *s, char *out) {
 
 void server_reconnect(struct server *s) {
     caller_close(&s->commands);
-    caller_close(&s->beats);
-    caller_close(&s->hellos);
-    caller_close(&s->says);
+    close_others(s);
     s->tried_us = 0;
 }
 
@@ -331,9 +368,7 @@ void server_move(struct server *s, const char *host, uint16_t port) {
 void server_leave(struct server *s) {
     s->leaving = true;
     caller_close(&s->commands);
-    caller_close(&s->beats);
-    caller_close(&s->hellos);
-    caller_close(&s->says);
+    close_others(s);
 }
 
 bool server_is_quiet(const struct server *s) {

@@ -68,8 +68,10 @@ struct server {
     bool wants_hellos, leaving;
     int64_t leaves_until_us; /* it said BYE, and has no successor yet; 0: it did not */
     enum server_kind kind;
-    char id[SENTINEL_ID_LEN + 1];     /* in the record; "": it is not there */
-    char own_id[SENTINEL_ID_LEN + 1]; /* as it says itself, a Torc; "": it does not know one */
+    char id[SENTINEL_ID_LEN + 1];      /* in the record; "": it is not there */
+    char own_id[SENTINEL_ID_LEN + 1];  /* as it says itself, a Torc; "": it does not know one */
+    char own_run[SENTINEL_ID_LEN + 1]; /* the process that said so */
+    bool identified; /* on the connection that is open now: the address may have been another's before */
 
     /* Is it alive? Times are of io's clock, less what this sentinel slept; 0: never. */
     int64_t ok_us, reply_us; /* a sound answer; any answer */
@@ -100,7 +102,11 @@ void server_reconnect(struct server *s);
 /* Now and then, ten times a second: connects and asks. */
 void server_tend(struct server *s);
 static inline bool server_is_up(const struct server *s) {
-    return caller_is_up(&s->commands);
+    return caller_is_up(&s->commands) && s->identified;
+}
+/* Who answers at this address is the member that the record has there, or can become it. */
+static inline bool server_is_member(const struct server *s) {
+    return s->id[0] && (s->own_id[0] == '\0' || strcmp(s->own_id, s->id) == 0);
 }
 static inline int64_t watch_now_us(const struct watch *w) {
     return io_now_us(w->io) - w->slept_us;

@@ -11,8 +11,8 @@ void settings_init(struct settings *s) {
     map_init(&s->names, 1); /* names are our operators' */
 }
 
-static void set_text(const char **field, struct slice text) {
-    mem_free((void *)(uintptr_t)*field);
+static void set_text(char **field, struct slice text) {
+    mem_free(*field);
     *field = text.len ? mem_strndup(text.ptr, text.len) : NULL;
 }
 
@@ -41,8 +41,8 @@ void settings_remove(struct settings *s, struct group_settings *g) {
     forget_known(g->replicas);
     mem_free(g->name);
     mem_free(g->host);
-    mem_free((void *)(uintptr_t)g->login.user);
-    mem_free((void *)(uintptr_t)g->login.password);
+    mem_free(g->login.user);
+    mem_free(g->login.password);
     mem_free(g->notification_script);
     mem_free(g->reconfig_script);
     mem_free_sized(g, sizeof(*g));
@@ -54,8 +54,8 @@ void settings_deinit(struct settings *s) {
     map_deinit(&s->names);
     buf_deinit(&s->early);
     mem_free(s->announce_ip);
-    mem_free((void *)(uintptr_t)s->peers.user);
-    mem_free((void *)(uintptr_t)s->peers.password);
+    mem_free(s->peers.user);
+    mem_free(s->peers.password);
 }
 
 struct group_settings *settings_find(const struct settings *s, struct slice name) {
@@ -242,7 +242,7 @@ enum settings_result settings_set_global(struct settings *s, struct slice option
     } else if (slice_is(option, "announce-hostnames")) {
         ok = take_bool(value, &s->announce_hostnames);
     } else if (slice_is(option, "announce-ip")) {
-        set_text((const char **)(uintptr_t)&s->announce_ip, value);
+        set_text(&s->announce_ip, value);
     } else if (slice_is(option, "announce-port")) {
         ok = take_number(value, 0, 65535, &port);
         if (ok) s->announce_port = (int)port;

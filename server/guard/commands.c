@@ -39,8 +39,9 @@ static bool read_record(struct call *call, int arg, struct record *r) {
 
 /* An address may be another server's by now. */
 static bool is_meant(struct call *call, const struct kept *kept, const struct record *r) {
+    const struct guard *g = call->module;
     if (kept->member[0] == 0 || slice_eq(call->argv[2], slice_of(kept->member))) return true;
-    if (record_group_of(r, slice_of(kept->member)) == NULL)
+    if (record_group_of(r, slice_of(kept->member)) == NULL && record_is_related(r, &g->record))
         return true; /* it was taken out, and comes anew */
     resp_errorf(call->reply, "OTHER %s", kept->member);
     return false;

@@ -143,6 +143,7 @@ void guard_register_options(struct guard *g, struct conf *conf) {
         CONF_OPT_BOOL("primary-needs-lease", struct guard, needs_lease, "yes"),
     };
     conf_register(conf, options, CONF_COUNT(options), g, g);
+    beacon_register_options(&g->beacon, conf);
 }
 
 bool guard_start(struct guard *g, const struct guard_parts *parts) {
@@ -158,6 +159,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->heartbeat.run_id = parts->run_id;
     g->heartbeat.renewed = on_renewed;
     g->heartbeat.owner = g;
+    beacon_init(&g->beacon, &(struct beacon_parts){&g->record, &g->heartbeat, &parts->repl->uplink.parts});
     g->gate = (struct exec_gate){.name = "guard", .owner = g, .active = is_shut, .check = check_shut};
     g->hold = (struct exec_hold){.owner = g, .active = holds_all};
     g->observer = (struct exec_observer){.owner = g, .active = never, .gone = session_gone};
@@ -180,8 +182,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     parts->repl->terms.owner = g;
     if (!ok || g->group == NULL) return ok;
     g->state = GUARD_FENCED;
-    memcpy(parts->repl->terms.member, g->keeper.now.member, sizeof(g->keeper.now.member));
-    parts->repl->terms.epoch = guard_least_epoch(g);
+    guard_be_member(g);
     parts->keyspace->follows = true; /* what is due while the files are loaded is the primary's to remove */
     log_notice(parts->log, "This server is a member of '%s', which sentinels manage: it waits for them",
                g->group->name);
@@ -215,10 +216,12 @@ void guard_farewell(struct guard *g) {
 
 bool guard_stop(struct guard *g) {
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->dismissal);
-    return heartbeat_stop(&g->heartbeat) && !g->keeper.busy;
+    bool silent = beacon_stop(&g->beacon);
+    return heartbeat_stop(&g->heartbeat) && silent && !g->keeper.busy;
 }
 
 void guard_deinit(struct guard *g) {
+    beacon_deinit(&g->beacon);
     keeper_deinit(&g->keeper);
     record_deinit(&g->record);
     mem_free(g->waiters);

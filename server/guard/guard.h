@@ -10,6 +10,7 @@
 #define TORC_GUARD_GUARD_H
 
 #include "server/cluster/cluster.h"
+#include "server/guard/beacon.h"
 #include "server/guard/heartbeat.h"
 #include "server/guard/kept.h"
 #include "server/guard/state.h"
@@ -70,6 +71,7 @@ struct guard {
     struct exec_observer observer;
     struct io_timer dismissal;
     struct heartbeat heartbeat;
+    struct beacon beacon;
     uint64_t satisfied; /* version of the record up to which all that it acknowledged is held as asked … */
     uint64_t owed;      /* … and up to where in the stream that is still to come true */
     bool needs_lease;   /* the option: else it answers without one, as Redis does */

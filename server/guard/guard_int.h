@@ -8,6 +8,8 @@
 /* Takes the record that is kept for the one that it acts on, and does what that, and what was refused, say of
  * this server. */
 void guard_act(struct guard *g);
+/* It has a group: its links say so, and it looks after being watched. */
+void guard_be_member(struct guard *g);
 /* No command of clients runs any more under its epoch; the stream goes on to flow. */
 void guard_fence(struct guard *g);
 /* It was fenced as a primary, and still has its stream. */

@@ -189,6 +189,7 @@ static void on_recv(struct io_stream *stream, struct io_buf buf) {
     buf_append(&s->input, buf.bytes, buf.len);
     io_buf_return(stream->io, buf);
     s->heard_us = io_elapsed_us(stream->io);
+    BOARD_PUT(s->heartbeat->board.heard_us, s->heard_us);
     size_t at = 0;
     bool ok = true;
     for (;;) {

@@ -34,6 +34,7 @@ struct heartbeat_board {
     bool waits;            /* replies wait for the lease */
     /* the watchers' */
     int64_t lease_until_us;
+    int64_t heard_us; /* of any sentinel; 0: never */
     unsigned watchers;
 };
 #define BOARD_PUT(field, value) __atomic_store_n(&(field), (value), __ATOMIC_RELAXED)

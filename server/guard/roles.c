@@ -114,14 +114,21 @@ static bool may_lead(const struct guard *g) {
     return goes_on || record_may_lead(g->group, g->parts.run_id, g->state != GUARD_FREE);
 }
 
+void guard_be_member(struct guard *g) {
+    struct repl_terms *terms = &g->parts.repl->terms;
+    memcpy(terms->member, g->keeper.now.member, sizeof(terms->member));
+    memcpy(terms->group, g->group->name, sizeof(terms->group));
+    terms->epoch = guard_least_epoch(g);
+    beacon_begin(&g->beacon);
+}
+
 static void take_role(struct guard *g) {
     struct repl *r = g->parts.repl;
     if (g->group == NULL) {
         be_free(g);
         return;
     }
-    snprintf(r->terms.member, sizeof(r->terms.member), "%s", g->keeper.now.member);
-    r->terms.epoch = guard_least_epoch(g);
+    guard_be_member(g);
     r->terms.acks = record_acks(g->group);
     uplink_hurry(&r->uplink);
     if (!is_primary(g)) {

@@ -63,6 +63,13 @@ static bool take_member(struct call *call, struct replica *replica, struct slice
     return true;
 }
 
+/* This server may have the address that the primary of another group had. */
+static bool take_group(struct call *call, const struct repl_terms *terms, struct slice group) {
+    if (!repl_terms_exist(terms) || slice_eq(group, slice_of(terms->group))) return true;
+    resp_errorf(call->reply, "OTHER This server is a member of '%s'", terms->group);
+    return false;
+}
+
 /* One pair of words; false: the error was replied. */
 static bool take_pair(struct call *call, int at) {
     struct repl *r = call->module;
@@ -83,6 +90,7 @@ static bool take_pair(struct call *call, int at) {
         return true;
     }
     if (slice_is(name, "member")) return take_member(call, replica, value);
+    if (slice_is(name, "group")) return take_group(call, &r->terms, value);
     if (slice_is(name, "epoch")) {
         if (!call_int64_range(call, at + 1, 0, INT64_MAX, &number, NULL)) return false;
         replica->epoch = (uint64_t)number;

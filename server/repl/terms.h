@@ -7,8 +7,9 @@
 
 struct repl_terms {
     char member[RECORD_ID_LEN + 1]; /* who it is among the members of its group; "": nobody manages it */
-    uint64_t epoch;                 /* of the only primary that it links to */
-    unsigned acks;                  /* replicas that must have a write before it is acknowledged */
+    char group[RECORD_NAME_MAX + 1];
+    uint64_t epoch; /* of the only primary that it links to */
+    unsigned acks;  /* replicas that must have a write before it is acknowledged */
     /* Asks them for another primary, at that address if one is named, or no longer: NULL, or why that cannot
      * be. Set at boot. */
     const char *(*leave)(void *owner, const char *host, int port);

@@ -26,7 +26,7 @@
                          */
 #define MAGIC 0x55504c4bu
 
-enum question { ASK_PING, ASK_AUTH, ASK_PORT, ASK_ADDRESS, ASK_ABILITIES, ASK_MEMBER, ASK_PSYNC };
+enum question { ASK_PING, ASK_AUTH, ASK_PORT, ASK_ADDRESS, ASK_ABILITIES, ASK_MEMBER, ASK_GROUP, ASK_PSYNC };
 
 struct connection {
     uint32_t magic;
@@ -180,6 +180,8 @@ static void greet(struct connection *c) {
         snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.terms->epoch);
         say(c, 5, "REPLCONF", "member", u->parts.terms->member, "epoch", epoch);
         ask(c, ASK_MEMBER);
+        say(c, 3, "REPLCONF", "group", u->parts.terms->group);
+        ask(c, ASK_GROUP);
     }
     flush(c);
 }
@@ -342,6 +344,9 @@ static bool answered(struct connection *c, struct slice line) {
                        TEXT(line));
         break;
     case ASK_MEMBER: c->foreign = error; break;
+    case ASK_GROUP:
+        if (begins(line, "-OTHER ")) return refused(u, "Another server has the address of the master", line);
+        break;
     case ASK_PSYNC: return answered_psync(u, line);
     }
     if (c->asked_first == c->asked_count) ask_for_stream(c);

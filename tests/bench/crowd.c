@@ -97,9 +97,11 @@ static void guard(struct connection *c, const struct resp_command *command) {
     struct resp_writer *w = &c->out.writer;
     struct slice word = command->argv[1];
     if (slice_is(word, "status")) {
-        resp_array(w, 2);
+        resp_array(w, 4);
         resp_bulk_cstr(w, "member-id");
         resp_bulk_cstr(w, h->member);
+        resp_bulk_cstr(w, "run-id");
+        resp_bulk_cstr(w, h->run);
     } else if (slice_is(word, "adopt") && command->argc == 4) {
         adopt(h, command->argv[2], command->argv[3]);
         resp_ok(w);

@@ -1,0 +1,99 @@
+/* See beacon.h. */
+#include "server/guard/beacon.h"
+#include <stdio.h>
+
+#define LOOK_US       250000
+#define UNWATCHED_US  1000000 /* without a word of any sentinel */
+#define PATIENCE_US   1000000 /* for one call */
+#define WARN_AGAIN_US 60000000
+
+static void on_answer(void *owner, struct slice reply) {
+    struct beacon *b = owner;
+    int64_t now_us = io_now_us(b->caller.io);
+    caller_close(&b->caller);
+    if (reply.ptr == NULL || reply.ptr[0] != '-') return;
+    if (b->warned_us && now_us - b->warned_us < WARN_AGAIN_US) return;
+    char at[IO_ADDR_TEXT_MAX];
+    bool wants_login = resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM");
+    b->warned_us = now_us;
+    log_warning(
+        b->parts.link->log, "No sentinel watches this server, and the one at %s answers: %.*s%s",
+        io_addr_text(&b->caller.addr, at), (int)(reply.len < 300 ? reply.len : 300) - 3, reply.ptr + 1,
+        wants_login ? " ('sentinel-user' and 'sentinel-password' say how this server logs in there)" : "");
+}
+
+static void on_up(void *owner) {
+    struct beacon *b = owner;
+    const struct uplink_parts *link = b->parts.link;
+    const struct repl_conf *conf = link->conf;
+    const char *host = conf->announce_host ? conf->announce_host : conf->source_address;
+    char local[IO_ADDR_TEXT_MAX], port[16];
+    struct io_addr addr;
+    if (host == NULL && caller_local(&b->caller, &addr)) host = io_addr_host(&addr, local);
+    if (host == NULL) return; /* the connection is gone already */
+    snprintf(port, sizeof(port), "%d",
+             conf->announce_port ? conf->announce_port : link->port(link->port_owner));
+    caller_say(&b->caller, on_answer, b, "SENTINEL", "ANNOUNCE", link->terms->group, link->terms->member,
+               host, port, NULL);
+}
+
+static void on_down(void *owner, const char *why, int error) {
+    const struct beacon *b = owner;
+    log_verbose(b->parts.link->log, "A sentinel cannot be told where this server is: %s", why);
+}
+
+static const struct caller_ops caller_ops = {.up = on_up, .down = on_down};
+
+static bool is_watched(const struct beacon *b) {
+    int64_t heard_us = BOARD_GET(b->parts.heartbeat->board.heard_us);
+    return heard_us && io_elapsed_us(b->caller.io) - heard_us < UNWATCHED_US;
+}
+
+static void on_look(struct io_timer *timer) {
+    struct beacon *b = LIST_OWNER(timer, struct beacon, timer);
+    const struct uplink_parts *link = b->parts.link;
+    const struct record *r = b->parts.record;
+    bool managed = repl_terms_exist(link->terms);
+    if (!managed || io_now_us(link->io) - b->caller.began_us >= PATIENCE_US) caller_close(&b->caller);
+    if (!managed) return;
+    beacon_begin(b);
+    if (is_watched(b) || !caller_is_idle(&b->caller) || r->sentinel_count == 0) return;
+    const struct record_sentinel *s = &r->sentinels[b->calls++ % r->sentinel_count];
+    caller_open(&b->caller, s->host, s->port, true, &b->login, link->conf->encrypted ? link->tls : NULL);
+}
+
+/* --- life --- */
+
+void beacon_register_options(struct beacon *b, struct conf *conf) {
+    static const struct conf_option options[] = {
+        CONF_OPT_STRING("sentinel-user", struct beacon, login.user, NULL),
+        CONF_OPT_STRING("sentinel-password", struct beacon, login.password, NULL, .flags = CONF_SENSITIVE),
+    };
+    conf_register(conf, options, CONF_COUNT(options), b, b);
+}
+
+void beacon_init(struct beacon *b, const struct beacon_parts *parts) {
+    b->parts = *parts;
+    resp_pool_init(&b->pool);
+    caller_init(&b->caller, parts->link->io, &b->pool, &caller_ops, b);
+    io_timer_init(&b->timer, on_look);
+}
+
+void beacon_begin(struct beacon *b) {
+    struct io *io = b->caller.io;
+    if (!b->stopped && !io_timer_is_set(&b->timer)) io_timer_set(io, &b->timer, io_now_us(io) + LOOK_US);
+}
+
+bool beacon_stop(struct beacon *b) {
+    if (b->parts.link == NULL) return true;
+    b->stopped = true;
+    io_timer_cancel(b->caller.io, &b->timer);
+    caller_close(&b->caller);
+    return caller_is_quiet(&b->caller);
+}
+
+void beacon_deinit(struct beacon *b) {
+    if (b->parts.link == NULL) return;
+    caller_deinit(&b->caller);
+    resp_pool_deinit(&b->pool);
+}

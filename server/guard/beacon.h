@@ -1,0 +1,41 @@
+/* A managed server that no sentinel watches tells them where it is: it may have another address than the
+ * record knows.
+ *
+ *      nobody watches ─► the next sentinel of the record ─► SENTINEL ANNOUNCE <group> <member> <host> <port>
+ *
+ * That decides nothing. The sentinel connects, asks who is there, and only then changes the record. */
+#ifndef TORC_GUARD_BEACON_H
+#define TORC_GUARD_BEACON_H
+
+#include "common/net/caller.h"
+#include "server/guard/heartbeat.h"
+#include "server/repl/uplink.h"
+
+/* All borrowed. */
+struct beacon_parts {
+    const struct record *record;
+    const struct heartbeat *heartbeat;
+    const struct uplink_parts *link; /* it connects, and names itself, as it does to a primary */
+};
+
+struct beacon {
+    struct beacon_parts parts;
+    struct caller_login login; /* options */
+    struct resp_pool pool;
+    struct caller caller;
+    struct io_timer timer;
+    unsigned calls;    /* so far; sentinels take turns */
+    int64_t warned_us; /* of a refusal; 0: never */
+    bool stopped;
+};
+
+/* Before loading; `b` is zero-initialised and outlives the conf. */
+void beacon_register_options(struct beacon *b, struct conf *conf);
+void beacon_init(struct beacon *b, const struct beacon_parts *parts);
+/* The server is managed: it looks now and then, for as long as that lasts. */
+void beacon_begin(struct beacon *b);
+/* False while a connection is closing. */
+bool beacon_stop(struct beacon *b);
+void beacon_deinit(struct beacon *b);
+
+#endif
