@@ -1,6 +1,7 @@
 #include "sentinel/service.h"
 #include "common/base/clock.h"
 #include "common/base/mem.h"
+#include "sentinel/members/own_address.h"
 #include "sentinel/members/shared.h"
 #include <stdio.h>
 #include <unistd.h>
@@ -38,7 +39,8 @@ static void stored(void *owner, bool ok) {
 static void tell(void *owner, const char *id, const char *host, uint16_t port, struct slice message) {
     struct service *s = owner;
     if (s->stopping) return; /* else it would meet others again */
-    if (host[0]) peers_meet(&s->peers, slice_of(id), slice_of(host), port);
+    if (host[0] && peers_find(&s->peers, slice_of(id)) == NULL)
+        peers_meet(&s->peers, slice_of(id), slice_of(host), port);
     if (id[0])
         peers_send(&s->peers, id, message);
     else
@@ -75,9 +77,7 @@ static void recorded(void *owner, const struct record *before, const struct reco
     buf_printf(&version, "%llu", (unsigned long long)now->version);
     clients_publish(&s->clients, SLICE("+record"), buf_slice(&version)); /* proxies ask for it then */
     buf_deinit(&version);
-    for (unsigned i = 0; i < now->sentinel_count; i++)
-        peers_meet(&s->peers, slice_of(now->sentinels[i].id), slice_of(now->sentinels[i].host),
-                   now->sentinels[i].port);
+    peers_record(&s->peers, before, now);
     roster_record(&s->roster, before, now);
     for (unsigned i = 0; i < now->group_count; i++) {
         const struct record_group *g = &now->groups[i],
@@ -155,9 +155,25 @@ static void peer_judged(void *owner, struct peer *p) {
 
 static const struct peers_ops peers_ops = {peer_met, peer_judged};
 
+/* --- where we are --- */
+
+static void be_at(struct service *s, const char *host) {
+    snprintf(s->peers.address, sizeof(s->peers.address), "%s", host);
+    s->peers.port = (uint16_t)options_port_for_others(&s->options);
+    controller_move(s->controller, s->peers.address, s->peers.port);
+}
+
+static void locate(struct service *s) {
+    char host[LOOKUP_HOST_MAX + 1];
+    s->located = own_address_find(&s->roster, host);
+    if (s->located) be_at(s, host);
+}
+
 /* --- servers --- */
 
 static void server_up(void *owner, struct server *s) {
+    struct service *service = LIST_OWNER(owner, struct service, founding);
+    if (!service->located) locate(service);
     founding_up(owner, s);
 }
 static void server_heard(void *owner, struct server *s, struct slice hello) {
@@ -199,6 +215,7 @@ static void on_tick(struct io_timer *timer) {
     if (s->stopping) return;
     founding_tend(&s->founding);
     if (!second) return;
+    locate(s);
     clients_tend(&s->clients);
     tls_look_at_files(&s->options.tls);
     scripts_tend(&s->events.scripts);
@@ -221,38 +238,15 @@ static void rewrite(struct service *s) {
     buf_deinit(&text);
 }
 
-/* --- where we are --- */
-
-/* As the servers of a group see it. */
-static bool address_toward(const char *other, char *host) {
-    struct io_addr there, here;
-    if (io_addr_resolve(&there, other, 6379) != 0 || !io_addr_toward(&there, &here)) return false;
-    io_addr_host(&here, host);
-    return true;
-}
-
-static void own_address(struct service *s, char *host) {
-    const struct settings *settings = &s->options.settings;
-    snprintf(host, LOOKUP_HOST_MAX + 1, "%s", settings->announce_ip ? settings->announce_ip : "127.0.0.1");
-    if (settings->announce_ip) return;
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&settings->groups)
-    if (address_toward(LIST_OWNER(at, struct group_settings, link)->host, host)) return;
-    if (settings->count)
-        log_warning(&s->log,
-                    "There is no way to any server, so others are told that this sentinel is at %s. "
-                    "'sentinel announce-ip' tells another address",
-                    host);
-}
+/* --- life --- */
 
 static bool create_controller(struct service *s) {
     struct buf state = {0}, error = {0};
-    char host[LOOKUP_HOST_MAX + 1];
     const struct options *o = &s->options;
     uint16_t port = (uint16_t)options_port_for_others(o);
-    own_address(s, host);
     bool ok = store_open(&s->store, s->io, &s->log, ".", options_port(o), &state, stored, s);
     if (ok) {
-        s->controller = controller_create(&controller_ops, s, buf_slice(&state), host, port,
+        s->controller = controller_create(&controller_ops, s, buf_slice(&state), "127.0.0.1", port,
                                           rng_next(&s->rng), io_now_us(s->io), &error);
         if (s->controller == NULL)
             log_warning(&s->log,
@@ -262,16 +256,16 @@ static bool create_controller(struct service *s) {
     }
     if (s->controller) {
         memcpy(s->peers.id, controller_id(s->controller), SENTINEL_ID_LEN + 1);
-        snprintf(s->peers.address, sizeof(s->peers.address), "%s", host);
-        s->peers.port = port;
+        const struct record_sentinel *last =
+            record_sentinel(controller_record(s->controller), slice_of(s->peers.id));
+        be_at(s, last ? last->host : "127.0.0.1");
+        locate(s);
         log_notice(&s->log, "Sentinel ID is %s", s->peers.id);
     }
     buf_deinit(&state);
     buf_deinit(&error);
     return s->controller != NULL;
 }
-
-/* --- life --- */
 
 bool service_start(struct service *s) {
     char error[160];

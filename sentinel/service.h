@@ -33,6 +33,7 @@ struct service {
     bool state_waits;
     char run_id[41];
     int64_t started_us, ticked_us;
+    bool located; /* it knows its own address */
     bool stopping;
 };
 

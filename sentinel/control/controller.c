@@ -373,8 +373,7 @@ struct controller *controller_create(const struct controller_ops *ops, void *own
     c->ops = ops;
     c->owner = owner;
     c->now_us = c->started_us = c->swept_us = now_us;
-    c->port = port;
-    snprintf(c->host, sizeof(c->host), "%s", host);
+    controller_move(c, host, port);
     rng_seed(&c->rng, seed);
     map_init(&c->members, rng_next(&c->rng));
     if (state.len == 0) {
@@ -419,6 +418,11 @@ void controller_destroy(struct controller **c) {
 
 const char *controller_id(const struct controller *c) {
     return register_id(c->part);
+}
+
+void controller_move(struct controller *c, const char *host, uint16_t port) {
+    snprintf(c->host, sizeof(c->host), "%s", host);
+    c->port = port;
 }
 
 void controller_founding(const struct controller *c, struct buf *text) {

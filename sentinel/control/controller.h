@@ -54,6 +54,9 @@ struct controller *controller_create(const struct controller_ops *ops, void *own
 void controller_destroy(struct controller **c);
 const char *controller_id(const struct controller *c);
 
+/* Others reach it there from now on; the record follows. */
+void controller_move(struct controller *c, const char *host, uint16_t port);
+
 /* Begins a deployment with this record: its own founding text, which controller_founding makes, after the
  * primary that is monitored has kept it (GUARD FOUND answers the same text). False: it belongs to one. */
 void controller_founding(const struct controller *c, struct buf *text);

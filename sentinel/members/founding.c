@@ -93,7 +93,9 @@ void founding_heard(struct founding *f, struct server *s, struct slice hello) {
     int64_t port;
     if (!num_parse_int64(digits.ptr, digits.len, &port) || port < 1 || port > 65535) return;
     struct peer *p = peers_meet(f->peers, id, host, (uint16_t)port);
-    if (p && slice_is(hello, "1") && !is_member(f)) join(f, p->host, p->port);
+    if (p == NULL || is_member(f)) return;
+    p->heard_us = io_now_us(f->peers->io); /* it may be the one to found, though it cannot be reached yet */
+    if (slice_is(hello, "1")) join(f, p->host, p->port);
 }
 
 static void say_hello(struct founding *f) {

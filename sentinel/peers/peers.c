@@ -58,6 +58,7 @@ static void answered(void *owner, struct slice reply) {
             "'sentinel sentinel-user' and 'sentinel sentinel-pass'",
             p->host, p->port, slice_shown(reply) - 2, reply.ptr);
     p->refuses = refuses;
+    p->reached_us = io_now_us(p->peers->io);
 }
 
 static void send_to(struct peers *ps, struct peer *p, struct slice message) {
@@ -133,19 +134,31 @@ struct peer *peers_meet(struct peers *ps, struct slice id, struct slice host, ui
     return p;
 }
 
-void peers_forget(struct peers *ps, struct peer *p) {
+static void forget(struct peers *ps, struct peer *p) {
     if (p->leaving) return;
     p->leaving = true;
     if (p->id[0]) ps->count--;
     caller_close(&p->caller);
 }
 
+void peers_record(struct peers *ps, const struct record *before, const struct record *now) {
+    for (unsigned i = 0; i < before->sentinel_count; i++) {
+        struct slice id = slice_of(before->sentinels[i].id);
+        struct peer *p = peers_find(ps, id);
+        if (p && record_sentinel(now, id) == NULL) forget(ps, p);
+    }
+    for (unsigned i = 0; i < now->sentinel_count; i++) {
+        const struct record_sentinel *s = &now->sentinels[i], *was = record_sentinel(before, slice_of(s->id));
+        if (was == NULL || was->port != s->port || strcmp(was->host, s->host) != 0)
+            peers_meet(ps, slice_of(s->id), slice_of(s->host), s->port);
+    }
+}
+
 /* --- time --- */
 
 static void judge(struct peer *p, int64_t now_us) {
-    int64_t silent_since_us = p->asked_us ? p->asked_us : p->tried_us;
-    bool up_now = caller_is_up(&p->caller);
-    bool silent = (!up_now || p->asked_us) && now_us - silent_since_us > SILENT_MS * 1000;
+    if (caller_is_up(&p->caller) && p->asked_us == 0 && !p->down) p->reached_us = now_us;
+    bool silent = now_us - p->reached_us > SILENT_MS * 1000;
     bool is_down = (silent || p->refuses) && now_us - p->heard_us > SILENT_MS * 1000 &&
                    now_us - p->since_us > SILENT_MS * 1000;
     if (is_down == p->down || p->id[0] == '\0') return;
@@ -180,7 +193,7 @@ void peers_tend(struct peers *ps) {
 
 void peers_close(struct peers *ps) {
     LIST_FOR(at, next, &ps->all)
-    peers_forget(ps, LIST_OWNER(at, struct peer, link));
+    forget(ps, LIST_OWNER(at, struct peer, link));
 }
 
 bool peers_drained(const struct peers *ps) {

@@ -10,6 +10,7 @@
 
 #include "common/base/log.h"
 #include "common/net/caller.h"
+#include "common/record/record.h"
 #include "sentinel/watch/settings.h"
 
 struct peers;
@@ -23,6 +24,7 @@ struct peer {
     struct caller caller;
     int64_t since_us, tried_us, heard_us; /* heard_us: its last message; 0: none yet */
     int64_t asked_us;                     /* the oldest message that it has not answered; 0: all are */
+    int64_t reached_us;                   /* when it last answered, or was connected and owed no answer */
     bool down;
     bool refuses; /* what it answers is an error: it wants a login */
     bool leaving;
@@ -56,7 +58,8 @@ bool peers_drained(const struct peers *ps);
 /* Notes where a sentinel is. Ours is left out. */
 struct peer *peers_meet(struct peers *ps, struct slice id, struct slice host, uint16_t port);
 struct peer *peers_find(const struct peers *ps, struct slice id); /* NULL: never met */
-void peers_forget(struct peers *ps, struct peer *p);
+/* What changed in the record. The rest of it may be older than what a sentinel said of itself. */
+void peers_record(struct peers *ps, const struct record *before, const struct record *now);
 void peers_send(struct peers *ps, const char *id, struct slice message);
 /* To whoever is there. */
 void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct slice message);

@@ -1,0 +1,23 @@
+/* See own_address.h. */
+#include "sentinel/members/own_address.h"
+#include <stdio.h>
+
+/* A server on loopback tells nothing of how other machines get here, so it counts only where there is no
+ * other. */
+bool own_address_find(const struct roster *r, char *host) {
+    bool found = false;
+    if (r->settings->announce_ip) {
+        snprintf(host, LOOKUP_HOST_MAX + 1, "%s", r->settings->announce_ip);
+        return true;
+    }
+    for (struct link *at = r->servers.next; at != &r->servers; at = at->next) {
+        const struct io_addr *there = &LIST_OWNER(at, struct server, link)->commands.addr;
+        struct io_addr here;
+        if (there->len == 0 || (found && io_addr_is_loopback(there)) || !io_addr_toward(there, &here))
+            continue;
+        io_addr_host(&here, host);
+        found = true;
+        if (!io_addr_is_loopback(there)) break;
+    }
+    return found;
+}
