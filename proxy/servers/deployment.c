@@ -10,7 +10,7 @@
 
 struct deployment {
     struct servers *servers;
-    uint64_t version; /* of what was proposed last */
+    struct record last; /* of what was proposed last, only its version and sentinels */
     struct io_job job;
     struct buf path, text; /* of the file, and what it gets */
     struct conf_error error;
@@ -31,8 +31,9 @@ struct news {
     struct logger *log;
 };
 
-static void put_address(const struct record_member *m, char out[TOPOLOGY_TEXT_MAX + 1]) {
-    snprintf(out, TOPOLOGY_TEXT_MAX + 1, strchr(m->host, ':') ? "[%s]:%u" : "%s:%u", m->host, m->port);
+static void put_address(const char *host, uint16_t port, char out[TOPOLOGY_TEXT_MAX + 1]) {
+    snprintf(out, TOPOLOGY_TEXT_MAX + 1, strchr(host, ':') ? "[%.*s]:%u" : "%.*s:%u", TOPOLOGY_TEXT_MAX - 8,
+             host, port);
 }
 
 static void put_slots(const struct record *r, unsigned group, struct buf *out) {
@@ -55,10 +56,10 @@ static void set_members(struct topology *map, const struct record_group *g) {
     const struct record_member *lead = record_primary(g);
     unsigned count = 0;
     if (lead == NULL) return;
-    put_address(lead, primary);
+    put_address(lead->host, lead->port, primary);
     for (unsigned i = 0; i < g->member_count && count < TOPOLOGY_REPLICAS_MAX; i++) {
         if (&g->members[i] == lead || g->members[i].away) continue;
-        put_address(&g->members[i], at[count]);
+        put_address(g->members[i].host, g->members[i].port, at[count]);
         replicas[count] = at[count];
         count++;
     }
@@ -109,10 +110,11 @@ static void known(struct proposal *p) {
     mem_free_sized(news, sizeof(*news));
 }
 
-static bool propose(struct deployment *d, struct slice text) {
+/* `configured`: the options name who told it. Any other address may be that of another deployment by now. */
+static bool propose(struct deployment *d, struct slice text, bool configured) {
     struct thread *t = d->servers->thread;
     struct buf why = {0};
-    if (record_version(text) <= d->version) return false;
+    if (record_version(text) <= d->last.version) return false;
     struct news *news = mem_zalloc(sizeof(*news));
     news->proposal.apply = apply;
     news->proposal.known = known;
@@ -123,9 +125,15 @@ static bool propose(struct deployment *d, struct slice text) {
         buf_deinit(&why);
         return false;
     }
-    if (d->version == 0)
+    if (!configured && !record_is_related(&news->record, &d->last)) {
+        known(&news->proposal);
+        return false;
+    }
+    if (d->last.version == 0)
         log_notice(t->log, "The sentinels tell of %u groups of servers", news->record.group_count);
-    d->version = news->record.version;
+    d->last.version = news->record.version;
+    d->last.sentinel_count = news->record.sentinel_count;
+    memcpy(d->last.sentinels, news->record.sentinels, sizeof(d->last.sentinels));
     publisher_propose(d->servers, &news->proposal);
     return true;
 }
@@ -170,7 +178,7 @@ static void load(struct deployment *d) {
     struct buf text = {0};
     bool absent = false;
     if (conf_file_read(&conf_posix_files, d->path.ptr, &text, &absent, &d->error))
-        propose(d, buf_slice(&text));
+        propose(d, buf_slice(&text), true);
     else if (!absent)
         log_warning(d->servers->thread->log, "%s cannot be read: %s", d->path.ptr, d->error.text);
     buf_deinit(&text);
@@ -184,17 +192,26 @@ static void came(struct request *r) {
     const char *at = r->reply.ptr;
     if (d->servers->thread->closing || r->reply.len == 0) return;
     if (!resp_token_next(&at, r->reply.ptr + r->reply.len, &text)) return;
-    if (text.type == '$' && !text.null && propose(d, text.text)) keep(d, text.text);
-    if (text.type == '-' && d->version == 0)
+    if (text.type == '$' && !text.null && propose(d, text.text, r->part)) keep(d, text.text);
+    if (text.type == '-' && d->last.version == 0)
         log_verbose(d->servers->thread->log,
                     "A sentinel tells no record: %.*s. Those of Redis have none: name the "
                     "shards then",
                     slice_shown(text.text), text.text.ptr);
 }
 
-void deployment_ask(struct deployment *d, struct backend *b) {
-    backend_send_words(b, request_new(d->servers->thread, NULL, came, d),
-                       (struct slice[]){SLICE("SENTINEL"), SLICE("RECORD")}, 2);
+void deployment_ask(struct deployment *d, struct backend *b, bool configured) {
+    struct request *r = request_new(d->servers->thread, NULL, came, d);
+    r->part = configured;
+    backend_send_words(b, r, (struct slice[]){SLICE("SENTINEL"), SLICE("RECORD")}, 2);
+}
+
+void deployment_add_sentinels(const struct deployment *d, struct buf *list) {
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    for (unsigned i = 0; i < d->last.sentinel_count; i++) {
+        put_address(d->last.sentinels[i].host, d->last.sentinels[i].port, at);
+        buf_printf(list, ",%s", at);
+    }
 }
 
 /* --- life --- */

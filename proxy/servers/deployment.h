@@ -17,7 +17,9 @@ void deployment_destroy(struct deployment **d);
 bool deployment_drained(const struct deployment *d);
 /* The options of now ask for it. */
 bool deployment_wanted(const struct deployment *d);
-/* Asks one sentinel. */
-void deployment_ask(struct deployment *d, struct backend *b);
+/* Asks one sentinel: one that the options name, or one that only the record does. */
+void deployment_ask(struct deployment *d, struct backend *b, bool configured);
+/* Appends ",host:port" for each sentinel of the record: they move, and are replaced. */
+void deployment_add_sentinels(const struct deployment *d, struct buf *list);
 
 #endif

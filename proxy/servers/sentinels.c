@@ -198,15 +198,28 @@ static void ask(struct sentinel *of, const char *group) {
                            (struct slice[]){SLICE("SENTINEL"), slice_of(parts[i].word), slice_of(group)}, 3);
 }
 
+static bool is_named(const char *sentinels, const char *at) {
+    char one[TOPOLOGY_TEXT_MAX + 1];
+    while (proxy_options_next_sentinel(&sentinels, one))
+        if (strcmp(one, at) == 0) return true;
+    return false;
+}
+
+static void ask_for_record(struct sentinel *of) {
+    struct upstream *u = of->upstream;
+    struct backend *b = backend_shared(u, 0, 2);
+    if (b) deployment_ask(of->all->deployment, b, is_named(u->thread->conf->sentinels, u->at));
+}
+
+/* Where there is a record nothing else is believed: a sentinel that is behind would take the map back. */
 static void ask_all(struct sentinels *all) {
     all->asked_us = io_now_us(all->servers->thread->io);
-    for (unsigned i = 0; i < all->count && deployment_wanted(all->deployment); i++) {
-        struct backend *b = backend_shared(all->of[i]->upstream, 0, 2);
-        if (b) deployment_ask(all->deployment, b);
-    }
     for (unsigned i = 0; i < all->count; i++)
-        for (unsigned k = 0; k < all->group_count; k++)
-            ask(all->of[i], all->groups[k].name);
+        if (deployment_wanted(all->deployment))
+            ask_for_record(all->of[i]);
+        else
+            for (unsigned k = 0; k < all->group_count; k++)
+                ask(all->of[i], all->groups[k].name);
 }
 
 /* --- listening --- */
@@ -236,13 +249,6 @@ static void listen_to(struct sentinel *of) {
 
 /* --- which there are --- */
 
-static bool is_named(const char *sentinels, const char *at) {
-    char one[TOPOLOGY_TEXT_MAX + 1];
-    while (proxy_options_next_sentinel(&sentinels, one))
-        if (strcmp(one, at) == 0) return true;
-    return false;
-}
-
 static bool is_known(const struct sentinels *all, const char *at) {
     for (unsigned i = 0; i < all->count; i++)
         if (strcmp(all->of[i]->upstream->at, at) == 0) return true;
@@ -259,9 +265,8 @@ static void let_go(struct sentinels *all, unsigned i) {
     all->of[i] = all->of[--all->count];
 }
 
-static void take_sentinels(struct sentinels *all, bool wanted) {
+static void take_sentinels(struct sentinels *all, const char *rest) {
     struct thread *t = all->servers->thread;
-    const char *rest = wanted ? t->conf->sentinels : NULL;
     char at[TOPOLOGY_TEXT_MAX + 1];
     for (unsigned i = 0; i < all->count && all->leaving_count < SENTINELS_MAX;)
         if (is_named(rest, all->of[i]->upstream->at))
@@ -269,7 +274,7 @@ static void take_sentinels(struct sentinels *all, bool wanted) {
         else
             let_go(all, i);
     while (all->count < SENTINELS_MAX && proxy_options_next_sentinel(&rest, at)) {
-        if (is_known(all, at)) continue;
+        if (at[0] == '\0' || is_known(all, at)) continue;
         struct sentinel *of = all->of[all->count++] = mem_zalloc(sizeof(*of));
         of->all = all;
         of->upstream = upstream_create(t, &all->servers->traffic, at, "");
@@ -282,6 +287,16 @@ static void take_sentinels(struct sentinels *all, bool wanted) {
         } else {
             i++;
         }
+}
+
+static void choose_sentinels(struct sentinels *all) {
+    const char *configured = all->servers->thread->conf->sentinels;
+    bool by_record = deployment_wanted(all->deployment);
+    struct buf list = {0};
+    if (configured && (by_record || all->group_count)) buf_append_str(&list, configured);
+    if (by_record) deployment_add_sentinels(all->deployment, &list);
+    take_sentinels(all, buf_cstr(&list));
+    buf_deinit(&list);
 }
 
 static void take_groups(struct sentinels *all) {
@@ -307,7 +322,7 @@ void sentinels_tend(struct sentinels *all, int64_t now_us) {
         backends_expire(all->of[i]->upstream, now_us);
     if (all->asked_us && now_us - all->asked_us < ASK_US) return;
     take_groups(all);
-    take_sentinels(all, all->group_count > 0 || deployment_wanted(all->deployment));
+    choose_sentinels(all);
     for (unsigned i = 0; i < all->count; i++)
         listen_to(all->of[i]);
     ask_all(all);
