@@ -1,5 +1,6 @@
 """A group of servers, three sentinels and a proxy that knows nothing but them; and clients that count."""
 import os
+import subprocess
 import sys
 import threading
 import time
@@ -34,13 +35,27 @@ class Deployment:
         for port in self.ports[1:]:
             self.client(port).replicaof(self.host(self.ports[0]), self.ports[0])
         self.sentinels = {port: self.start_sentinel(port) for port in self.sentinel_ports}
+        self.found()
         wait_until(self.is_whole, "the sentinels know each other and all servers")
         self.proxy = self.start("proxy", "torc-proxy", self.port, "--threads", "2", "--sentinels", self.addresses())
         wait_until(self.takes_writes, "the proxy serves the group")
 
+    def found(self):
+        """What it takes to make a deployment of them, beyond their options."""
+
+    def ctl(self, *words, answer=""):
+        """(exit code, output) of torc-ctl."""
+        done = subprocess.run([os.path.join(self.build, "torc-ctl"), "-s", self.addresses(), *words], input=answer, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=2 * PATIENCE_S, check=False)
+        return done.returncode, done.stdout
+
     def host(self, port):
         """Where the process of this port is."""
         return "127.0.0.1"
+
+    def bound(self, port):
+        """Where it listens."""
+        return self.host(port)
 
     def under(self, port):
         """Words before its command."""
@@ -56,7 +71,7 @@ class Deployment:
     def start(self, name, program, port, *options):
         folder = os.path.join(self.folder, name)
         os.makedirs(folder, exist_ok=True)
-        command = [os.path.join(self.build, program), "--port", str(port), "--bind", self.host(port)]
+        command = [os.path.join(self.build, program), "--port", str(port), "--bind", self.bound(port)]
         if program != self.other:
             command += ["--io-engine", self.engine]
         if program == "torc-proxy":
