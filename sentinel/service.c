@@ -47,6 +47,12 @@ static void tell(void *owner, const char *id, const char *host, uint16_t port, s
         peers_send_to(&s->peers, host, port, message);
 }
 
+static void tell_peer(struct service *s, enum log_level level, const char *name, const struct peer *p,
+                      const struct group_settings *g) {
+    event_say(&s->events, level, name, g->name, "sentinel %s %s %u @ %s %s %u", p->id, p->host, p->port,
+              g->name, g->host, g->port);
+}
+
 /* A group has another primary. One of Redis leads only once it was told to: clients hear of it then. */
 static void switch_primary(struct service *s, const struct record_group *g) {
     struct group_settings *settings = settings_find(&s->options.settings, slice_of(g->name));
@@ -56,13 +62,19 @@ static void switch_primary(struct service *s, const struct record_group *g) {
         return;
     const struct server *server = roster_find(&s->roster, to->id);
     if (server && server->kind == SERVER_REDIS && server->said.role != ROLE_PRIMARY) return;
-    event_switched(&s->events, g, settings, to);
+    const char *promoter = controller_promoter(s->controller, g->name);
+    const struct peer *p = peers_find(&s->peers, slice_of(promoter));
+    if (p) tell_peer(s, LOG_LEVEL_WARNING, "+config-update-from", p, settings);
+    event_switched(&s->events, g, settings, to, strcmp(promoter, s->peers.id) == 0);
     settings_move(settings, to->host, to->port);
     s->desk.rewrites = true;
 }
 
-static void tell_members(struct service *s, const struct record_group *old, const struct record_group *g) {
-    if (old == NULL) event_tell(&s->events, "+monitor", g, NULL, "");
+static void tell_members(struct service *s, const struct record_group *old, const struct record_group *g,
+                         int quorum) {
+    char more[24];
+    snprintf(more, sizeof(more), "quorum %d", quorum);
+    if (old == NULL) event_tell(&s->events, "+monitor", g, NULL, more);
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct record_member *m = &g->members[i];
         bool known = old && record_member(old, slice_of(m->id));
@@ -84,7 +96,7 @@ static void recorded(void *owner, const struct record *before, const struct reco
                                   *old = record_group_near(before, slice_of(g->name), i);
         struct group_settings *settings = settings_find(&s->options.settings, slice_of(g->name));
         if (settings == NULL) continue;
-        tell_members(s, old, g);
+        tell_members(s, old, g, settings->quorum);
         if (shared_take(&s->roster, settings, g)) s->desk.rewrites = true;
         if (old && old->epoch != g->epoch)
             event_say(&s->events, LOG_LEVEL_NOTICE, "+new-epoch", g->name, "%llu",
@@ -111,15 +123,14 @@ static void happened(void *owner, const char *name, const struct record_group *g
                      const struct record_member *m, const char *more) {
     struct service *s = owner;
     if (g == NULL) {
-        log_warning(&s->log, "%s %s", name, more);
+        event_say(&s->events, LOG_LEVEL_WARNING, name, NULL, "%s", more);
         return;
     }
-    bool begins = strcmp(name, "+try-failover") == 0, ends = strcmp(name, "+failover-end") == 0;
+    bool begins = strcmp(name, "+elected-leader") == 0, ends = strcmp(name, "+promoted-slave") == 0;
     if ((begins && s->events.dies_at_begin) || (ends && s->events.dies_at_end)) {
         log_warning(&s->log, "Simulated failure: this sentinel ends now");
         _exit(99);
     }
-    if (strcmp(name, "+switch-master") == 0) return; /* told from the record, in words of its own */
     event_tell(&s->events, name, g, m, more);
     if (strcmp(name, "+sdown") == 0 && m == record_primary(g)) roster_ask_soon(&s->roster, g->name);
 }
@@ -135,25 +146,31 @@ static const struct controller_ops controller_ops = {.store = store_state,
 
 /* --- other sentinels --- */
 
-static void peer_met(void *owner, struct peer *p) {
-    struct service *s = owner;
+/* Each sentinel watches all groups. */
+static void tell_groups(struct service *s, enum log_level level, const char *name, const struct peer *p) {
     LIST_FOR(at, next, &s->options.settings.groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
-        event_say(&s->events, LOG_LEVEL_NOTICE, "+sentinel", g->name, "sentinel %s %s %u @ %s %s %u", p->id,
-                  p->host, p->port, g->name, g->host, g->port);
+        tell_peer(s, level, name, p, LIST_OWNER(at, struct group_settings, link));
     }
+}
+
+static void peer_met(void *owner, struct peer *p) {
+    tell_groups(owner, LOG_LEVEL_NOTICE, "+sentinel", p);
 }
 
 static void peer_judged(void *owner, struct peer *p) {
+    tell_groups(owner, LOG_LEVEL_WARNING, p->down ? "+sdown" : "-sdown", p);
+}
+
+static void peer_moved(void *owner, struct peer *p) {
     struct service *s = owner;
     LIST_FOR(at, next, &s->options.settings.groups) {
         const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
-        event_say(&s->events, LOG_LEVEL_WARNING, p->down ? "+sdown" : "-sdown", g->name,
-                  "sentinel %s %s %u @ %s %s %u", p->id, p->host, p->port, g->name, g->host, g->port);
+        event_say(&s->events, LOG_LEVEL_NOTICE, "+sentinel-address-switch", g->name,
+                  "master %s %s %u ip %s port %u for %s", g->name, g->host, g->port, p->host, p->port, p->id);
     }
 }
 
-static const struct peers_ops peers_ops = {peer_met, peer_judged};
+static const struct peers_ops peers_ops = {peer_met, peer_judged, peer_moved};
 
 /* --- where we are --- */
 
@@ -283,7 +300,7 @@ bool service_start(struct service *s) {
     clients_init(&s->clients, s->io, &s->log, &s->options.clients, &s->options.tls, &s->options.users,
                  command_run, &s->desk);
     s->events = (struct events){.log = &s->log, .clients = &s->clients, .settings = &s->options.settings};
-    scripts_init(&s->events.scripts, s->io, &s->log);
+    scripts_init(&s->events.scripts, s->io, &s->log, &s->clients);
     roster_init(&s->roster,
                 &(struct roster_parts){.io = s->io, .log = &s->log, .pool = &s->clients.pool, .rng = &s->rng},
                 &s->options.settings, &roster_ops, &s->founding);

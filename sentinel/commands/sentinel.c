@@ -210,8 +210,9 @@ static void cmd_set(struct call *call) {
         }
         shared |= shared_is(option);
         if (slice_is(option, "auth-pass") || slice_is(option, "auth-user")) roster_login_again(d->roster, g);
-        event_say(d->events, LOG_LEVEL_WARNING, "+set", g->name, "master %s %s %u %.*s %s", g->name, g->host,
-                  g->port, slice_shown(option), option.ptr, slice_is(option, "auth-pass") ? "******" : "set");
+        if (slice_is(option, "auth-pass")) value = SLICE("******");
+        event_say(d->events, LOG_LEVEL_WARNING, "+set", g->name, "master %s %s %u %.*s %.*s", g->name,
+                  g->host, g->port, slice_shown(option), option.ptr, slice_shown(value), value.ptr);
     }
     if (shared) shared_set(d->roster, g);
     d->rewrites = true;

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
+#include <stdio.h>
 
 #define REST_US   10000 /* doubled with each one more */
 #define STREAK_US 10000000
@@ -42,7 +43,7 @@ static void begin(struct controller *c, struct watched_group *w, enum failover_k
         sights[i] = w->members[i]->sight;
         if (w->members[i]->down) sights[i].state = MEMBER_SILENT;
     }
-    c->ops->event(c->owner, "+try-failover", g, record_primary(g), "");
+    report_begin(c, w);
     w->failover =
         failover_create(kind, &c->record, g, sights, target, register_in_force_since(c->part), c->now_us);
     mem_free(sights);
@@ -88,8 +89,7 @@ static void step(struct controller *c, struct watched_group *w, const struct fai
         break;
     }
     case FAILOVER_OUT_END:
-        c->ops->event(c->owner, out->why ? "-failover-abort" : "+failover-end", g, record_primary(g),
-                      out->why ? out->why : "");
+        if (out->why) c->ops->event(c->owner, "-failover-abort", g, record_primary(g), out->why);
         conduct_end(w);
         rest(c, w);
         break;
@@ -107,6 +107,7 @@ void conduct(struct controller *c, struct watched_group *w) {
     }
     if (c->now_us >= failover_wakes_at(w->failover)) failover_tick(w->failover, c->now_us);
     if (w->down_since_us == 0 && !w->ordered) failover_confirm(w->failover, c->now_us);
+    report_steps(c, w);
     while (w->failover && failover_next(w->failover, &out))
         step(c, w, &out);
 }
@@ -118,6 +119,9 @@ void conduct_refuse(struct controller *c, struct watched_group *w, const char *f
         w->refused = epoch;
         w->refused_us = c->now_us;
         c->changed++;
+        char vote[RECORD_ID_LEN + 24];
+        snprintf(vote, sizeof(vote), "%s %llu", from, (unsigned long long)epoch);
+        c->ops->event(c->owner, "+vote-for-leader", NULL, NULL, vote);
     }
     bool is_open = epoch > watch_record_group(c, w)->epoch;
     if (is_open && strcmp(from, controller_id(c)) != 0) w->others_us = c->now_us + OTHERS_US;

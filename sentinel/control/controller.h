@@ -38,7 +38,7 @@ struct controller_ops {
                    uint16_t port);
 
     /* Events by the names of Redis Sentinel (+sdown, -sdown, +odown, +try-failover …), and
-     * those for the log. `m` NULL: of the whole group. `more` has what follows the usual words; "": nothing.
+     * those for the log. `g` NULL: of no group. `more` has what follows the usual words; "": nothing.
      */
     void (*event)(void *owner, const char *name, const struct record_group *g, const struct record_member *m,
                   const char *more);
@@ -114,6 +114,8 @@ int64_t controller_heard_at(const struct controller *c, const char *member_id); 
 bool controller_is_down(const struct controller *c, const char *member_id);     /* as this sentinel sees it */
 bool controller_agreed_down(const struct controller *c, const char *group); /* its primary, by the quorum */
 bool controller_in_failover(const struct controller *c, const char *group);
+/* The sentinel whose proposal made its primary; "": that is not known. */
+const char *controller_promoter(const struct controller *c, const char *group);
 /* Whether a majority of sentinels was heard from lately. */
 bool controller_has_majority(const struct controller *c);
 

@@ -3,7 +3,8 @@
  *      controller.c   life, the stored state, messages between sentinels
  *      ledger.c       changes of the record: those that wait are made together
  *      watch.c        what is seen of members, who is down, what they are to be told
- *      conduct.c      failovers: when one begins, what it asks for, how it ends */
+ *      conduct.c      failovers: when one begins, what it asks for, how it ends
+ *      report.c       the events that tell of them */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H
 
@@ -11,6 +12,8 @@
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/register/register.h"
+
+enum reconf { RECONF_DUE, RECONF_SENT, RECONF_IN_PROGRESS, RECONF_DONE };
 
 struct watched_member {
     char id[RECORD_ID_LEN + 1];
@@ -22,14 +25,27 @@ struct watched_member {
     int64_t
         wrong_us; /* since when it is not as the record says, or the record not as it is; 0: all is well */
     bool heard, down;
+    enum reconf reconf; /* what was told of its way to the new primary */
+};
+
+/* What was told of a group's latest failover. */
+struct report {
+    enum failover_stage stage;
+    int64_t stuck_us; /* when it is told that it does not get on */
+    enum { AWAITS_NOBODY, AWAITS_PRIMARY, AWAITS_REPLICAS } awaits;
+    char former[RECORD_ID_LEN + 1];   /* the primary before */
+    char promoter[RECORD_ID_LEN + 1]; /* the sentinel whose proposal was chosen */
 };
 
 struct watched_group {
     char name[RECORD_NAME_MAX + 1];
     struct watched_member **members; /* owned, in the record's order */
     unsigned member_count;
-    uint64_t needs; /* the version of the record that its members must have */
-    int64_t down_after_us, told_us;
+    uint64_t needs;                    /* the version of the record that its members must have */
+    int64_t down_after_us, timeout_us; /* its settings */
+    int64_t told_us;
+    int64_t promoted_us; /* when its epoch was heard of */
+    struct report report;
     unsigned quorum;
     uint64_t refused; /* primaries below are renewed no more; stored */
     int64_t refused_us, renewed_us;
@@ -119,6 +135,9 @@ struct watched_group *watch_group(const struct controller *c, const char *name);
 void watch_vote(struct controller *c, struct watched_group *w, const char *from, uint64_t epoch);
 const struct record_group *watch_record_group(const struct controller *c, const struct watched_group *w);
 struct watched_member *watch_primary(const struct controller *c, const struct watched_group *w);
+/* Whether a real Redis follows somebody else than the record says. */
+bool watch_is_astray(const struct controller *c, const struct watched_group *w,
+                     const struct watched_member *m);
 /* How long this sentinel lets others go first, so that mostly one does what all could do. */
 int64_t watch_turn_us(const struct controller *c);
 
@@ -130,5 +149,15 @@ void conduct_refuse(struct controller *c, struct watched_group *w, const char *f
 void conduct_next_epoch(struct watched_group *w, const struct record_group *before,
                         const struct record_group *now);
 void conduct_end(struct watched_group *w);
+
+/* A failover begins here; it may have got further; the record has the next epoch; members may have followed
+ * that. */
+void report_begin(struct controller *c, struct watched_group *w);
+void report_steps(struct controller *c, struct watched_group *w);
+void report_promotion(struct controller *c, struct watched_group *w, const char *former);
+void report_aftermath(struct controller *c, struct watched_group *w);
+/* Before a member's sight is replaced by the next. */
+void report_sight(struct controller *c, struct watched_group *w, const struct watched_member *m,
+                  const struct member_sight *next);
 
 #endif

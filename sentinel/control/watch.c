@@ -10,6 +10,7 @@
 
 #define SWEEP_US      25000
 #define DOWN_AFTER_MS 300
+#define TIMEOUT_MS    180000
 #define PUSH_AGAIN_US 1000000
 #define TELL_AGAIN_US 1000000
 #define TURN_US       100000
@@ -112,6 +113,18 @@ static void push(struct controller *c, struct watched_group *w, struct watched_m
     buf_deinit(&text);
 }
 
+/* No longer than can be added to a time. */
+static int64_t setting_us(const struct record_group *g, const char *name, int64_t otherwise_ms) {
+    int64_t ms = record_setting_number(g, name, otherwise_ms);
+    return ms < INT64_MAX / 2000 ? ms * 1000 : INT64_MAX / 2;
+}
+
+static void next_epoch(struct controller *c, struct watched_group *w, const struct record_group *before) {
+    w->promoted_us = c->now_us;
+    conduct_next_epoch(w, before, watch_record_group(c, w));
+    report_promotion(c, w, before->primary);
+}
+
 void watch_record(struct controller *c, const struct record *before) {
     struct watched_group *old = c->groups;
     unsigned old_count = c->group_count;
@@ -135,15 +148,16 @@ void watch_record(struct controller *c, const struct record *before) {
         memcpy(w->name, g->name, sizeof(g->name));
         if (!same || !sentinels) w->needs = c->record.version;
         if (!same && g->slots + (was ? was_group->slots : 0) > 0) map = true;
-        if (was_group && was_group->epoch != g->epoch) conduct_next_epoch(w, was_group, g);
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* nobody remembers what was before */
-        w->down_after_us = record_setting_number(g, "down-after-milliseconds", DOWN_AFTER_MS) * 1000;
+        w->down_after_us = setting_us(g, "down-after-milliseconds", DOWN_AFTER_MS);
+        w->timeout_us = setting_us(g, "failover-timeout", TIMEOUT_MS);
         w->quorum = (unsigned)record_setting_number(g, "quorum", c->record.sentinel_count / 2 + 1);
         w->member_count = g->member_count;
         w->members = mem_realloc(w->members, g->member_count * sizeof(struct watched_member *));
         for (unsigned m = 0; m < g->member_count; m++)
             w->members[m] = take_member(c, &g->members[m], i, m);
+        if (was_group && was_group->epoch != g->epoch) next_epoch(c, w, was_group);
     }
     for (unsigned i = 0; i < old_count; i++)
         forget_group(&old[i]);
@@ -300,9 +314,8 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
     return coming && rule_may_settle(g, s->epoch, s->version) ? REPAIR_SETTLE : REPAIR_NONE;
 }
 
-/* Whether a real Redis follows somebody else than the record says. */
-static bool is_astray(const struct controller *c, const struct watched_group *w,
-                      const struct watched_member *m) {
+bool watch_is_astray(const struct controller *c, const struct watched_group *w,
+                     const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *p = record_primary(g);
     const struct member_sight *s = &m->sight;
@@ -311,25 +324,34 @@ static bool is_astray(const struct controller *c, const struct watched_group *w,
     return !s->is_replica || s->primary_port != p->port || strcasecmp(s->primary_host, p->host) != 0;
 }
 
-/* As many replicas as may, at a time, be in a full sync with a new primary. */
-static bool may_sync(const struct controller *c, const struct watched_group *w) {
-    int64_t joining = 0;
-    for (unsigned i = 0; i < w->member_count; i++)
-        joining += w->members[i]->sight.state == MEMBER_JOINING && !w->members[i]->down;
-    return joining < record_setting_number(watch_record_group(c, w), "parallel-syncs", 1);
+/* Only parallel-syncs replicas are on their way to a new primary at a time, in the record's order, so that
+ * all sentinels choose the same. None waits longer than failover-timeout. */
+static bool may_sync(const struct controller *c, const struct watched_group *w,
+                     const struct watched_member *m) {
+    int64_t ahead = 0;
+    for (unsigned i = 0; i < w->member_count; i++) {
+        const struct watched_member *other = w->members[i];
+        if (other->down || !other->sight.is_replica || other == watch_primary(c, w)) continue;
+        ahead += watch_is_astray(c, w, other) ? i < m->index : other->sight.unlinked;
+    }
+    return ahead < record_setting_number(watch_record_group(c, w), "parallel-syncs", 1) ||
+           c->now_us - m->wrong_us > w->timeout_us;
 }
 
 static void lead_back(struct controller *c, struct watched_group *w, struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *p = record_primary(g), *member = &g->members[m->index];
-    if (member != p && !may_sync(c, w)) return;
+    if (member != p && m->sight.is_replica && !may_sync(c, w, m)) return;
+    if (member != p && (!m->sight.is_replica || w->report.awaits == AWAITS_NOBODY))
+        c->ops->event(c->owner, m->sight.is_replica ? "+fix-slave-config" : "+convert-to-slave", g, member,
+                      "");
     m->pushed_us = c->now_us;
     c->ops->follow(c->owner, g, member, member == p ? NULL : p->host, p->port);
 }
 
 static void keep_up(struct controller *c, struct watched_group *w, struct watched_member *m) {
     if (!is_reborn(c, w, m)) push(c, w, m);
-    bool astray = is_astray(c, w, m);
+    bool astray = watch_is_astray(c, w, m);
     enum repair_kind kind = needs_repair(c, w, m);
     if (!astray && kind == REPAIR_NONE) {
         m->wrong_us = 0;
@@ -364,6 +386,7 @@ struct controller_answer controller_heard(struct controller *c, const char *memb
         m->fenced_us = 0;
     else if (m->fenced_us == 0 || m->sight.epoch != sight->epoch)
         m->fenced_us = now_us;
+    report_sight(c, w, m, sight);
     m->sight = *sight;
     m->heard_us = now_us;
     m->heard = true;
@@ -397,6 +420,7 @@ static void sweep(struct controller *c, int64_t gap_us) {
             if (!m->down && c->now_us > m->heard_us + w->down_after_us) set_down(c, m, true);
         }
         vote(c, w);
+        report_aftermath(c, w);
     }
 }
 

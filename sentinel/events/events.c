@@ -26,6 +26,19 @@ void event_say(struct events *e, enum log_level level, const char *name, const c
     buf_deinit(&text);
 }
 
+/* Everyday events start no script. */
+static enum log_level level_of(const char *name) {
+    static const char *const notices[] = {"+slave",
+                                          "+reboot",
+                                          "+convert-to-slave",
+                                          "+fix-slave-config",
+                                          "+failover-state-send",
+                                          "+failover-state-wait"};
+    for (size_t i = 0; i < sizeof(notices) / sizeof(notices[0]); i++)
+        if (strncmp(name, notices[i], strlen(notices[i])) == 0) return LOG_LEVEL_NOTICE;
+    return strcmp(name + 1, "role-change") == 0 ? LOG_LEVEL_VERBOSE : LOG_LEVEL_WARNING;
+}
+
 void event_tell(struct events *e, const char *name, const struct record_group *g,
                 const struct record_member *m, const char *more) {
     const struct record_member *primary = record_primary(g);
@@ -38,20 +51,28 @@ void event_tell(struct events *e, const char *name, const struct record_group *g
         buf_printf(&text, "slave %s:%u %s %u @ %s %s %u", m->host, m->port, m->host, m->port, g->name,
                    primary->host, primary->port);
     if (more && more[0]) buf_printf(&text, " %s", more);
-    tell(e, LOG_LEVEL_WARNING, name, g->name, &text);
+    tell(e, level_of(name), name, g->name, &text);
     buf_deinit(&text);
 }
 
 void event_switched(struct events *e, const struct record_group *g, const struct group_settings *from,
-                    const struct record_member *to) {
+                    const struct record_member *to, bool leader) {
     char from_port[8], to_port[8];
     event_say(e, LOG_LEVEL_WARNING, "+switch-master", g->name, "%s %s %u %s %u", g->name, from->host,
               from->port, to->host, to->port);
+    for (unsigned i = 0; i < g->member_count; i++)
+        if (&g->members[i] != to) event_tell(e, "+slave", g, &g->members[i], "");
     const struct group_settings *settings = settings_find(e->settings, slice_of(g->name));
     if (settings == NULL || settings->reconfig_script == NULL) return;
     snprintf(from_port, sizeof(from_port), "%u", from->port);
     snprintf(to_port, sizeof(to_port), "%u", to->port);
-    const char *const words[] = {
-        settings->reconfig_script, g->name, "leader", "start", from->host, from_port, to->host, to_port};
+    const char *const words[] = {settings->reconfig_script,
+                                 g->name,
+                                 leader ? "leader" : "observer",
+                                 "start",
+                                 from->host,
+                                 from_port,
+                                 to->host,
+                                 to_port};
     scripts_add(&e->scripts, words, 8);
 }

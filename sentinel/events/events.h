@@ -27,8 +27,8 @@ void event_say(struct events *e, enum log_level level, const char *name, const c
 /* About a member of a group, or (NULL) its primary; `more` follows the usual words. */
 void event_tell(struct events *e, const char *name, const struct record_group *g,
                 const struct record_member *m, const char *more);
-/* The group has another primary. */
+/* The group has another primary; `leader`: this sentinel made it so. */
 void event_switched(struct events *e, const struct record_group *g, const struct group_settings *from,
-                    const struct record_member *to);
+                    const struct record_member *to, bool leader);
 
 #endif

@@ -11,6 +11,7 @@
 #define TRIES_MAX   10
 #define WORDS_MAX   16
 #define RUN_MAX_MS  60000
+#define NOT_STARTED 2 /* the exit code of a script that is not tried again */
 #define RETRY_MS    30000
 
 extern char **environ;
@@ -23,8 +24,9 @@ struct script {
     int64_t at_us; /* it began then, or begins not before */
 };
 
-void scripts_init(struct scripts *s, struct io *io, struct logger *log) {
-    *s = (struct scripts){.io = io, .log = log, .run_max_ms = RUN_MAX_MS, .retry_ms = RETRY_MS};
+void scripts_init(struct scripts *s, struct io *io, struct logger *log, struct clients *clients) {
+    *s = (struct scripts){
+        .io = io, .log = log, .clients = clients, .run_max_ms = RUN_MAX_MS, .retry_ms = RETRY_MS};
     list_init(&s->all);
 }
 
@@ -77,6 +79,22 @@ static int start(struct script *one) {
     return error;
 }
 
+static void tell_error(struct scripts *s, const struct script *one, int signo, int code) {
+    struct buf text = {0};
+    buf_printf(&text, "%s %d %d", one->words[0], signo, code);
+    clients_publish(s->clients, SLICE("-script-error"), buf_slice(&text));
+    buf_deinit(&text);
+}
+
+static void cut_short(struct scripts *s, const struct script *one) {
+    struct buf text = {0};
+    buf_printf(&text, "%s %d", one->words[0], (int)one->pid);
+    log_warning(s->log, "-script-timeout %s", buf_cstr(&text));
+    clients_publish(s->clients, SLICE("-script-timeout"), buf_slice(&text));
+    buf_deinit(&text);
+    kill(one->pid, SIGKILL);
+}
+
 static void run(struct scripts *s, struct script *one, int64_t now_us) {
     int error = start(one);
     one->at_us = now_us;
@@ -86,6 +104,7 @@ static void run(struct scripts *s, struct script *one, int64_t now_us) {
         return;
     }
     log_warning(s->log, "The script %s cannot be started: %s", one->words[0], strerror(error));
+    tell_error(s, one, 0, NOT_STARTED);
     forget(s, one);
 }
 
@@ -97,6 +116,7 @@ static void finish(struct scripts *s, struct script *one, int status, int64_t no
         one->at_us = now_us + (s->retry_ms * 1000 << (one->tries - 1));
         return;
     }
+    if (status) tell_error(s, one, WIFSIGNALED(status) ? WTERMSIG(status) : 0, WEXITSTATUS(status));
     if (status)
         log_warning(s->log, "The script %s %s %s ended with %s %d", one->words[0],
                     one->words[1] ? one->words[1] : "", one->words[2] ? one->words[2] : "",
@@ -110,7 +130,7 @@ static void look_at(struct scripts *s, struct script *one, int64_t now_us) {
     if (one->pid && waitpid(one->pid, &status, WNOHANG) == one->pid)
         finish(s, one, status, now_us);
     else if (one->pid && now_us - one->at_us > s->run_max_ms * 1000)
-        kill(one->pid, SIGKILL);
+        cut_short(s, one);
     else if (one->pid == 0 && s->running < RUNNING_MAX && now_us >= one->at_us)
         run(s, one, now_us);
 }

@@ -9,17 +9,18 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/io/io.h"
-#include "common/resp/resp_writer.h"
+#include "sentinel/clients/client.h"
 
 struct scripts {
     struct io *io;
     struct logger *log;
+    struct clients *clients; /* who subscribed hears of scripts that fail */
     struct link all;
     unsigned count, running;
     int64_t run_max_ms, retry_ms; /* SENTINEL DEBUG changes them */
 };
 
-void scripts_init(struct scripts *s, struct io *io, struct logger *log);
+void scripts_init(struct scripts *s, struct io *io, struct logger *log, struct clients *clients);
 /* `words` begin with the program, and are copied. */
 void scripts_add(struct scripts *s, const char *const *words, unsigned count);
 void scripts_tend(struct scripts *s); /* now and then, and after SIGCHLD */

@@ -441,3 +441,12 @@ bool failover_next(struct failover *f, struct failover_out *out) {
     out->kind = FAILOVER_OUT_END;
     return true;
 }
+
+enum failover_stage failover_stage(const struct failover *f) {
+    if (f->phase >= PHASE_PROPOSE) return f->phase == PHASE_END ? FAILOVER_IS_OVER : FAILOVER_PROPOSES;
+    return refused_by(f) > f->sentinel_count / 2 ? FAILOVER_CHOOSES : FAILOVER_FENCES;
+}
+
+const char *failover_successor(const struct failover *f) {
+    return f->promotion.primary;
+}

@@ -76,4 +76,9 @@ int64_t failover_wakes_at(const struct failover *f);
 /* What is to be done now; false: nothing more. */
 bool failover_next(struct failover *f, struct failover_out *out);
 
+/* How far it is, for who tells of it: the sentinels' refusals are gathered, then the replicas' words. */
+enum failover_stage { FAILOVER_FENCES, FAILOVER_CHOOSES, FAILOVER_PROPOSES, FAILOVER_IS_OVER };
+enum failover_stage failover_stage(const struct failover *f);
+const char *failover_successor(const struct failover *f); /* the member that is proposed; "": none yet */
+
 #endif

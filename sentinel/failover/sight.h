@@ -19,6 +19,7 @@ struct member_sight {
     char run[RECORD_ID_LEN + 1]; /* its run_id */
     bool guarded;                /* it knows GUARD */
     bool is_replica;             /* by its own words */
+    bool unlinked;               /* a real Redis whose link to its primary is not up */
     uint64_t epoch;              /* under which it leads or follows */
     uint64_t version;            /* of the record that it satisfies */
     uint64_t offset;

@@ -142,6 +142,7 @@ static struct member_sight sight_of(const struct server *s) {
     struct member_sight sight = {.state = guarded || s->said.role != ROLE_REPLICA ? MEMBER_FREE : follows,
                                  .guarded = guarded,
                                  .is_replica = s->said.role == ROLE_REPLICA,
+                                 .unlinked = !guarded && !s->said.link_up,
                                  .offset = s->said.offset,
                                  .priority = (unsigned)s->said.priority,
                                  .primary_port = s->said.primary.port};
@@ -158,9 +159,18 @@ static struct member_sight sight_of(const struct server *s) {
     return sight;
 }
 
+/* A primary of Redis that restarted faster than it was missed answers, and still serves nobody. */
+static bool loads_too_long(const struct roster *r, const struct server *s) {
+    return s->loading_us && s->group->reboot_ms && s->said.role == ROLE_PRIMARY &&
+           (watch_now_us(&r->watch) - s->loading_us) / 1000 > s->group->reboot_ms;
+}
+
 static void tell_sight(struct roster *r, struct server *s) {
     struct member_sight sight = sight_of(s);
-    if (s->id[0] && s->informed_us && s->said.role != ROLE_UNKNOWN)
+    if (s->id[0] == '\0' || s->said.role == ROLE_UNKNOWN) return;
+    if (loads_too_long(r, s))
+        controller_lost(r->controller, s->id, watch_now_us(&r->watch));
+    else
         controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
 }
 

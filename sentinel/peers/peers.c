@@ -113,6 +113,7 @@ static void move(struct peer *p, const char *host, uint16_t port) {
     snprintf(p->host, sizeof(p->host), "%s", host);
     p->port = port;
     p->tried_us = 0;
+    p->peers->ops->moved(p->peers->owner, p);
 }
 
 struct peer *peers_meet(struct peers *ps, struct slice id, struct slice host, uint16_t port) {

@@ -33,6 +33,7 @@ struct peer {
 struct peers_ops {
     void (*met)(void *owner, struct peer *p);    /* a new one */
     void (*judged)(void *owner, struct peer *p); /* `down` is another one */
+    void (*moved)(void *owner, struct peer *p);  /* its address is */
 };
 
 struct peers {

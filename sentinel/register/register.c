@@ -278,6 +278,10 @@ struct slice register_value(const struct register_part *r) {
     return v ? (struct slice){v->bytes, v->len} : (struct slice){0};
 }
 
+const char *register_proposer(const struct register_part *r) {
+    return r->known.ballot.id;
+}
+
 uint64_t register_news(const struct register_part *r) {
     return r->news;
 }

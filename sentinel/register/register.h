@@ -97,6 +97,8 @@ bool register_next(struct register_part *r, struct register_out *out);
 const char *register_id(const struct register_part *r);
 /* The newest chosen value that it heard of; borrowed until the next call. Empty: none yet. */
 struct slice register_value(const struct register_part *r);
+/* The sentinel under whose ballot that was chosen; "": a configuration began with it. */
+const char *register_proposer(const struct register_part *r);
 /* Goes up whenever that is another one. */
 uint64_t register_news(const struct register_part *r);
 /* Number of the configuration that it knows, 0: none; its members; whether this sentinel is one. */

@@ -45,6 +45,10 @@ static void on_pong(void *owner, struct slice reply) {
     if (reply.ptr == NULL) return;
     s->reply_us = now_of(s);
     s->asked_us = 0;
+    if (!resp_is_error(reply, "LOADING"))
+        s->loading_us = 0;
+    else if (s->loading_us == 0)
+        s->loading_us = s->reply_us;
     if (is_sound(reply)) {
         s->ok_us = s->reply_us;
         if (!s->leaving) s->watch->ops->alive(s);

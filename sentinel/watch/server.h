@@ -77,9 +77,10 @@ struct server {
     int64_t ok_us, reply_us; /* a sound answer; any answer */
     int64_t asked_us;        /* the oldest PING that is not answered; 0: all are */
     int64_t asked_last_us;
-    int64_t since_us; /* it is watched since */
-    int64_t tried_us; /* when it was connected to last */
-    bool refused;     /* nobody listens there */
+    int64_t loading_us; /* since when it answers LOADING; 0: it does not */
+    int64_t since_us;   /* it is watched since */
+    int64_t tried_us;   /* when it was connected to last */
+    bool refused;       /* nobody listens there */
 
     int64_t informed_us; /* INFO was asked for, or came */
     struct said said;

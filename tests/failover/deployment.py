@@ -191,6 +191,33 @@ class Deployment:
                 process.end()
 
 
+class Events:
+    """`with Events(deployment) as events:` listens to all sentinels that run, or to those named."""
+
+    def __init__(self, deployment, ports=None):
+        ports = ports or [port for port, process in deployment.sentinels.items() if process.process.poll() is None]
+        self.listeners = [deployment.client(port, decode_responses=True).pubsub() for port in ports]
+        self.heard = []  # (name, text)
+
+    def __enter__(self):
+        for listener in self.listeners:
+            listener.psubscribe("*")
+            listener.get_message(timeout=PATIENCE_S)
+        return self
+
+    def wait_for(self, name, text=""):
+        """Until one was heard whose text begins so."""
+        def came():
+            for listener in self.listeners:
+                self.heard += [(m["channel"], m["data"]) for m in iter(listener.get_message, None)]
+            return any(n == name and t.startswith(text) for n, t in self.heard)
+        wait_until(came, "a sentinel says %s %s" % (name, text))
+
+    def __exit__(self, *what):
+        for listener in self.listeners:
+            listener.close()
+
+
 class Counter(threading.Thread):
     """Counts up a key of its own through the proxy, over one connection as long as that lives."""
 

@@ -1,0 +1,130 @@
+/* A failover, told by the events of Redis Sentinel. Nothing is decided here.
+ *
+ *      who conducts it   +try-failover ─► +elected-leader ─► +selected-slave
+ *      whose proposal    +promoted-slave ─► +slave-reconf-sent, -inprog, -done for each replica ─► +failover-end
+ *      was chosen
+ *
+ * All of them name the old primary as the master, also once the record has the new one. */
+#include "sentinel/control/controller_int.h"
+
+#define STUCK_US 2000000 /* a failover that takes longer lacks somebody */
+
+/* --- until the record has a new primary --- */
+
+static void tell(struct controller *c, const struct record_group *g, const char *name, const char *member) {
+    c->ops->event(c->owner, name, g, record_member(g, slice_of(member)), "");
+}
+
+void report_begin(struct controller *c, struct watched_group *w) {
+    const struct record_group *g = watch_record_group(c, w);
+    w->report.stage = FAILOVER_FENCES;
+    w->report.awaits = AWAITS_NOBODY;
+    w->report.stuck_us = c->now_us + (w->timeout_us < STUCK_US ? w->timeout_us : STUCK_US);
+    tell(c, g, "+try-failover", g->primary);
+}
+
+static void tell_stage(struct controller *c, const struct record_group *g, enum failover_stage stage,
+                       const char *successor) {
+    if (stage == FAILOVER_CHOOSES) {
+        tell(c, g, "+elected-leader", g->primary);
+        tell(c, g, "+failover-state-select-slave", g->primary);
+    } else {
+        tell(c, g, "+selected-slave", successor);
+        tell(c, g, "+failover-state-send-slaveof-noone", successor);
+        tell(c, g, "+failover-state-wait-promotion", successor);
+    }
+}
+
+/* One that is stuck says so once in each failover-timeout, and goes on: refusals cannot be taken back. */
+void report_steps(struct controller *c, struct watched_group *w) {
+    const struct record_group *g = watch_record_group(c, w);
+    const char *successor = failover_successor(w->failover);
+    enum failover_stage stage = failover_stage(w->failover);
+    if (stage == FAILOVER_IS_OVER || strcmp(successor, g->primary) == 0) return;
+    while (w->report.stage < stage)
+        tell_stage(c, g, ++w->report.stage, successor);
+    if (c->now_us < w->report.stuck_us) return;
+    w->report.stuck_us = c->now_us + w->timeout_us;
+    tell(c, g, stage == FAILOVER_CHOOSES ? "-failover-abort-no-good-slave" : "-failover-abort-not-elected",
+         g->primary);
+}
+
+/* --- until all follow it --- */
+
+void report_promotion(struct controller *c, struct watched_group *w, const char *former) {
+    struct report *r = &w->report;
+    memcpy(r->promoter, register_proposer(c->part), sizeof(r->promoter));
+    r->awaits = strcmp(r->promoter, controller_id(c)) == 0 ? AWAITS_PRIMARY : AWAITS_NOBODY;
+    memcpy(r->former, former, sizeof(r->former));
+    for (unsigned i = 0; i < w->member_count; i++)
+        w->members[i]->reconf = RECONF_DUE;
+}
+
+static bool leads(const struct record_group *g, const struct member_sight *s) {
+    return s->guarded ? s->state == MEMBER_LEADING && s->epoch == g->epoch : !s->is_replica;
+}
+
+static enum reconf reconf_of(const struct controller *c, const struct watched_group *w,
+                             const struct watched_member *m) {
+    const struct member_sight *s = &m->sight;
+    bool turned = s->guarded ? s->epoch == watch_record_group(c, w)->epoch : !watch_is_astray(c, w, m);
+    if (!turned) return m->pushed_us >= w->promoted_us ? RECONF_SENT : RECONF_DUE;
+    return s->state == MEMBER_FOLLOWING && !s->unlinked ? RECONF_DONE : RECONF_IN_PROGRESS;
+}
+
+/* True: all that live follow the new primary. */
+static bool tell_replicas(struct controller *c, struct watched_group *w,
+                          const struct record_group *as_before) {
+    static const char *const names[] = {[RECONF_SENT] = "+slave-reconf-sent",
+                                        [RECONF_IN_PROGRESS] = "+slave-reconf-inprog",
+                                        [RECONF_DONE] = "+slave-reconf-done"};
+    bool all = true;
+    for (unsigned i = 0; i < w->member_count; i++) {
+        struct watched_member *m = w->members[i];
+        if (m->down || m == watch_primary(c, w) || strcmp(m->id, w->report.former) == 0) continue;
+        while (m->reconf < reconf_of(c, w, m))
+            tell(c, as_before, names[++m->reconf], m->id);
+        all &= m->reconf == RECONF_DONE;
+    }
+    return all;
+}
+
+void report_aftermath(struct controller *c, struct watched_group *w) {
+    struct report *r = &w->report;
+    if (r->awaits == AWAITS_NOBODY) return;
+    const struct record_group *g = watch_record_group(c, w);
+    struct record_group as_before = *g;
+    if (record_member(g, slice_of(r->former))) memcpy(as_before.primary, r->former, sizeof(r->former));
+    if (r->awaits == AWAITS_PRIMARY && leads(g, &watch_primary(c, w)->sight)) {
+        r->awaits = AWAITS_REPLICAS;
+        if (strcmp(g->primary, r->former) != 0) tell(c, &as_before, "+promoted-slave", g->primary);
+        tell(c, &as_before, "+failover-state-reconf-slaves", as_before.primary);
+    }
+    bool done = r->awaits == AWAITS_REPLICAS && tell_replicas(c, w, &as_before);
+    if (!done && c->now_us - w->promoted_us < w->timeout_us) return;
+    if (r->awaits == AWAITS_PRIMARY) {
+        tell(c, &as_before, "-failover-abort-slave-timeout", as_before.primary);
+    } else {
+        if (!done) tell(c, &as_before, "+failover-end-for-timeout", as_before.primary);
+        tell(c, &as_before, "+failover-end", as_before.primary);
+    }
+    r->awaits = AWAITS_NOBODY;
+}
+
+/* --- at any time --- */
+
+void report_sight(struct controller *c, struct watched_group *w, const struct watched_member *m,
+                  const struct member_sight *next) {
+    const struct record_group *g = watch_record_group(c, w);
+    if (!m->heard) return;
+    if (strcmp(m->sight.run, next->run) != 0) tell(c, g, "+reboot", m->id);
+    if (m->sight.is_replica == next->is_replica) return;
+    bool as_recorded = next->is_replica != (m == watch_primary(c, w));
+    c->ops->event(c->owner, as_recorded ? "+role-change" : "-role-change", g, &g->members[m->index],
+                  next->is_replica ? "new reported role is slave" : "new reported role is master");
+}
+
+const char *controller_promoter(const struct controller *c, const char *group) {
+    const struct watched_group *w = watch_group(c, group);
+    return w ? w->report.promoter : "";
+}
