@@ -189,3 +189,12 @@ bool controller_failover(struct controller *c, const char *group, enum failover_
     controller_leave(c);
     return true;
 }
+
+void controller_call_off(struct controller *c, const char *group, int64_t now_us) {
+    struct watched_group *w = watch_group(c, group);
+    if (w == NULL) return;
+    controller_enter(c, now_us);
+    w->ordered = false;
+    conduct(c, w);
+    controller_leave(c);
+}

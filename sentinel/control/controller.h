@@ -103,6 +103,8 @@ void controller_change(struct controller *c, controller_change_fn *change, contr
  * now, for the reason appended to *why. */
 bool controller_failover(struct controller *c, const char *group, enum failover_kind kind, const char *target,
                          int64_t now_us, struct buf *why);
+/* FAILOVER ABORT: the primary is confirmed, unless a successor is proposed already. */
+void controller_call_off(struct controller *c, const char *group, int64_t now_us);
 
 /* --- what it knows --- */
 

@@ -221,6 +221,17 @@ static int64_t stop(struct failover *f, int64_t now_us) {
     return f->began_us + FOLLOW_US;
 }
 
+/* Whether a hand-over is meant for this replica: the one that was named, or one of the best priority. */
+static bool is_heir(const struct failover *f, const struct failover_member *m) {
+    if (f->target[0]) return strcmp(f->target, m->id) == 0;
+    for (unsigned i = 0; i < f->member_count; i++) {
+        const struct failover_member *other = &f->members[i];
+        bool can = !is_primary(f, other) && other->guarded && other->state == MEMBER_FOLLOWING;
+        if (can && other->priority && other->priority < m->priority && !f->any_heir) return false;
+    }
+    return m->priority > 0;
+}
+
 static int64_t follow(struct failover *f, int64_t now_us) {
     const struct failover_member *p = &f->members[f->primary], *chosen = NULL;
     if (p->state != MEMBER_LEADING) {
@@ -233,6 +244,7 @@ static int64_t follow(struct failover *f, int64_t now_us) {
         if (m == p || !m->told || m->data.whole != DATA_ALL || rule_compare(&m->data, &p->data) < 0) continue;
         if (chosen == NULL || is_better(f, m, &m->data, chosen, &chosen->data)) chosen = m;
     }
+    f->any_heir = now_us >= f->phase_us + FOLLOW_US / 2;
     if (chosen)
         propose(f, chosen, chosen->data.run, now_us);
     else if (now_us >= f->phase_us + FOLLOW_US)
@@ -283,7 +295,7 @@ static bool is_awaited(const struct failover *f, const struct failover_member *m
     case PHASE_STOP: return m == p;
     case PHASE_FOLLOW: /* only who has all: the others need their link */
         return m != p && m->state == MEMBER_FOLLOWING && m->epoch == p->data.epoch &&
-               m->offset >= p->data.offset && (f->target[0] == '\0' || strcmp(f->target, m->id) == 0);
+               m->offset >= p->data.offset && is_heir(f, m);
     case PHASE_REFUSE: return !m->refused && (m != p || m->state == MEMBER_FENCED);
     case PHASE_DETACH: return m != p || m->state == MEMBER_FENCED;
     case PHASE_PROPOSE:

@@ -44,7 +44,8 @@ struct failover {
     unsigned refusals;                 /* of replicas that are needed; 0: nothing was promised */
     int64_t in_force_since_us, began_us, phase_us, again_us, due_us;
     bool propose, tell_end;
-    bool unsure; /* the primary may not know all its replicas yet */
+    bool unsure;   /* the primary may not know all its replicas yet */
+    bool any_heir; /* planned: replicas of the best priority were waited for in vain */
     const char *why;
     unsigned sentinel_count, member_count, primary; /* index */
     struct failover_sentinel sentinels[RECORD_SENTINELS_MAX];

@@ -90,8 +90,8 @@ static bool replace(struct roster *r, const struct server *s, struct buf *why) {
     const struct record_group *g = record_group(controller_record(r->controller), slice_of(s->group->name));
     const struct record_member *primary = g ? record_primary(g) : NULL;
     if (primary && strcmp(primary->id, s->id) != 0) return true;
-    return controller_failover(r->controller, s->group->name, FAILOVER_PLANNED, NULL, watch_now_us(&r->watch),
-                               why);
+    return controller_failover(r->controller, s->group->name, FAILOVER_PLANNED, s->heir[0] ? s->heir : NULL,
+                               watch_now_us(&r->watch), why);
 }
 
 /* Replicas say ten times a second what they have: soon one may have everything. */
@@ -296,6 +296,12 @@ static void leaves(struct server *s) {
     }
     buf_deinit(&why);
 }
+static void stays(struct server *s) {
+    struct roster *r = s->watch->owner;
+    s->leaves_until_us = 0;
+    if (s == roster_primary(r, s->group))
+        controller_call_off(r->controller, s->group->name, watch_now_us(&r->watch));
+}
 
 static const struct watch_ops watch_ops = {.up = up,
                                            .alive = alive,
@@ -303,6 +309,7 @@ static const struct watch_ops watch_ops = {.up = up,
                                            .informed = informed,
                                            .beats = beats,
                                            .leaves = leaves,
+                                           .stays = stays,
                                            .heard = heard};
 
 /* --- life --- */

@@ -224,6 +224,13 @@ static void take_beat(struct server *s, const struct slice *words, struct slice 
     s->watch->ops->beats(s);
 }
 
+/* BYE <member-id>, or "-" for anybody */
+static void take_bye(struct server *s, struct slice heir) {
+    snprintf(s->heir, sizeof(s->heir), "%.*s", heir.len == SENTINEL_ID_LEN ? SENTINEL_ID_LEN : 0,
+             heir.len ? heir.ptr : "");
+    s->watch->ops->leaves(s);
+}
+
 static void on_beat(void *owner, struct slice message) {
     struct server *s = owner;
     struct resp_token token;
@@ -235,8 +242,10 @@ static void on_beat(void *owner, struct slice message) {
         words[count++] = token.text;
     if (count >= 8 && slice_is(words[0], "BEAT"))
         take_beat(s, words, count > 8 ? words[8] : SLICE(""));
-    else if (count && slice_is(words[0], "BYE"))
-        s->watch->ops->leaves(s);
+    else if (count >= 2 && slice_is(words[0], "BYE"))
+        take_bye(s, words[1]);
+    else if (count && slice_is(words[0], "STAY"))
+        s->watch->ops->stays(s);
 }
 
 static const struct caller_ops beats_ops = {beats_up, beats_down, on_beat};

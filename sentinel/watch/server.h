@@ -38,6 +38,7 @@ struct watch_ops {
     void (*informed)(struct server *s);                  /* INFO has come */
     void (*beats)(struct server *s);                     /* `beat` is new, and waits for server_answer_beat */
     void (*leaves)(struct server *s);                    /* BYE: it wants to be replaced */
+    void (*stays)(struct server *s);                     /* STAY: not any more */
     void (*heard)(struct server *s, struct slice hello); /* what another sentinel said there */
 };
 
@@ -66,7 +67,8 @@ struct server {
     uint16_t port;
     struct caller commands, beats, hellos, says;
     bool wants_hellos, leaving;
-    int64_t leaves_until_us; /* it said BYE, and has no successor yet; 0: it did not */
+    int64_t leaves_until_us;        /* it said BYE, and has no successor yet; 0: it did not */
+    char heir[SENTINEL_ID_LEN + 1]; /* whom it named then; "": anybody */
     enum server_kind kind;
     char id[SENTINEL_ID_LEN + 1];      /* in the record; "": it is not there */
     char own_id[SENTINEL_ID_LEN + 1];  /* as it says itself, a Torc; "": it does not know one */

@@ -74,6 +74,7 @@ struct guard {
     struct beacon beacon;
     uint64_t satisfied; /* version of the record up to which all that it acknowledged is held as asked … */
     uint64_t owed;      /* … and up to where in the stream that is still to come true */
+    uint64_t leaving;   /* the epoch in which it asked for a successor; 0: it does not */
     bool needs_lease;   /* the option: else it answers without one, as Redis does */
     bool lapsed;        /* it leads, and its lease is over: replies and commands wait */
     int64_t replicas_until_us; /* the lease that all replicas give together */

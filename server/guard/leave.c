@@ -18,15 +18,21 @@ const char *guard_ask_to_leave(void *guard, const char *host, int port) {
     struct guard *g = guard;
     const struct record_member *heir = NULL;
     if (g->state != GUARD_LEADING) return "ERR FAILOVER is not valid when server is a replica.";
-    if (host && (heir = record_member_at(g->group, host, (uint16_t)port)) == NULL)
+    if (host && port > 0 && port <= UINT16_MAX) heir = record_member_at(g->group, host, (uint16_t)port);
+    if (host && (heir == NULL || heir == record_primary(g->group)))
         return "ERR FAILOVER target HOST and PORT is not a replica.";
+    if (BOARD_GET(g->heartbeat.board.watchers) && !has_heir(g))
+        return "ERR FAILOVER requires connected replicas.";
     if (!heartbeat_say(&g->heartbeat, "BYE", heir ? heir->id : "-"))
         return "ERR No sentinel watches this server now, and only they can change the primary";
+    g->leaving = g->epoch;
     log_notice(g->parts.log, "The sentinels are asked to hand the role of this primary over");
     return NULL;
 }
 
 const char *guard_ask_to_stay(void *guard) {
     struct guard *g = guard;
-    return heartbeat_say(&g->heartbeat, "STAY", "-") ? NULL : "ERR No failover in progress.";
+    bool leaves = g->leaving == g->epoch && guard_state(g) == GUARD_LEADING;
+    g->leaving = 0;
+    return leaves && heartbeat_say(&g->heartbeat, "STAY", "-") ? NULL : "ERR No failover in progress.";
 }
