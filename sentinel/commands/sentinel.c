@@ -226,14 +226,21 @@ static void cmd_failover(struct call *call) {
     const struct group_settings *g = group_of(call);
     struct buf why = {0};
     if (g == NULL) return;
+    bool forced = call->argc == 4 && slice_is(call->argv[3], "force");
+    if (call->argc > 3 && !forced) {
+        wrong_count(call);
+        return;
+    }
     const struct server *primary = roster_primary(d->roster, g);
     bool alive = primary && primary->id[0] && !controller_is_down(d->controller, primary->id);
-    if (controller_in_failover(d->controller, g->name))
+    enum failover_kind kind = alive ? FAILOVER_PLANNED : FAILOVER_DEATH;
+    if (forced && !(alive && controller_sight(d->controller, primary->id)->state == MEMBER_LEADING))
+        kind = FAILOVER_FORCED;
+    if (kind != FAILOVER_FORCED && controller_in_failover(d->controller, g->name))
         resp_error(call->reply, "INPROG Failover already in progress");
     else if (count_replicas(d, g) == 0)
         resp_error(call->reply, "NOGOODSLAVE No suitable replica to promote");
-    else if (controller_failover(d->controller, g->name, alive ? FAILOVER_PLANNED : FAILOVER_DEATH, NULL,
-                                 watch_now_us(&d->roster->watch), &why))
+    else if (controller_failover(d->controller, g->name, kind, NULL, watch_now_us(&d->roster->watch), &why))
         resp_ok(call->reply);
     else
         resp_errorf(call->reply, "NOGOODSLAVE No suitable replica to promote: %s", buf_cstr(&why));
@@ -510,7 +517,8 @@ const struct sentinel_command sentinel_commands[] = {
     {"ckquorum", 3, cmd_ckquorum, "<group>", "Whether enough sentinels are there to replace its primary."},
     {"config", -4, cmd_config, "GET <option> … | SET <option> <value> …", "Options for all groups."},
     {"debug", -2, cmd_debug, "[<time> <milliseconds> …]", "Times that tests shorten."},
-    {"failover", 3, cmd_failover, "<group>", "Puts a replica in the primary's place; no write is lost."},
+    {"failover", -3, cmd_failover, "<group> [FORCE]",
+     "Puts a replica in the primary's place; FORCE: also where writes may be lost by that."},
     {"flushconfig", 2, cmd_flushconfig, "", "Writes the configuration file anew."},
     {"get-master-addr-by-name", 3, cmd_get_address, "<group>", "Where the primary is."},
     {"info-cache", -3, cmd_info_cache, "<group> …", "What its servers last answered to INFO."},
