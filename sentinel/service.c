@@ -305,6 +305,7 @@ bool service_start(struct service *s) {
                 &(struct roster_parts){.io = s->io, .log = &s->log, .pool = &s->clients.pool, .rng = &s->rng},
                 &s->options.settings, &roster_ops, &s->founding);
     peers_init(&s->peers, s->io, &s->log, &s->clients.pool, &s->options.settings, &peers_ops, s);
+    s->peers.own_login.password = s->options.clients.requirepass;
     io_timer_init(&s->tick, on_tick);
     io_timer_init(&s->decision, on_decision);
     struct acl_registry_parts users = {

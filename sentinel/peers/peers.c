@@ -42,8 +42,9 @@ static const struct caller_ops ops = {up, down, push};
 
 static void open_to(struct peer *p) {
     const struct settings *settings = p->peers->settings;
+    const struct caller_login *login = settings->peers.password ? &settings->peers : &p->peers->own_login;
     p->tried_us = io_now_us(p->peers->io);
-    caller_open(&p->caller, p->host, p->port, settings->resolve_hostnames, &settings->peers, settings->tls);
+    caller_open(&p->caller, p->host, p->port, settings->resolve_hostnames, login, settings->tls);
 }
 
 static void answered(void *owner, struct slice reply) {

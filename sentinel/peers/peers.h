@@ -46,6 +46,8 @@ struct peers {
     char id[SENTINEL_ID_LEN + 1];      /* ours */
     char address[LOOKUP_HOST_MAX + 1]; /* ours, as others reach it; "": not known yet */
     uint16_t port;
+    struct caller_login
+        own_login; /* our requirepass, which is theirs, too, unless sentinel-pass says otherwise */
     struct link all;
     unsigned count;
 };
