@@ -82,6 +82,14 @@ static void tell_members(struct service *s, const struct record_group *old, cons
     }
 }
 
+static void tell_removed(struct service *s, const struct record *before, const struct record *now) {
+    for (unsigned i = 0; i < before->group_count; i++) {
+        if (record_group_near(now, slice_of(before->groups[i].name), i)) continue;
+        event_tell(&s->events, "-monitor", &before->groups[i], NULL, "");
+        s->desk.rewrites = true;
+    }
+}
+
 static void recorded(void *owner, const struct record *before, const struct record *now) {
     struct service *s = owner;
     if (s->stopping) return;
@@ -90,6 +98,7 @@ static void recorded(void *owner, const struct record *before, const struct reco
     clients_publish(&s->clients, SLICE("+record"), buf_slice(&version)); /* proxies ask for it then */
     buf_deinit(&version);
     peers_record(&s->peers, before, now);
+    tell_removed(s, before, now);
     roster_record(&s->roster, before, now);
     for (unsigned i = 0; i < now->group_count; i++) {
         const struct record_group *g = &now->groups[i],

@@ -88,6 +88,7 @@ void record_print(const struct record *r, struct buf *out) {
 
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out) {
     print_head(r, out);
+    if (g == NULL) return;
     for (unsigned i = 0; i < r->group_count; i++)
         if (&r->groups[i] == g || (g->slots && r->groups[i].slots)) print_group(&r->groups[i], out);
     if (g->slots) print_slots(r, out);

@@ -86,7 +86,7 @@ bool record_parse(struct record *r, struct slice text, struct buf *error);
 /* Appends the text; equal records have equal ones. */
 void record_print(const struct record *r, struct buf *out);
 /* What a member of `g` needs of it, as a record of the same version: the sentinels, its own group and, if
- * that owns slots, all others that do. */
+ * that owns slots, all others that do. `g` NULL: its group is gone. */
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out);
 /* Only the version that a text begins with; 0: it is none. */
 uint64_t record_version(struct slice text);

@@ -50,6 +50,10 @@ struct sentinel_command {
 void sentinel_run(struct call *call); /* SENTINEL … */
 /* Both ended by a NULL name. */
 extern const struct sentinel_command sentinel_commands[], deployment_commands[];
+/* Changes of the record that commands of Redis make: the group of argument 2 goes, which is answered then;
+ * replicas that are down do. */
+void deployment_remove_group(struct call *call);
+void deployment_drop_dead(struct desk *d, const char *group);
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */
 void info_register_sections(struct desk *d);
 

@@ -20,7 +20,7 @@ static void cmd_record(struct call *call) {
 
 struct wish {
     struct desk *desk;
-    uint64_t client;
+    uint64_t client; /* who waits for it; 0: nobody */
     char group[GROUP_NAME_MAX + 1], id[SENTINEL_ID_LEN + 1], host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
     uint64_t number;
@@ -118,6 +118,33 @@ static bool drop_member(void *arg, struct record *r, struct buf *why) {
 static void cmd_drop(struct call *call) {
     struct wish *w = wish_of(call);
     if (take_address(call, w)) make(call, drop_member, w);
+}
+
+static bool drop_dead(void *arg, struct record *r, struct buf *why) {
+    const struct wish *w = arg;
+    const struct record_group *g = record_group(r, slice_of(w->group));
+    bool any = false;
+    for (unsigned i = g ? g->member_count : 0; i-- > 0;)
+        if (controller_is_down(w->desk->controller, g->members[i].id))
+            any |= record_remove_member(r, w->group, g->members[i].id, why);
+    return any;
+}
+
+void deployment_drop_dead(struct desk *d, const char *group) {
+    struct wish *w = mem_zalloc(sizeof(*w));
+    w->desk = d;
+    snprintf(w->group, sizeof(w->group), "%s", group);
+    controller_change(d->controller, drop_dead, granted, w, CHANGE_US, watch_now_us(&d->roster->watch));
+}
+
+static bool remove_group(void *arg, struct record *r, struct buf *why) {
+    struct wish *w = arg;
+    w->is_so = record_group(r, slice_of(w->group)) == NULL;
+    return !w->is_so && record_remove_group(r, w->group, why);
+}
+
+void deployment_remove_group(struct call *call) {
+    make(call, remove_group, wish_of(call));
 }
 
 /* Those of Redis say nothing that could be promised. */

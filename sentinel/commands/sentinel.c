@@ -4,14 +4,10 @@
  * so one of them is told and all obey. Passwords, scripts and renamed commands stay with the one that got
  * them. */
 #include "common/base/glob.h"
-#include "common/base/mem.h"
 #include "common/base/num.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/members/shared.h"
-#include "sentinel/record/changes.h"
 #include <stdio.h>
-
-#define CHANGE_US 5000000
 
 static struct desk *desk_of(const struct call *call) {
     return call->owner;
@@ -32,41 +28,6 @@ static struct group_settings *group_of(struct call *call) {
     struct group_settings *g = settings_find(desk_of(call)->settings, call->argv[2]);
     if (g == NULL) resp_error(call->reply, "ERR No such master with that name");
     return g;
-}
-
-/* --- changes of the record --- */
-
-struct order {
-    struct desk *desk;
-    char group[GROUP_NAME_MAX + 1], name[64];
-    char *value; /* owned */
-};
-
-static struct order *order_create(struct desk *d, const char *group, const char *name, struct slice value) {
-    struct order *o = mem_zalloc(sizeof(*o));
-    o->desk = d;
-    snprintf(o->group, sizeof(o->group), "%s", group);
-    snprintf(o->name, sizeof(o->name), "%s", name);
-    o->value = mem_strndup(value.ptr ? value.ptr : "", value.len);
-    return o;
-}
-
-static void order_done(void *arg, const char *why_not) {
-    struct order *o = arg;
-    if (why_not)
-        log_warning(o->desk->log, "%s of %s is not changed for all sentinels: %s", o->name, o->group,
-                    why_not);
-    mem_free(o->value);
-    mem_free_sized(o, sizeof(*o));
-}
-
-static void change(struct desk *d, controller_change_fn *fn, struct order *o) {
-    controller_change(d->controller, fn, order_done, o, CHANGE_US, watch_now_us(&d->roster->watch));
-}
-
-static bool remove_in_record(void *arg, struct record *r, struct buf *why) {
-    const struct order *o = arg;
-    return record_group(r, slice_of(o->group)) == NULL || record_remove_group(r, o->group, why);
 }
 
 /* --- who is primary --- */
@@ -149,17 +110,19 @@ static void cmd_remove(struct call *call) {
     struct desk *d = desk_of(call);
     struct group_settings *g = group_of(call);
     if (g == NULL) return;
-    struct order *o = order_create(d, g->name, "monitor", (struct slice){0});
+    if (record_group(controller_record(d->controller), call->argv[2])) {
+        deployment_remove_group(call);
+        return;
+    }
     event_say(d->events, LOG_LEVEL_WARNING, "-monitor", g->name, "master %s %s %u", g->name, g->host,
               g->port);
     roster_forget(d->roster, g);
     settings_remove(d->settings, g);
-    change(d, remove_in_record, o);
     d->rewrites = true;
     resp_ok(call->reply);
 }
 
-/* Forgets what is not in the record: servers that were named once and are gone. */
+/* Forgets servers that are gone. One that follows the primary again is found again. */
 static void cmd_reset(struct call *call) {
     struct desk *d = desk_of(call);
     int64_t count = 0;
@@ -169,6 +132,7 @@ static void cmd_reset(struct call *call) {
         event_say(d->events, LOG_LEVEL_WARNING, "+reset-master", g->name, "master %s %s %u", g->name, g->host,
                   g->port);
         roster_reset(d->roster, g);
+        deployment_drop_dead(d, g->name);
         count++;
     }
     resp_int(call->reply, count);

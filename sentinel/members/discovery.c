@@ -46,10 +46,20 @@ static void record_it(struct roster *r, const struct server *s, const char *grou
                       watch_now_us(&r->watch));
 }
 
+/* It may not know yet that it was taken out. */
+static bool is_leaving(struct roster *r, const struct named *one) {
+    LIST_FOR(at, next, &r->leaving) {
+        const struct server *s = LIST_OWNER(at, struct server, link);
+        if (s->port == one->port && strcmp(s->host, one->host) == 0) return true;
+    }
+    return false;
+}
+
 void discovery_look_for(struct roster *r, struct group_settings *g, const struct named *one,
                         bool wants_hellos) {
     struct server *s = roster_at(r, g, one->host, one->port);
-    if (s == NULL && one->port && one->host[0]) s = roster_add(r, g, one->host, one->port);
+    if (s == NULL && one->port && one->host[0] && !is_leaving(r, one))
+        s = roster_add(r, g, one->host, one->port);
     if (s && wants_hellos) s->wants_hellos = true;
 }
 
@@ -70,14 +80,15 @@ static bool has_moved(const struct roster *r, const struct server *member, const
            (has_name(member) && !has_name(s) && !r->settings->announce_hostnames);
 }
 
-/* It follows, or leads, a server of its group. */
+/* It follows, or leads, a server of its group. One that was taken out goes on to follow, and stays out. */
 static void judge_newcomer(struct roster *r, const struct server *s) {
     const struct record_group *g = record_group(controller_record(r->controller), slice_of(s->group->name));
     if (g == NULL && s->said.role == ROLE_PRIMARY)
         record_it(r, s, s->group->name, true);
     else if (g == NULL)
         discovery_look_for(r, s->group, &s->said.primary, true);
-    else if (s->said.role == ROLE_REPLICA && record_member_at(g, s->said.primary.host, s->said.primary.port))
+    else if (s->said.role == ROLE_REPLICA && !s->dropped &&
+             record_member_at(g, s->said.primary.host, s->said.primary.port))
         record_it(r, s, g->name, false);
 }
 

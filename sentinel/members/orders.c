@@ -37,6 +37,14 @@ void orders_claim(const struct roster *r, struct server *s) {
     hand_record(r, s, on_claimed);
 }
 
+bool orders_release(const struct roster *r, struct server *s) {
+    if (s->kind != SERVER_TORC || !server_is_up(s) || !server_is_member(s) ||
+        record_group_of(controller_record(r->controller), slice_of(s->id)))
+        return false;
+    hand_record(r, s, say_refused);
+    return true;
+}
+
 void roster_adopt(struct roster *r, const struct record_member *m, struct slice text) {
     struct server *s = reach(r, m);
     if (s == NULL || s->kind != SERVER_TORC) return;

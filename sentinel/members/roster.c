@@ -40,12 +40,14 @@ static void give_id(struct roster *r, struct server *s, const char *id) {
     if (id[0]) map_put(&r->ids, slice_of(id), s);
 }
 
+/* A member that the record has no longer is told so. */
 static void remove_server(struct roster *r, struct server *s) {
+    bool released = orders_release(r, s);
     give_id(r, s, "");
     list_remove(&s->mate);
     list_remove(&s->link);
     list_append(&r->leaving, &s->link);
-    server_leave(s);
+    server_leave(s, released);
 }
 
 void roster_watch(struct roster *r, struct group_settings *g) {
@@ -116,6 +118,7 @@ void roster_tend(struct roster *r) {
     }
     LIST_FOR(gone, after, &r->leaving) {
         struct server *s = LIST_OWNER(gone, struct server, link);
+        server_tend(s);
         if (server_is_quiet(s)) server_destroy(&s);
     }
 }

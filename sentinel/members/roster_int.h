@@ -18,5 +18,7 @@ void discovery_judge(struct roster *r, struct server *s);
 /* It has a member's address, and an id that the record does not know. It becomes that member if it was taken
  * out of this deployment, and refuses if it belongs to another. */
 void orders_claim(const struct roster *r, struct server *s);
+/* True: it is a member no longer, and is being told so. */
+bool orders_release(const struct roster *r, struct server *s);
 
 #endif

@@ -42,7 +42,7 @@ static bool is_sound(struct slice reply) {
 
 static void on_pong(void *owner, struct slice reply) {
     struct server *s = owner;
-    if (reply.ptr == NULL) return;
+    if (reply.ptr == NULL || s->leaving) return;
     s->reply_us = now_of(s);
     s->asked_us = 0;
     if (!resp_is_error(reply, "LOADING"))
@@ -51,7 +51,7 @@ static void on_pong(void *owner, struct slice reply) {
         s->loading_us = s->reply_us;
     if (is_sound(reply)) {
         s->ok_us = s->reply_us;
-        if (!s->leaving) s->watch->ops->alive(s);
+        s->watch->ops->alive(s);
     } else {
         log_verbose(s->watch->log, "%s:%u answers PING by: %.*s", s->host, s->port, slice_shown(reply) - 2,
                     reply.ptr);
@@ -128,7 +128,7 @@ static void tend_beats(struct server *s) {
 
 static void on_status(void *owner, struct slice reply) {
     struct server *s = owner;
-    char run[sizeof(s->own_run)] = "";
+    char run[sizeof(s->own_run)] = "", dropped[2] = "";
     if (reply.ptr == NULL || s->leaving || resp_is_error(reply, "NOAUTH")) return;
     if (resp_is_error(reply, "NOPERM"))
         log_warning(
@@ -141,6 +141,7 @@ static void on_status(void *owner, struct slice reply) {
     if (run[0] == '\0' || strcmp(run, s->own_run) != 0)
         close_others(s); /* they may lead to who was there before */
     memcpy(s->own_run, run, sizeof(run));
+    s->dropped = status_field(reply, "dropped", dropped, sizeof(dropped)) && dropped[0] == '1';
     s->identified = true;
     tend_beats(s);
     s->watch->ops->up(s);
@@ -320,7 +321,10 @@ static void give_up_silent(struct server *s) {
 }
 
 void server_tend(struct server *s) {
-    if (s->leaving) return;
+    if (s->leaving) {
+        if (s->commands.count == 0 || ms_since(s, s->asked_us) > CONNECT_MS) caller_close(&s->commands);
+        return;
+    }
     give_up_silent(s);
     give_up_hanging(s);
     if (caller_is_idle(&s->commands) && ms_since(s, s->tried_us) >= RETRY_MS) open_commands(s);
@@ -378,9 +382,10 @@ void server_move(struct server *s, const char *host, uint16_t port) {
     server_reconnect(s);
 }
 
-void server_leave(struct server *s) {
+void server_leave(struct server *s, bool lingers) {
     s->leaving = true;
-    caller_close(&s->commands);
+    s->asked_us = now_of(s);
+    if (!lingers) caller_close(&s->commands);
     close_others(s);
 }
 

@@ -73,6 +73,7 @@ struct server {
     char id[SENTINEL_ID_LEN + 1];      /* in the record; "": it is not there */
     char own_id[SENTINEL_ID_LEN + 1];  /* as it says itself, a Torc; "": it does not know one */
     char own_run[SENTINEL_ID_LEN + 1]; /* the process that said so */
+    bool dropped;                      /* it says that it was taken out of its group */
     bool identified; /* on the connection that is open now: the address may have been another's before */
 
     /* Is it alive? Times are of io's clock, less what this sentinel slept; 0: never. */
@@ -93,8 +94,9 @@ struct server {
 };
 
 struct server *server_create(struct watch *w, struct group_settings *group, const char *host, uint16_t port);
-/* It closes all connections; `server_is_quiet` says when it can be destroyed. */
-void server_leave(struct server *s);
+/* It closes all connections; `lingers`: that of commands only when they are answered, by server_tend.
+ * `server_is_quiet` says when it can be destroyed. */
+void server_leave(struct server *s, bool lingers);
 bool server_is_quiet(const struct server *s);
 void server_destroy(struct server **s);
 /* Another address of the same server. */

@@ -217,9 +217,10 @@ static void cmd_guard_status(struct call *call) {
     const struct guard *g = call->module;
     const struct repl *r = g->parts.repl;
     struct resp_writer *w = call->reply;
-    resp_map(w, 12);
+    resp_map(w, 13);
     put_text(w, "member-id", g->keeper.now.member);
     put_text(w, "group", g->group ? g->group->name : "");
+    put_number(w, "dropped", g->group == NULL && g->record.group_count); /* its group goes on without it */
     put_number(w, "version", g->record.version);
     put_number(w, "epoch", guard_epoch(g));
     put_number(w, "refused", g->keeper.now.refused);
