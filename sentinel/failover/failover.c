@@ -124,6 +124,7 @@ static const struct failover_member *best(const struct failover *f, struct membe
         const struct failover_member *m = &f->members[i];
         struct member_data data;
         if (!told(m, &data) || data.whole == DATA_NONE) continue;
+        if (data.epoch > f->promotion.epoch) continue; /* of a group that it was in before */
         if (f->refusals && f->kind != FAILOVER_FORCED && data.whole != DATA_ALL) continue;
         if (m->priority == 0 && f->refusals == 0 && !is_primary(f, m)) continue;
         if (chosen && !is_better(f, m, &data, chosen, best_data)) continue;

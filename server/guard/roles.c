@@ -106,7 +106,8 @@ static void be_free(struct guard *g) {
     guard_end_lease(g);
     log_notice(g->parts.log, "No sentinels manage this server any more");
     g->state = GUARD_FREE;
-    g->epoch = 0;
+    g->epoch = g->leaving = 0;
+    g->joined = false;
 }
 
 static bool may_lead(const struct guard *g) {

@@ -84,7 +84,8 @@ void repl_rest(struct repl *r) {
 void repl_be_free(struct repl *r) {
     r->terms.member[0] = 0;
     r->terms.epoch = r->terms.acks = 0;
-    r->feed.epoch = 0;
+    r->feed.epoch = r->uplink.epoch = r->uplink.met_epoch = 0; /* the next group counts its own */
+    r->uplink.named = false;
 }
 
 static void follow(void *owner, const char *host, int port) {
