@@ -237,7 +237,7 @@ static void take_group(struct roster *r, const struct record_group *g) {
         struct server *s = LIST_OWNER(at, struct server, mate);
         if (s->id[0] == '\0') continue;
         if (record_member(g, slice_of(s->id)) == NULL) remove_server(r, s);
-        s->wants_hellos = strcmp(s->id, g->primary) == 0;
+        s->wants_hellos = s->is_primary = strcmp(s->id, g->primary) == 0;
     }
 }
 

@@ -30,6 +30,13 @@ static int64_t ping_period_ms(const struct server *s) {
     return wanted < usual ? wanted : usual;
 }
 
+static int64_t info_period_ms(const struct server *s) {
+    int64_t usual = s->watch->info_period_ms;
+    if (s->is_primary && s->said.role == ROLE_REPLICA)
+        return RETRY_MS; /* clients wait to hear that it was promoted */
+    return now_of(s) < s->often_until_us && ASK_OFTEN_MS < usual ? ASK_OFTEN_MS : usual;
+}
+
 /* --- asking --- */
 
 static bool is_sound(struct slice reply) {
@@ -329,10 +336,8 @@ void server_tend(struct server *s) {
     give_up_hanging(s);
     if (caller_is_idle(&s->commands) && ms_since(s, s->tried_us) >= RETRY_MS) open_commands(s);
     if (server_is_up(s)) {
-        bool often = now_of(s) < s->often_until_us;
-        int64_t info_ms = often ? ASK_OFTEN_MS : s->watch->info_period_ms;
         if (ms_since(s, s->asked_last_us) >= ping_period_ms(s)) ping(s);
-        if (ms_since(s, s->informed_us) >= info_ms) ask_info(s);
+        if (ms_since(s, s->informed_us) >= info_period_ms(s)) ask_info(s);
         tend_beats(s);
         if (s->wants_hellos) open_beside(s, &s->hellos);
         if (s->wants_hellos) open_beside(s, &s->says);

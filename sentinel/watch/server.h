@@ -67,6 +67,7 @@ struct server {
     uint16_t port;
     struct caller commands, beats, hellos, says;
     bool wants_hellos, leaving;
+    bool is_primary;                /* by the record */
     int64_t leaves_until_us;        /* it said BYE, and has no successor yet; 0: it did not */
     char heir[SENTINEL_ID_LEN + 1]; /* whom it named then; "": anybody */
     enum server_kind kind;
