@@ -4,6 +4,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#define LONG_TURN_MS 1000
+
 static void problem(struct view *v, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 static void problem(struct view *v, const char *fmt, ...) {
     va_list args;
@@ -49,6 +51,28 @@ static struct slice find_server(struct slice reply, const char *host, uint16_t p
 
 /* --- looking --- */
 
+/* `reply` is SENTINEL MASTER. */
+static void look_at_primary(struct view *v, const struct record_group *g, struct slice reply, bool down) {
+    const struct record_member *lead = record_primary(g);
+    int64_t turn_ms = number_field(reply, "turn-milliseconds");
+    struct buf state = {0};
+    bool fenced = strcmp(ctl_field(reply, "guard-state", &state), "fenced") == 0;
+    buf_deinit(&state);
+    if (down)
+        problem(v, "The primary of %s, %s:%u, does not answer.", g->name, lead->host, lead->port);
+    else if (fenced)
+        problem(v, "The primary of %s, %s:%u, has restarted, and is not confirmed yet.", g->name, lead->host,
+                lead->port);
+    else if (turn_ms >= LONG_TURN_MS)
+        problem(v, "The primary of %s has been busy with one command for %lld ms.", g->name,
+                (long long)turn_ms);
+    if ((down || fenced) && record_refusals(g))
+        problem(v,
+                "%s gets a primary when %u of its replicas are there with all their data. If that cannot be: "
+                "'torc-ctl failover %s --force', which may lose writes.",
+                g->name, record_refusals(g), g->name);
+}
+
 static bool look_at_group(struct view *v, struct ctl_link *l, const struct record_group *g,
                           struct member_view *members) {
     const struct buf *reply = ctl_say(l, "SENTINEL", "MASTER", g->name, NULL);
@@ -56,8 +80,8 @@ static bool look_at_group(struct view *v, struct ctl_link *l, const struct recor
     unsigned replicas = 0;
     if (reply == NULL) return false;
     bool down = has_flag(buf_slice(reply), "s_down") || has_flag(buf_slice(reply), "disconnected");
-    if (lead && down)
-        problem(v, "The primary of %s, %s:%u, does not answer.", g->name, lead->host, lead->port);
+    int64_t offset = number_field(buf_slice(reply), "master-repl-offset");
+    look_at_primary(v, g, buf_slice(reply), down);
     reply = ctl_say(l, "SENTINEL", "REPLICAS", g->name, NULL);
     if (reply == NULL) return false;
     for (unsigned i = 0; i < g->member_count; i++) {
@@ -71,6 +95,8 @@ static bool look_at_group(struct view *v, struct ctl_link *l, const struct recor
             problem(v, "The replica %s:%u of %s does not answer.", m->host, m->port, g->name);
         } else {
             struct buf status = {0};
+            int64_t has = number_field(one, "slave-repl-offset");
+            members[i].lag_bytes = has < offset ? offset - has : 0;
             if (strcmp(ctl_field(one, "master-link-status", &status), "ok") != 0)
                 problem(v, "The replica %s:%u of %s is not connected to its primary.", m->host, m->port,
                         g->name);
@@ -124,7 +150,9 @@ bool view_take(struct view *v, struct ctl_link *l) {
     if (reply == NULL) return false;
     const char *at = reply->ptr;
     if (!resp_token_next(&at, reply->ptr + reply->len, &text) || text.type != '$') {
-        snprintf(l->why, sizeof(l->why), "it is no sentinel of Torc: %.*s",
+        snprintf(l->why, sizeof(l->why), "%s: %.*s",
+                 resp_is_error(buf_slice(reply), "NO") ? "the sentinel wants a login (-a, --user)"
+                                                       : "it is no sentinel of Torc",
                  (int)(reply->len < 120 ? reply->len : 120), reply->ptr);
         return false;
     }
@@ -164,6 +192,16 @@ static void print_slots(const struct record *r, unsigned group, struct buf *out)
     }
 }
 
+static bool has_lag(const struct member_view *m) {
+    return !m->primary && !m->down;
+}
+
+static void print_member(const struct record_member *member, const struct member_view *m, struct buf *out) {
+    buf_printf(out, "  %s  %s:%u", m->primary ? "primary" : "replica", member->host, member->port);
+    if (has_lag(m)) buf_printf(out, "  lag %lld bytes", (long long)m->lag_bytes);
+    buf_printf(out, "%s%s\n", m->down ? "  does not answer" : "", m->away ? "  is copying" : "");
+}
+
 void view_print(const struct view *v, struct buf *out) {
     const struct record *r = &v->record;
     const struct member_view *m = v->members;
@@ -175,8 +213,7 @@ void view_print(const struct view *v, struct buf *out) {
         if (g->acks) buf_printf(out, ", writes wait for %u of its replicas", g->acks);
         buf_append_char(out, '\n');
         for (unsigned k = 0; k < g->member_count; k++, m++)
-            buf_printf(out, "  %s  %s:%u%s%s\n", m->primary ? "primary" : "replica", g->members[k].host,
-                       g->members[k].port, m->down ? "  does not answer" : "", m->away ? "  is copying" : "");
+            print_member(&g->members[k], m, out);
     }
     buf_printf(out, "sentinels:\n");
     for (unsigned i = 0; i < r->sentinel_count; i++)
@@ -204,9 +241,13 @@ static void print_members_json(const struct record_group *g, const struct member
     for (unsigned k = 0; k < g->member_count; k++) {
         buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", k ? ", " : "", g->members[k].id);
         print_text(out, g->members[k].host);
-        buf_printf(out, ", \"port\": %u, \"role\": \"%s\", \"answers\": %s, \"copying\": %s}",
+        buf_printf(out, ", \"port\": %u, \"role\": \"%s\", \"answers\": %s, \"copying\": %s, \"lag_bytes\": ",
                    g->members[k].port, m[k].primary ? "primary" : "replica", m[k].down ? "false" : "true",
                    m[k].away ? "true" : "false");
+        if (has_lag(&m[k]))
+            buf_printf(out, "%lld}", (long long)m[k].lag_bytes);
+        else
+            buf_append_str(out, "null}");
     }
 }
 

@@ -8,6 +8,7 @@
 
 struct member_view {
     bool primary, down, away;
+    int64_t lag_bytes; /* of a replica that answers, by what it and its primary said last */
 };
 
 struct view {

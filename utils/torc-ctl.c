@@ -11,8 +11,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#define AGAIN_MS  100 /* so often it looks whether the sentinels are done */
+#define TRIES_MAX 200
+
 static const char usage[] =
-    "Usage: torc-ctl [-s sentinel[,sentinel…]] [-a password] [--tls …] [--json] [--yes] command\n"
+    "Usage: torc-ctl [-s sentinel[,sentinel…]] [--user name] [-a password] [--tls …] [--json] [--yes] "
+    "command\n"
     "\n"
     "  status                               who is who, and what is wrong\n"
     "  check                                the same; the exit code is 1 if something is wrong\n"
@@ -22,17 +26,20 @@ static const char usage[] =
     "  remove group [host:port]             a replica, or the whole group, is watched no longer; it goes on "
     "to run\n"
     "  failover group                       a replica takes the primary's place; no write is lost\n"
+    "  failover group --force               also where too few are left to be sure of that\n"
     "  acks group number                    so many replicas have a write before it is acknowledged\n"
     "  slots group ranges                   the slots that the group owns, such as 0-5460,9000\n"
     "  export                               all that the sentinels agreed on, as text\n"
     "\n"
     "Sentinels are host:port, 127.0.0.1:26379 if none is named. --yes asks nothing. Through TLS: --tls, "
     "with\n"
-    "--cacert file, --cert file, --key file as redis-cli has them.\n";
+    "--cacert file, --cert file, --key file as redis-cli has them. Where servers have a password, create\n"
+    "takes --server-password and --server-user, and tells them to each sentinel.\n";
 
 struct ctl {
     struct ctl_link link;
     const char *sentinels;
+    struct caller_login server_login;
     bool json, yes;
 };
 
@@ -122,7 +129,8 @@ static void show_plan(const struct plan *p) {
     char at[SLOT_MAP_HOST_MAX + 16];
     printf("%s%s%s\n", p->name, p->slots[0] ? ": slots " : "", p->slots);
     for (bool first = true; next_of(&rest, at, sizeof(at)); first = false)
-        printf("  %s  %s\n", first ? "primary" : "replica", at);
+        printf("  %s  %s%s\n", first ? "primary" : "replica", at,
+               first ? "" : "  what it holds now is replaced");
 }
 
 /* "SENTINEL <word> <group> <host> <port> [<more>]" */
@@ -147,6 +155,10 @@ static unsigned count_sentinels(const struct ctl *c) {
     return count;
 }
 
+static bool set_if_given(struct ctl *c, const char *group, const char *option, const char *value) {
+    return value == NULL || is_ok(c, ctl_say(&c->link, "SENTINEL", "SET", group, option, value, NULL));
+}
+
 /* All of them are told, since that is how they find each other. */
 static bool monitor(struct ctl *c, const struct plan *p) {
     const char *rest = c->sentinels, *members = p->members;
@@ -156,6 +168,9 @@ static bool monitor(struct ctl *c, const struct plan *p) {
     while (next_of(&rest, at, sizeof(at))) {
         if (!ctl_link_open(&c->link, at)) return false;
         if (!tell_address(c, "MONITOR", p->name, primary, quorum) && !strstr(c->link.why, "Duplicate"))
+            return false;
+        if (!set_if_given(c, p->name, "auth-user", c->server_login.user) ||
+            !set_if_given(c, p->name, "auth-pass", c->server_login.password))
             return false;
     }
     return true;
@@ -175,12 +190,12 @@ static bool make_group(struct ctl *c, const struct plan *p) {
     char at[SLOT_MAP_HOST_MAX + 16];
     if (!monitor(c, p)) return false;
     for (int tries = 0; !is_recorded(c, p->name); tries++) {
-        if (tries == 200) {
+        if (tries == TRIES_MAX) {
             snprintf(c->link.why, sizeof(c->link.why),
                      "the sentinels do not agree on it; their logs say why. Does its primary answer them?");
             return false;
         }
-        ctl_sleep(&c->link, 100);
+        ctl_sleep(&c->link, AGAIN_MS);
     }
     next_of(&rest, at, sizeof(at));
     while (next_of(&rest, at, sizeof(at)))
@@ -241,6 +256,60 @@ static int remove_one(struct ctl *c, const char *group, const char *at) {
     return 0;
 }
 
+/* Who leads a group. */
+struct reign {
+    uint64_t epoch;
+    char at[RECORD_HOST_MAX + 8];
+};
+
+static bool read_reign(struct ctl *c, const char *group, struct reign *out) {
+    const struct buf *reply = ctl_say(&c->link, "SENTINEL", "MASTER", group, NULL);
+    struct buf host = {0}, text = {0};
+    if (!is_ok(c, reply)) return false;
+    out->epoch = strtoull(ctl_field(buf_slice(reply), "config-epoch", &text), NULL, 10);
+    snprintf(out->at, sizeof(out->at), "%s:%s", ctl_field(buf_slice(reply), "ip", &host),
+             ctl_field(buf_slice(reply), "port", &text));
+    buf_deinit(&host);
+    buf_deinit(&text);
+    return true;
+}
+
+/* It returns when there is a new primary, so that the old one can be ended next. */
+static int fail_over(struct ctl *c, const char *group, bool forced) {
+    struct reign old, now;
+    if (!read_reign(c, group, &old)) return fail(group, c->link.why);
+    if (forced)
+        printf("The server of %s that has most becomes its primary. Writes that only absent servers have are "
+               "lost for good, though they were acknowledged.\n",
+               group);
+    else
+        printf("A replica takes the place of %s, the primary of %s.\n", old.at, group);
+    if (forced && !agrees(c)) return 1;
+    if (!is_ok(c, ctl_say(&c->link, "SENTINEL", "FAILOVER", group, forced ? "FORCE" : NULL, NULL)))
+        return fail(group, c->link.why);
+    now = old;
+    for (int tries = 0; now.epoch == old.epoch; tries++) {
+        if (tries == TRIES_MAX)
+            return fail(group, "it has no new primary yet; 'status' tells what is missing");
+        ctl_sleep(&c->link, AGAIN_MS);
+        if (!read_reign(c, group, &now)) return fail(group, c->link.why);
+    }
+    if (!forced && strcmp(now.at, old.at) == 0)
+        return fail(group, "no replica caught up in time, so the primary stays");
+    printf("%s is the primary now.\n", now.at);
+    return 0;
+}
+
+static int set_acks(struct ctl *c, const char *group, const char *number) {
+    printf("Writes to %s are acknowledged when %s of its replicas have them.\n", group, number);
+    return change(c, group, ctl_say(&c->link, "SENTINEL", "ACKS", group, number, NULL));
+}
+
+static int give_slots(struct ctl *c, const char *group, const char *ranges) {
+    printf("%s owns the slots '%s', and no others. Keys stay where they are.\n", group, ranges);
+    return change(c, group, ctl_say(&c->link, "SENTINEL", "SLOTS", group, ranges, NULL));
+}
+
 static int run(struct ctl *c, int count, char **words) {
     const char *command = words[0];
     if (strcmp(command, "create") == 0) return create(c, count - 1, words + 1);
@@ -251,12 +320,10 @@ static int run(struct ctl *c, int count, char **words) {
     if (strcmp(command, "add") == 0 && count == 3) return add(c, words[1], words[2]);
     if (strcmp(command, "remove") == 0 && (count == 2 || count == 3))
         return remove_one(c, words[1], count == 3 ? words[2] : NULL);
-    if (strcmp(command, "failover") == 0 && count == 2)
-        return change(c, words[1], ctl_say(&c->link, "SENTINEL", "FAILOVER", words[1], NULL));
-    if (strcmp(command, "acks") == 0 && count == 3)
-        return change(c, words[1], ctl_say(&c->link, "SENTINEL", "ACKS", words[1], words[2], NULL));
-    if (strcmp(command, "slots") == 0 && count == 3)
-        return change(c, words[1], ctl_say(&c->link, "SENTINEL", "SLOTS", words[1], words[2], NULL));
+    if (strcmp(command, "failover") == 0 && (count == 2 || (count == 3 && strcmp(words[2], "--force") == 0)))
+        return fail_over(c, words[1], count == 3);
+    if (strcmp(command, "acks") == 0 && count == 3) return set_acks(c, words[1], words[2]);
+    if (strcmp(command, "slots") == 0 && count == 3) return give_slots(c, words[1], words[2]);
     fputs(usage, stderr);
     return 2;
 }
@@ -268,6 +335,12 @@ static bool take_value(struct ctl *c, const char *word, char *value) {
         c->sentinels = value;
     else if (strcmp(word, "-a") == 0)
         c->link.login.password = value;
+    else if (strcmp(word, "--user") == 0)
+        c->link.login.user = value;
+    else if (strcmp(word, "--server-user") == 0)
+        c->server_login.user = value;
+    else if (strcmp(word, "--server-password") == 0)
+        c->server_login.password = value;
     else if (strcmp(word, "--cacert") == 0)
         tls->ca_file = value;
     else if (strcmp(word, "--cert") == 0)
@@ -306,6 +379,7 @@ int main(int argc, char **argv) {
         return 2;
     }
     signal(SIGPIPE, SIG_IGN);
+    setvbuf(stdout, NULL, _IOLBF, 0); /* what it will do is out before it waits, also in a pipe */
     if (!ctl_link_init(&c.link)) return fail("no io", c.link.why);
     int code = run(&c, argc - at, argv + at);
     ctl_link_deinit(&c.link);

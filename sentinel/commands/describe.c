@@ -65,6 +65,11 @@ static void common_fields(struct fields *f, const struct server *s, bool primary
     buf_deinit(&flags);
 }
 
+/* A heartbeat is fresher than INFO. */
+static int64_t offset_of(const struct server *s) {
+    return (int64_t)(s->beat_us ? s->beat.offset : s->said.offset);
+}
+
 static bool is_replica(const struct desk *d, const struct group_settings *g, const struct server *s) {
     return s->id[0] && s->said.announced && s != roster_primary(d->roster, g);
 }
@@ -89,6 +94,9 @@ void describe_primary(struct desk *d, struct group_settings *g, struct resp_writ
     number(&f, "failover-timeout", g->failover_timeout_ms);
     number(&f, "parallel-syncs", g->parallel_syncs);
     if (recorded) number(&f, "min-replicas-ack", recorded->acks);
+    if (s) number(&f, "master-repl-offset", offset_of(s));
+    if (s && s->beat_us) number(&f, "turn-milliseconds", s->beat.turn_ms);
+    if (s && s->beat_us) text(&f, "guard-state", s->beat.state);
     end(&f);
 }
 
@@ -103,7 +111,7 @@ static void describe_replica(struct desk *d, const struct server *s, struct resp
     text(&f, "master-host", s->said.primary.host[0] ? s->said.primary.host : "?");
     number(&f, "master-port", s->said.primary.port);
     number(&f, "slave-priority", s->said.priority);
-    number(&f, "slave-repl-offset", (int64_t)s->said.offset);
+    number(&f, "slave-repl-offset", offset_of(s));
     number(&f, "replica-announced", s->said.announced);
     end(&f);
 }
