@@ -16,7 +16,8 @@ GROUP = "mymaster"
 
 class Deployment:
     connection = redis.Connection  # of the clients that count
-    server_options = ()
+    server_options = proxy_options = ()
+    process = Process  # how programs are started
 
     def __init__(self, build, engine, folder, servers=3, server=None):
         """`server`: another program that keeps the data, a Redis."""
@@ -37,7 +38,8 @@ class Deployment:
         self.sentinels = {port: self.start_sentinel(port) for port in self.sentinel_ports}
         self.found()
         wait_until(self.is_whole, "the sentinels know each other and all servers")
-        self.proxy = self.start("proxy", "torc-proxy", self.port, "--threads", "2", "--sentinels", self.addresses())
+        self.proxy = self.start("proxy", "torc-proxy", self.port, "--threads", "2", "--sentinels", self.addresses(),
+                                *self.proxy_options)
         wait_until(self.takes_writes, "the proxy serves the group")
 
     def found(self):
@@ -78,7 +80,7 @@ class Deployment:
             command += ["--sentinels-map", os.path.join(folder, "map")]
         else:
             command += ["--dir", folder]
-        process = Process(name, self.under(port) + command + list(options), port, self.folder, self.host(port))
+        process = self.process(name, self.under(port) + command + list(options), port, self.folder, self.host(port))
         self.processes.append(process)
         return process
 
