@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #define JOIN_AGAIN_US  1000000
+#define JOIN_PAUSE_US  100000  /* at least: each refusal is an occasion to ask again */
 #define HEARD_US       3000000 /* the register's parts ask each other every second */
 #define LOST_US        2000000 /* a sentinel that was silent for so long may have lost its place */
 #define HELD_MAX       4096
@@ -453,7 +454,7 @@ void controller_join(struct controller *c, const char *host, uint16_t port, int6
     controller_enter(c, now_us);
     snprintf(c->join_host, sizeof(c->join_host), "%s", host);
     c->join_port = port;
-    c->join_us = now_us;
+    if (c->join_us - now_us <= JOIN_AGAIN_US - JOIN_PAUSE_US) c->join_us = now_us;
     join(c);
     controller_leave(c);
 }
