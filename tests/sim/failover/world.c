@@ -235,11 +235,27 @@ static void mend_links(struct world *w) {
     }
 }
 
+/* It comes back at a new address, or at that of another dead one, which gets its old one. */
+static void move(struct world *w, int i) {
+    struct machine *m = &w->machines[i], *other = &w->machines[(i + 1) % SERVERS];
+    world_stop(w, i, END_KILLED);
+    unsigned place = m->place;
+    int port = m->port;
+    tell(w, port, "moves");
+    if (other->server) {
+        m->port += 10;
+    } else {
+        m->place = other->place, m->port = other->port;
+        other->place = place, other->port = port;
+    }
+    world_start(w, i);
+}
+
 static void something_happens(struct world *w) {
     int i = (int)rng_below(&w->rng, SERVERS), primary = world_primary(w);
     if (primary >= 0 && rng_below(&w->rng, 2)) i = primary;
     struct machine *m = &w->machines[i];
-    switch (rng_below(&w->rng, 13)) {
+    switch (rng_below(&w->rng, 14)) {
     case 0:
     case 1: m->server ? world_stop(w, i, END_KILLED) : world_start(w, i); break;
     case 2: m->server ? world_stop(w, i, END_POWER) : world_start(w, i); break;
@@ -259,6 +275,7 @@ static void something_happens(struct world *w) {
     case 8:
     case 9: divide(w); break;
     case 10: pause_proxy(w, !w->proxy_paused); break;
+    case 11: move(w, i); break;
     default: /* most are well at most times */
         mend_links(w);
         pause_proxy(w, false);
@@ -282,6 +299,13 @@ static void describe(const struct world *w) {
     }
 }
 
+static bool all_follow(const struct world *w) {
+    for (int i = 0; i < SERVERS; i++)
+        if (i != world_primary(w) && guard_state(&w->machines[i].server->guard) != GUARD_FOLLOWING)
+            return false;
+    return true;
+}
+
 static void peace(struct world *w) {
     tell(w, 0, "peace");
     mend_links(w);
@@ -300,6 +324,9 @@ static void peace(struct world *w) {
         sim_sentinel_force(w->guardians[0].sentinel);
     }
     if (!all_are_answered(w, PEACE_US)) world_blame(w, "not all are answered, though all are back");
+    for (int64_t us = 0; us < PEACE_US && !all_follow(w); us += 50000)
+        world_run(w, 50000);
+    if (!all_follow(w)) world_blame(w, "a server does not find back to its group");
     if (w->reads == 0) world_blame(w, "nobody reads");
     clients_check(w);
 }

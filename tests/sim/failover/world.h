@@ -4,7 +4,7 @@
  *
  * What must be true: no increment that was acknowledged is lost, and none is made twice; nobody reads less
  * than what somebody had heard before; no primary answers once a later one has. And when all is well again,
- * everybody is answered within PEACE_US.
+ * everybody is answered within PEACE_US, and every server follows, wherever it has moved.
  *
  * Without acks a primary that crashes may take what it acknowledged with it; without leases one that is
  * replaced may go on to answer who reads. The rest holds. */
