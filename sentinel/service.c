@@ -247,23 +247,6 @@ static void on_tick(struct io_timer *timer) {
     scripts_tend(&s->events.scripts);
 }
 
-/* --- the file --- */
-
-static void rewrite(struct service *s) {
-    struct resp_writer reply;
-    struct buf text = {0};
-    s->desk.rewrites = false;
-    if (conf_file(s->conf) == NULL) return;
-    resp_writer_init(&reply, &s->clients.pool);
-    conf_rewrite(s->conf, s->files, false, &reply);
-    resp_writer_move(&reply, &text);
-    if (text.len && text.ptr[0] == '-')
-        log_warning(&s->log, "%s cannot be rewritten: %.*s", conf_file(s->conf), (int)text.len - 3,
-                    text.ptr + 1);
-    resp_writer_deinit(&reply);
-    buf_deinit(&text);
-}
-
 /* --- life --- */
 
 static bool create_controller(struct service *s) {
@@ -326,6 +309,7 @@ bool service_start(struct service *s) {
     s->desk = (struct desk){.io = s->io,
                             .log = &s->log,
                             .conf = s->conf,
+                            .files = s->files,
                             .settings = &s->options.settings,
                             .clients = &s->clients,
                             .events = &s->events,
@@ -348,7 +332,7 @@ bool service_turn(struct service *s) {
     if (s->roster.watch.hurries && s->tick.due_us > soon_us) io_timer_set(s->io, &s->tick, soon_us);
     decide_when_due(s);
     io_turn(s->io, -1);
-    if (s->desk.rewrites) rewrite(s);
+    if (s->desk.rewrites) commands_save(&s->desk);
     if (s->desk.stops) service_stop(s);
     clients_flush(&s->clients);
     return !s->stopping || !clients_drained(&s->clients) || !roster_drained(&s->roster) ||

@@ -401,6 +401,25 @@ void command_run(struct call *call) {
     }
 }
 
+/* --- the file --- */
+
+bool commands_save(struct desk *d) {
+    struct resp_writer reply;
+    struct buf text = {0};
+    d->rewrites = false;
+    if (conf_file(d->conf) == NULL) return true;
+    resp_writer_init(&reply, &d->clients->pool);
+    conf_rewrite(d->conf, d->files, false, &reply);
+    resp_writer_move(&reply, &text);
+    bool ok = text.len == 0 || text.ptr[0] != '-';
+    if (!ok)
+        log_warning(d->log, "%s cannot be rewritten: %.*s", conf_file(d->conf), (int)text.len - 3,
+                    text.ptr + 1);
+    resp_writer_deinit(&reply);
+    buf_deinit(&text);
+    return ok;
+}
+
 /* --- life --- */
 
 void commands_init(struct desk *d) {

@@ -19,6 +19,7 @@ struct desk {
     struct io *io;
     struct logger *log;
     struct conf *conf;
+    const struct conf_files *files;
     struct settings *settings;
     struct clients *clients;
     struct events *events;
@@ -37,6 +38,8 @@ struct desk {
 void commands_declare(void);        /* before options are read: users may have rules about them */
 void commands_init(struct desk *d); /* the borrowed parts are set */
 void commands_deinit(struct desk *d);
+/* The configuration file gets the lines of now. False: the log says why not. */
+bool commands_save(struct desk *d);
 void command_run(struct call *call); /* call->owner is the desk */
 
 /* --- within the folder --- */

@@ -30,6 +30,14 @@ static struct group_settings *group_of(struct call *call) {
     return g;
 }
 
+/* The change holds either way, until the next start. */
+static void save_and_reply(struct call *call) {
+    if (commands_save(desk_of(call)))
+        resp_ok(call->reply);
+    else
+        resp_error(call->reply, "ERR Failed to save config file. Check server logs.");
+}
+
 /* --- who is primary --- */
 
 static void cmd_get_address(struct call *call) {
@@ -90,20 +98,19 @@ static void cmd_monitor(struct call *call) {
         known->recorded = false;
         known->quorum = quorum > 0 && quorum < INT32_MAX ? (int)quorum : known->quorum;
         shared_set(d->roster, known);
-        resp_ok(call->reply);
+        save_and_reply(call);
     } else {
         struct group_settings *g =
             settings_add(d->settings, call->argv[2], call->argv[3], port, quorum, &err);
         if (g) {
             roster_watch(d->roster, g);
-            resp_ok(call->reply);
+            save_and_reply(call);
         } else if (strcmp(err.text, "Can't resolve instance hostname.") == 0) {
             resp_error(call->reply, "ERR Invalid IP address or hostname specified");
         } else {
             resp_errorf(call->reply, "ERR %s", err.text);
         }
     }
-    d->rewrites = true;
 }
 
 static void cmd_remove(struct call *call) {
@@ -118,8 +125,7 @@ static void cmd_remove(struct call *call) {
               g->port);
     roster_forget(d->roster, g);
     settings_remove(d->settings, g);
-    d->rewrites = true;
-    resp_ok(call->reply);
+    save_and_reply(call);
 }
 
 /* Forgets servers that are gone. One that follows the primary again is found again. */
@@ -179,8 +185,7 @@ static void cmd_set(struct call *call) {
                   g->host, g->port, slice_shown(option), option.ptr, slice_shown(value), value.ptr);
     }
     if (shared) shared_set(d->roster, g);
-    d->rewrites = true;
-    resp_ok(call->reply);
+    save_and_reply(call);
 }
 
 /* --- failover --- */
@@ -295,11 +300,6 @@ static void cmd_pending_scripts(struct call *call) {
     scripts_describe(&desk_of(call)->events->scripts, call->reply);
 }
 
-static void cmd_flushconfig(struct call *call) {
-    desk_of(call)->rewrites = true;
-    resp_ok(call->reply);
-}
-
 /* --- CONFIG --- */
 
 static const struct conf_choice levels[] = {{"debug", LOG_LEVEL_DEBUG},     {"verbose", LOG_LEVEL_VERBOSE},
@@ -384,8 +384,7 @@ static void config_set(struct call *call) {
                     value.ptr, slice_shown(name), name.ptr);
         return;
     }
-    d->rewrites = true;
-    resp_ok(call->reply);
+    save_and_reply(call);
 }
 
 static void cmd_config(struct call *call) {
@@ -483,7 +482,7 @@ const struct sentinel_command sentinel_commands[] = {
     {"debug", -2, cmd_debug, "[<time> <milliseconds> …]", "Times that tests shorten."},
     {"failover", -3, cmd_failover, "<group> [FORCE]",
      "Puts a replica in the primary's place; FORCE: also where writes may be lost by that."},
-    {"flushconfig", 2, cmd_flushconfig, "", "Writes the configuration file anew."},
+    {"flushconfig", 2, save_and_reply, "", "Writes the configuration file anew."},
     {"get-master-addr-by-name", 3, cmd_get_address, "<group>", "Where the primary is."},
     {"info-cache", -3, cmd_info_cache, "<group> …", "What its servers last answered to INFO."},
     {"is-master-down-by-addr", 6, cmd_is_down, "<ip> <port> <epoch> <runid>",
