@@ -21,6 +21,7 @@ struct watched_member {
     struct member_sight sight;
     int64_t heard_us;  /* last; at first, since when it is watched */
     int64_t pushed_us; /* when it was told the record, or whom to follow */
+    int64_t behind_us; /* since when it is the primary, and has not begun its epoch; 0: it has */
     int64_t fenced_us; /* since when it is FENCED; 0: it is not */
     int64_t
         wrong_us; /* since when it is not as the record says, or the record not as it is; 0: all is well */

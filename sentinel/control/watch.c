@@ -13,6 +13,7 @@
 #define TIMEOUT_MS    180000
 #define PUSH_AGAIN_US 1000000
 #define TELL_AGAIN_US 1000000
+#define BEHIND_US     3000000 /* for a primary to begin its epoch */
 #define TURN_US       100000
 
 /* --- groups and members, as the record has them --- */
@@ -103,7 +104,8 @@ static bool is_reborn(const struct controller *c, const struct watched_group *w,
 /* Gives a member the record, if it has an older one; again after a while, if it did not take it. */
 static void push(struct controller *c, struct watched_group *w, struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
-    if (!m->sight.guarded || m->down || m->sight.version >= w->needs || is_reborn(c, w, m) ||
+    bool silent = m->down && m->heard_us != c->now_us;
+    if (!m->sight.guarded || silent || m->sight.version >= w->needs || is_reborn(c, w, m) ||
         c->now_us < m->pushed_us + PUSH_AGAIN_US)
         return;
     struct buf text = {0};
@@ -376,6 +378,28 @@ static struct controller_answer answer(struct controller *c, struct watched_grou
     return (struct controller_answer){ANSWER_RENEWED, configuration};
 }
 
+/* It does not act on the record, though no long command keeps it from that: it cannot store it. */
+static bool is_behind(const struct record_group *g, const struct member_sight *s) {
+    return s->guarded && !s->busy && s->state != MEMBER_FREE && s->state != MEMBER_FENCED &&
+           s->epoch < g->epoch;
+}
+
+/* A primary that is heard, and takes no writes. Where only its disk is to blame, it stays for reads unless
+ * another could do better. */
+static bool is_as_good_as_dead(const struct controller *c, const struct watched_group *w,
+                               const struct watched_member *p) {
+    if (is_reborn(c, w, p)) return true;
+    if (!p->sight.disk_fails && (p->behind_us == 0 || c->now_us - p->behind_us < BEHIND_US)) return false;
+    unsigned able = 0;
+    for (unsigned i = 0; i < w->member_count; i++) {
+        const struct watched_member *m = w->members[i];
+        bool follows =
+            m->sight.state == MEMBER_FOLLOWING || (p->behind_us && m->sight.state == MEMBER_JOINING);
+        able += m != p && !m->down && m->sight.priority && follows;
+    }
+    return able && able >= record_refusals(watch_record_group(c, w));
+}
+
 struct controller_answer controller_heard(struct controller *c, const char *member_id,
                                           const struct member_sight *sight, int64_t now_us) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
@@ -390,7 +414,11 @@ struct controller_answer controller_heard(struct controller *c, const char *memb
     m->sight = *sight;
     m->heard_us = now_us;
     m->heard = true;
-    bool lost = m == watch_primary(c, w) && is_reborn(c, w, m); /* it is there, and as good as dead */
+    if (m != watch_primary(c, w) || !is_behind(watch_record_group(c, w), sight))
+        m->behind_us = 0;
+    else if (m->behind_us == 0)
+        m->behind_us = now_us;
+    bool lost = sight->useless || (m == watch_primary(c, w) && is_as_good_as_dead(c, w, m));
     set_down(c, m, lost);
     if (w->failover && !lost) failover_member_seen(w->failover, m->id, sight, now_us);
     keep_up(c, w, m);

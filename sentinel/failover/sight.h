@@ -19,6 +19,9 @@ struct member_sight {
     char run[RECORD_ID_LEN + 1]; /* its run_id */
     bool guarded;                /* it knows GUARD */
     bool is_replica;             /* by its own words */
+    bool busy;                   /* with a long command */
+    bool disk_fails;             /* so it takes no writes */
+    bool useless;                /* a real Redis that answers, and counts as down all the same */
     bool unlinked;               /* a real Redis whose link to its primary is not up */
     uint64_t epoch;              /* under which it leads or follows */
     uint64_t version;            /* of the record that it satisfies */

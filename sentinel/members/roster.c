@@ -2,8 +2,9 @@
 #include "sentinel/members/roster_int.h"
 #include <stdio.h>
 
-#define LEAVES_US 3000000  /* so long a successor is looked for */
-#define GONE_US   60000000 /* after which a server that never became a member is not tried any more */
+#define LEAVES_US    3000000 /* so long a successor is looked for */
+#define LONG_TURN_MS 100
+#define GONE_US      60000000 /* after which a server that never became a member is not tried any more */
 
 /* --- who is there --- */
 
@@ -147,12 +148,14 @@ static struct member_sight sight_of(const struct server *s) {
                                  .is_replica = s->said.role == ROLE_REPLICA,
                                  .unlinked = !guarded && !s->said.link_up,
                                  .offset = s->said.offset,
-                                 .priority = (unsigned)s->said.priority,
+                                 .disk_fails = s->disk_fails,
+                                 .priority = s->disk_fails ? 0 : (unsigned)s->said.priority,
                                  .primary_port = s->said.primary.port};
     memcpy(sight.run, s->said.run_id, sizeof(sight.run));
     if (s->beat_us) {
         sight.state = state_of(s->beat.state);
         sight.is_replica = s->beat.role == ROLE_REPLICA;
+        sight.busy = s->beat.turn_ms > LONG_TURN_MS;
         sight.epoch = s->beat.epoch;
         sight.version = s->beat.version;
         sight.offset = s->beat.offset;
@@ -162,19 +165,23 @@ static struct member_sight sight_of(const struct server *s) {
     return sight;
 }
 
-/* A primary of Redis that restarted faster than it was missed answers, and still serves nobody. */
-static bool loads_too_long(const struct roster *r, const struct server *s) {
-    return s->loading_us && s->group->reboot_ms && s->said.role == ROLE_PRIMARY &&
-           (watch_now_us(&r->watch) - s->loading_us) / 1000 > s->group->reboot_ms;
+/* A Redis that answers, and serves nobody: its disk fails, or as the primary it loads for too long, or stays
+ * a replica. */
+static bool is_useless(const struct roster *r, const struct server *s) {
+    int64_t now_us = watch_now_us(&r->watch),
+            since_us = s->said.role_us > s->primary_us ? s->said.role_us : s->primary_us;
+    if (s->disk_fails || s->primary_us == 0) return s->disk_fails;
+    if (s->said.role == ROLE_REPLICA)
+        return ((now_us - since_us) / 1000 - s->group->down_after_ms) / 2 > r->watch.info_period_ms;
+    return s->loading_us && s->group->reboot_ms && (now_us - s->loading_us) / 1000 > s->group->reboot_ms;
 }
 
+/* INFO is no sign of life where PING gets an error. */
 static void tell_sight(struct roster *r, struct server *s) {
     struct member_sight sight = sight_of(s);
-    if (s->id[0] == '\0' || s->said.role == ROLE_UNKNOWN) return;
-    if (loads_too_long(r, s))
-        controller_lost(r->controller, s->id, watch_now_us(&r->watch));
-    else
-        controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
+    if (s->id[0] == '\0' || s->said.role == ROLE_UNKNOWN || s->reply_us > s->ok_us) return;
+    sight.useless = is_useless(r, s);
+    controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
 }
 
 static void informed(struct server *s) {
@@ -237,7 +244,11 @@ static void take_group(struct roster *r, const struct record_group *g) {
         struct server *s = LIST_OWNER(at, struct server, mate);
         if (s->id[0] == '\0') continue;
         if (record_member(g, slice_of(s->id)) == NULL) remove_server(r, s);
-        s->wants_hellos = s->is_primary = strcmp(s->id, g->primary) == 0;
+        s->wants_hellos = strcmp(s->id, g->primary) == 0;
+        if (!s->wants_hellos)
+            s->primary_us = 0;
+        else if (s->primary_us == 0)
+            s->primary_us = watch_now_us(&r->watch);
     }
 }
 

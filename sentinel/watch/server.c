@@ -32,7 +32,7 @@ static int64_t ping_period_ms(const struct server *s) {
 
 static int64_t info_period_ms(const struct server *s) {
     int64_t usual = s->watch->info_period_ms;
-    if (s->is_primary && s->said.role == ROLE_REPLICA)
+    if (s->primary_us && s->said.role == ROLE_REPLICA)
         return RETRY_MS; /* clients wait to hear that it was promoted */
     return now_of(s) < s->often_until_us && ASK_OFTEN_MS < usual ? ASK_OFTEN_MS : usual;
 }
@@ -47,15 +47,21 @@ static bool is_sound(struct slice reply) {
     return false;
 }
 
+static void note_since(int64_t *since_us, bool is_so, int64_t now_us) {
+    if (!is_so)
+        *since_us = 0;
+    else if (*since_us == 0)
+        *since_us = now_us;
+}
+
 static void on_pong(void *owner, struct slice reply) {
     struct server *s = owner;
     if (reply.ptr == NULL || s->leaving) return;
     s->reply_us = now_of(s);
     s->asked_us = 0;
-    if (!resp_is_error(reply, "LOADING"))
-        s->loading_us = 0;
-    else if (s->loading_us == 0)
-        s->loading_us = s->reply_us;
+    note_since(&s->loading_us, resp_is_error(reply, "LOADING"), s->reply_us);
+    note_since(&s->misconf_us, resp_is_error(reply, "MISCONF"), s->reply_us);
+    s->disk_fails = s->misconf_us && ms_since(s, s->misconf_us) >= s->group->down_after_ms;
     if (is_sound(reply)) {
         s->ok_us = s->reply_us;
         s->watch->ops->alive(s);

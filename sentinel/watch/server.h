@@ -67,7 +67,7 @@ struct server {
     uint16_t port;
     struct caller commands, beats, hellos, says;
     bool wants_hellos, leaving;
-    bool is_primary;                /* by the record */
+    int64_t primary_us;             /* since when the record has it as the primary; 0: it does not */
     int64_t leaves_until_us;        /* it said BYE, and has no successor yet; 0: it did not */
     char heir[SENTINEL_ID_LEN + 1]; /* whom it named then; "": anybody */
     enum server_kind kind;
@@ -81,9 +81,11 @@ struct server {
     int64_t ok_us, reply_us; /* a sound answer; any answer */
     int64_t asked_us;        /* the oldest PING that is not answered; 0: all are */
     int64_t asked_last_us;
+    int64_t misconf_us; /* since when it answers MISCONF; 0: it does not */
     int64_t loading_us; /* since when it answers LOADING; 0: it does not */
     int64_t since_us;   /* it is watched since */
     int64_t tried_us;   /* when it was connected to last */
+    bool disk_fails;    /* it has answered MISCONF for down-after-milliseconds */
     bool refused;       /* nobody listens there */
 
     int64_t informed_us; /* INFO was asked for, or came */
