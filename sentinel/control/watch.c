@@ -10,6 +10,7 @@
 
 #define SWEEP_US      25000
 #define DOWN_AFTER_MS 300
+#define BEAT_US       100000 /* between two heartbeats of a Torc */
 #define TIMEOUT_MS    180000
 #define PUSH_AGAIN_US 1000000
 #define TELL_AGAIN_US 1000000
@@ -445,7 +446,8 @@ static void sweep(struct controller *c, int64_t gap_us) {
         for (unsigned j = 0; j < w->member_count; j++) {
             struct watched_member *m = w->members[j];
             m->heard_us += slept_us;
-            if (!m->down && c->now_us > m->heard_us + w->down_after_us) set_down(c, m, true);
+            int64_t due_us = m->heard_us + (m->sight.guarded ? BEAT_US : 0);
+            if (!m->down && c->now_us > due_us + w->down_after_us) set_down(c, m, true);
         }
         vote(c, w);
         report_aftermath(c, w);

@@ -96,6 +96,8 @@ struct sim_sentinel *sim_sentinel_start(struct sim_world *world, uint64_t seed, 
     buf_printf(&s->conf,
                "port %d\nsentinel announce-ip 127.0.0.%u\nsentinel monitor " GROUP " 127.0.0.1 %d 2\n", port,
                place, primary_port);
+    /* Well within a lease, so that only the rules keep two primaries apart. */
+    buf_append_str(&s->conf, "sentinel down-after-milliseconds " GROUP " 200\n");
     disks[port - FIRST_PORT] = disk;
     s->files = (struct conf_files){
         .owner = s, .read = read_file, .replace = replace_file, .absolute = absolute, .folder = absolute};

@@ -94,15 +94,25 @@ static void a_hand_over_loses_nothing(void **state) {
     assert_true(worst_us < 200000);
 }
 
+static void changed(void *arg, const char *why_not) {
+    assert_null(why_not);
+}
+
+static bool wait_as_usual(void *arg, struct record *r, struct buf *why) {
+    return record_set(r, "group", "down-after-milliseconds", NULL, why);
+}
+
 static void short_pauses_are_no_death(void **state) {
     struct deployment *d = deployment_begin(3, 3, 2, 0);
+    controller_change(d->sentinels[0].controller, wait_as_usual, changed, d, 5000000, d->now_us);
+    deployment_run(d, 500000);
     int primary = deployment_primary(d);
     for (int i = 0; i < 120; i++) { /* a minute */
-        deployment_pause(d, 3 + (unsigned)primary, 200000);
+        deployment_pause(d, 3 + (unsigned)primary, i % 2 ? 200000 : 280000);
         deployment_run(d, 500000 + (int64_t)rng_below(&d->rng, 1000));
         assert_int_equal(deployment_primary(d), primary);
     }
-    print_message("epoch %llu\n", (unsigned long long)d->servers[primary].epoch);
+    assert_int_equal(d->servers[primary].epoch, 1);
     ends_well(d, 3);
 }
 
@@ -147,10 +157,6 @@ static bool remove_two(void *arg, struct record *r, struct buf *why) {
     const struct deployment *d = arg;
     return record_remove_sentinel(r, controller_id(d->sentinels[2].controller), why) &&
            record_remove_sentinel(r, controller_id(d->sentinels[3].controller), why);
-}
-
-static void changed(void *arg, const char *why_not) {
-    assert_null(why_not);
 }
 
 /* Three of five sentinels hear the primary, its replicas do not. Then two of the three are removed, and the

@@ -636,6 +636,8 @@ static bool add_group(void *arg, struct record *r, struct buf *why) {
                          : record_add_member(r, GROUP, id, "10.0.0.1", (uint16_t)(7000 + i), why);
         must(ok);
     }
+    /* Well within a lease, so that only the rules keep two primaries apart. */
+    must(record_set(r, GROUP, "down-after-milliseconds", "200", why));
     if (d->quorum) must(record_set(r, GROUP, "quorum", "1", why));
     return d->acks == 0 || record_set_acks(r, GROUP, d->acks, why);
 }
