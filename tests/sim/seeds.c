@@ -95,8 +95,8 @@ static void hold_one(seeds_world world, int how, uint64_t seed) {
     if (story.trouble[0]) fail_msg("TORC_SIM_SEED=%llu: %s", (unsigned long long)seed, story.trouble);
 }
 
-uint64_t seeds_hold(seeds_world world, int how, unsigned usual, uint64_t *count) {
-    uint64_t one = number_of("TORC_SIM_SEED", 0), many = number_of("TORC_SIM_SEEDS", usual);
+static uint64_t hold(seeds_world world, int how, uint64_t many, uint64_t *count) {
+    uint64_t one = number_of("TORC_SIM_SEED", 0);
     uint64_t next = number_of("TORC_SIM_FIRST", 1), end = next + many, noted = 0, failed = 0, done = 0;
     bool all = number_of("TORC_SIM_ALL", 0);
     unsigned jobs = jobs_wanted(), running = 0;
@@ -124,6 +124,14 @@ uint64_t seeds_hold(seeds_world world, int how, unsigned usual, uint64_t *count)
     forget(runs, jobs);
     if (failed) fail_msg("%llu worlds end in trouble", (unsigned long long)failed);
     return noted;
+}
+
+uint64_t seeds_hold(seeds_world world, int how, unsigned usual, uint64_t *count) {
+    return hold(world, how, number_of("TORC_SIM_SEEDS", usual), count);
+}
+
+void seeds_hold_few(seeds_world world, int how) {
+    hold(world, how, 2 + number_of("TORC_SIM_SEEDS", 0) / 20, NULL);
 }
 
 uint64_t seeds_find(seeds_world world, int how, unsigned within) {

@@ -24,6 +24,8 @@ typedef void (*seeds_world)(uint64_t seed, int how, struct story *story);
 /* Fails the test if one ends in trouble. Returns what was noted; *count, unless NULL, gets the number of
  * worlds. */
 uint64_t seeds_hold(seeds_world world, int how, unsigned usual, uint64_t *count);
+/* The same with a twentieth of them, for worlds that follow a script and leave little to chance. */
+void seeds_hold_few(seeds_world world, int how);
 /* For planted bugs: the first seed, of so many, whose world ends in trouble; 0: none does. */
 uint64_t seeds_find(seeds_world world, int how, unsigned within);
 

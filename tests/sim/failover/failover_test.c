@@ -92,14 +92,14 @@ static void stories_end_well(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
-    seeds_hold(story_restart_between, PROMISE_WRITES, 2, NULL);
-    seeds_hold(story_crash_together, PROMISE_ALL, 2, NULL);
-    seeds_hold(story_minority, PROMISE_ALL, 2, NULL);
-    seeds_hold(story_late_renewals, PROMISE_ALL, 2, NULL);
-    seeds_hold(story_stranger, PROMISE_ALL, 2, NULL);
-    seeds_hold(story_ask_for_more, PROMISE_ALL, 2, NULL);
-    seeds_hold(story_new_sentinels, PROMISE_ONE_PRIMARY, 2, NULL);
-    seeds_hold(story_long_turn, PROMISE_ONE_PRIMARY, 2, NULL);
+    seeds_hold_few(story_restart_between, PROMISE_WRITES);
+    seeds_hold_few(story_crash_together, PROMISE_ALL);
+    seeds_hold_few(story_minority, PROMISE_ALL);
+    seeds_hold_few(story_late_renewals, PROMISE_ALL);
+    seeds_hold_few(story_stranger, PROMISE_ALL);
+    seeds_hold_few(story_ask_for_more, PROMISE_ALL);
+    seeds_hold_few(story_new_sentinels, PROMISE_ONE_PRIMARY);
+    seeds_hold_few(story_long_turn, PROMISE_ONE_PRIMARY);
 }
 
 static void planted_bugs_are_found(void **state) {
