@@ -189,6 +189,38 @@ static void new_sentinels_wait_for_old_leases(void **state) {
     deployment_end(&d);
 }
 
+static bool ask_for_one(void *arg, struct record *r, struct buf *why) {
+    return record_set(r, "group", "quorum", "1", why);
+}
+
+/* One sentinel is with the replicas, the other two renew the primary. Then these change sides. */
+static struct deployment *change_sides(uint64_t seed, enum plant plant) {
+    struct deployment *d = deployment_begin(seed, 3, 3, 0);
+    const unsigned primary = 3, here[] = {0, 4, 5}, there[] = {1, 2, primary};
+    planted = plant;
+    controller_change(d->sentinels[0].controller, ask_for_one, changed, d, 5000000, d->now_us);
+    deployment_run(d, 500000);
+    for (unsigned i = 0; i < 3; i++)
+        for (unsigned k = 0; k < 3; k++)
+            d->cut[here[i]][there[k]] = d->cut[there[k]][here[i]] = true;
+    deployment_run(d, 600000);
+    deployment_cut(d, 1, false);
+    deployment_cut(d, 2, false);
+    deployment_cut(d, primary, true);
+    deployment_run(d, 3000000);
+    assert_int_not_equal(deployment_primary(d), 0);
+    planted = PLANT_NONE;
+    return d;
+}
+
+static void one_sentinel_ends_no_lease(void **state) {
+    for (uint64_t seed = 1; seed <= 5; seed++)
+        ends_well(change_sides(seed, PLANT_NONE), seed);
+    struct deployment *d = change_sides(1, PLANT_FEW_SENTINELS);
+    assert_true(d->trouble[0] != 0);
+    deployment_end(&d);
+}
+
 static struct deployment *suffer(uint64_t seed, enum plant plant) {
     struct deployment *d = deployment_begin(seed, 3, 3 + seed % 4 / 3, (unsigned)(seed % 2));
     d->wipes = seed % 3 == 0;
@@ -230,8 +262,7 @@ static void each_rule_is_needed(void **state) {
     skip();
 #endif
     static const enum plant needed[] = {PLANT_RENEWS_REFUSED, PLANT_SHORT_LEASE, PLANT_FEW_REPLICAS,
-                                        PLANT_BROKEN_PRIMARY, PLANT_OTHER_GROUP, PLANT_FEW_SENTINELS,
-                                        PLANT_OFFSET_FIRST};
+                                        PLANT_BROKEN_PRIMARY, PLANT_OTHER_GROUP, PLANT_OFFSET_FIRST};
     for (size_t i = 0; i < sizeof(needed) / sizeof(*needed); i++)
         if (!is_found(needed[i])) fail_msg("plant %d is not found", needed[i]);
 }
@@ -245,6 +276,7 @@ int main(void) {
         cmocka_unit_test(short_pauses_are_no_death),
         cmocka_unit_test(what_is_coming_counts_later),
         cmocka_unit_test(new_sentinels_wait_for_old_leases),
+        cmocka_unit_test(one_sentinel_ends_no_lease),
         cmocka_unit_test(nothing_is_lost),
         cmocka_unit_test(each_rule_is_needed),
     };
