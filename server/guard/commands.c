@@ -50,7 +50,8 @@ static bool is_meant(struct call *call, const struct kept *kept, const struct re
 static void adopt(struct call *call, const struct record *r) {
     struct guard *g = call->module;
     struct kept *next = &g->keeper.next;
-    uint64_t version = next->record.len ? record_version(buf_slice(&next->record)) : 0;
+    bool compares = next->member[0] || record_is_related(r, &g->record); /* each deployment counts its own */
+    uint64_t version = compares && next->record.len ? record_version(buf_slice(&next->record)) : 0;
     if (!is_meant(call, next, r)) return;
     if (r->version < version) {
         resp_errorf(call->reply, "STALE %llu", (unsigned long long)version);
@@ -72,6 +73,7 @@ static void adopt(struct call *call, const struct record *r) {
         if (record_group_of(r, call->argv[2]) == NULL) { /* it is taken out */
             next->refused = 0;
             next->member[0] = 0;
+            buf_clear(&next->founding);
         }
     }
     wait_for_disk(call, same ? g->keeper.wanted : keeper_write(&g->keeper), answer_ok);

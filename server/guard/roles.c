@@ -106,7 +106,7 @@ static void be_free(struct guard *g) {
     guard_end_lease(g);
     log_notice(g->parts.log, "No sentinels manage this server any more");
     g->state = GUARD_FREE;
-    g->epoch = g->leaving = 0;
+    g->epoch = g->leaving = g->satisfied = 0;
     g->joined = false;
 }
 
@@ -157,7 +157,7 @@ static void tell_watchers(struct guard *g) {
 /* Between units only: a script may have one open. */
 void guard_act(struct guard *g) {
     struct slice text = buf_slice(&g->keeper.now.record);
-    bool fresh = text.len && record_version(text) != g->record.version;
+    bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
     g->postponed = exec_is_aside(g->parts.exec);
     if (g->postponed || g->asleep) return;
     if (fresh) {
@@ -202,7 +202,7 @@ bool guard_has_word(const struct guard *g, const struct replica *replica) {
 uint64_t guard_satisfied_version(struct guard *g) {
     struct replicas *replicas = &g->parts.repl->replicas;
     unsigned acks = g->state == GUARD_LEADING ? record_acks(g->group) : 0;
-    if (likely(g->satisfied == g->record.version)) return g->satisfied;
+    if (likely(g->satisfied == g->record.version) || g->group == NULL) return g->satisfied;
     if (acks && replicas_safe(replicas, acks) < g->owed)
         replicas_ask(replicas);
     else
