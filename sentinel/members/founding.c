@@ -7,6 +7,7 @@
 #define HELLO_MS      2000
 #define HELLO_SOON_MS 300 /* while somebody is no member yet */
 #define MEETING_MS    2000
+#define DETOUR_MS     10000 /* for the primary of the first group, before that of another will do */
 #define TROUBLE_MS    10000
 
 void founding_init(struct founding *f, struct roster *roster, struct peers *peers,
@@ -129,6 +130,20 @@ static void meet(struct founding *f) {
     buf_deinit(&text);
 }
 
+/* All must ask the same primary: that of the group whose name comes first. NULL: it is waited for. */
+static struct server *meeting_place(struct founding *f) {
+    struct server *best = NULL;
+    const char *first = NULL;
+    LIST_FOR(at, next, &f->roster->servers) {
+        struct server *s = LIST_OWNER(at, struct server, link);
+        if (first == NULL || strcmp(s->group->name, first) < 0) first = s->group->name;
+        if (is_first(s) && (best == NULL || strcmp(s->group->name, best->group->name) < 0)) best = s;
+    }
+    if (best == NULL || best->group->name == first) return best;
+    if (f->missed_us == 0) f->missed_us = now_of(f);
+    return now_of(f) - f->missed_us > DETOUR_MS * 1000 ? best : NULL;
+}
+
 void founding_tend(struct founding *f) {
     int64_t now_us = now_of(f);
     bool whole = is_member(f) && controller_record(f->controller)->sentinel_count > f->peers->count;
@@ -140,14 +155,9 @@ void founding_tend(struct founding *f) {
         if (f->told_us) log_warning(f->log, "%s", trouble);
         f->told_us = now_us;
     }
-    if (!asks || f->joins) return;
-    LIST_FOR(at, next, &f->roster->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
-        if (!is_first(s)) continue;
-        if (s->kind == SERVER_TORC)
-            ask(f, s);
-        else if (s->kind == SERVER_REDIS)
-            meet(f);
-        return;
-    }
+    struct server *s = asks && !f->joins ? meeting_place(f) : NULL;
+    if (s && s->kind == SERVER_TORC)
+        ask(f, s);
+    else if (s)
+        meet(f);
 }

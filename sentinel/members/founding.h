@@ -19,6 +19,7 @@ struct founding {
     int64_t said_us;    /* our last hello */
     int64_t reached_us; /* a Redis that is primary answered then, 0: none yet */
     int64_t told_us;    /* why we are no member, in the log */
+    int64_t missed_us;  /* since when only primaries of later groups answer */
     bool joins;
 };
 
