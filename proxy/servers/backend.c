@@ -595,6 +595,10 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
             backend_close(b, "its user has not needed it for long");
         return;
     }
+    if ((b->state < BACKEND_UP || b->greetings) && is_given_up(u, b->first, now_us)) {
+        backend_close(b, "it was replaced"); /* what waits there has not left, and goes to the new primary */
+        return;
+    }
     if (b->state < BACKEND_UP && now_us - b->first->sent_us > timeout_us) {
         /* nothing was sent, and nothing will be */
         upstream_note_down(u, b->state == BACKEND_SOUGHT ? "its name is not found"

@@ -159,7 +159,7 @@ static struct upstream *put_together(struct servers *s, struct bag *bag, uint16_
     for (unsigned i = 0; i < of->replica_count; i++) {
         struct upstream *replica = part(s, bag, &of->replica[i], of->name, shard);
         replica->in_pool = false;
-        if (replica->primary == NULL && replica->connects) {
+        if (replica->primary == NULL && (replica->connects || replica->outstanding)) {
             forget_checks(replica);
             backends_end_private(replica, "it is a replica now");
             backends_demote(replica);
