@@ -232,7 +232,7 @@ run: ## install what is missing, build, and serve on port 6379 in the foreground
 	@exec $(OUT)/torc-server $(ARGS)
 
 .PHONY: cluster
-cluster: ## three servers and a proxy before them, on loopback (PORT=6379)
+cluster: ## groups of servers, three sentinels and a proxy, on loopback (SHARDS=3 REPLICAS=1 PORT=6379)
 	@deps/install build test
 	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=release programs
 	@utils/cluster up
