@@ -80,6 +80,25 @@ static bool has_moved(const struct roster *r, const struct server *member, const
            (has_name(member) && !has_name(s) && !r->settings->announce_hostnames);
 }
 
+/* The replica may know its primary by another name than the record does. */
+static bool follows(const struct roster *r, const struct record_group *g, const struct server *s) {
+    const struct server *primary = roster_find(r, g->primary);
+    for (unsigned i = 0; primary && server_is_member(primary) && i < primary->said.replica_count; i++) {
+        const struct named *one = &primary->said.replicas[i];
+        if (one->port == s->port && strcmp(one->host, s->host) == 0) return true;
+    }
+    return record_member_at(g, s->said.primary.host, s->said.primary.port) != NULL;
+}
+
+/* A member under another name: a Redis has no id but that of its run. */
+static bool is_alias(const struct server *s) {
+    LIST_FOR(at, next, &s->group->servers) {
+        const struct server *other = LIST_OWNER(at, struct server, mate);
+        if (other->id[0] && strcmp(other->said.run_id, s->said.run_id) == 0) return true;
+    }
+    return false;
+}
+
 /* It follows, or leads, a server of its group. One that was taken out goes on to follow, and stays out. */
 static void judge_newcomer(struct roster *r, const struct server *s) {
     const struct record_group *g = record_group(controller_record(r->controller), slice_of(s->group->name));
@@ -87,8 +106,7 @@ static void judge_newcomer(struct roster *r, const struct server *s) {
         record_it(r, s, s->group->name, true);
     else if (g == NULL)
         discovery_look_for(r, s->group, &s->said.primary, true);
-    else if (s->said.role == ROLE_REPLICA && !s->dropped &&
-             record_member_at(g, s->said.primary.host, s->said.primary.port))
+    else if (s->said.role == ROLE_REPLICA && !s->dropped && follows(r, g, s) && !is_alias(s))
         record_it(r, s, g->name, false);
 }
 

@@ -1,8 +1,9 @@
 /* The DNS of a program that is started with this library before all others (LD_PRELOAD), never the machine's.
- * While the file TORC_TEST_NAMES is there, each name that ends in .test is 127.0.0.1. Without it the servers
- * of names are dead: who asks waits, and hears nothing. */
+ * While the file TORC_TEST_NAMES is there, each name that ends in .test means the address in it. Without it
+ * the servers of names are dead: who asks waits, and hears nothing. */
 #include <dlfcn.h>
 #include <netdb.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -17,11 +18,20 @@ static int is_ours(const char *node) {
     return len > 5 && strcmp(node + len - 5, ".test") == 0;
 }
 
+static int read_address(const char *path, char *out, int size) {
+    FILE *file = fopen(path, "re");
+    if (file == NULL) return 0;
+    int found = fgets(out, size, file) != NULL;
+    fclose(file);
+    return found;
+}
+
 int getaddrinfo(const char *node, const char *service, const struct addrinfo *hints, struct addrinfo **out) {
     const char *file = getenv("TORC_TEST_NAMES");
     if (!is_ours(node)) return ((resolve *)dlsym(RTLD_NEXT, "getaddrinfo"))(node, service, hints, out);
-    if (file && access(file, F_OK) == 0)
-        return ((resolve *)dlsym(RTLD_NEXT, "getaddrinfo"))("127.0.0.1", service, hints, out);
+    char address[64];
+    if (file && read_address(file, address, sizeof(address)))
+        return ((resolve *)dlsym(RTLD_NEXT, "getaddrinfo"))(address, service, hints, out);
     sleep(PATIENCE_S);
     return EAI_AGAIN;
 }
