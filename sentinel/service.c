@@ -107,9 +107,11 @@ static void recorded(void *owner, const struct record *before, const struct reco
         if (settings == NULL) continue;
         tell_members(s, old, g, settings->quorum);
         if (shared_take(&s->roster, settings, g)) s->desk.rewrites = true;
-        if (old && old->epoch != g->epoch)
+        if (old && old->epoch != g->epoch) {
             event_say(&s->events, LOG_LEVEL_NOTICE, "+new-epoch", g->name, "%llu",
                       (unsigned long long)g->epoch);
+            roster_ask_soon(&s->roster, g->name);
+        }
         switch_primary(s, g);
     }
 }

@@ -70,8 +70,14 @@ static int64_t offset_of(const struct server *s) {
     return (int64_t)(s->beat_us ? s->beat.offset : s->said.offset);
 }
 
+/* The one that clients were told of: a Redis is not before it has obeyed. */
+static const struct server *told_primary(const struct desk *d, const struct group_settings *g) {
+    const struct server *s = roster_at(d->roster, g, g->host, g->port);
+    return s && s->id[0] ? s : roster_primary(d->roster, g);
+}
+
 static bool is_replica(const struct desk *d, const struct group_settings *g, const struct server *s) {
-    return s->id[0] && s->said.announced && s != roster_primary(d->roster, g);
+    return s->id[0] && s->said.announced && s != told_primary(d, g);
 }
 
 unsigned count_replicas(const struct desk *d, const struct group_settings *g) {
@@ -83,11 +89,12 @@ unsigned count_replicas(const struct desk *d, const struct group_settings *g) {
 
 void describe_primary(struct desk *d, struct group_settings *g, struct resp_writer *reply) {
     const struct record_group *recorded = record_group(controller_record(d->controller), slice_of(g->name));
-    const struct server *s = roster_primary(d->roster, g);
+    const struct server *s = told_primary(d, g);
+    bool switches = s != roster_primary(d->roster, g);
     struct fields f = begin(d, reply);
     text(&f, "name", g->name);
     if (s) common_fields(&f, s, true);
-    number(&f, "config-epoch", recorded ? (int64_t)recorded->epoch : 0);
+    number(&f, "config-epoch", recorded ? (int64_t)recorded->epoch - switches : 0);
     number(&f, "num-slaves", count_replicas(d, g));
     number(&f, "num-other-sentinels", d->peers->count);
     number(&f, "quorum", g->quorum);

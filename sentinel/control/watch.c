@@ -363,7 +363,8 @@ static void keep_up(struct controller *c, struct watched_group *w, struct watche
     if (m->wrong_us == 0) m->wrong_us = c->now_us;
     if (w->failover || c->now_us < m->wrong_us + watch_turn_us(c) || !controller_has_majority(c)) return;
     if (kind != REPAIR_NONE && !w->settling) repair(c, w, m, kind);
-    if (astray && c->now_us >= m->pushed_us + PUSH_AGAIN_US) lead_back(c, w, m);
+    /* Each order disconnects its clients, and another sentinel may have given it since. */
+    if (astray && !m->sight.dated && c->now_us >= m->pushed_us + PUSH_AGAIN_US) lead_back(c, w, m);
 }
 
 /* --- what comes in --- */

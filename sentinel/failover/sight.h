@@ -22,6 +22,7 @@ struct member_sight {
     bool busy;                   /* with a long command */
     bool disk_fails;             /* so it takes no writes */
     bool useless;                /* a real Redis that answers, and counts as down all the same */
+    bool dated;                  /* a real Redis answered PING, and all else is of an earlier INFO */
     bool unlinked;               /* a real Redis whose link to its primary is not up */
     uint64_t epoch;              /* under which it leads or follows */
     uint64_t version;            /* of the record that it satisfies */

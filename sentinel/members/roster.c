@@ -177,9 +177,10 @@ static bool is_useless(const struct roster *r, const struct server *s) {
 }
 
 /* INFO is no sign of life where PING gets an error. */
-static void tell_sight(struct roster *r, struct server *s) {
+static void tell_sight(struct roster *r, struct server *s, bool dated) {
     struct member_sight sight = sight_of(s);
     if (s->id[0] == '\0' || s->said.role == ROLE_UNKNOWN || s->reply_us > s->ok_us) return;
+    sight.dated = dated;
     sight.useless = is_useless(r, s);
     controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
 }
@@ -194,7 +195,7 @@ static void informed(struct server *s) {
     if (!server_is_member(s))
         discovery_judge(r, s);
     else if (s->kind == SERVER_REDIS)
-        tell_sight(r, s);
+        tell_sight(r, s, false);
     r->ops->informed(r->owner, s);
 }
 
@@ -290,7 +291,7 @@ static void up(struct server *s) {
 }
 static void alive(struct server *s) {
     struct roster *r = s->watch->owner;
-    if (s->kind == SERVER_REDIS) tell_sight(r, s);
+    if (s->kind == SERVER_REDIS) tell_sight(r, s, true);
 }
 static void refused(struct server *s) {
     struct roster *r = s->watch->owner;
