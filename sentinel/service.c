@@ -53,6 +53,14 @@ static void tell_peer(struct service *s, enum log_level level, const char *name,
               g->name, g->host, g->port);
 }
 
+/* Whether the group's line has a name for the address of this member. */
+static bool is_name_of(const struct service *s, const struct group_settings *g,
+                       const struct record_member *m) {
+    const struct server *named = roster_at(&s->roster, g, g->host, g->port);
+    char host[IO_ADDR_TEXT_MAX];
+    return named && g->port == m->port && strcmp(server_announced(named, host), m->host) == 0;
+}
+
 /* A group has another primary. One of Redis leads only once it was told to: clients hear of it then. */
 static void switch_primary(struct service *s, const struct record_group *g) {
     struct group_settings *settings = settings_find(&s->options.settings, slice_of(g->name));
@@ -64,8 +72,10 @@ static void switch_primary(struct service *s, const struct record_group *g) {
     if (server && server->kind == SERVER_REDIS && server->said.role != ROLE_PRIMARY) return;
     const char *promoter = controller_promoter(s->controller, g->name);
     const struct peer *p = peers_find(&s->peers, slice_of(promoter));
-    if (p) tell_peer(s, LOG_LEVEL_WARNING, "+config-update-from", p, settings);
-    event_switched(&s->events, g, settings, to, strcmp(promoter, s->peers.id) == 0);
+    if (!is_name_of(s, settings, to)) {
+        if (p) tell_peer(s, LOG_LEVEL_WARNING, "+config-update-from", p, settings);
+        event_switched(&s->events, g, settings, to, strcmp(promoter, s->peers.id) == 0);
+    }
     settings_move(settings, to->host, to->port);
     s->desk.rewrites = true;
 }

@@ -37,7 +37,9 @@ static void record_it(struct roster *r, const struct server *s, const char *grou
     struct newcomer *n = mem_zalloc(sizeof(*n));
     *n = (struct newcomer){.roster = r, .port = s->port, .is_primary = is_primary};
     snprintf(n->group, sizeof(n->group), "%s", group);
-    snprintf(n->host, sizeof(n->host), "%s", s->host);
+    /* A Torc tells when it moves; a Redis is found again only by its name. */
+    char host[IO_ADDR_TEXT_MAX];
+    snprintf(n->host, sizeof(n->host), "%s", s->kind == SERVER_TORC ? server_announced(s, host) : s->host);
     if (s->own_id[0])
         snprintf(n->id, sizeof(n->id), "%s", s->own_id);
     else
@@ -68,16 +70,10 @@ void roster_announced(struct roster *r, struct group_settings *g, const struct n
     server_ask_often(s ? s : roster_add(r, g, at->host, at->port));
 }
 
-static bool has_name(const struct server *s) {
-    struct io_addr addr;
-    return !io_addr_parse(&addr, s->host, s->port);
-}
-
-/* `s` is that member. One that answers at two addresses stays where it is, unless that takes a DNS. */
+/* `s` is that member. One that answers at two addresses stays where it is. */
 static bool has_moved(const struct roster *r, const struct server *member, const struct server *s) {
     if (member->port == s->port && strcmp(member->host, s->host) == 0) return false;
-    return controller_is_down(r->controller, member->id) ||
-           (has_name(member) && !has_name(s) && !r->settings->announce_hostnames);
+    return controller_is_down(r->controller, member->id);
 }
 
 /* The replica may know its primary by another name than the record does. */
