@@ -1,17 +1,18 @@
 /* See io_tls.h.
  *
  * The user's stream is a front: it has the state bits that its functions look at, and no operation of its
- * own. Behind it is a `struct io_tls` with the stream of the socket (the wire) and OpenSSL's state between
- * two memories:
+ * own. Behind it is a `struct io_tls` with the stream of the socket (the wire) and OpenSSL's state, which
+ * reads and writes memory (io_tls_bio.h):
  *
- *      wire.on_recv ─► in ─► SSL_read ─► on_recv, or where io_stream_recv_into wants it
- *      io_stream_send ─► SSL_write ─► out ─► wire, a piece at a time ─► … ─► on_sent
+ *      wire.on_recv ─► bio ─► SSL_read ─► on_recv, or where io_stream_recv_into wants it
+ *      io_stream_send ─► SSL_write ─► bio ─► wire, a piece at a time ─► … ─► on_sent
  *
  * Until both sides have agreed, a helper has the SSL object while it works (WORKING); what comes meanwhile
  * waits in `early`. Closing the front closes the wire; the last of wire and helper to end gives all back. */
 #include "common/io/io_tls.h"
 #include "common/base/buf.h"
 #include "common/base/panic.h"
+#include "common/io/io_tls_bio.h"
 #include "common/io/io_tls_int.h"
 #include <errno.h>
 #include <openssl/err.h>
@@ -40,14 +41,14 @@ struct io_tls {
     struct io_stream *front; /* borrowed until on_closed */
     struct io_tls_context *context;
     SSL *ssl;
-    BIO *in, *out; /* the ssl's */
+    struct io_tls_bio bio;
     uint32_t state;
     int wire_error, result; /* of the wire's end; of the handshake's last step */
     struct io_job job;
     struct io_timer timer; /* until AGREED: the deadline; then: there is more to deliver */
     struct buf early;
-    struct link waits; /* in the loop's list, while the peer has yet to agree */
-    char *sending;     /* owned: what the wire sends */
+    struct link waits;  /* in the loop's list, while the peer has yet to agree */
+    struct buf sending; /* what the wire sends */
     char why[160];
 };
 
@@ -90,10 +91,11 @@ static void finish(struct io_tls *t) {
     if (front->iov && front->iov != &front->one) mem_free(front->one.iov_base);
     io_timer_cancel(io, &t->timer);
     end_wait(t);
-    SSL_free(t->ssl); /* and its memories */
+    SSL_free(t->ssl);
+    io_tls_bio_deinit(&t->bio);
     io_tls_context_release(t->context);
     buf_deinit(&t->early);
-    mem_free(t->sending);
+    buf_deinit(&t->sending);
     mem_free_sized(t, sizeof(*t));
     front->magic = IO_DEAD_MAGIC;
     front->fd = -1;
@@ -111,12 +113,11 @@ static void on_wire_closed(struct io_stream *wire) {
 
 /* Sends what OpenSSL has to say, if nothing is being sent. */
 static void flush(struct io_tls *t) {
-    size_t len = BIO_ctrl_pending(t->out);
-    if (len == 0 || t->sending || t->wire.state & (S_CLOSING | S_BROKEN)) return;
-    if (len > PIECE_BYTES) len = PIECE_BYTES;
-    t->sending = mem_alloc(len);
-    must(BIO_read(t->out, t->sending, (int)len) == (int)len);
-    io_stream_send(&t->wire, &(struct iovec){t->sending, len}, 1);
+    if (t->state & WORKING || t->bio.out.len == 0 || t->sending.len) return;
+    if (t->wire.state & (S_CLOSING | S_BROKEN | S_LIMBO)) return;
+    t->sending = t->bio.out;
+    t->bio.out = (struct buf){0};
+    io_stream_send(&t->wire, &(struct iovec){t->sending.ptr, t->sending.len}, 1);
 }
 
 static void send_failed(struct io_tls *t, int error) {
@@ -126,7 +127,7 @@ static void send_failed(struct io_tls *t, int error) {
 /* The next piece of what the user sends. */
 static void encrypt(struct io_tls *t) {
     struct io_stream *front = t->front;
-    while (front->iov_count && BIO_ctrl_pending(t->out) < PIECE_BYTES) {
+    while (front->iov_count && t->bio.out.len < PIECE_BYTES) {
         size_t len = front->iov->iov_len < PIECE_BYTES ? front->iov->iov_len : PIECE_BYTES;
         ERR_clear_error();
         int n = len ? SSL_write(t->ssl, front->iov->iov_base, (int)len) : 0;
@@ -137,7 +138,7 @@ static void encrypt(struct io_tls *t) {
         (void)io_stream_sent_some(front, (size_t)n);
     }
     flush(t);
-    if (t->sending == NULL) soon(t, 0); /* there was nothing in it, and that is to be told, too */
+    if (t->sending.len == 0) soon(t, 0); /* there was nothing in it, and that is to be told, too */
 }
 
 static void tell_end(struct io_tls *t);
@@ -154,8 +155,7 @@ static void sent_all(struct io_tls *t) {
 static void on_wire_sent(struct io_stream *wire, size_t bytes, int error) {
     struct io_tls *t = of_wire(wire);
     struct io_stream *front = t->front;
-    mem_free(t->sending);
-    t->sending = NULL;
+    buf_deinit(&t->sending);
     if (is_over(t) || t->state & WORKING) return;
     if (error) {
         send_failed(t, error);
@@ -166,7 +166,7 @@ static void on_wire_sent(struct io_stream *wire, size_t bytes, int error) {
         return;
     }
     flush(t);
-    if (t->sending) return;
+    if (t->sending.len) return;
     if (t->state & FAILED) {
         tell_end(t);
         return;
@@ -176,7 +176,7 @@ static void on_wire_sent(struct io_stream *wire, size_t bytes, int error) {
 
 void io_tls_send(struct io_stream *s) {
     struct io_tls *t = s->tls;
-    if (t->state & AGREED && t->sending == NULL) encrypt(t); /* else when that is over */
+    if (t->state & AGREED && t->sending.len == 0) encrypt(t); /* else when that is over */
 }
 
 /* --- the receiving side --- */
@@ -198,7 +198,7 @@ static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
         int n = SSL_read(t->ssl, bufs->slots[id].base + *len, (int)(bufs->bytes - *len));
         if (n <= 0) return SSL_get_error(t->ssl, n);
         *len += (uint32_t)n;
-        if (!SSL_has_pending(t->ssl) && BIO_ctrl_pending(t->in) == 0) return SSL_ERROR_WANT_READ;
+        if (!SSL_has_pending(t->ssl) && io_tls_bio_unread(&t->bio) == 0) return SSL_ERROR_WANT_READ;
     }
     return SSL_ERROR_NONE;
 }
@@ -249,7 +249,7 @@ static void received_all(struct io_tls *t, int why) {
 
 /* What the user does not take stays with the peer. */
 static void pace(struct io_tls *t) {
-    size_t ahead = t->state & WORKING ? t->early.len : BIO_ctrl_pending(t->in);
+    size_t ahead = t->state & WORKING ? t->early.len : io_tls_bio_unread(&t->bio);
     if (ahead > AHEAD_BYTES || (t->state & AGREED && t->front->state & S_PAUSED))
         io_stream_recv_pause(&t->wire);
     else
@@ -297,7 +297,7 @@ static void fail(struct io_tls *t) {
     end_wait(t);
     t->state |= FAILED;
     flush(t);
-    if (t->sending == NULL) tell_end(t);
+    if (t->sending.len == 0) tell_end(t);
 }
 
 static void agreed(struct io_tls *t) {
@@ -312,7 +312,7 @@ static void agreed(struct io_tls *t) {
         front->ops->on_connected(front, 0);
     }
     if (is_over(t)) return;
-    if (front->iov_count && t->sending == NULL) encrypt(t);
+    if (front->iov_count && t->sending.len == 0) encrypt(t);
     deliver(t);
 }
 
@@ -334,13 +334,14 @@ static void on_stepped(struct io_job *job) {
         finish(t);
         return;
     }
-    if (t->early.len) must(BIO_write(t->in, t->early.ptr, (int)t->early.len) == (int)t->early.len);
+    t->bio.lent = buf_slice(&t->early);
+    io_tls_bio_keep(&t->bio);
     buf_deinit(&t->early);
     if (t->result == SSL_ERROR_NONE) {
         agreed(t);
     } else if (t->result == SSL_ERROR_WANT_READ) {
         flush(t);
-        if (BIO_ctrl_pending(t->in))
+        if (io_tls_bio_unread(&t->bio))
             step(t);
         else if (t->state & WIRE_OVER)
             fail(t);
@@ -361,7 +362,7 @@ static void go_on(struct io_tls *t) {
     if (is_over(t) || t->state & (WORKING | FAILED)) return;
     if (t->state & AGREED)
         deliver(t);
-    else if (BIO_ctrl_pending(t->in))
+    else if (io_tls_bio_unread(&t->bio))
         step(t);
     else if (t->state & WIRE_OVER)
         fail(t);
@@ -369,12 +370,15 @@ static void go_on(struct io_tls *t) {
 
 static void on_wire_recv(struct io_stream *wire, struct io_buf buf) {
     struct io_tls *t = of_wire(wire);
-    if (t->state & WORKING)
+    if (unlikely(t->state & WORKING)) {
         buf_append(&t->early, buf.bytes, buf.len);
-    else
-        must(BIO_write(t->in, buf.bytes, (int)buf.len) == (int)buf.len);
-    io_buf_return(t->front->io, buf);
-    go_on(t);
+    } else {
+        t->bio.lent = (struct slice){buf.bytes, buf.len};
+        if (likely(t->state & AGREED)) deliver(t);
+        io_tls_bio_keep(&t->bio);
+    }
+    io_buf_return(wire->io, buf);
+    if (unlikely(!(t->state & AGREED))) go_on(t);
     if (!is_over(t)) pace(t);
 }
 
@@ -400,7 +404,7 @@ static void on_timer(struct io_timer *timer) {
     struct io_tls *t = LIST_OWNER(timer, struct io_tls, timer);
     if (t->state & AGREED) {
         struct io_stream *front = t->front;
-        if (front->state & S_SENDING && front->iov_count == 0 && t->sending == NULL)
+        if (front->state & S_SENDING && front->iov_count == 0 && t->sending.len == 0)
             io_stream_send_over(front, 0);
         go_on(t);
         if (!is_over(t)) pace(t);
@@ -449,10 +453,8 @@ static struct io_tls *create(struct io *io, struct io_stream *s, const struct io
     t->state = state;
     t->context = io_tls_context_hold(context);
     t->ssl = SSL_new(state & CONNECTS ? context->connects : context->accepts);
-    t->in = BIO_new(BIO_s_mem());
-    t->out = BIO_new(BIO_s_mem());
-    must(t->ssl && t->in && t->out);
-    SSL_set_bio(t->ssl, t->in, t->out);
+    must(t->ssl != NULL);
+    io_tls_bio_attach(&t->bio, t->ssl);
     if (state & CONNECTS)
         SSL_set_connect_state(t->ssl);
     else
@@ -518,19 +520,18 @@ void io_tls_shutdown(struct io_stream *s) {
     t->state |= SHUTS;
     say_goodbye(t);
     flush(t);
-    if (t->sending == NULL) io_stream_shutdown(&t->wire);
+    if (t->sending.len == 0) io_stream_shutdown(&t->wire);
 }
 
 /* Who is being sent something has it cut off; anybody else is told that this is the end, not an attack. */
 void io_tls_close(struct io_stream *s) {
     struct io_tls *t = s->tls;
-    char goodbye[256];
-    if (t->sending == NULL && !(t->state & WORKING)) {
+    if (t->sending.len == 0 && !(t->state & WORKING)) {
         say_goodbye(t);
-        int len = BIO_read(t->out, goodbye, sizeof(goodbye));
-        if (len > 0 && t->wire.fd >= 0 &&
-            s->io->ops->id != IO_ENGINE_SIM) /* its sockets are not the kernel's */
-            (void)send(t->wire.fd, goodbye, (size_t)len, MSG_DONTWAIT | MSG_NOSIGNAL);
+        /* Simulated sockets are not the kernel's. */
+        int fd = io_stream_fd(&t->wire);
+        if (t->bio.out.len && fd >= 0)
+            (void)send(fd, t->bio.out.ptr, t->bio.out.len, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
     io_timer_cancel(s->io, &t->timer);
     io_stream_close(&t->wire);
@@ -543,7 +544,7 @@ void io_tls_release(struct io_stream *s) {
         return;
     }
     t->state |= LEAVES;
-    if (t->sending == NULL) sent_all(t);
+    if (t->sending.len == 0) sent_all(t);
 }
 
 void io_tls_take(struct io *io, struct io_stream *s, const struct io_stream_ops *ops,
