@@ -21,6 +21,7 @@
 
 #define HANDSHAKE_US 10000000    /* a peer may take that long to agree */
 #define PIECE_BYTES  (64 * 1024) /* encrypted ahead of the wire */
+#define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
 #define STARVED_US   1000
 #define AHEAD_BYTES  (128 * 1024) /* received ahead of the user, several records; then the wire is paused */
 #define WAITING_MAX  4096         /* connections whose peers have yet to agree; one more ends the oldest */
@@ -117,25 +118,43 @@ static void flush(struct io_tls *t) {
     if (t->wire.state & (S_CLOSING | S_BROKEN | S_LIMBO)) return;
     t->sending = t->bio.out;
     t->bio.out = (struct buf){0};
-    io_stream_send(&t->wire, &(struct iovec){t->sending.ptr, t->sending.len}, 1);
+    struct iovec part = {t->sending.ptr, t->sending.len};
+    if (t->front->state & S_LAZY && t->front->iov_count == 0 && !(t->state & LEAVES))
+        io_stream_send_lazily(&t->wire, &part, 1); /* the last piece of a lazy send */
+    else
+        io_stream_send(&t->wire, &part, 1);
 }
 
 static void send_failed(struct io_tls *t, int error) {
     if (t->front->state & S_SENDING) io_stream_send_over(t->front, error);
 }
 
+/* Takes the plaintext of one record off the user's send. A record costs more than copying its bytes, so short
+ * parts are gathered in `room` (RECORD_BYTES). */
+static struct slice next_record(struct io_stream *front, char *room) {
+    size_t len = 0;
+    while (front->iov_count && len < RECORD_BYTES) {
+        struct slice part = {front->iov->iov_base, front->iov->iov_len};
+        if (part.len > RECORD_BYTES - len) part.len = RECORD_BYTES - len;
+        bool last = io_stream_sent_some(front, part.len);
+        if (len == 0 && (last || part.len == RECORD_BYTES)) return part;
+        if (part.len) memcpy(room + len, part.ptr, part.len);
+        len += part.len;
+    }
+    return (struct slice){room, len};
+}
+
 /* The next piece of what the user sends. */
 static void encrypt(struct io_tls *t) {
     struct io_stream *front = t->front;
+    char room[RECORD_BYTES];
     while (front->iov_count && t->bio.out.len < PIECE_BYTES) {
-        size_t len = front->iov->iov_len < PIECE_BYTES ? front->iov->iov_len : PIECE_BYTES;
-        ERR_clear_error();
-        int n = len ? SSL_write(t->ssl, front->iov->iov_base, (int)len) : 0;
-        if (len && n <= 0) {
+        struct slice record = next_record(front, room);
+        if (record.len && SSL_write(t->ssl, record.ptr, (int)record.len) <= 0) {
+            ERR_clear_error();
             send_failed(t, EPROTO);
             return;
         }
-        (void)io_stream_sent_some(front, (size_t)n);
     }
     flush(t);
     if (t->sending.len == 0) soon(t, 0); /* there was nothing in it, and that is to be told, too */
