@@ -15,7 +15,7 @@
 
 void io_bufs_init(struct io_bufs *bufs, uint32_t bytes, uint32_t min, uint32_t max) {
     must(max <= 32769 && min < max && min > 0);
-    *bufs = (struct io_bufs){.bytes = bytes, .min = min, .max = max, .min_at_rest = min};
+    *bufs = (struct io_bufs){.bytes = bytes, .min = min, .max = max, .min_at_rest = min, .shared = -1};
     bufs->slots = mem_zalloc(max * sizeof *bufs->slots);
     bufs->free = mem_alloc(max * sizeof *bufs->free);
     bufs->spare = mem_alloc(max * sizeof *bufs->spare);
@@ -52,9 +52,23 @@ int io_bufs_lend(struct io_bufs *bufs) {
     return (int)id;
 }
 
+int io_bufs_borrow(struct io_bufs *bufs) {
+    /* Less room than an eighth would cut too many requests in two. */
+    if (bufs->shared >= 0 && bufs->bytes - bufs->slots[bufs->shared].used > bufs->bytes / 8) {
+        bufs->slots[bufs->shared].refs++;
+        return bufs->shared;
+    }
+    bufs->shared = io_bufs_lend(bufs);
+    if (bufs->shared < 0) return -1;
+    bufs->slots[bufs->shared].lent = false; /* the reference is the caller's, not the engine's */
+    bufs->lent--;
+    return bufs->shared;
+}
+
 void io_bufs_release(struct io_bufs *bufs, uint32_t id) {
     must(id < bufs->max && bufs->slots[id].refs > 0);
     if (--bufs->slots[id].refs) return;
+    if (bufs->shared == (int)id) bufs->shared = -1;
     if (unlikely(bufs->poison)) memset(bufs->slots[id].base, 0xdd, bufs->slots[id].used);
     if (unlikely(bufs->free_count >= bufs->min)) {
         mem_free_sized(bufs->slots[id].base, bufs->bytes);

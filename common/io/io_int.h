@@ -149,6 +149,7 @@ struct io_bufs {
     uint32_t count; /* slots with memory */
     uint32_t lent;
     uint32_t free_count, spare_count;
+    int shared;      /* the id that io_bufs_borrow appends to, while somebody holds it; -1: none */
     bool poison;     /* sim: overwrite what is given back */
     uint16_t *free;  /* ids with memory and nobody's: a stack, the warmest on top */
     uint16_t *spare; /* ids without memory */
@@ -160,6 +161,9 @@ void io_bufs_deinit(struct io_bufs *bufs);
 int io_bufs_lend(struct io_bufs *bufs);
 /* The engine will put nothing more into it. */
 void io_bufs_unlend(struct io_bufs *bufs, uint32_t id);
+/* A buffer with room at its end for decrypted bytes (its id), held until io_bufs_release; -1: all are held.
+ */
+int io_bufs_borrow(struct io_bufs *bufs);
 void io_bufs_release(struct io_bufs *bufs, uint32_t id);
 /* A receive found no buffer in this turn: more of them from now on. */
 void io_bufs_tighten(struct io_bufs *bufs, uint32_t turn);

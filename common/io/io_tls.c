@@ -213,8 +213,10 @@ static void fill_place(struct io_tls *t, int n) {
 /* Records are small: as many as there are go into one buffer. Returns why SSL_read gave no more. */
 static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
     const struct io_bufs *bufs = &t->front->io->bufs;
-    while (*len < bufs->bytes) {
-        int n = SSL_read(t->ssl, bufs->slots[id].base + *len, (int)(bufs->bytes - *len));
+    char *to = bufs->slots[id].base + bufs->slots[id].used;
+    uint32_t room = bufs->bytes - bufs->slots[id].used;
+    while (*len < room) {
+        int n = SSL_read(t->ssl, to + *len, (int)(room - *len));
         if (n <= 0) return SSL_get_error(t->ssl, n);
         *len += (uint32_t)n;
         if (!SSL_has_pending(t->ssl) && io_tls_bio_unread(&t->bio) == 0) return SSL_ERROR_WANT_READ;
@@ -237,7 +239,7 @@ static int deliver_some(struct io_tls *t, size_t *delivered) {
         fill_place(t, n);
         return SSL_ERROR_NONE;
     }
-    int id = io_bufs_lend(&io->bufs);
+    int id = io_bufs_borrow(&io->bufs);
     if (id < 0) {
         io->stats.bufs_empty++;
         return NO_BUFFER;
@@ -245,7 +247,7 @@ static int deliver_some(struct io_tls *t, size_t *delivered) {
     uint32_t len = 0;
     int why = fill_buffer(t, (uint32_t)id, &len);
     struct io_buf buf = len ? io_bufs_give(&io->bufs, (uint32_t)id, len) : (struct io_buf){0};
-    io_bufs_unlend(&io->bufs, (uint32_t)id);
+    io_bufs_release(&io->bufs, (uint32_t)id);
     if (len == 0) return why;
     *delivered += len;
     if (why == SSL_ERROR_SSL) ERR_error_string_n(ERR_peek_last_error(), t->why, sizeof(t->why));
