@@ -65,6 +65,16 @@ static void soon(struct io_tls *t, int64_t in_us) {
     io_timer_set(t->front->io, &t->timer, t->front->io->now_us + in_us);
 }
 
+/* Why a call of OpenSSL returned `result`, as an SSL_ERROR_ code. The thread's error queue is emptied after
+ * each failure; doing so before each call would cost a good part of what a record costs. */
+static int failure_of(struct io_tls *t, int result) {
+    if (SSL_want_read(t->ssl) && BIO_should_read(SSL_get_rbio(t->ssl))) return SSL_ERROR_WANT_READ;
+    int code = SSL_get_error(t->ssl, result);
+    if (code == SSL_ERROR_SSL) ERR_error_string_n(ERR_peek_last_error(), t->why, sizeof(t->why));
+    ERR_clear_error();
+    return code;
+}
+
 /* --- who has yet to agree --- */
 
 static void end_wait(struct io_tls *t) {
@@ -217,7 +227,7 @@ static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
     uint32_t room = bufs->bytes - bufs->slots[id].used;
     while (*len < room) {
         int n = SSL_read(t->ssl, to + *len, (int)(room - *len));
-        if (n <= 0) return SSL_get_error(t->ssl, n);
+        if (n <= 0) return failure_of(t, n);
         *len += (uint32_t)n;
         if (!SSL_has_pending(t->ssl) && io_tls_bio_unread(&t->bio) == 0) return SSL_ERROR_WANT_READ;
     }
@@ -230,11 +240,10 @@ static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
 static int deliver_some(struct io_tls *t, size_t *delivered) {
     struct io_stream *front = t->front;
     struct io *io = front->io;
-    ERR_clear_error();
     if (front->into) {
         int n =
             SSL_read(t->ssl, front->into, front->into_left < INT32_MAX ? (int)front->into_left : INT32_MAX);
-        if (n <= 0) return SSL_get_error(t->ssl, n);
+        if (n <= 0) return failure_of(t, n);
         *delivered += (size_t)n;
         fill_place(t, n);
         return SSL_ERROR_NONE;
@@ -250,7 +259,6 @@ static int deliver_some(struct io_tls *t, size_t *delivered) {
     io_bufs_release(&io->bufs, (uint32_t)id);
     if (len == 0) return why;
     *delivered += len;
-    if (why == SSL_ERROR_SSL) ERR_error_string_n(ERR_peek_last_error(), t->why, sizeof(t->why));
     io->callbacks++;
     front->ops->on_recv(front, buf);
     return why;
@@ -260,8 +268,7 @@ static int deliver_some(struct io_tls *t, size_t *delivered) {
 static void received_all(struct io_tls *t, int why) {
     if (why == SSL_ERROR_ZERO_RETURN) {
         io_stream_ended(t->front, 0);
-    } else if (why != SSL_ERROR_WANT_READ && why != SSL_ERROR_WANT_WRITE) {
-        if (*t->why == '\0') ERR_error_string_n(ERR_peek_last_error(), t->why, sizeof(t->why));
+    } else if (why != SSL_ERROR_WANT_READ) {
         io_stream_ended(t->front, EPROTO);
     } else if (t->state & WIRE_OVER) {
         io_stream_ended(t->front, t->wire_error);
@@ -339,11 +346,8 @@ static void agreed(struct io_tls *t) {
 
 static void on_helper(struct io_job *job) {
     struct io_tls *t = LIST_OWNER(job, struct io_tls, job);
-    ERR_clear_error();
     int done = SSL_do_handshake(t->ssl);
-    t->result = done == 1 ? SSL_ERROR_NONE : SSL_get_error(t->ssl, done);
-    if (t->result == SSL_ERROR_SSL) ERR_error_string_n(ERR_peek_last_error(), t->why, sizeof(t->why));
-    ERR_clear_error();
+    t->result = done == 1 ? SSL_ERROR_NONE : failure_of(t, done);
 }
 
 static void step(struct io_tls *t);
@@ -532,8 +536,7 @@ void io_tls_more(struct io_stream *s) {
 
 static void say_goodbye(struct io_tls *t) {
     if (!(t->state & AGREED) || t->state & WIRE_OVER) return;
-    ERR_clear_error();
-    (void)SSL_shutdown(t->ssl);
+    if (SSL_shutdown(t->ssl) < 0) ERR_clear_error();
 }
 
 void io_tls_shutdown(struct io_stream *s) {

@@ -142,6 +142,7 @@ struct io_tls_context *io_tls_context_create(const struct io_tls_settings *s, ch
         SSL_CTX_free(accepts);
         return NULL;
     }
+    ERR_clear_error(); /* connections count on an empty queue */
     struct io_tls_context *context = mem_alloc(sizeof(*context));
     *context = (struct io_tls_context){.users = 1, .accepts = accepts, .connects = connects};
     return context;
