@@ -24,28 +24,32 @@
 #define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
 #define STARVED_US   1000
 #define AHEAD_BYTES  (128 * 1024) /* received ahead of the user, several records; then the wire is paused */
-#define WAITING_MAX  4096         /* connections whose peers have yet to agree; one more ends the oldest */
 
 enum {
-    CONNECTS = 1 << 0, /* we began the connection */
-    WORKING = 1 << 1,  /* a helper has the ssl */
-    AGREED = 1 << 2,
-    WIRE_OVER = 1 << 3, /* the peer's FIN, or an error: nothing more comes */
-    FAILED = 1 << 4,    /* the user is told once the peer has heard why */
-    GONE = 1 << 5,      /* the wire is closed */
-    SHUTS = 1 << 6,     /* FIN once all is sent */
-    LEAVES = 1 << 7,    /* for another loop, once all is sent */
+    WORKING = 1 << 0, /* a helper has the ssl */
+    AGREED = 1 << 1,
+    WIRE_OVER = 1 << 2,   /* the peer's FIN, or an error: nothing more comes */
+    FAILED = 1 << 3,      /* the user is told once the peer has heard why */
+    GONE = 1 << 4,        /* the wire is closed */
+    SHUTS = 1 << 5,       /* FIN once all is sent */
+    LEAVES = 1 << 6,      /* for another loop, once all is sent */
+    TOLD = 1 << 7,        /* of the failure */
+    LATE = 1 << 8,        /* the deadline passed while a helper had the ssl: that step is the last */
+    EVICTED = 1 << 9,     /* the oldest of too many handshakes */
+    UNWRITABLE = 1 << 10, /* nothing more can be encrypted: sends fail */
 };
 
 struct io_tls {
     struct io_stream wire;
     struct io_stream *front; /* borrowed until on_closed */
     struct io_tls_context *context;
-    SSL *ssl;
+    SSL *ssl; /* NULL until the first step of the handshake: a silent peer costs little */
     struct io_tls_bio bio;
-    uint32_t state;
+    uint32_t state;         /* the loop's alone */
+    bool connects;          /* we began the connection */
     int wire_error, result; /* of the wire's end; of the handshake's last step */
     struct io_job job;
+    bool abandoned;        /* atomic: closed, so a helper need not begin */
     struct io_timer timer; /* until AGREED: the deadline; then: there is more to deliver */
     struct buf early;
     struct link waits;  /* in the loop's list, while the peer has yet to agree */
@@ -87,9 +91,10 @@ static void end_wait(struct io_tls *t) {
 static void begin_wait(struct io_tls *t) {
     struct io *io = t->front->io;
     list_append(&io->tls_waiting, &t->waits);
-    if (++io->tls_waiting_count <= WAITING_MAX) return;
+    if (++io->tls_waiting_count <= IO_TLS_HANDSHAKES_MAX) return;
     struct io_tls *oldest = LIST_OWNER(io->tls_waiting.next, struct io_tls, waits);
     end_wait(oldest);
+    oldest->state |= EVICTED;
     soon(oldest, 0);
 }
 
@@ -101,7 +106,6 @@ static void finish(struct io_tls *t) {
     if (!(t->state & GONE) || t->state & WORKING) return;
     if (front->iov && front->iov != &front->one) mem_free(front->one.iov_base);
     io_timer_cancel(io, &t->timer);
-    end_wait(t);
     SSL_free(t->ssl);
     io_tls_bio_deinit(&t->bio);
     io_tls_context_release(t->context);
@@ -162,7 +166,8 @@ static void encrypt(struct io_tls *t) {
         struct slice record = next_record(front, room);
         if (record.len && SSL_write(t->ssl, record.ptr, (int)record.len) <= 0) {
             ERR_clear_error();
-            send_failed(t, EPROTO);
+            t->state |= UNWRITABLE;
+            soon(t, 0); /* on_sent never comes from within io_stream_send */
             return;
         }
     }
@@ -187,9 +192,13 @@ static void on_wire_sent(struct io_stream *wire, size_t bytes, int error) {
     buf_deinit(&t->sending);
     if (is_over(t) || t->state & WORKING) return;
     if (error) {
-        send_failed(t, error);
+        if (t->state & AGREED)
+            send_failed(t, error);
+        else
+            tell_end(t);
         return;
     }
+    if (unlikely(t->state & UNWRITABLE)) return; /* on_timer tells */
     if (t->state & AGREED && front->iov_count) {
         encrypt(t);
         return;
@@ -205,7 +214,10 @@ static void on_wire_sent(struct io_stream *wire, size_t bytes, int error) {
 
 void io_tls_send(struct io_stream *s) {
     struct io_tls *t = s->tls;
-    if (t->state & AGREED && t->sending.len == 0) encrypt(t); /* else when that is over */
+    if (unlikely(t->state & UNWRITABLE))
+        soon(t, 0);
+    else if (t->state & AGREED && t->sending.len == 0)
+        encrypt(t); /* else when that is over */
 }
 
 /* --- the receiving side --- */
@@ -308,8 +320,11 @@ static void deliver(struct io_tls *t) {
 static void tell_end(struct io_tls *t) {
     struct io_stream *front = t->front;
     int error = t->wire_error ? t->wire_error : EPROTO;
-    t->state &= ~(uint32_t)FAILED;
-    if (t->state & CONNECTS) {
+    if (t->state & TOLD) return;
+    t->state |= FAILED | TOLD | UNWRITABLE;
+    io_timer_cancel(front->io, &t->timer);
+    end_wait(t);
+    if (t->connects) {
         front->state = (front->state & ~(uint32_t)S_CONNECTING) | S_BROKEN;
         front->io->callbacks++;
         front->ops->on_connected(front, error);
@@ -319,13 +334,16 @@ static void tell_end(struct io_tls *t) {
     }
 }
 
-/* The peer hears why before the connection ends. */
+/* The peer hears why before the connection ends, if it listens before the deadline. */
 static void fail(struct io_tls *t) {
-    io_timer_cancel(t->front->io, &t->timer);
-    end_wait(t);
     t->state |= FAILED;
     flush(t);
-    if (t->sending.len == 0) tell_end(t);
+    if (t->sending.len == 0 || t->state & LATE) tell_end(t);
+}
+
+static void time_out(struct io_tls *t) {
+    t->wire_error = ETIMEDOUT;
+    tell_end(t);
 }
 
 static void agreed(struct io_tls *t) {
@@ -334,7 +352,7 @@ static void agreed(struct io_tls *t) {
     io_timer_cancel(front->io, &t->timer);
     end_wait(t);
     flush(t);
-    if (t->state & CONNECTS) {
+    if (t->connects) {
         front->state &= ~(uint32_t)S_CONNECTING;
         front->io->callbacks++;
         front->ops->on_connected(front, 0);
@@ -344,8 +362,20 @@ static void agreed(struct io_tls *t) {
     deliver(t);
 }
 
+static void create_ssl(struct io_tls *t) {
+    t->ssl = SSL_new(t->connects ? t->context->connects : t->context->accepts);
+    must(t->ssl != NULL);
+    io_tls_bio_attach(&t->bio, t->ssl);
+    if (t->connects)
+        SSL_set_connect_state(t->ssl);
+    else
+        SSL_set_accept_state(t->ssl);
+}
+
 static void on_helper(struct io_job *job) {
     struct io_tls *t = LIST_OWNER(job, struct io_tls, job);
+    if (__atomic_load_n(&t->abandoned, __ATOMIC_RELAXED)) return;
+    if (t->ssl == NULL) create_ssl(t);
     int done = SSL_do_handshake(t->ssl);
     t->result = done == 1 ? SSL_ERROR_NONE : failure_of(t, done);
 }
@@ -359,11 +389,14 @@ static void on_stepped(struct io_job *job) {
         finish(t);
         return;
     }
+    if (t->state & TOLD) return;
     t->bio.lent = buf_slice(&t->early);
     io_tls_bio_keep(&t->bio);
     buf_deinit(&t->early);
     if (t->result == SSL_ERROR_NONE) {
         agreed(t);
+    } else if (t->result == SSL_ERROR_WANT_READ && t->state & LATE) {
+        time_out(t);
     } else if (t->result == SSL_ERROR_WANT_READ) {
         flush(t);
         if (io_tls_bio_unread(&t->bio))
@@ -427,6 +460,8 @@ static void on_wire_connected(struct io_stream *wire, int error) {
 
 static void on_timer(struct io_timer *timer) {
     struct io_tls *t = LIST_OWNER(timer, struct io_tls, timer);
+    if (t->state & UNWRITABLE) send_failed(t, EPROTO);
+    if (is_over(t)) return;
     if (t->state & AGREED) {
         struct io_stream *front = t->front;
         if (front->state & S_SENDING && front->iov_count == 0 && t->sending.len == 0)
@@ -435,11 +470,11 @@ static void on_timer(struct io_timer *timer) {
         if (!is_over(t)) pace(t);
         return;
     }
-    t->wire_error = ETIMEDOUT;
-    if (t->state & WORKING)
-        t->state |= WIRE_OVER; /* and then it will be told */
-    else if (!is_over(t))
-        fail(t);
+    /* A peer whose last message waits for a busy helper was in time. */
+    if (t->state & WORKING && !(t->state & EVICTED))
+        t->state |= LATE;
+    else
+        time_out(t);
 }
 
 static void on_wire_released(struct io_stream *wire, struct io_socket socket) {
@@ -472,21 +507,14 @@ static void put_before(struct io_tls *t, struct io *io, struct io_stream *s,
 }
 
 static struct io_tls *create(struct io *io, struct io_stream *s, const struct io_stream_ops *ops,
-                             struct io_tls_context *context, uint32_t state) {
+                             struct io_tls_context *context, bool connects) {
     struct io_tls *t = mem_zalloc(sizeof(*t));
     put_before(t, io, s, ops);
-    t->state = state;
+    t->connects = connects;
     t->context = io_tls_context_hold(context);
-    t->ssl = SSL_new(state & CONNECTS ? context->connects : context->accepts);
-    must(t->ssl != NULL);
-    io_tls_bio_attach(&t->bio, t->ssl);
-    if (state & CONNECTS)
-        SSL_set_connect_state(t->ssl);
-    else
-        SSL_set_accept_state(t->ssl);
     soon(t, HANDSHAKE_US);
     list_init(&t->waits);
-    begin_wait(t);
+    if (!connects) begin_wait(t); /* strangers do not push out the connections that we make */
     return t;
 }
 
@@ -496,7 +524,7 @@ void io_stream_open_tls(struct io *io, struct io_stream *s, const struct io_stre
         io_stream_open(io, s, ops, socket, false);
         return;
     }
-    struct io_tls *t = create(io, s, ops, context, 0);
+    struct io_tls *t = create(io, s, ops, context, false);
     io_stream_open(io, &t->wire, &wire_ops, socket, false);
     s->fd = socket;
 }
@@ -508,13 +536,13 @@ void io_stream_connect_tls(struct io *io, struct io_stream *s, const struct io_s
         io_stream_connect(io, s, ops, addr, from);
         return;
     }
-    struct io_tls *t = create(io, s, ops, context, CONNECTS);
+    struct io_tls *t = create(io, s, ops, context, true);
     s->state |= S_CONNECTING;
     io_stream_connect(io, &t->wire, &wire_ops, addr, from);
 }
 
 const char *io_stream_tls_error(const struct io_stream *s) {
-    return s->state & S_TLS && !(s->state & S_CLOSING) ? s->tls->why : "";
+    return s->state & S_TLS && !(s->state & S_CLOSING) && !(s->tls->state & WORKING) ? s->tls->why : "";
 }
 
 bool io_stream_is_tls(const struct io_stream *s) {
@@ -558,6 +586,8 @@ void io_tls_close(struct io_stream *s) {
             (void)send(fd, t->bio.out.ptr, t->bio.out.len, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
     io_timer_cancel(s->io, &t->timer);
+    end_wait(t);
+    __atomic_store_n(&t->abandoned, true, __ATOMIC_RELAXED);
     io_stream_close(&t->wire);
 }
 

@@ -6,6 +6,10 @@
 #include "common/io/io_tls.h"
 #include <openssl/ssl.h>
 
+/* Accepted connections of a loop that have yet to agree; one more ends the oldest. Room for 5,000 clients
+ * that reconnect at once, and well below the default of maxclients. */
+#define IO_TLS_HANDSHAKES_MAX 6000
+
 struct io_tls_context {
     int users; /* connections, of any thread, and whoever made it; atomic */
     SSL_CTX *accepts, *connects;
