@@ -562,8 +562,9 @@ void io_tls_more(struct io_stream *s) {
     if (s->tls->state & AGREED) soon(s->tls, 0);
 }
 
+/* Also behind the peer's FIN: OpenSSL drops a session from its cache that ends without this. */
 static void say_goodbye(struct io_tls *t) {
-    if (!(t->state & AGREED) || t->state & WIRE_OVER) return;
+    if (!(t->state & AGREED) || SSL_get_shutdown(t->ssl) & SSL_SENT_SHUTDOWN) return;
     if (SSL_shutdown(t->ssl) < 0) ERR_clear_error();
 }
 

@@ -78,6 +78,7 @@ static void keep_sessions(SSL_CTX *ctx, const struct io_tls_settings *s) {
     if (!s->session_caching) {
         SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
         SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET);
+        SSL_CTX_set_num_tickets(ctx, 0); /* TLS 1.3 would send some all the same, which resume nothing */
         return;
     }
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_SERVER);
