@@ -18,7 +18,8 @@ static bool fail(char *error, const char *what, const char *file) {
 
 static int give_password(char *out, int room, int writing, void *password) {
     if (password == NULL) return -1; /* or OpenSSL would ask the terminal */
-    return snprintf(out, (size_t)room, "%s", (const char *)password);
+    int len = snprintf(out, (size_t)room, "%s", (const char *)password);
+    return len < room ? len : -1;
 }
 
 /* --- protocols --- */
