@@ -362,20 +362,13 @@ static void agreed(struct io_tls *t) {
     deliver(t);
 }
 
-static void create_ssl(struct io_tls *t) {
-    t->ssl = SSL_new(t->connects ? t->context->connects : t->context->accepts);
-    must(t->ssl != NULL);
-    io_tls_bio_attach(&t->bio, t->ssl);
-    if (t->connects)
-        SSL_set_connect_state(t->ssl);
-    else
-        SSL_set_accept_state(t->ssl);
-}
-
 static void on_helper(struct io_job *job) {
     struct io_tls *t = LIST_OWNER(job, struct io_tls, job);
     if (__atomic_load_n(&t->abandoned, __ATOMIC_RELAXED)) return;
-    if (t->ssl == NULL) create_ssl(t);
+    if (t->ssl == NULL) {
+        t->ssl = io_tls_context_create_ssl(t->context, t->connects);
+        io_tls_bio_attach(&t->bio, t->ssl);
+    }
     int done = SSL_do_handshake(t->ssl);
     t->result = done == 1 ? SSL_ERROR_NONE : failure_of(t, done);
 }

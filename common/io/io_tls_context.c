@@ -75,6 +75,23 @@ static bool load_dh(SSL_CTX *ctx, const char *path, char *error) {
     return fail(error, "These DH params cannot be used:", path);
 }
 
+/* Both sides share what is read: a bundle of CAs takes tens of milliseconds. `accepts` may be NULL. */
+static bool load_cas(SSL_CTX *connects, SSL_CTX *accepts, const struct io_tls_settings *s, char *error) {
+    if (!s->ca_file && !s->ca_dir) return true;
+    if (SSL_CTX_load_verify_locations(connects, s->ca_file, s->ca_dir) <= 0)
+        return fail(error, "Failed to configure CA certificate(s) of", s->ca_file ? s->ca_file : s->ca_dir);
+    if (accepts) SSL_CTX_set1_cert_store(accepts, SSL_CTX_get_cert_store(connects));
+    return true;
+}
+
+static X509_STORE *system_cas; /* read when the first connection needs them */
+
+static void load_system_cas(void) {
+    system_cas = X509_STORE_new();
+    must(system_cas != NULL);
+    (void)X509_STORE_set_default_paths(system_cas); /* without them nobody is trusted */
+}
+
 static void keep_sessions(SSL_CTX *ctx, const struct io_tls_settings *s) {
     if (!s->session_caching) {
         SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
@@ -111,9 +128,6 @@ static SSL_CTX *create_side(const struct io_tls_settings *s, bool accepts, char 
     keep_sessions(ctx, s);
     bool ok =
         allow_protocols(ctx, s->protocols, error) && (!cert || load_pair(ctx, cert, key, password, error));
-    if (!accepts && !s->ca_file && !s->ca_dir) SSL_CTX_set_default_verify_paths(ctx); /* the system's */
-    if (ok && (s->ca_file || s->ca_dir) && SSL_CTX_load_verify_locations(ctx, s->ca_file, s->ca_dir) <= 0)
-        ok = fail(error, "Failed to configure CA certificate(s) of", s->ca_file ? s->ca_file : s->ca_dir);
     if (ok && s->ciphers && SSL_CTX_set_cipher_list(ctx, s->ciphers) == 0)
         ok = fail(error, "Failed to configure ciphers:", s->ciphers);
     if (ok && s->ciphersuites && SSL_CTX_set_ciphersuites(ctx, s->ciphersuites) == 0)
@@ -140,13 +154,15 @@ struct io_tls_context *io_tls_context_create(const struct io_tls_settings *s, ch
     }
     SSL_CTX *accepts = s->cert_file ? create_side(s, true, error) : NULL;
     SSL_CTX *connects = accepts || !s->cert_file ? create_side(s, false, error) : NULL;
-    if (connects == NULL) {
+    if (connects == NULL || !load_cas(connects, accepts, s, error)) {
+        SSL_CTX_free(connects);
         SSL_CTX_free(accepts);
         return NULL;
     }
     ERR_clear_error(); /* connections count on an empty queue */
     struct io_tls_context *context = mem_alloc(sizeof(*context));
-    *context = (struct io_tls_context){.users = 1, .accepts = accepts, .connects = connects};
+    *context = (struct io_tls_context){
+        .users = 1, .accepts = accepts, .connects = connects, .trusts_system = !s->ca_file && !s->ca_dir};
     return context;
 }
 
@@ -164,4 +180,19 @@ void io_tls_context_release(struct io_tls_context *context) {
 
 bool io_tls_context_accepts(const struct io_tls_context *context) {
     return context->accepts != NULL;
+}
+
+SSL *io_tls_context_create_ssl(const struct io_tls_context *context, bool connects) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    SSL *ssl = SSL_new(connects ? context->connects : context->accepts);
+    must(ssl != NULL);
+    if (connects)
+        SSL_set_connect_state(ssl);
+    else
+        SSL_set_accept_state(ssl);
+    if (connects && context->trusts_system) {
+        pthread_once(&once, load_system_cas);
+        SSL_set1_verify_cert_store(ssl, system_cas);
+    }
+    return ssl;
 }

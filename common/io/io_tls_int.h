@@ -13,7 +13,11 @@
 struct io_tls_context {
     int users; /* connections, of any thread, and whoever made it; atomic */
     SSL_CTX *accepts, *connects;
+    bool trusts_system; /* no CA was named: those we connect to are verified by the system's */
 };
+
+/* The caller's, for SSL_free. It may read files: for helpers. */
+SSL *io_tls_context_create_ssl(const struct io_tls_context *context, bool connects);
 
 /* What io_stream.c does with a stream that has S_TLS. */
 void io_tls_send(struct io_stream *s); /* s->iov is set */
