@@ -1,18 +1,32 @@
 /* See tls.h. */
 #include "common/net/tls.h"
+#include "common/base/mem.h"
+#include "common/io/io_thread.h"
 #include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
 
+/* Changed files, read beside the loop. Until `done` the thread has all of it but `outdated`. */
+struct tls_reload {
+    struct io_thread thread;
+    struct tls_conf conf; /* with strings of its own */
+    struct mem_account account;
+    struct io_tls_context *context; /* NULL: `error` says why not */
+    char error[IO_TLS_ERROR_MAX];
+    bool done;     /* atomic */
+    bool outdated; /* CONFIG SET made a newer context meanwhile */
+};
+
 /* --- files --- */
 
-/* Two files that are not the same look different: by their place, size and time. */
+/* Two files that are not the same look different: by their place, size and time. That of the last change of
+ * status also shows permissions that were mended, and a copy that kept its date. */
 static uint64_t look_at(uint64_t seen, const char *path) {
     struct stat file;
     if (path == NULL) return seen;
     if (stat(path, &file) != 0) return seen * 31 + 1;
-    uint64_t marks[] = {(uint64_t)file.st_ino, (uint64_t)file.st_size, (uint64_t)file.st_mtim.tv_sec,
-                        (uint64_t)file.st_mtim.tv_nsec};
+    uint64_t marks[] = {(uint64_t)file.st_ino, (uint64_t)file.st_size, (uint64_t)file.st_ctim.tv_sec,
+                        (uint64_t)file.st_ctim.tv_nsec};
     for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++)
         seen = (seen ^ marks[i]) * 0x100000001b3u;
     return seen;
@@ -33,8 +47,7 @@ static bool has_no_certificate(struct conf_error *err) {
     return conf_fail(err, "No tls-cert-file configured!");
 }
 
-static bool renew(struct tls_options *tls, struct conf_error *err) {
-    const struct tls_conf *c = &tls->conf;
+static struct io_tls_context *create_context(const struct tls_conf *c, char *error) {
     struct io_tls_settings settings = {.cert_file = c->cert_file,
                                        .key_file = c->key_file,
                                        .key_password = c->key_password,
@@ -52,17 +65,26 @@ static bool renew(struct tls_options *tls, struct conf_error *err) {
                                        .session_cache_size = c->session_cache_size,
                                        .session_timeout_s = c->session_timeout_s,
                                        .clients = (enum io_tls_clients)c->clients};
+    return io_tls_context_create(&settings, error);
+}
+
+static bool loses_certificate(const struct tls_options *tls, const struct io_tls_context *next) {
+    return tls->context && io_tls_context_accepts(tls->context) && !io_tls_context_accepts(next);
+}
+
+static bool renew(struct tls_options *tls, struct conf_error *err) {
     char error[IO_TLS_ERROR_MAX];
-    uint64_t files = look_at_all(c);
-    struct io_tls_context *context = io_tls_context_create(&settings, error);
-    tls->files = files;
+    uint64_t files = look_at_all(&tls->conf);
+    struct io_tls_context *context = create_context(&tls->conf, error);
     if (context == NULL) return conf_fail(err, "%.400s", error);
-    if (tls->context && io_tls_context_accepts(tls->context) && !io_tls_context_accepts(context)) {
+    if (loses_certificate(tls, context)) {
         io_tls_context_release(context);
         return has_no_certificate(err);
     }
     io_tls_context_release(tls->context);
     tls->context = context;
+    tls->files = files;
+    if (tls->reload) tls->reload->outdated = true;
     return true;
 }
 
@@ -75,19 +97,6 @@ struct io_tls_context *tls_to_accept(struct tls_options *tls, struct conf_error 
     return context == NULL || io_tls_context_accepts(context) || has_no_certificate(err) ? context : NULL;
 }
 
-bool tls_look_at_files(struct tls_options *tls) {
-    struct conf_error err;
-    if (tls->context == NULL || look_at_all(&tls->conf) == tls->files) return false;
-    bool ok = renew(tls, &err);
-    if (ok)
-        log_notice(tls->log, "The certificates of TLS have changed: new connections use them");
-    else
-        log_warning(tls->log,
-                    "The files of TLS have changed, and cannot be used: %s. Those from before go on",
-                    err.text);
-    return ok;
-}
-
 void tls_begin_changes(struct tls_options *tls) {
     tls->gathers = true;
 }
@@ -97,7 +106,79 @@ bool tls_end_changes(struct tls_options *tls, struct conf_error *err) {
     return tls->context == NULL || renew(tls, err);
 }
 
+/* --- files that change --- */
+
+static void each_string(struct tls_conf *c, void (*visit)(char **text)) {
+    for (size_t i = 0; tls_option_at(i); i++)
+        if (tls_option_at(i)->kind == CONF_STRING) visit((char **)((char *)c + tls_option_at(i)->offset));
+}
+
+static void copy_string(char **text) {
+    if (*text) *text = mem_strdup(*text);
+}
+
+static void free_string(char **text) {
+    mem_free(*text);
+}
+
+static void reload_run(void *owner) {
+    struct tls_reload *r = owner;
+    mem_account_enter(&r->account);
+    r->context = create_context(&r->conf, r->error);
+    __atomic_store_n(&r->done, true, __ATOMIC_RELEASE);
+}
+
+static void reload_destroy(struct tls_reload **reload) {
+    struct tls_reload *r = *reload;
+    mem_account_merge(mem_account_current(), &r->account);
+    io_tls_context_release(r->context);
+    each_string(&r->conf, free_string);
+    mem_free_sized(r, sizeof(*r));
+    *reload = NULL;
+}
+
+static void reload_begin(struct tls_options *tls, uint64_t files) {
+    struct tls_reload *r = tls->reload = mem_zalloc(sizeof(*r));
+    r->conf = tls->conf;
+    each_string(&r->conf, copy_string);
+    if (io_thread_start(&r->thread, reload_run, r) == 0)
+        tls->files = files;
+    else
+        reload_destroy(&tls->reload); /* the next look tries again */
+}
+
+static bool reload_end(struct tls_options *tls) {
+    struct tls_reload *r = tls->reload;
+    io_thread_join(&r->thread);
+    /* The proxy keeps options that it could not apply. */
+    if (r->context && loses_certificate(tls, r->context)) r->outdated = true;
+    bool renewed = r->context && !r->outdated;
+    if (renewed) {
+        io_tls_context_release(tls->context);
+        tls->context = io_tls_context_hold(r->context);
+        log_notice(tls->log, "The certificates of TLS have changed: new connections use them");
+    } else if (!r->outdated) {
+        log_warning(tls->log,
+                    "The files of TLS have changed, and cannot be used: %s. Those from before go on",
+                    r->error);
+    }
+    reload_destroy(&tls->reload);
+    return renewed;
+}
+
+bool tls_look_at_files(struct tls_options *tls) {
+    if (tls->context == NULL) return false;
+    if (tls->reload) return __atomic_load_n(&tls->reload->done, __ATOMIC_ACQUIRE) && reload_end(tls);
+    uint64_t files = look_at_all(&tls->conf);
+    if (files != tls->files) reload_begin(tls, files);
+    return false;
+}
+
 void tls_deinit(struct tls_options *tls) {
+    if (tls->reload) {
+        io_thread_join(&tls->reload->thread);
+        reload_destroy(&tls->reload);
+    }
     io_tls_context_release(tls->context);
     tls->context = NULL;
 }

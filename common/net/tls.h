@@ -22,6 +22,7 @@ struct tls_options {
     struct logger *log;
     struct io_tls_context *context; /* NULL: nobody asked for one yet */
     uint64_t files;                 /* what they looked like */
+    struct tls_reload *reload;      /* owned: changed files that are being read; NULL: none */
     bool gathers;                   /* between tls_begin_changes and tls_end_changes */
 };
 
@@ -36,7 +37,8 @@ const struct conf_option *tls_option_at(size_t i); /* one after the other; NULL:
 struct io_tls_context *tls_to_connect(struct tls_options *tls, struct conf_error *err);
 struct io_tls_context *tls_to_accept(struct tls_options *tls,
                                      struct conf_error *err); /* needs a certificate */
-/* Now and then: whether the files have changed. True: there is another context. */
+/* Now and then: whether the files have changed. A thread reads them, and a later call takes over what it
+ * made. True: there is another context. */
 bool tls_look_at_files(struct tls_options *tls);
 /* Between these, options that only fit together may change one after the other. */
 void tls_begin_changes(struct tls_options *tls);
