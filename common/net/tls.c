@@ -194,21 +194,23 @@ static bool apply(void *owner, struct conf_error *err) {
 }
 
 #define FIELD struct tls_conf
+/* Setting the same path again is how a renewed file is loaded at once. */
+#define READS_FILE .flags = CONF_ALWAYS_APPLY, .apply = apply
 static const struct conf_choice clients[] = {{"no", IO_TLS_CLIENTS_FREE},
                                              {"yes", IO_TLS_CLIENTS_PROVE},
                                              {"optional", IO_TLS_CLIENTS_MAY_PROVE},
                                              {NULL, 0}};
 static const struct conf_option options[] = {
-    CONF_OPT_STRING("tls-cert-file", FIELD, cert_file, NULL, .apply = apply),
-    CONF_OPT_STRING("tls-key-file", FIELD, key_file, NULL, .apply = apply),
+    CONF_OPT_STRING("tls-cert-file", FIELD, cert_file, NULL, READS_FILE),
+    CONF_OPT_STRING("tls-key-file", FIELD, key_file, NULL, READS_FILE),
     CONF_OPT_STRING("tls-key-file-pass", FIELD, key_password, NULL, .flags = CONF_SENSITIVE, .apply = apply),
-    CONF_OPT_STRING("tls-client-cert-file", FIELD, client_cert_file, NULL, .apply = apply),
-    CONF_OPT_STRING("tls-client-key-file", FIELD, client_key_file, NULL, .apply = apply),
+    CONF_OPT_STRING("tls-client-cert-file", FIELD, client_cert_file, NULL, READS_FILE),
+    CONF_OPT_STRING("tls-client-key-file", FIELD, client_key_file, NULL, READS_FILE),
     CONF_OPT_STRING("tls-client-key-file-pass", FIELD, client_key_password, NULL, .flags = CONF_SENSITIVE,
                     .apply = apply),
-    CONF_OPT_STRING("tls-dh-params-file", FIELD, dh_file, NULL, .apply = apply),
-    CONF_OPT_STRING("tls-ca-cert-file", FIELD, ca_file, NULL, .apply = apply),
-    CONF_OPT_STRING("tls-ca-cert-dir", FIELD, ca_dir, NULL, .apply = apply),
+    CONF_OPT_STRING("tls-dh-params-file", FIELD, dh_file, NULL, READS_FILE),
+    CONF_OPT_STRING("tls-ca-cert-file", FIELD, ca_file, NULL, READS_FILE),
+    CONF_OPT_STRING("tls-ca-cert-dir", FIELD, ca_dir, NULL, READS_FILE),
     CONF_OPT_ENUM("tls-auth-clients", FIELD, clients, clients, "yes", .apply = apply),
     CONF_OPT_STRING("tls-protocols", FIELD, protocols, NULL, .apply = apply),
     CONF_OPT_STRING("tls-ciphers", FIELD, ciphers, NULL, .apply = apply),
