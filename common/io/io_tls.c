@@ -20,6 +20,7 @@
 #include <sys/socket.h>
 
 #define HANDSHAKE_US 10000000    /* a peer may take that long to agree */
+#define CREDIT_US    50000000    /* and so much more at most, for the time that it waits for our helpers */
 #define PIECE_BYTES  (64 * 1024) /* encrypted ahead of the wire */
 #define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
 #define STARVED_US   1000
@@ -28,15 +29,14 @@
 enum {
     WORKING = 1 << 0, /* a helper has the ssl */
     AGREED = 1 << 1,
-    WIRE_OVER = 1 << 2,   /* the peer's FIN, or an error: nothing more comes */
-    FAILED = 1 << 3,      /* the user is told once the peer has heard why */
-    GONE = 1 << 4,        /* the wire is closed */
-    SHUTS = 1 << 5,       /* FIN once all is sent */
-    LEAVES = 1 << 6,      /* for another loop, once all is sent */
-    TOLD = 1 << 7,        /* of the failure */
-    LATE = 1 << 8,        /* the deadline passed while a helper had the ssl: that step is the last */
-    EVICTED = 1 << 9,     /* the oldest of too many handshakes */
-    UNWRITABLE = 1 << 10, /* nothing more can be encrypted: sends fail */
+    WIRE_OVER = 1 << 2,  /* the peer's FIN, or an error: nothing more comes */
+    FAILED = 1 << 3,     /* the user is told once the peer has heard why */
+    GONE = 1 << 4,       /* the wire is closed */
+    SHUTS = 1 << 5,      /* FIN once all is sent */
+    LEAVES = 1 << 6,     /* for another loop, once all is sent */
+    TOLD = 1 << 7,       /* of the failure */
+    EVICTED = 1 << 8,    /* the oldest of too many handshakes */
+    UNWRITABLE = 1 << 9, /* nothing more can be encrypted: sends fail */
 };
 
 struct io_tls {
@@ -45,9 +45,10 @@ struct io_tls {
     struct io_tls_context *context;
     SSL *ssl; /* NULL until the first step of the handshake: a silent peer costs little */
     struct io_tls_bio bio;
-    uint32_t state;         /* the loop's alone */
-    bool connects;          /* we began the connection */
-    int wire_error, result; /* of the wire's end; of the handshake's last step */
+    uint32_t state;                              /* the loop's alone */
+    bool connects;                               /* we began the connection */
+    int wire_error, result;                      /* of the wire's end; of the handshake's last step */
+    int64_t opened_us, step_began_us, waited_us; /* waited: for helpers, in all steps */
     struct io_job job;
     bool abandoned;        /* atomic: closed, so a helper need not begin */
     struct io_timer timer; /* until AGREED: the deadline; then: there is more to deliver */
@@ -338,7 +339,7 @@ static void tell_end(struct io_tls *t) {
 static void fail(struct io_tls *t) {
     t->state |= FAILED;
     flush(t);
-    if (t->sending.len == 0 || t->state & LATE) tell_end(t);
+    if (t->sending.len == 0) tell_end(t);
 }
 
 static void time_out(struct io_tls *t) {
@@ -373,6 +374,17 @@ static void on_helper(struct io_job *job) {
     t->result = done == 1 ? SSL_ERROR_NONE : failure_of(t, done);
 }
 
+/* The time of a step is not the peer's: a storm that takes the helpers longer than the deadline would
+ * otherwise end in nothing but timeouts. False: its time is over all the same. */
+static bool extend_deadline(struct io_tls *t) {
+    struct io *io = t->front->io;
+    if (t->state & EVICTED) return false;
+    t->waited_us += io->now_us - t->step_began_us;
+    int64_t due_us = t->opened_us + HANDSHAKE_US + (t->waited_us < CREDIT_US ? t->waited_us : CREDIT_US);
+    io_timer_set(io, &t->timer, due_us);
+    return due_us > io->now_us;
+}
+
 static void step(struct io_tls *t);
 
 static void on_stepped(struct io_job *job) {
@@ -386,9 +398,10 @@ static void on_stepped(struct io_job *job) {
     t->bio.lent = buf_slice(&t->early);
     io_tls_bio_keep(&t->bio);
     buf_deinit(&t->early);
+    bool in_time = extend_deadline(t);
     if (t->result == SSL_ERROR_NONE) {
         agreed(t);
-    } else if (t->result == SSL_ERROR_WANT_READ && t->state & LATE) {
+    } else if (t->result == SSL_ERROR_WANT_READ && !in_time) {
         time_out(t);
     } else if (t->result == SSL_ERROR_WANT_READ) {
         flush(t);
@@ -404,6 +417,7 @@ static void on_stepped(struct io_job *job) {
 
 static void step(struct io_tls *t) {
     t->state |= WORKING;
+    t->step_began_us = t->front->io->now_us;
     io_job_submit(t->front->io, &t->job, IO_LANE_KEYS, on_helper, on_stepped);
 }
 
@@ -463,11 +477,7 @@ static void on_timer(struct io_timer *timer) {
         if (!is_over(t)) pace(t);
         return;
     }
-    /* A peer whose last message waits for a busy helper was in time. */
-    if (t->state & WORKING && !(t->state & EVICTED))
-        t->state |= LATE;
-    else
-        time_out(t);
+    if (!(t->state & WORKING) || t->state & EVICTED) time_out(t); /* else on_stepped decides */
 }
 
 static void on_wire_released(struct io_stream *wire, struct io_socket socket) {
@@ -505,6 +515,7 @@ static struct io_tls *create(struct io *io, struct io_stream *s, const struct io
     put_before(t, io, s, ops);
     t->connects = connects;
     t->context = io_tls_context_hold(context);
+    t->opened_us = io->now_us;
     soon(t, HANDSHAKE_US);
     list_init(&t->waits);
     if (!connects) begin_wait(t); /* strangers do not push out the connections that we make */

@@ -143,6 +143,17 @@ static void a_handshake_has_ten_seconds(void **state) {
     finish();
 }
 
+static void waiting_for_helpers_does_not_count(void **state) {
+    begin((struct sim_config){.seed = 1, .job_max_us = 30 * SECOND_US});
+    connect_some(20, NULL);
+    all_say("\x16");
+    run_for((int64_t)9 * SECOND_US);
+    assert_in_range(servers_over(), 0, 3); /* those whose step took less than a second */
+    run_for((int64_t)31 * SECOND_US);
+    assert_int_equal(servers_over(), 20);
+    finish();
+}
+
 static void of_too_many_handshakes_the_oldest_ends(void **state) {
     begin((struct sim_config){.seed = 1});
     connect_some(IO_TLS_HANDSHAKES_MAX, NULL);
@@ -170,6 +181,7 @@ int main(void) {
         cmocka_unit_test(short_parts_share_a_record),
         cmocka_unit_test(short_messages_share_a_buffer),
         cmocka_unit_test(a_handshake_has_ten_seconds),
+        cmocka_unit_test(waiting_for_helpers_does_not_count),
         cmocka_unit_test(of_too_many_handshakes_the_oldest_ends),
         cmocka_unit_test(every_failed_handshake_is_told),
     };
