@@ -20,12 +20,20 @@ static unsigned rights_for(unsigned key_flags) {
     return needed;
 }
 
-static bool has_key(const struct selector *s, struct slice key, unsigned needed) {
+/* As glob_match. Nearly all patterns are a literal prefix and a star, and are decided here. */
+static inline bool matches(const struct text *pattern, struct slice key) {
+    static const bool special[256] = {['*'] = true, ['?'] = true, ['['] = true, ['\\'] = true};
+    size_t at = 0, common = pattern->len < key.len ? pattern->len : key.len;
+    for (; at < common && !special[(unsigned char)pattern->bytes[at]]; at++)
+        if (pattern->bytes[at] != key.ptr[at]) return false;
+    if (at < key.len && at + 1 == pattern->len && pattern->bytes[at] == '*') return true;
+    return glob_match(pattern->bytes, pattern->len, key.ptr, key.len, false);
+}
+
+static inline bool has_key(const struct selector *s, struct slice key, unsigned needed) {
     for (size_t i = 0; i < s->keys.count; i++) {
         const struct text *pattern = &s->keys.items[i];
-        if ((pattern->tag & needed) == needed &&
-            glob_match(pattern->bytes, pattern->len, key.ptr, key.len, false))
-            return true;
+        if ((pattern->tag & needed) == needed && matches(pattern, key)) return true;
     }
     return false;
 }
@@ -66,8 +74,8 @@ static struct verdict judge(const struct selector *s, const struct judged *j) {
 }
 
 /* The refusal of the selector that came the furthest. */
-struct verdict rights_judge(const struct acl_user *u, const struct command_spec *spec,
-                            const struct slice *argv, int argc) {
+__attribute__((noinline)) static struct verdict
+judge_by_all(const struct acl_user *u, const struct command_spec *spec, const struct slice *argv, int argc) {
     struct judged j = {spec, argv, argc, {0}};
     struct verdict worst = {DENIED_COMMAND, 0};
     key_refs_init(&j.keys);
@@ -80,6 +88,24 @@ struct verdict rights_judge(const struct acl_user *u, const struct command_spec 
     }
     key_refs_deinit(&j.keys);
     return worst;
+}
+
+/* The common case: a command with one key at a fixed place (none of them has channels), which the first
+ * selector allows. False: not known yet. */
+static inline bool allows_at_once(const struct selector *s, const struct command_spec *spec,
+                                  const struct slice *argv, int argc) {
+    int at = command_key_single(spec);
+    if (at == 0 || at >= argc || !allowed_has(&s->commands, spec, argv, argc)) return false;
+    /* What SET and BITFIELD need depends on their arguments: both rights are enough in any case. */
+    unsigned needed =
+        spec->extractor == KEY_EXTRACTOR_NONE ? rights_for(spec->key_specs[0].flags) : KEY_READ | KEY_WRITE;
+    return s->all_keys || has_key(s, argv[at], needed);
+}
+
+struct verdict rights_judge(const struct acl_user *u, const struct command_spec *spec,
+                            const struct slice *argv, int argc) {
+    if (allows_at_once(u->selectors[0], spec, argv, argc)) return (struct verdict){DENIED_NOTHING, 0};
+    return judge_by_all(u, spec, argv, argc);
 }
 
 static bool reads_all(const struct selector *s) {
