@@ -210,6 +210,14 @@ class Server:
         self.stop()
 
 
+def tls_options(folder: str) -> list[str]:
+    """Makes a certificate in `folder`; returns the options of a server that shows it and asks for none."""
+    cert, key = os.path.join(folder, "server.crt"), os.path.join(folder, "server.key")
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=bench",
+                    "-keyout", key, "-out", cert], check=True, timeout=60, capture_output=True)
+    return ["--tls-cert-file", cert, "--tls-key-file", key, "--tls-auth-clients", "no"]
+
+
 def settled(read, tolerance=0.001, timeout_s=10.0):
     """Reads a figure until two readings 200 ms apart agree, or time is up; returns the last one."""
     last, give_up = read(), time.monotonic() + timeout_s
@@ -244,7 +252,7 @@ def compile_program(name, libraries=()):
 
 
 def load_build():
-    compile_program("load", ["-luring"])
+    compile_program("load", ["-luring", "-lssl", "-lcrypto"])
 
 
 def load(server, commands, core=None, **options):

@@ -5,6 +5,8 @@
  *     net       sockets, io_uring or epoll                        (one system call per turn)
  *     reply     counts replies, errors, nulls                     (skips contents)
  *     stat      histogram, CPU time of the server and of itself
+ *     tls       records, between net and its sockets
+ *     storm     handshakes instead of requests
  *
  * A connection sends P requests, waits for P replies, sends again. With --rate it may have to wait for its
  * turn before that: whoever was answered first sends first. With --pairs the first of two connections
@@ -20,6 +22,7 @@
 #include "load/reply.h"
 #include "load/request.h"
 #include "load/stat.h"
+#include "load/storm.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -35,13 +38,13 @@
 enum { COMMANDS_MAX = 64, DELIVERIES_AHEAD_MAX = 200000 };
 
 struct options {
-    const char *host, *name, *channel;
+    const char *host, *name, *channel, *login;
     const char *commands[COMMANDS_MAX];
     unsigned commands_len, connections, pipeline, subscribers, timeout_s;
-    uint64_t requests, keyspace, seed, sequence;
+    uint64_t requests, keyspace, seed, sequence, handshakes;
     double seconds, warmup_s, probe_s, rate; /* rate: requests a second at most, 0: as many as go */
     enum net_engine engine;
-    bool pairs, sends;
+    bool pairs, sends, tls, hold;
     uint16_t port;
     pid_t pid;
 };
@@ -75,11 +78,13 @@ struct load {
     uint64_t delivery_bytes_each;            /* 0 until the first one was seen */
     uint64_t delivery_bytes;
     unsigned subscribed, closed, held;
+    unsigned logins_due; /* replies to --login that have yet to come */
     int close_error;
     bool stopping, measuring, malformed;
 };
 
-static volatile uint64_t progress; /* what the watchdog compares */
+static volatile uint64_t progress;      /* what the watchdog compares */
+static volatile sig_atomic_t cut_short; /* by SIGUSR1 */
 
 static uint64_t deliveries(const struct load *l) {
     return l->delivery_bytes_each ? l->delivery_bytes / l->delivery_bytes_each : 0;
@@ -163,12 +168,24 @@ static void lane_receive(struct load *l, unsigned conn, const char *bytes, size_
     if (lane->waiting == 0) lane_answered(l, conn);
 }
 
+static void login_receive(struct load *l, unsigned conn, const char *bytes, size_t n) {
+    unsigned lanes = l->o.connections;
+    int done = reply_feed(conn < lanes ? &l->lanes[conn].reply : &l->subscribers[conn - lanes], &l->counts,
+                          bytes, n);
+    if (done < 0 || done > 1)
+        l->malformed = true;
+    else
+        l->logins_due -= (unsigned)done;
+}
+
 static void receive(void *context, unsigned conn, const char *bytes, size_t n, int error) {
     struct load *l = context;
     if (n == 0) {
         l->closed++;
         l->close_error = error;
         l->stopping = true;
+    } else if (l->logins_due) {
+        login_receive(l, conn, bytes, n);
     } else if (conn < l->o.connections) {
         lane_receive(l, conn, bytes, n);
     } else {
@@ -202,6 +219,21 @@ static void mark_take(struct load *l, struct mark *m) {
     m->completed = l->completed;
     m->deliveries = deliveries(l);
     m->counts = l->counts;
+}
+
+/* False: it was refused. Otherwise its replies are not counted. */
+static bool log_in(struct load *l) {
+    struct request_batch batch;
+    request_batch_init(&batch, &l->o.login, 1, 1, 1);
+    l->logins_due = l->o.connections + l->o.subscribers;
+    for (unsigned i = 0; i < l->logins_due; i++)
+        net_send(l->net, i, batch.bytes, batch.ends[0]);
+    while (l->logins_due && !l->closed && !l->malformed)
+        turn(l);
+    request_batch_deinit(&batch);
+    if (l->logins_due || l->counts.errors) return false;
+    l->counts = (struct reply_counts){0};
+    return true;
 }
 
 static void subscribe(struct load *l) {
@@ -244,7 +276,7 @@ static void run(struct load *l, struct mark *from, struct mark *to) {
             l->measuring = from_marked = true;
             mark_take(l, from);
         }
-        if (!l->stopping && window_over(l, from, now, end)) {
+        if (!l->stopping && (cut_short || window_over(l, from, now, end))) {
             mark_take(l, to);
             to_marked = l->stopping = true;
             l->measuring = false;
@@ -366,6 +398,11 @@ static void watchdog_start(unsigned timeout_s) {
     setitimer(ITIMER_REAL, &t, NULL);
 }
 
+static void on_cut_short(int signal_number) {
+    (void)signal_number;
+    cut_short = 1;
+}
+
 static void usage(FILE *out) {
     fputs("usage: load --port N --command 'SET key:__rand__ __data:64__' [option value ...]\n"
           "  --command LINE      may be repeated: requests take turns. Placeholders: __rand__ (12 digits "
@@ -374,6 +411,8 @@ static void usage(FILE *out) {
           "                      the same connection),\n"
           "                      __between:A:B__, __data:BYTES__\n"
           "  --host H --port N   the server (127.0.0.1)\n"
+          "  --tls 1             through TLS\n"
+          "  --login LINE        what each connection sends first, such as 'AUTH user password'\n"
           "  --pid N             the server's process: its CPU time is reported\n"
           "  --connections N     (50)      --pipeline N   requests under way on each (1)\n"
           "  --requests N        at most; --seconds S  at most; --warmup S  before it counts\n"
@@ -384,7 +423,10 @@ static void usage(FILE *out) {
           "  --subscribers N     connections that read --channel NAME (bench)\n"
           "  --engine E          auto, io_uring or epoll    --name TEXT  for the report\n"
           "  --timeout S         give up after so long without progress (30)\n"
-          "  --idle-probe S      instead of a load: how late this machine wakes a 1 kHz timer\n",
+          "  --idle-probe S      instead of a load: how late this machine wakes a 1 kHz timer\n"
+          "  --handshakes N      instead of a load: so many full TLS handshakes, --connections at once\n"
+          "  --hold 1            stop when the first of them are prepared, until SIGCONT\n"
+          "SIGUSR1 ends a load early, with its report.\n",
           out);
 }
 
@@ -408,29 +450,15 @@ static enum net_engine engine_arg(const char *text) {
 
 static void options_parse(struct options *o, int argc, char **argv) {
     static const struct option known[] = {
-        {"command", 1, 0, 'c'},
-        {"host", 1, 0, 'H'},
-        {"port", 1, 0, 'p'},
-        {"pid", 1, 0, 'P'},
-        {"connections", 1, 0, 'n'},
-        {"pipeline", 1, 0, 'd'},
-        {"requests", 1, 0, 'r'},
-        {"seconds", 1, 0, 's'},
-        {"warmup", 1, 0, 'w'},
-        {"keyspace", 1, 0, 'k'},
-        {"sequence", 1, 0, 'q'},
-        {"seed", 1, 0, 'S'},
-        {"subscribers", 1, 0, 'u'},
-        {"channel", 1, 0, 'C'},
-        {"engine", 1, 0, 'e'},
-        {"name", 1, 0, 'N'},
-        {"timeout", 1, 0, 't'},
-        {"idle-probe", 1, 0, 'i'},
-        {"pairs", 1, 0, 'b'},
-        {"rate", 1, 0, 'R'},
-        {"sends", 1, 0, 'o'},
-        {"help", 0, 0, 'h'},
-        {0},
+        {"command", 1, 0, 'c'},     {"host", 1, 0, 'H'},        {"port", 1, 0, 'p'},
+        {"pid", 1, 0, 'P'},         {"connections", 1, 0, 'n'}, {"pipeline", 1, 0, 'd'},
+        {"requests", 1, 0, 'r'},    {"seconds", 1, 0, 's'},     {"warmup", 1, 0, 'w'},
+        {"keyspace", 1, 0, 'k'},    {"sequence", 1, 0, 'q'},    {"seed", 1, 0, 'S'},
+        {"subscribers", 1, 0, 'u'}, {"channel", 1, 0, 'C'},     {"engine", 1, 0, 'e'},
+        {"name", 1, 0, 'N'},        {"timeout", 1, 0, 't'},     {"idle-probe", 1, 0, 'i'},
+        {"pairs", 1, 0, 'b'},       {"rate", 1, 0, 'R'},        {"sends", 1, 0, 'o'},
+        {"tls", 1, 0, 'T'},         {"login", 1, 0, 'l'},       {"handshakes", 1, 0, 'a'},
+        {"hold", 1, 0, 'O'},        {"help", 0, 0, 'h'},        {0},
     };
     *o = (struct options){.host = "127.0.0.1",
                           .channel = "bench",
@@ -466,11 +494,15 @@ static void options_parse(struct options *o, int argc, char **argv) {
         case 'o': o->sends = number_arg(name, optarg, 0, 1) > 0; break;
         case 't': o->timeout_s = (unsigned)number_arg(name, optarg, 1, 1e6); break;
         case 'i': o->probe_s = number_arg(name, optarg, 0.01, 600); break;
+        case 'T': o->tls = number_arg(name, optarg, 0, 1) > 0; break;
+        case 'l': o->login = optarg; break;
+        case 'a': o->handshakes = (uint64_t)number_arg(name, optarg, 1, 1e9); break;
+        case 'O': o->hold = number_arg(name, optarg, 0, 1) > 0; break;
         case 'h': usage(stdout); exit(0);
         default: usage(stderr); exit(2);
         }
     }
-    if (o->probe_s > 0) return;
+    if (o->probe_s > 0 || (o->handshakes && o->port)) return;
     if (o->pairs && (o->connections % 2 || o->commands_len != 2)) {
         fprintf(stderr, "load: --pairs wants two commands and an even number of connections\n");
         exit(2);
@@ -490,6 +522,24 @@ static int probe_main(double seconds) {
     return 0;
 }
 
+static int storm_main(struct load *l) {
+    struct mark from = {0}, to = {0};
+    struct net_options server = {.host = l->o.host, .port = l->o.port, .connections = l->o.connections};
+    uint64_t n = l->o.handshakes;
+    watchdog_start(l->o.timeout_s);
+    mark_take(l, &from);
+    uint64_t failed = storm_run(&server, n, l->o.hold, &progress);
+    mark_take(l, &to);
+    printf("{\"name\":\"handshakes\",\"handshakes_per_second\":%.0f,\"server_cpu_ns_per_handshake\":%.0f,"
+           "\"server_main_ns_per_handshake\":%.0f,\"load_cpu_ns_per_handshake\":%.0f",
+           1e9 * per(n, to.at_ns - from.at_ns), per(to.cpu.process_ns - from.cpu.process_ns, n),
+           per(to.cpu.main_ns - from.cpu.main_ns, n), per(to.own_cpu_ns - from.own_cpu_ns, n));
+    printf(",\"failed\":%" PRIu64, failed);
+    if (failed) printf(",\"problem\":\"%" PRIu64 " of %" PRIu64 " failed\"", failed, n);
+    printf("}\n");
+    return failed ? 1 : 0;
+}
+
 int main(int argc, char **argv) {
     static struct load l;
     static struct mark from, to;
@@ -502,6 +552,9 @@ int main(int argc, char **argv) {
         files.rlim_cur = files.rlim_max;
         setrlimit(RLIMIT_NOFILE, &files);
     }
+    signal(SIGPIPE, SIG_IGN); /* OpenSSL writes its handshakes without MSG_NOSIGNAL */
+    signal(SIGUSR1, on_cut_short);
+    if (l.o.handshakes) return storm_main(&l);
     l.source = (struct request_source){.random_state = l.o.seed * 0x9e3779b97f4a7c15u | 1,
                                        .keyspace = l.o.keyspace,
                                        .sequence = l.o.sequence};
@@ -521,12 +574,14 @@ int main(int argc, char **argv) {
                               .port = l.o.port,
                               .connections = sockets,
                               .engine = l.o.engine,
+                              .tls = l.o.tls,
                               .reply_bytes = (size_t)l.o.pipeline * 64,
                               .receive = receive,
                               .context = &l};
     net_open(&l.net, &net);
-    if (l.o.subscribers) subscribe(&l);
-    if (!l.subscriber_counts.errors) run(&l, &from, &to);
+    bool admitted = !l.o.login || log_in(&l);
+    if (admitted && l.o.subscribers) subscribe(&l);
+    if (admitted && !l.subscriber_counts.errors) run(&l, &from, &to);
     const char *problem = problem_of(&l);
     report(&l, &from, &to, problem);
     net_close(&l.net);

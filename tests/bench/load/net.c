@@ -14,6 +14,7 @@
 #include "net.h"
 
 #include "stat.h"
+#include "tls.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -44,6 +45,7 @@ struct net_socket {
     const char *out;
     size_t out_len;
     uint64_t sent_ns;
+    struct tls tls;
 };
 
 struct net {
@@ -81,8 +83,7 @@ static int socket_open(const struct net_options *o, const struct addrinfo *to) {
     return fd;
 }
 
-static void sockets_open(struct net *net) {
-    const struct net_options *o = &net->options;
+int net_connect(const struct net_options *o) {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *to;
     char port[8];
     snprintf(port, sizeof port, "%u", o->port);
@@ -91,9 +92,17 @@ static void sockets_open(struct net *net) {
         fprintf(stderr, "load: %s: %s\n", o->host, gai_strerror(e));
         exit(2);
     }
-    for (unsigned i = 0; i < o->connections; i++)
-        net->sockets[i].fd = socket_open(o, to);
+    int fd = socket_open(o, to);
     freeaddrinfo(to);
+    return fd;
+}
+
+static void sockets_open(struct net *net) {
+    for (unsigned i = 0; i < net->options.connections; i++) {
+        struct net_socket *s = &net->sockets[i];
+        s->fd = net_connect(&net->options);
+        if (net->options.tls && !tls_init(&s->tls, s->fd)) die("TLS handshake", EPROTO);
+    }
 }
 
 /* ---- io_uring ---- */
@@ -191,6 +200,20 @@ static void receive_end(struct net *net, unsigned conn, int error) {
     net->options.receive(net->options.context, conn, NULL, 0, error);
 }
 
+static void receive_bytes(struct net *net, unsigned conn, const char *bytes, size_t n) {
+    struct tls *tls = &net->sockets[conn].tls;
+    if (!tls->ssl) {
+        net->options.receive(net->options.context, conn, bytes, n, 0);
+        return;
+    }
+    char plain[SSL3_RT_MAX_PLAIN_LENGTH];
+    int len;
+    tls_feed(tls, bytes, n);
+    while ((len = tls_read(tls, plain, sizeof plain)) > 0)
+        net->options.receive(net->options.context, conn, plain, (size_t)len, 0);
+    if (len < 0) receive_end(net, conn, EPROTO);
+}
+
 /* The receive ended and nothing is wrong with the connection: the kernel had no buffer, or could not go on
  * waiting just then. */
 static bool is_passing(int error) {
@@ -206,7 +229,7 @@ static void uring_complete(struct net *net, const struct io_uring_cqe *cqe) {
     if (cqe->res > 0) {
         unsigned id = cqe->flags >> IORING_CQE_BUFFER_SHIFT;
         const char *bytes = net->buffer_space + id * net->buffer_bytes;
-        net->options.receive(net->options.context, conn, bytes, (size_t)cqe->res, 0);
+        receive_bytes(net, conn, bytes, (size_t)cqe->res);
         uring_buffer_return(net, id);
     } else if (!is_passing(-cqe->res)) {
         receive_end(net, conn, -cqe->res);
@@ -268,7 +291,7 @@ static void epoll_push(struct net *net, unsigned conn) {
 static void epoll_pull(struct net *net, unsigned conn) {
     ssize_t n = recv(net->sockets[conn].fd, net->epoll_buffer, EPOLL_BUFFER, MSG_DONTWAIT);
     if (n > 0) {
-        net->options.receive(net->options.context, conn, net->epoll_buffer, (size_t)n, 0);
+        receive_bytes(net, conn, net->epoll_buffer, (size_t)n);
     } else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
         int error = n == 0 ? 0 : errno;
         epoll_ctl(net->epoll_fd, EPOLL_CTL_DEL, net->sockets[conn].fd, NULL);
@@ -324,8 +347,10 @@ void net_close(struct net **netp) {
         close(net->epoll_fd);
         free(net->epoll_buffer);
     }
-    for (unsigned i = 0; i < net->options.connections; i++)
+    for (unsigned i = 0; i < net->options.connections; i++) {
         close(net->sockets[i].fd);
+        tls_deinit(&net->sockets[i].tls);
+    }
     free(net->sockets);
     free(net->queue);
     free(net);
@@ -334,6 +359,10 @@ void net_close(struct net **netp) {
 void net_send(struct net *net, unsigned conn, const char *bytes, size_t n) {
     struct net_socket *s = &net->sockets[conn];
     if (s->closed) return;
+    if (s->tls.ssl) {
+        n = tls_seal(&s->tls, bytes, n);
+        bytes = s->tls.sealed;
+    }
     s->out = bytes;
     s->out_len = n;
     net->queue[net->queued++] = conn;

@@ -19,10 +19,14 @@ struct net_options {
     uint16_t port;
     unsigned connections;
     enum net_engine engine;
+    bool tls;
     size_t reply_bytes; /* expected per connection and turn: sizes the receive buffers */
     net_receive *receive;
     void *context; /* borrowed, for `receive` */
 };
+
+/* One blocking socket to the host and port; ends the program with a message when that fails. */
+int net_connect(const struct net_options *options);
 
 /* Connects all; ends the program with a message when that fails. */
 void net_open(struct net **out, const struct net_options *options);

@@ -1,0 +1,12 @@
+/* Full TLS handshakes, many at once. One counts when a PING on its connection was answered. */
+#ifndef BENCH_LOAD_STORM_H
+#define BENCH_LOAD_STORM_H
+
+#include "net.h"
+
+/* Makes `count` connections to the host and port of `to`, `to->connections` at a time, and counts those that
+ * ended in `*progress`. The first ClientHellos are computed beforehand, so that they arrive together; with
+ * `hold` the process then stops until SIGCONT. Returns how many of them failed. */
+uint64_t storm_run(const struct net_options *to, uint64_t count, bool hold, volatile uint64_t *progress);
+
+#endif
