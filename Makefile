@@ -302,10 +302,11 @@ bench-programs: $(BENCH_PROGRAMS)
 # --- measuring -----------------------------------------------------------------------------------------------------
 
 .PHONY: bench
-bench: ## Torc, ok_server and Redis interleaved; results go to tests/bench/results (ARGS for tests/bench/run)
+bench: ## Torc, ok_server and Redis interleaved, then TLS; results go to tests/bench/results (ARGS: tests/bench/run alone, with these)
 	@deps/install build test
 	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
 	@tests/bench/run $(ARGS)
+	$(if $(ARGS),,@tests/bench/encrypted)
 
 .PHONY: bench-persistence
 bench-persistence: ## what durability costs, beside Redis and the disk's own rate (ARGS for tests/bench/persistence)
