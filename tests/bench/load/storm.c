@@ -67,13 +67,14 @@ uint64_t storm_run(const struct net_options *to, uint64_t count, bool hold, vola
         need(n >= 0 || errno == EINTR);
         for (int i = 0; i < n; i++) {
             SSL *ssl = events[i].data.ptr;
+            ++*progress;
             ERR_clear_error();
             enum outcome outcome = step(ssl);
             if (outcome == WAITS) continue;
             failed += outcome == FAILED;
             close(SSL_get_fd(ssl));
             SSL_free(ssl);
-            *progress = ++ended;
+            ended++;
         }
     }
     free(first);
