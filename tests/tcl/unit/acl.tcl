@@ -45,6 +45,7 @@ start_server {tags {acl}} {
             {eval {return redis.acl_check_cmd('get','secret')} 0}   {}
             {eval {return redis.acl_check_cmd('get','a')} 0}        1
             {publish b x}                                           {-NOPERM No permissions to access a channel}
+            {spublish b x}                                          {-NOPERM No permissions to access a channel}
             {publish a x}                                           0
             {psubscribe a:*}                                        {-NOPERM*}
         }}
