@@ -323,7 +323,8 @@ static bool start_cluster(struct server *s) {
                                   .tls = &s->tls,
                                   .credentials = credentials,
                                   .owner = s,
-                                  .port = port_of(s)};
+                                  .port = s->tls.conf.cluster && net_tls_port(s->net) ? net_tls_port(s->net)
+                                                                                      : port_of(s)};
     return cluster_start(s->cluster, &parts);
 }
 

@@ -197,7 +197,6 @@ static const struct conf_option kept[] = {
     MEMORY("cluster-link-sendbuf-limit", 0, 0, INT64_MAX, "0", NO_GOSSIP),
     STRING("cluster-announce-human-nodename", 0, NULL, NO_GOSSIP, .validate = is_nodename),
     ENUM("cluster-preferred-endpoint-type", 0, endpoint_types, "ip", MAP_NAMES),
-    INT("cluster-announce-tls-port", 0, 0, 65535, "0", NO_GOSSIP),
     INT("cluster-announce-bus-port", 0, 0, 65535, "0", NO_GOSSIP),
 
     /* encodings */

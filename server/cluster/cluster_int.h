@@ -13,7 +13,7 @@ struct cluster_conf {
     bool enabled, full_coverage, reads_when_down, pubsub_when_down;
     char *map_file;
     char *announce_ip, *announce_hostname;
-    int announce_port;
+    int announce_port, announce_tls_port;
 };
 
 struct cluster {

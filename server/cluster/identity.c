@@ -2,7 +2,7 @@
  *
  *      cluster-announce-ip or -hostname given:  the member of that very text
  *      neither:              a member whose IP is an address of this machine, or "localhost"
- *      and in either case    of cluster-announce-port, or else of `port`
+ *      and in either case    of cluster-announce-port, or else of `port`; with tls-cluster, their TLS kin
  *
  * Names of other machines are never looked up: that could block. Where two members fit, the map is refused,
  * since a guess would make two servers one.
@@ -13,11 +13,13 @@
 #include "common/base/num.h"
 #include "common/base/sha1.h"
 #include "common/io/io_stream.h"
+#include "common/net/tls.h"
 #include "server/cluster/cluster_int.h"
 #include <stdio.h>
 #include <string.h>
 
 int cluster_own_port(const struct cluster *c) {
+    if (c->conf.announce_tls_port && c->parts.tls->conf.cluster) return c->conf.announce_tls_port;
     return c->conf.announce_port ? c->conf.announce_port : c->parts.port;
 }
 

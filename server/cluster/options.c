@@ -25,6 +25,8 @@ static const struct conf_option options[] = {
     CONF_OPT_STRING("cluster-announce-ip", FIELD, announce_ip, NULL, .apply = apply_announced),
     CONF_OPT_STRING("cluster-announce-hostname", FIELD, announce_hostname, NULL, .validate = is_hostname,
                     .apply = apply_announced),
+    CONF_OPT_INT("cluster-announce-tls-port", FIELD, announce_tls_port, 0, 65535, "0",
+                 .apply = apply_announced),
     CONF_OPT_INT("cluster-announce-port", FIELD, announce_port, 0, 65535, "0", .apply = apply_announced),
     CONF_OPT_BOOL("cluster-require-full-coverage", FIELD, full_coverage, "yes"),
     CONF_OPT_BOOL("cluster-allow-reads-when-down", FIELD, reads_when_down, "no"),

@@ -110,6 +110,15 @@ start_server [list overrides [concat [list tls-port $tls_port repl-diskless-sync
     }
 }
 
+set cluster_port [port::take]
+start_server [list overrides [concat [list tls-port $cluster_port tls-cluster yes cluster-enabled yes] $options] tags {tls cluster external:skip}] {
+    test "With tls-cluster a server of a cluster goes by its port of TLS" {
+        assert_match "*:$cluster_port@*myself*" [r cluster nodes]
+        r config set cluster-announce-tls-port 7777
+        assert_match "*:7777@*myself*" [r cluster nodes]
+    }
+}
+
 test "Without certificates there is no tls-port" {
     catch {exec timeout 5 $::server_binary --port 0 --tls-port $tls_port 2>@1} text
     assert_match {*No tls-cert-file configured!*} $text
