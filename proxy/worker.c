@@ -235,7 +235,8 @@ bool worker_turn(struct worker *w) {
     struct thread *t = &w->thread;
     if (unlikely(w->retiring) && !t->closing && is_deserted(w)) worker_close(w);
     if (t->closing && drained(w)) return false;
-    io_turn(t->io, t->pool.dying || w->servers.gathers ? 0 : -1);
+    bool frees = t->pool.dying || (!t->closing && tracking_has_work(w->clients.tracking));
+    io_turn(t->io, frees || w->servers.gathers ? 0 : -1);
     if (!t->closing) {
         clients_go_on(&w->clients);
         monitor_flush(w->clients.monitor);

@@ -524,7 +524,7 @@ static int64_t patience_us(const struct server *s) {
         return exec_is_listening(s->exec) && !net_has_work(s->net) ? LISTEN_US : 0;
     int64_t background_us = loop_patience_us(&s->loop);
     if (s->pool.dying || net_has_work(s->net) || background_us == 0) return 0;
-    if (persist_load_due(&s->persist) || repl_has_work(&s->repl)) return 0;
+    if (persist_load_due(&s->persist) || repl_has_work(&s->repl) || tracking_has_work(s->tracking)) return 0;
     int64_t next_ms = expire_next_ms(&s->keyspace), due_ms = exec_next_due_ms(s->exec);
     if (due_ms < next_ms) next_ms = due_ms;
     if (next_ms == INT64_MAX) return background_us;

@@ -119,6 +119,13 @@ void *map_remove(struct map *m, struct slice key) {
     return value;
 }
 
+void map_shrink(struct map *m) {
+    if (m->count == 0)
+        map_deinit(m);
+    else if (m->count < m->cap / 8)
+        rebuild(m);
+}
+
 bool map_next(const struct map *m, size_t *cursor, struct slice *key, void **value) {
     for (size_t i = *cursor; i < m->cap; i++) {
         const struct map_slot *slot = &m->slots[i];

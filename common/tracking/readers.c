@@ -1,28 +1,52 @@
 #include "common/tracking/readers.h"
+#include "common/base/buf.h"
 #include "common/base/mem.h"
 
-void readers_init(struct readers_table *t, uint64_t seed) {
-    *t = (struct readers_table){.items = 0};
+#define PRUNED_MIN   8           /* readers of a key; fewer are not searched for those that have gone */
+#define GOLDEN_RATIO 0x9e3779b9U /* of 2^32: its multiples spread evenly */
+
+struct readers_garbage {
+    struct readers_garbage *next;
+    struct map keys;
+    size_t cursor;
+};
+
+void readers_init(struct readers_table *t, struct readers_pool *pool, uint64_t seed) {
+    *t = (struct readers_table){.pool = pool};
     map_init(&t->keys, seed);
 }
 
-void readers_deinit(struct readers_table *t) {
-    size_t cursor = 0;
-    struct slice key;
-    void *readers;
-    while (map_next(&t->keys, &cursor, &key, &readers))
-        readers_free(readers);
-    map_deinit(&t->keys);
-}
+/* --- clearing --- */
 
 void readers_clear(struct readers_table *t) {
-    uint64_t seed = t->keys.seed;
-    readers_deinit(t);
-    readers_init(t, seed);
+    struct readers_pool *pool = t->pool;
+    if (t->keys.cap == 0) return;
+    struct readers_garbage *g = mem_alloc(sizeof(*g));
+    *g = (struct readers_garbage){.next = pool->garbage, .keys = t->keys};
+    pool->garbage = g;
+    pool->keys -= t->keys.count;
+    pool->items -= t->items;
+    pool->bytes -= t->bytes;
+    readers_init(t, pool, t->keys.seed);
 }
 
-/* False: it is there already. */
-static bool add(struct readers *r, uint64_t id) {
+void readers_collect(struct readers_pool *pool, size_t budget) {
+    for (; pool->garbage && budget > 0; budget--) {
+        struct readers_garbage *g = pool->garbage;
+        struct slice key;
+        void *readers;
+        if (map_next(&g->keys, &g->cursor, &key, &readers)) readers_free(map_remove(&g->keys, key));
+        if (g->keys.count) continue;
+        pool->garbage = g->next;
+        map_deinit(&g->keys);
+        mem_free_sized(g, sizeof(*g));
+    }
+}
+
+/* --- adding --- */
+
+/* Where the id is, or belongs. */
+static uint32_t position_of(const struct readers *r, uint64_t id) {
     uint32_t low = 0, high = r->count;
     while (low < high) {
         uint32_t middle = (low + high) / 2;
@@ -31,32 +55,60 @@ static bool add(struct readers *r, uint64_t id) {
         else
             high = middle;
     }
-    if (low < r->count && r->ids[low] == id) return false;
-    if (r->count == r->cap) {
-        r->cap = r->cap ? 2 * r->cap : 2;
-        r->ids = mem_realloc(r->ids, r->cap * sizeof(uint64_t));
-    }
-    memmove(r->ids + low + 1, r->ids + low, (r->count - low) * sizeof(uint64_t));
-    r->ids[low] = id;
-    r->count++;
-    return true;
+    return low;
+}
+
+/* A key that never changes would otherwise collect the id of every connection that ever read it. */
+static void prune(struct readers_table *t, struct readers *r) {
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < r->count; i++)
+        if (t->pool->tracks(t->pool->owner, r->ids[i])) r->ids[kept++] = r->ids[i];
+    t->items -= r->count - kept;
+    t->pool->items -= r->count - kept;
+    r->count = kept;
+}
+
+/* Half of the room is free afterwards, so pruning takes amortized constant time. */
+static void make_room(struct readers_table *t, struct readers *r) {
+    if (r->count >= PRUNED_MIN) prune(t, r);
+    r->cap = r->count ? 2 * r->count : 2;
+    r->ids = mem_realloc(r->ids, r->cap * sizeof(uint64_t));
 }
 
 void readers_add(struct readers_table *t, struct slice key, uint64_t id) {
     struct readers *r = map_get(&t->keys, key);
     if (r == NULL) {
+        readers_collect(t->pool, 1); /* so garbage goes at least as fast as it can come */
         r = mem_zalloc(sizeof(*r));
         map_put(&t->keys, key, r);
         t->bytes += key.len;
+        t->pool->bytes += key.len;
+        t->pool->keys++;
     }
-    t->items += add(r, id);
+    uint32_t at = position_of(r, id);
+    if (at < r->count && r->ids[at] == id) return;
+    if (r->count == r->cap) {
+        make_room(t, r);
+        at = position_of(r, id);
+    }
+    memmove(r->ids + at + 1, r->ids + at, (r->count - at) * sizeof(uint64_t));
+    r->ids[at] = id;
+    r->count++;
+    t->items++;
+    t->pool->items++;
 }
+
+/* --- taking --- */
 
 struct readers *readers_take(struct readers_table *t, struct slice key) {
     struct readers *r = map_remove(&t->keys, key);
     if (r == NULL) return NULL;
     t->items -= r->count;
     t->bytes -= key.len;
+    t->pool->items -= r->count;
+    t->pool->bytes -= key.len;
+    t->pool->keys--;
+    if (!t->walking) map_shrink(&t->keys);
     return r;
 }
 
@@ -65,10 +117,32 @@ void readers_free(struct readers *r) {
     mem_free_sized(r, sizeof(*r));
 }
 
+/* Not slot after slot: the slots ahead would fill up meanwhile, and probes there grow long. */
 struct slice readers_some(struct readers_table *t) {
+    uint32_t fraction = ++t->draws * GOLDEN_RATIO;
+    size_t cursor = (size_t)((uint64_t)fraction * t->keys.cap >> 32);
     struct slice key;
     void *readers;
-    while (!map_next(&t->keys, &t->hand, &key, &readers))
-        t->hand = 0;
+    while (!map_next(&t->keys, &cursor, &key, &readers))
+        cursor = 0;
     return key;
+}
+
+bool readers_each(struct readers_table *t,
+                  bool (*visit)(void *arg, struct slice key, const struct readers *r), void *arg) {
+    size_t cursor = 0;
+    struct slice key;
+    struct buf name = {0}; /* the table's own goes with the entry */
+    void *readers;
+    bool more = true;
+    t->walking = true;
+    while (more && map_next(&t->keys, &cursor, &key, &readers)) {
+        buf_clear(&name);
+        buf_append_slice(&name, key);
+        more = visit(arg, (struct slice){buf_cstr(&name), key.len}, readers);
+    }
+    t->walking = false;
+    map_shrink(&t->keys);
+    buf_deinit(&name);
+    return more;
 }

@@ -18,6 +18,10 @@ static struct tracker *tracker_by(const struct tracking *t, uint64_t id) {
 
 /* --- who read a key --- */
 
+static bool still_tracks(void *owner, uint64_t id) {
+    return tracker_by(owner, id) != NULL;
+}
+
 static struct readers_table *part_of(struct tracking *t, struct slice key) {
     return &t->keys[slots_of_key(key) % TRACKING_PARTS];
 }
@@ -32,15 +36,13 @@ static void tell_readers(struct tracking *t, const struct readers *r, struct sli
 static void invalidate(struct tracking *t, struct slice key) {
     struct readers *r = readers_take(part_of(t, key), key);
     if (r == NULL) return;
-    t->items -= r->count;
-    t->bytes -= key.len;
     tell_readers(t, r, key);
     readers_free(r);
 }
 
 /* Beyond the limit somebody has to read some key again. */
 static void keep_limit(struct tracking *t) {
-    while (t->items > ITEMS_MAX || t->bytes > BYTES_MAX) {
+    while (t->readers.items > ITEMS_MAX || t->readers.bytes > BYTES_MAX) {
         struct readers_table *part = &t->keys[t->hand++ % TRACKING_PARTS];
         if (part->keys.count == 0) continue;
         struct buf key = {0};
@@ -51,18 +53,13 @@ static void keep_limit(struct tracking *t) {
 }
 
 static void remember(struct tracking *t, struct slice key, uint64_t id) {
-    struct readers_table *part = part_of(t, key);
-    size_t items = part->items, bytes = part->bytes;
-    readers_add(part, key, id);
-    t->items += part->items - items;
-    t->bytes += part->bytes - bytes;
+    readers_add(part_of(t, key), key, id);
     keep_limit(t);
 }
 
 static void forget_all(struct tracking *t) {
     for (unsigned i = 0; i < TRACKING_PARTS; i++)
         readers_clear(&t->keys[i]);
-    t->items = t->bytes = 0;
     LIST_FOR(at, next, &t->trackers) {
         struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
         if (!tracker->mode.broadcast && !tracker->lane) tracking_tell_all(tracker);
@@ -71,34 +68,29 @@ static void forget_all(struct tracking *t) {
 
 /* --- slots that were lost --- */
 
+struct loss {
+    struct tracking *tracking;
+    const struct slot_set *slots;
+    size_t left; /* messages that may still name a key */
+};
+
 /* False: there are too many. */
-static bool forget_part(struct tracking *t, struct readers_table *part, const struct slot_set *set,
-                        size_t *left) {
-    size_t cursor = 0;
-    struct slice key;
-    struct buf name = {0}; /* the table's own goes with the entry */
-    void *value;
-    bool few = true;
-    while (few && map_next(&part->keys, &cursor, &key, &value)) {
-        const struct readers *r = value;
-        if (!slot_set_has(set, slots_of_key(key))) continue;
-        few = *left >= r->count;
-        *left -= few ? r->count : 0;
-        buf_clear(&name);
-        buf_append_slice(&name, key);
-        if (few) invalidate(t, buf_slice(&name));
-    }
-    buf_deinit(&name);
-    return few;
+static bool invalidate_if_lost(void *arg, struct slice key, const struct readers *r) {
+    struct loss *loss = arg;
+    if (!slot_set_has(loss->slots, slots_of_key(key))) return true;
+    if (loss->left < r->count) return false;
+    loss->left -= r->count;
+    invalidate(loss->tracking, key);
+    return true;
 }
 
 static void forget_slots(struct tracking *t, const struct slot_set *set) {
-    size_t left = NAMED_MAX;
+    struct loss loss = {t, set, NAMED_MAX};
     uint64_t parts = 0; /* of which some are meant */
     for (unsigned i = 0; i < SLOTS_COUNT / 64; i++)
         parts |= set->bits[i];
     for (unsigned i = 0; i < TRACKING_PARTS; i++) {
-        if (!(parts >> i & 1) || forget_part(t, &t->keys[i], set, &left)) continue;
+        if (!(parts >> i & 1) || readers_each(&t->keys[i], invalidate_if_lost, &loss)) continue;
         forget_all(t);
         return;
     }
@@ -435,10 +427,11 @@ struct tracking *tracking_create(struct clients *clients) {
     t->clients = clients;
     t->thread = clients->thread;
     t->servers = clients->servers;
+    t->readers = (struct readers_pool){.tracks = still_tracks, .owner = t};
     t->listener.changed = map_changed;
     servers_listen(t->servers, &t->listener);
     for (unsigned i = 0; i < TRACKING_PARTS; i++)
-        readers_init(&t->keys[i], seed);
+        readers_init(&t->keys[i], &t->readers, seed);
     map_init(&t->by_id, seed);
     map_init(&t->targets, seed);
     list_init(&t->trackers);
@@ -452,7 +445,8 @@ void tracking_destroy(struct tracking **tracking) {
     must(t->count == 0);
     redirected_free(t);
     for (unsigned i = 0; i < TRACKING_PARTS; i++)
-        readers_deinit(&t->keys[i]);
+        readers_clear(&t->keys[i]);
+    readers_collect(&t->readers, SIZE_MAX);
     map_deinit(&t->by_id);
     map_deinit(&t->targets);
     mem_free_sized(t, sizeof(*t));
@@ -476,8 +470,7 @@ int64_t tracking_redirect(const struct client *c) {
 
 void tracking_count(const struct tracking *t, struct tracking_totals *sum) {
     sum->clients += t->count;
-    for (unsigned i = 0; i < TRACKING_PARTS; i++)
-        sum->keys += t->keys[i].keys.count;
-    sum->items += t->items;
+    sum->keys += t->readers.keys;
+    sum->items += t->readers.items;
     sum->prefixes += prefixes_count(t);
 }

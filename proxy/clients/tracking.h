@@ -39,7 +39,8 @@ void tracking_read(const struct client *c, const struct command_spec *spec, cons
 /* --- the thread's --- */
 
 void tracking_told(struct client *c, const struct request *r); /* client_hooks.told, of REQUEST_MARKS */
-void tracking_turn_end(struct tracking *t); /* when all clients were sent what was theirs */
+void tracking_turn_end(struct tracking *t);       /* when all clients were sent what was theirs */
+bool tracking_has_work(const struct tracking *t); /* for the next turn: the loop must not sleep */
 
 /* --- in words --- */
 

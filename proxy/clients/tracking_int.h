@@ -28,7 +28,7 @@ struct tracking {
     struct map_listener listener;
     struct lane *reads; /* of all who track keys, but for those with NOLOOP; NULL: nobody does */
     struct readers_table keys[TRACKING_PARTS];
-    size_t items, bytes; /* of all parts */
+    struct readers_pool readers; /* of all parts */
     unsigned hand;
     struct link trackers, broadcasts;
     size_t count;

@@ -5,6 +5,8 @@
 #include "proxy/clients/clients.h"
 #include "proxy/clients/tracking_int.h"
 
+#define FREED_MAX 1000 /* entries of a cleared table that a turn frees */
+
 struct slice tracking_id(const uint64_t *id) {
     return (struct slice){(const char *)id, sizeof(*id)};
 }
@@ -140,7 +142,12 @@ void tracking_told(struct client *c, const struct request *r) {
     if (c->tracker && c->tracker->mode.redirect) redirect(c, buf_slice(&r->reply));
 }
 
+bool tracking_has_work(const struct tracking *t) {
+    return t->readers.garbage != NULL;
+}
+
 void tracking_turn_end(struct tracking *t) {
+    if (unlikely(tracking_has_work(t))) readers_collect(&t->readers, FREED_MAX);
     if (likely(list_empty(&t->redirected))) return;
     while (!list_empty(&t->redirected)) {
         struct parcel *p = LIST_OWNER(t->redirected.next, struct parcel, link);

@@ -5,6 +5,7 @@
 #include <limits.h>
 
 #define FORGOTTEN_MIN 1000 /* keys beyond the limit that a turn may forget, besides those that came in it */
+#define FREED_MAX     500  /* entries of cleared tables that are freed at once */
 
 static struct slice id_of(const struct session *s) {
     return (struct slice){(const char *)&s->id, sizeof(s->id)};
@@ -12,6 +13,22 @@ static struct slice id_of(const struct session *s) {
 
 struct tracker *tracker_of(const struct tracking *t, const struct session *s) {
     return unlikely(s->flags & SESSION_TRACKS) ? map_get(&t->by_id, id_of(s)) : NULL;
+}
+
+/* --- who read a key --- */
+
+static bool still_tracks(void *owner, uint64_t id) {
+    const struct tracking *t = owner;
+    return map_get(&t->by_id, (struct slice){(const char *)&id, sizeof(id)}) != NULL;
+}
+
+static struct readers_table *table_of(struct tracking *t, struct slice key) {
+    return &t->tables[hash_slice(&t->parts.keyspace->secret, key) % TRACKING_TABLES];
+}
+
+static void clear_tables(struct tracking *t) {
+    for (unsigned i = 0; i < TRACKING_TABLES; i++)
+        readers_clear(&t->tables[i]);
 }
 
 /* --- telling --- */
@@ -39,7 +56,7 @@ static void tell_put_off(struct tracking *t, struct tracker *to) {
 /* Nothing may land inside a reply that is being written: neither in its own, nor in that of the session that
  * gets the messages. `early`: no reply is begun yet. */
 static void invalidate(struct tracking *t, struct slice key, uint64_t by, bool early) {
-    struct readers *r = readers_take(&t->table, key);
+    struct readers *r = readers_take(table_of(t, key), key);
     const struct session *running = exec_running_session(t->parts.exec);
     if (r == NULL) return;
     for (uint32_t i = 0; i < r->count; i++) {
@@ -67,7 +84,7 @@ static void changed(void *owner, const struct change *change) {
     struct keyspace *ks = t->parts.keyspace;
     int64_t used = ks->account->used;
     if (t->prefixes.count) prefixes_changed(t, change->key, by);
-    if (t->table.keys.count)
+    if (t->readers.keys)
         invalidate(t, change->key, by,
                    (change->class & NOTIFY_EVICTED) && exec_current_call(t->parts.exec) == NULL);
     /* Else room would have to be made for the news that room was made. */
@@ -87,8 +104,10 @@ static void remember_keys(struct tracking *t, const struct call *call, const str
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK)
-        for (int i = 0; i < keys.count; i++)
-            readers_add(&t->table, call->argv[keys.refs[i].pos], reader->id);
+        for (int i = 0; i < keys.count; i++) {
+            struct slice key = call->argv[keys.refs[i].pos];
+            readers_add(table_of(t, key), key, reader->id);
+        }
     key_refs_deinit(&keys);
 }
 
@@ -114,52 +133,69 @@ void tracking_observe(struct tracking *t) {
     if (wanted == t->changes.wanted) return;
     t->changes.wanted = wanted;
     unit_observers_changed(t->parts.keyspace);
-    if (wanted == 0) readers_clear(&t->table);
+    if (wanted == 0) clear_tables(t);
 }
 
 /* --- the end of a turn --- */
 
-/* Beyond the limit, keys are forgotten as a hand goes round the table. */
+static size_t excess_keys(const struct tracking *t) {
+    size_t max = (size_t)t->max_keys;
+    return max && t->readers.keys > max ? t->readers.keys - max : 0;
+}
+
+/* Beyond the limit, the tables take turns to give up a key. */
 static void keep_limit(struct tracking *t) {
-    size_t count = t->table.keys.count, max = (size_t)t->max_keys,
-           left = max && count > max ? count - max : 0;
-    if (left > FORGOTTEN_MIN) left = FORGOTTEN_MIN + left / 8;
-    while (left > 0) {
-        struct slice key = readers_some(&t->table);
+    size_t added = t->readers.keys > t->keys_before ? t->readers.keys - t->keys_before : 0;
+    for (size_t left = FORGOTTEN_MIN + added; left > 0 && excess_keys(t);) {
+        struct readers_table *table = &t->tables[t->hand++ % TRACKING_TABLES];
+        if (table->keys.count == 0) continue;
+        struct slice key = readers_some(table);
         char *copy = mem_strndup(key.ptr, key.len);
         invalidate(t, (struct slice){copy, key.len}, 0, true);
         mem_free(copy);
         left--;
     }
+    t->keys_before = t->readers.keys;
 }
 
 static void tell_all_to_forget(struct tracking *t) {
     t->flushed = false;
-    readers_clear(&t->table);
+    clear_tables(t);
     LIST_FOR(it, tmp, &t->trackers) {
         tracking_tell(t, LIST_OWNER(it, struct tracker, all), NULL, 0);
     }
 }
 
+struct loss {
+    struct tracking *tracking;
+    bool (*is_lost)(void *owner, struct slice key);
+    void *owner;
+};
+
+static bool invalidate_if_lost(void *arg, struct slice key, const struct readers *r) {
+    const struct loss *loss = arg;
+    if (loss->is_lost(loss->owner, key)) invalidate(loss->tracking, key, 0, false);
+    return true;
+}
+
 /* Who listens to prefixes cannot be told by name: what is not there was read as well. */
 void tracking_keys_lost(struct tracking *t, bool (*is_lost)(void *owner, struct slice key), void *owner) {
-    size_t cursor = 0;
-    struct slice key;
-    void *readers;
+    struct loss loss = {t, is_lost, owner};
     if (t->tracker_count == 0) return;
-    while (map_next(&t->table.keys, &cursor, &key, &readers)) {
-        if (!is_lost(owner, key)) continue;
-        char *copy = mem_strndup(key.ptr, key.len);
-        invalidate(t, (struct slice){copy, key.len}, 0, false);
-        mem_free(copy);
-    }
+    for (unsigned i = 0; i < TRACKING_TABLES; i++)
+        readers_each(&t->tables[i], invalidate_if_lost, &loss);
     LIST_FOR(it, tmp, &t->trackers) {
         struct tracker *tracker = LIST_OWNER(it, struct tracker, all);
         if (tracker->mode.broadcast) tracking_tell(t, tracker, NULL, 0);
     }
 }
 
+bool tracking_has_work(const struct tracking *t) {
+    return t->readers.garbage || excess_keys(t);
+}
+
 void tracking_turn_end(struct tracking *t) {
+    if (unlikely(t->readers.garbage != NULL)) readers_collect(&t->readers, FREED_MAX);
     if (likely(t->tracker_count == 0)) return;
     while (!list_empty(&t->due_trackers)) {
         struct tracker *to = LIST_OWNER(t->due_trackers.next, struct tracker, due);
@@ -202,7 +238,10 @@ struct tracking *tracking_create(struct conf *conf) {
 
 void tracking_start(struct tracking *t, const struct tracking_parts *parts) {
     t->parts = *parts;
-    readers_init(&t->table, rng_next(&parts->keyspace->rng));
+    t->readers = (struct readers_pool){.tracks = still_tracks, .owner = t};
+    uint64_t seed = rng_next(&parts->keyspace->rng);
+    for (unsigned i = 0; i < TRACKING_TABLES; i++)
+        readers_init(&t->tables[i], &t->readers, seed);
     map_init(&t->prefixes, rng_next(&parts->keyspace->rng));
     map_init(&t->by_id, rng_next(&parts->keyspace->rng));
     t->reads = (struct exec_observer){
@@ -215,7 +254,8 @@ void tracking_start(struct tracking *t, const struct tracking_parts *parts) {
 void tracking_destroy(struct tracking **tracking) {
     struct tracking *t = *tracking;
     if (t->parts.keyspace) {
-        readers_deinit(&t->table);
+        clear_tables(t);
+        readers_collect(&t->readers, SIZE_MAX);
         map_deinit(&t->prefixes);
         map_deinit(&t->by_id);
     }
@@ -245,7 +285,7 @@ size_t tracking_clients(const struct tracking *t) {
 static void write_stats(struct buf *out, void *module) {
     const struct tracking *t = module;
     buf_printf(out, "tracking_total_keys:%zu\r\ntracking_total_items:%zu\r\ntracking_total_prefixes:%zu\r\n",
-               t->table.keys.count, t->table.items, t->prefixes.count);
+               t->readers.keys, t->readers.items, t->prefixes.count);
 }
 
 void tracking_register_info(struct tracking *t, struct info_registry *registry) {

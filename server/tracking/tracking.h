@@ -30,6 +30,8 @@ void tracking_destroy(struct tracking **t);
 
 /* Tells what was put off in this turn; before its replies are sent, and not while a script is aside. */
 void tracking_turn_end(struct tracking *t);
+/* The next turn has keys to forget or to free: the loop must not sleep. */
+bool tracking_has_work(const struct tracking *t);
 
 /* Keys that others own from now on, by another slot map: nobody will tell of their changes here. */
 void tracking_keys_lost(struct tracking *t, bool (*is_lost)(void *owner, struct slice key), void *owner);

@@ -9,6 +9,8 @@
 #include "server/keyspace/unit.h"
 #include "server/tracking/tracking.h"
 
+#define TRACKING_TABLES 256 /* by the hash of a key: each is small enough to be resized within a turn */
+
 /* A beginning of keys, for those who track by BCAST. */
 struct prefix {
     struct link due;           /* in tracking.due while there are keys */
@@ -30,7 +32,10 @@ struct tracker {
 struct tracking {
     struct tracking_parts parts;
     int64_t max_keys; /* tracking-table-max-keys; 0: any number */
-    struct readers_table table;
+    struct readers_pool readers;
+    struct readers_table tables[TRACKING_TABLES];
+    unsigned hand;      /* the table that gives up a key next */
+    size_t keys_before; /* how many there were when the limit was last looked at */
     struct map prefixes;
     size_t prefix_len_max;
     struct map by_id; /* a session's id → struct tracker, owned */

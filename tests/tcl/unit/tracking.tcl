@@ -171,3 +171,22 @@ start_server {tags {tracking torc}} {
         foreach rd $clients {$rd close}
     }
 }
+
+start_server {tags {tracking torc}} {
+    foreach {how script} {
+        "its limit is lowered" {r config set tracking-table-max-keys 1}
+        "all data is flushed" {r flushall}
+        "nobody tracks any more" {r client tracking off}
+    } {
+        test "The memory of the tracking table comes back when $how" {
+            r config set tracking-table-max-keys 0
+            r client tracking on
+            r eval {return 1} 0
+            set before [s used_memory]
+            r eval {for i = 1, 50000 do redis.call('exists', i) end} 0
+            assert_equal 50000 [s tracking_total_keys]
+            eval $script
+            wait_for_condition 500 10 {[s used_memory] < $before + 1000000} else { fail "it stays" }
+        }
+    }
+}

@@ -3,10 +3,28 @@
 #include "common/tracking/readers.h"
 #include "tests/unit/support/test.h"
 
+static bool one_in_a_thousand(void *owner, uint64_t id) {
+    return id % 1000 == 0;
+}
+
+static struct readers_pool pool = {.tracks = one_in_a_thousand};
+
+static void init(struct readers_table *t, unsigned keys) {
+    readers_init(t, &pool, 1);
+    for (unsigned i = 0; i < keys; i++)
+        readers_add(t, (struct slice){(const char *)&i, sizeof(i)}, 1);
+}
+
+static void deinit(struct readers_table *t) {
+    readers_clear(t);
+    assert_int_equal(pool.keys + pool.items + pool.bytes, 0);
+    readers_collect(&pool, SIZE_MAX);
+}
+
 static void test_readers_are_sorted_and_counted(void **state) {
     static const uint64_t ids[] = {7, 3, 9, 3, 1, 7, 8};
     struct readers_table t;
-    readers_init(&t, 1);
+    init(&t, 0);
     for (size_t i = 0; i < sizeof(ids) / sizeof(ids[0]); i++)
         readers_add(&t, SLICE("a"), ids[i]);
     readers_add(&t, SLICE("key"), 3);
@@ -20,33 +38,68 @@ static void test_readers_are_sorted_and_counted(void **state) {
     assert_null(readers_take(&t, SLICE("a")));
     assert_int_equal(t.items, 1);
     assert_int_equal(t.bytes, 3);
-    readers_deinit(&t);
+    deinit(&t);
 }
 
-/* The hand comes to each key before it comes to one again. */
-static void test_the_hand_goes_round(void **state) {
+static void test_a_table_shrinks_as_keys_leave(void **state) {
     struct readers_table t;
-    unsigned left = 100;
-    readers_init(&t, 2);
-    for (char i = 0; i < 100; i++)
-        readers_add(&t, (struct slice){&i, 1}, 1);
-    for (; t.keys.count; left--) {
-        struct slice key = readers_some(&t);
-        char copy = key.ptr[0];
-        readers_free(readers_take(&t, (struct slice){&copy, 1}));
+    init(&t, 1000);
+    for (unsigned left = 1000; left > 0; left--) {
+        unsigned key;
+        memcpy(&key, readers_some(&t).ptr, sizeof(key));
+        readers_free(readers_take(&t, (struct slice){(const char *)&key, sizeof(key)}));
+        assert_true(t.keys.cap <= 8 * t.keys.count);
     }
-    assert_int_equal(left, 0);
-    readers_add(&t, SLICE("again"), 1);
-    assert_true(slice_eq(readers_some(&t), SLICE("again")));
+    deinit(&t);
+}
+
+static bool take(void *table, struct slice key, const struct readers *r) {
+    readers_free(readers_take(table, key));
+    return true;
+}
+
+static void test_a_walk_may_take_every_entry(void **state) {
+    struct readers_table t;
+    init(&t, 1000);
+    assert_true(readers_each(&t, take, &t));
+    assert_int_equal(t.keys.cap, 0);
+    deinit(&t);
+}
+
+static void test_readers_that_have_gone_make_room(void **state) {
+    struct readers_table t;
+    unsigned stayed = 0;
+    init(&t, 0);
+    for (uint64_t id = 1; id <= 10000; id++)
+        readers_add(&t, SLICE("a"), id);
+    assert_in_range(pool.items, 10, 20);
+    struct readers *r = readers_take(&t, SLICE("a"));
+    for (uint32_t i = 0; i < r->count; i++)
+        stayed += one_in_a_thousand(NULL, r->ids[i]);
+    assert_int_equal(stayed, 10);
+    readers_free(r);
+    deinit(&t);
+}
+
+static void test_what_is_cleared_is_freed_in_steps(void **state) {
+    struct readers_table t;
+    init(&t, 1000);
     readers_clear(&t);
-    assert_int_equal(t.keys.count + t.items + t.bytes, 0);
-    readers_deinit(&t);
+    readers_collect(&pool, 999);
+    assert_non_null(pool.garbage);
+    readers_add(&t, SLICE("again"), 1);
+    assert_null(pool.garbage);
+    assert_true(slice_eq(readers_some(&t), SLICE("again")));
+    deinit(&t);
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_readers_are_sorted_and_counted),
-        cmocka_unit_test(test_the_hand_goes_round),
+        cmocka_unit_test(test_a_table_shrinks_as_keys_leave),
+        cmocka_unit_test(test_a_walk_may_take_every_entry),
+        cmocka_unit_test(test_readers_that_have_gone_make_room),
+        cmocka_unit_test(test_what_is_cleared_is_freed_in_steps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
