@@ -385,6 +385,10 @@ void tracking_ran(struct client *c, const struct command_spec *spec, const struc
     if (spec->parent != CMD_CLIENT && spec->id != CMD_MULTI) c->tracker->mode.caching = false;
 }
 
+void tracking_refused(struct client *c) {
+    c->tracker->mode.caching = false;
+}
+
 /* --- another map --- */
 
 static bool is_same(const struct topology *old, const struct topology *now, uint16_t was, uint16_t is) {

@@ -32,6 +32,8 @@ void tracking_leave(struct client *c);
 bool tracking_waits(struct client *c);
 /* It ran: its request, if it needs one, is queued. */
 void tracking_ran(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
+/* It was refused, outside of a transaction: that uses up CLIENT CACHING as well. */
+void tracking_refused(struct client *c);
 /* A command within a transaction, at its EXEC. */
 void tracking_read(const struct client *c, const struct command_spec *spec, const struct slice *argv,
                    int argc);

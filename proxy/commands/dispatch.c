@@ -520,7 +520,10 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     }
     way.spec = resolve(c, way.argv, way.argc);
     if (unlikely(way.spec == NULL)) {
-        if (transaction_queues(c)) transaction_spoil(c);
+        if (transaction_queues(c))
+            transaction_spoil(c);
+        else if (c->tracker)
+            tracking_refused(c);
         return true;
     }
     if (unlikely(must_wait(&way))) {
@@ -533,6 +536,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     const char *error = refusal(&way, room, sizeof(room));
     if (unlikely(error != NULL)) {
         refuse_now(&way, error);
+        if (c->tracker && !transaction_queues(c)) tracking_refused(c);
         return true;
     }
     if (unlikely(--commands_of(c)->until_sample == 0))

@@ -281,6 +281,13 @@ void exec_run(struct exec *x, struct call *call) {
 
 /* --- refusing --- */
 
+static void tell_refused(struct exec *x, const struct call *call) {
+    for (unsigned i = 0; i < x->observer_count; i++) {
+        const struct exec_observer *o = x->observers[i];
+        if (o->refused && o->active(o->owner)) o->refused(o->owner, call);
+    }
+}
+
 /* The error is written, counted, and spoils a transaction under way. EXEC itself reports it as the reason of
  * its abort. */
 static void refuse_as(struct exec *x, struct call *call, const char *error, bool verbatim) {
@@ -301,6 +308,7 @@ static void refuse_as(struct exec *x, struct call *call, const char *error, bool
     } else {
         if (s->flags & SESSION_MULTI) s->flags |= SESSION_DIRTY_EXEC;
         resp_error(call->reply, error);
+        tell_refused(x, call);
     }
     exec_count_error(x, call->reply->error_code);
 }

@@ -184,6 +184,8 @@ struct exec_observer {
     /* Once it is answered; NULL: not wanted. CALL_AGAIN: it had waited for a key. */
     void (*after)(void *owner, const struct call *call, int64_t took_us);
     void (*waits)(void *owner, const struct call *call); /* it begins to wait; NULL: not wanted */
+    /* It was answered with an error instead of being run; its spec may be NULL. NULL: not wanted. */
+    void (*refused)(void *owner, const struct call *call);
     /* `after` wants only commands that took this long; NULL: all of them. Asked as `active` is. */
     int64_t (*slower_than_us)(void *owner);
     /* The session is about to be freed. Told whether active or not; NULL: not wanted. */

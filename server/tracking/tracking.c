@@ -124,6 +124,13 @@ static void after_command(void *owner, const struct call *call, int64_t took_us)
         tracker->mode.caching = false;
 }
 
+/* CLIENT CACHING NO was meant for this command: the one after it must be tracked. */
+static void after_refusal(void *owner, const struct call *call) {
+    struct tracker *tracker = tracker_of(owner, call->session);
+    if (tracker && !(call->session->flags & SESSION_MULTI) && !(call->flags & CALL_IN_EXEC))
+        tracker->mode.caching = false;
+}
+
 static void session_gone(void *owner, struct session *s) {
     tracking_stop(owner, s);
 }
@@ -244,8 +251,11 @@ void tracking_start(struct tracking *t, const struct tracking_parts *parts) {
         readers_init(&t->tables[i], &t->readers, seed);
     map_init(&t->prefixes, rng_next(&parts->keyspace->rng));
     map_init(&t->by_id, rng_next(&parts->keyspace->rng));
-    t->reads = (struct exec_observer){
-        .owner = t, .active = is_observed, .after = after_command, .gone = session_gone};
+    t->reads = (struct exec_observer){.owner = t,
+                                      .active = is_observed,
+                                      .after = after_command,
+                                      .refused = after_refusal,
+                                      .gone = session_gone};
     t->changes = (struct unit_observer){.owner = t, .changed = changed, .emptied = emptied};
     exec_add_observer(parts->exec, &t->reads);
     unit_observe(parts->keyspace, &t->changes);

@@ -128,6 +128,12 @@ def optin_and_optout(world):
         r.set("opt:2", 2)
         equal(c.push(), ["invalidate", ["opt:2"]])
         equal(c.unasked(), [])
+        for wrong in "GET", "NOSUCH":
+            equal(c("CLIENT", "CACHING", "NO"), "OK")
+            equal(c(wrong)[:3], "ERR")
+            c("GET", "opt:3")
+            r.set("opt:3", 2)
+            equal(c.push(), ["invalidate", ["opt:3"]])
     r.delete("opt:1", "opt:2", "opt:3", "{opt:4}a", "{opt:4}b", "opt:5")
 
 

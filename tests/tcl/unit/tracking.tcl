@@ -190,3 +190,16 @@ start_server {tags {tracking torc}} {
         }
     }
 }
+
+start_server {tags {tracking}} {
+    test "A command that is refused uses up CLIENT CACHING NO" {
+        r acl setuser default resetkeys ~key:*
+        r client tracking on optout
+        foreach command {get nosuch {get forbidden}} {
+            r client caching no
+            assert_equal 1 [catch {r {*}$command}]
+            r get key:[incr keys_read]
+            assert_equal $keys_read [s tracking_total_keys]
+        }
+    }
+}
