@@ -116,8 +116,21 @@ void conf_string_set(char **field, const char *text) {
     *field = fresh;
 }
 
+static bool suggests_secret(struct slice name) {
+    for (size_t i = 0; i + 4 <= name.len; i++) {
+        struct slice part = {name.ptr + i, 4};
+        if (slice_is(part, "pass") || slice_is(part, "auth")) return true;
+    }
+    return slice_is(name, "user");
+}
+
 bool conf_is_sensitive(struct conf *conf, struct slice name) {
     const struct conf_entry *entry = conf_find(conf, name);
+    if (entry == NULL) {
+        if (suggests_secret(name)) return true;
+        const char *nearest = conf_nearest(conf, name);
+        entry = nearest ? conf_find(conf, slice_of(nearest)) : NULL;
+    }
     return entry && (entry->option->flags & CONF_SENSITIVE);
 }
 

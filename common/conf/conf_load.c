@@ -32,22 +32,34 @@ static bool load_text(struct load *load, const char *origin, struct slice text);
 
 /* --- errors --- */
 
+static bool is_of_name(char c) {
+    return isalnum((unsigned char)c) || c == '-' || c == '_';
+}
+
+/* How much of a wrong line may be shown: nothing behind the name of a sensitive option, however that is
+ * written ("name=value", quotes, dashes), and wherever it has slipped to. */
+static size_t shown_length(struct conf *conf, struct slice line) {
+    for (size_t at = 0; at < line.len;) {
+        while (at < line.len && (isspace((unsigned char)line.ptr[at]) || memchr("\"'-", line.ptr[at], 3)))
+            at++;
+        size_t start = at;
+        while (at < line.len && is_of_name(line.ptr[at]))
+            at++;
+        if (conf_is_sensitive(conf, (struct slice){line.ptr + start, at - start})) return at;
+        while (at < line.len && !isspace((unsigned char)line.ptr[at]))
+            at++;
+    }
+    return line.len;
+}
+
 /* The line as a message shows it: a password is not for the terminal or a log. */
 static void append_line_shown(struct load *load, struct slice line) {
-    size_t name_len = 0;
-    while (name_len < line.len && !isspace((unsigned char)line.ptr[name_len]))
-        name_len++;
-    struct slice name = {line.ptr, name_len};
-    const struct conf_entry *entry = conf_find(load->conf, name);
-    if (entry && (entry->option->flags & CONF_SENSITIVE) && name_len < line.len) {
-        buf_append_slice(load->message, name);
-        buf_append_str(load->message, " (hidden)");
-        return;
-    }
-    for (size_t i = 0; i < line.len; i++) {
+    size_t shown = shown_length(load->conf, line);
+    for (size_t i = 0; i < shown; i++) {
         char c = line.ptr[i];
         buf_append_char(load->message, c == '\t' || (unsigned char)c >= 32 ? c : '?');
     }
+    if (shown < line.len) buf_append_str(load->message, " (hidden)");
 }
 
 static bool fatal(struct load *load, const struct conf_place *place, const char *reason, const char *detail) {
@@ -69,7 +81,9 @@ static bool fatal(struct load *load, const struct conf_place *place, const char 
 
 static bool fatal_unknown(struct load *load, const struct conf_place *place, struct slice name) {
     struct buf detail = {0};
-    buf_printf(&detail, "unknown option '%.*s'", name.len > 100 ? 100 : (int)name.len, name.ptr);
+    size_t shown = shown_length(load->conf, name);
+    buf_printf(&detail, "unknown option '%.*s%s'", shown > 100 ? 100 : (int)shown, name.ptr,
+               shown < name.len ? "..." : "");
     bool one_dash = !place->origin && name.len && name.ptr[0] == '-';
     if (one_dash) name = (struct slice){name.ptr + 1, name.len - 1};
     const char *equals = memchr(name.ptr, '=', name.len);

@@ -333,6 +333,17 @@ tags {config flags external:skip} {
         } $why
     }
 
+    test "The error about a wrong line shows no password" {
+        foreach line {
+            "requirepas hunter2" "requirepass=hunter2" {"requirepass" hunter2 x} "password hunter2" "usr a on >hunter2"
+            "sentinel auth-pass group hunter2" "port --requirepass hunter2"
+        } {
+            set said [server_says [list [config_of "$line\nport 0"]]]
+            assert_match "*line 1*(hidden)*" $said
+            assert_no_match *hunter2* $said
+        }
+    } {} {torc}
+
     foreach {line why} {
         "tls-port 7000"                     "*Failed to configure TLS: No tls-cert-file configured!*"
         "user a on >secret ~* +@nix"        "*line 2*>>> 'user (hidden)'*user 'a': Unknown command or category*"
