@@ -53,15 +53,26 @@ void users_clear(struct users *u) {
 
 /* --- lines --- */
 
+static bool is_about_rights(struct slice rule) {
+    return rule.len && memchr("+-~%&(", rule.ptr[0], 6);
+}
+
+/* A plain word may be a password without its sign, or the second half of one; a selector may hold one by
+ * mistake. */
+static bool may_be_shown(struct slice rule) {
+    return is_about_rights(rule) && !memchr(rule.ptr, '>', rule.len) && !memchr(rule.ptr, '<', rule.len);
+}
+
 static bool apply_rules(struct acl_user *user, const struct texts *rules, bool all_channels,
                         struct conf_error *err) {
     for (size_t i = 0; i < rules->count; i++) {
         struct slice rule = text_slice(&rules->items[i]);
         const char *error = acl_user_rule(user, rule, all_channels);
-        bool secret = rule.len && memchr("><#!", rule.ptr[0], 4);
-        if (error)
-            return conf_fail(err, "Error in the rule '%.*s' of user '%s': %s", secret ? 1 : slice_shown(rule),
-                             rule.ptr, user->name, error);
+        if (error == NULL) continue;
+        if (!may_be_shown(rule))
+            return conf_fail(err, "Error in rule %zu of user '%s': %s", i + 1, user->name, error);
+        return conf_fail(err, "Error in the rule '%.*s' of user '%s': %s", slice_shown(rule), rule.ptr,
+                         user->name, error);
     }
     return true;
 }
@@ -109,10 +120,6 @@ static int split(struct slice line, struct slice **words) {
 static void apply_strange(struct acl_user *user, struct slice rule) {
     bool of_category = rule.len > 1 && rule.ptr[0] == '-' && rule.ptr[1] == '@';
     if (of_category) (void)acl_user_rule(user, SLICE("-@all"), true);
-}
-
-static bool is_about_rights(struct slice rule) {
-    return rule.len && memchr("+-~%&(", rule.ptr[0], 6);
 }
 
 void users_take_over(struct users *u, struct slice line) {

@@ -337,6 +337,7 @@ tags {config flags external:skip} {
         foreach line {
             "requirepas hunter2" "requirepass=hunter2" {"requirepass" hunter2 x} "password hunter2" "usr a on >hunter2"
             "sentinel auth-pass group hunter2" "port --requirepass hunter2"
+            "user a on hunter2" "user a on >my hunter2" "user a on (+get >hunter2)"
         } {
             set said [server_says [list [config_of "$line\nport 0"]]]
             assert_match "*line 1*(hidden)*" $said
