@@ -34,12 +34,31 @@ static const struct option of_hello[] = {{"auth", 2, SECRET}, {"setname", 1, PLA
 static const struct option of_migrate[] = {
     {"auth", 1, SECRET}, {"auth2", 2, SECRET}, {"keys", 0, REST_IS_PLAIN}, {NULL, 0, PLAIN}};
 
-struct secrets command_secrets(const struct command_spec *spec, const struct slice *argv, int argc) {
+static struct secrets own_secrets(const struct command_spec *spec, const struct slice *argv, int argc) {
     switch (spec->id) {
     case CMD_AUTH: return (struct secrets){1, argc};
     case CMD_ACL_SETUSER: return (struct secrets){2, argc};
     case CMD_HELLO: return behind_options(argv, argc, 1, of_hello);
     case CMD_MIGRATE: return behind_options(argv, argc, 6, of_migrate);
     default: return (struct secrets){0};
+    }
+}
+
+/* Of the command that begins at argv[at], which is only asked about. */
+static struct secrets nested_secrets(const struct slice *argv, int argc, int at) {
+    const struct command_spec *spec = at + 1 < argc ? command_lookup(argv[at].ptr, argv[at].len) : NULL;
+    if (spec && spec->sub_count) spec = command_lookup_sub(spec, argv[at + 1].ptr, argv[at + 1].len);
+    if (spec == NULL) return (struct secrets){0};
+    if (spec->id == CMD_CONFIG_SET) return (struct secrets){at + 2, argc};
+    struct secrets s = own_secrets(spec, argv + at, argc - at);
+    return s.first ? (struct secrets){at + s.first, at + s.end} : s;
+}
+
+struct secrets command_secrets(const struct command_spec *spec, const struct slice *argv, int argc) {
+    switch (spec->id) {
+    case CMD_ACL_DRYRUN: return nested_secrets(argv, argc, 3);
+    case CMD_COMMAND_GETKEYS:
+    case CMD_COMMAND_GETKEYSANDFLAGS: return nested_secrets(argv, argc, 2);
+    default: return own_secrets(spec, argv, argc);
     }
 }

@@ -29,7 +29,7 @@ static const struct conf_option options[] = {
     CONF_OPT_CUSTOM("replicaof", FIELD, primary, &conf_primary_type, NULL,
                     .flags = CONF_IMMUTABLE | CONF_MULTI_ARG, ALIAS("slaveof")),
     CONF_OPT_CUSTOM("masterauth", FIELD, auth_password, &conf_secret_type, NULL, .flags = CONF_SENSITIVE),
-    CONF_OPT_STRING("masteruser", FIELD, auth_user, NULL),
+    CONF_OPT_STRING("masteruser", FIELD, auth_user, NULL, .flags = CONF_SENSITIVE),
     CONF_OPT_STRING("bind-source-addr", FIELD, source_address, NULL),
     CONF_OPT_BOOL("replica-serve-stale-data", FIELD, serves_stale, "yes", ALIAS("slave-serve-stale-data")),
     CONF_OPT_BOOL("replica-read-only", FIELD, read_only, "yes", ALIAS("slave-read-only"), .apply = tell),

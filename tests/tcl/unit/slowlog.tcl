@@ -118,6 +118,19 @@ start_server {tags {slowlog} overrides {slowlog-log-slower-than 10000000}} {
         assert_equal {migrate 127.0.0.1 1 key 0 10 copy auth2 (redacted) (redacted) replace} [lindex $words 8]
     }
 
+    test "Nor are passwords kept of a command that is asked about, or of a misspelled option" {
+        r config set slowlog-log-slower-than 0
+        r slowlog reset
+        r command getkeys migrate 127.0.0.1 1 key 0 10 auth secret1
+        r acl dryrun default auth secret2
+        r acl dryrun default config set requirepass secret3
+        catch { r config set requirepas secret4 }
+        r config set masteruser secret5
+        r config set masteruser "" slowlog-log-slower-than -1
+        assert_no_match *secret* [slow_words]
+        assert_match "*getkeys migrate 127.0.0.1 1 key 0 10 auth (redacted)*" [slow_words]
+    } {} {torc}
+
     test "A transaction is kept by its commands, a refused command not at all" {
         r config set slowlog-log-slower-than 0
         r slowlog reset
