@@ -146,6 +146,7 @@ static void reset(struct acl_user *u, bool all_channels) {
 }
 
 static const char *one_rule(struct acl_user *u, struct slice rule, bool all_channels) {
+    if (rule.len == 0) return NULL; /* an empty variable in somebody's script */
     if (slice_is(rule, "on") || slice_is(rule, "off")) {
         u->on = slice_is(rule, "on");
     } else if (slice_is(rule, "nopass") || slice_is(rule, "resetpass")) {
@@ -157,7 +158,7 @@ static const char *one_rule(struct acl_user *u, struct slice rule, bool all_chan
         drop_selectors(u, 1);
     } else if (slice_is(rule, "reset")) {
         reset(u, all_channels);
-    } else if (rule.len && memchr("><#!", rule.ptr[0], 4)) {
+    } else if (memchr("><#!", rule.ptr[0], 4)) {
         return password_rule(u, rule);
     } else if (memchr(rule.ptr, '\0', rule.len)) {
         return "Syntax error"; /* it could not be written */

@@ -89,6 +89,12 @@ start_server {tags {acl}} {
         assert_equal {} [r acl getuser nobody]
     }
 
+    test "An empty rule changes nothing" {
+        r acl setuser blank on "" +get
+        assert_equal "-@all +get" [dict get [r acl getuser blank] commands]
+        r acl deluser blank
+    }
+
     test "CLIENT knows users" {
         r acl setuser eve on nopass +@all
         set client [redis_client]
