@@ -11,6 +11,7 @@
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/transaction.h"
 #include "proxy/users/access.h"
+#include "proxy/users/census.h"
 #include <stdio.h>
 
 #define ERR_SYNTAX  "ERR syntax error"
@@ -115,6 +116,7 @@ void client_command_reply(struct local_call *call) {
 
 struct ask {
     struct crew_call call;
+    struct census_wait wait; /* for the servers to tell whether `user` exists */
     struct request *whole;
     /* whom it means; 0, ANY and "" are everybody */
     uint64_t id, caller;
@@ -124,7 +126,7 @@ struct ask {
     int64_t max_age_s, pause_us;
     bool skip_me, old_form, all, with_error;
     char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
-    char *user; /* owned; NULL: any */
+    struct slice *user; /* owned, with its bytes; NULL: any */
     /* what was found */
     struct buf text;
     int64_t count;
@@ -259,7 +261,7 @@ static bool has_addr(const struct client *c, bool peer, const char *wanted) {
 static bool is_meant(const struct client *c, const struct ask *ask) {
     if (c->flags & (CLIENT_CLOSED | CLIENT_CLOSE_WHEN_SENT)) return false;
     if (ask->id && c->id != ask->id) return false;
-    if (ask->user && strcmp(c->user_name, ask->user) != 0) return false;
+    if (ask->user && !slice_eq(slice_of(c->user_name), *ask->user)) return false;
     if (ask->skip_me && c->id == ask->caller) return false;
     if (ask->kind != KIND_ANY && ask->kind != kind_of(c)) return false;
     if (ask->max_age_s && (io_now_us(c->thread->io) - c->created_us) / 1000000 < ask->max_age_s) return false;
@@ -304,16 +306,8 @@ static bool take_filter(struct local_call *call, struct slice word, struct slice
     } else if (slice_is(word, "laddr")) {
         take_text(ask->laddr, value);
     } else if (slice_is(word, "user")) {
-        if (access_has_user(call->client->clients, value)) {
-            mem_free(ask->user);
-            ask->user = mem_strndup(value.ptr, value.len);
-            return true;
-        }
-        char text[128];
-        snprintf(text, sizeof(text), "ERR No such user '%.*s'", (int)(value.len < 64 ? value.len : 64),
-                 value.ptr);
-        local_fail(call, text);
-        return false;
+        mem_free(ask->user);
+        ask->user = slices_copy(&value, 1);
     } else if (slice_is(word, "skipme") && (slice_is(value, "yes") || slice_is(value, "no"))) {
         ask->skip_me = slice_is(value, "yes");
     } else {
@@ -321,6 +315,30 @@ static bool take_filter(struct local_call *call, struct slice word, struct slice
         return false;
     }
     return true;
+}
+
+/* No client is a user that the proxy has not heard of: the question is only whether the name is wrong. */
+static void users_known(struct census_wait *wait) {
+    struct ask *ask = LIST_OWNER(wait, struct ask, wait);
+    struct thread *t = wait->call.origin;
+    const struct client *c = ask->whole->client;
+    if (c) {
+        struct resp_writer *reply = deferred_begin(t, ask->whole);
+        if (access_has_user(c->clients, *ask->user))
+            resp_int(reply, 0);
+        else
+            resp_errorf(reply, "ERR No such user '%.*s'", slice_shown(*ask->user), ask->user->ptr);
+        deferred_end(t, ask->whole);
+    }
+    deferred_finish(t, ask->whole);
+    ask_free(ask);
+}
+
+static void ask_for_users(struct local_call *call, struct ask *ask) {
+    ask->whole = deferred_create(call->client, call->spec);
+    ask->wait.why = CENSUS_CHANGED;
+    ask->wait.known = users_known;
+    census_ask(call->client->clients, &ask->wait);
 }
 
 void client_command_kill(struct local_call *call) {
@@ -337,7 +355,9 @@ void client_command_kill(struct local_call *call) {
     }
     for (int i = 2; ok && call->argc > 3 && i < call->argc; i += 2)
         ok = take_filter(call, call->argv[i], call->argv[i + 1], ask);
-    if (ok)
+    if (ok && ask->user && !access_has_user(call->client->clients, *ask->user))
+        ask_for_users(call, ask);
+    else if (ok)
         ask_crew(call, ask, 0, call->client->thread->crew->count, kill_visit, answer_int);
     else
         ask_free(ask);

@@ -431,8 +431,9 @@ def guessing_passwords_is_no_load_for_servers(world):
 
 @test
 def clients_are_ended_by_their_user(world):
-    with farm(world, "torc-server", "--threads", "2") as (proxy, _):
+    with farm(world, "torc-server", "--threads", "2", prepare=lambda server: make(server, "absent")) as (proxy, _):
         admin = proxy.client()
+        equal(admin.execute_command("CLIENT", "KILL", "USER", "absent"), 0)
         make(admin, "u", "~*", "+@all")
         clients = [as_user(proxy, "u", "u-pw") for _ in range(6)]
         refused("No such user 'nobody'", admin.execute_command, "CLIENT", "KILL", "USER", "nobody")
