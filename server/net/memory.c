@@ -15,6 +15,7 @@
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/waiting.h"
 #include "server/net/net_int.h"
+#include "server/tracking/tracking.h"
 #include <string.h>
 
 #define BUCKET_MIN_LOG 15           /* all that is below 32 KiB is in the first one */
@@ -29,6 +30,7 @@ size_t client_bytes(const struct client *c) {
     const struct session *s = &c->session;
     size_t bytes = mem_good_size(sizeof(*c)) + c->out_memory + s->reply.chunk_bytes + session_multi_bytes(s) +
                    waiting_bytes(s) + s->watch_bytes + pubsub_session_bytes(s);
+    if (unlikely(s->flags & SESSION_TRACKS)) bytes += tracking_session_bytes(c->net->parts.tracking, s);
     if (c->query)
         bytes += sizeof(*c->query) + c->query->cap + c->query->large_memory + client_query_announced(c);
     if (c->names)

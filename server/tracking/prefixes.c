@@ -23,6 +23,7 @@ void prefix_add(struct tracking *t, struct tracker *tracker, struct slice bytes)
     if (map_get(&tracker->mode.prefixes, bytes)) return;
     if (p == NULL) p = create(t, bytes);
     map_put(&tracker->mode.prefixes, bytes, p);
+    tracker->prefix_bytes += sizeof(*p) + 3 * bytes.len; /* both maps have a copy */
     p->trackers = mem_realloc(p->trackers, (p->count + 1) * sizeof(struct tracker *));
     p->trackers[p->count++] = tracker;
 }

@@ -288,6 +288,11 @@ int64_t tracking_redirect(const struct tracking *t, const struct session *s) {
     return tracker ? (int64_t)tracker->mode.redirect : -1;
 }
 
+size_t tracking_session_bytes(const struct tracking *t, const struct session *s) {
+    const struct tracker *tracker = tracker_of(t, s);
+    return tracker ? tracker->prefix_bytes : 0;
+}
+
 size_t tracking_clients(const struct tracking *t) {
     return t->tracker_count;
 }

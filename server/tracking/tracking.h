@@ -43,6 +43,9 @@ void tracking_stop(struct tracking *t, struct session *s);
 void tracking_describe(const struct tracking *t, const struct session *s, struct buf *out);
 int64_t tracking_redirect(const struct tracking *t, const struct session *s);
 
+/* Memory that the session is charged with for its prefixes. */
+size_t tracking_session_bytes(const struct tracking *t, const struct session *s);
+
 size_t tracking_clients(const struct tracking *t);
 /* Its fields of INFO stats. */
 void tracking_register_info(struct tracking *t, struct info_registry *registry);

@@ -26,6 +26,7 @@ struct tracker {
     struct link all, due;
     struct session *session;
     struct tracking_mode mode; /* its prefixes → struct prefix, borrowed */
+    size_t prefix_bytes;       /* memory that its prefixes take, as if nobody shared them */
     struct buf put_off;        /* keys that wait for the end of its command: length and bytes of each */
 };
 

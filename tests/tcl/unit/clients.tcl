@@ -158,6 +158,7 @@ start_server {tags {clients}} {
             multi   { $rd multi; for {set i 0} {$i < 12} {incr i} { $rd set k [string repeat v 100000] } }
             watch   { for {set i 0} {$i < 20000} {incr i} { $rd watch key:$i } }
             channel { for {set i 0} {$i < 20000} {incr i} { $rd subscribe channel:$i } }
+            prefix  { for {set i 0} {$i < 100} {incr i} { $rd client tracking on bcast prefix $i:[string repeat p 10000]; $rd read } }
             output  { for {set i 0} {$i < 200} {incr i} { $rd get big } }
         } {
             set rd [named $name]
