@@ -50,12 +50,13 @@ void prefixes_leave(struct tracking *t, struct tracker *tracker) {
     map_deinit(&tracker->mode.prefixes);
 }
 
-/* The last one to change it counts for NOLOOP. */
+/* A key that several have changed counts as changed by nobody: NOLOOP must not hide what the others did. */
 void prefixes_changed(struct tracking *t, struct slice key, uint64_t by) {
     for (size_t len = 0; len <= key.len && len <= t->prefix_len_max; len++) {
         struct prefix *p = map_get(&t->prefixes, (struct slice){key.ptr, len});
         if (p == NULL) continue;
-        map_put(&p->keys, key, (void *)(uintptr_t)(by + 1));
+        uintptr_t earlier = (uintptr_t)map_put(&p->keys, key, (void *)(uintptr_t)(by + 1));
+        if (earlier && earlier != by + 1) map_put(&p->keys, key, (void *)1);
         if (!list_linked(&p->due)) list_append(&t->due_prefixes, &p->due);
     }
 }

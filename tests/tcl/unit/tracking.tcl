@@ -173,6 +173,18 @@ start_server {tags {tracking torc}} {
 }
 
 start_server {tags {tracking torc}} {
+    test "NOLOOP does not hide the change of another client in the same turn" {
+        set rd [redis_deferring_client]
+        foreach command {{hello 3} {client tracking on bcast noloop}} { $rd {*}$command; $rd read }
+        $rd blpop list 0
+        wait_for_blocked_client
+        r rpush list a b
+        assert_equal {list a} [$rd read]
+        $rd ping
+        assert_equal {invalidate list} [$rd read]
+        $rd close
+    }
+
     foreach {how script} {
         "its limit is lowered" {r config set tracking-table-max-keys 1}
         "all data is flushed" {r flushall}
