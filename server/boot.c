@@ -469,6 +469,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->keyspace.conf.slotted = cluster_enabled(s->cluster);
     keyspace_init(&s->keyspace, &s->keyspace.conf, &s->account, s->io, now_ms, setup->seed);
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
+    s->keyspace.stream_bytes = &s->repl.feed.memory;
+    s->keyspace.backlog_bytes = &s->repl.feed.backlog.size;
     s->exec = exec_create(&s->keyspace, &s->exec_conf);
     struct net_parts parts = {.io = s->io,
                               .exec = s->exec,
@@ -622,7 +624,6 @@ bool server_turn(struct server *s) {
     tell_time(s);
     s->keyspace.unwritten_bytes = journal_unwritten(&s->aof.journal);
     if (unlikely(s->keyspace.evicting)) resp_pool_trim(&s->pool);
-    s->keyspace.unsent_bytes = feed_unsent(&s->repl.feed);
     guard_turn_begin(&s->guard);
     if (unlikely(aof_is_loading(&s->aof)) && !s->closing) load_journal(s);
     if (!s->closing) {

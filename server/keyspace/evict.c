@@ -30,9 +30,15 @@
 #define SAMPLE_GROUP   16
 #define TRIES_MAX      8 /* rounds of drawing until one is as good as it looked */
 
+/* Read anew each time: any write may add a block of a megabyte to the stream. */
+static size_t unsent_bytes(const struct keyspace *ks) {
+    if (ks->stream_bytes == NULL || *ks->stream_bytes <= *ks->backlog_bytes) return 0;
+    return *ks->stream_bytes - *ks->backlog_bytes;
+}
+
 size_t evict_uncounted_bytes(const struct keyspace *ks) {
     return reaper_pending_bytes(ks->reaper) + walk_kept_bytes(ks->walk) + walk_copied_bytes(ks->walk) +
-           ks->leaving_bytes + ks->told_bytes + ks->unwritten_bytes + ks->unsent_bytes;
+           ks->leaving_bytes + ks->told_bytes + ks->unwritten_bytes + unsent_bytes(ks);
 }
 
 uint64_t evict_excess(const struct keyspace *ks) {

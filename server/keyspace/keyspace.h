@@ -113,12 +113,14 @@ struct keyspace {
      * nobody. */
     bool (*flushed)(void *owner, struct call *call);
     void *flushed_owner;
-    uint64_t list_plain_min;   /* DEBUG: list elements so long are alone in a node; or 0 */
-    bool active_expire;        /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
-    size_t leaving_bytes;      /* of clients that are being closed: as good as free */
-    size_t told_bytes;         /* of messages about keys that were evicted a moment ago: they leave soon */
-    size_t unwritten_bytes;    /* of the journal, at the begin of the turn */
-    size_t unsent_bytes;       /* the same of the stream: what waits for replicas beyond the backlog's size */
+    uint64_t list_plain_min; /* DEBUG: list elements so long are alone in a node; or 0 */
+    bool active_expire;      /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
+    size_t leaving_bytes;    /* of clients that are being closed: as good as free */
+    size_t told_bytes;       /* of messages about keys that were evicted a moment ago: they leave soon */
+    size_t unwritten_bytes;  /* of the journal, at the begin of the turn */
+    /* Borrowed: the memory of the stream, and the backlog's size. What is beyond it waits for replicas. NULL:
+     * none. */
+    const size_t *stream_bytes, *backlog_bytes;
     bool evicting;             /* memory is being made: evict_step has work */
     const size_t *fresh_bytes; /* borrowed: of replies of this turn, which are about to leave; NULL: none */
     bool expire_on_access;     /* false while replaying a journal, or a primary's stream */

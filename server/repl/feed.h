@@ -28,11 +28,6 @@ struct feed {
     size_t memory;  /* of all blocks of backlogs */
 };
 
-/* What waits for replicas, beyond what is kept for those that come again. */
-static inline size_t feed_unsent(const struct feed *s) {
-    return s->memory > s->backlog.size ? s->memory - s->backlog.size : 0;
-}
-
 void feed_init(struct feed *s, struct keyspace *ks, size_t size);
 void feed_deinit(struct feed *s); /* once no connection holds any of its bytes */
 

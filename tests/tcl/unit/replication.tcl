@@ -150,3 +150,20 @@ start_server {tags {pubsub repl}} {
         }
     }
 }
+
+start_server {overrides {repl-backlog-size 16384 repl-diskless-sync-delay 0} tags {repl torc}} {
+    test "What waits for a replica evicts no key, not even in the turn that wrote it" {
+        set stream [attach_to_replication_stream]
+        set script {for i = 1, 3000 do redis.call('set', 'k', ARGV[1]) end}
+        r eval $script 0 x
+        r config set maxmemory-policy allkeys-random maxmemory [expr {[s used_memory] + 1000000}]
+        set rd [redis_deferring_client]
+        $rd write "eval \"$script\" 0 [string repeat x 1000]\r\nset other 1\r\n"
+        $rd flush
+        $rd read
+        assert_equal OK [$rd read]
+        $rd close
+        close_replication_stream $stream
+        s evicted_keys
+    } {0}
+}
