@@ -67,6 +67,12 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
 
 /* --- the life of a started server --- */
 
+static void trim_if_idle(struct server *s) {
+    uint64_t commands = exec_stats(s->exec)->commands;
+    if (commands == s->sampled_commands) resp_pool_trim(&s->pool);
+    s->sampled_commands = commands;
+}
+
 static void on_sample(struct io_timer *timer) {
     struct server *s = LIST_OWNER(timer, struct server, sampling);
     int64_t start_us = clock_monotonic_us(), now_us = io_now_us(s->io);
@@ -76,6 +82,7 @@ static void on_sample(struct io_timer *timer) {
         system_sample(&s->system);
         persist_cron(&s->persist);
         s->keyspace.told_bytes = 0;
+        trim_if_idle(s);
         loop_sample(&s->loop, now_us);
         if (++s->samples % TLS_SAMPLES == 0) tls_look_at_files(&s->tls);
     }
@@ -623,7 +630,6 @@ bool server_turn(struct server *s) {
     }
     tell_time(s);
     s->keyspace.unwritten_bytes = journal_unwritten(&s->aof.journal);
-    if (unlikely(s->keyspace.evicting)) resp_pool_trim(&s->pool);
     guard_turn_begin(&s->guard);
     if (unlikely(aof_is_loading(&s->aof)) && !s->closing) load_journal(s);
     if (!s->closing) {
@@ -641,6 +647,7 @@ bool server_turn(struct server *s) {
         if (loop_enters(&s->loop, LOOP_REPLIES)) net_flush(s->net);
         load_slice(s);
         if (loop_background_due(&s->loop)) {
+            if (unlikely(s->keyspace.evicting)) resp_pool_trim(&s->pool);
             loop_background(&s->loop);
             if (!s->system.saving) exec_run_due(s->exec);
         }

@@ -65,7 +65,8 @@ struct server {
     struct acl *acl;
     struct tracking *tracking;
     struct tls_options tls;
-    unsigned samples; /* taken so far */
+    unsigned samples;          /* taken so far */
+    uint64_t sampled_commands; /* executed by the latest sample */
     struct cluster *cluster;
     struct net *net;
     struct observe observe;

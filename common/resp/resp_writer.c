@@ -28,7 +28,6 @@
 #define POOL_SMALL_MAX  1024 /* kept for reuse: 1 MiB of each size */
 #define POOL_LARGE_MAX  64
 #define SPARE_SMALL     32 /* so many are worth no memory that somebody lacks */
-#define SPARE_LARGE     2
 #define RETURN_MAX      64 /* chunks of a chain that are given back at once */
 #define HEADER_MAX      24 /* type, 20 digits, line end */
 #define PIECE_MAX       ((size_t)16 << 20)
@@ -66,11 +65,13 @@ void resp_pool_deinit(struct resp_pool *pool) {
 }
 
 void resp_pool_trim(struct resp_pool *pool) {
-    if (pool->small_count <= SPARE_SMALL && pool->large_count <= SPARE_LARGE) return;
-    free_list(pool->small);
     free_list(pool->large);
-    pool->small = pool->large = NULL;
-    pool->small_count = pool->large_count = 0;
+    pool->large = NULL;
+    pool->large_count = 0;
+    if (pool->small_count <= SPARE_SMALL) return;
+    free_list(pool->small);
+    pool->small = NULL;
+    pool->small_count = 0;
 }
 
 static struct resp_chunk *chunk_take(struct resp_pool *pool, size_t room, bool first) {

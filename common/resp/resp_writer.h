@@ -53,7 +53,7 @@ struct resp_pool {
 };
 void resp_pool_init(struct resp_pool *pool);
 void resp_pool_deinit(struct resp_pool *pool);
-/* Memory is short: frees what is kept for reuse, but for a little. */
+/* Memory is short, or nobody is served: frees what is kept for reuse, but for a little. */
 void resp_pool_trim(struct resp_pool *pool);
 /* Frees up to `budget` chunks of long chains that were given back; true while there are more. The loop calls
  * it each turn: thirteen thousand chunks (a reply of 200 MB that nobody read) take 15 ms to free. */

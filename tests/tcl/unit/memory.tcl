@@ -180,3 +180,21 @@ tags {memory external:skip torc} {
         } {1}
     }
 }
+
+start_server {overrides {latency-tracking no slowlog-log-slower-than -1} tags {memory torc external:skip}} {
+    test "Spare reply buffers go before any key does" {
+        r set k [string repeat x 10000]
+        r config set maxmemory-policy allkeys-random maxmemory [expr {[s used_memory] + 10000}]
+        r mget k k k
+        r set other 1
+        r config set maxmemory 0
+        s evicted_keys
+    } {0}
+
+    test "An idle server gives its spare reply buffers back" {
+        r set k [string repeat x 10000]
+        set before [s used_memory]
+        r mget {*}[lrepeat 100 k]
+        wait_for_condition 40 250 {[s used_memory] < $before + 500000} else { fail "they stay" }
+    }
+}
