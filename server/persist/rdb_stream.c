@@ -1,7 +1,7 @@
 /* See rdb_stream.h. What comes from outside is believed only after it was checked: a node must be one, and
  * the ids of nodes ascend. What is said about the nodes follows from them, and is put right where it does not
  * agree: early versions of Redis 5 miscounted, and later ones keep and save what they were given. So are
- * groups: what is pending is so once, with one consumer of the group, or with nobody. */
+ * groups in files: what is pending is so once, with one consumer of the group, or with nobody. */
 #include "server/persist/rdb_stream.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -196,6 +196,13 @@ static bool get_head(struct rdb_stream *r, uint8_t type, struct rdb_in *in) {
     return rdb_get_count(in, 4, &r->left);
 }
 
+/* A pending entry belongs to exactly one consumer. False: the stream is refused for one that does not. */
+static bool may_forget(struct rdb_stream *r, struct rdb_in *in) {
+    if (!r->mends) return rdb_fail(in, "an entry of a stream is pending twice, or with nobody");
+    r->mended = FORGOTTEN;
+    return true;
+}
+
 static bool get_pending(struct rdb_stream *r, struct stream_group *g, struct rdb_in *in) {
     uint64_t count, delivered;
     if (!rdb_get_count(in, 25, &count)) return false;
@@ -205,7 +212,7 @@ static bool get_pending(struct rdb_stream *r, struct stream_group *g, struct rdb
         if (!get_raw_id(in, &id) || !rdb_get_u64(in, &delivered) || !rdb_get_length(in, &deliveries))
             return false;
         if (id_tree_find(&g->pending, id)) {
-            r->mended = FORGOTTEN;
+            if (!may_forget(r, in)) return false;
             continue;
         }
         *(struct stream_nack *)id_tree_insert(&g->pending, id) =
@@ -231,7 +238,7 @@ static bool get_consumer(struct rdb_stream *r, struct stream_group *g, uint8_t t
         if (!get_raw_id(in, &id)) return false;
         struct stream_nack *nack = stream_nack_find(g, id);
         if (nack == NULL || nack->consumer) {
-            r->mended = FORGOTTEN;
+            if (!may_forget(r, in)) return false;
             continue;
         }
         nack->consumer = c;
@@ -261,7 +268,7 @@ static bool fill_group(struct rdb_stream *r, struct stream_group *g, uint8_t typ
     for (; count; count--)
         if (!get_consumer(r, g, type, in, text, &assigned)) return false;
     if (assigned == g->pending.count) return true;
-    r->mended = FORGOTTEN;
+    if (!may_forget(r, in)) return false;
     forget_orphans(g);
     return true;
 }

@@ -34,6 +34,7 @@ uint8_t rdb_stream_type(int version);
 struct rdb_stream {
     struct stream *stream; /* owned; NULL before the first step */
     uint8_t phase;
+    bool mends;            /* as of struct rdb_rules; set by the caller */
     uint64_t left;         /* nodes, then groups to come */
     uint64_t entries;      /* in the nodes that have come */
     struct stream_id last; /* of these entries */

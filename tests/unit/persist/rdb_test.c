@@ -706,6 +706,8 @@ static void test_a_stream_that_miscounts(void **state) {
     buf_append_slice(&w.buf, buf_slice(&out.bytes));
     rdb_out_deinit(&out);
     old_footer(&w.buf, 10);
+    read_dump(DUMP_DAMAGED); /* RESTORE drops no pending entry in silence */
+    w.rules.mends = true;
     struct entry *e = read_dump(DUMP_OK);
     const struct stream *s = stream_of(e);
     assert_int_equal(s->length, 1);
