@@ -157,7 +157,7 @@ static void loaded_at_start(void *owner, const struct load_result *r) {
         log_warning(p->log, "%s/%s: %s", *p->folder, p->conf.dbfilename, r->error);
         log_warning(p->log, "%s", load_advice(r->cause));
         log_warning(p->log, "Terminating server after rdb file reading failure.");
-        log_warning(p->log, "Fatal error loading the DB, check server logs. Exiting.");
+        log_warning(p->log, "Fatal error loading the DB: %s. Exiting.", r->error);
         p->failed = true;
         return;
     }

@@ -368,7 +368,7 @@ tags {snapshot external:skip} {
         process::forget $pid
         set log [read [set in [open $folder/out]]]
         close $in
-        assert_match "*Fatal error loading the DB*" $log
+        assert_match "*Fatal error loading the DB: ?*. Exiting.*" $log
         assert {![string match "*Ready to accept*" $log]}
     } {} {torc}
 
