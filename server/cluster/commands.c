@@ -1,7 +1,7 @@
 /* The commands of cluster; those that describe the map or look into slots are in describe.c and keys.c.
  *
  * What would edit a cluster by gossip (MEET, ADDSLOTS, FAILOVER …) is refused: the map has one source, and
- * that is whoever sends SETMAP. */
+ * that is whoever sends SETMAP. Only a server that is alone edits its own slots (lone.c). */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
 #include "server/cluster/cluster_int.h"
@@ -60,6 +60,16 @@ static void cmd_cluster_edit(struct call *call) {
     resp_errorf(call->reply,
                 "ERR CLUSTER %.*s is for nodes that gossip: here the slot map comes from CLUSTER SETMAP",
                 (int)(call->argv[1].len < 64 ? call->argv[1].len : 64), call->argv[1].ptr);
+}
+
+static void cmd_cluster_edit_slots(struct call *call) {
+    struct buf text = {0}, error = {0};
+    if (!cluster_is_on(call)) return;
+    if (!cluster_is_lone(call->module))
+        cmd_cluster_edit(call);
+    else if (cluster_edit_lone(call, &text))
+        reply_outcome(call, cluster_set_map(call->module, buf_slice(&text), &error), &error);
+    buf_deinit(&text);
 }
 
 /* A message that was published at another server: for the subscribers of this one. Without one it only says
@@ -137,13 +147,13 @@ const struct command_binding cluster_bindings[] = {
     {CMD_CLUSTER_GETKEYSINSLOT, cmd_cluster_getkeysinslot},
     {CMD_CLUSTER_SLOT_STATS, cmd_cluster_slot_stats},
     {CMD_CLUSTER_HELP, cmd_cluster_help},
-    {CMD_CLUSTER_ADDSLOTS, cmd_cluster_edit},
-    {CMD_CLUSTER_ADDSLOTSRANGE, cmd_cluster_edit},
+    {CMD_CLUSTER_ADDSLOTS, cmd_cluster_edit_slots},
+    {CMD_CLUSTER_ADDSLOTSRANGE, cmd_cluster_edit_slots},
     {CMD_CLUSTER_BUMPEPOCH, cmd_cluster_edit},
-    {CMD_CLUSTER_DELSLOTS, cmd_cluster_edit},
-    {CMD_CLUSTER_DELSLOTSRANGE, cmd_cluster_edit},
+    {CMD_CLUSTER_DELSLOTS, cmd_cluster_edit_slots},
+    {CMD_CLUSTER_DELSLOTSRANGE, cmd_cluster_edit_slots},
     {CMD_CLUSTER_FAILOVER, cmd_cluster_edit},
-    {CMD_CLUSTER_FLUSHSLOTS, cmd_cluster_edit},
+    {CMD_CLUSTER_FLUSHSLOTS, cmd_cluster_edit_slots},
     {CMD_CLUSTER_FORGET, cmd_cluster_edit},
     {CMD_CLUSTER_MEET, cmd_cluster_edit},
     {CMD_CLUSTER_REPLICATE, cmd_cluster_edit},

@@ -600,3 +600,31 @@ start_server {overrides {cluster-enabled yes save "" cluster-map somewhere.map} 
         assert_equal 1 [file exists [file join [srv folder] somewhere.map]]
     }
 }
+
+start_server {overrides {cluster-enabled yes save ""} tags {cluster torc external:skip}} {
+    test "A server that is alone gives itself slots, all of a command or none" {
+        assert_replies {
+            {cluster addslots 1 2}              OK
+            {cluster addslots 0 2}              {-ERR Slot 2 is already busy}
+            {cluster addslots 3 3}              {-ERR Slot 3 specified multiple times}
+            {cluster addslots 3 16384}          {-ERR Invalid or out of range slot}
+            {cluster addslotsrange 5 4}         {-ERR start slot number 5 is greater than end slot number 4}
+            {cluster addslotsrange 4 5 6}       {-ERR wrong number of arguments for 'cluster|addslotsrange' command}
+            {cluster delslots 1 3}              {-ERR Slot 3 is already unassigned}
+            {cluster addslotsrange 0 0 3 16383} OK
+            {set foo 1}                         OK
+            {cluster flushslots}                {-ERR DB must be empty to perform CLUSTER FLUSHSLOTS.}
+            {cluster delslotsrange 100 16383}   OK
+            {get foo}                           {-CLUSTERDOWN Hash slot not served}
+        }
+    }
+
+    test "It has them after a restart, until they are flushed" {
+        restart_server 0 true false
+        assert_match "{0 99 {127.0.0.1 [srv port] *}}" [r cluster slots]
+        r cluster flushslots
+        assert_equal {} [r cluster slots]
+        r cluster addslots 7
+        cluster_field cluster_slots_assigned
+    } {1}
+}
