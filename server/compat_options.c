@@ -30,7 +30,6 @@
 #define CPU_LISTS     "threads run where the system puts them, or taskset"
 #define NO_MEMCHECK   "a crash is reported without it, and the machine's own tools test its memory better"
 #define NO_WARNINGS   "there is no such warning to leave out"
-#define NO_WATCHDOG   "INFO tells the longest turns and their commands, and SIGALRM logs where the server is"
 #define EXACT         "keys are gone at their time, whatever the effort"
 #define SLICED        "nobody waits until something is freed: it is done in slices or on the side"
 #define PURGING       "memory always goes back to the system in the background"
@@ -90,11 +89,6 @@ static void clamp_hz(void *owner, void *value) {
     if (*hz > 500) *hz = 500;
 }
 
-static void raise_watchdog(void *owner, void *value) {
-    int *period_ms = value;
-    if (*period_ms > 0 && *period_ms < 200) *period_ms = 200;
-}
-
 /* --- dir, activedefrag --- */
 
 static bool dir_exists(void *owner, const void *value, struct conf_error *err) {
@@ -149,7 +143,6 @@ static const struct conf_option kept[] = {
     BOOL("use-exit-on-panic", CONF_HIDDEN, "no", FOR_TESTS),
     STRING("locale-collate", 0, NULL, NO_COLLATE),
     STRING("ignore-warnings", 0, NULL, NO_WARNINGS),
-    INT("watchdog-period", CONF_HIDDEN, 0, INT_MAX, "0", NO_WATCHDOG, .adjust = raise_watchdog),
     BOOL("enable-debug-assert", IMM | CONF_HIDDEN, "no", FOR_TESTS),
 
     /* snapshots */

@@ -6,6 +6,7 @@
 #include "common/base/version.h"
 #include "server/observe/crash.h"
 #include "server/observe/stack.h"
+#include "server/observe/watchdog.h"
 #include "server/server.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -165,8 +166,10 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     write_pidfile(s);
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
-    while (server_turn(s)) {
-    }
+    struct watchdog watchdog = {0};
+    while (server_turn(s))
+        watchdog_feed(&watchdog, s->closing ? 0 : s->options.watchdog_period_ms, io_now_us(s->io));
+    watchdog_feed(&watchdog, 0, 0);
     crash_uninstall();
     stack_ignore_alarm();
     server_let_go(s);

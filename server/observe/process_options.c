@@ -1,6 +1,7 @@
 /* See process_options.h. */
 #include "server/observe/process_options.h"
 #include "common/io/io.h"
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,6 +37,12 @@ static bool keep_engine(void *owner, struct conf_error *err) {
     return conf_fail(err, "the engine is chosen at the start");
 }
 
+/* An idle loop turns every 100 ms. */
+static void raise_watchdog(void *owner, void *value) {
+    int *period_ms = value;
+    if (*period_ms > 0 && *period_ms < 200) *period_ms = 200;
+}
+
 #define FIELD     struct server_options
 #define IMMUTABLE .flags = CONF_IMMUTABLE
 
@@ -49,6 +56,8 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("syslog-ident", FIELD, syslog_ident, "redis", IMMUTABLE),
     CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, facilities, "local0", IMMUTABLE),
     CONF_OPT_BOOL("crash-log-enabled", FIELD, crash_log_enabled, "yes"),
+    CONF_OPT_INT("watchdog-period", FIELD, watchdog_period_ms, 0, INT_MAX, "0", .flags = CONF_HIDDEN,
+                 .adjust = raise_watchdog),
     CONF_OPT_BOOL("always-show-logo", FIELD, always_show_logo, "no", IMMUTABLE),
     CONF_OPT_FLAGS("shutdown-on-sigint", FIELD, shutdown_on_sigint, shutdown_actions, "default",
                    .validate = actions_agree),

@@ -24,6 +24,7 @@ struct server_options {
     int syslog_facility;
     bool always_show_logo;
     bool crash_log_enabled;
+    int watchdog_period_ms;                      /* 0: off */
     int shutdown_on_sigint, shutdown_on_sigterm; /* enum shutdown_action, or-ed */
     struct logger *log;                          /* told of loglevel and logfile */
 };

@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 
 #define FRAMES_MAX 100
 
@@ -39,17 +40,18 @@ void stack_log(struct logger *log) {
         say_frame(&file_only, frames[i]);
 }
 
-static void on_alarm(int signo) {
-    static const char head[] = "\nReceived SIGALRM", end[] = "------\n";
+static void on_alarm(int signo, siginfo_t *why, void *state) {
+    static const char end[] = "------\n";
+    const char *head = why->si_code == SI_TIMER ? "\n--- WATCHDOG TIMER EXPIRED ---" : "\nReceived SIGALRM";
     int saved_errno = errno;
-    say(&logger_of_alarm, head, sizeof(head) - 1);
+    say(&logger_of_alarm, head, (int)strlen(head));
     stack_log(&logger_of_alarm);
     say(&logger_of_alarm, end, sizeof(end) - 1);
     errno = saved_errno;
 }
 
 void stack_log_on_alarm(struct logger *log) {
-    struct sigaction action = {.sa_handler = on_alarm, .sa_flags = SA_RESTART};
+    struct sigaction action = {.sa_sigaction = on_alarm, .sa_flags = SA_RESTART | SA_SIGINFO};
     void *frame;
     logger_of_alarm = *log;
     logger_of_alarm.syslog = false;

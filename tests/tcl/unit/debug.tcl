@@ -167,6 +167,13 @@ start_server {tags {debug needs:debug external:skip}} {
         assert_match "*STACK TRACE*\\\[0x*" [server::read_whole [srv stdout]]
         r ping
     } {PONG}
+
+    test "The watchdog logs where a server is held up" {
+        r config set watchdog-period 200
+        r debug sleep 0.3
+        wait_for_log_messages 0 {"*WATCHDOG TIMER EXPIRED*"} 0 300 10
+        r config set watchdog-period 0
+    } {OK}
 }
 
 start_server {tags {debug needs:debug external:skip crash}} {
