@@ -46,6 +46,7 @@ static void send_piece(struct full_sync *f, struct replica *replica, void *arg) 
     if (replica->knows_frames && f->spool == NULL)
         write_to(replica, head, (size_t)snprintf(head, sizeof(head), "S%zu\r\n", piece_len(piece)));
     piece_lend(piece, &replica->session->reply);
+    replica->unsent += piece_len(piece); /* a buffer that is refilled as it drains has made progress */
     session_output_pending(replica->session);
 }
 

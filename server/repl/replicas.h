@@ -29,7 +29,7 @@ struct replica {
     uint64_t acked, durable; /* what it says that it has, and has on its disk */
     int64_t acked_us;        /* when it said so last */
     int64_t moved_us;        /* when its connection last took something of the snapshot */
-    size_t unsent;           /* of its output, then */
+    size_t unsent;           /* of its output when it was last looked at, and the pieces since */
     uint64_t owed;           /* of the stream, that has to wait until it has the snapshot */
     int port;
     char *member;                 /* owned: who it is among the members of its group; NULL: it did not say */
