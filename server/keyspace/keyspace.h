@@ -121,13 +121,13 @@ struct keyspace {
     /* Borrowed: the memory of the stream, and the backlog's size. What is beyond it waits for replicas. NULL:
      * none. */
     const size_t *stream_bytes, *backlog_bytes;
-    bool evicting;             /* memory is being made: evict_step has work */
-    const size_t *fresh_bytes; /* borrowed: of replies of this turn, which are about to leave; NULL: none */
-    bool expire_on_access;     /* false while replaying a journal, or a primary's stream */
-    bool follows;              /* a primary, which alone expires: what is due is hidden here */
-    bool unlimited;            /* maxmemory is that primary's business */
-    uint64_t dirty;            /* changes since the start; persistence keeps its own mark */
-    struct map watched;        /* watch.c's: keys that sessions watch */
+    bool evicting;         /* memory is being made: evict_step has work */
+    size_t *fresh_bytes;   /* borrowed: of replies of this turn, which are about to leave; NULL: none */
+    bool expire_on_access; /* false while replaying a journal, or a primary's stream */
+    bool follows;          /* a primary, which alone expires: what is due is hidden here */
+    bool unlimited;        /* maxmemory is that primary's business */
+    uint64_t dirty;        /* changes since the start; persistence keeps its own mark */
+    struct map watched;    /* watch.c's: keys that sessions watch */
     struct waiting waiting;
     int64_t slept_ms; /* by DEBUG SLEEP in this turn: has passed for those that are woken behind it */
     bool paused; /* CLIENT PAUSE: nothing is expired or evicted meanwhile; what is due is absent all the same

@@ -83,13 +83,16 @@ static void changed(void *owner, const struct change *change) {
     if (change->class & (NOTIFY_KEY_MISS | NOTIFY_NEW)) return;
     struct keyspace *ks = t->parts.keyspace;
     int64_t used = ks->account->used;
+    size_t fresh = ks->fresh_bytes ? *ks->fresh_bytes : 0;
     if (t->prefixes.count) prefixes_changed(t, change->key, by);
     if (t->readers.keys)
         invalidate(t, change->key, by,
                    (change->class & NOTIFY_EVICTED) && exec_current_call(t->parts.exec) == NULL);
     /* Else room would have to be made for the news that room was made. */
-    if (change->class & NOTIFY_EVICTED && ks->account->used > used)
+    if (change->class & NOTIFY_EVICTED && ks->account->used > used) {
         ks->told_bytes += (size_t)(ks->account->used - used);
+        if (ks->fresh_bytes) *ks->fresh_bytes = fresh; /* excused twice, they would pass for room */
+    }
 }
 
 static void emptied(void *owner) {

@@ -168,6 +168,19 @@ start_server {tags {tracking torc}} {
         wait_for_condition 50 20 {[s evicted_keys] > 0} else { fail "nothing is evicted" }
         for {set i 0} {$i < 20} {incr i} {r ping; after 10}
         assert_range [r dbsize] 100 299
+    }
+
+    test "Nor do they pass for room that was made" {
+        r config set maxmemory 0 maxmemory-eviction-tenacity 100
+        set before [r dbsize]
+        wait_for_condition 40 250 {[s mem_not_counted_for_evict] == 0} else { fail "the news do not leave" }
+        set limit [expr {[s used_memory] - 250000}]
+        set rd [redis_deferring_client]
+        $rd write "config set maxmemory $limit\r\ndbsize\r\n"
+        $rd flush
+        $rd read
+        assert_lessthan [$rd read] [expr {$before - 10}]
+        $rd close
         foreach rd $clients {$rd close}
     }
 }
