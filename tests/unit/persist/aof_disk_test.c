@@ -337,8 +337,8 @@ static void a_manifest_that_is_not_durable_is_given_up(void **state) {
         for (int i = 0; i < 10 && w->server->aof.stats.rewrite_failures == 0; i++)
             world_settle(w);
         assert_int_equal(w->server->aof.stats.rewrite_failures, 1);
-        if (before == 0 && strstr(buf_cstr(&w->log), "Error writing the new base")) {
-            before = 1;
+        if (fault == 0 && strstr(buf_cstr(&w->log), "Error writing the new base")) {
+            before = !before; /* the next world may have another seed, and with it either order */
             fault--;
             world_destroy(&w);
             continue;
