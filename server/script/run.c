@@ -536,6 +536,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     r->request = q;
     r->name = q->name;
     r->flags = q->flags;
+    (void)check_slot(r, call); /* declared keys name its slot before it uses any */
     r->eval = q->eval;
     r->read_only = q->read_only || (q->flags & SCRIPT_NO_WRITES);
     r->no_memory = is_out_of_memory(r, call);

@@ -77,7 +77,7 @@ struct runner {
     bool no_memory;     /* maxmemory was reached when it began */
     uint64_t limit_of;  /* maxmemory that the next is computed from */
     size_t bytes_max;   /* of a VM; 0: not known */
-    int slot;           /* of the keys that it used; -1: none yet */
+    int slot;           /* of the keys that it declared or used; -1: none yet */
     struct slice *argv; /* owned: room for the words of a command */
     int argv_cap;
     struct buf digits, reply;

@@ -627,4 +627,13 @@ start_server {overrides {cluster-enabled yes save ""} tags {cluster torc externa
         r cluster addslots 7
         cluster_field cluster_slots_assigned
     } {1}
+
+    test "A script with flags stays in the slot of the keys that it declares" {
+        r cluster addslotsrange 0 6 8 16383
+        set body "return redis.call('exists', ARGV\[1\])"
+        assert_equal 0 [r eval "#!lua\n$body" 1 hello "{hello}2"]
+        assert_error "*keys that do not hash to the same slot*" { r eval "#!lua\n$body" 1 hello foo }
+        assert_equal 0 [r eval "#!lua flags=allow-cross-slot-keys\n$body" 1 hello foo]
+        assert_equal 0 [r eval $body 1 hello foo]
+    }
 }
