@@ -42,8 +42,9 @@ proc process::alive {pid} {
     close $fd
     if {$failed} { return 0 }
     # the name stands in brackets and may hold anything
-    set state [lindex [string range $text [string last ")" $text]+1 end] 0]
-    return [expr {$state ni {Z X x}}]
+    set fields [string range $text [string last ")" $text]+1 end]
+    # the first thread may be a zombie while others still hold the files and their locks
+    return [expr {[lindex $fields 0] ni {Z X x} || [lindex $fields 17] > 1}]
 }
 
 proc process::signal {pid name} {
