@@ -187,7 +187,7 @@ tags {external:skip torc} {
             write_snapshot $folder/dump.rdb $names
             with_server $folder {appendonly yes} { assert_equal {a b} [keys_now] }
             assert_equal $count [llength [glob -nocomplain $folder/*.old-*]]
-            with_server $folder {appendonly yes} { r set c 1 }
+            with_server $folder {appendonly yes} { wait_done_loading r; r set c 1 }
             assert_equal $count [llength [glob -nocomplain $folder/*.old-*]]
         }
     } {} {}
