@@ -139,10 +139,16 @@ static void tend_beats(struct server *s) {
         caller_close(&s->beats);
 }
 
+/* A Torc does not become a Redis by refusing the question. */
+static bool tells_kind(const struct server *s, struct slice reply) {
+    if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR unknown command")) return true;
+    return s->kind != SERVER_TORC && !resp_is_error(reply, "NOAUTH");
+}
+
 static void on_status(void *owner, struct slice reply) {
     struct server *s = owner;
     char run[sizeof(s->own_run)] = "", dropped[2] = "";
-    if (reply.ptr == NULL || s->leaving || resp_is_error(reply, "NOAUTH")) return;
+    if (reply.ptr == NULL || s->leaving || !tells_kind(s, reply)) return;
     if (resp_is_error(reply, "NOPERM"))
         log_warning(
             s->watch->log,
