@@ -74,10 +74,17 @@ static void ask(struct client *c) {
 
 /* --- hearing --- */
 
+/* By its port: servers may have changed places while it connected. NULL: the proxy, or nobody any more. */
+static const struct server *server_of(const struct client *c) {
+    for (int i = 0; i < SERVERS; i++)
+        if (c->world->machines[i].port == c->port) return c->world->machines[i].server;
+    return NULL;
+}
+
 /* A primary of an earlier epoch is none any more, once a later one has answered anybody. */
 static void look_at_epoch(const struct client *c) {
     struct world *w = c->world;
-    const struct server *s = c->kind == CLIENT_IS_GUEST ? NULL : w->machines[c->server].server;
+    const struct server *s = server_of(c);
     uint64_t epoch = s ? s->guard.epoch : 0;
     if (epoch == 0) return;
     if (epoch < c->least_epoch && w->leased)
@@ -193,7 +200,8 @@ static void look_after(struct client *c) {
     if (w->quiet) return;
     bool guest = c->kind == CLIENT_IS_GUEST;
     snprintf(host, sizeof(host), "127.0.0.%u", guest ? PLACE_PROXY : w->machines[c->server].place);
-    assert_true(io_addr_parse(&addr, host, (uint16_t)(guest ? PROXY_PORT : w->machines[c->server].port)));
+    c->port = guest ? PROXY_PORT : w->machines[c->server].port;
+    assert_true(io_addr_parse(&addr, host, (uint16_t)c->port));
     c->open = true;
     c->said_us = sim_now_us(w->sim);
     io_stream_connect(w->io, &c->stream, &ops, &addr, NULL);

@@ -30,6 +30,7 @@ struct tally {
 struct client {
     struct world *world;
     struct io_stream stream;
+    int port; /* that it connected to */
     struct buf in, out;
     enum client_kind kind;
     int number, server;            /* that it talks to */
