@@ -98,6 +98,7 @@ static void stories_end_well(void **state) {
     seeds_hold_few(story_late_renewals, PROMISE_ALL);
     seeds_hold_few(story_stranger, PROMISE_ALL);
     seeds_hold_few(story_ask_for_more, PROMISE_ALL);
+    seeds_hold_few(story_late_record, PROMISE_WRITES);
     seeds_hold_few(story_new_sentinels, PROMISE_ONE_PRIMARY);
     seeds_hold_few(story_long_turn, PROMISE_ONE_PRIMARY);
 }
@@ -116,7 +117,7 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_NO_ACKS, PROMISE_WRITES, live},
                 {PLANT_ANY_REPLICA, PROMISE_ALL, story_stranger},
                 {PLANT_SATISFIED, PROMISE_ALL, story_ask_for_more},
-                {PLANT_OLD_RECORD, PROMISE_ALL, live},
+                {PLANT_OLD_RECORD, PROMISE_WRITES, story_late_record},
                 {PLANT_WHOLE, PROMISE_ALL, story_crash_together},
                 {PLANT_ONE_SENTINEL, PROMISE_ALL, story_minority},
                 {PLANT_LATE_RENEWAL, PROMISE_ALL, story_late_renewals},

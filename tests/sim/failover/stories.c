@@ -121,6 +121,25 @@ void story_ask_for_more(uint64_t seed, int promise, struct story *story) {
     end(&c, story);
 }
 
+void story_late_record(uint64_t seed, int promise, struct story *story) {
+    struct cast c = begin(seed, promise);
+    const struct guardian *late = &c.w->guardians[0];
+    unsigned primary = place_of(&c, c.primary);
+    sim_link_cut(c.w->sim, late->place, primary, true);
+    sim_sentinel_set_acks(late->sentinel, 0);
+    world_run(c.w, 200000);
+    for (unsigned place = 1; place <= PLACES; place++)
+        if (place != late->place) cut(&c, place, late->place);
+    sim_sentinel_set_acks(c.w->guardians[1].sentinel, 1);
+    world_run(c.w, 2000000);
+    for (unsigned place = 1; place < PLACE_CLIENTS; place++)
+        if (place != primary) cut(&c, place, primary);
+    sim_link_cut(c.w->sim, late->place, primary, false);
+    sim_link_cut(c.w->sim, primary, late->place, false);
+    world_run(c.w, 3000000);
+    end(&c, story);
+}
+
 /* A fourth sentinel joins; of the first three, only two hear the primary. Once `near` is removed and `last`
  * has heard of that, these two hear nobody else. */
 void story_new_sentinels(uint64_t seed, int promise, struct story *story) {

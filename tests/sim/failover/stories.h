@@ -18,6 +18,9 @@ void story_late_renewals(uint64_t seed, int promise, struct story *story);
 void story_stranger(uint64_t seed, int promise, struct story *story);
 /* Two replicas are to have each write from now on, while one is cut off. Then that one is all there is. */
 void story_ask_for_more(uint64_t seed, int promise, struct story *story);
+/* A record that asks for no acks is held up on its way to the primary. It arrives when a newer one asks for
+ * them again, and the primary has lost its replicas. */
+void story_late_record(uint64_t seed, int promise, struct story *story);
 /* Two of the sentinels that renew the primary are others' no more: one was removed, and one knows of new
  * ones. The primary's disk stands still, so it does not learn of that, and those who cannot hear it replace
  * it. */
