@@ -82,6 +82,8 @@ struct controller_answer {
 };
 struct controller_answer controller_heard(struct controller *c, const char *member_id,
                                           const struct member_sight *sight, int64_t now_us);
+/* What INFO of a Torc adds to its beats. It is no sign of life. */
+void controller_set_priority(struct controller *c, const char *member_id, unsigned priority);
 /* Its connection was refused or reset: that counts at once, where silence needs down-after-milliseconds. */
 void controller_lost(struct controller *c, const char *member_id, int64_t now_us);
 

@@ -430,6 +430,11 @@ struct controller_answer controller_heard(struct controller *c, const char *memb
     return result;
 }
 
+void controller_set_priority(struct controller *c, const char *member_id, unsigned priority) {
+    struct watched_member *m = map_get(&c->members, slice_of(member_id));
+    if (m) m->sight.priority = priority;
+}
+
 void controller_lost(struct controller *c, const char *member_id, int64_t now_us) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
     if (m == NULL) return;

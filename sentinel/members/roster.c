@@ -196,6 +196,8 @@ static void informed(struct server *s) {
         discovery_judge(r, s);
     else if (s->kind == SERVER_REDIS)
         tell_sight(r, s, false);
+    else
+        controller_set_priority(r->controller, s->id, sight_of(s).priority);
     r->ops->informed(r->owner, s);
 }
 
