@@ -5,6 +5,7 @@ import contextlib
 import os
 import sys
 import tempfile
+import traceback
 
 import redis
 
@@ -67,6 +68,7 @@ def run(world, only):
         except Exception as e:
             failed += 1
             print("FAILED  %s: %s: %s" % (name, type(e).__name__, e), flush=True)
+            traceback.print_tb(e.__traceback__.tb_next, limit=3, file=sys.stdout)
     return passed, failed
 
 
