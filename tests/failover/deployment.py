@@ -66,6 +66,10 @@ class Deployment:
     def client(self, port, **more):
         return redis.Redis(host=self.host(port), port=port, socket_timeout=PATIENCE_S, **more)
 
+    def steady_client(self, port):
+        """One that asks again: a primary that became a replica disconnects its clients once."""
+        return self.client(port, retry_on_error=[redis.ConnectionError])
+
     def through_proxy(self, kind=redis.Redis):
         """A client, or a connection, of the proxy."""
         return kind(port=self.port, socket_timeout=PATIENCE_S)
@@ -136,7 +140,7 @@ class Deployment:
             return False
         primary = self.primary()
         for port in self.ports:
-            state = self.client(port).info("replication")
+            state = self.steady_client(port).info("replication")
             if port == primary and state["role"] != "master":
                 return False
             if port != primary and (state["role"], state.get("master_port"), state.get("master_link_status")) != ("slave", primary, "up"):
