@@ -106,14 +106,17 @@ static int64_t lease_ends_us(const struct failover *f) {
 
 /* --- who succeeds --- */
 
-/* Whether `a` is the better one. A priority of 0 is obeyed where nothing was promised. */
+/* Whether `a` is the better one. A priority of 0 is obeyed where nothing was promised. A real Redis writes on
+ * while it hands over, so offsets mostly tell who was asked last: there the priority comes first. */
 static bool is_better(const struct failover *f, const struct failover_member *a,
                       const struct member_data *a_data, const struct failover_member *b,
                       const struct member_data *b_data) {
     bool a_never = a->priority == 0 && f->refusals == 0, b_never = b->priority == 0 && f->refusals == 0;
     if (a_never != b_never) return b_never;
     int order = rule_compare(a_data, b_data);
-    if (order) return order > 0;
+    bool writes_on = f->kind == FAILOVER_PLANNED && is_real_redis(&f->members[f->primary]);
+    bool by_priority = writes_on && f->refusals == 0 && a->priority != b->priority;
+    if (order && !by_priority) return order > 0;
     if (a->priority != b->priority) return b->priority == 0 || (a->priority && a->priority < b->priority);
     return strcmp(a->id, b->id) < 0;
 }
