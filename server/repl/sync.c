@@ -3,6 +3,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/record/stream_epoch.h"
 #include "server/repl/repl.h"
 #include <stdio.h>
 
@@ -63,10 +64,16 @@ static bool take_member(struct call *call, struct replica *replica, struct slice
     return true;
 }
 
-/* This server may have the address that the primary of another group had. */
-static bool take_group(struct call *call, const struct repl_terms *terms, struct slice group) {
-    if (!repl_terms_exist(terms) || slice_eq(group, slice_of(terms->group))) return true;
-    resp_errorf(call->reply, "OTHER This server is a member of '%s'", terms->group);
+/* This server may have the address that the primary of another group had. Or the name of its stream may tell
+ * an epoch of a group that it has left: the replica would refuse all earlier ones of its own for good. */
+static bool take_group(struct call *call, const struct repl *r, struct slice group) {
+    const struct repl_terms *terms = &r->terms;
+    if (repl_terms_exist(terms) && !slice_eq(group, slice_of(terms->group))) {
+        resp_errorf(call->reply, "OTHER This server is a member of '%s'", terms->group);
+        return false;
+    }
+    if (stream_epoch_of(slice_of(r->feed.id)) <= terms->epoch) return true;
+    resp_error(call->reply, "TRYAGAIN Sentinels have not made this server a primary yet");
     return false;
 }
 
@@ -90,7 +97,7 @@ static bool take_pair(struct call *call, int at) {
         return true;
     }
     if (slice_is(name, "member")) return take_member(call, replica, value);
-    if (slice_is(name, "group")) return take_group(call, &r->terms, value);
+    if (slice_is(name, "group")) return take_group(call, r, value);
     if (slice_is(name, "epoch")) {
         if (!call_int64_range(call, at + 1, 0, INT64_MAX, &number, NULL)) return false;
         replica->epoch = (uint64_t)number;

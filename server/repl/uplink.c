@@ -346,6 +346,7 @@ static bool answered(struct connection *c, struct slice line) {
     case ASK_MEMBER: c->foreign = error; break;
     case ASK_GROUP:
         if (begins(line, "-OTHER ")) return refused(u, "Another server has the address of the master", line);
+        if (begins(line, "-TRYAGAIN ")) return refused(u, "The master cannot be followed yet", line);
         break;
     case ASK_PSYNC: return answered_psync(u, line);
     }

@@ -91,9 +91,13 @@ class Group:
     def watch(self, number):
         self.watchers[number] = [Watcher(s, self.ports[number], 1) for s in self.sentinels]
 
-    def record(self):
+    def head(self):
+        """The lines of the record that are about no group."""
         lines = ["version %d" % self.version, "configuration 1"]
-        lines += ["sentinel %s 127.0.0.1:%d" % (s, 1 + i) for i, s in enumerate(self.sentinels)]
+        return lines + ["sentinel %s 127.0.0.1:%d" % (s, 1 + i) for i, s in enumerate(self.sentinels)]
+
+    def record(self):
+        lines = self.head()
         run = "run %s " % self.runs[self.primary] if self.primary in self.runs else ""  # the founding primary's is unknown
         lines += ["group g epoch %d primary %s %sacks %d changed %d" % (self.epoch, id_of(self.primary), run, self.acks,
                                                                         self.version)]
@@ -122,6 +126,12 @@ class Group:
         self.primary = primary
         self.adopt(*tell)
         self.runs.setdefault(primary, self.status(primary)["run-id"])
+
+    def dissolve(self):
+        """The next record has no group, and all hear of it."""
+        self.version += 1
+        for i in range(len(self.ports)):
+            self.client(i).execute_command("GUARD", "ADOPT", id_of(i), "\n".join(self.head()) + "\n")
 
     def settled(self):
         others = [i for i in range(len(self.ports)) if i != self.primary]
