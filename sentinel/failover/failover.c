@@ -5,12 +5,10 @@
 #include "sentinel/failover/rules.h"
 #include <string.h>
 
-#define AGAIN_US    100000 /* so often who did not answer is asked again */
-#define PATIENCE_US 200000 /* for so long more is waited for than is needed */
-#define LONE_US                                                                                              \
-    5000000               /* the same, before an old primary goes on that may lack what absent replicas have \
-                           */
-#define FOLLOW_US 2000000 /* for a replica to get what it lacks of a primary that stopped */
+#define AGAIN_US    100000  /* so often who did not answer is asked again */
+#define PATIENCE_US 200000  /* for so long more is waited for than is needed */
+#define LONE_US     5000000 /* the same, before an old primary goes on that may lack what others have */
+#define FOLLOW_US   2000000 /* for a replica to get what it lacks of a primary that stopped */
 
 /* --- what is known --- */
 
