@@ -151,6 +151,10 @@ bool record_is_related(const struct record *a, const struct record *b) {
     return false;
 }
 
+bool record_continues(const struct record_group *was, const struct record_group *now) {
+    return strcmp(was->name, now->name) == 0 && now->epoch >= was->epoch;
+}
+
 bool record_may_lead(const struct record_group *g, const char *run, bool managed) {
     return g->run[0] ? strcmp(g->run, run) == 0 : !managed;
 }

@@ -113,6 +113,10 @@ bool record_is_name(struct slice text);
 /* Whether both are of one deployment: they have a sentinel in common. */
 bool record_is_related(const struct record *a, const struct record *b);
 
+/* Whether `now` is the group `was` at a later time, not another one or one that was made anew in its place.
+ * Only their names and epochs are read. */
+bool record_continues(const struct record_group *was, const struct record_group *now);
+
 /* Whether the primary may lead its epoch. `managed`: it had a record before this one. */
 bool record_may_lead(const struct record_group *g, const char *run, bool managed);
 

@@ -47,6 +47,27 @@ static bool is_meant(struct call *call, const struct kept *kept, const struct re
     return false;
 }
 
+/* Whether it was taken out of the group that is kept, and never heard of that. `group`: its next one. */
+static bool has_left(const struct kept *kept, struct slice member, const struct record_group *group) {
+    if (kept->member[0] == 0) return false;
+    if (!slice_eq(member, slice_of(kept->member))) return true;
+    struct record before = {0};
+    struct buf error = {0};
+    const struct record_group *was =
+        record_parse(&before, buf_slice(&kept->record), &error) ? record_group_of(&before, member) : NULL;
+    bool left = was && !record_continues(was, group);
+    record_deinit(&before);
+    buf_deinit(&error);
+    return left;
+}
+
+/* The next group counts its own epochs. */
+static void forget_group(struct kept *kept) {
+    kept->member[0] = 0;
+    kept->refused = kept->led = 0;
+    buf_clear(&kept->founding);
+}
+
 static void adopt(struct call *call, const struct record *r) {
     struct guard *g = call->module;
     struct kept *next = &g->keeper.next;
@@ -64,17 +85,13 @@ static void adopt(struct call *call, const struct record *r) {
         return;
     }
     if (!same) {
+        const struct record_group *group = record_group_of(r, call->argv[2]);
+        if (group == NULL || has_left(next, call->argv[2], group)) forget_group(next);
         buf_clear(&next->record);
         buf_append_slice(&next->record, call->argv[3]);
-        const struct record_group *group = record_group_of(r, call->argv[2]);
         bool names = group && slice_eq(call->argv[2], slice_of(group->primary));
         if (names && record_may_lead(group, g->parts.run_id, next->member[0] != 0)) next->led = group->epoch;
-        memcpy(next->member, call->argv[2].ptr, RECORD_ID_LEN);
-        if (record_group_of(r, call->argv[2]) == NULL) { /* it is taken out */
-            next->refused = 0;
-            next->member[0] = 0;
-            buf_clear(&next->founding);
-        }
+        if (group) memcpy(next->member, call->argv[2].ptr, RECORD_ID_LEN);
     }
     wait_for_disk(call, same ? g->keeper.wanted : keeper_write(&g->keeper), answer_ok);
 }

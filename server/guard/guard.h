@@ -58,7 +58,6 @@ struct guard {
     const struct record_group *group; /* its own in that; NULL: it is free */
     enum guard_state state;           /* JOINING also stands for FOLLOWING: guard_state tells */
     uint64_t epoch;                   /* that it leads, or led until it was fenced */
-    char left[RECORD_NAME_MAX + 1];   /* its group before the record's last change */
     bool whole;                       /* it has all that it ever acknowledged */
     bool joined;                      /* it has had all that its primary had … */
     uint64_t joined_epoch;            /* … of this epoch */

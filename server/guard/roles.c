@@ -10,7 +10,6 @@
  * Epochs are never resumed: a primary that restarted may have forgotten what made it the one to be chosen. */
 #include "common/base/mem.h"
 #include "server/guard/guard_int.h"
-#include <stdio.h>
 
 #define DISMISSAL_US 50000 /* what was held back is answered first */
 
@@ -93,11 +92,11 @@ static void follow(struct guard *g, const struct record_member *primary) {
 }
 
 /* A primary that was taken out while another one has its place must not take writes beside it. */
-static void be_free(struct guard *g) {
+static void be_free(struct guard *g, const struct record_group *was) {
     struct repl *r = g->parts.repl;
     if (g->state == GUARD_FREE) return;
-    struct record_group *left =
-        g->epoch && !repl_follows(r) ? record_group(&g->record, slice_of(g->left)) : NULL;
+    bool leads_alone = g->group == NULL && g->epoch && !repl_follows(r);
+    const struct record_group *left = leads_alone ? record_group(&g->record, slice_of(was->name)) : NULL;
     const struct record_member *heir = left ? record_primary(left) : NULL;
     bool held = guard_is_held(g);
     repl_be_free(r);
@@ -123,12 +122,12 @@ void guard_be_member(struct guard *g) {
     beacon_begin(&g->beacon);
 }
 
-static void take_role(struct guard *g) {
+/* `was`: name and epoch of its group until now. It may have left that and joined another meanwhile. */
+static void take_role(struct guard *g, const struct record_group *was) {
     struct repl *r = g->parts.repl;
-    if (g->group == NULL) {
-        be_free(g);
-        return;
-    }
+    bool same_id = strcmp(r->terms.member, g->keeper.now.member) == 0;
+    if (g->group == NULL || !same_id || !record_continues(was, g->group)) be_free(g, was);
+    if (g->group == NULL) return;
     guard_be_member(g);
     r->terms.acks = record_acks(g->group);
     uplink_hurry(&r->uplink);
@@ -160,9 +159,9 @@ void guard_act(struct guard *g) {
     bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
     g->postponed = exec_is_aside(g->parts.exec);
     if (g->postponed || g->asleep) return;
+    struct record_group was = g->group ? *g->group : (struct record_group){0};
     if (fresh) {
         struct buf error = {0};
-        if (g->group) snprintf(g->left, sizeof(g->left), "%s", g->group->name);
         if (!record_parse(&g->record, text, &error)) /* it was read before it was kept */
             log_warning(g->parts.log, "The record of the sentinels cannot be read: %s", buf_cstr(&error));
         buf_deinit(&error);
@@ -170,7 +169,7 @@ void guard_act(struct guard *g) {
         tell_watchers(g);
     }
     g->group = record_group_of(&g->record, slice_of(g->keeper.now.member));
-    take_role(g);
+    take_role(g, &was);
     int acks = guard_acks(g);
     if (acks != g->acks) g->parts.acks_changed(g->parts.owner);
     g->acks = acks;
