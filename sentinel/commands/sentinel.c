@@ -379,6 +379,7 @@ static void config_set(struct call *call) {
         bool ok = level || settings_set_global(d->settings, name, value) == SETTINGS_OK;
         if (level) *d->loglevel = level->value;
         if (level) d->log->level = (enum log_level)level->value;
+        if (slice_is(name, "sentinel-user") || slice_is(name, "sentinel-pass")) peers_login_again(d->peers);
         if (ok) continue;
         resp_errorf(call->reply, "ERR Invalid value '%.*s' to SENTINEL CONFIG SET '%.*s'", slice_shown(value),
                     value.ptr, slice_shown(name), name.ptr);

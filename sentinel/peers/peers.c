@@ -76,6 +76,13 @@ static void send_to(struct peers *ps, struct peer *p, struct slice message) {
     caller_ask(&p->caller, words, 5, answered, p);
 }
 
+void peers_login_again(struct peers *ps) {
+    LIST_FOR(at, next, &ps->all) {
+        struct peer *p = LIST_OWNER(at, struct peer, link);
+        caller_close(&p->caller);
+    }
+}
+
 void peers_send(struct peers *ps, const char *id, struct slice message) {
     struct peer *p = peers_find(ps, slice_of(id));
     if (p) send_to(ps, p, message);
