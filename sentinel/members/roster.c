@@ -4,6 +4,7 @@
 
 #define LEAVES_US    3000000 /* so long a successor is looked for */
 #define LONG_TURN_MS 100
+#define SEEN_EVERY   5 /* beats of a replica: it only needs to know that it is watched, and sends cost most */
 #define GONE_US      60000000 /* after which a server that never became a member is not tried any more */
 
 /* --- who is there --- */
@@ -207,6 +208,7 @@ static void beats(struct server *s) {
     struct member_sight sight = sight_of(s);
     struct controller_answer answer = {.kind = ANSWER_SEEN};
     if (server_is_member(s)) answer = controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
+    if (sight.is_replica && s->beat.seq % SEEN_EVERY != 1) return;
     bool renewed = answer.kind == ANSWER_RENEWED;
     server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_REFUSED ? answer.number : s->beat.seq,
                        renewed ? answer.number : 0);

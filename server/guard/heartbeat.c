@@ -2,7 +2,7 @@
  *
  * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run>`. Answers name it by
  * its number: RENEWED <seq> <configuration>, SEEN <seq>, REFUSED <epoch>. Of the last 32 it is known when
- * they were sent. */
+ * they were sent. A primary gets an answer to each, a replica to some. */
 #include "server/guard/heartbeat.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -30,6 +30,7 @@ struct sentinel {
     uint64_t seq;
     int64_t sent_us[BEATS_KEPT];
     int64_t heard_us;   /* when it last said anything */
+    int64_t owed_us;    /* when the oldest beat of a primary left that it has not answered; 0: none did */
     int64_t renewed_us; /* when the question was asked that it answered last by RENEWED */
     struct resp_parser parser;
     struct resp_arena arena;
@@ -101,13 +102,17 @@ static void say(struct sentinel *s, const char *const *words, int count) {
 /* A primary that hears no sentinel is soon none any more: where it is heard all the same, beats would keep it
  * in its place. */
 static bool is_unheard(const struct sentinel *s, int64_t now_us) {
-    return now_us - s->heard_us > LEASE_US && now_us - s->sent_us[s->seq % BEATS_KEPT] < UNHEARD_US;
+    return s->owed_us && now_us - s->owed_us >= LEASE_US - BEAT_US &&
+           now_us - s->sent_us[s->seq % BEATS_KEPT] < UNHEARD_US;
 }
 
 /* One that does not read gets no more until it does. */
 static void beat(struct sentinel *s, int64_t now_us) {
     const struct heartbeat_board *b = &s->heartbeat->board;
+    bool leads = BOARD_GET(b->leads);
+    if (!leads) s->owed_us = 0;
     if (io_stream_closing(&s->stream) || io_stream_sending(&s->stream) || is_unheard(s, now_us)) return;
+    if (leads && s->owed_us == 0) s->owed_us = now_us;
     char seq[24], epoch[24], version[24], offset[24], turn_ms[24];
     int64_t since_us = BOARD_GET(b->turn_since_us);
     enum guard_state state = (enum guard_state)BOARD_GET(b->state);
@@ -120,7 +125,7 @@ static void beat(struct sentinel *s, int64_t now_us) {
              since_us && now_us > since_us ? (long long)(now_us - since_us) / 1000 : 0);
     const char *const words[] = {"BEAT",
                                  seq,
-                                 BOARD_GET(b->leads) ? "primary" : "replica",
+                                 leads ? "primary" : "replica",
                                  epoch,
                                  version,
                                  offset,
@@ -189,6 +194,7 @@ static void on_recv(struct io_stream *stream, struct io_buf buf) {
     buf_append(&s->input, buf.bytes, buf.len);
     io_buf_return(stream->io, buf);
     s->heard_us = io_elapsed_us(stream->io);
+    s->owed_us = 0;
     BOARD_PUT(s->heartbeat->board.heard_us, s->heard_us);
     size_t at = 0;
     bool ok = true;
