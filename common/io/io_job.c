@@ -12,8 +12,10 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io_int.h"
+#include <sys/resource.h>
 
 #define THREADS_PER_LANE_MAX 16
+#define KEYS_NICER_BY        10
 
 struct helper {
     struct io_lane_state *lane;
@@ -93,11 +95,18 @@ static struct io_job *wait_for_job(struct helper *h) {
     return job;
 }
 
+/* Where cores are short, those who are connected go before those who want to be. On Linux a priority is the
+ * calling thread's alone. */
+static void give_way(void) {
+    (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + KEYS_NICER_BY);
+}
+
 static void *help(void *helper) {
     struct helper *h = helper;
     struct io_lane_state *lane = h->lane;
     /* A thread that only ever frees gets no cache from jemalloc: each free would lock what the loop needs. */
     mem_free(mem_alloc(1));
+    if (lane == &lane->io->lanes[IO_LANE_KEYS]) give_way();
     pthread_mutex_lock(&lane->lock);
     struct io_job *job = take_job(h);
     for (;;) {
