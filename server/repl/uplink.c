@@ -573,12 +573,18 @@ static bool comes_empty(const struct uplink *u) {
 }
 
 static void refuse_emptiness(struct uplink *u) {
+    struct buf orders = {0};
+    if (repl_terms_exist(u->parts.terms))
+        buf_append_str(&orders, "'torc-ctl remove' sets it free with its data; 'torc-ctl add' then");
+    else
+        buf_printf(&orders, "REPLICAOF NO ONE makes it the primary; REPLICAOF %s %d", u->host, u->port);
     log_warning(
         u->parts.log,
         "The master %s:%d has no data, and a history that this replica never followed: it may have lost "
-        "its files. This replica KEEPS its %zu keys and waits for an order. REPLICAOF NO ONE makes it the "
-        "primary; REPLICAOF %s %d makes it follow, and empties it",
-        u->host, u->port, keyspace_count(u->parts.keyspace), u->host, u->port);
+        "its files. This replica KEEPS its %zu keys and waits for an order. %s makes it follow, and empties "
+        "it",
+        u->host, u->port, keyspace_count(u->parts.keyspace), buf_cstr(&orders));
+    buf_deinit(&orders);
     cut_off(u);
     set_state(u, UPLINK_REFUSED);
 }
