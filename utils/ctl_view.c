@@ -71,6 +71,12 @@ static void look_at_primary(struct view *v, const struct record_group *g, struct
                 "%s gets a primary when %u of its replicas are there with all their data. If that cannot be: "
                 "'torc-ctl failover %s --force', which may lose writes.",
                 g->name, record_refusals(g), g->name);
+    else if (down || fenced)
+        problem(
+            v,
+            "A server of %s that has lost its data takes its place only when all others are back. If they "
+            "are gone for good: 'torc-ctl failover %s --force'.",
+            g->name, g->name);
 }
 
 static bool look_at_group(struct view *v, struct ctl_link *l, const struct record_group *g,

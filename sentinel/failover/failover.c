@@ -148,18 +148,25 @@ static bool is_enough(const struct failover *f) {
     return rule_enough_told(count, f->refusals);
 }
 
-/* Until when others are waited for, who may have more than `chosen`. */
+/* It lost its data, or never got this group's. The stream of a real Redis tells no epoch. */
+static bool has_nothing(const struct failover *f, const struct member_data *data) {
+    return data->whole != DATA_ALL && data->epoch == 0 && !is_real_redis(&f->members[f->primary]);
+}
+
+/* Until when others are waited for, who may have more than `chosen`. They will lose that to it. */
 static int64_t patience_us(const struct failover *f, const struct failover_member *chosen,
                            const struct member_data *data) {
-    bool missing = false;
+    bool missing = false, forced = f->kind == FAILOVER_FORCED, empty = !forced && has_nothing(f, data);
     struct member_data ignored;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        if ((!is_primary(f, m) || m->state == MEMBER_FENCED) && !told(m, &ignored)) missing = true;
+        bool may_tell =
+            !is_primary(f, m) || m->state == MEMBER_FENCED || (empty && m->state == MEMBER_SILENT);
+        if (may_tell && !told(m, &ignored)) missing = true;
     }
     if (!missing) return f->phase_us;
-    if (!is_primary(f, chosen) || data->whole == DATA_ALL || f->kind == FAILOVER_FORCED)
-        return f->phase_us + PATIENCE_US;
+    if (empty) return INT64_MAX;
+    if (!is_primary(f, chosen) || data->whole == DATA_ALL || forced) return f->phase_us + PATIENCE_US;
     /* It came back without what its epoch brought: replicas must not lose theirs to it. */
     return data->epoch < f->promotion.epoch ? INT64_MAX : f->phase_us + LONE_US;
 }
@@ -269,7 +276,10 @@ static int64_t refuse(struct failover *f, int64_t now_us) {
 static int64_t detach(struct failover *f, int64_t now_us) {
     struct member_data data;
     const struct failover_member *chosen = best(f, &data);
-    if (chosen == NULL || !is_enough(f)) return INT64_MAX;
+    if (chosen == NULL || !is_enough(f)) {
+        f->phase_us = now_us; /* after an outage all come back together: patience begins with the first */
+        return INT64_MAX;
+    }
     int64_t until_us = patience_us(f, chosen, &data);
     if (now_us >= until_us) propose(f, chosen, data.run, now_us);
     return until_us;

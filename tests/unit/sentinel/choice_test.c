@@ -1,4 +1,5 @@
-/* Which replica succeeds a primary of real Redis, of which nothing is known but what it said last. */
+/* Which replica succeeds a primary where no write had to be on a replica, and how long others are waited for.
+ */
 #include "sentinel/failover/failover.h"
 #include "sentinel/record/changes.h"
 #include "tests/unit/support/test.h"
@@ -20,7 +21,14 @@ static void make(struct record *r) {
     }
 }
 
-/* The member that is proposed; MEMBERS: nobody. */
+/* MEMBERS: nobody. */
+static unsigned proposed(const struct failover *f, const struct record_group *g) {
+    const struct record_member *chosen = record_member(g, slice_of(failover_successor(f)));
+    return chosen ? (unsigned)(chosen - g->members) : MEMBERS;
+}
+
+/* --- servers of real Redis, of which nothing is known but what they said last --- */
+
 static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsigned priority_behind) {
     const struct member_sight sights[MEMBERS] = {
         [PRIMARY] = {.state = kind == FAILOVER_PLANNED ? MEMBER_FREE : MEMBER_SILENT, .run = "primary"},
@@ -32,8 +40,7 @@ static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsi
     const struct record_group *g = &r.groups[0];
     struct failover *f = failover_create(kind, &r, g, sights, NULL, 0, 1);
     failover_sentinel_refused(f, r.sentinels[0].id, g->epoch + 1, 0, 1);
-    const struct record_member *chosen = record_member(g, slice_of(failover_successor(f)));
-    unsigned member = chosen ? (unsigned)(chosen - g->members) : MEMBERS;
+    unsigned member = proposed(f, g);
     failover_destroy(&f);
     record_deinit(&r);
     return member;
@@ -56,11 +63,100 @@ static void priority_0_never_leads(void **state) {
     assert_int_equal(successor(FAILOVER_PLANNED, 0, 0), MEMBERS);
 }
 
+/* --- servers of Torc that were all dead, and come back --- */
+
+#define MINUTE_US 60000000
+
+struct outage {
+    struct record record;
+    struct failover *failover;
+    int64_t now_us;
+};
+
+static void pass(struct outage *o, int64_t us) {
+    for (int64_t end_us = o->now_us + us; o->now_us < end_us;)
+        failover_tick(o->failover, o->now_us += 10000);
+}
+
+/* The replicas died in the middle of a failover, a minute ago. */
+static void outage_init(struct outage *o, enum failover_kind kind) {
+    const struct member_sight dead = {.state = MEMBER_SILENT, .guarded = true, .run = "dead", .version = 9};
+    const struct member_sight sights[MEMBERS] = {dead, dead, dead};
+    *o = (struct outage){.now_us = 1};
+    make(&o->record);
+    const struct record_group *g = &o->record.groups[0];
+    o->failover = failover_create(kind, &o->record, g, sights, NULL, 0, o->now_us);
+    failover_sentinel_refused(o->failover, o->record.sentinels[0].id, 2, 0, o->now_us);
+    for (unsigned i = AHEAD; i < MEMBERS; i++)
+        failover_member_refused(o->failover, g->members[i].id, 2, 0, o->now_us);
+    pass(o, MINUTE_US);
+}
+
+/* Returns who was proposed. */
+static unsigned outage_end(struct outage *o) {
+    unsigned member = proposed(o->failover, &o->record.groups[0]);
+    failover_destroy(&o->failover);
+    record_deinit(&o->record);
+    return member;
+}
+
+/* Without an offset it has lost its files. */
+static void come_back(struct outage *o, unsigned member, uint64_t offset) {
+    const char *id = o->record.groups[0].members[member].id;
+    struct member_sight sight = {.state = MEMBER_FENCED, .guarded = true, .run = "back", .priority = 100};
+    struct member_data data = {
+        .run = "back", .epoch = offset > 0, .offset = offset, .whole = DATA_PERHAPS_ALL};
+    failover_member_seen(o->failover, id, &sight, o->now_us);
+    failover_member_refused(o->failover, id, 2, 0, o->now_us);
+    failover_member_detached(o->failover, id, &data, o->now_us);
+}
+
+static void the_first_that_is_back_waits_a_moment_for_the_others(void **state) {
+    struct outage o;
+    outage_init(&o, FAILOVER_DEATH);
+    come_back(&o, BEHIND, 100);
+    pass(&o, 50000);
+    come_back(&o, AHEAD, 200);
+    assert_int_equal(outage_end(&o), AHEAD);
+
+    outage_init(&o, FAILOVER_DEATH);
+    come_back(&o, BEHIND, 100);
+    pass(&o, 300000);
+    assert_int_equal(outage_end(&o), BEHIND);
+}
+
+static void an_empty_one_waits_for_all(void **state) {
+    struct outage o;
+    outage_init(&o, FAILOVER_DEATH);
+    come_back(&o, BEHIND, 0);
+    pass(&o, MINUTE_US);
+    come_back(&o, AHEAD, 0);
+    pass(&o, MINUTE_US);
+    come_back(&o, PRIMARY, 200);
+    assert_int_equal(outage_end(&o), PRIMARY);
+}
+
+static void an_empty_one_leads_if_all_are_empty_or_by_force(void **state) {
+    struct outage o;
+    outage_init(&o, FAILOVER_DEATH);
+    for (unsigned i = MEMBERS; i-- > 0;)
+        come_back(&o, i, 0);
+    assert_int_not_equal(outage_end(&o), MEMBERS);
+
+    outage_init(&o, FAILOVER_FORCED);
+    come_back(&o, BEHIND, 0);
+    pass(&o, 300000);
+    assert_int_equal(outage_end(&o), BEHIND);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(after_a_death_the_most_data_wins),
         cmocka_unit_test(in_a_hand_over_the_priority_wins),
         cmocka_unit_test(priority_0_never_leads),
+        cmocka_unit_test(the_first_that_is_back_waits_a_moment_for_the_others),
+        cmocka_unit_test(an_empty_one_waits_for_all),
+        cmocka_unit_test(an_empty_one_leads_if_all_are_empty_or_by_force),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
