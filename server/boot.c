@@ -546,6 +546,7 @@ static int64_t patience_us(const struct server *s) {
 static bool wind_down(struct server *s) {
     if (!s->closing) {
         net_stop_listening(s->net); /* before any client hears of the end */
+        guard_keep_role(&s->guard);
         scripts_abandon(&s->scripts);
         ahead_deinit(&s->ahead, &s->account);
         supervisor_stopping(&s->supervisor);

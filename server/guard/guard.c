@@ -207,6 +207,10 @@ void guard_ready(struct guard *g) {
     keeper_write(&g->keeper);     /* then it takes its role */
 }
 
+void guard_keep_role(struct guard *g) {
+    g->ends = true;
+}
+
 void guard_farewell(struct guard *g) {
     if (g->state == GUARD_FREE || !g->whole) return;
     g->keeper.next.clean = true;

@@ -61,9 +61,10 @@ struct guard {
     bool whole;                       /* it has all that it ever acknowledged */
     bool joined;                      /* it has had all that its primary had … */
     uint64_t joined_epoch;            /* … of this epoch */
-    bool asleep;                      /* while the files are loaded it takes no role */
-    int acks;                         /* that clients wait for since the last record */
-    bool postponed;                   /* a script is running: it becomes what it is to be when that ends */
+    bool ends;        /* the server does: what reaches the disk now counts from the next start on */
+    bool asleep;      /* while the files are loaded it takes no role */
+    int acks;         /* that clients wait for since the last record */
+    bool postponed;   /* a script is running: it becomes what it is to be when that ends */
     int64_t tried_us; /* when it last wrote by itself: a disk that refuses is not asked in each turn */
     struct exec_gate gate;
     struct exec_hold hold;
@@ -105,6 +106,8 @@ const char *guard_ask_to_leave(void *guard, const char *host, int port);
 const char *guard_ask_to_stay(void *guard);
 /* It leads, and sentinels watch it. */
 bool guard_can_leave(const struct guard *g);
+/* The server begins to end: it takes no other role any more. */
+void guard_keep_role(struct guard *g);
 /* The files of this server are complete, and it ends. */
 void guard_farewell(struct guard *g);
 /* False while the disk has something of it. */

@@ -158,7 +158,7 @@ void guard_act(struct guard *g) {
     struct slice text = buf_slice(&g->keeper.now.record);
     bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
     g->postponed = exec_is_aside(g->parts.exec);
-    if (g->postponed || g->asleep) return;
+    if (g->postponed || g->asleep || g->ends) return;
     struct record_group was = g->group ? *g->group : (struct record_group){0};
     if (fresh) {
         struct buf error = {0};

@@ -114,6 +114,13 @@ static void begin(struct world *w) {
     mem_account_enter(w->outside);
 }
 
+static void shut_down(struct world *w) {
+    sim_set_turn(w->server->io, NULL, NULL);
+    system_shutdown(&w->server->system, NULL, SHUTDOWN_NOSAVE | SHUTDOWN_NOW | SHUTDOWN_FORCE);
+    while (server_turn(w->server))
+        sim_step(w->sim);
+}
+
 static void end(struct world *w, struct talk **talks, int count) {
     for (int i = 0; i < count; i++) {
         io_stream_close(&talks[i]->stream);
@@ -122,10 +129,7 @@ static void end(struct world *w, struct talk **talks, int count) {
         buf_deinit(&talks[i]->in);
         buf_deinit(&talks[i]->out);
     }
-    sim_set_turn(w->server->io, NULL, NULL);
-    system_shutdown(&w->server->system, NULL, SHUTDOWN_NOSAVE | SHUTDOWN_NOW | SHUTDOWN_FORCE);
-    while (server_turn(w->server))
-        sim_step(w->sim);
+    if (!w->server->closing) shut_down(w);
     server_destroy(&w->server);
     io_destroy(&w->io);
     sim_destroy(&w->sim);
@@ -158,7 +162,25 @@ static void a_lease_runs_on_the_clock_of_the_world(void **state) {
     end(&w, (struct talk *[]){&sentinel, &orders, &client}, 3);
 }
 
+static void a_replica_that_ends_while_its_promotion_is_written_does_not_lead(void **state) {
+    struct world w;
+    struct talk orders = {0};
+    begin(&w);
+    reach(&w, &orders);
+    say(&orders, "REPLICAOF 127.0.0.1 2\r\n");
+    run(&w, 10000);
+    adopt(&orders);
+    while (!w.server->guard.keeper.busy)
+        sim_step(w.sim);
+    shut_down(&w);
+    assert_string_equal(w.server->guard.keeper.now.member, MEMBER);
+    assert_int_not_equal(w.server->guard.state, GUARD_LEADING);
+    end(&w, (struct talk *[]){&orders}, 1);
+}
+
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_lease_runs_on_the_clock_of_the_world)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_lease_runs_on_the_clock_of_the_world),
+        cmocka_unit_test(a_replica_that_ends_while_its_promotion_is_written_does_not_lead)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
