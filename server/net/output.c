@@ -315,21 +315,22 @@ static bool goes_into_last(struct client *c, const struct resp_chunk *chain, uin
     return true;
 }
 
-/* What a replica gets are loans, and behind each the writer has a chunk for what might follow. */
-static void drop_rooms(struct resp_chunk *chain, struct resp_chunk **last, size_t *memory,
+/* What a replica gets are loans, one for each turn since it was last sent something, and behind each the
+ * writer has an empty chunk for what might follow. */
+static void join_loans(struct resp_chunk *chain, struct resp_chunk **last, size_t *memory,
                        struct resp_pool *pool) {
     struct resp_chunk *at = chain;
     if (likely(chain->cap != 0)) return;
     while (at->next) {
-        struct resp_chunk *room = at->next;
-        if (room->len) {
-            at = room;
+        struct resp_chunk *next = at->next;
+        if (next->len && !resp_loan_extend(at, next)) {
+            at = next;
             continue;
         }
-        at->next = room->next;
-        room->next = NULL;
-        *memory -= resp_chunk_memory(room);
-        resp_chunks_return(pool, room);
+        at->next = next->next;
+        next->next = NULL;
+        *memory -= resp_chunk_memory(next) - next->len; /* its bytes stay */
+        resp_chunks_return(pool, next);
     }
     *last = at;
 }
@@ -355,7 +356,7 @@ static void collect(struct client *c) {
         resp_chunks_return(pool, chain);
         return;
     }
-    drop_rooms(chain, &last, &memory, pool);
+    join_loans(chain, &last, &memory, pool);
     c->out_bytes += bytes;
     uint64_t position = needed_position(c);
     bool pledged = unlikely(c->session.pledge != NULL) && waits_for_pledge(c);
