@@ -9,6 +9,9 @@
 #include "common/io/io_stream.h"
 #include <stdio.h>
 
+#define FRAME_MIN                                                                                            \
+    (32 * 1024) /* of the stream, unless all before it has left: its head takes a chunk of output */
+
 /* --- replies that nobody may see --- */
 
 static bool any_replica(void *owner) {
@@ -112,6 +115,7 @@ static void hand_out(struct replicas *r, struct replica *replica) {
     if (replica->sent == end) return;
     if (replica->state == REPLICA_SYNCING && replica->knows_frames) {
         char head[32];
+        if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return;
         int len = snprintf(head, sizeof(head), "L%llu\r\n", (unsigned long long)(end - replica->sent));
         resp_raw(w, head, (size_t)len);
     } else if (replica->state != REPLICA_ONLINE) {

@@ -66,6 +66,20 @@ start_server $options {
             assert_lessthan $grown 4000000
         }
 
+        test "Nor does it when requests keep coming, so that several turns are sent together" {
+            pause_process [srv 0 pid]
+            $primary set large [string repeat x 20000000]
+            set writer [redis_deferring_client -1]
+            for {set i 0} {$i < 50000} {incr i} { $writer incr count }
+            for {set i 0} {$i < 50000} {incr i} { $writer read }
+            $writer close
+            regexp {oll=(\d+)} [$primary client list type replica] - pieces
+            resume_process [srv 0 pid]
+            $primary del large
+            wait_for_ofs_sync $primary $replica
+            assert_lessthan $pieces 1000
+        }
+
         test "Transactions arrive whole" {
             $primary multi
             $primary set t1 x
@@ -166,4 +180,26 @@ start_server {overrides {repl-backlog-size 16384 repl-diskless-sync-delay 0} tag
         close_replication_stream $stream
         s evicted_keys
     } {0}
+}
+
+start_server [list tags {repl torc external:skip} overrides {save "" repl-diskless-sync-delay 0}] {
+    start_server {overrides {save ""}} {
+        test "The stream beside a copy that is not read takes hardly more than its bytes" {
+            set primary [srv -1 client]
+            $primary debug populate 1000
+            $primary config set rdb-key-save-delay 1000000
+            r replicaof 127.0.0.1 [srv -1 port]
+            wait_for_condition 100 50 {[s master_sync_in_progress]} else { fail "no copy begins" }
+            pause_process [srv 0 pid]
+            $primary set large [string repeat x 20000000] ;# more than sockets hold
+            set before [status $primary used_memory]
+            for {set i 0} {$i < 20000} {incr i} { $primary incr count }
+            set grown [expr {[status $primary used_memory] - $before}]
+            resume_process [srv 0 pid]
+            $primary config set rdb-key-save-delay 0
+            wait_for_ofs_sync $primary [srv 0 client]
+            assert_equal {20000 1} [list [r get count] [status $primary sync_full]]
+            assert_lessthan $grown 4000000
+        }
+    }
 }
