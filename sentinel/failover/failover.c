@@ -148,9 +148,13 @@ static bool is_enough(const struct failover *f) {
     return rule_enough_told(count, f->refusals);
 }
 
-/* It lost its data, or never got this group's. The stream of a real Redis tells no epoch. */
+/* It lost its data, or never got this group's. A stream tells no epoch where it is a real Redis's, or from
+ * before the sentinels came: then it may also be that nothing was ever written. */
 static bool has_nothing(const struct failover *f, const struct member_data *data) {
-    return data->whole != DATA_ALL && data->epoch == 0 && !is_real_redis(&f->members[f->primary]);
+    const struct failover_member *p = &f->members[f->primary];
+    if (data->whole == DATA_ALL || data->epoch || is_real_redis(p)) return false;
+    bool died_unwritten = p->state == MEMBER_SILENT && p->run[0] && p->offset == 0;
+    return f->promotion.epoch > 1 || (data->offset == 0 && !died_unwritten);
 }
 
 /* Until when others are waited for, who may have more than `chosen`. They will lose that to it. */

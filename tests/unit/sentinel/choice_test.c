@@ -80,7 +80,7 @@ static void pass(struct outage *o, int64_t us) {
 
 /* The replicas died in the middle of a failover, a minute ago. */
 static void outage_init(struct outage *o, enum failover_kind kind) {
-    const struct member_sight dead = {.state = MEMBER_SILENT, .guarded = true, .run = "dead", .version = 9};
+    const struct member_sight dead = {.state = MEMBER_SILENT, .guarded = true, .run = "dead", .offset = 200};
     const struct member_sight sights[MEMBERS] = {dead, dead, dead};
     *o = (struct outage){.now_us = 1};
     make(&o->record);
@@ -100,12 +100,10 @@ static unsigned outage_end(struct outage *o) {
     return member;
 }
 
-/* Without an offset it has lost its files. */
-static void come_back(struct outage *o, unsigned member, uint64_t offset) {
+static void come_back(struct outage *o, unsigned member, uint64_t epoch, uint64_t offset) {
     const char *id = o->record.groups[0].members[member].id;
     struct member_sight sight = {.state = MEMBER_FENCED, .guarded = true, .run = "back", .priority = 100};
-    struct member_data data = {
-        .run = "back", .epoch = offset > 0, .offset = offset, .whole = DATA_PERHAPS_ALL};
+    struct member_data data = {.run = "back", .epoch = epoch, .offset = offset, .whole = DATA_PERHAPS_ALL};
     failover_member_seen(o->failover, id, &sight, o->now_us);
     failover_member_refused(o->failover, id, 2, 0, o->now_us);
     failover_member_detached(o->failover, id, &data, o->now_us);
@@ -114,13 +112,13 @@ static void come_back(struct outage *o, unsigned member, uint64_t offset) {
 static void the_first_that_is_back_waits_a_moment_for_the_others(void **state) {
     struct outage o;
     outage_init(&o, FAILOVER_DEATH);
-    come_back(&o, BEHIND, 100);
+    come_back(&o, BEHIND, 1, 100);
     pass(&o, 50000);
-    come_back(&o, AHEAD, 200);
+    come_back(&o, AHEAD, 1, 200);
     assert_int_equal(outage_end(&o), AHEAD);
 
     outage_init(&o, FAILOVER_DEATH);
-    come_back(&o, BEHIND, 100);
+    come_back(&o, BEHIND, 1, 100);
     pass(&o, 300000);
     assert_int_equal(outage_end(&o), BEHIND);
 }
@@ -128,11 +126,11 @@ static void the_first_that_is_back_waits_a_moment_for_the_others(void **state) {
 static void an_empty_one_waits_for_all(void **state) {
     struct outage o;
     outage_init(&o, FAILOVER_DEATH);
-    come_back(&o, BEHIND, 0);
+    come_back(&o, BEHIND, 0, 0);
     pass(&o, MINUTE_US);
-    come_back(&o, AHEAD, 0);
+    come_back(&o, AHEAD, 0, 0);
     pass(&o, MINUTE_US);
-    come_back(&o, PRIMARY, 200);
+    come_back(&o, PRIMARY, 1, 200);
     assert_int_equal(outage_end(&o), PRIMARY);
 }
 
@@ -140,13 +138,21 @@ static void an_empty_one_leads_if_all_are_empty_or_by_force(void **state) {
     struct outage o;
     outage_init(&o, FAILOVER_DEATH);
     for (unsigned i = MEMBERS; i-- > 0;)
-        come_back(&o, i, 0);
+        come_back(&o, i, 0, 0);
     assert_int_not_equal(outage_end(&o), MEMBERS);
 
     outage_init(&o, FAILOVER_FORCED);
-    come_back(&o, BEHIND, 0);
+    come_back(&o, BEHIND, 0, 0);
     pass(&o, 300000);
     assert_int_equal(outage_end(&o), BEHIND);
+}
+
+static void data_from_before_the_first_epoch_counts(void **state) {
+    struct outage o;
+    outage_init(&o, FAILOVER_DEATH);
+    come_back(&o, BEHIND, 0, 100);
+    come_back(&o, AHEAD, 0, 150);
+    assert_int_equal(outage_end(&o), AHEAD);
 }
 
 int main(void) {
@@ -157,6 +163,7 @@ int main(void) {
         cmocka_unit_test(the_first_that_is_back_waits_a_moment_for_the_others),
         cmocka_unit_test(an_empty_one_waits_for_all),
         cmocka_unit_test(an_empty_one_leads_if_all_are_empty_or_by_force),
+        cmocka_unit_test(data_from_before_the_first_epoch_counts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
