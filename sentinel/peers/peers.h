@@ -67,6 +67,6 @@ void peers_send(struct peers *ps, const char *id, struct slice message);
 /* To whoever is there. */
 void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct slice message);
 void peers_login_again(struct peers *ps); /* the settings have another user or password */
-void peers_tend(struct peers *ps); /* ten times a second */
+void peers_tend(struct peers *ps);        /* ten times a second */
 
 #endif
