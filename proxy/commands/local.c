@@ -212,7 +212,7 @@ static const struct local_entry {
     {CMD_CLIENT_GETNAME, 0, local_client_getname},
     {CMD_CLIENT_SETNAME, 0, local_client_setname},
     {CMD_CLIENT_SETINFO, 0, local_client_setinfo},
-    {CMD_TIME, 0, local_time},
+    {CMD_TIME, WAITS, local_time},
     {CMD_COMMAND, 0, local_command},
     {CMD_COMMAND_COUNT, 0, local_command_count},
     {CMD_COMMAND_INFO, 0, local_command_info},

@@ -191,6 +191,14 @@ def debug_goes_where_it_belongs(world):
 
 
 @test
+def time_in_a_pipeline_is_read_after_what_is_before_it(world):
+    pipeline = world.client().pipeline(transaction=False)
+    before, _, after = pipeline.time().execute_command("DEBUG", "SLEEP", 0.05).time().execute()
+    slept_us = (after[0] - before[0]) * 1000000 + after[1] - before[1]
+    assert slept_us >= 50000, slept_us
+
+
+@test
 def wait_tells_of_the_shards_that_were_written_to(world):
     """Two shards of Redis: one with two replicas, the other with one."""
     folder = tempfile.mkdtemp(prefix="torc-proxy-test.")
