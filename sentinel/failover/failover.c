@@ -30,6 +30,8 @@ static bool has_stopped(const struct failover *f) {
 static void see(struct failover_member *m, const struct member_sight *s) {
     if (m->told && s->state != MEMBER_SILENT && strcmp(m->data.run, s->run) != 0)
         m->told = false; /* it may have less */
+    if (!m->told && s->state != MEMBER_SILENT && strcmp(m->run, s->run) != 0)
+        m->refused = false; /* without its disk it tells nothing before it has refused again */
     memcpy(m->run, s->run, sizeof(m->run));
     m->state = s->state;
     m->guarded = s->guarded;

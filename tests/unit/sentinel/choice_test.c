@@ -155,6 +155,21 @@ static void data_from_before_the_first_epoch_counts(void **state) {
     assert_int_equal(outage_end(&o), AHEAD);
 }
 
+static void who_comes_back_is_asked_to_refuse_again(void **state) {
+    struct outage o;
+    struct failover_out out;
+    outage_init(&o, FAILOVER_DEATH);
+    const char *id = o.record.groups[0].members[AHEAD].id;
+    struct member_sight wiped = {.state = MEMBER_FREE, .guarded = true, .run = "wiped"};
+    failover_member_seen(o.failover, id, &wiped, o.now_us);
+    pass(&o, 200000);
+    do
+        assert_true(failover_next(o.failover, &out));
+    while (strcmp(out.to, id) != 0);
+    assert_int_equal(out.kind, FAILOVER_OUT_REFUSE);
+    outage_end(&o);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(after_a_death_the_most_data_wins),
@@ -164,6 +179,7 @@ int main(void) {
         cmocka_unit_test(an_empty_one_waits_for_all),
         cmocka_unit_test(an_empty_one_leads_if_all_are_empty_or_by_force),
         cmocka_unit_test(data_from_before_the_first_epoch_counts),
+        cmocka_unit_test(who_comes_back_is_asked_to_refuse_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
