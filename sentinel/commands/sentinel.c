@@ -97,7 +97,7 @@ static void cmd_monitor(struct call *call) {
     if (known && known->recorded) { /* another sentinel was told first */
         known->recorded = false;
         known->quorum = quorum > 0 && quorum < INT32_MAX ? (int)quorum : known->quorum;
-        shared_set(d->roster, known);
+        shared_set(d->roster, known, SLICE("quorum"));
         save_and_reply(call);
     } else {
         struct group_settings *g =
@@ -153,7 +153,6 @@ static void cmd_set(struct call *call) {
     struct group_settings *g = group_of(call);
     struct conf_error err;
     int used = 0;
-    bool shared = false;
     if (g == NULL) return;
     for (int i = 3; i < call->argc; i += 1 + used) {
         struct slice option = call->argv[i], value = i + 1 < call->argc ? call->argv[i + 1] : SLICE("");
@@ -178,13 +177,12 @@ static void cmd_set(struct call *call) {
             return;
         default: break;
         }
-        shared |= shared_is(option);
+        shared_set(d->roster, g, option);
         if (slice_is(option, "auth-pass") || slice_is(option, "auth-user")) roster_login_again(d->roster, g);
         if (slice_is(option, "auth-pass")) value = SLICE("******");
         event_say(d->events, LOG_LEVEL_WARNING, "+set", g->name, "master %s %s %u %.*s %.*s", g->name,
                   g->host, g->port, slice_shown(option), option.ptr, slice_shown(value), value.ptr);
     }
-    if (shared) shared_set(d->roster, g);
     save_and_reply(call);
 }
 

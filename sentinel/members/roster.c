@@ -228,7 +228,7 @@ static struct group_settings *settings_of(struct roster *r, const struct record_
     if (known == NULL)
         log_warning(r->watch.log, "The group %s cannot be watched: %s", g->name, err.text);
     else
-        known->recorded = true, known->unshared = false;
+        known->recorded = true, known->unshared = 0;
     return known;
 }
 

@@ -21,12 +21,6 @@ static const struct shared {
 };
 #define OPTIONS (sizeof(options) / sizeof(options[0]))
 
-bool shared_is(struct slice option) {
-    for (unsigned i = 0; i < OPTIONS; i++)
-        if (slice_is(option, options[i].name)) return true;
-    return false;
-}
-
 static int64_t get(const struct group_settings *g, const struct shared *o) {
     const char *field = (const char *)g + o->offset;
     return o->wide ? *(const int64_t *)field : *(const int *)field;
@@ -40,11 +34,28 @@ static void put(struct group_settings *g, const struct shared *o, int64_t value)
         *(int *)field = (int)value;
 }
 
+static bool has(unsigned bits, unsigned option) {
+    return bits >> option & 1;
+}
+
+/* True: one of them is another now. What was said here and is still on its way stays. */
+static bool take(struct group_settings *g, const struct record_group *recorded) {
+    bool changed = false;
+    for (unsigned i = 0; i < OPTIONS; i++) {
+        if (has(g->unshared, i)) continue;
+        int64_t value = record_setting_number(recorded, options[i].name, options[i].otherwise);
+        changed |= value != get(g, &options[i]);
+        put(g, &options[i], value);
+    }
+    return changed;
+}
+
 /* --- to the record --- */
 
 struct change {
     struct roster *roster;
     char group[GROUP_NAME_MAX + 1];
+    unsigned which; /* bits of options; the others may be changed at another sentinel meanwhile */
     int64_t values[OPTIONS];
     bool is_there; /* the record says the same already */
 };
@@ -52,55 +63,61 @@ struct change {
 static bool apply(void *arg, struct record *r, struct buf *why) {
     struct change *change = arg;
     const struct record_group *g = record_group(r, slice_of(change->group));
-    bool ok = true;
     change->is_there = g != NULL;
-    for (unsigned i = 0; g && i < OPTIONS; i++)
-        if (record_setting_number(g, options[i].name, options[i].otherwise) != change->values[i])
-            change->is_there = false;
-    if (change->is_there) return false;
-    for (unsigned i = 0; ok && i < OPTIONS; i++) {
+    for (unsigned i = 0; g && i < OPTIONS; i++) {
+        const struct shared *o = &options[i];
+        int64_t value = change->values[i];
+        if (!has(change->which, i) || record_setting_number(g, o->name, o->otherwise) == value) continue;
         char text[24];
-        text[num_format_int64(text, change->values[i])] = '\0';
-        ok = record_set(r, change->group, options[i].name,
-                        change->values[i] == options[i].otherwise ? NULL : text, why);
+        text[num_format_int64(text, value)] = '\0';
+        change->is_there = false;
+        if (!record_set(r, change->group, o->name, value == o->otherwise ? NULL : text, why)) return false;
     }
-    return ok;
+    return g && !change->is_there;
 }
 
+/* What did not get there is tried again with the next record. */
 static void applied(void *arg, const char *why_not) {
     struct change *change = arg;
-    struct group_settings *g = settings_find(change->roster->settings, slice_of(change->group));
-    if (g && why_not && !change->is_there) g->unshared = true; /* with the next record, or the next second */
+    const struct roster *r = change->roster;
+    struct group_settings *g = settings_find(r->settings, slice_of(change->group));
+    if (g && g->sharing) g->sharing--;
+    if (g && (why_not == NULL || change->is_there)) {
+        unsigned left = 0;
+        for (unsigned i = 0; i < OPTIONS; i++) {
+            bool arrived = has(change->which, i) && get(g, &options[i]) == change->values[i];
+            if (has(g->unshared, i) && !arrived) left |= 1u << i;
+        }
+        g->unshared = left;
+        const struct record_group *now = record_group(controller_record(r->controller), slice_of(g->name));
+        if (now) take(g, now);
+    }
     mem_free_sized(change, sizeof(*change));
 }
 
 static void share(struct roster *r, struct group_settings *g) {
     struct change *change = mem_zalloc(sizeof(*change));
-    g->unshared = false;
+    g->sharing++;
     change->roster = r;
+    change->which = g->unshared;
     snprintf(change->group, sizeof(change->group), "%s", g->name);
     for (unsigned i = 0; i < OPTIONS; i++)
         change->values[i] = get(g, &options[i]);
     controller_change(r->controller, apply, applied, change, CHANGE_US, watch_now_us(&r->watch));
 }
 
-void shared_set(struct roster *r, struct group_settings *g) {
-    g->unshared = true;
-    if (record_group(controller_record(r->controller), slice_of(g->name))) share(r, g);
+void shared_set(struct roster *r, struct group_settings *g, struct slice option) {
+    for (unsigned i = 0; i < OPTIONS; i++) {
+        if (!slice_is(option, options[i].name)) continue;
+        g->unshared |= 1u << i;
+        if (record_group(controller_record(r->controller), slice_of(g->name))) share(r, g);
+    }
 }
 
 /* --- from the record --- */
 
 bool shared_take(struct roster *r, struct group_settings *g, const struct record_group *recorded) {
-    bool changed = false;
-    if (g->unshared) {
-        share(r, g);
-        return false;
-    }
-    for (unsigned i = 0; i < OPTIONS; i++) {
-        int64_t value = record_setting_number(recorded, options[i].name, options[i].otherwise);
-        changed |= value != get(g, &options[i]);
-        put(g, &options[i], value);
-    }
+    bool changed = take(g, recorded);
+    if (g->unshared && g->sharing == 0) share(r, g);
     return changed;
 }

@@ -6,9 +6,8 @@
 
 #include "sentinel/members/roster.h"
 
-bool shared_is(struct slice option);
-/* Something was set here: the record is to follow. */
-void shared_set(struct roster *r, struct group_settings *g);
+/* An option was set here: if it is one of these, the record is to follow. */
+void shared_set(struct roster *r, struct group_settings *g, struct slice option);
 /* The record changed. True: so did settings of `g`. */
 bool shared_take(struct roster *r, struct group_settings *g, const struct record_group *recorded);
 

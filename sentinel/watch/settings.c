@@ -104,7 +104,7 @@ struct group_settings *settings_add(struct settings *s, struct slice name, struc
     g->down_after_ms = DOWN_AFTER_MS;
     g->failover_timeout_ms = FAILOVER_TIMEOUT_MS;
     g->parallel_syncs = 1;
-    g->unshared = true;
+    g->unshared = ~0u;
     g->loading = !s->entered;
     list_init(&g->link);
     list_append(&s->groups, &g->link);

@@ -45,9 +45,10 @@ struct group_settings {
     char *notification_script, *reconfig_script; /* owned; NULL: none */
     struct renamed *renamed;
     struct known *replicas;
-    bool recorded; /* nobody told this sentinel of it but the record */
-    bool unshared; /* what it says is not in the record yet */
-    bool loading;  /* `dir`, where scripts may lie, is not entered yet */
+    bool recorded;     /* nobody told this sentinel of it but the record */
+    unsigned unshared; /* bits of the shared settings that were said here, and are not in the record yet */
+    unsigned sharing;  /* changes of the record that are under way for them */
+    bool loading;      /* `dir`, where scripts may lie, is not entered yet */
 };
 
 struct settings {
