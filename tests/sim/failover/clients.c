@@ -96,7 +96,7 @@ static void look_at_epoch(const struct client *c) {
 static void hear_count(struct client *c, int64_t value) {
     struct world *w = c->world;
     struct tally *t = tally_of(c);
-    int64_t count = value / step_of(c), most = t->heard + 1 + t->open;
+    int64_t count = value / step_of(c), most = t->highest + 1 + t->open;
     if (value % step_of(c))
         world_blame(w, "client %d hears %lld, which is somebody else's", c->number, (long long)value);
     else if (count > most)
@@ -105,7 +105,10 @@ static void hear_count(struct client *c, int64_t value) {
     else if (count <= t->heard && (w->acks || w->careful))
         world_blame(w, "client %d hears %lld increments after %lld", c->number, (long long)count,
                     (long long)t->heard);
-    if (count > t->heard) t->open -= count - t->heard - 1;
+    if (count > t->highest) {
+        t->open -= count - t->highest - 1;
+        t->highest = count;
+    }
     t->heard = count;
     world_note_answer(w);
 }

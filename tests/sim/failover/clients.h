@@ -23,8 +23,9 @@ struct world;
 enum client_kind { CLIENT_WRITES, CLIENT_IS_GUEST, CLIENT_READS };
 
 struct tally {
-    int64_t heard; /* increments that it was told of */
-    int64_t open;  /* that may have happened besides */
+    int64_t heard;   /* increments that it was told of */
+    int64_t highest; /* ever: without acks a former primary may come back with what its successor lacked */
+    int64_t open;    /* that may have happened besides */
 };
 
 struct client {
