@@ -1,4 +1,4 @@
-"""docs/commands.md: which commands there are, by group."""
+"""docs/reference/commands.md: which commands there are, by group."""
 import syntax
 
 TITLES = {"generic": "Keys", "string": "Strings", "bitmap": "Bitmaps", "hash": "Hashes", "list": "Lists", "set": "Sets",

@@ -2,8 +2,8 @@
 """Generates everything that is built from common/commands/spec: see README.md.
 
     gen.py OUTDIR      command_ids.h, command_table.c, command_handlers.inc
-    gen.py --docs [FILE]   the compatibility page (default docs/commands.md; "-" prints it)
-    gen.py --check     says whether specs are sound and docs/commands.md is current
+    gen.py --docs [FILE]   the compatibility page (default docs/reference/commands.md; "-" prints it)
+    gen.py --check     says whether specs are sound and docs/reference/commands.md is current
     gen.py --json      everything as JSON: for tests, fuzzers and scripts
     gen.py --tcl       the reply schemas as a Tcl list, for reply_schema.tcl
 """
@@ -282,7 +282,7 @@ def main(argv):
     if len(argv) < 2 or argv[1] in ("-h", "--help"):
         sys.exit(__doc__)
     commands, top_count = load()
-    page = os.path.join(ROOT, "docs", "commands.md")
+    page = os.path.join(ROOT, "docs", "reference", "commands.md")
     if argv[1] == "--json":
         json.dump(as_json(commands), sys.stdout, indent=1)
     elif argv[1] == "--tcl":
@@ -297,7 +297,7 @@ def main(argv):
     elif argv[1] == "--check":
         with open(page, encoding="utf-8") as f:
             if f.read() != docs_page(commands):
-                sys.exit("docs/commands.md is stale: run common/commands/gen.py --docs")
+                sys.exit("docs/reference/commands.md is stale: run common/commands/gen.py --docs")
     elif argv[1].startswith("-"):
         sys.exit("unknown option %s\n%s" % (argv[1], __doc__))
     else:

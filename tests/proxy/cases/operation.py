@@ -162,8 +162,8 @@ def tools_find_the_fields_that_they_read(world):
 
 @test
 def the_reference_names_all(world):
-    """docs/proxy.md: each option, each field of INFO, each metric."""
-    with open(os.path.join(ROOT, "docs", "proxy.md")) as f:
+    """docs/reference/proxy.md: each option, each field of INFO, each metric."""
+    with open(os.path.join(ROOT, "docs", "reference", "proxy.md")) as f:
         text = f.read()
     named = set(re.findall(r"`([\w-]+)`", text))
     metrics = free_ports(1)[0]
