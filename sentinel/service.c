@@ -157,12 +157,12 @@ static void happened(void *owner, const char *name, const struct record_group *g
 }
 
 static const struct controller_ops controller_ops = {.store = store_state,
-                                                     .tell = tell,
+                                                     .send = tell,
                                                      .record = recorded,
                                                      .adopt = adopt,
-                                                     .refuse = refuse,
+                                                     .fence = refuse,
                                                      .detach = detach,
-                                                     .follow = follow,
+                                                     .replicaof = follow,
                                                      .event = happened};
 
 /* --- other sentinels --- */
@@ -198,7 +198,7 @@ static const struct peers_ops peers_ops = {peer_met, peer_judged, peer_moved};
 static void be_at(struct service *s, const char *host) {
     snprintf(s->peers.address, sizeof(s->peers.address), "%s", host);
     s->peers.port = (uint16_t)options_port_for_others(&s->options);
-    controller_move(s->controller, s->peers.address, s->peers.port);
+    controller_set_address(s->controller, s->peers.address, s->peers.port);
 }
 
 static void locate(struct service *s) {

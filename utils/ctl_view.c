@@ -66,11 +66,11 @@ static void look_at_primary(struct view *v, const struct record_group *g, struct
     else if (turn_ms >= LONG_TURN_MS)
         problem(v, "The primary of %s has been busy with one command for %lld ms.", g->name,
                 (long long)turn_ms);
-    if ((down || fenced) && record_refusals(g))
+    if ((down || fenced) && record_fence_quorum(g))
         problem(v,
                 "%s gets a primary when %u of its replicas are there with all their data. If that cannot be: "
                 "'torc-ctl failover %s --force', which may lose writes.",
-                g->name, record_refusals(g), g->name);
+                g->name, record_fence_quorum(g), g->name);
     else if (down || fenced)
         problem(
             v,

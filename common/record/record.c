@@ -145,7 +145,7 @@ int64_t record_setting_number(const struct record_group *g, const char *name, in
 
 /* --- what it means --- */
 
-bool record_is_related(const struct record *a, const struct record *b) {
+bool record_same_deployment(const struct record *a, const struct record *b) {
     for (unsigned i = 0; i < a->sentinel_count; i++)
         if (record_sentinel(b, slice_of(a->sentinels[i].id))) return true;
     return false;
@@ -163,13 +163,13 @@ unsigned record_acks(const struct record_group *g) {
     return g->coming > g->acks ? g->coming : g->acks;
 }
 
-bool record_counts(const struct record_group *g, const struct record_member *m) {
+bool record_ack_counts(const struct record_group *g, const struct record_member *m) {
     return !m->away && !m->leaving && strcmp(m->id, g->primary) != 0;
 }
 
 /* Those that are away are counted among the replicas, though they can neither acknowledge nor refuse: with N
  * of the R and F of the R, one at least is in both. */
-unsigned record_refusals(const struct record_group *g) {
+unsigned record_fence_quorum(const struct record_group *g) {
     unsigned replicas = g->member_count - 1;
     if (g->acks == 0) return 0;
     return replicas > g->acks ? replicas - g->acks + 1 : 1;

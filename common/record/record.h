@@ -15,8 +15,8 @@
  * A run is a server from its start to its end, by the run_id of INFO. It may lead an epoch only as the run
  * that the record names (record_may_lead): one that started later may lack what this one had.
  *
- * A primary acknowledges a write when record_acks() of the replicas that count (record_counts) have it. So
- * both what is and what is coming are satisfied, and a change can be taken back at any time. */
+ * A primary acknowledges a write when record_acks() of the replicas that count (record_ack_counts) have it.
+ * So both what is and what is coming are satisfied, and a change can be taken back at any time. */
 #ifndef TORC_RECORD_H
 #define TORC_RECORD_H
 
@@ -111,7 +111,7 @@ bool record_is_name(struct slice text);
 /* --- what it means --- */
 
 /* Whether both are of one deployment: they have a sentinel in common. */
-bool record_is_related(const struct record *a, const struct record *b);
+bool record_same_deployment(const struct record *a, const struct record *b);
 
 /* Whether `now` is the group `was` at a later time, not another one or one that was made anew in its place.
  * Only their names and epochs are read. */
@@ -123,11 +123,11 @@ bool record_may_lead(const struct record_group *g, const char *run, bool managed
 /* How many of the replicas that count must have a write before it is acknowledged. */
 unsigned record_acks(const struct record_group *g);
 /* Whether a replica's acknowledgement counts among those. */
-bool record_counts(const struct record_group *g, const struct record_member *m);
+bool record_ack_counts(const struct record_group *g, const struct record_member *m);
 /* How many replicas must refuse the old primary, and tell what they have, before one of them takes its place:
  * any so many have, together, everything that was ever acknowledged. 0: acks is 0, and nothing is promised.
  */
-unsigned record_refusals(const struct record_group *g);
+unsigned record_fence_quorum(const struct record_group *g);
 
 /* The slot map that follows from it: the groups that own slots, and `self`, which may own none (NULL: nobody
  * more). Its epoch is the record's version. False: it does not fit into one, for the reason appended to

@@ -125,7 +125,7 @@ static bool propose(struct deployment *d, struct slice text, bool configured) {
         buf_deinit(&why);
         return false;
     }
-    if (!configured && !record_is_related(&news->record, &d->last)) {
+    if (!configured && !record_same_deployment(&news->record, &d->last)) {
         known(&news->proposal);
         return false;
     }

@@ -287,7 +287,7 @@ static void cmd_peer(struct call *call) {
     /* Who lost its disk is still known to others, perhaps to nobody else. */
     if (controller_record(d->controller)->version == 0)
         controller_join(d->controller, p->host, p->port, watch_now_us(&d->roster->watch));
-    controller_told(d->controller, p->id, call->argv[4], watch_now_us(&d->roster->watch));
+    controller_receive(d->controller, p->id, call->argv[4], watch_now_us(&d->roster->watch));
 }
 
 /* --- dispatch --- */

@@ -125,7 +125,7 @@ static bool drop_dead(void *arg, struct record *r, struct buf *why) {
     const struct record_group *g = record_group(r, slice_of(w->group));
     bool any = false;
     for (unsigned i = g ? g->member_count : 0; i-- > 0;)
-        if (controller_is_down(w->desk->controller, g->members[i].id))
+        if (controller_is_sdown(w->desk->controller, g->members[i].id))
             any |= record_remove_member(r, w->group, g->members[i].id, why);
     return any;
 }
@@ -185,7 +185,7 @@ static void cmd_acks(struct call *call) {
 
 static bool give_slots(void *arg, struct record *r, struct buf *why) {
     const struct wish *w = arg;
-    return record_give_slots(r, w->group, w->text, why);
+    return record_assign_slots(r, w->group, w->text, why);
 }
 
 static void cmd_slots(struct call *call) {

@@ -33,8 +33,8 @@ static int64_t age_ms(const struct desk *d, int64_t then_us) {
 
 static void server_flags(const struct desk *d, const struct server *s, bool primary, struct buf *out) {
     buf_append_str(out, primary ? "master" : "slave");
-    if (s->id[0] && controller_is_down(d->controller, s->id)) buf_append_str(out, ",s_down");
-    if (primary && controller_agreed_down(d->controller, s->group->name)) buf_append_str(out, ",o_down");
+    if (s->id[0] && controller_is_sdown(d->controller, s->id)) buf_append_str(out, ",s_down");
+    if (primary && controller_is_odown(d->controller, s->group->name)) buf_append_str(out, ",o_down");
     bool useless = s->reply_us > s->ok_us; /* it wants another password, say */
     if (!server_is_up(s) || useless) buf_append_str(out, ",disconnected");
     if (primary && controller_in_failover(d->controller, s->group->name))
@@ -54,7 +54,7 @@ static void common_fields(struct fields *f, const struct server *s, bool primary
     number(f, "last-ping-sent", age_ms(f->desk, s->asked_us));
     number(f, "last-ok-ping-reply", age_ms(f->desk, s->ok_us));
     number(f, "last-ping-reply", age_ms(f->desk, s->reply_us));
-    if (s->id[0] && controller_is_down(f->desk->controller, s->id))
+    if (s->id[0] && controller_is_sdown(f->desk->controller, s->id))
         number(f, "s-down-time", age_ms(f->desk, s->ok_us ? s->ok_us : s->since_us));
     number(f, "down-after-milliseconds", s->group->down_after_ms);
     number(f, "info-refresh", age_ms(f->desk, s->informed_us));

@@ -53,8 +53,8 @@ static void write_cpu(struct buf *out, void *module) {
 }
 
 static const char *status_of(const struct desk *d, const struct group_settings *g, const struct server *s) {
-    if (controller_agreed_down(d->controller, g->name)) return "odown";
-    return s && s->id[0] && controller_is_down(d->controller, s->id) ? "sdown" : "ok";
+    if (controller_is_odown(d->controller, g->name)) return "odown";
+    return s && s->id[0] && controller_is_sdown(d->controller, s->id) ? "sdown" : "ok";
 }
 
 static void write_sentinel(struct buf *out, void *module) {

@@ -199,9 +199,9 @@ static void cmd_failover(struct call *call) {
         return;
     }
     const struct server *primary = roster_primary(d->roster, g);
-    bool alive = primary && primary->id[0] && !controller_is_down(d->controller, primary->id);
-    enum failover_kind kind = alive ? FAILOVER_PLANNED : FAILOVER_DEATH;
-    if (forced && !(alive && controller_sight(d->controller, primary->id)->state == MEMBER_LEADING))
+    bool alive = primary && primary->id[0] && !controller_is_sdown(d->controller, primary->id);
+    enum failover_kind kind = alive ? FAILOVER_PLANNED : FAILOVER_UNPLANNED;
+    if (forced && !(alive && controller_observed_state(d->controller, primary->id)->state == MEMBER_LEADING))
         kind = FAILOVER_FORCED;
     if (kind != FAILOVER_FORCED && controller_in_failover(d->controller, g->name))
         resp_error(call->reply, "INPROG Failover already in progress");
@@ -249,7 +249,7 @@ static void cmd_is_down(struct call *call) {
     LIST_FOR(at, next, &d->roster->servers) {
         const struct server *s = LIST_OWNER(at, struct server, link);
         if (s->port == port && slice_eq(slice_of(s->host), call->argv[2]) && s->id[0])
-            down |= controller_is_down(d->controller, s->id);
+            down |= controller_is_sdown(d->controller, s->id);
     }
     resp_array(call->reply, 3);
     resp_int(call->reply, down);

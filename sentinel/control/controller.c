@@ -132,7 +132,7 @@ static void tell(struct controller *c, const char *to, struct slice message) {
     const char *host;
     uint16_t port;
     address_of(c, to, &host, &port);
-    c->ops->tell(c->owner, to, host, port, message);
+    c->ops->send(c->owner, to, host, port, message);
 }
 
 /* One by one, since one to this sentinel itself may bring others. */
@@ -149,7 +149,7 @@ static void release_held(struct controller *c) {
     }
 }
 
-void controller_say(struct controller *c, const char *to, uint64_t needs, const char *fmt, ...) {
+void controller_send_line(struct controller *c, const char *to, uint64_t needs, const char *fmt, ...) {
     struct held_message h = {.needs = needs};
     va_list args;
     va_start(args, fmt);
@@ -165,7 +165,7 @@ void controller_say(struct controller *c, const char *to, uint64_t needs, const 
     c->held[c->held_count++] = h;
 }
 
-void controller_say_all(struct controller *c, const char *line) {
+void controller_broadcast_line(struct controller *c, const char *line) {
     for (unsigned i = 0; i < c->record.sentinel_count; i++)
         if (strcmp(c->record.sentinels[i].id, controller_id(c)) != 0)
             tell(c, c->record.sentinels[i].id, slice_of(line));
@@ -193,7 +193,7 @@ static bool add_joining(void *arg, struct record *r, struct buf *why) {
 
 static void joined(void *arg, const char *why_not) {
     struct joining *j = arg;
-    if (why_not) controller_say(j->controller, j->id, 0, "unwelcome %s", why_not);
+    if (why_not) controller_send_line(j->controller, j->id, 0, "unwelcome %s", why_not);
     mem_free(j);
 }
 
@@ -202,7 +202,7 @@ static void joined(void *arg, const char *why_not) {
 static void find_lost(const struct controller *c, struct joining *j) {
     for (unsigned i = 0; i < c->record.sentinel_count; i++) {
         const struct record_sentinel *s = &c->record.sentinels[i];
-        int64_t heard_us = c->sentinels_heard_us[i], since_us = register_in_force_since(c->part);
+        int64_t heard_us = c->sentinels_heard_us[i], since_us = register_configuration_since(c->part);
         if (heard_us < since_us) heard_us = since_us;
         if (s->port == j->port && strcasecmp(s->host, j->host) == 0 && strcmp(s->id, j->id) != 0 &&
             c->now_us > heard_us + LOST_US)
@@ -249,7 +249,7 @@ static void join(struct controller *c) {
     struct buf text = {0};
     c->join_us = c->now_us + JOIN_AGAIN_US;
     buf_printf(&text, strchr(c->host, ':') ? "join [%s]:%u" : "join %s:%u", c->host, c->port);
-    c->ops->tell(c->owner, "", c->join_host, c->join_port, buf_slice(&text));
+    c->ops->send(c->owner, "", c->join_host, c->join_port, buf_slice(&text));
     buf_deinit(&text);
 }
 
@@ -278,15 +278,15 @@ static void take_line(struct controller *c, const char *from, struct slice line)
         conduct_refuse(c, w, from, epoch);
     } else if (slice_eq(word, SLICE("refused")) && w->failover) {
         int64_t age_us = (int64_t)(next_number(&rest) & INT64_MAX);
-        failover_sentinel_refused(w->failover, from, epoch, age_us < c->now_us ? age_us : c->now_us,
-                                  c->now_us);
+        failover_sentinel_fenced(w->failover, from, epoch, age_us < c->now_us ? age_us : c->now_us,
+                                 c->now_us);
         conduct(c, w);
     } else if (slice_eq(word, SLICE("down"))) {
         watch_vote(c, w, from, epoch);
     }
 }
 
-void controller_told(struct controller *c, const char *id, struct slice message, int64_t now_us) {
+void controller_receive(struct controller *c, const char *id, struct slice message, int64_t now_us) {
     controller_enter(c, now_us);
     const struct record_sentinel *s = record_sentinel(&c->record, slice_of(id));
     if (s) c->sentinels_heard_us[s - c->record.sentinels] = now_us;
@@ -308,7 +308,7 @@ void controller_told(struct controller *c, const char *id, struct slice message,
 static void read_record(struct controller *c) {
     struct record fresh = {0}, before;
     struct buf error = {0};
-    c->news = register_news(c->part);
+    c->news = register_generation(c->part);
     if (!record_parse(&fresh, register_value(c->part), &error)) {
         c->ops->event(c->owner, "-record", NULL, NULL, buf_cstr(&error));
         buf_deinit(&error);
@@ -338,7 +338,7 @@ static void settle(struct controller *c) {
         store(c);
         release_held(c);
         more = register_next(c->part, &out);
-        news = c->news != register_news(c->part);
+        news = c->news != register_generation(c->part);
         if (news) read_record(c); /* before anybody is told that it has his change */
         if (more && out.kind == REGISTER_OUT_DONE) ledger_done(c, out.result, out.run);
         if (more && out.kind == REGISTER_OUT_SEND) tell(c, out.to, out.message);
@@ -374,7 +374,7 @@ struct controller *controller_create(const struct controller_ops *ops, void *own
     c->ops = ops;
     c->owner = owner;
     c->now_us = c->started_us = c->swept_us = now_us;
-    controller_move(c, host, port);
+    controller_set_address(c, host, port);
     rng_seed(&c->rng, seed);
     map_init(&c->members, rng_next(&c->rng));
     if (state.len == 0) {
@@ -390,7 +390,7 @@ struct controller *controller_create(const struct controller_ops *ops, void *own
         return NULL;
     }
     buf_append_slice(&c->part_state, part);
-    if (register_news(c->part)) read_record(c);
+    if (register_generation(c->part)) read_record(c);
     read_state(c, state);
     return c;
 }
@@ -421,24 +421,24 @@ const char *controller_id(const struct controller *c) {
     return register_id(c->part);
 }
 
-void controller_move(struct controller *c, const char *host, uint16_t port) {
+void controller_set_address(struct controller *c, const char *host, uint16_t port) {
     snprintf(c->host, sizeof(c->host), "%s", host);
     c->port = port;
 }
 
-void controller_founding(const struct controller *c, struct buf *text) {
+void controller_bootstrap_record(const struct controller *c, struct buf *text) {
     struct record r = {0};
-    record_begin(&r, controller_id(c), c->host, c->port);
+    record_bootstrap(&r, controller_id(c), c->host, c->port);
     record_print(&r, text);
     record_deinit(&r);
 }
 
-bool controller_found(struct controller *c, struct slice text, int64_t now_us, struct buf *error) {
+bool controller_bootstrap(struct controller *c, struct slice text, int64_t now_us, struct buf *error) {
     struct record r = {0};
     if (!record_parse(&r, text, error)) return false;
     bool own = r.sentinel_count == 1 && strcmp(r.sentinels[0].id, controller_id(c)) == 0;
     record_deinit(&r);
-    if (!own || !register_found(c->part, text, now_us)) {
+    if (!own || !register_bootstrap(c->part, text, now_us)) {
         buf_append_str(error, own ? "this sentinel belongs to a deployment already"
                                   : "the founding text is of another sentinel");
         return false;
@@ -459,7 +459,7 @@ void controller_join(struct controller *c, const char *host, uint16_t port, int6
     controller_leave(c);
 }
 
-const char *controller_trouble(const struct controller *c) {
+const char *controller_membership_problem(const struct controller *c) {
     if (register_is_member(c->part)) return "";
     if (c->trouble.len) return buf_cstr((struct buf *)&c->trouble);
     if (register_configuration(c->part)) return "this sentinel was removed from its deployment";

@@ -1,9 +1,9 @@
 /* The inside of a controller, for the files of this module and its tests.
  *
  *      controller.c   life, the stored state, messages between sentinels
- *      ledger.c       changes of the record: those that wait are made together
+ *      change_queue.c       changes of the record: those that wait are made together
  *      watch.c        what is seen of members, who is down, what they are to be told
- *      conduct.c      failovers: when one begins, what it asks for, how it ends
+ *      coordinator.c      failovers: when one begins, what it asks for, how it ends
  *      report.c       the events that tell of them */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H
@@ -18,7 +18,7 @@ enum reconf { RECONF_DUE, RECONF_SENT, RECONF_IN_PROGRESS, RECONF_DONE };
 struct watched_member {
     char id[RECORD_ID_LEN + 1];
     unsigned group, index; /* in the record */
-    struct member_sight sight;
+    struct observed_state observed;
     int64_t heard_us;  /* last; at first, since when it is watched */
     int64_t pushed_us; /* when it was told the record, or whom to follow */
     int64_t behind_us; /* since when it is the primary, and has not begun its epoch; 0: it has */
@@ -79,7 +79,7 @@ struct held_message { /* an answer that promises a refusal, until that is stored
 struct controller {
     const struct controller_ops *ops;
     void *owner;
-    struct register_part *part;
+    struct register_node *part;
     struct rng rng;
     int64_t now_us, swept_us, started_us;
     char host[RECORD_HOST_MAX + 1];
@@ -117,9 +117,9 @@ struct controller {
 void controller_enter(struct controller *c, int64_t now_us);
 void controller_leave(struct controller *c);
 /* Sends a line to another sentinel, once state `needs` is stored (0: at once). */
-void controller_say(struct controller *c, const char *to, uint64_t needs, const char *fmt, ...)
+void controller_send_line(struct controller *c, const char *to, uint64_t needs, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-void controller_say_all(struct controller *c, const char *line);
+void controller_broadcast_line(struct controller *c, const char *line);
 int controller_own_index(const struct controller *c); /* among the sentinels of the record; -1: not there */
 
 /* As controller_change, from inside. */
@@ -158,7 +158,7 @@ void report_steps(struct controller *c, struct watched_group *w);
 void report_promotion(struct controller *c, struct watched_group *w, const char *former);
 void report_aftermath(struct controller *c, struct watched_group *w);
 /* Before a member's sight is replaced by the next. */
-void report_sight(struct controller *c, struct watched_group *w, const struct watched_member *m,
-                  const struct member_sight *next);
+void report_observed_state(struct controller *c, struct watched_group *w, const struct watched_member *m,
+                           const struct observed_state *next);
 
 #endif

@@ -17,7 +17,7 @@ static void tell(struct controller *c, const struct record_group *g, const char 
 
 void report_begin(struct controller *c, struct watched_group *w) {
     const struct record_group *g = watch_record_group(c, w);
-    w->report.stage = FAILOVER_FENCES;
+    w->report.stage = FAILOVER_FENCING;
     w->report.awaits = AWAITS_NOBODY;
     w->report.stuck_us = c->now_us + (w->timeout_us < STUCK_US ? w->timeout_us : STUCK_US);
     tell(c, g, "+try-failover", g->primary);
@@ -25,7 +25,7 @@ void report_begin(struct controller *c, struct watched_group *w) {
 
 static void tell_stage(struct controller *c, const struct record_group *g, enum failover_stage stage,
                        const char *successor) {
-    if (stage == FAILOVER_CHOOSES) {
+    if (stage == FAILOVER_SELECTING) {
         tell(c, g, "+elected-leader", g->primary);
         tell(c, g, "+failover-state-select-slave", g->primary);
     } else {
@@ -38,14 +38,14 @@ static void tell_stage(struct controller *c, const struct record_group *g, enum 
 /* One that is stuck says so once in each failover-timeout, and goes on: refusals cannot be taken back. */
 void report_steps(struct controller *c, struct watched_group *w) {
     const struct record_group *g = watch_record_group(c, w);
-    const char *successor = failover_successor(w->failover);
+    const char *successor = failover_candidate(w->failover);
     enum failover_stage stage = failover_stage(w->failover);
-    if (stage == FAILOVER_IS_OVER || strcmp(successor, g->primary) == 0) return;
+    if (stage == FAILOVER_ENDED || strcmp(successor, g->primary) == 0) return;
     while (w->report.stage < stage)
         tell_stage(c, g, ++w->report.stage, successor);
     if (c->now_us < w->report.stuck_us) return;
     w->report.stuck_us = c->now_us + w->timeout_us;
-    tell(c, g, stage == FAILOVER_CHOOSES ? "-failover-abort-no-good-slave" : "-failover-abort-not-elected",
+    tell(c, g, stage == FAILOVER_SELECTING ? "-failover-abort-no-good-slave" : "-failover-abort-not-elected",
          g->primary);
 }
 
@@ -60,16 +60,16 @@ void report_promotion(struct controller *c, struct watched_group *w, const char 
         w->members[i]->reconf = RECONF_DUE;
 }
 
-static bool leads(const struct record_group *g, const struct member_sight *s) {
+static bool leads(const struct record_group *g, const struct observed_state *s) {
     return s->guarded ? s->state == MEMBER_LEADING && s->epoch == g->epoch : !s->is_replica;
 }
 
 static enum reconf reconf_of(const struct controller *c, const struct watched_group *w,
                              const struct watched_member *m) {
-    const struct member_sight *s = &m->sight;
+    const struct observed_state *s = &m->observed;
     bool turned = s->guarded ? s->epoch == watch_record_group(c, w)->epoch : !watch_is_astray(c, w, m);
     if (!turned) return m->pushed_us >= w->promoted_us ? RECONF_SENT : RECONF_DUE;
-    return s->state == MEMBER_FOLLOWING && !s->unlinked ? RECONF_DONE : RECONF_IN_PROGRESS;
+    return s->state == MEMBER_FOLLOWING && !s->link_down ? RECONF_DONE : RECONF_IN_PROGRESS;
 }
 
 /* True: all that live follow the new primary. */
@@ -95,7 +95,7 @@ void report_aftermath(struct controller *c, struct watched_group *w) {
     const struct record_group *g = watch_record_group(c, w);
     struct record_group as_before = *g;
     if (record_member(g, slice_of(r->former))) memcpy(as_before.primary, r->former, sizeof(r->former));
-    if (r->awaits == AWAITS_PRIMARY && leads(g, &watch_primary(c, w)->sight)) {
+    if (r->awaits == AWAITS_PRIMARY && leads(g, &watch_primary(c, w)->observed)) {
         r->awaits = AWAITS_REPLICAS;
         if (strcmp(g->primary, r->former) != 0) tell(c, &as_before, "+promoted-slave", g->primary);
         tell(c, &as_before, "+failover-state-reconf-slaves", as_before.primary);
@@ -113,12 +113,12 @@ void report_aftermath(struct controller *c, struct watched_group *w) {
 
 /* --- at any time --- */
 
-void report_sight(struct controller *c, struct watched_group *w, const struct watched_member *m,
-                  const struct member_sight *next) {
+void report_observed_state(struct controller *c, struct watched_group *w, const struct watched_member *m,
+                           const struct observed_state *next) {
     const struct record_group *g = watch_record_group(c, w);
     if (!m->heard) return;
-    if (strcmp(m->sight.run, next->run) != 0) tell(c, g, "+reboot", m->id);
-    if (m->sight.is_replica == next->is_replica) return;
+    if (strcmp(m->observed.run, next->run) != 0) tell(c, g, "+reboot", m->id);
+    if (m->observed.is_replica == next->is_replica) return;
     bool as_recorded = next->is_replica != (m == watch_primary(c, w));
     c->ops->event(c->owner, as_recorded ? "+role-change" : "-role-change", g, &g->members[m->index],
                   next->is_replica ? "new reported role is slave" : "new reported role is master");

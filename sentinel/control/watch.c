@@ -1,7 +1,7 @@
 /* What is seen of members, and what follows as long as no failover does: who is down, who has to be told the
  * record or whom to follow, and small changes that the record needs.
  *
- *      heard, lost, silence ─► down ─► told to the other sentinels ─► the quorum agrees ─► conduct.c */
+ *      heard, lost, silence ─► down ─► told to the other sentinels ─► the quorum agrees ─► coordinator.c */
 #include "common/base/mem.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/failover/rules.h"
@@ -56,7 +56,7 @@ static struct watched_member *take_member(struct controller *c, const struct rec
         found = mem_zalloc(sizeof(*found));
         memcpy(found->id, m->id, sizeof(m->id));
         found->heard_us = c->now_us;
-        found->sight.priority = 100;
+        found->observed.priority = 100;
         map_put(&c->members, slice_of(m->id), found);
     }
     found->group = group;
@@ -96,7 +96,7 @@ static bool same_sentinels(const struct record *a, const struct record *b) {
 static bool is_reborn(const struct controller *c, const struct watched_group *w,
                       const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
-    const struct member_sight *s = &m->sight;
+    const struct observed_state *s = &m->observed;
     return g->acks && s->guarded && s->state == MEMBER_FREE && s->version == 0 &&
            !g->members[m->index].away &&
            (m != watch_primary(c, w) || (g->run[0] && strcmp(g->run, s->run) != 0));
@@ -106,7 +106,7 @@ static bool is_reborn(const struct controller *c, const struct watched_group *w,
 static void push(struct controller *c, struct watched_group *w, struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     bool silent = m->down && m->heard_us != c->now_us;
-    if (!m->sight.guarded || silent || m->sight.version >= w->needs || is_reborn(c, w, m) ||
+    if (!m->observed.guarded || silent || m->observed.version >= w->needs || is_reborn(c, w, m) ||
         c->now_us < m->pushed_us + PUSH_AGAIN_US)
         return;
     struct buf text = {0};
@@ -234,7 +234,7 @@ static void vote(struct controller *c, struct watched_group *w) {
     w->votes[own] = epoch;
     w->told_us = c->now_us;
     buf_printf(&line, "down %s %llu", w->name, p->down ? (unsigned long long)epoch : 0);
-    controller_say_all(c, buf_cstr(&line));
+    controller_broadcast_line(c, buf_cstr(&line));
     buf_deinit(&line);
     agree(c, w);
 }
@@ -246,9 +246,9 @@ static void set_down(struct controller *c, struct watched_member *m, bool down) 
     m->down = down;
     c->ops->event(c->owner, down ? "+sdown" : "-sdown", g, &g->members[m->index], "");
     if (down && w->failover) {
-        struct member_sight silent = m->sight;
+        struct observed_state silent = m->observed;
         silent.state = MEMBER_SILENT;
-        failover_member_seen(w->failover, m->id, &silent, c->now_us);
+        failover_member_observed(w->failover, m->id, &silent, c->now_us);
     }
     vote(c, w);
 }
@@ -268,10 +268,10 @@ struct repair {
 static bool apply_repair(void *arg, struct record *r, struct buf *why) {
     const struct repair *x = arg;
     switch (x->kind) {
-    case REPAIR_RUN: return record_name_run(r, x->group, x->epoch, x->id, why);
-    case REPAIR_SETTLE: return record_settle(r, x->group, x->epoch, x->version, why);
-    case REPAIR_RENEW: return record_renew_member(r, x->group, x->member, x->id, why);
-    case REPAIR_RETURN: return record_return_member(r, x->group, x->member, x->epoch, why);
+    case REPAIR_RUN: return record_set_run(r, x->group, x->epoch, x->id, why);
+    case REPAIR_SETTLE: return record_commit_pending(r, x->group, x->epoch, x->version, why);
+    case REPAIR_RENEW: return record_replace_member(r, x->group, x->member, x->id, why);
+    case REPAIR_RETURN: return record_readmit_member(r, x->group, x->member, x->epoch, why);
     case REPAIR_NONE: break;
     }
     return false;
@@ -287,12 +287,14 @@ static void repaired(void *arg, const char *why_not) {
 static void repair(struct controller *c, struct watched_group *w, const struct watched_member *m,
                    enum repair_kind kind) {
     struct repair *x = mem_zalloc(sizeof(*x));
-    *x = (struct repair){
-        .controller = c, .kind = kind, .epoch = watch_record_group(c, w)->epoch, .version = m->sight.version};
+    *x = (struct repair){.controller = c,
+                         .kind = kind,
+                         .epoch = watch_record_group(c, w)->epoch,
+                         .version = m->observed.version};
     memcpy(x->group, w->name, sizeof(x->group));
     memcpy(x->member, m->id, sizeof(x->member));
     if (kind == REPAIR_RUN)
-        memcpy(x->id, m->sight.run, sizeof(x->id));
+        memcpy(x->id, m->observed.run, sizeof(x->id));
     else
         rng_hex(&c->rng, x->id, RECORD_ID_LEN);
     w->settling = true;
@@ -303,7 +305,7 @@ static void repair(struct controller *c, struct watched_group *w, const struct w
 static enum repair_kind needs_repair(const struct controller *c, const struct watched_group *w,
                                      const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
-    const struct member_sight *s = &m->sight;
+    const struct observed_state *s = &m->observed;
     if (m != watch_primary(c, w)) {
         bool whole = s->state == MEMBER_FOLLOWING && (!s->guarded || s->epoch == g->epoch);
         if (is_reborn(c, w, m)) return REPAIR_RENEW;
@@ -314,14 +316,14 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
     bool coming = g->coming > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         coming |= g->members[i].leaving;
-    return coming && rule_may_settle(g, s->epoch, s->version) ? REPAIR_SETTLE : REPAIR_NONE;
+    return coming && rule_may_commit_pending(g, s->epoch, s->version) ? REPAIR_SETTLE : REPAIR_NONE;
 }
 
 bool watch_is_astray(const struct controller *c, const struct watched_group *w,
                      const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *p = record_primary(g);
-    const struct member_sight *s = &m->sight;
+    const struct observed_state *s = &m->observed;
     if (s->guarded) return false;
     if (&g->members[m->index] == p) return s->is_replica;
     return !s->is_replica || s->primary_port != p->port || strcasecmp(s->primary_host, p->host) != 0;
@@ -334,8 +336,8 @@ static bool may_sync(const struct controller *c, const struct watched_group *w,
     int64_t ahead = 0;
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *other = w->members[i];
-        if (other->down || !other->sight.is_replica || other == watch_primary(c, w)) continue;
-        ahead += watch_is_astray(c, w, other) ? i < m->index : other->sight.unlinked;
+        if (other->down || !other->observed.is_replica || other == watch_primary(c, w)) continue;
+        ahead += watch_is_astray(c, w, other) ? i < m->index : other->observed.link_down;
     }
     return ahead < record_setting_number(watch_record_group(c, w), "parallel-syncs", 1) ||
            c->now_us - m->wrong_us > w->timeout_us;
@@ -344,12 +346,12 @@ static bool may_sync(const struct controller *c, const struct watched_group *w,
 static void lead_back(struct controller *c, struct watched_group *w, struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *p = record_primary(g), *member = &g->members[m->index];
-    if (member != p && m->sight.is_replica && !may_sync(c, w, m)) return;
-    if (member != p && (!m->sight.is_replica || w->report.awaits == AWAITS_NOBODY))
-        c->ops->event(c->owner, m->sight.is_replica ? "+fix-slave-config" : "+convert-to-slave", g, member,
+    if (member != p && m->observed.is_replica && !may_sync(c, w, m)) return;
+    if (member != p && (!m->observed.is_replica || w->report.awaits == AWAITS_NOBODY))
+        c->ops->event(c->owner, m->observed.is_replica ? "+fix-slave-config" : "+convert-to-slave", g, member,
                       "");
     m->pushed_us = c->now_us;
-    c->ops->follow(c->owner, g, member, member == p ? NULL : p->host, p->port);
+    c->ops->replicaof(c->owner, g, member, member == p ? NULL : p->host, p->port);
 }
 
 static void keep_up(struct controller *c, struct watched_group *w, struct watched_member *m) {
@@ -364,24 +366,24 @@ static void keep_up(struct controller *c, struct watched_group *w, struct watche
     if (w->failover || c->now_us < m->wrong_us + watch_turn_us(c) || !controller_has_majority(c)) return;
     if (kind != REPAIR_NONE && !w->settling) repair(c, w, m, kind);
     /* Each order disconnects its clients, and another sentinel may have given it since. */
-    if (astray && !m->sight.dated && c->now_us >= m->pushed_us + PUSH_AGAIN_US) lead_back(c, w, m);
+    if (astray && !m->observed.info_is_stale && c->now_us >= m->pushed_us + PUSH_AGAIN_US) lead_back(c, w, m);
 }
 
 /* --- what comes in --- */
 
 static struct controller_answer answer(struct controller *c, struct watched_group *w,
-                                       const struct member_sight *s) {
+                                       const struct observed_state *s) {
     uint64_t epoch = watch_record_group(c, w)->epoch, lowest = w->refused > epoch ? w->refused : epoch;
-    uint64_t configuration = register_renews_under(c->part);
+    uint64_t configuration = register_lease_configuration(c->part);
     if (s->state != MEMBER_LEADING) return (struct controller_answer){ANSWER_SEEN, 0};
-    if (!rule_renews(lowest, s->epoch)) return (struct controller_answer){ANSWER_REFUSED, lowest};
+    if (!rule_renews(lowest, s->epoch)) return (struct controller_answer){ANSWER_FENCED, lowest};
     if (configuration == 0) return (struct controller_answer){ANSWER_SEEN, 0};
     w->renewed_us = c->now_us;
     return (struct controller_answer){ANSWER_RENEWED, configuration};
 }
 
 /* It does not act on the record, though no long command keeps it from that: it cannot store it. */
-static bool is_behind(const struct record_group *g, const struct member_sight *s) {
+static bool is_behind(const struct record_group *g, const struct observed_state *s) {
     return s->guarded && !s->busy && s->state != MEMBER_FREE && s->state != MEMBER_FENCED &&
            s->epoch < g->epoch;
 }
@@ -391,40 +393,40 @@ static bool is_behind(const struct record_group *g, const struct member_sight *s
 static bool is_as_good_as_dead(const struct controller *c, const struct watched_group *w,
                                const struct watched_member *p) {
     if (is_reborn(c, w, p)) return true;
-    if (!p->sight.disk_fails && (p->behind_us == 0 || c->now_us - p->behind_us < BEHIND_US)) return false;
+    if (!p->observed.disk_fails && (p->behind_us == 0 || c->now_us - p->behind_us < BEHIND_US)) return false;
     unsigned able = 0;
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *m = w->members[i];
         bool follows =
-            m->sight.state == MEMBER_FOLLOWING || (p->behind_us && m->sight.state == MEMBER_JOINING);
-        able += m != p && !m->down && m->sight.priority && follows;
+            m->observed.state == MEMBER_FOLLOWING || (p->behind_us && m->observed.state == MEMBER_JOINING);
+        able += m != p && !m->down && m->observed.priority && follows;
     }
-    return able && able >= record_refusals(watch_record_group(c, w));
+    return able && able >= record_fence_quorum(watch_record_group(c, w));
 }
 
-struct controller_answer controller_heard(struct controller *c, const char *member_id,
-                                          const struct member_sight *sight, int64_t now_us) {
+struct controller_answer controller_member_observed(struct controller *c, const char *member_id,
+                                                    const struct observed_state *observed, int64_t now_us) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
     if (m == NULL) return (struct controller_answer){ANSWER_SEEN, 0};
     controller_enter(c, now_us);
     struct watched_group *w = &c->groups[m->group];
-    if (sight->state != MEMBER_FENCED)
+    if (observed->state != MEMBER_FENCED)
         m->fenced_us = 0;
-    else if (m->fenced_us == 0 || m->sight.epoch != sight->epoch)
+    else if (m->fenced_us == 0 || m->observed.epoch != observed->epoch)
         m->fenced_us = now_us;
-    report_sight(c, w, m, sight);
-    m->sight = *sight;
+    report_observed_state(c, w, m, observed);
+    m->observed = *observed;
     m->heard_us = now_us;
     m->heard = true;
-    if (m != watch_primary(c, w) || !is_behind(watch_record_group(c, w), sight))
+    if (m != watch_primary(c, w) || !is_behind(watch_record_group(c, w), observed))
         m->behind_us = 0;
     else if (m->behind_us == 0)
         m->behind_us = now_us;
-    bool lost = sight->useless || (m == watch_primary(c, w) && is_as_good_as_dead(c, w, m));
+    bool lost = observed->unhealthy || (m == watch_primary(c, w) && is_as_good_as_dead(c, w, m));
     set_down(c, m, lost);
-    if (w->failover && !lost) failover_member_seen(w->failover, m->id, sight, now_us);
+    if (w->failover && !lost) failover_member_observed(w->failover, m->id, observed, now_us);
     keep_up(c, w, m);
-    struct controller_answer result = answer(c, w, sight);
+    struct controller_answer result = answer(c, w, observed);
     if (w->failover || m == watch_primary(c, w)) conduct(c, w);
     controller_leave(c);
     return result;
@@ -432,10 +434,10 @@ struct controller_answer controller_heard(struct controller *c, const char *memb
 
 void controller_set_priority(struct controller *c, const char *member_id, unsigned priority) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
-    if (m) m->sight.priority = priority;
+    if (m) m->observed.priority = priority;
 }
 
-void controller_lost(struct controller *c, const char *member_id, int64_t now_us) {
+void controller_member_lost(struct controller *c, const char *member_id, int64_t now_us) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
     if (m == NULL) return;
     controller_enter(c, now_us);
@@ -452,7 +454,7 @@ static void sweep(struct controller *c, int64_t gap_us) {
         for (unsigned j = 0; j < w->member_count; j++) {
             struct watched_member *m = w->members[j];
             m->heard_us += slept_us;
-            int64_t due_us = m->heard_us + (m->sight.guarded ? BEAT_US : 0);
+            int64_t due_us = m->heard_us + (m->observed.guarded ? BEAT_US : 0);
             if (!m->down && c->now_us > due_us + w->down_after_us) set_down(c, m, true);
         }
         vote(c, w);
@@ -484,22 +486,22 @@ static const struct watched_member *member_named(const struct controller *c, con
     return map_get(&c->members, slice_of(id));
 }
 
-const struct member_sight *controller_sight(const struct controller *c, const char *member_id) {
+const struct observed_state *controller_observed_state(const struct controller *c, const char *member_id) {
     const struct watched_member *m = member_named(c, member_id);
-    return m ? &m->sight : NULL;
+    return m ? &m->observed : NULL;
 }
 
-int64_t controller_heard_at(const struct controller *c, const char *member_id) {
+int64_t controller_last_heard_us(const struct controller *c, const char *member_id) {
     const struct watched_member *m = member_named(c, member_id);
     return m && m->heard ? m->heard_us : 0;
 }
 
-bool controller_is_down(const struct controller *c, const char *member_id) {
+bool controller_is_sdown(const struct controller *c, const char *member_id) {
     const struct watched_member *m = member_named(c, member_id);
     return m && m->down;
 }
 
-bool controller_agreed_down(const struct controller *c, const char *group) {
+bool controller_is_odown(const struct controller *c, const char *group) {
     const struct watched_group *w = watch_group(c, group);
     return w && w->down_since_us;
 }

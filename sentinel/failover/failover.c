@@ -27,7 +27,7 @@ static bool has_stopped(const struct failover *f) {
     return f->members[f->primary].refused;
 }
 
-static void see(struct failover_member *m, const struct member_sight *s) {
+static void see(struct failover_member *m, const struct observed_state *s) {
     if (m->told && s->state != MEMBER_SILENT && strcmp(m->data.run, s->run) != 0)
         m->told = false; /* it may have less */
     if (!m->told && s->state != MEMBER_SILENT && strcmp(m->run, s->run) != 0)
@@ -46,14 +46,14 @@ static bool is_real_redis(const struct failover_member *m) {
 }
 
 /* What a member has. A real Redis cannot be asked: it has what it said last. */
-static bool told(const struct failover_member *m, struct member_data *data) {
+static bool told(const struct failover_member *m, struct member_position *data) {
     if (m->state == MEMBER_SILENT) return false; /* it may come back with less, and cannot lead */
     if (!is_real_redis(m)) {
         *data = m->data;
         return m->told;
     }
-    *data = (struct member_data){.epoch = m->epoch, .offset = m->offset};
-    data->whole = m->state == MEMBER_FOLLOWING ? DATA_ALL : DATA_NONE;
+    *data = (struct member_position){.epoch = m->epoch, .offset = m->offset};
+    data->completeness = m->state == MEMBER_FOLLOWING ? DATA_COMPLETE : DATA_NONE;
     return m->state == MEMBER_FOLLOWING;
 }
 
@@ -109,8 +109,8 @@ static int64_t lease_ends_us(const struct failover *f) {
 /* Whether `a` is the better one. A priority of 0 is obeyed where nothing was promised. A real Redis writes on
  * while it hands over, so offsets mostly tell who was asked last: there the priority comes first. */
 static bool is_better(const struct failover *f, const struct failover_member *a,
-                      const struct member_data *a_data, const struct failover_member *b,
-                      const struct member_data *b_data) {
+                      const struct member_position *a_data, const struct failover_member *b,
+                      const struct member_position *b_data) {
     bool a_never = a->priority == 0 && f->refusals == 0, b_never = b->priority == 0 && f->refusals == 0;
     if (a_never != b_never) return b_never;
     int order = rule_compare(a_data, b_data);
@@ -121,14 +121,14 @@ static bool is_better(const struct failover *f, const struct failover_member *a,
     return strcmp(a->id, b->id) < 0;
 }
 
-static const struct failover_member *best(const struct failover *f, struct member_data *best_data) {
+static const struct failover_member *best(const struct failover *f, struct member_position *best_data) {
     const struct failover_member *chosen = NULL;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        struct member_data data;
-        if (!told(m, &data) || data.whole == DATA_NONE) continue;
+        struct member_position data;
+        if (!told(m, &data) || data.completeness == DATA_NONE) continue;
         if (data.epoch > f->promotion.epoch) continue; /* of a group that it was in before */
-        if (f->refusals && f->kind != FAILOVER_FORCED && data.whole != DATA_ALL) continue;
+        if (f->refusals && f->kind != FAILOVER_FORCED && data.completeness != DATA_COMPLETE) continue;
         if (m->priority == 0 && f->refusals == 0 && !is_primary(f, m)) continue;
         if (chosen && !is_better(f, m, &data, chosen, best_data)) continue;
         chosen = m;
@@ -141,29 +141,29 @@ static const struct failover_member *best(const struct failover *f, struct membe
 static bool is_enough(const struct failover *f) {
     if (f->refusals == 0 || f->kind == FAILOVER_FORCED) return true;
     unsigned count = 0;
-    struct member_data data;
-    if (told(&f->members[f->primary], &data) && data.whole == DATA_ALL) return true;
+    struct member_position data;
+    if (told(&f->members[f->primary], &data) && data.completeness == DATA_COMPLETE) return true;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        count += !is_primary(f, m) && !m->away && told(m, &data) && data.whole == DATA_ALL;
+        count += !is_primary(f, m) && !m->away && told(m, &data) && data.completeness == DATA_COMPLETE;
     }
-    return rule_enough_told(count, f->refusals);
+    return rule_enough_reported(count, f->refusals);
 }
 
 /* It lost its data, or never got this group's. A stream tells no epoch where it is a real Redis's, or from
  * before the sentinels came: then it may also be that nothing was ever written. */
-static bool has_nothing(const struct failover *f, const struct member_data *data) {
+static bool has_nothing(const struct failover *f, const struct member_position *data) {
     const struct failover_member *p = &f->members[f->primary];
-    if (data->whole == DATA_ALL || data->epoch || is_real_redis(p)) return false;
+    if (data->completeness == DATA_COMPLETE || data->epoch || is_real_redis(p)) return false;
     bool died_unwritten = p->state == MEMBER_SILENT && p->run[0] && p->offset == 0;
     return f->promotion.epoch > 1 || (data->offset == 0 && !died_unwritten);
 }
 
 /* Until when others are waited for, who may have more than `chosen`. They will lose that to it. */
 static int64_t patience_us(const struct failover *f, const struct failover_member *chosen,
-                           const struct member_data *data) {
+                           const struct member_position *data) {
     bool missing = false, forced = f->kind == FAILOVER_FORCED, empty = !forced && has_nothing(f, data);
-    struct member_data ignored;
+    struct member_position ignored;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
         bool may_tell =
@@ -172,7 +172,8 @@ static int64_t patience_us(const struct failover *f, const struct failover_membe
     }
     if (!missing) return f->phase_us;
     if (empty) return INT64_MAX;
-    if (!is_primary(f, chosen) || data->whole == DATA_ALL || forced) return f->phase_us + PATIENCE_US;
+    if (!is_primary(f, chosen) || data->completeness == DATA_COMPLETE || forced)
+        return f->phase_us + PATIENCE_US;
     /* It came back without what its epoch brought: replicas must not lose theirs to it. */
     return data->epoch < f->promotion.epoch ? INT64_MAX : f->phase_us + LONE_US;
 }
@@ -199,8 +200,9 @@ static void end(struct failover *f, const char *why) {
 
 bool failover_confirm(struct failover *f, int64_t now_us) {
     const struct failover_member *p = &f->members[f->primary];
-    struct member_sight sight = {.state = p->state, .epoch = p->epoch};
-    bool unbroken = is_real_redis(p) ? p->state == MEMBER_FREE : rule_may_confirm(&sight, f->promotion.epoch);
+    struct observed_state observed = {.state = p->state, .epoch = p->epoch};
+    bool unbroken =
+        is_real_redis(p) ? p->state == MEMBER_FREE : rule_may_confirm(&observed, f->promotion.epoch);
     if (f->phase >= PHASE_PROPOSE || !unbroken) return false;
     propose(f, p, p->run, now_us);
     return true;
@@ -215,7 +217,7 @@ static unsigned refused_by(const struct failover *f) {
 
 /* A primary that stopped itself waits for ever, should this sentinel die over it: so others know first. */
 static int64_t tell(struct failover *f, int64_t now_us) {
-    if (rule_majority_refused(refused_by(f), f->sentinel_count))
+    if (rule_majority_fenced(refused_by(f), f->sentinel_count))
         enter(f, PHASE_STOP, now_us);
     else if (now_us >= f->began_us + FOLLOW_US)
         failover_confirm(f, now_us);
@@ -225,8 +227,8 @@ static int64_t tell(struct failover *f, int64_t now_us) {
 static int64_t stop(struct failover *f, int64_t now_us) {
     struct failover_member *p = &f->members[f->primary];
     if (p->state != MEMBER_LEADING ||
-        (p->told && !rule_tells_end(&p->data, f->led_by))) { /* it died over it */
-        f->kind = FAILOVER_DEATH;
+        (p->told && !rule_knows_stream_end(&p->data, f->led_by))) { /* it died over it */
+        f->kind = FAILOVER_UNPLANNED;
         enter(f, PHASE_REFUSE, now_us);
     } else if (p->told) {
         enter(f, PHASE_FOLLOW, now_us);
@@ -250,13 +252,15 @@ static bool is_heir(const struct failover *f, const struct failover_member *m) {
 static int64_t follow(struct failover *f, int64_t now_us) {
     const struct failover_member *p = &f->members[f->primary], *chosen = NULL;
     if (p->state != MEMBER_LEADING) {
-        f->kind = FAILOVER_DEATH;
+        f->kind = FAILOVER_UNPLANNED;
         enter(f, PHASE_REFUSE, now_us);
         return now_us;
     }
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        if (m == p || !m->told || m->data.whole != DATA_ALL || rule_compare(&m->data, &p->data) < 0) continue;
+        if (m == p || !m->told || m->data.completeness != DATA_COMPLETE ||
+            rule_compare(&m->data, &p->data) < 0)
+            continue;
         if (chosen == NULL || is_better(f, m, &m->data, chosen, &chosen->data)) chosen = m;
     }
     f->any_heir = now_us >= f->phase_us + FOLLOW_US / 2;
@@ -272,7 +276,7 @@ static int64_t refuse(struct failover *f, int64_t now_us) {
     for (unsigned i = 0; i < f->member_count; i++)
         members +=
             f->members[i].refused || (!f->members[i].guarded && f->members[i].state == MEMBER_FOLLOWING);
-    if (members == 0 || (!has_stopped(f) && !rule_majority_refused(refused, f->sentinel_count)))
+    if (members == 0 || (!has_stopped(f) && !rule_majority_fenced(refused, f->sentinel_count)))
         return INT64_MAX;
     int64_t ends_us = lease_ends_us(f);
     if (rule_lease_is_over(ends_us, now_us)) enter(f, PHASE_DETACH, now_us);
@@ -280,7 +284,7 @@ static int64_t refuse(struct failover *f, int64_t now_us) {
 }
 
 static int64_t detach(struct failover *f, int64_t now_us) {
-    struct member_data data;
+    struct member_position data;
     const struct failover_member *chosen = best(f, &data);
     if (chosen == NULL || !is_enough(f)) {
         f->phase_us = now_us; /* after an outage all come back together: patience begins with the first */
@@ -347,7 +351,7 @@ static void advance(struct failover *f, int64_t now_us) {
 /* --- in and out --- */
 
 struct failover *failover_create(enum failover_kind kind, const struct record *r,
-                                 const struct record_group *g, const struct member_sight *sights,
+                                 const struct record_group *g, const struct observed_state *observed,
                                  const char *target, int64_t in_force_since_us, int64_t now_us) {
     struct failover *f = mem_zalloc(sizeof(*f) + g->member_count * sizeof(f->members[0]));
     f->kind = kind;
@@ -355,7 +359,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         .epoch = g->epoch, .changed = g->changed, .configuration = r->configuration};
     memcpy(f->promotion.group, g->name, sizeof(g->name));
     if (target) memcpy(f->target, target, strlen(target) + 1);
-    f->refusals = record_refusals(g);
+    f->refusals = record_fence_quorum(g);
     f->in_force_since_us = in_force_since_us;
     f->began_us = now_us;
     for (; f->sentinel_count < r->sentinel_count; f->sentinel_count++)
@@ -365,10 +369,10 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         struct failover_member *m = &f->members[f->member_count];
         memcpy(m->id, g->members[f->member_count].id, sizeof(m->id));
         m->away = g->members[f->member_count].away;
-        see(m, &sights[f->member_count]);
+        see(m, &observed[f->member_count]);
         if (strcmp(m->id, g->primary) != 0) continue;
         f->primary = f->member_count;
-        f->unsure = m->guarded && sights[f->member_count].version < g->changed;
+        f->unsure = m->guarded && observed[f->member_count].version < g->changed;
         memcpy(f->led_by, m->run, sizeof(f->led_by));
     }
     bool planned = kind == FAILOVER_PLANNED && f->members[f->primary].guarded;
@@ -382,8 +386,8 @@ void failover_destroy(struct failover **f) {
     *f = NULL;
 }
 
-void failover_sentinel_refused(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
-                               int64_t now_us) {
+void failover_sentinel_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
+                              int64_t now_us) {
     for (unsigned i = 0; i < f->sentinel_count; i++) {
         struct failover_sentinel *s = &f->sentinels[i];
         if (strcmp(s->id, id) != 0 || epoch <= f->promotion.epoch || s->refused) continue;
@@ -394,8 +398,8 @@ void failover_sentinel_refused(struct failover *f, const char *id, uint64_t epoc
     }
 }
 
-void failover_member_refused(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
-                             int64_t now_us) {
+void failover_member_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
+                            int64_t now_us) {
     struct failover_member *m = member_of(f, id);
     if (m == NULL || epoch <= f->promotion.epoch || m->refused) return;
     m->refused = true;
@@ -404,7 +408,7 @@ void failover_member_refused(struct failover *f, const char *id, uint64_t epoch,
     advance(f, now_us);
 }
 
-void failover_member_detached(struct failover *f, const char *id, const struct member_data *data,
+void failover_member_detached(struct failover *f, const char *id, const struct member_position *data,
                               int64_t now_us) {
     struct failover_member *m = member_of(f, id);
     if (m == NULL || !m->refused || m->told) return;
@@ -414,12 +418,12 @@ void failover_member_detached(struct failover *f, const char *id, const struct m
     advance(f, now_us);
 }
 
-void failover_member_seen(struct failover *f, const char *id, const struct member_sight *sight,
-                          int64_t now_us) {
+void failover_member_observed(struct failover *f, const char *id, const struct observed_state *observed,
+                              int64_t now_us) {
     struct failover_member *m = member_of(f, id);
     if (m == NULL) return;
     bool awaited = is_awaited(f, m);
-    see(m, sight);
+    see(m, observed);
     if (is_awaited(f, m) && !awaited) m->ask = true;
     advance(f, now_us);
 }
@@ -449,14 +453,14 @@ bool failover_next(struct failover *f, struct failover_out *out) {
     for (unsigned i = 0; i < f->sentinel_count; i++) {
         if (!f->sentinels[i].ask) continue;
         f->sentinels[i].ask = false;
-        out->kind = FAILOVER_OUT_ASK;
+        out->kind = FAILOVER_OUT_FENCE_SENTINEL;
         memcpy(out->to, f->sentinels[i].id, sizeof(out->to));
         return true;
     }
     for (unsigned i = 0; i < f->member_count; i++) {
         if (!f->members[i].ask) continue;
         f->members[i].ask = false;
-        out->kind = f->members[i].refused ? FAILOVER_OUT_DETACH : FAILOVER_OUT_REFUSE;
+        out->kind = f->members[i].refused ? FAILOVER_OUT_DETACH : FAILOVER_OUT_FENCE_MEMBER;
         memcpy(out->to, f->members[i].id, sizeof(out->to));
         return true;
     }
@@ -473,10 +477,10 @@ bool failover_next(struct failover *f, struct failover_out *out) {
 }
 
 enum failover_stage failover_stage(const struct failover *f) {
-    if (f->phase >= PHASE_PROPOSE) return f->phase == PHASE_END ? FAILOVER_IS_OVER : FAILOVER_PROPOSES;
-    return refused_by(f) > f->sentinel_count / 2 ? FAILOVER_CHOOSES : FAILOVER_FENCES;
+    if (f->phase >= PHASE_PROPOSE) return f->phase == PHASE_END ? FAILOVER_ENDED : FAILOVER_PROPOSING;
+    return refused_by(f) > f->sentinel_count / 2 ? FAILOVER_SELECTING : FAILOVER_FENCING;
 }
 
-const char *failover_successor(const struct failover *f) {
+const char *failover_candidate(const struct failover *f) {
     return f->promotion.primary;
 }

@@ -19,27 +19,28 @@
 #define TORC_SENTINEL_FAILOVER_H
 
 #include "common/record/record.h"
-#include "sentinel/failover/sight.h"
+#include "sentinel/failover/observed_state.h"
 #include "sentinel/record/promotion.h"
 
 #define FAILOVER_LEASE_US 400000 /* for so long a primary answers after it asked for a renewal */
 #define FAILOVER_DRIFT_US 10000  /* by which clocks of two machines may differ over that time */
 
 enum failover_kind {
-    FAILOVER_DEATH,   /* the primary is down, or came back without its epoch */
-    FAILOVER_PLANNED, /* the primary is alive and hands over */
-    FAILOVER_FORCED,  /* as by DEATH, but whoever is there will do: an operator says that data may be lost */
+    FAILOVER_UNPLANNED, /* the primary is down, or came back without its epoch */
+    FAILOVER_PLANNED,   /* the primary is alive and hands over */
+    FAILOVER_FORCED, /* as by DEATH, but whoever is there will do: an operator says that data may be lost */
 };
 
 struct failover;
 
 struct failover_out {
     enum {
-        FAILOVER_OUT_ASK, /* sentinel `to`: refuse `epoch` of this group, and say when you renewed it last */
-        FAILOVER_OUT_REFUSE,  /* member `to`: GUARD REFUSE <group> <epoch> */
-        FAILOVER_OUT_DETACH,  /* member `to`: GUARD DETACH <group> <epoch> */
-        FAILOVER_OUT_PROPOSE, /* change the record by record_promote(promotion) */
-        FAILOVER_OUT_END,     /* it is over; `why` if without a new primary */
+        FAILOVER_OUT_FENCE_SENTINEL, /* sentinel `to`: refuse `epoch` of this group, and say when you renewed
+                                        it last */
+        FAILOVER_OUT_FENCE_MEMBER,   /* member `to`: GUARD REFUSE <group> <epoch> */
+        FAILOVER_OUT_DETACH,         /* member `to`: GUARD DETACH <group> <epoch> */
+        FAILOVER_OUT_PROPOSE,        /* change the record by record_promote(promotion) */
+        FAILOVER_OUT_END,            /* it is over; `why` if without a new primary */
     } kind;
     char to[RECORD_ID_LEN + 1];
     uint64_t epoch;
@@ -51,21 +52,21 @@ struct failover_out {
  * record's order. `target`: the member that a planned one should promote; NULL: the best. All are borrowed
  * for the call only. */
 struct failover *failover_create(enum failover_kind kind, const struct record *r,
-                                 const struct record_group *g, const struct member_sight *sights,
+                                 const struct record_group *g, const struct observed_state *observed,
                                  const char *target, int64_t in_force_since_us, int64_t now_us);
 void failover_destroy(struct failover **f);
 
 /* Answers. `age_us`: how long before its answer it renewed a primary for the last time. Refusals of a higher
  * epoch count, too. */
-void failover_sentinel_refused(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
-                               int64_t now_us);
-void failover_member_refused(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
-                             int64_t now_us);
-void failover_member_detached(struct failover *f, const char *id, const struct member_data *data,
+void failover_sentinel_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
+                              int64_t now_us);
+void failover_member_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
+                            int64_t now_us);
+void failover_member_detached(struct failover *f, const char *id, const struct member_position *data,
                               int64_t now_us);
 /* Whenever a member is heard. */
-void failover_member_seen(struct failover *f, const char *id, const struct member_sight *sight,
-                          int64_t now_us);
+void failover_member_observed(struct failover *f, const char *id, const struct observed_state *observed,
+                              int64_t now_us);
 /* The proposal did not make it, or nobody knows: the record that is there now decides. */
 void failover_record(struct failover *f, const struct record *r, int64_t now_us);
 /* The primary is there after all: it is confirmed under the next epoch, which is the only way to give up.
@@ -77,8 +78,8 @@ int64_t failover_wakes_at(const struct failover *f);
 bool failover_next(struct failover *f, struct failover_out *out);
 
 /* How far it is, for who tells of it: the sentinels' refusals are gathered, then the replicas' words. */
-enum failover_stage { FAILOVER_FENCES, FAILOVER_CHOOSES, FAILOVER_PROPOSES, FAILOVER_IS_OVER };
+enum failover_stage { FAILOVER_FENCING, FAILOVER_SELECTING, FAILOVER_PROPOSING, FAILOVER_ENDED };
 enum failover_stage failover_stage(const struct failover *f);
-const char *failover_successor(const struct failover *f); /* the member that is proposed; "": none yet */
+const char *failover_candidate(const struct failover *f); /* the member that is proposed; "": none yet */
 
 #endif

@@ -16,9 +16,9 @@ struct failover_member {
     bool away;
     bool ask; /* is to be asked (again) for what its part is now */
     bool refused, told;
-    int64_t renewed_us;      /* as above */
-    struct member_data data; /* if it told */
-    enum member_state state; /* as it was seen last, and the rest */
+    int64_t renewed_us;          /* as above */
+    struct member_position data; /* if it told */
+    enum member_state state;     /* as it was seen last, and the rest */
     char run[RECORD_ID_LEN + 1];
     bool guarded;
     uint64_t epoch, offset;

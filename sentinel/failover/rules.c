@@ -6,7 +6,7 @@ bool rule_renews(uint64_t refused, uint64_t epoch) {
     return epoch >= refused;
 }
 
-bool rule_majority_refused(unsigned refused, unsigned sentinels) {
+bool rule_majority_fenced(unsigned refused, unsigned sentinels) {
     return refused > sentinels / 2;
 }
 
@@ -18,19 +18,19 @@ bool rule_lease_is_over(int64_t ends_us, int64_t now_us) {
     return now_us >= ends_us;
 }
 
-bool rule_enough_told(unsigned told, unsigned needed) {
+bool rule_enough_reported(unsigned told, unsigned needed) {
     return told >= needed;
 }
 
-int rule_compare(const struct member_data *a, const struct member_data *b) {
+int rule_compare(const struct member_position *a, const struct member_position *b) {
     if (a->epoch != b->epoch) return a->epoch < b->epoch ? -1 : 1;
     return (a->offset > b->offset) - (a->offset < b->offset);
 }
 
-bool rule_tells_end(const struct member_data *primary, const char *led_by) {
+bool rule_knows_stream_end(const struct member_position *primary, const char *led_by) {
     return strcmp(primary->run, led_by) == 0;
 }
 
-bool rule_may_confirm(const struct member_sight *primary, uint64_t epoch) {
+bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch) {
     return primary->state == MEMBER_LEADING && primary->epoch == epoch;
 }

@@ -73,7 +73,7 @@ void roster_announced(struct roster *r, struct group_settings *g, const struct n
 /* `s` is that member. One that answers at two addresses stays where it is. */
 static bool has_moved(const struct roster *r, const struct server *member, const struct server *s) {
     if (member->port == s->port && strcmp(member->host, s->host) == 0) return false;
-    return controller_is_down(r->controller, member->id);
+    return controller_is_sdown(r->controller, member->id);
 }
 
 /* The replica may know its primary by another name than the record does. */

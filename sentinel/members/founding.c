@@ -25,7 +25,7 @@ static bool is_member(const struct founding *f) {
 
 static void begin(struct founding *f, struct slice text) {
     struct buf why = {0};
-    if (controller_found(f->controller, text, now_of(f), &why))
+    if (controller_bootstrap(f->controller, text, now_of(f), &why))
         log_notice(f->log, "These sentinels begin with this one; others join it");
     else
         log_warning(f->log, "No deployment can be begun: %s", buf_cstr(&why));
@@ -48,7 +48,7 @@ static void on_found(void *owner, struct slice reply) {
     struct buf ours = {0}, why = {0};
     const char *at = reply.ptr;
     if (at == NULL || is_member(f) || !resp_token_next(&at, reply.ptr + reply.len, &text)) return;
-    controller_founding(f->controller, &ours);
+    controller_bootstrap_record(f->controller, &ours);
     if (text.type == '$' && slice_eq(text.text, buf_slice(&ours)))
         begin(f, text.text);
     else if (text.type == '$' && record_parse(&first, text.text, &why) && first.sentinel_count)
@@ -63,7 +63,7 @@ static void on_found(void *owner, struct slice reply) {
 
 static void ask(struct founding *f, struct server *s) {
     struct buf text = {0};
-    controller_founding(f->controller, &text);
+    controller_bootstrap_record(f->controller, &text);
     const struct slice words[] = {SLICE("GUARD"), SLICE("FOUND"), buf_slice(&text)};
     caller_ask(&s->commands, words, 3, on_found, s);
     buf_deinit(&text);
@@ -125,7 +125,7 @@ static void meet(struct founding *f) {
     if (f->reached_us == 0) f->reached_us = now_us;
     if (now_us - f->reached_us < MEETING_MS * 1000 || !is_lowest(f)) return;
     struct buf text = {0};
-    controller_founding(f->controller, &text);
+    controller_bootstrap_record(f->controller, &text);
     begin(f, buf_slice(&text));
     buf_deinit(&text);
 }
@@ -150,7 +150,7 @@ void founding_tend(struct founding *f) {
     bool asks = now_us - f->said_us >= (whole ? HELLO_MS : HELLO_SOON_MS) * 1000;
     if (asks) say_hello(f);
     if (is_member(f)) return;
-    const char *trouble = controller_trouble(f->controller);
+    const char *trouble = controller_membership_problem(f->controller);
     if (f->joins && now_us - f->told_us > TROUBLE_MS * 1000) {
         if (f->told_us) log_warning(f->log, "%s", trouble);
         f->told_us = now_us;

@@ -74,7 +74,8 @@ static void on_refused(void *owner, struct slice reply) {
     struct roster *r = s->watch->owner;
     uint64_t told[2];
     if (numbers_of(reply, told, 2, NULL))
-        controller_refused(r->controller, s->id, told[0], (int64_t)told[1] * 1000, watch_now_us(&r->watch));
+        controller_member_fenced(r->controller, s->id, told[0], (int64_t)told[1] * 1000,
+                                 watch_now_us(&r->watch));
     else
         say_refused(s, reply);
 }
@@ -88,10 +89,10 @@ static void on_detached(void *owner, struct slice reply) {
         say_refused(s, reply);
         return;
     }
-    struct member_data data = {
-        .epoch = told[0], .offset = told[1], .whole = told[2] < 3 ? (int)told[2] : DATA_NONE};
+    struct member_position data = {
+        .epoch = told[0], .offset = told[1], .completeness = told[2] < 3 ? (int)told[2] : DATA_NONE};
     if (run.len == RECORD_ID_LEN) memcpy(data.run, run.ptr, run.len);
-    controller_detached(r->controller, s->id, &data, watch_now_us(&r->watch));
+    controller_member_detached(r->controller, s->id, &data, watch_now_us(&r->watch));
 }
 
 static void order(struct roster *r, const char *word, const struct record_group *g,

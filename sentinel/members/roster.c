@@ -141,17 +141,17 @@ static enum member_state state_of(const char *word) {
     return MEMBER_FREE;
 }
 
-static struct member_sight sight_of(const struct server *s) {
+static struct observed_state sight_of(const struct server *s) {
     bool guarded = s->kind == SERVER_TORC;
     enum member_state follows = s->said.syncs ? MEMBER_JOINING : MEMBER_FOLLOWING;
-    struct member_sight sight = {.state = guarded || s->said.role != ROLE_REPLICA ? MEMBER_FREE : follows,
-                                 .guarded = guarded,
-                                 .is_replica = s->said.role == ROLE_REPLICA,
-                                 .unlinked = !guarded && !s->said.link_up,
-                                 .offset = s->said.offset,
-                                 .disk_fails = s->disk_fails,
-                                 .priority = s->disk_fails ? 0 : (unsigned)s->said.priority,
-                                 .primary_port = s->said.primary.port};
+    struct observed_state sight = {.state = guarded || s->said.role != ROLE_REPLICA ? MEMBER_FREE : follows,
+                                   .guarded = guarded,
+                                   .is_replica = s->said.role == ROLE_REPLICA,
+                                   .link_down = !guarded && !s->said.link_up,
+                                   .offset = s->said.offset,
+                                   .disk_fails = s->disk_fails,
+                                   .priority = s->disk_fails ? 0 : (unsigned)s->said.priority,
+                                   .primary_port = s->said.primary.port};
     memcpy(sight.run, s->said.run_id, sizeof(sight.run));
     if (s->beat_us) {
         sight.state = state_of(s->beat.state);
@@ -179,11 +179,11 @@ static bool is_useless(const struct roster *r, const struct server *s) {
 
 /* INFO is no sign of life where PING gets an error. */
 static void tell_sight(struct roster *r, struct server *s, bool dated) {
-    struct member_sight sight = sight_of(s);
+    struct observed_state sight = sight_of(s);
     if (s->id[0] == '\0' || s->said.role == ROLE_UNKNOWN || s->reply_us > s->ok_us) return;
-    sight.dated = dated;
-    sight.useless = is_useless(r, s);
-    controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
+    sight.info_is_stale = dated;
+    sight.unhealthy = is_useless(r, s);
+    controller_member_observed(r->controller, s->id, &sight, watch_now_us(&r->watch));
 }
 
 static void informed(struct server *s) {
@@ -205,12 +205,13 @@ static void informed(struct server *s) {
 static void beats(struct server *s) {
     struct roster *r = s->watch->owner;
     static const char *const words[] = {"SEEN", "RENEWED", "REFUSED"};
-    struct member_sight sight = sight_of(s);
+    struct observed_state sight = sight_of(s);
     struct controller_answer answer = {.kind = ANSWER_SEEN};
-    if (server_is_member(s)) answer = controller_heard(r->controller, s->id, &sight, watch_now_us(&r->watch));
+    if (server_is_member(s))
+        answer = controller_member_observed(r->controller, s->id, &sight, watch_now_us(&r->watch));
     if (sight.is_replica && s->beat.seq % SEEN_EVERY != 1) return;
     bool renewed = answer.kind == ANSWER_RENEWED;
-    server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_REFUSED ? answer.number : s->beat.seq,
+    server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_FENCED ? answer.number : s->beat.seq,
                        renewed ? answer.number : 0);
 }
 
@@ -290,7 +291,8 @@ void roster_ask_soon(struct roster *r, const char *group) {
 
 static void up(struct server *s) {
     struct roster *r = s->watch->owner;
-    if (s->id[0] && !server_is_member(s)) controller_lost(r->controller, s->id, watch_now_us(&r->watch));
+    if (s->id[0] && !server_is_member(s))
+        controller_member_lost(r->controller, s->id, watch_now_us(&r->watch));
     r->ops->up(r->owner, s);
 }
 static void alive(struct server *s) {
@@ -299,7 +301,7 @@ static void alive(struct server *s) {
 }
 static void refused(struct server *s) {
     struct roster *r = s->watch->owner;
-    if (s->id[0] && s->ok_us) controller_lost(r->controller, s->id, watch_now_us(&r->watch));
+    if (s->id[0] && s->ok_us) controller_member_lost(r->controller, s->id, watch_now_us(&r->watch));
 }
 static void heard(struct server *s, struct slice hello) {
     struct roster *r = s->watch->owner;
@@ -319,7 +321,7 @@ static void stays(struct server *s) {
     struct roster *r = s->watch->owner;
     s->leaves_until_us = 0;
     if (s == roster_primary(r, s->group))
-        controller_call_off(r->controller, s->group->name, watch_now_us(&r->watch));
+        controller_abort_failover(r->controller, s->group->name, watch_now_us(&r->watch));
 }
 
 static const struct watch_ops watch_ops = {.up = up,

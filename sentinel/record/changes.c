@@ -99,7 +99,7 @@ static struct record_sentinel sentinel_of(const char *id, const char *host, uint
     return s;
 }
 
-void record_begin(struct record *r, const char *id, const char *host, uint16_t port) {
+void record_bootstrap(struct record *r, const char *id, const char *host, uint16_t port) {
     record_deinit(r);
     r->version = r->configuration = 1;
     r->sentinels[r->sentinel_count++] = sentinel_of(id, host, port);
@@ -206,7 +206,7 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
     return changed(r, NULL);
 }
 
-bool record_give_slots(struct record *r, const char *group, const char *slots, struct buf *why) {
+bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
     unsigned first, last;
@@ -296,10 +296,11 @@ bool record_set_acks(struct record *r, const char *group, unsigned acks, struct 
     return changed(r, g);
 }
 
-bool record_settle(struct record *r, const char *group, uint64_t epoch, uint64_t version, struct buf *why) {
+bool record_commit_pending(struct record *r, const char *group, uint64_t epoch, uint64_t version,
+                           struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
-    if (!rule_may_settle(g, epoch, version)) return fail(why, "group '%s' changed meanwhile", group);
+    if (!rule_may_commit_pending(g, epoch, version)) return fail(why, "group '%s' changed meanwhile", group);
     unsigned members = g->member_count, coming = g->coming;
     if (coming) g->acks = coming;
     g->coming = 0;
@@ -309,8 +310,8 @@ bool record_settle(struct record *r, const char *group, uint64_t epoch, uint64_t
     return changed(r, g);
 }
 
-bool record_return_member(struct record *r, const char *group, const char *member_id, uint64_t epoch,
-                          struct buf *why) {
+bool record_readmit_member(struct record *r, const char *group, const char *member_id, uint64_t epoch,
+                           struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     struct record_member *m = g ? member_of(g, member_id, why) : NULL;
     if (m == NULL) return false;
@@ -320,8 +321,8 @@ bool record_return_member(struct record *r, const char *group, const char *membe
     return changed(r, g);
 }
 
-bool record_renew_member(struct record *r, const char *group, const char *member_id, const char *fresh,
-                         struct buf *why) {
+bool record_replace_member(struct record *r, const char *group, const char *member_id, const char *fresh,
+                           struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     struct record_member *m = g ? member_of(g, member_id, why) : NULL;
     if (m == NULL || !is_new_id(r, fresh, why)) return false;
@@ -331,7 +332,7 @@ bool record_renew_member(struct record *r, const char *group, const char *member
     return changed(r, g);
 }
 
-bool record_name_run(struct record *r, const char *group, uint64_t epoch, const char *run, struct buf *why) {
+bool record_set_run(struct record *r, const char *group, uint64_t epoch, const char *run, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
     if (g->epoch != epoch || g->run[0]) return fail(why, "the run of group '%s' is known", group);

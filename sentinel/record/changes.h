@@ -12,7 +12,7 @@
 /* --- sentinels --- */
 
 /* The first record of a deployment: one sentinel, no groups. */
-void record_begin(struct record *r, const char *id, const char *host, uint16_t port);
+void record_bootstrap(struct record *r, const char *id, const char *host, uint16_t port);
 /* Adds one, at an address that nobody has; or moves it, as record_move_member does. */
 bool record_add_sentinel(struct record *r, const char *id, const char *host, uint16_t port, struct buf *why);
 bool record_remove_sentinel(struct record *r, const char *id, struct buf *why);
@@ -29,7 +29,7 @@ bool record_remove_group(struct record *r, const char *name, struct buf *why);
 /* `value` in the words of redis.conf; NULL: the default again. */
 bool record_set(struct record *r, const char *group, const char *name, const char *value, struct buf *why);
 /* `slots` as in the record ("0-5460,9000"), "": none. They are taken from whoever has them. */
-bool record_give_slots(struct record *r, const char *group, const char *slots, struct buf *why);
+bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why);
 
 /* --- members --- */
 
@@ -38,21 +38,22 @@ bool record_add_member(struct record *r, const char *group, const char *member_i
 /* Members are their ids: an address may change at any time. Who had it before gets this member's old one. */
 bool record_move_member(struct record *r, const char *group, const char *member_id, const char *host,
                         uint16_t port, struct buf *why);
-/* Where writes are acknowledged by replicas, it is `leaving` first, until record_settle. */
+/* Where writes are acknowledged by replicas, it is `leaving` first, until record_commit_pending. */
 bool record_remove_member(struct record *r, const char *group, const char *member_id, struct buf *why);
-/* More acks are `coming` first, until record_settle. */
+/* More acks are `coming` first, until record_commit_pending. */
 bool record_set_acks(struct record *r, const char *group, unsigned acks, struct buf *why);
 /* What was coming is there: the primary of `epoch` says that all it acknowledged satisfies this version. */
-bool record_settle(struct record *r, const char *group, uint64_t epoch, uint64_t version, struct buf *why);
+bool record_commit_pending(struct record *r, const char *group, uint64_t epoch, uint64_t version,
+                           struct buf *why);
 /* One came back without anything: not even what it promised. So it is a new member at the old one's place,
  * which is away until it was resynced. */
-bool record_renew_member(struct record *r, const char *group, const char *member_id, const char *fresh,
-                         struct buf *why);
+bool record_replace_member(struct record *r, const char *group, const char *member_id, const char *fresh,
+                           struct buf *why);
 /* That has happened, under this epoch, and it counts again. */
-bool record_return_member(struct record *r, const char *group, const char *member_id, uint64_t epoch,
-                          struct buf *why);
+bool record_readmit_member(struct record *r, const char *group, const char *member_id, uint64_t epoch,
+                           struct buf *why);
 /* The first primary leads as this run: one that comes back without its record must not. */
-bool record_name_run(struct record *r, const char *group, uint64_t epoch, const char *run, struct buf *why);
+bool record_set_run(struct record *r, const char *group, uint64_t epoch, const char *run, struct buf *why);
 
 /* --- the end of a failover --- */
 

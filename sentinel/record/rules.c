@@ -6,6 +6,6 @@ bool rule_still_applies(const struct record *r, const struct record_group *g,
     return r->configuration == p->configuration && g->epoch == p->epoch && g->changed == p->changed;
 }
 
-bool rule_may_settle(const struct record_group *g, uint64_t epoch, uint64_t version) {
+bool rule_may_commit_pending(const struct record_group *g, uint64_t epoch, uint64_t version) {
     return g->epoch == epoch && version >= g->changed;
 }

@@ -10,6 +10,6 @@ bool rule_still_applies(const struct record *r, const struct record_group *g,
                         const struct record_promotion *p);
 /* More acknowledgements, or fewer members, count for promotions only when the primary says that all it ever
  * acknowledged satisfies them. */
-bool rule_may_settle(const struct record_group *g, uint64_t epoch, uint64_t version);
+bool rule_may_commit_pending(const struct record_group *g, uint64_t epoch, uint64_t version);
 
 #endif

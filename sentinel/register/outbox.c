@@ -33,7 +33,7 @@ void outbox_add(struct outbox *o, const char *to, uint64_t needs, const struct m
 
 bool outbox_take(struct outbox *o, uint64_t stored, struct outgoing *out) {
     for (unsigned i = 0; i < o->count; i++) {
-        if (!rule_may_leave(o->entries[i].needs, stored)) continue;
+        if (!rule_may_send(o->entries[i].needs, stored)) continue;
         *out = cut(o, i);
         return true;
     }

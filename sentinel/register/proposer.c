@@ -20,7 +20,7 @@ static int64_t doubled(int64_t us, unsigned times, int64_t max_us) {
     return times > 20 || us << times > max_us ? max_us : us << times;
 }
 
-static bool is_majority(const struct register_part *r, unsigned bits) {
+static bool is_majority(const struct register_node *r, unsigned bits) {
     return (unsigned)__builtin_popcount(bits) >= members_majority(&r->acceptor.members);
 }
 
@@ -33,7 +33,7 @@ static void forget_attempt(struct proposer *p) {
     p->best = (struct ballot){0};
 }
 
-static void finish(struct register_part *r, enum register_result result) {
+static void finish(struct register_node *r, enum register_result result) {
     struct proposer *p = &r->proposer;
     forget_attempt(p);
     p->phase = PROPOSER_IDLE;
@@ -45,7 +45,7 @@ static void finish(struct register_part *r, enum register_result result) {
     p->change = NULL;
 }
 
-static void rest(struct register_part *r, int64_t now_us) {
+static void rest(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
     int64_t longest_us = doubled(REST_US, p->attempts++, REST_MAX_US);
     forget_attempt(p);
@@ -53,7 +53,7 @@ static void rest(struct register_part *r, int64_t now_us) {
     p->due_us = now_us + 1 + (int64_t)rng_below(&r->rng, (uint64_t)longest_us);
 }
 
-static void prepare(struct register_part *r, int64_t now_us) {
+static void prepare(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
     forget_attempt(p);
     p->phase = PROPOSER_PREPARING;
@@ -64,7 +64,7 @@ static void prepare(struct register_part *r, int64_t now_us) {
                       &(struct message){.kind = MESSAGE_PREPARE, .ballot = p->ballot});
 }
 
-static void begin(struct register_part *r, int64_t now_us) {
+static void begin(struct register_node *r, int64_t now_us) {
     r->proposer.attempts = 0;
     if (acceptor_is_member(&r->acceptor))
         prepare(r, now_us);
@@ -74,7 +74,7 @@ static void begin(struct register_part *r, int64_t now_us) {
 
 /* --- the second half --- */
 
-static void accept(struct register_part *r) {
+static void accept(struct register_node *r) {
     struct proposer *p = &r->proposer;
     p->phase = PROPOSER_ACCEPTING;
     p->answered = p->refused = 0;
@@ -83,7 +83,7 @@ static void accept(struct register_part *r) {
 }
 
 /* Writes the value as it was found, unless that is known to be chosen. */
-static void keep(struct register_part *r, enum register_result result, int64_t now_us) {
+static void keep(struct register_node *r, enum register_result result, int64_t now_us) {
     struct proposer *p = &r->proposer;
     p->result = result;
     value_set(&p->proposed, p->found);
@@ -95,7 +95,7 @@ static void keep(struct register_part *r, enum register_result result, int64_t n
     finish(r, result);
 }
 
-static void probe(struct register_part *r) {
+static void probe(struct register_node *r) {
     struct proposer *p = &r->proposer;
     p->phase = PROPOSER_PROBING;
     const struct register_members *next = &p->proposed->members;
@@ -108,7 +108,7 @@ static void probe(struct register_part *r) {
     }
 }
 
-static void accept_when_ready(struct register_part *r) {
+static void accept_when_ready(struct register_node *r) {
     struct proposer *p = &r->proposer;
     if (!rule_may_seal((unsigned)__builtin_popcount(p->ready), &p->proposed->members)) return;
     p->open = true;
@@ -116,7 +116,7 @@ static void accept_when_ready(struct register_part *r) {
 }
 
 /* Whether this change is in a value, by which of its runs. */
-static bool has_own(struct register_part *r, const struct register_value *v) {
+static bool has_own(struct register_node *r, const struct register_value *v) {
     struct proposer *p = &r->proposer;
     uint64_t mark = value_mark_of(v, r->acceptor.id);
     if (mark / REGISTER_RUNS_MAX != p->mark / REGISTER_RUNS_MAX) return false;
@@ -125,10 +125,10 @@ static bool has_own(struct register_part *r, const struct register_value *v) {
 }
 
 /* A majority has promised: `found` is the value, as far as anything was chosen. */
-static void decide(struct register_part *r, int64_t now_us) {
+static void decide(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
     const struct register_value *found = p->found;
-    if (rule_is_last(found)) {
+    if (rule_ends_configuration(found)) {
         p->result = has_own(r, found) ? REGISTER_CHANGED : REGISTER_UNKNOWN;
         value_set(&p->proposed, p->found);
         accept(r);
@@ -166,7 +166,7 @@ static void decide(struct register_part *r, int64_t now_us) {
 }
 
 /* The seal is chosen: only now does the next configuration begin, with the seal's value and members. */
-static void open_next(struct register_part *r, const struct register_value *seal, int64_t now_us) {
+static void open_next(struct register_node *r, const struct register_value *seal, int64_t now_us) {
     struct register_members before = r->acceptor.members, after = seal->members;
     struct register_value *first = value_follow(seal, (struct slice){seal->bytes, seal->len}, &after, false);
     part_learn(r, r->acceptor.configuration + 1, &(struct ballot){0}, first, now_us);
@@ -177,7 +177,7 @@ static void open_next(struct register_part *r, const struct register_value *seal
         if (strcmp(after.id[i], r->acceptor.id) != 0) part_tell_known(r, after.id[i]);
 }
 
-static void chosen(struct register_part *r, int64_t now_us) {
+static void chosen(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
     struct register_value *value = value_keep(p->proposed);
     p->open = false;
@@ -196,7 +196,7 @@ static void chosen(struct register_part *r, int64_t now_us) {
 
 /* --- what comes in --- */
 
-static void take_promise(struct register_part *r, unsigned bit, const struct message *m) {
+static void take_promise(struct register_node *r, unsigned bit, const struct message *m) {
     struct proposer *p = &r->proposer;
     p->answered |= bit;
     if (p->found == NULL || rule_is_newer(&m->other, &p->best)) {
@@ -207,14 +207,14 @@ static void take_promise(struct register_part *r, unsigned bit, const struct mes
     p->same += ballot_cmp(&m->other, &p->best) == 0;
 }
 
-static void take_refusal(struct register_part *r, unsigned bit, int64_t now_us) {
+static void take_refusal(struct register_node *r, unsigned bit, int64_t now_us) {
     struct proposer *p = &r->proposer;
     unsigned all = (1u << r->acceptor.members.count) - 1;
     p->refused |= bit;
     if (!is_majority(r, all & ~p->refused)) rest(r, now_us);
 }
 
-void proposer_take(struct register_part *r, const char *from, const struct message *m, int64_t now_us) {
+void proposer_take(struct register_node *r, const char *from, const struct message *m, int64_t now_us) {
     struct proposer *p = &r->proposer;
     if (m->kind == MESSAGE_REFUSED && m->other.counter > r->seen) r->seen = m->other.counter;
     if (p->phase < PROPOSER_PREPARING || ballot_cmp(&m->ballot, &p->ballot) != 0) return;
@@ -244,7 +244,7 @@ void proposer_take(struct register_part *r, const char *from, const struct messa
 
 /* --- time, and orders --- */
 
-void proposer_tick(struct register_part *r, int64_t now_us) {
+void proposer_tick(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
     if (p->phase == PROPOSER_IDLE) return;
     if (now_us >= p->deadline_us) {
@@ -259,11 +259,11 @@ void proposer_tick(struct register_part *r, int64_t now_us) {
     }
 }
 
-void proposer_moved(struct register_part *r, int64_t now_us) {
+void proposer_moved(struct register_node *r, int64_t now_us) {
     if (r->proposer.phase != PROPOSER_IDLE) begin(r, now_us);
 }
 
-void proposer_settle(struct register_part *r, int64_t now_us) {
+void proposer_settle(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
     if (p->phase != PROPOSER_IDLE) return;
     p->change = NULL;
@@ -271,7 +271,7 @@ void proposer_settle(struct register_part *r, int64_t now_us) {
     begin(r, now_us);
 }
 
-bool register_change(struct register_part *r, register_change_fn *change, void *owner, int64_t deadline_us,
+bool register_change(struct register_node *r, register_change_fn *change, void *owner, int64_t deadline_us,
                      int64_t now_us) {
     struct proposer *p = &r->proposer;
     if (p->change || r->done) return false; /* one that only settles makes room */

@@ -10,8 +10,8 @@
 
 /* --- life --- */
 
-static struct register_part *part_create(uint64_t seed, int64_t now_us) {
-    struct register_part *r = mem_zalloc(sizeof(*r));
+static struct register_node *part_create(uint64_t seed, int64_t now_us) {
+    struct register_node *r = mem_zalloc(sizeof(*r));
     rng_seed(&r->rng, seed);
     r->proposer.open = true; /* what was begun before the start, nobody remembers */
     r->proposer.due_us = r->settle_us = INT64_MAX;
@@ -20,15 +20,15 @@ static struct register_part *part_create(uint64_t seed, int64_t now_us) {
     return r;
 }
 
-struct register_part *register_create(uint64_t seed, int64_t now_us) {
-    struct register_part *r = part_create(seed, now_us);
+struct register_node *register_create(uint64_t seed, int64_t now_us) {
+    struct register_node *r = part_create(seed, now_us);
     rng_hex(&r->rng, r->acceptor.id, REGISTER_ID_LEN);
     r->changed = 1;
     return r;
 }
 
-void register_destroy(struct register_part **r) {
-    struct register_part *gone = *r;
+void register_destroy(struct register_node **r) {
+    struct register_node *gone = *r;
     *r = NULL;
     outbox_deinit(&gone->outbox);
     value_drop(&gone->acceptor.value);
@@ -39,7 +39,7 @@ void register_destroy(struct register_part **r) {
     mem_free(gone);
 }
 
-bool register_found(struct register_part *r, struct slice value, int64_t now_us) {
+bool register_bootstrap(struct register_node *r, struct slice value, int64_t now_us) {
     struct acceptor *a = &r->acceptor;
     if (a->deployment) return false;
     struct register_members members = {0};
@@ -55,7 +55,7 @@ bool register_found(struct register_part *r, struct slice value, int64_t now_us)
 
 static const char state_magic[8] = "TREGSTA1";
 
-bool register_to_store(struct register_part *r, struct buf *state) {
+bool register_to_store(struct register_node *r, struct buf *state) {
     if (r->storing || r->stored == r->changed) return false;
     const struct acceptor *a = &r->acceptor;
     size_t begin = state->len;
@@ -75,14 +75,14 @@ bool register_to_store(struct register_part *r, struct buf *state) {
     return true;
 }
 
-void register_stored(struct register_part *r, bool ok, int64_t now_us) {
+void register_stored(struct register_node *r, bool ok, int64_t now_us) {
     must(r->storing);
     r->now_us = now_us;
     if (ok) r->stored = r->storing;
     r->storing = 0;
 }
 
-static bool decode_state(struct register_part *r, struct slice state) {
+static bool decode_state(struct register_node *r, struct slice state) {
     struct acceptor *a = &r->acceptor;
     uint64_t checksum;
     if (state.len < sizeof(state_magic) + REGISTER_ID_LEN + 8 ||
@@ -102,8 +102,8 @@ static bool decode_state(struct register_part *r, struct slice state) {
     return (a->deployment != 0) == (a->value != NULL);
 }
 
-struct register_part *register_restore(struct slice state, uint64_t seed, int64_t now_us, struct buf *error) {
-    struct register_part *r = part_create(seed, now_us);
+struct register_node *register_restore(struct slice state, uint64_t seed, int64_t now_us, struct buf *error) {
+    struct register_node *r = part_create(seed, now_us);
     if (!decode_state(r, state)) {
         buf_append_str(error, "the stored state of the register is damaged");
         register_destroy(&r);
@@ -119,7 +119,7 @@ struct register_part *register_restore(struct slice state, uint64_t seed, int64_
 
 /* --- an acceptor's answers --- */
 
-static void answer_prepare(struct register_part *r, const char *from, const struct message *m) {
+static void answer_prepare(struct register_node *r, const char *from, const struct message *m) {
     struct acceptor *a = &r->acceptor;
     if (rule_promises(a, &m->ballot)) {
         a->promised = m->ballot;
@@ -133,7 +133,7 @@ static void answer_prepare(struct register_part *r, const char *from, const stru
     }
 }
 
-static void answer_accept(struct register_part *r, const char *from, const struct message *m,
+static void answer_accept(struct register_node *r, const char *from, const struct message *m,
                           int64_t now_us) {
     struct acceptor *a = &r->acceptor;
     if (!rule_accepts(a, &m->ballot)) {
@@ -151,13 +151,13 @@ static void answer_accept(struct register_part *r, const char *from, const struc
 }
 
 /* An empty part belongs to nobody, so it may be a member; it becomes one when a chosen value says so. */
-static void answer_probe(struct register_part *r, const char *from, const struct message *m) {
+static void answer_probe(struct register_node *r, const char *from, const struct message *m) {
     bool free = r->acceptor.deployment == 0 || r->acceptor.deployment == m->deployment;
     part_send(r, from, 0,
               &(struct message){.kind = free ? MESSAGE_READY : MESSAGE_TAKEN, .ballot = m->ballot});
 }
 
-static void take_chosen(struct register_part *r, const struct message *m, int64_t now_us) {
+static void take_chosen(struct register_node *r, const struct message *m, int64_t now_us) {
     if (m->value->seal) return; /* nobody says so: what follows a seal is told, once that is chosen */
     if (r->acceptor.deployment == 0) {
         if (members_find(&m->value->members, r->acceptor.id) < 0) return;
@@ -166,7 +166,7 @@ static void take_chosen(struct register_part *r, const struct message *m, int64_
     part_learn(r, m->configuration, &m->ballot, m->value, now_us);
 }
 
-static void take(struct register_part *r, const char *from, const struct message *m, int64_t now_us) {
+static void take(struct register_node *r, const char *from, const struct message *m, int64_t now_us) {
     const struct acceptor *a = &r->acceptor;
     if (m->ballot.counter > r->seen) r->seen = m->ballot.counter;
     switch (m->kind) {
@@ -187,7 +187,7 @@ static void take(struct register_part *r, const char *from, const struct message
     } else if (m->configuration > a->configuration) {
         part_send(r, from, 0, &(struct message){.kind = MESSAGE_ASK, .ballot = r->known.ballot});
     } else if (m->kind == MESSAGE_ASK) {
-        if (rule_is_news(a->configuration, &m->ballot, a->configuration, &r->known.ballot))
+        if (rule_supersedes(a->configuration, &m->ballot, a->configuration, &r->known.ballot))
             part_tell_known(r, from);
     } else if (acceptor_is_member(a)) {
         if (m->kind == MESSAGE_PREPARE)
@@ -199,7 +199,7 @@ static void take(struct register_part *r, const char *from, const struct message
 
 /* --- in and out --- */
 
-bool register_receive(struct register_part *r, const char *from, struct slice message, int64_t now_us,
+bool register_receive(struct register_node *r, const char *from, struct slice message, int64_t now_us,
                       struct buf *error) {
     struct message m;
     r->now_us = now_us;
@@ -215,7 +215,7 @@ bool register_receive(struct register_part *r, const char *from, struct slice me
     return ours;
 }
 
-bool register_next(struct register_part *r, struct register_out *out) {
+bool register_next(struct register_node *r, struct register_out *out) {
     struct outgoing next;
     *out = (struct register_out){0};
     while (outbox_take(&r->outbox, r->stored, &next)) {
@@ -240,7 +240,7 @@ bool register_next(struct register_part *r, struct register_out *out) {
     return true;
 }
 
-void register_tick(struct register_part *r, int64_t now_us) {
+void register_tick(struct register_node *r, int64_t now_us) {
     r->now_us = now_us;
     proposer_tick(r, now_us);
     if (now_us >= r->settle_us) {
@@ -261,7 +261,7 @@ static int64_t earlier(int64_t a, int64_t b) {
     return a < b ? a : b;
 }
 
-int64_t register_wakes_at(const struct register_part *r) {
+int64_t register_wakes_at(const struct register_node *r) {
     const struct proposer *p = &r->proposer;
     int64_t proposer_us = p->phase == PROPOSER_IDLE ? INT64_MAX : earlier(p->due_us, p->deadline_us);
     return earlier(proposer_us, earlier(r->settle_us, r->ask_us));
@@ -269,39 +269,39 @@ int64_t register_wakes_at(const struct register_part *r) {
 
 /* --- what it knows --- */
 
-const char *register_id(const struct register_part *r) {
+const char *register_id(const struct register_node *r) {
     return r->acceptor.id;
 }
 
-struct slice register_value(const struct register_part *r) {
+struct slice register_value(const struct register_node *r) {
     const struct register_value *v = r->known.value;
     return v ? (struct slice){v->bytes, v->len} : (struct slice){0};
 }
 
-const char *register_proposer(const struct register_part *r) {
+const char *register_proposer(const struct register_node *r) {
     return r->known.ballot.id;
 }
 
-uint64_t register_news(const struct register_part *r) {
+uint64_t register_generation(const struct register_node *r) {
     return r->news;
 }
 
-uint64_t register_configuration(const struct register_part *r) {
+uint64_t register_configuration(const struct register_node *r) {
     return r->acceptor.configuration;
 }
 
-const struct register_members *register_members(const struct register_part *r) {
+const struct register_members *register_members(const struct register_node *r) {
     return &r->acceptor.members;
 }
 
-bool register_is_member(const struct register_part *r) {
+bool register_is_member(const struct register_node *r) {
     return acceptor_is_member(&r->acceptor);
 }
 
-uint64_t register_renews_under(const struct register_part *r) {
-    return r->acceptor.deployment ? rule_renews_under(&r->acceptor) : 0;
+uint64_t register_lease_configuration(const struct register_node *r) {
+    return r->acceptor.deployment ? rule_lease_configuration(&r->acceptor) : 0;
 }
 
-int64_t register_in_force_since(const struct register_part *r) {
+int64_t register_configuration_since(const struct register_node *r) {
     return r->in_force_since_us;
 }

@@ -2,7 +2,7 @@
  *
  *      register.c   what comes in and goes out, and the acceptor's answers
  *      proposer.c   one change after the other, attempt by attempt
- *      known.c      the newest chosen value, and the way into the next configuration */
+ *      learner.c      the newest chosen value, and the way into the next configuration */
 #ifndef TORC_REGISTER_INT_H
 #define TORC_REGISTER_INT_H
 
@@ -32,7 +32,7 @@ struct proposer {
     struct register_value *found, *proposed; /* a reference each, or NULL */
 };
 
-struct register_part {
+struct register_node {
     struct acceptor acceptor;
     struct { /* the newest chosen value, in the acceptor's configuration */
         struct ballot ballot;
@@ -56,20 +56,20 @@ struct register_part {
 };
 
 /* Sends `m`, whose deployment and configuration are filled in, once state `needs` is stored (0: at once). */
-void part_send(struct register_part *r, const char *to, uint64_t needs, struct message *m);
-void part_send_members(struct register_part *r, const struct register_members *to, struct message *m);
+void part_send(struct register_node *r, const char *to, uint64_t needs, struct message *m);
+void part_send_members(struct register_node *r, const struct register_members *to, struct message *m);
 
 /* A chosen value, which is no seal. Moves into its configuration, if that is a later one. */
-void part_learn(struct register_part *r, uint64_t configuration, const struct ballot *b,
+void part_learn(struct register_node *r, uint64_t configuration, const struct ballot *b,
                 struct register_value *value, int64_t now_us);
 /* Sends what is known to who asked, or is behind. */
-void part_tell_known(struct register_part *r, const char *to);
+void part_tell_known(struct register_node *r, const char *to);
 
-void proposer_take(struct register_part *r, const char *from, const struct message *m, int64_t now_us);
-void proposer_tick(struct register_part *r, int64_t now_us);
+void proposer_take(struct register_node *r, const char *from, const struct message *m, int64_t now_us);
+void proposer_tick(struct register_node *r, int64_t now_us);
 /* Begins anew, since the configuration is another one. */
-void proposer_moved(struct register_part *r, int64_t now_us);
+void proposer_moved(struct register_node *r, int64_t now_us);
 /* Begins without a change of its own, so that what lies about is chosen or gone. */
-void proposer_settle(struct register_part *r, int64_t now_us);
+void proposer_settle(struct register_node *r, int64_t now_us);
 
 #endif

@@ -13,7 +13,7 @@ void rule_accepted(struct acceptor *a, const struct ballot *b) {
     a->promised = a->accepted = *b;
 }
 
-bool rule_may_leave(uint64_t needs, uint64_t stored) {
+bool rule_may_send(uint64_t needs, uint64_t stored) {
     return needs <= stored;
 }
 
@@ -31,7 +31,7 @@ bool rule_writes_back(unsigned same, const struct register_members *members, boo
     return open || same < members_majority(members);
 }
 
-bool rule_is_last(const struct register_value *found) {
+bool rule_ends_configuration(const struct register_value *found) {
     return found->seal;
 }
 
@@ -39,12 +39,12 @@ bool rule_may_seal(unsigned ready, const struct register_members *next) {
     return ready == next->count;
 }
 
-uint64_t rule_renews_under(const struct acceptor *a) {
+uint64_t rule_lease_configuration(const struct acceptor *a) {
     return acceptor_is_member(a) && !a->value->seal ? a->configuration : 0;
 }
 
-bool rule_is_news(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
-                  const struct ballot *b) {
+bool rule_supersedes(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
+                     const struct ballot *b) {
     if (configuration != known_configuration) return configuration > known_configuration;
     return ballot_cmp(b, known) > 0;
 }

@@ -15,7 +15,7 @@ bool rule_accepts(const struct acceptor *a, const struct ballot *b);
 /* Who accepts a ballot has promised it as well, else it would promise, and accept, lower ones again. */
 void rule_accepted(struct acceptor *a, const struct ballot *b);
 /* An answer leaves when the state behind it is stored: otherwise a crash takes a promise back. */
-bool rule_may_leave(uint64_t needs, uint64_t stored);
+bool rule_may_send(uint64_t needs, uint64_t stored);
 
 /* Each attempt has a ballot of its own, above all that were seen. `fresh` is random. */
 struct ballot rule_next_ballot(const char *id, uint64_t seen, uint64_t fresh);
@@ -28,14 +28,14 @@ bool rule_is_newer(const struct ballot *accepted, const struct ballot *best);
 bool rule_writes_back(unsigned same, const struct register_members *members, bool open);
 
 /* A seal is the last value of its configuration. Who finds one finishes it, and goes on in the next. */
-bool rule_is_last(const struct register_value *found);
+bool rule_ends_configuration(const struct register_value *found);
 /* All members that are to be answered: a configuration without a majority could never be left again. */
 bool rule_may_seal(unsigned ready, const struct register_members *next);
 /* Who accepted a seal renews no primary under the old number. So once it is chosen no majority does. */
-uint64_t rule_renews_under(const struct acceptor *a);
+uint64_t rule_lease_configuration(const struct acceptor *a);
 
 /* A chosen value takes the place of an older one only. */
-bool rule_is_news(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
-                  const struct ballot *b);
+bool rule_supersedes(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
+                     const struct ballot *b);
 
 #endif

@@ -41,7 +41,7 @@ static bool read_record(struct call *call, int arg, struct record *r) {
 static bool is_meant(struct call *call, const struct kept *kept, const struct record *r) {
     const struct guard *g = call->module;
     if (kept->member[0] == 0 || slice_eq(call->argv[2], slice_of(kept->member))) return true;
-    if (record_group_of(r, slice_of(kept->member)) == NULL && record_is_related(r, &g->record))
+    if (record_group_of(r, slice_of(kept->member)) == NULL && record_same_deployment(r, &g->record))
         return true; /* it was taken out, and comes anew */
     resp_errorf(call->reply, "OTHER %s", kept->member);
     return false;
@@ -71,7 +71,8 @@ static void forget_group(struct kept *kept) {
 static void adopt(struct call *call, const struct record *r) {
     struct guard *g = call->module;
     struct kept *next = &g->keeper.next;
-    bool compares = next->member[0] || record_is_related(r, &g->record); /* each deployment counts its own */
+    bool compares =
+        next->member[0] || record_same_deployment(r, &g->record); /* each deployment counts its own */
     uint64_t version = compares && next->record.len ? record_version(buf_slice(&next->record)) : 0;
     if (!is_meant(call, next, r)) return;
     if (r->version < version) {

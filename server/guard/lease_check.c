@@ -30,7 +30,7 @@ static void count_replicas(struct guard *g, int64_t now_us) {
     int64_t asked_us[RECORD_MEMBERS_MAX] = {0};
     unsigned count = 0;
     for (unsigned i = 0; i < g->group->member_count; i++)
-        if (record_counts(g->group, &g->group->members[i]))
+        if (record_ack_counts(g->group, &g->group->members[i]))
             asked_us[count++] = renewed_by(g, &g->group->members[i]);
     g->replicas_until_us = lease_of_all(asked_us, count);
     if (count == 0 || now_us - g->replicas_asked_us < ASK_AGAIN_US) return;

@@ -195,7 +195,7 @@ bool guard_has_word(const struct guard *g, const struct replica *replica) {
     if (g->group == NULL) return true;
     if (replica->member == NULL) return false;
     const struct record_member *m = record_member(g->group, slice_of(replica->member));
-    return m && record_counts(g->group, m);
+    return m && record_ack_counts(g->group, m);
 }
 
 uint64_t guard_satisfied_version(struct guard *g) {

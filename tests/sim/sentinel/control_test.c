@@ -64,7 +64,7 @@ static void a_sentinel_without_its_disk_takes_its_old_place(void **state) {
     assert_int_equal(r->sentinel_count, 3);
     assert_null(record_sentinel(r, slice_of(lost)));
     assert_non_null(record_sentinel(r, slice_of(controller_id(d->sentinels[2].controller))));
-    assert_string_equal(controller_trouble(d->sentinels[2].controller), "");
+    assert_string_equal(controller_membership_problem(d->sentinels[2].controller), "");
     /* It counts: with another one away, a dead primary is replaced. */
     deployment_kill(d, 1);
     deployment_kill(d, 3 + (unsigned)deployment_primary(d));

@@ -196,7 +196,7 @@ static bool is_safe(const struct deployment *d, const struct server *s, uint32_t
     const struct record_group *g = group_of(s);
     unsigned have = 0;
     for (unsigned i = 0; i < g->member_count; i++)
-        have += record_counts(g, &g->members[i]) && s->had[server_of(&g->members[i])] >= at;
+        have += record_ack_counts(g, &g->members[i]) && s->had[server_of(&g->members[i])] >= at;
     return have >= record_acks(g);
 }
 
@@ -312,15 +312,15 @@ static void take_pull(struct deployment *d, struct event *e) {
 /* --- servers: GUARD --- */
 
 static void take_refused(struct deployment *d, struct event *e) {
-    controller_refused(d->sentinels[e->to].controller, id_at(d, e->to, e->from), e->n[0], (int64_t)e->n[1],
-                       d->now_us);
+    controller_member_fenced(d->sentinels[e->to].controller, id_at(d, e->to, e->from), e->n[0],
+                             (int64_t)e->n[1], d->now_us);
 }
 
 static void take_detached(struct deployment *d, struct event *e) {
-    struct member_data data = {.epoch = e->n[0], .offset = e->n[1]};
+    struct member_position data = {.epoch = e->n[0], .offset = e->n[1]};
     run_id(e->n[3], data.run);
-    data.whole = e->n[2] == 0 ? DATA_NONE : e->n[2] == 1 ? DATA_ALL : DATA_PERHAPS_ALL;
-    controller_detached(d->sentinels[e->to].controller, id_at(d, e->to, e->from), &data, d->now_us);
+    data.completeness = e->n[2] == 0 ? DATA_NONE : e->n[2] == 1 ? DATA_COMPLETE : DATA_UNCERTAIN;
+    controller_member_detached(d->sentinels[e->to].controller, id_at(d, e->to, e->from), &data, d->now_us);
 }
 
 /* What it tells is the version that all it ever acknowledged satisfies. */
@@ -380,16 +380,16 @@ static void take_answer(struct deployment *d, struct event *e) {
 }
 
 static void take_beat(struct deployment *d, struct event *e) {
-    struct member_sight sight = {.state = (enum member_state)e->n[0],
-                                 .guarded = true,
-                                 .is_replica = e->n[0] != MEMBER_LEADING,
-                                 .epoch = e->n[1],
-                                 .version = e->n[2],
-                                 .offset = e->n[3],
-                                 .priority = 100};
-    run_id(e->n[5], sight.run);
-    struct controller_answer a =
-        controller_heard(d->sentinels[e->to].controller, id_at(d, e->to, e->from), &sight, d->now_us);
+    struct observed_state observed = {.state = (enum member_state)e->n[0],
+                                      .guarded = true,
+                                      .is_replica = e->n[0] != MEMBER_LEADING,
+                                      .epoch = e->n[1],
+                                      .version = e->n[2],
+                                      .offset = e->n[3],
+                                      .priority = 100};
+    run_id(e->n[5], observed.run);
+    struct controller_answer a = controller_member_observed(d->sentinels[e->to].controller,
+                                                            id_at(d, e->to, e->from), &observed, d->now_us);
     struct event *reply = send(d, e->to, e->from, take_answer);
     reply->n[0] = a.kind == ANSWER_RENEWED ? RENEWED : SEEN;
     reply->n[1] = a.number;
@@ -436,7 +436,7 @@ static void on_store(void *owner, struct slice state) {
 }
 
 static void take_message(struct deployment *d, struct event *e) {
-    controller_told(d->sentinels[e->to].controller, e->id, buf_slice(&e->bytes), d->now_us);
+    controller_receive(d->sentinels[e->to].controller, e->id, buf_slice(&e->bytes), d->now_us);
 }
 
 static void on_tell(void *owner, const char *id, const char *host, uint16_t port, struct slice message) {
@@ -483,12 +483,12 @@ static void on_event(void *owner, const char *name, const struct record_group *g
 }
 
 static const struct controller_ops ops = {.store = on_store,
-                                          .tell = on_tell,
+                                          .send = on_tell,
                                           .record = on_record,
                                           .adopt = on_adopt,
-                                          .refuse = on_refuse,
+                                          .fence = on_refuse,
                                           .detach = on_detach,
-                                          .follow = on_follow,
+                                          .replicaof = on_follow,
                                           .event = on_event};
 
 static void sentinel_turn(struct deployment *d, struct event *e) {
@@ -499,7 +499,7 @@ static void sentinel_turn(struct deployment *d, struct event *e) {
         d->now_us >= s->join_us) { /* it knows all their addresses, and asks one after the other */
         unsigned other = (unsigned)rng_below(&d->rng, d->sentinel_count);
         s->join_us = d->now_us + 500000;
-        s->joins = controller_trouble(s->controller)[0] != '\0';
+        s->joins = controller_membership_problem(s->controller)[0] != '\0';
         if (s->joins && other != e->to)
             controller_join(s->controller, "10.0.1.0", (uint16_t)(26000 + other), d->now_us);
     }
@@ -547,7 +547,7 @@ static void start_sentinel(struct deployment *d, unsigned i) {
 }
 
 static void take_reset(struct deployment *d, struct event *e) {
-    controller_lost(d->sentinels[e->to].controller, id_at(d, e->to, e->from), d->now_us);
+    controller_member_lost(d->sentinels[e->to].controller, id_at(d, e->to, e->from), d->now_us);
 }
 
 void deployment_kill(struct deployment *d, unsigned node) {
@@ -665,8 +665,8 @@ struct deployment *deployment_begin(uint64_t seed, unsigned sentinels, unsigned 
         post(d, (int64_t)rng_below(&d->rng, 100000), sentinels + i, sentinels + i, server_turn);
     }
     struct controller *first = d->sentinels[0].controller;
-    controller_founding(first, &text);
-    must(controller_found(first, buf_slice(&text), d->now_us, &text));
+    controller_bootstrap_record(first, &text);
+    must(controller_bootstrap(first, buf_slice(&text), d->now_us, &text));
     for (unsigned i = 1; i < sentinels; i++)
         controller_join(d->sentinels[i].controller, "10.0.1.0", 26000, d->now_us);
     deployment_run(d, 6000000);
@@ -674,7 +674,7 @@ struct deployment *deployment_begin(uint64_t seed, unsigned sentinels, unsigned 
     post(d, 0, 0, 0, client_turn);
     deployment_run(d, 3000000);
     for (unsigned i = 0; i < sentinels; i++)
-        if (controller_trouble(d->sentinels[i].controller)[0] ||
+        if (controller_membership_problem(d->sentinels[i].controller)[0] ||
             controller_record(first)->sentinel_count != sentinels)
             blame(d, "sentinel %u did not join", i);
     if (d->answers == 0) blame(d, "nothing was answered at the start");

@@ -24,7 +24,7 @@ struct fact {
     enum fact_kind kind;
     unsigned node;
     uint64_t epoch;
-    struct member_data data;
+    struct member_position data;
     struct record_promotion promotion;
 };
 static struct fact facts[FACTS];
@@ -33,7 +33,7 @@ static unsigned fact_count;
 static bool is_same(const struct fact *a, const struct fact *b) {
     return a->kind == b->kind && a->node == b->node && a->epoch == b->epoch &&
            a->data.epoch == b->data.epoch && a->data.offset == b->data.offset &&
-           a->data.whole == b->data.whole && strcmp(a->data.run, b->data.run) == 0 &&
+           a->data.completeness == b->data.completeness && strcmp(a->data.run, b->data.run) == 0 &&
            a->promotion.changed == b->promotion.changed &&
            strcmp(a->promotion.primary, b->promotion.primary) == 0 &&
            strcmp(a->promotion.run, b->promotion.run) == 0;
@@ -87,7 +87,7 @@ static void answer(struct failover_world *w, unsigned self) {
     if (p->state != MEMBER_LEADING || p->stopped) return;
     for (unsigned i = 0; i < 3;
          i++) /* by the record that it has, whose members did not change but for `away` */
-        if (i != self && (p->epoch != g->epoch || record_counts(g, &g->members[i])) && p->had[i] > safe)
+        if (i != self && (p->epoch != g->epoch || record_ack_counts(g, &g->members[i])) && p->had[i] > safe)
             safe = p->had[i];
     unsigned first = 0;
     while (first < p->len && p->log[first] != p->epoch << 4)
@@ -165,16 +165,16 @@ static void crash(struct failover_world *w, unsigned self) {
 
 /* --- sentinels --- */
 
-static struct member_sight sight_of(const struct failover_world *w, unsigned i) {
+static struct observed_state sight_of(const struct failover_world *w, unsigned i) {
     const struct member_model *m = &w->members[i];
-    struct member_sight sight = {.state = (enum member_state)m->state,
-                                 .guarded = true,
-                                 .epoch = m->epoch,
-                                 .version = m->version,
-                                 .offset = m->len,
-                                 .priority = 100};
-    id_of(m->run, '0', sight.run);
-    return sight;
+    struct observed_state observed = {.state = (enum member_state)m->state,
+                                      .guarded = true,
+                                      .epoch = m->epoch,
+                                      .version = m->version,
+                                      .offset = m->len,
+                                      .priority = 100};
+    id_of(m->run, '0', observed.run);
+    return observed;
 }
 
 static void drain(struct failover_world *w, unsigned c) {
@@ -185,8 +185,8 @@ static void drain(struct failover_world *w, unsigned c) {
         f.epoch = out.epoch;
         f.node = (unsigned)(out.to[0] - 'a');
         switch (out.kind) {
-        case FAILOVER_OUT_ASK: f.kind = ASK, f.node = (unsigned)(out.to[0] - '0'); break;
-        case FAILOVER_OUT_REFUSE: f.kind = REFUSE; break;
+        case FAILOVER_OUT_FENCE_SENTINEL: f.kind = ASK, f.node = (unsigned)(out.to[0] - '0'); break;
+        case FAILOVER_OUT_FENCE_MEMBER: f.kind = REFUSE; break;
         case FAILOVER_OUT_DETACH: f.kind = DETACH; break;
         case FAILOVER_OUT_PROPOSE:
             f.kind = PROPOSE;
@@ -200,12 +200,12 @@ static void drain(struct failover_world *w, unsigned c) {
 }
 
 static void begin(struct failover_world *w, unsigned c, enum failover_kind kind) {
-    struct member_sight sights[3];
+    struct observed_state observed[3];
     for (unsigned i = 0; i < 3; i++)
-        sights[i] = sight_of(w, i);
-    if (kind == FAILOVER_DEATH && sights[primary_of(w)].state == MEMBER_LEADING)
-        sights[primary_of(w)].state = MEMBER_SILENT; /* whether it is dead or not */
-    w->conductors[c] = failover_create(kind, &w->record->record, group_of(w), sights, NULL, -1000000, 0);
+        observed[i] = sight_of(w, i);
+    if (kind == FAILOVER_UNPLANNED && observed[primary_of(w)].state == MEMBER_LEADING)
+        observed[primary_of(w)].state = MEMBER_SILENT; /* whether it is dead or not */
+    w->conductors[c] = failover_create(kind, &w->record->record, group_of(w), observed, NULL, -1000000, 0);
     w->failovers++;
 }
 
@@ -251,16 +251,16 @@ static void take(struct failover_world *w, const struct fact *f, unsigned c) {
         reply.data.epoch = m->len ? m->log[m->len - 1] >> 4 : 0;
         reply.data.offset = m->len;
         id_of(m->run, '0', reply.data.run);
-        reply.data.whole = m->doubtful ? DATA_PERHAPS_ALL : DATA_ALL;
+        reply.data.completeness = m->doubtful ? DATA_UNCERTAIN : DATA_COMPLETE;
         break;
     case PROPOSE: promote(w, f); return;
     case ASKED:
         id_of(f->node, '0', id);
-        failover_sentinel_refused(conductor, id, f->epoch, 0, 0);
+        failover_sentinel_fenced(conductor, id, f->epoch, 0, 0);
         return;
     case REFUSED:
         id_of(f->node, 'a', id);
-        failover_member_refused(conductor, id, f->epoch, 0, 0);
+        failover_member_fenced(conductor, id, f->epoch, 0, 0);
         return;
     case DETACHED:
         id_of(f->node, 'a', id);
@@ -365,17 +365,17 @@ static void move(void *state, unsigned number) {
     } else if (number >= SEE) {
         c = (number - SEE) / 3;
         unsigned i = (number - SEE) % 3;
-        struct member_sight sight = sight_of(w, i);
+        struct observed_state observed = sight_of(w, i);
         char id[RECORD_ID_LEN + 1];
         id_of(i, 'a', id);
-        failover_member_seen(w->conductors[c], id, &sight, 0);
+        failover_member_observed(w->conductors[c], id, &observed, 0);
     } else if (number >= WAITED) {
         c = number - WAITED;
         failover_tick(w->conductors[c], INT64_MAX / 2);
         w->conductors[c]->phase_us = w->conductors[c]->again_us = 0;
     } else if (number >= BEGIN) {
         c = (number - BEGIN) / 2;
-        begin(w, c, (number - BEGIN) % 2 ? FAILOVER_PLANNED : FAILOVER_DEATH);
+        begin(w, c, (number - BEGIN) % 2 ? FAILOVER_PLANNED : FAILOVER_UNPLANNED);
     } else if (number >= CRASH) {
         crash(w, number - CRASH);
     } else if (number >= SYNC) {
@@ -426,7 +426,7 @@ static uint64_t conductor_hash(const struct failover *f) {
         h = mix(h, m->refused | m->told << 1 | (uint64_t)m->run[0] << 48 | m->state << 8 | m->epoch << 16 |
                        m->offset << 32);
         if (m->told)
-            h = mix(h, m->data.epoch | m->data.offset << 16 | (uint64_t)m->data.whole << 32 |
+            h = mix(h, m->data.epoch | m->data.offset << 16 | (uint64_t)m->data.completeness << 32 |
                            (uint64_t)m->data.run[0] << 40);
     }
     return h;
@@ -473,7 +473,7 @@ static void print(const void *state, unsigned number) {
         const struct fact *f = &facts[(number - FACT) / 2];
         fprintf(stderr, "  %u %s %llu (%llu %llu %d %c) by %u\n", f->node, kinds[f->kind],
                 (unsigned long long)f->epoch, (unsigned long long)f->data.epoch,
-                (unsigned long long)f->data.offset, f->data.whole,
+                (unsigned long long)f->data.offset, f->data.completeness,
                 f->promotion.primary[0] ? f->promotion.primary[0] : ' ', (number - FACT) % 2);
         return;
     }
@@ -500,7 +500,7 @@ void failover_world_begin(struct failover_world *w) {
     w->record->refs = 1;
     struct record *r = &w->record->record;
     id_of(0, '0', id);
-    record_begin(r, id, "h", 1);
+    record_bootstrap(r, id, "h", 1);
     for (unsigned i = 1; i < 3; i++) {
         id_of(i, '0', id);
         must(record_add_sentinel(r, id, "h", (uint16_t)(1 + i), &why));
@@ -510,7 +510,7 @@ void failover_world_begin(struct failover_world *w) {
         must(i == 0 ? record_add_group(r, "g", id, "h", 10, &why)
                     : record_add_member(r, "g", id, "h", (uint16_t)(10 + i), &why));
     }
-    must(record_set_acks(r, "g", 1, &why) && record_settle(r, "g", 1, r->version, &why));
+    must(record_set_acks(r, "g", 1, &why) && record_commit_pending(r, "g", 1, r->version, &why));
     r->groups[0].changed = r->version = 1; /* small numbers */
     lead(&w->members[0], 1);
     for (unsigned i = 0; i < 3; i++) {

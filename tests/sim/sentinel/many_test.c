@@ -90,12 +90,12 @@ static void happened(void *owner, const char *name, const struct record_group *g
                      const struct record_member *m, const char *more) {}
 
 static const struct controller_ops ops = {.store = store,
-                                          .tell = tell,
+                                          .send = tell,
                                           .record = record,
                                           .adopt = adopt,
-                                          .refuse = refuse,
+                                          .fence = refuse,
                                           .detach = detach,
-                                          .follow = follow,
+                                          .replicaof = follow,
                                           .event = happened};
 
 /* --- servers --- */
@@ -116,17 +116,17 @@ static void take_record(struct server *s, unsigned number, struct slice text) {
 
 static void beat(struct controller *c, unsigned number) {
     const struct server *s = &servers[number];
-    struct member_sight sight = {.state = s->state,
-                                 .guarded = true,
-                                 .is_replica = s->state == MEMBER_FOLLOWING,
-                                 .epoch = s->epoch,
-                                 .version = s->version,
-                                 .offset = 100,
-                                 .priority = 100};
+    struct observed_state observed = {.state = s->state,
+                                      .guarded = true,
+                                      .is_replica = s->state == MEMBER_FOLLOWING,
+                                      .epoch = s->epoch,
+                                      .version = s->version,
+                                      .offset = 100,
+                                      .priority = 100};
     char id[RECORD_ID_LEN + 1];
     id_of(number, id);
-    memcpy(sight.run, id, sizeof(sight.run));
-    controller_heard(c, id, &sight, now_ms * 1000ll);
+    memcpy(observed.run, id, sizeof(observed.run));
+    controller_member_observed(c, id, &observed, now_ms * 1000ll);
 }
 
 /* --- the world --- */
@@ -134,7 +134,7 @@ static void beat(struct controller *c, unsigned number) {
 static void run(const struct event *e) {
     struct controller *c = sentinels[e->sentinel];
     struct server *s = &servers[e->server];
-    struct member_data data = {.epoch = 1, .offset = 100, .whole = DATA_ALL};
+    struct member_position data = {.epoch = 1, .offset = 100, .completeness = DATA_COMPLETE};
     int64_t now_us = now_ms * 1000ll;
     char id[RECORD_ID_LEN + 1];
     id_of(e->server, id);
@@ -142,17 +142,19 @@ static void run(const struct event *e) {
     if (s->dead && e->what != STORED && e->what != MESSAGE && e->what != LOST) return;
     switch (e->what) {
     case STORED: controller_stored(c, true, now_us); break;
-    case MESSAGE: controller_told(c, controller_id(sentinels[e->from]), buf_slice(&e->bytes), now_us); break;
+    case MESSAGE:
+        controller_receive(c, controller_id(sentinels[e->from]), buf_slice(&e->bytes), now_us);
+        break;
     case BEAT: beat(c, e->server); break;
-    case LOST: controller_lost(c, id, now_us); break;
+    case LOST: controller_member_lost(c, id, now_us); break;
     case ADOPT: take_record(s, e->server, buf_slice(&e->bytes)); break;
     case REFUSE:
         if (e->epoch > s->refused) s->refused = e->epoch;
         post(1, REFUSED, e->sentinel, e->server)->epoch = s->refused;
         break;
     case DETACH: post(1, DETACHED, e->sentinel, e->server); break;
-    case REFUSED: controller_refused(c, id, e->epoch, 0, now_us); break;
-    case DETACHED: controller_detached(c, id, &data, now_us); break;
+    case REFUSED: controller_member_fenced(c, id, e->epoch, 0, now_us); break;
+    case DETACHED: controller_member_detached(c, id, &data, now_us); break;
     }
 }
 
@@ -205,8 +207,8 @@ static void all_are_replaced(void **state) {
     for (uintptr_t i = 0; i < SENTINELS; i++)
         sentinels[i] = controller_create(&ops, (void *)i, (struct slice){0}, "10.0.0.2", (uint16_t)(1 + i),
                                          i + 1, now_ms * 1000ll, &text);
-    controller_founding(sentinels[0], &text);
-    assert_true(controller_found(sentinels[0], buf_slice(&text), now_ms * 1000ll, &text));
+    controller_bootstrap_record(sentinels[0], &text);
+    assert_true(controller_bootstrap(sentinels[0], buf_slice(&text), now_ms * 1000ll, &text));
     for (unsigned i = 1; i < SENTINELS; i++)
         controller_join(sentinels[i], "10.0.0.2", 1, now_ms * 1000ll);
     live(3000);

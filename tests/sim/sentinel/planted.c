@@ -24,10 +24,10 @@ void __wrap_rule_accepted(struct acceptor *a, const struct ballot *b) {
     if (planted == PLANT_FORGETS_PROMISE) a->promised = promised;
 }
 
-bool __real_rule_may_leave(uint64_t needs, uint64_t stored);
-bool __wrap_rule_may_leave(uint64_t needs, uint64_t stored);
-bool __wrap_rule_may_leave(uint64_t needs, uint64_t stored) {
-    return planted == PLANT_EARLY_ANSWER || __real_rule_may_leave(needs, stored);
+bool __real_rule_may_send(uint64_t needs, uint64_t stored);
+bool __wrap_rule_may_send(uint64_t needs, uint64_t stored);
+bool __wrap_rule_may_send(uint64_t needs, uint64_t stored) {
+    return planted == PLANT_EARLY_ANSWER || __real_rule_may_send(needs, stored);
 }
 
 struct ballot __real_rule_next_ballot(const char *id, uint64_t seen, uint64_t fresh);
@@ -50,10 +50,10 @@ bool __wrap_rule_writes_back(unsigned same, const struct register_members *membe
     return __real_rule_writes_back(same, members, open);
 }
 
-bool __real_rule_is_last(const struct register_value *found);
-bool __wrap_rule_is_last(const struct register_value *found);
-bool __wrap_rule_is_last(const struct register_value *found) {
-    return planted != PLANT_SEAL_IS_CHANGED && __real_rule_is_last(found);
+bool __real_rule_ends_configuration(const struct register_value *found);
+bool __wrap_rule_ends_configuration(const struct register_value *found);
+bool __wrap_rule_ends_configuration(const struct register_value *found) {
+    return planted != PLANT_SEAL_IS_CHANGED && __real_rule_ends_configuration(found);
 }
 
 bool __real_rule_may_seal(unsigned ready, const struct register_members *next);
@@ -62,18 +62,18 @@ bool __wrap_rule_may_seal(unsigned ready, const struct register_members *next) {
     return planted == PLANT_EARLY_SEAL || __real_rule_may_seal(ready, next);
 }
 
-bool __real_rule_is_news(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
-                         const struct ballot *b);
-bool __wrap_rule_is_news(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
-                         const struct ballot *b);
-bool __wrap_rule_is_news(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
-                         const struct ballot *b) {
+bool __real_rule_supersedes(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
+                            const struct ballot *b);
+bool __wrap_rule_supersedes(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
+                            const struct ballot *b);
+bool __wrap_rule_supersedes(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
+                            const struct ballot *b) {
     return (planted == PLANT_OLD_NEWS && configuration == known_configuration) ||
-           __real_rule_is_news(known_configuration, known, configuration, b);
+           __real_rule_supersedes(known_configuration, known, configuration, b);
 }
 
-uint64_t __real_rule_renews_under(const struct acceptor *a);
-uint64_t __wrap_rule_renews_under(const struct acceptor *a);
-uint64_t __wrap_rule_renews_under(const struct acceptor *a) {
-    return planted == PLANT_RENEWS_SEALED ? a->configuration : __real_rule_renews_under(a);
+uint64_t __real_rule_lease_configuration(const struct acceptor *a);
+uint64_t __wrap_rule_lease_configuration(const struct acceptor *a);
+uint64_t __wrap_rule_lease_configuration(const struct acceptor *a) {
+    return planted == PLANT_RENEWS_SEALED ? a->configuration : __real_rule_lease_configuration(a);
 }

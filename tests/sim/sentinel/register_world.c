@@ -17,7 +17,7 @@ struct disk { /* a stored state, shared by all nodes that have the same */
 
 struct node {
     unsigned refs;
-    struct register_part *part;
+    struct register_node *part;
     struct disk *disk; /* NULL: nobody crashes here */
     uint64_t hash;
     char letter;      /* of the change under way; 0: none, '-': a read */
@@ -73,8 +73,8 @@ void world_forget_messages(void) {
 
 /* --- nodes --- */
 
-static struct register_part *part_copy(const struct register_part *from) {
-    struct register_part *to = mem_alloc(sizeof(*to));
+static struct register_node *part_copy(const struct register_node *from) {
+    struct register_node *to = mem_alloc(sizeof(*to));
     *to = *from;
     value_keep(to->acceptor.value);
     value_keep(to->known.value);
@@ -135,7 +135,7 @@ static uint64_t mix_value(uint64_t h, const struct register_value *v) {
 
 /* All that decides what it will do, without times and random numbers to come. */
 static uint64_t node_hash(const struct node *n) {
-    const struct register_part *r = n->part;
+    const struct register_node *r = n->part;
     const struct acceptor *a = &r->acceptor;
     const struct proposer *p = &r->proposer;
     uint64_t h = mix(mix(a->configuration, (uint64_t)n->letter), n->floor);
@@ -203,7 +203,7 @@ static void check_renewals(struct world *w) {
             newest = w->nodes[i]->part->acceptor.configuration;
     unsigned old = 0;
     for (unsigned i = 0; i < world_bounds.members; i++)
-        old += register_renews_under(w->nodes[i]->part) + 1 == newest;
+        old += register_lease_configuration(w->nodes[i]->part) + 1 == newest;
     if (newest > FIRST_CONFIGURATION && old > world_bounds.members / 2)
         blame(w, "a majority of the old members still renews");
     if (newest > FIRST_CONFIGURATION && world_bounds.absent)
@@ -241,7 +241,7 @@ static void drain(struct world *w, unsigned i) {
 }
 
 static void store(struct node *n) {
-    struct register_part *r = n->part;
+    struct register_node *r = n->part;
     if (world_bounds.crashes == 0) { /* nobody will read it */
         r->stored = r->changed;
         return;
@@ -255,7 +255,7 @@ static void store(struct node *n) {
 }
 
 /* Whether a message can do nothing any more, since ballots and configurations only go up. */
-static bool is_void(const struct register_part *r, const struct sent *m) {
+static bool is_void(const struct register_node *r, const struct sent *m) {
     const struct acceptor *a = &r->acceptor;
     const struct proposer *p = &r->proposer;
     if (m->configuration > a->configuration) return false;
@@ -510,7 +510,7 @@ void world_begin(struct world *w) {
     }
     bool slow = world_bounds.slow;
     world_bounds.slow = false;
-    must(register_found(w->nodes[0]->part, (struct slice){0}, 0));
+    must(register_bootstrap(w->nodes[0]->part, (struct slice){0}, 0));
     must(register_change(w->nodes[0]->part, add_members, NULL, INT64_MAX, 0));
     settle(w, 0);
     for (unsigned m = 0; m < message_count; m++)

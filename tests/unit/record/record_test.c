@@ -158,17 +158,17 @@ static void refusals_meet_acknowledgements(void **state) {
         for (unsigned acks = 1; acks <= replicas; acks++) {
             struct record_group g = {
                 .primary = A, .acks = acks, .members = members, .member_count = replicas + 1};
-            assert_true(record_acks(&g) + record_refusals(&g) > replicas);
-            assert_true(record_refusals(&g) <= replicas);
+            assert_true(record_acks(&g) + record_fence_quorum(&g) > replicas);
+            assert_true(record_fence_quorum(&g) <= replicas);
             g.coming = acks + 1;
             assert_int_equal(record_acks(&g), acks + 1);
-            assert_true(record_acks(&g) + record_refusals(&g) > replicas);
+            assert_true(record_acks(&g) + record_fence_quorum(&g) > replicas);
         }
     }
-    assert_false(record_counts(&(struct record_group){.primary = A}, &members[0]));
-    assert_true(record_counts(&(struct record_group){.primary = B}, &members[0]));
+    assert_false(record_ack_counts(&(struct record_group){.primary = A}, &members[0]));
+    assert_true(record_ack_counts(&(struct record_group){.primary = B}, &members[0]));
     members[0].away = true;
-    assert_false(record_counts(&(struct record_group){.primary = B}, &members[0]));
+    assert_false(record_ack_counts(&(struct record_group){.primary = B}, &members[0]));
 }
 
 static void an_id_tells_its_epoch(void **state) {

@@ -20,7 +20,7 @@ static void add_member(struct record *r, unsigned number, bool first) {
 static void make(struct record *r) {
     char id[RECORD_ID_LEN + 1];
     id_of(id, 1);
-    record_begin(r, id, "h", 1);
+    record_bootstrap(r, id, "h", 1);
     for (unsigned i = 2; i < 5; i++)
         add_member(r, i, i == 2);
 }
@@ -60,8 +60,8 @@ static void more_is_asked_first(void **state) {
     assert_true(record_set_acks(&r, "g", 2, &why));
     assert_int_equal(g->acks, 0);
     assert_int_equal(record_acks(g), 2);
-    refuses(record_settle(&r, "g", 1, r.version - 1, &why), &why, "group 'g' changed meanwhile");
-    assert_true(record_settle(&r, "g", 1, r.version, &why));
+    refuses(record_commit_pending(&r, "g", 1, r.version - 1, &why), &why, "group 'g' changed meanwhile");
+    assert_true(record_commit_pending(&r, "g", 1, r.version, &why));
     assert_int_equal(g->acks, 2);
     id_of(id, 4);
     refuses(record_remove_member(&r, "g", id, &why), &why, "writes of group 'g' need 2 replicas");
@@ -69,8 +69,8 @@ static void more_is_asked_first(void **state) {
     assert_int_equal(g->acks, 1);
     assert_true(record_remove_member(&r, "g", id, &why));
     assert_true(record_member(g, slice_of(id))->leaving);
-    assert_int_equal(record_refusals(g), 2);
-    assert_true(record_settle(&r, "g", 1, r.version, &why));
+    assert_int_equal(record_fence_quorum(g), 2);
+    assert_true(record_commit_pending(&r, "g", 1, r.version, &why));
     assert_null(record_member(g, slice_of(id)));
     record_deinit(&r);
 }
@@ -82,13 +82,13 @@ static void slots_have_one_owner(void **state) {
     make(&r);
     id_of(id, 9);
     assert_true(record_add_group(&r, "other", id, "h", 9, &why));
-    assert_true(record_give_slots(&r, "g", "0-99", &why));
-    assert_true(record_give_slots(&r, "other", "50-149", &why));
+    assert_true(record_assign_slots(&r, "g", "0-99", &why));
+    assert_true(record_assign_slots(&r, "other", "50-149", &why));
     assert_int_equal(r.groups[0].slots, 50);
     assert_int_equal(r.groups[1].slots, 100);
     refuses(record_remove_group(&r, "other", &why), &why,
             "group 'other' owns 100 slots; give them to others first");
-    assert_true(record_give_slots(&r, "g", "", &why));
+    assert_true(record_assign_slots(&r, "g", "", &why));
     assert_true(record_remove_group(&r, "g", &why));
     assert_int_equal(r.owner[60], 0); /* the other one has moved up */
     record_deinit(&r);
@@ -112,14 +112,14 @@ static void order(struct record *r, struct rng *rng, struct buf *why) {
     case 4: record_remove_group(r, name, why); break;
     case 5: record_set(r, name, "quorum", number ? "2" : NULL, why); break;
     case 6: record_set(r, name, number ? "x" : "x y", number > 1 ? "a\nb" : "a b", why); break;
-    case 7: record_give_slots(r, name, slots[rng_below(rng, 5)], why); break;
+    case 7: record_assign_slots(r, name, slots[rng_below(rng, 5)], why); break;
     case 8: record_add_member(r, name, id, number ? "h" : "no host", port, why); break;
     case 9: record_move_member(r, name, id, "i", port, why); break;
     case 10: record_remove_member(r, name, id, why); break;
     case 11: record_set_acks(r, name, number, why); break;
-    case 12: record_settle(r, name, number, r->version, why); break;
-    case 13: record_renew_member(r, name, id, fresh, why); break;
-    default: record_name_run(r, name, number, fresh, why);
+    case 12: record_commit_pending(r, name, number, r->version, why); break;
+    case 13: record_replace_member(r, name, id, fresh, why); break;
+    default: record_set_run(r, name, number, fresh, why);
     }
 }
 

@@ -12,7 +12,7 @@ static void make(struct record *r) {
     char id[RECORD_ID_LEN + 1];
     struct buf why = {0};
     snprintf(id, sizeof(id), "%040x", 99);
-    record_begin(r, id, "h", 99);
+    record_bootstrap(r, id, "h", 99);
     for (unsigned i = 0; i < MEMBERS; i++) {
         uint16_t port = (uint16_t)(i + 1);
         snprintf(id, sizeof(id), "%040x", port);
@@ -23,14 +23,14 @@ static void make(struct record *r) {
 
 /* MEMBERS: nobody. */
 static unsigned proposed(const struct failover *f, const struct record_group *g) {
-    const struct record_member *chosen = record_member(g, slice_of(failover_successor(f)));
+    const struct record_member *chosen = record_member(g, slice_of(failover_candidate(f)));
     return chosen ? (unsigned)(chosen - g->members) : MEMBERS;
 }
 
 /* --- servers of real Redis, of which nothing is known but what they said last --- */
 
 static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsigned priority_behind) {
-    const struct member_sight sights[MEMBERS] = {
+    const struct observed_state observed[MEMBERS] = {
         [PRIMARY] = {.state = kind == FAILOVER_PLANNED ? MEMBER_FREE : MEMBER_SILENT, .run = "primary"},
         [AHEAD] = {.state = MEMBER_FOLLOWING, .run = "ahead", .offset = 200, .priority = priority_ahead},
         [BEHIND] = {.state = MEMBER_FOLLOWING, .run = "behind", .offset = 100, .priority = priority_behind},
@@ -38,8 +38,8 @@ static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsi
     struct record r = {0};
     make(&r);
     const struct record_group *g = &r.groups[0];
-    struct failover *f = failover_create(kind, &r, g, sights, NULL, 0, 1);
-    failover_sentinel_refused(f, r.sentinels[0].id, g->epoch + 1, 0, 1);
+    struct failover *f = failover_create(kind, &r, g, observed, NULL, 0, 1);
+    failover_sentinel_fenced(f, r.sentinels[0].id, g->epoch + 1, 0, 1);
     unsigned member = proposed(f, g);
     failover_destroy(&f);
     record_deinit(&r);
@@ -47,8 +47,8 @@ static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsi
 }
 
 static void after_a_death_the_most_data_wins(void **state) {
-    assert_int_equal(successor(FAILOVER_DEATH, 100, 100), AHEAD);
-    assert_int_equal(successor(FAILOVER_DEATH, 100, 1), AHEAD);
+    assert_int_equal(successor(FAILOVER_UNPLANNED, 100, 100), AHEAD);
+    assert_int_equal(successor(FAILOVER_UNPLANNED, 100, 1), AHEAD);
 }
 
 static void in_a_hand_over_the_priority_wins(void **state) {
@@ -58,7 +58,7 @@ static void in_a_hand_over_the_priority_wins(void **state) {
 }
 
 static void priority_0_never_leads(void **state) {
-    assert_int_equal(successor(FAILOVER_DEATH, 0, 100), BEHIND);
+    assert_int_equal(successor(FAILOVER_UNPLANNED, 0, 100), BEHIND);
     assert_int_equal(successor(FAILOVER_PLANNED, 100, 0), AHEAD);
     assert_int_equal(successor(FAILOVER_PLANNED, 0, 0), MEMBERS);
 }
@@ -80,15 +80,16 @@ static void pass(struct outage *o, int64_t us) {
 
 /* The replicas died in the middle of a failover, a minute ago. */
 static void outage_init(struct outage *o, enum failover_kind kind) {
-    const struct member_sight dead = {.state = MEMBER_SILENT, .guarded = true, .run = "dead", .offset = 200};
-    const struct member_sight sights[MEMBERS] = {dead, dead, dead};
+    const struct observed_state dead = {
+        .state = MEMBER_SILENT, .guarded = true, .run = "dead", .offset = 200};
+    const struct observed_state observed[MEMBERS] = {dead, dead, dead};
     *o = (struct outage){.now_us = 1};
     make(&o->record);
     const struct record_group *g = &o->record.groups[0];
-    o->failover = failover_create(kind, &o->record, g, sights, NULL, 0, o->now_us);
-    failover_sentinel_refused(o->failover, o->record.sentinels[0].id, 2, 0, o->now_us);
+    o->failover = failover_create(kind, &o->record, g, observed, NULL, 0, o->now_us);
+    failover_sentinel_fenced(o->failover, o->record.sentinels[0].id, 2, 0, o->now_us);
     for (unsigned i = AHEAD; i < MEMBERS; i++)
-        failover_member_refused(o->failover, g->members[i].id, 2, 0, o->now_us);
+        failover_member_fenced(o->failover, g->members[i].id, 2, 0, o->now_us);
     pass(o, MINUTE_US);
 }
 
@@ -102,22 +103,24 @@ static unsigned outage_end(struct outage *o) {
 
 static void come_back(struct outage *o, unsigned member, uint64_t epoch, uint64_t offset) {
     const char *id = o->record.groups[0].members[member].id;
-    struct member_sight sight = {.state = MEMBER_FENCED, .guarded = true, .run = "back", .priority = 100};
-    struct member_data data = {.run = "back", .epoch = epoch, .offset = offset, .whole = DATA_PERHAPS_ALL};
-    failover_member_seen(o->failover, id, &sight, o->now_us);
-    failover_member_refused(o->failover, id, 2, 0, o->now_us);
+    struct observed_state observed = {
+        .state = MEMBER_FENCED, .guarded = true, .run = "back", .priority = 100};
+    struct member_position data = {
+        .run = "back", .epoch = epoch, .offset = offset, .completeness = DATA_UNCERTAIN};
+    failover_member_observed(o->failover, id, &observed, o->now_us);
+    failover_member_fenced(o->failover, id, 2, 0, o->now_us);
     failover_member_detached(o->failover, id, &data, o->now_us);
 }
 
 static void the_first_that_is_back_waits_a_moment_for_the_others(void **state) {
     struct outage o;
-    outage_init(&o, FAILOVER_DEATH);
+    outage_init(&o, FAILOVER_UNPLANNED);
     come_back(&o, BEHIND, 1, 100);
     pass(&o, 50000);
     come_back(&o, AHEAD, 1, 200);
     assert_int_equal(outage_end(&o), AHEAD);
 
-    outage_init(&o, FAILOVER_DEATH);
+    outage_init(&o, FAILOVER_UNPLANNED);
     come_back(&o, BEHIND, 1, 100);
     pass(&o, 300000);
     assert_int_equal(outage_end(&o), BEHIND);
@@ -125,7 +128,7 @@ static void the_first_that_is_back_waits_a_moment_for_the_others(void **state) {
 
 static void an_empty_one_waits_for_all(void **state) {
     struct outage o;
-    outage_init(&o, FAILOVER_DEATH);
+    outage_init(&o, FAILOVER_UNPLANNED);
     come_back(&o, BEHIND, 0, 0);
     pass(&o, MINUTE_US);
     come_back(&o, AHEAD, 0, 0);
@@ -136,7 +139,7 @@ static void an_empty_one_waits_for_all(void **state) {
 
 static void an_empty_one_leads_if_all_are_empty_or_by_force(void **state) {
     struct outage o;
-    outage_init(&o, FAILOVER_DEATH);
+    outage_init(&o, FAILOVER_UNPLANNED);
     for (unsigned i = MEMBERS; i-- > 0;)
         come_back(&o, i, 0, 0);
     assert_int_not_equal(outage_end(&o), MEMBERS);
@@ -149,7 +152,7 @@ static void an_empty_one_leads_if_all_are_empty_or_by_force(void **state) {
 
 static void data_from_before_the_first_epoch_counts(void **state) {
     struct outage o;
-    outage_init(&o, FAILOVER_DEATH);
+    outage_init(&o, FAILOVER_UNPLANNED);
     come_back(&o, BEHIND, 0, 100);
     come_back(&o, AHEAD, 0, 150);
     assert_int_equal(outage_end(&o), AHEAD);
@@ -158,15 +161,15 @@ static void data_from_before_the_first_epoch_counts(void **state) {
 static void who_comes_back_is_asked_to_refuse_again(void **state) {
     struct outage o;
     struct failover_out out;
-    outage_init(&o, FAILOVER_DEATH);
+    outage_init(&o, FAILOVER_UNPLANNED);
     const char *id = o.record.groups[0].members[AHEAD].id;
-    struct member_sight wiped = {.state = MEMBER_FREE, .guarded = true, .run = "wiped"};
-    failover_member_seen(o.failover, id, &wiped, o.now_us);
+    struct observed_state wiped = {.state = MEMBER_FREE, .guarded = true, .run = "wiped"};
+    failover_member_observed(o.failover, id, &wiped, o.now_us);
     pass(&o, 200000);
     do
         assert_true(failover_next(o.failover, &out));
     while (strcmp(out.to, id) != 0);
-    assert_int_equal(out.kind, FAILOVER_OUT_REFUSE);
+    assert_int_equal(out.kind, FAILOVER_OUT_FENCE_MEMBER);
     outage_end(&o);
 }
 

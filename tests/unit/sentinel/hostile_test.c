@@ -31,12 +31,12 @@ static void happened(void *owner, const char *name, const struct record_group *g
                      const struct record_member *m, const char *more) {}
 
 static const struct controller_ops ops = {.store = store,
-                                          .tell = tell,
+                                          .send = tell,
                                           .record = record,
                                           .adopt = adopt,
-                                          .refuse = refuse,
+                                          .fence = refuse,
                                           .detach = refuse,
-                                          .follow = follow,
+                                          .replicaof = follow,
                                           .event = happened};
 
 static const char other[] = "00000000000000000000000000000000000000ff";
@@ -62,12 +62,12 @@ static void damaged_messages_do_no_harm(void **state) {
     struct buf text = {0}, error = {0};
     int64_t now_us = 1000000;
     struct controller *c = controller_create(&ops, NULL, (struct slice){0}, "10.0.0.1", 1, 7, now_us, &error);
-    controller_founding(c, &text);
-    assert_true(controller_found(c, buf_slice(&text), now_us, &error));
+    controller_bootstrap_record(c, &text);
+    assert_true(controller_bootstrap(c, buf_slice(&text), now_us, &error));
     for (int round = test_rounds(30000); round; round--) {
         now_us += (int64_t)rng_below(&rng, 50000);
         damage(&rng, &text);
-        controller_told(c, rng_below(&rng, 8) ? other : "nobody", buf_slice(&text), now_us);
+        controller_receive(c, rng_below(&rng, 8) ? other : "nobody", buf_slice(&text), now_us);
         if (storing && rng_below(&rng, 2)) {
             storing = false;
             controller_stored(c, rng_below(&rng, 8) > 0, now_us);

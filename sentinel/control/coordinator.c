@@ -38,15 +38,15 @@ void conduct_next_epoch(struct watched_group *w, const struct record_group *befo
 static void begin(struct controller *c, struct watched_group *w, enum failover_kind kind,
                   const char *target) {
     const struct record_group *g = watch_record_group(c, w);
-    struct member_sight *sights = mem_alloc(w->member_count * sizeof(*sights));
+    struct observed_state *observed = mem_alloc(w->member_count * sizeof(*observed));
     for (unsigned i = 0; i < w->member_count; i++) {
-        sights[i] = w->members[i]->sight;
-        if (w->members[i]->down) sights[i].state = MEMBER_SILENT;
+        observed[i] = w->members[i]->observed;
+        if (w->members[i]->down) observed[i].state = MEMBER_SILENT;
     }
     report_begin(c, w);
-    w->failover =
-        failover_create(kind, &c->record, g, sights, target, register_in_force_since(c->part), c->now_us);
-    mem_free(sights);
+    w->failover = failover_create(kind, &c->record, g, observed, target,
+                                  register_configuration_since(c->part), c->now_us);
+    mem_free(observed);
 }
 
 /* Since when there is a reason to begin; 0: there is none. */
@@ -54,7 +54,8 @@ static int64_t reason_us(const struct controller *c, const struct watched_group 
     const struct watched_member *p = watch_primary(c, w);
     if (w->down_since_us) return w->down_since_us;
     if (w->refused > watch_record_group(c, w)->epoch) return w->refused_us + OTHERS_US;
-    return p->heard && !p->down && p->sight.guarded && p->sight.state == MEMBER_FENCED ? p->fenced_us : 0;
+    return p->heard && !p->down && p->observed.guarded && p->observed.state == MEMBER_FENCED ? p->fenced_us
+                                                                                             : 0;
 }
 
 /* --- proposing --- */
@@ -73,11 +74,11 @@ static void step(struct controller *c, struct watched_group *w, const struct fai
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *m = record_member(g, slice_of(out->to));
     switch (out->kind) {
-    case FAILOVER_OUT_ASK:
-        controller_say(c, out->to, 0, "refuse %s %llu", g->name, (unsigned long long)out->epoch);
+    case FAILOVER_OUT_FENCE_SENTINEL:
+        controller_send_line(c, out->to, 0, "refuse %s %llu", g->name, (unsigned long long)out->epoch);
         break;
-    case FAILOVER_OUT_REFUSE:
-        if (m) c->ops->refuse(c->owner, g, m, out->epoch);
+    case FAILOVER_OUT_FENCE_MEMBER:
+        if (m) c->ops->fence(c->owner, g, m, out->epoch);
         break;
     case FAILOVER_OUT_DETACH:
         if (m) c->ops->detach(c->owner, g, m, out->epoch);
@@ -103,7 +104,7 @@ void conduct(struct controller *c, struct watched_group *w) {
         if (since_us == 0 || c->now_us < since_us + watch_turn_us(c) || c->now_us < w->others_us ||
             c->now_us < w->rests_us || !register_is_member(c->part))
             return;
-        begin(c, w, FAILOVER_DEATH, NULL);
+        begin(c, w, FAILOVER_UNPLANNED, NULL);
     }
     if (c->now_us >= failover_wakes_at(w->failover)) failover_tick(w->failover, c->now_us);
     if (w->down_since_us == 0 && !w->ordered) failover_confirm(w->failover, c->now_us);
@@ -125,23 +126,23 @@ void conduct_refuse(struct controller *c, struct watched_group *w, const char *f
     }
     bool is_open = epoch > watch_record_group(c, w)->epoch;
     if (is_open && strcmp(from, controller_id(c)) != 0) w->others_us = c->now_us + OTHERS_US;
-    controller_say(c, from, c->changed, "refused %s %llu %lld", w->name, (unsigned long long)w->refused,
-                   (long long)(c->now_us - w->renewed_us));
+    controller_send_line(c, from, c->changed, "refused %s %llu %lld", w->name, (unsigned long long)w->refused,
+                         (long long)(c->now_us - w->renewed_us));
 }
 
-void controller_refused(struct controller *c, const char *member_id, uint64_t epoch, int64_t age_us,
-                        int64_t now_us) {
+void controller_member_fenced(struct controller *c, const char *member_id, uint64_t epoch, int64_t age_us,
+                              int64_t now_us) {
     const struct watched_member *m = map_get(&c->members, slice_of(member_id));
     struct watched_group *w = m ? &c->groups[m->group] : NULL;
     if (w == NULL || w->failover == NULL) return;
     controller_enter(c, now_us);
-    failover_member_refused(w->failover, member_id, epoch, age_us, now_us);
+    failover_member_fenced(w->failover, member_id, epoch, age_us, now_us);
     conduct(c, w);
     controller_leave(c);
 }
 
-void controller_detached(struct controller *c, const char *member_id, const struct member_data *data,
-                         int64_t now_us) {
+void controller_member_detached(struct controller *c, const char *member_id,
+                                const struct member_position *data, int64_t now_us) {
     const struct watched_member *m = map_get(&c->members, slice_of(member_id));
     struct watched_group *w = m ? &c->groups[m->group] : NULL;
     if (w == NULL || w->failover == NULL) return;
@@ -158,8 +159,8 @@ static bool has_successor(const struct controller *c, const struct watched_group
     const struct watched_member *p = watch_primary(c, w);
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *m = w->members[i];
-        if (m == p || m->down || m->sight.state != MEMBER_FOLLOWING) continue;
-        if (target ? strcmp(m->id, target) == 0 : m->sight.priority > 0) return true;
+        if (m == p || m->down || m->observed.state != MEMBER_FOLLOWING) continue;
+        if (target ? strcmp(m->id, target) == 0 : m->observed.priority > 0) return true;
     }
     return false;
 }
@@ -184,13 +185,13 @@ bool controller_failover(struct controller *c, const char *group, enum failover_
     const struct watched_member *p = watch_primary(c, w);
     conduct_end(w);
     w->ordered = true;
-    begin(c, w, kind == FAILOVER_PLANNED && p->down ? FAILOVER_DEATH : kind, target);
+    begin(c, w, kind == FAILOVER_PLANNED && p->down ? FAILOVER_UNPLANNED : kind, target);
     conduct(c, w);
     controller_leave(c);
     return true;
 }
 
-void controller_call_off(struct controller *c, const char *group, int64_t now_us) {
+void controller_abort_failover(struct controller *c, const char *group, int64_t now_us) {
     struct watched_group *w = watch_group(c, group);
     if (w == NULL) return;
     controller_enter(c, now_us);

@@ -1,6 +1,6 @@
 /* What is known of the members of a group. */
-#ifndef TORC_SENTINEL_SIGHT_H
-#define TORC_SENTINEL_SIGHT_H
+#ifndef TORC_SENTINEL_OBSERVED_STATE_H
+#define TORC_SENTINEL_OBSERVED_STATE_H
 
 #include "common/record/record.h"
 
@@ -14,16 +14,16 @@ enum member_state {
     MEMBER_JOINING,   /* a replica that does not have all yet */
     MEMBER_FOLLOWING, /* a replica that has all that it ever acknowledged */
 };
-struct member_sight {
+struct observed_state {
     enum member_state state;
     char run[RECORD_ID_LEN + 1]; /* its run_id */
     bool guarded;                /* it knows GUARD */
     bool is_replica;             /* by its own words */
     bool busy;                   /* with a long command */
     bool disk_fails;             /* so it takes no writes */
-    bool useless;                /* a real Redis that answers, and counts as down all the same */
-    bool dated;                  /* a real Redis answered PING, and all else is of an earlier INFO */
-    bool unlinked;               /* a real Redis whose link to its primary is not up */
+    bool unhealthy;              /* a real Redis that answers, and counts as down all the same */
+    bool info_is_stale;          /* a real Redis answered PING, and all else is of an earlier INFO */
+    bool link_down;              /* a real Redis whose link to its primary is not up */
     uint64_t epoch;              /* under which it leads or follows */
     uint64_t version;            /* of the record that it satisfies */
     uint64_t offset;
@@ -33,10 +33,10 @@ struct member_sight {
 };
 
 /* What a member has, by its own word after GUARD DETACH. */
-struct member_data {
+struct member_position {
     char run[RECORD_ID_LEN + 1];
     uint64_t epoch, offset; /* of its last entry */
-    enum { DATA_NONE, DATA_ALL, DATA_PERHAPS_ALL } whole;
+    enum { DATA_NONE, DATA_COMPLETE, DATA_UNCERTAIN } completeness;
 };
 
 #endif

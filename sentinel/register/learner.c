@@ -7,18 +7,18 @@
 #define SETTLE_US                                                                                            \
     1000000 /* after so long, and up to twice, it is asked whether what was accepted is chosen */
 
-void part_send(struct register_part *r, const char *to, uint64_t needs, struct message *m) {
+void part_send(struct register_node *r, const char *to, uint64_t needs, struct message *m) {
     m->deployment = r->acceptor.deployment;
     m->configuration = r->acceptor.configuration;
     outbox_add(&r->outbox, to, needs, m);
 }
 
-void part_send_members(struct register_part *r, const struct register_members *to, struct message *m) {
+void part_send_members(struct register_node *r, const struct register_members *to, struct message *m) {
     for (unsigned i = 0; i < to->count; i++)
         part_send(r, to->id[i], 0, m);
 }
 
-static void enter(struct register_part *r, uint64_t configuration, const struct ballot *b,
+static void enter(struct register_node *r, uint64_t configuration, const struct ballot *b,
                   struct register_value *value, int64_t now_us) {
     struct acceptor *a = &r->acceptor;
     a->configuration = configuration;
@@ -34,9 +34,9 @@ static bool is_same(const struct register_value *a, const struct register_value 
     return a && slice_eq((struct slice){a->bytes, a->len}, (struct slice){b->bytes, b->len});
 }
 
-void part_learn(struct register_part *r, uint64_t configuration, const struct ballot *b,
+void part_learn(struct register_node *r, uint64_t configuration, const struct ballot *b,
                 struct register_value *value, int64_t now_us) {
-    if (r->known.value && !rule_is_news(r->acceptor.configuration, &r->known.ballot, configuration, b))
+    if (r->known.value && !rule_supersedes(r->acceptor.configuration, &r->known.ballot, configuration, b))
         return;
     if (!is_same(r->known.value, value)) r->news++;
     r->known.ballot = *b;
@@ -48,7 +48,7 @@ void part_learn(struct register_part *r, uint64_t configuration, const struct ba
     r->settle_us = open ? now_us + SETTLE_US + (int64_t)rng_below(&r->rng, SETTLE_US) : INT64_MAX;
 }
 
-void part_tell_known(struct register_part *r, const char *to) {
+void part_tell_known(struct register_node *r, const char *to) {
     if (r->known.value == NULL) return;
     struct message m = {.kind = MESSAGE_CHOSEN, .ballot = r->known.ballot, .value = r->known.value};
     part_send(r, to, 0, &m);
