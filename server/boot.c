@@ -180,28 +180,28 @@ static void start_replication(struct server *s) {
                                .unsent = net_session_unsent,
                                .describe = net_session_describe};
     repl_start(&s->repl, &parts);
-    struct farewell *farewell = &s->system.farewell;
-    farewell->io = s->io;
-    farewell->log = &s->log;
-    farewell->exec = s->exec;
-    farewell->keyspace = &s->keyspace;
-    farewell->replicas = &s->repl.replicas;
-    farewell->timeout_s = &s->repl.conf.shutdown_timeout_s;
-    farewell->guard = &s->guard;
-    farewell_init(farewell);
+    struct shutdown_drain *drain = &s->system.drain;
+    drain->io = s->io;
+    drain->log = &s->log;
+    drain->exec = s->exec;
+    drain->keyspace = &s->keyspace;
+    drain->replicas = &s->repl.replicas;
+    drain->timeout_s = &s->repl.conf.shutdown_timeout_s;
+    drain->guard = &s->guard;
+    shutdown_drain_init(drain);
 }
 
 /* What is promised of keys counts from now on. */
 static const char *promises_changed(void *owner) {
     struct server *s = owner;
-    struct pledges *pledges = exec_pledges(s->exec);
+    struct durability *durability = exec_durability(s->exec);
     bool synced = false;
     for (int i = 0; i < s->exec_conf.promises.count; i++)
         synced |= s->exec_conf.promises.list[i].line == PROMISE_SYNCED;
     if (synced && !s->aof.conf.appendonly)
         return "'promise <pattern> synced' needs the append-only file: set appendonly yes first";
     int acks = guard_acks(&s->guard), own = s->exec_conf.replicas_ack;
-    pledges_set(pledges, &s->exec_conf.promises, acks > own ? acks : own);
+    durability_configure(durability, &s->exec_conf.promises, acks > own ? acks : own);
     repl_promises_changed(&s->repl);
     return NULL;
 }
@@ -445,7 +445,7 @@ static void on_moved(void *owner) {
     title_set(&s->title, s->conf, s->title.program);
     if (s->persist.io == NULL) return;
     persist_set_port(&s->persist, net_port(s->net));
-    aof_rename_claim(&s->aof);
+    aof_update_lock_holder(&s->aof);
 }
 
 static int64_t wall_ahead_ms(const struct server *s) {
@@ -529,7 +529,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
 static int64_t patience_us(const struct server *s) {
     if (s->load_more) return 0;
     if (s->closing) return -1;
-    if (unlikely(exec_is_aside(s->exec)))
+    if (unlikely(exec_has_yielded(s->exec)))
         return exec_is_listening(s->exec) && !net_has_work(s->net) ? LISTEN_US : 0;
     int64_t background_us = loop_patience_us(&s->loop);
     if (s->pool.dying || net_has_work(s->net) || background_us == 0) return 0;
@@ -621,11 +621,11 @@ bool server_turn(struct server *s) {
         return true;
     }
     ahead_turn(&s->ahead);
-    if (unlikely(exec_listens_in_vain(s->exec)) && !s->closing) exec_go_on(s->exec);
-    if (unlikely(exec_is_aside(s->exec)) && !s->closing) {
+    if (unlikely(exec_listener_is_orphaned(s->exec)) && !s->closing) exec_resume_yielded(s->exec);
+    if (unlikely(exec_has_yielded(s->exec)) && !s->closing) {
         guard_turn_begin(&s->guard);
         net_run(s->net, loop_request_slice_us(&s->loop));
-        if (exec_is_aside(s->exec) && !exec_is_listening(s->exec)) exec_go_on(s->exec);
+        if (exec_has_yielded(s->exec) && !exec_is_listening(s->exec)) exec_resume_yielded(s->exec);
         end_turn_beside_script(s);
         return true;
     }
@@ -637,7 +637,7 @@ bool server_turn(struct server *s) {
         persist_turn(&s->persist);
         /* Nothing may change while the last snapshot is made. */
         if (!s->system.saving && loop_enters(&s->loop, LOOP_REQUESTS)) run_requests(s);
-        if (unlikely(exec_is_aside(s->exec))) {
+        if (unlikely(exec_has_yielded(s->exec))) {
             end_turn_beside_script(s);
             return true;
         }

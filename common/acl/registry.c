@@ -66,7 +66,7 @@ static const struct conf_option options[] = {
 
 void acl_registry_register(struct acl_registry *r, struct conf *conf) {
     r->options = conf;
-    refusals_init(&r->refusals);
+    acl_log_init(&r->denials);
     conf_register(conf, options, CONF_COUNT(options), r, r);
 }
 
@@ -176,7 +176,7 @@ void acl_registry_deinit(struct acl_registry *r) {
     users_clear(&r->users);
     users_clear(&r->declared);
     texts_clear(&r->lines);
-    refusals_clear(&r->refusals);
+    acl_log_clear(&r->denials);
 }
 
 /* --- who is one --- */
@@ -199,7 +199,7 @@ void acl_registry_require(struct acl_registry *r, struct slice password) {
     r->parts.ops->changed(r->parts.owner, r->first, NULL);
 }
 
-void acl_registry_note(struct acl_registry *r, const struct refusal *refusal, int64_t now_ms) {
-    r->denied[refusal->reason]++;
-    refusals_add(&r->refusals, refusal, now_ms, r->conf.log_max);
+void acl_registry_note(struct acl_registry *r, const struct acl_denial *denial, int64_t now_ms) {
+    r->denied[denial->reason]++;
+    acl_log_add(&r->denials, denial, now_ms, r->conf.log_max);
 }

@@ -8,7 +8,7 @@
 #ifndef TORC_ACL_REGISTRY_H
 #define TORC_ACL_REGISTRY_H
 
-#include "common/acl/refusals.h"
+#include "common/acl/acl_log.h"
 #include "common/acl/users.h"
 #include "common/base/log.h"
 #include "common/conf/conf.h"
@@ -41,7 +41,7 @@ struct acl_registry {
     struct texts lines;     /* `user` lines, word by word, until they are settled; tag: the line */
     unsigned line_count;
     struct users declared; /* what they say, until the start */
-    struct refusals refusals;
+    struct acl_log denials;
     uint64_t denied[DENIED_CHANNEL + 1]; /* by enum denied */
 };
 
@@ -62,7 +62,7 @@ const struct acl_user *acl_registry_login(const struct acl_registry *r, struct s
 /* What `requirepass` says of the default user; empty: any password is right. */
 void acl_registry_require(struct acl_registry *r, struct slice password);
 /* Notes a refusal for ACL LOG, and counts it. */
-void acl_registry_note(struct acl_registry *r, const struct refusal *refusal, int64_t now_ms);
+void acl_registry_note(struct acl_registry *r, const struct acl_denial *denial, int64_t now_ms);
 
 /* A subcommand of ACL, whose arity is right. */
 struct acl_request {

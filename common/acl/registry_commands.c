@@ -1,5 +1,5 @@
 /* The ACL command, but for WHOAMI. */
-#include "common/acl/answers.h"
+#include "common/acl/queries.h"
 #include "common/acl/registry.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
@@ -18,12 +18,12 @@ static void run_log(struct acl_registry *r, const struct acl_request *q) {
         resp_error(q->reply, buf_cstr(&text));
         buf_deinit(&text);
     } else if (q->argc == 3 && slice_is(q->argv[2], "reset")) {
-        refusals_clear(&r->refusals);
+        acl_log_clear(&r->denials);
         resp_ok(q->reply);
     } else if (q->argc == 3 && !num_parse_int64(q->argv[2].ptr, q->argv[2].len, &count)) {
         resp_error(q->reply, "ERR value is not an integer or out of range");
     } else {
-        refusals_reply(&r->refusals, q->reply, count > 0 ? (size_t)count : 0, q->now_ms);
+        acl_log_reply(&r->denials, q->reply, count > 0 ? (size_t)count : 0, q->now_ms);
     }
 }
 
@@ -121,6 +121,6 @@ void acl_registry_run(struct acl_registry *r, const struct acl_request *q) {
     case CMD_ACL_DELUSER: run_deluser(r, q); break;
     case CMD_ACL_LOAD: run_load(r, q); break;
     case CMD_ACL_SAVE: run_save(r, q); break;
-    default: acl_answer(&r->users, q->spec, q->argv, q->argc, q->reply);
+    default: acl_run_query(&r->users, q->spec, q->argv, q->argc, q->reply);
     }
 }

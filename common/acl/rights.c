@@ -102,7 +102,7 @@ static inline bool allows_at_once(const struct selector *s, const struct command
     return s->all_keys || has_key(s, argv[at], needed);
 }
 
-struct verdict rights_judge(const struct acl_user *u, const struct command_spec *spec,
+struct verdict rights_check(const struct acl_user *u, const struct command_spec *spec,
                             const struct slice *argv, int argc) {
     if (allows_at_once(u->selectors[0], spec, argv, argc)) return (struct verdict){DENIED_NOTHING, 0};
     return judge_by_all(u, spec, argv, argc);
@@ -126,8 +126,8 @@ static bool may_read_all(const struct acl_user *u, const struct command_spec *sp
     return found;
 }
 
-const char *rights_refuse_sort(const struct acl_user *u, const struct command_spec *spec,
-                               const struct slice *argv, int argc) {
+const char *rights_check_sort(const struct acl_user *u, const struct command_spec *spec,
+                              const struct slice *argv, int argc) {
     if (may_read_all(u, spec, argv, argc)) return NULL;
     for (int i = 2; i + 1 < argc; i++) {
         struct slice word = argv[i], value = argv[i + 1];

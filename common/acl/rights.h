@@ -12,11 +12,11 @@ struct verdict {
     int at; /* the argument that it is about */
 };
 
-struct verdict rights_judge(const struct acl_user *u, const struct command_spec *spec,
+struct verdict rights_check(const struct acl_user *u, const struct command_spec *spec,
                             const struct slice *argv, int argc);
 /* For SORT, which was judged: its BY and GET read keys that nobody names. NULL, or the error. */
-const char *rights_refuse_sort(const struct acl_user *u, const struct command_spec *spec,
-                               const struct slice *argv, int argc);
+const char *rights_check_sort(const struct acl_user *u, const struct command_spec *spec,
+                              const struct slice *argv, int argc);
 /* For who has a subscription: it may keep it. */
 bool rights_keep_channel(const struct acl_user *u, struct slice channel, bool is_pattern);
 

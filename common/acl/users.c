@@ -122,7 +122,7 @@ static void apply_strange(struct acl_user *user, struct slice rule) {
     if (of_category) (void)acl_user_rule(user, SLICE("-@all"), true);
 }
 
-void users_take_over(struct users *u, struct slice line) {
+void users_import(struct users *u, struct slice line) {
     struct slice *words;
     struct texts rules = {0};
     bool strange = false;

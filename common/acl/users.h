@@ -22,7 +22,7 @@ bool users_declare(struct users *u, const struct slice *words, int count, bool a
 bool users_parse(struct users *u, struct slice text, const char *path, bool all_channels, struct buf *errors);
 /* Adds the user of a line of ACL LIST, from a server that may be of another version: what a rule allows that
  * is not known here is left out, and one that takes something unknown away takes all. */
-void users_take_over(struct users *u, struct slice line);
+void users_import(struct users *u, struct slice line);
 void users_describe(const struct users *u, struct buf *out); /* a line for each */
 
 #endif

@@ -113,13 +113,13 @@ bool fiber_run(struct fiber *f, void (*fn)(void *arg), void *arg) {
     return f->done;
 }
 
-bool fiber_go_on(struct fiber *f) {
+bool fiber_resume(struct fiber *f) {
     must(!f->runs && !f->done);
     go_in(f);
     return f->done;
 }
 
-void fiber_leave(struct fiber *f) {
+void fiber_yield(struct fiber *f) {
     must(f->runs);
     go_out(f);
 }

@@ -12,7 +12,7 @@
 
 #include "common/io/io_stream.h"
 
-enum io_tls_clients { IO_TLS_CLIENTS_FREE, IO_TLS_CLIENTS_PROVE, IO_TLS_CLIENTS_MAY_PROVE };
+enum io_tls_clients { IO_TLS_CLIENT_CERT_NONE, IO_TLS_CLIENT_CERT_REQUIRED, IO_TLS_CLIENT_CERT_OPTIONAL };
 
 /* Files by their paths; NULL: none. All is read, and nothing kept. */
 struct io_tls_settings {

@@ -120,10 +120,10 @@ static SSL_CTX *create_side(const struct io_tls_settings *s, bool accepts, char 
     /* Idle connections stay small, and busy ones take turns with one buffer that is in the cache. */
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_read_ahead(ctx, 1); /* one read for a record's header and body */
-    int verify = !accepts || s->clients == IO_TLS_CLIENTS_PROVE
+    int verify = !accepts || s->clients == IO_TLS_CLIENT_CERT_REQUIRED
                      ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
-                 : s->clients == IO_TLS_CLIENTS_MAY_PROVE ? SSL_VERIFY_PEER
-                                                          : SSL_VERIFY_NONE;
+                 : s->clients == IO_TLS_CLIENT_CERT_OPTIONAL ? SSL_VERIFY_PEER
+                                                             : SSL_VERIFY_NONE;
     SSL_CTX_set_verify(ctx, verify, NULL);
     keep_sessions(ctx, s);
     bool ok =
@@ -143,7 +143,7 @@ struct io_tls_context *io_tls_context_create(const struct io_tls_settings *s, ch
     ERR_clear_error();
     if (s->cert_file && s->key_file == NULL) missing = "No tls-key-file configured!";
     if (s->client_cert_file && s->client_key_file == NULL) missing = "No tls-client-key-file configured!";
-    if (!missing && s->cert_file && s->clients != IO_TLS_CLIENTS_FREE && s->ca_file == NULL &&
+    if (!missing && s->cert_file && s->clients != IO_TLS_CLIENT_CERT_NONE && s->ca_file == NULL &&
         s->ca_dir == NULL)
         missing = "Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-cluster, "
                   "tls-replication or "

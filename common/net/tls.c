@@ -196,9 +196,9 @@ static bool apply(void *owner, struct conf_error *err) {
 #define FIELD struct tls_conf
 /* Setting the same path again is how a renewed file is loaded at once. */
 #define READS_FILE .flags = CONF_ALWAYS_APPLY, .apply = apply
-static const struct conf_choice clients[] = {{"no", IO_TLS_CLIENTS_FREE},
-                                             {"yes", IO_TLS_CLIENTS_PROVE},
-                                             {"optional", IO_TLS_CLIENTS_MAY_PROVE},
+static const struct conf_choice clients[] = {{"no", IO_TLS_CLIENT_CERT_NONE},
+                                             {"yes", IO_TLS_CLIENT_CERT_REQUIRED},
+                                             {"optional", IO_TLS_CLIENT_CERT_OPTIONAL},
                                              {NULL, 0}};
 static const struct conf_option options[] = {
     CONF_OPT_STRING("tls-cert-file", FIELD, cert_file, NULL, READS_FILE),

@@ -8,7 +8,7 @@
 
 /* --- reading it --- */
 
-static bool read_redirect(struct tracking_wish *w, struct slice word,
+static bool read_redirect(struct tracking_request *w, struct slice word,
                           bool (*is_there)(void *owner, uint64_t id), void *owner,
                           struct resp_writer *reply) {
     int64_t id;
@@ -25,7 +25,7 @@ static bool read_redirect(struct tracking_wish *w, struct slice word,
     return error == NULL;
 }
 
-static bool read_options(struct tracking_wish *w, const struct slice *argv, int argc,
+static bool read_options(struct tracking_request *w, const struct slice *argv, int argc,
                          bool (*is_there)(void *owner, uint64_t id), void *owner, struct resp_writer *reply) {
     for (int i = 3; i < argc; i++) {
         bool more = i + 1 < argc;
@@ -52,7 +52,7 @@ static bool read_options(struct tracking_wish *w, const struct slice *argv, int 
 /* --- judging it --- */
 
 /* NULL, or why it cannot be had. */
-static const char *contradiction(const struct tracking_wish *w, const struct tracking_mode *now) {
+static const char *contradiction(const struct tracking_request *w, const struct tracking_mode *now) {
     if (!w->broadcast && w->prefix_count) return "ERR PREFIX option requires BCAST mode to be enabled";
     if (now && now->broadcast != w->broadcast)
         return "ERR You can't switch BCAST mode on/off before disabling tracking "
@@ -79,7 +79,7 @@ static void refuse_prefix(struct resp_writer *reply, struct slice prefix, const 
 }
 
 /* A key shall be told once. */
-static bool prefixes_apart(const struct tracking_wish *w, const struct tracking_mode *now,
+static bool prefixes_apart(const struct tracking_request *w, const struct tracking_mode *now,
                            struct resp_writer *reply) {
     for (int i = 0; i < w->prefix_count; i++) {
         struct slice prefix = *w->prefixes[i], known;
@@ -99,23 +99,23 @@ static bool prefixes_apart(const struct tracking_wish *w, const struct tracking_
     return true;
 }
 
-bool tracking_wish_read(struct tracking_wish *w, const struct slice *argv, int argc,
-                        const struct tracking_mode *now, bool (*is_there)(void *owner, uint64_t id),
-                        void *owner, struct resp_writer *reply) {
-    *w = (struct tracking_wish){.prefixes = mem_alloc((size_t)argc * sizeof(*w->prefixes)),
-                                .on = slice_is(argv[2], "on")};
+bool tracking_request_parse(struct tracking_request *w, const struct slice *argv, int argc,
+                            const struct tracking_mode *now, bool (*is_there)(void *owner, uint64_t id),
+                            void *owner, struct resp_writer *reply) {
+    *w = (struct tracking_request){.prefixes = mem_alloc((size_t)argc * sizeof(*w->prefixes)),
+                                   .on = slice_is(argv[2], "on")};
     if (!read_options(w, argv, argc, is_there, owner, reply)) return false;
     const char *error = w->on ? contradiction(w, now) : slice_is(argv[2], "off") ? NULL : ERR_SYNTAX;
     if (error) resp_error(reply, error);
     return error == NULL && (!w->on || prefixes_apart(w, now, reply));
 }
 
-void tracking_wish_deinit(struct tracking_wish *w) {
+void tracking_request_deinit(struct tracking_request *w) {
     mem_free(w->prefixes);
     w->prefixes = NULL;
 }
 
-void tracking_mode_set(struct tracking_mode *m, const struct tracking_wish *w) {
+void tracking_mode_set(struct tracking_mode *m, const struct tracking_request *w) {
     m->redirect = w->redirect;
     m->broadcast = w->broadcast;
     m->opt_in = w->opt_in;

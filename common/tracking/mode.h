@@ -16,7 +16,7 @@ struct tracking_mode {
 };
 
 /* What CLIENT TRACKING asks for. */
-struct tracking_wish {
+struct tracking_request {
     bool on;
     uint64_t redirect;
     bool broadcast, opt_in, opt_out, no_loop;
@@ -26,12 +26,12 @@ struct tracking_wish {
 
 /* Reads a whole CLIENT TRACKING. `now` is the client's mode, NULL: it does not track. `is_there` tells
  * whether a client exists. False: the error was replied. To be ended in either case. */
-bool tracking_wish_read(struct tracking_wish *w, const struct slice *argv, int argc,
-                        const struct tracking_mode *now, bool (*is_there)(void *owner, uint64_t id),
-                        void *owner, struct resp_writer *reply);
-void tracking_wish_deinit(struct tracking_wish *w);
+bool tracking_request_parse(struct tracking_request *w, const struct slice *argv, int argc,
+                            const struct tracking_mode *now, bool (*is_there)(void *owner, uint64_t id),
+                            void *owner, struct resp_writer *reply);
+void tracking_request_deinit(struct tracking_request *w);
 /* All but its prefixes. */
-void tracking_mode_set(struct tracking_mode *m, const struct tracking_wish *w);
+void tracking_mode_set(struct tracking_mode *m, const struct tracking_request *w);
 
 /* A read that comes now is remembered. */
 static inline bool tracking_mode_counts(const struct tracking_mode *m) {

@@ -118,7 +118,7 @@ void readers_free(struct readers *r) {
 }
 
 /* Not slot after slot: the slots ahead would fill up meanwhile, and probes there grow long. */
-struct slice readers_some(struct readers_table *t) {
+struct slice readers_random_key(struct readers_table *t) {
     uint32_t fraction = ++t->draws * GOLDEN_RATIO;
     size_t cursor = (size_t)((uint64_t)fraction * t->keys.cap >> 32);
     struct slice key;

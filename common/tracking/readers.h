@@ -28,7 +28,7 @@ struct readers_table {
     struct readers_pool *pool; /* borrowed */
     struct map keys;           /* → struct readers */
     size_t items, bytes;       /* its share of the pool's */
-    uint32_t draws;            /* by readers_some */
+    uint32_t draws;            /* by readers_random_key */
     bool walking;              /* readers_each is under way: the map must not shrink */
 };
 
@@ -43,7 +43,7 @@ void readers_add(struct readers_table *t, struct slice key, uint64_t id);
 struct readers *readers_take(struct readers_table *t, struct slice key);
 void readers_free(struct readers *r);
 /* Some key. Valid until the next change. The table is not empty. */
-struct slice readers_some(struct readers_table *t);
+struct slice readers_random_key(struct readers_table *t);
 /* Visits entries until `visit` returns false, and then returns false itself. `visit` may take the entry that
  * it is given; `key` outlives that. */
 bool readers_each(struct readers_table *t,

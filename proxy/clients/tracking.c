@@ -29,7 +29,7 @@ static struct readers_table *part_of(struct tracking *t, struct slice key) {
 static void tell_readers(struct tracking *t, const struct readers *r, struct slice key) {
     for (uint32_t i = 0; i < r->count; i++) {
         struct tracker *to = tracker_by(t, r->ids[i]);
-        if (to && !to->mode.broadcast) tracking_tell(to, &key, 1, false);
+        if (to && !to->mode.broadcast) tracking_send(to, &key, 1, false);
     }
 }
 
@@ -46,7 +46,7 @@ static void keep_limit(struct tracking *t) {
         struct readers_table *part = &t->keys[t->hand++ % TRACKING_PARTS];
         if (part->keys.count == 0) continue;
         struct buf key = {0};
-        buf_append_slice(&key, readers_some(part));
+        buf_append_slice(&key, readers_random_key(part));
         invalidate(t, buf_slice(&key));
         buf_deinit(&key);
     }
@@ -147,14 +147,14 @@ static void own_heard(struct lane *l, struct slice push) {
     struct slice *keys = token.null ? NULL : mem_alloc(most * sizeof(*keys));
     while (keys && resp_token_next(&at, end, &token))
         keys[count++] = token.text;
-    tracking_tell(to, keys, count, false);
+    tracking_send(to, keys, count, false);
     mem_free(keys);
 }
 
 static void own_deaf(struct lane *l, const struct upstream *u) {
     struct tracker *to = l->owner;
     if (to->mode.broadcast)
-        tracking_tell(to, NULL, 0, false); /* it may have read by others */
+        tracking_send(to, NULL, 0, false); /* it may have read by others */
     else
         tracking_tell_all(to);
 }
@@ -170,7 +170,7 @@ static void own_settled(struct lane *l) {
 static const struct lane_ops own_ops = {own_heard, own_deaf, own_moved, own_settled};
 
 static struct lane *own_lane(struct tracker *t) {
-    const struct tracking_wish *w = &t->wish;
+    const struct tracking_request *w = &t->wish;
     struct slice *words = mem_alloc((2 * (size_t)w->prefix_count + 2) * sizeof(*words));
     int count = 0;
     bool all = false;
@@ -309,7 +309,7 @@ static void found(struct tracker *t, bool is_there) {
 }
 
 /* The wish's prefixes, and those that the client has, if they all go to another lane. */
-static void take_prefixes(struct tracker *t, const struct tracking_wish *wish) {
+static void take_prefixes(struct tracker *t, const struct tracking_request *wish) {
     size_t cursor = 0, known = t->mode.prefixes.count;
     struct slice *all = mem_alloc(((size_t)wish->prefix_count + known + 1) * sizeof(*all));
     void *ignored;
@@ -324,7 +324,7 @@ static void take_prefixes(struct tracker *t, const struct tracking_wish *wish) {
     mem_free(all);
 }
 
-void tracking_begin(struct client *c, const struct command_spec *spec, const struct tracking_wish *wish) {
+void tracking_begin(struct client *c, const struct command_spec *spec, const struct tracking_request *wish) {
     struct tracker *t = c->tracker ? c->tracker : tracker_new(c);
     t->wish = *wish;
     t->wish.prefixes = NULL;
@@ -372,7 +372,7 @@ void tracking_read(const struct client *c, const struct command_spec *spec, cons
         for (int i = 0; i < keys.count; i++) {
             struct slice key = argv[keys.refs[i].pos];
             if (alone)
-                tracking_tell(tracker, &key, 1, true);
+                tracking_send(tracker, &key, 1, true);
             else
                 remember(t, key, c->id);
         }
@@ -416,7 +416,7 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
     LIST_FOR(at, next, &t->trackers) { /* whose keys are not known here */
         struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
         if (tracker->mode.broadcast)
-            tracking_tell(tracker, NULL, 0, false);
+            tracking_send(tracker, NULL, 0, false);
         else if (tracker->lane)
             tracking_tell_all(tracker);
     }

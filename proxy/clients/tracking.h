@@ -20,7 +20,7 @@ void tracking_destroy(struct tracking **t);
 /* What the client asked for; NULL: it does not track. */
 struct tracking_mode *tracking_mode_of(const struct client *c);
 /* CLIENT TRACKING ON, which is answered when all servers have been told. */
-void tracking_begin(struct client *c, const struct command_spec *spec, const struct tracking_wish *wish);
+void tracking_begin(struct client *c, const struct command_spec *spec, const struct tracking_request *wish);
 /* It tracks nothing any more: OFF, RESET. */
 void tracking_drop(struct client *c);
 /* It closes. */

@@ -17,7 +17,7 @@ struct tracker {
     bool seeks;            /* the client that shall get its messages */
     bool is_blank;         /* it was told to forget everything, and has read nothing since */
     struct request *whole; /* CLIENT TRACKING's, while it is under way; NULL: it is not */
-    struct tracking_wish wish;
+    struct tracking_request wish;
     struct slice *prefixes; /* owned; those of the wish */
 };
 
@@ -41,7 +41,7 @@ struct tracking {
 
 /* `keys` NULL: everything shall be forgotten. `behind`: the reply to what the client waits for concerns them,
  * however long it takes. */
-void tracking_tell(struct tracker *to, const struct slice *keys, size_t count, bool behind);
+void tracking_send(struct tracker *to, const struct slice *keys, size_t count, bool behind);
 void tracking_tell_all(struct tracker *to);
 /* Looks for the client that shall get the messages; `found` is called in any case. */
 void tracking_seek(struct tracker *t, void (*found)(struct tracker *t, bool is_there));

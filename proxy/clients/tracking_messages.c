@@ -159,7 +159,7 @@ void tracking_turn_end(struct tracking *t) {
 
 /* --- to whoever gets it --- */
 
-void tracking_tell(struct tracker *to, const struct slice *keys, size_t count, bool behind) {
+void tracking_send(struct tracker *to, const struct slice *keys, size_t count, bool behind) {
     struct client *c = to->client;
     struct resp_writer w;
     struct buf text = {0};
@@ -185,5 +185,5 @@ void tracking_tell(struct tracker *to, const struct slice *keys, size_t count, b
 void tracking_tell_all(struct tracker *to) {
     if (to->is_blank) return;
     to->is_blank = true;
-    tracking_tell(to, NULL, 0, false);
+    tracking_send(to, NULL, 0, false);
 }

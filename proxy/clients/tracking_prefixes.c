@@ -42,7 +42,7 @@ static bool listens(const struct tracker *t, const struct broadcast *b) {
 static void tell_members(struct broadcast *b) {
     LIST_FOR(at, next, &b->tracking->trackers) {
         struct tracker *t = LIST_OWNER(at, struct tracker, all);
-        if (t->mode.broadcast && !t->lane && listens(t, b)) tracking_tell(t, NULL, 0, false);
+        if (t->mode.broadcast && !t->lane && listens(t, b)) tracking_send(t, NULL, 0, false);
     }
 }
 
@@ -76,7 +76,7 @@ static void heard(struct lane *l, struct slice push) {
         struct prefix *p = LIST_OWNER(b->due.next, struct prefix, due);
         list_remove(&p->due);
         for (size_t i = 0; i < p->count; i++)
-            tracking_tell(p->trackers[i], p->keys, p->key_count, false);
+            tracking_send(p->trackers[i], p->keys, p->key_count, false);
         p->key_count = 0;
     }
 }

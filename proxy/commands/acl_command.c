@@ -1,5 +1,5 @@
 #include "proxy/commands/acl_command.h"
-#include "common/acl/answers.h"
+#include "common/acl/queries.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
@@ -23,11 +23,11 @@ static void answer(const struct clients *clients, const struct command_spec *spe
     struct users alone = {0};
     if (users == NULL) {
         const char *secret = clients->thread->conf->requirepass;
-        users_take_over(&alone, SLICE("user default on ~* &* +@all"));
+        users_import(&alone, SLICE("user default on ~* &* +@all"));
         acl_user_set_password(alone.list[0], secret ? slice_of(secret) : SLICE(""));
         users = &alone;
     }
-    acl_answer(users, spec, argv, argc, w);
+    acl_run_query(users, spec, argv, argc, w);
     users_clear(&alone);
 }
 
@@ -100,18 +100,18 @@ void acl_command_change(struct client *c, const struct command_spec *spec, struc
 struct log_call {
     struct crew_call call;
     struct request *whole;
-    struct refusals all;
+    struct acl_log all;
     size_t count;
     bool resets;
 };
 
 static bool visit(void *member, struct crew_call *call) {
-    struct refusals *of_thread = &((struct clients *)member)->access->refusals;
+    struct acl_log *of_thread = &((struct clients *)member)->access->refusals;
     struct log_call *l = LIST_OWNER(call, struct log_call, call);
     if (l->resets)
-        refusals_clear(of_thread);
+        acl_log_clear(of_thread);
     else
-        refusals_add_all(&l->all, of_thread);
+        acl_log_merge(&l->all, of_thread);
     return true;
 }
 
@@ -122,10 +122,10 @@ static void done(struct crew_call *call) {
     if (l->resets)
         resp_ok(w);
     else
-        refusals_reply(&l->all, w, l->count, io_wall_us(t->io) / 1000);
+        acl_log_reply(&l->all, w, l->count, io_wall_us(t->io) / 1000);
     deferred_end(t, l->whole);
     deferred_finish(t, l->whole);
-    refusals_clear(&l->all);
+    acl_log_clear(&l->all);
     mem_free_sized(l, sizeof(*l));
 }
 
@@ -145,7 +145,7 @@ void acl_command_log(struct local_call *call) {
     }
     struct log_call *l = mem_zalloc(sizeof(*l));
     l->whole = deferred_create(call->client, call->spec);
-    refusals_init(&l->all);
+    acl_log_init(&l->all);
     l->count = count > 0 ? (size_t)count : 0;
     l->resets = resets;
     l->call.to = CREW_CLIENTS;

@@ -8,17 +8,17 @@ static bool may_be_there(void *owner, uint64_t id) {
 
 void tracking_command(struct local_call *call) {
     struct client *c = call->client;
-    struct tracking_wish wish;
+    struct tracking_request wish;
     struct resp_writer *reply = client_reply_begin(c);
     bool ok =
-        tracking_wish_read(&wish, call->argv, call->argc, tracking_mode_of(c), may_be_there, NULL, reply);
+        tracking_request_parse(&wish, call->argv, call->argc, tracking_mode_of(c), may_be_there, NULL, reply);
     if (ok && !wish.on) {
         tracking_drop(c);
         resp_ok(reply);
     }
     client_reply_end(c);
     if (ok && wish.on) tracking_begin(c, call->spec, &wish);
-    tracking_wish_deinit(&wish);
+    tracking_request_deinit(&wish);
 }
 
 void tracking_command_caching(struct local_call *call) {

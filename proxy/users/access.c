@@ -167,12 +167,12 @@ static void note(struct client *c, enum denied reason, struct slice object, stru
     struct buf client = {0};
     a->describe(c, &client);
     if (client.len && client.ptr[client.len - 1] == '\n') client.len--;
-    struct refusal refusal = {.reason = reason,
-                              .context = in_multi ? REFUSED_IN_MULTI : REFUSED_AT_TOPLEVEL,
-                              .object = object,
-                              .user = user,
-                              .client = buf_slice(&client)};
-    refusals_add(&a->refusals, &refusal, io_wall_us(c->thread->io) / 1000, LOG_MAX);
+    struct acl_denial refusal = {.reason = reason,
+                                 .context = in_multi ? ACL_CONTEXT_MULTI : ACL_CONTEXT_TOPLEVEL,
+                                 .object = object,
+                                 .user = user,
+                                 .client = buf_slice(&client)};
+    acl_log_add(&a->refusals, &refusal, io_wall_us(c->thread->io) / 1000, LOG_MAX);
     buf_deinit(&client);
     switch (reason) {
     case DENIED_AUTH: stats->denied_auth++; break;
@@ -221,7 +221,7 @@ void access_create(struct clients *clients, void (*describe)(const struct client
     const struct thread *t = clients->thread;
     a->clients = clients;
     a->describe = describe;
-    refusals_init(&a->refusals);
+    acl_log_init(&a->refusals);
     a->refusals.next_id = t->index;
     a->refusals.id_step = t->crew->count;
     clients->access = a;
@@ -231,7 +231,7 @@ void access_create(struct clients *clients, void (*describe)(const struct client
 void access_destroy(struct clients *clients) {
     struct access *a = clients->access;
     clients->access = NULL;
-    refusals_clear(&a->refusals);
+    acl_log_clear(&a->refusals);
     roster_return(&a->roster);
     buf_deinit(&a->text);
     mem_free_sized(a, sizeof(*a));

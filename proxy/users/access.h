@@ -9,7 +9,7 @@
 #ifndef TORC_PROXY_ACCESS_H
 #define TORC_PROXY_ACCESS_H
 
-#include "common/acl/refusals.h"
+#include "common/acl/acl_log.h"
 #include "proxy/clients/client.h"
 
 struct roster;
@@ -19,7 +19,7 @@ struct access {
     struct clients *clients;
     void (*describe)(const struct client *c, struct buf *out); /* as CLIENT LIST shows it */
     const struct roster *roster;                               /* held; NULL: not known yet */
-    struct refusals refusals;                                  /* of this thread, for ACL LOG */
+    struct acl_log refusals;                                   /* of this thread, for ACL LOG */
     struct buf text;                                           /* the latest refusal */
 };
 

@@ -12,7 +12,7 @@ static void read_list(struct users *users, struct slice reply) {
     struct resp_token head, line;
     if (!resp_token_next(&at, end, &head) || head.type != '*') return;
     for (int64_t i = 0; i < head.count && resp_token_next(&at, end, &line); i++)
-        users_take_over(users, line.text);
+        users_import(users, line.text);
 }
 
 static bool is_same(const struct acl_user *a, const struct acl_user *b) {
@@ -152,7 +152,7 @@ struct verdict member_judge(const struct member *m, const struct command_spec *s
     struct verdict v = {DENIED_NOTHING, 0};
     for (unsigned i = 0; i < m->view_count && v.denied == DENIED_NOTHING; i++) {
         *by = m->views[i];
-        if (!(*by)->unrestricted) v = rights_judge(*by, spec, argv, argc);
+        if (!(*by)->unrestricted) v = rights_check(*by, spec, argv, argc);
     }
     return v;
 }
@@ -161,7 +161,7 @@ const char *member_refuse_sort(const struct member *m, const struct command_spec
                                const struct slice *argv, int argc) {
     const char *error = NULL;
     for (unsigned i = 0; i < m->view_count && error == NULL; i++)
-        if (!m->views[i]->unrestricted) error = rights_refuse_sort(m->views[i], spec, argv, argc);
+        if (!m->views[i]->unrestricted) error = rights_check_sort(m->views[i], spec, argv, argc);
     return error;
 }
 

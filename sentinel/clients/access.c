@@ -15,11 +15,11 @@ void client_greet(struct client *c) {
 static void note(struct client *c, enum denied reason, struct slice object, struct slice user) {
     struct buf line = {0};
     client_describe(c, &line);
-    struct refusal refusal = {.reason = reason,
-                              .context = REFUSED_AT_TOPLEVEL,
-                              .object = object,
-                              .user = user,
-                              .client = buf_slice(&line)};
+    struct acl_denial refusal = {.reason = reason,
+                                 .context = ACL_CONTEXT_TOPLEVEL,
+                                 .object = object,
+                                 .user = user,
+                                 .client = buf_slice(&line)};
     acl_registry_note(c->clients->users, &refusal, io_wall_us(c->clients->io) / 1000);
     buf_deinit(&line);
 }
@@ -41,7 +41,7 @@ const char *client_refusal(struct client *c, const struct command_spec *spec, co
                            int argc) {
     struct buf *text = &c->clients->refusal;
     if (c->user->unrestricted) return NULL;
-    struct verdict v = rights_judge(c->user, spec, argv, argc);
+    struct verdict v = rights_check(c->user, spec, argv, argc);
     if (v.denied == DENIED_NOTHING) return NULL;
     note(c, v.denied, v.denied == DENIED_COMMAND ? slice_of(spec->name) : argv[v.at],
          slice_of(c->user->name));

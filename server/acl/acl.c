@@ -16,7 +16,7 @@ bool acl_needs_no_password(const struct acl *acl) {
     return acl->registry.first->any_password;
 }
 
-void acl_greet(const struct acl *acl, struct session *s) {
+void acl_reset_session(const struct acl *acl, struct session *s) {
     become(s, acl->registry.first);
     if (acl_registry_is_open(&acl->registry))
         s->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
@@ -31,7 +31,7 @@ bool acl_login(struct acl *acl, const struct call *call, struct slice name, stru
         call->session->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
         return true;
     }
-    acl_note_refusal(acl, call, DENIED_AUTH, call->argv[0], name);
+    acl_note_denial(acl, call, DENIED_AUTH, call->argv[0], name);
     return false;
 }
 
@@ -110,7 +110,7 @@ struct acl *acl_create(struct conf *conf) {
 bool acl_start(struct acl *acl, const struct acl_parts *parts) {
     static const struct acl_registry_ops ops = {changed, ended};
     acl->parts = *parts;
-    acl->rights = (struct exec_rights){acl, acl_refusal, acl_allows};
+    acl->rights = (struct exec_rights){acl, acl_check_call, acl_allows};
     exec_set_rights(parts->exec, &acl->rights);
     return acl_registry_start(
         &acl->registry,

@@ -1,7 +1,7 @@
 /* Users and what they may do: who a session is, what it is refused, and the ACL command.
  *
  *      AUTH, HELLO ─► acl_login ─► session.user, and SESSION_RESTRICTED unless it may do everything
- *      exec ─► SESSION_RESTRICTED ─► refusal ─► rights_judge (rights.h) ─► NOPERM, counted and logged
+ *      exec ─► SESSION_RESTRICTED ─► refusal ─► rights_check (rights.h) ─► NOPERM, counted and logged
  *
  * A session whose user may do everything is never asked about. A user that changes is the same struct
  * afterwards, so that sessions keep theirs; one that is deleted takes its sessions with it. */
@@ -40,7 +40,7 @@ void acl_destroy(struct acl **acl);
 /* --- sessions --- */
 
 /* The session is new, or as good as new: it is the default user, who may have to log in first. */
-void acl_greet(const struct acl *acl, struct session *s);
+void acl_reset_session(const struct acl *acl, struct session *s);
 /* Makes the session this user's. False: the name or the password is wrong, which is logged. */
 bool acl_login(struct acl *acl, const struct call *call, struct slice name, struct slice password);
 /* The default user has none: whoever reaches the server may come in, unless that user is off. */

@@ -13,10 +13,10 @@ struct acl {
 };
 
 /* Notes a refusal for ACL LOG and INFO. */
-void acl_note_refusal(struct acl *acl, const struct call *call, enum denied reason, struct slice object,
-                      struct slice user);
+void acl_note_denial(struct acl *acl, const struct call *call, enum denied reason, struct slice object,
+                     struct slice user);
 /* What exec asks about a command of a restricted session (struct exec_rights). */
-const char *acl_refusal(void *owner, const struct call *call);
+const char *acl_check_call(void *owner, const struct call *call);
 bool acl_allows(void *owner, const struct call *call);
 
 #endif

@@ -61,12 +61,12 @@ bool cluster_load(struct cluster *c);
 /* Who it is may have changed with its options. */
 bool cluster_find_self_again(struct cluster *c, struct conf_error *err);
 
-/* --- lone.c --- */
+/* --- single_node.c --- */
 /* No sentinels make the map, and it names no other server. */
-bool cluster_is_lone(const struct cluster *c);
+bool cluster_is_single_node(const struct cluster *c);
 /* Appends the text of the map that ADDSLOTS, DELSLOTS, their RANGE forms or FLUSHSLOTS ask for. False: the
  * error was replied. */
-bool cluster_edit_lone(struct call *call, struct buf *text);
+bool cluster_edit_single_node(struct call *call, struct buf *text);
 
 /* --- gate.c --- */
 const char *cluster_check(void *owner, const struct call *call);

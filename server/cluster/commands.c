@@ -1,7 +1,7 @@
 /* The commands of cluster; those that describe the map or look into slots are in describe.c and keys.c.
  *
  * What would edit a cluster by gossip (MEET, ADDSLOTS, FAILOVER …) is refused: the map has one source, and
- * that is whoever sends SETMAP. Only a server that is alone edits its own slots (lone.c). */
+ * that is whoever sends SETMAP. Only a server that is alone edits its own slots (single_node.c). */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
 #include "server/cluster/cluster_int.h"
@@ -65,9 +65,9 @@ static void cmd_cluster_edit(struct call *call) {
 static void cmd_cluster_edit_slots(struct call *call) {
     struct buf text = {0}, error = {0};
     if (!cluster_is_on(call)) return;
-    if (!cluster_is_lone(call->module))
+    if (!cluster_is_single_node(call->module))
         cmd_cluster_edit(call);
-    else if (cluster_edit_lone(call, &text))
+    else if (cluster_edit_single_node(call, &text))
         reply_outcome(call, cluster_set_map(call->module, buf_slice(&text), &error), &error);
     buf_deinit(&text);
 }

@@ -232,7 +232,7 @@ static void reply_shard(struct call *call, uint16_t shard) {
 }
 
 /* This server as a shard without slots. */
-static void reply_lone_shard(struct call *call) {
+static void reply_single_node_shard(struct call *call) {
     const struct cluster *c = call->module;
     char id[CLUSTER_ID_CHARS + 1], host[SLOT_MAP_HOST_MAX + 1];
     uint16_t port;
@@ -252,5 +252,5 @@ void cmd_cluster_shards(struct call *call) {
     resp_array(call->reply, c->map.shard_count + alone);
     for (unsigned i = 0; i < c->map.shard_count; i++)
         reply_shard(call, (uint16_t)i);
-    if (alone) reply_lone_shard(call);
+    if (alone) reply_single_node_shard(call);
 }

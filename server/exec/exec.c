@@ -26,18 +26,18 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     x->cycles_per_us = (uint64_t)clock_cycles_per_us();
     map_init(&x->errors, rng_next(&ks->rng));
     commit_gate_init(&x->gate);
-    pledges_init(&x->pledges, ks);
+    durability_init(&x->durability, ks);
     pause_init(&x->pause);
-    aside_init(&x->aside);
+    yield_init(&x->yield);
     members_init(x);
     return x;
 }
 
 void exec_destroy(struct exec **x) {
-    aside_deinit(&(*x)->aside);
+    yield_deinit(&(*x)->yield);
     stats_deinit(*x);
     commit_gate_deinit(&(*x)->gate);
-    pledges_deinit(&(*x)->pledges);
+    durability_deinit(&(*x)->durability);
     mem_free_sized(*x, sizeof(**x));
     *x = NULL;
 }
@@ -75,8 +75,8 @@ struct commit_gate *exec_commit_gate(struct exec *x) {
     return &x->gate;
 }
 
-struct pledges *exec_pledges(struct exec *x) {
-    return &x->pledges;
+struct durability *exec_durability(struct exec *x) {
+    return &x->durability;
 }
 
 /* From how many cycles on an observer wants to hear of a command. */
@@ -110,7 +110,8 @@ static void note_key(struct exec *x, struct call *call, int arg, bool wrote) {
         if (wrote) commit_gate_wrote(&x->gate, hash, x->keyspace->unit.journal_position);
         commit_gate_saw(&x->gate, call->session, hash);
     }
-    if (x->pledges.active) pledges_note_key(&x->pledges, call->session, call->argv[arg], hash, wrote);
+    if (x->durability.active)
+        durability_note_key(&x->durability, call->session, call->argv[arg], hash, wrote);
 }
 
 static void note_keys(struct exec *x, struct call *call, bool wrote) {
@@ -121,7 +122,7 @@ static void note_keys(struct exec *x, struct call *call, bool wrote) {
             note_key(x, call, keys.refs[i].pos, wrote);
     if (wrote && keys.count == 0 && (call->spec->flags & COMMAND_WRITE)) {
         if (x->gate.promised) commit_gate_wrote_all(&x->gate, x->keyspace->unit.journal_position);
-        if (x->pledges.active) pledges_note_all(&x->pledges, call->session, true);
+        if (x->durability.active) durability_note_all(&x->durability, call->session, true);
     }
     key_refs_deinit(&keys);
 }
@@ -135,7 +136,7 @@ void exec_note_written_any(struct exec *x, struct call *call) {
         commit_gate_wrote_all(&x->gate, x->keyspace->unit.journal_position);
         commit_gate_saw_all(&x->gate, call->session);
     }
-    if (x->pledges.active) pledges_note_all(&x->pledges, call->session, true);
+    if (x->durability.active) durability_note_all(&x->durability, call->session, true);
 }
 
 /* Commands that look at data without naming its keys. Those that tell of the server are answered also while
@@ -155,7 +156,7 @@ static void note_positions(struct exec *x, struct call *call, uint64_t journal_b
     note_keys(x, call, wrote || streamed);
     bool all = sees_all(call->spec);
     if (x->gate.promised && (wrote || all)) commit_gate_saw_all(&x->gate, call->session);
-    if (x->pledges.active && all) pledges_note_all(&x->pledges, call->session, false);
+    if (x->durability.active && all) durability_note_all(&x->durability, call->session, false);
 }
 
 /* --- running --- */
@@ -252,7 +253,7 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
         run_unbuilt(call);
     x->current = NULL;
     unit_end(ks, call);
-    if (unlikely(x->gate.promised || x->pledges.active) && !(call->session->flags & SESSION_PRIMARY))
+    if (unlikely(x->gate.promised || x->durability.active) && !(call->session->flags & SESSION_PRIMARY))
         note_positions(x, call, journal_before, stream_before);
 
     uint64_t now = clock_cycles(), took = now - x->cycles;
@@ -566,8 +567,8 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
     }
     r->done = true;
     if (unlikely(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY))) return;
-    if (unlikely(x->aside.listens) && x->aside.call.session == s) {
-        aside_hear(x, r->argv, r->argc);
+    if (unlikely(x->yield.listens) && x->yield.call.session == s) {
+        yield_deliver_request(x, r->argv, r->argc);
         return;
     }
     struct call call;
@@ -577,7 +578,7 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
     if (unlikely(s->flags & SESSION_PRIMARY)) call.flags = CALL_REPLAYED;
     x->running = s;
     if (unlikely(may_run_scripts(s, p->spec)))
-        aside_run(x, &call);
+        yield_run(x, &call);
     else
         exec_dispatch(x, &call);
     x->running = NULL;
@@ -586,7 +587,7 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         r->done = false;
     }
     if (unlikely(s->flags & SESSION_PUSHES_WAIT)) session_output_pending(s);
-    if (unlikely(waiting_ready(x->keyspace)) && !x->aside.waits) blocking_serve(x);
+    if (unlikely(waiting_ready(x->keyspace)) && !x->yield.suspended) blocking_serve(x);
 }
 
 const struct session *exec_running_session(const struct exec *x) {

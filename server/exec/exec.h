@@ -15,7 +15,7 @@
 #include "common/conf/conf_types.h"
 #include "common/metrics/info.h"
 #include "server/exec/commit_gate.h"
-#include "server/exec/pledges.h"
+#include "server/exec/durability.h"
 #include "server/keyspace/call.h"
 
 struct exec;
@@ -102,25 +102,25 @@ void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const s
 
 /* --- requests that take long: scripts --- */
 
-/* From now on somebody calls exec_go_on, each turn, while a request is aside. */
-void exec_allow_aside(struct exec *x);
+/* From now on somebody calls exec_resume_yielded, each turn, while a request is aside. */
+void exec_allow_yield(struct exec *x);
 /* By a script that has run for long: whether it can; and does so. Returns when it may go on. */
-bool exec_may_step_aside(const struct exec *x);
-void exec_step_aside(struct exec *x);
+bool exec_may_yield(const struct exec *x);
+void exec_yield(struct exec *x);
 /* By a script that is debugged: steps aside until its session sends something, whose words these are; until
  * the next call. False: it will send nothing more, or exec_stop_listening was called. */
 bool exec_listen(struct exec *x, const struct slice **argv, int *argc);
 void exec_stop_listening(struct exec *x);
 /* By the loop: whether there is one. It goes on, until it is done or steps aside again. Meanwhile nothing
  * else may change data, and no snapshot may begin. */
-bool exec_is_aside(const struct exec *x);
+bool exec_has_yielded(const struct exec *x);
 /* Then it need not go on: it only waits for its session. */
 bool exec_is_listening(const struct exec *x);
 /* Its session has gone: it ends as soon as it goes on, and should before anybody is told to be patient. */
-bool exec_listens_in_vain(const struct exec *x);
-void exec_go_on(struct exec *x);
+bool exec_listener_is_orphaned(const struct exec *x);
+void exec_resume_yielded(struct exec *x);
 /* Whose it is: that session must stay. */
-bool exec_session_is_aside(const struct exec *x, const struct session *s);
+bool exec_session_has_yielded(const struct exec *x, const struct session *s);
 
 /* Commands queued by MULTI, and the memory they take. */
 size_t session_multi_count(const struct session *s);
@@ -225,7 +225,7 @@ const struct call *exec_current_call(const struct exec *x);
 /* The gate for replies that wait for the journal. */
 struct commit_gate *exec_commit_gate(struct exec *x);
 /* … and for those that wait for more than that. */
-struct pledges *exec_pledges(struct exec *x);
+struct durability *exec_durability(struct exec *x);
 
 /* How long a command took since the last reset, in microseconds; borrowed until the next command. */
 const struct histogram *exec_latency(struct exec *x, unsigned id);

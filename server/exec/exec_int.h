@@ -28,11 +28,11 @@ struct pause {
     struct link sessions; /* held, in the order in which they came */
 };
 
-/* aside.c's. */
+/* yield.c's. */
 struct fiber;
-struct aside {
-    bool allowed;        /* somebody calls exec_go_on */
-    bool waits;          /* a request has stepped aside */
+struct yield_state {
+    bool allowed;        /* somebody calls exec_resume_yielded */
+    bool suspended;      /* a request has yielded */
     struct fiber *fiber; /* owned; made with the first script */
     struct call call;    /* the request's */
     struct slice *words; /* owned: its arguments, while it waits */
@@ -54,7 +54,7 @@ struct exec {
     struct exec_stats totals;
     struct map errors; /* error code → counter (uint64_t, owned) */
     struct commit_gate gate;
-    struct pledges pledges;
+    struct durability durability;
     uint64_t (*script_flags)(void *owner, const struct call *call); /* NULL: there are no scripts */
     void *script_flags_owner;
 
@@ -65,7 +65,7 @@ struct exec {
     struct pause pause;
     bool still;              /* exec_keep_still */
     struct exec_hold *holds; /* a list; borrowed */
-    struct aside aside;
+    struct yield_state yield;
     bool gates_closed; /* some gate is active: looked up once per batch and after commands that configure */
     bool observed_before;               /* some observer wants to hear before commands run */
     const struct exec_sampler *sampler; /* borrowed; NULL: none */
@@ -115,13 +115,13 @@ bool pause_holds(const struct exec *x, const struct call *call);
 void pause_hold(struct exec *x, struct call *call);
 void pause_end_if_over(struct exec *x);
 
-/* --- aside.c --- */
-void aside_init(struct aside *a);
-void aside_deinit(struct aside *a);
+/* --- yield.c --- */
+void yield_init(struct yield_state *a);
+void yield_deinit(struct yield_state *a);
 /* Dispatches a request that may run a script. */
-void aside_run(struct exec *x, struct call *call);
+void yield_run(struct exec *x, struct call *call);
 /* What the session of the request that listens sends. */
-void aside_hear(struct exec *x, const struct slice *argv, int argc);
+void yield_deliver_request(struct exec *x, const struct slice *argv, int argc);
 /* What a request of a client goes through. */
 void exec_dispatch(struct exec *x, struct call *call);
 

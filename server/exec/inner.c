@@ -35,7 +35,7 @@ void exec_inner_prepare(struct exec_inner *in, struct call *call, const struct s
 /* --- what was written --- */
 
 static bool is_promised(const struct exec *x) {
-    return x->gate.promised || x->pledges.active;
+    return x->gate.promised || x->durability.active;
 }
 
 /* Its first record may still wait for a second one: only at the end it is known where all of them are. */
@@ -68,27 +68,27 @@ static void note_written(struct exec_inner *in) {
             commit_gate_wrote(&x->gate, hash, position);
             commit_gate_saw(&x->gate, s, hash);
         }
-        if (x->pledges.active) pledges_note_key(&x->pledges, s, key, hash, true);
+        if (x->durability.active) durability_note_key(&x->durability, s, key, hash, true);
     }
     if (!in->wrote_any) return;
     if (x->gate.promised) {
         commit_gate_wrote_all(&x->gate, position);
         commit_gate_saw_all(&x->gate, s);
     }
-    if (x->pledges.active) pledges_note_all(&x->pledges, s, true);
+    if (x->durability.active) durability_note_all(&x->durability, s, true);
 }
 
 /* What the inner session's replies had to wait for is what the caller's wait for. */
 static void hand_on_waits(struct exec_inner *in) {
     struct session *from = in->session, *to = in->outer->session;
     if (from->gate_position > to->gate_position) to->gate_position = from->gate_position;
-    if (from->pledge == NULL) return;
-    if (to->pledge == NULL) to->pledge = mem_zalloc(sizeof(*to->pledge));
+    if (from->durability_wait == NULL) return;
+    if (to->durability_wait == NULL) to->durability_wait = mem_zalloc(sizeof(*to->durability_wait));
     for (unsigned line = 0; line < PROMISE_LINES; line++)
-        if (from->pledge->positions[line] > to->pledge->positions[line])
-            to->pledge->positions[line] = from->pledge->positions[line];
-    mem_free(from->pledge);
-    from->pledge = NULL;
+        if (from->durability_wait->positions[line] > to->durability_wait->positions[line])
+            to->durability_wait->positions[line] = from->durability_wait->positions[line];
+    mem_free(from->durability_wait);
+    from->durability_wait = NULL;
 }
 
 /* --- running --- */

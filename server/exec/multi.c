@@ -179,7 +179,7 @@ static void cmd_exec(struct call *call) {
     x->cycles = began; /* EXEC took as long as all of them */
     unit_exec_end(call->keyspace);
     bool wrote = unit->journal_position != journal_before || unit->stream_position != stream_before;
-    if ((x->gate.promised || x->pledges.active) && wrote) note_written(x, call, m);
+    if ((x->gate.promised || x->durability.active) && wrote) note_written(x, call, m);
     unit_journal_none(call);
     free_state(m);
 }

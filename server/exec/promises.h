@@ -11,7 +11,7 @@
 #include "common/conf/conf.h"
 
 #define PROMISE_REPLICAS_MAX 4
-/* Each kind of promise is a line of positions of its own (pledges.h). */
+/* Each kind of promise is a line of positions of its own (durability.h). */
 enum promise_line {
     PROMISE_SYNCED,
     PROMISE_REPLICAS,

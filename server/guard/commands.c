@@ -181,7 +181,7 @@ static void cmd_guard_detach(struct call *call) {
         resp_error(call->reply, "ERR GUARD REFUSE comes first");
         return;
     }
-    if (exec_is_aside(g->parts.exec) && !repl_follows(g->parts.repl)) {
+    if (exec_has_yielded(g->parts.exec) && !repl_follows(g->parts.repl)) {
         resp_error(call->reply,
                    "BUSY a script is running: how far the data goes is not known before it ends");
         return;

@@ -157,7 +157,7 @@ static void tell_watchers(struct guard *g) {
 void guard_act(struct guard *g) {
     struct slice text = buf_slice(&g->keeper.now.record);
     bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
-    g->postponed = exec_is_aside(g->parts.exec);
+    g->postponed = exec_has_yielded(g->parts.exec);
     if (g->postponed || g->asleep || g->ends) return;
     struct record_group was = g->group ? *g->group : (struct record_group){0};
     if (fresh) {

@@ -20,7 +20,7 @@ void session_init(struct session *s, uint64_t id, struct database *db, struct re
 void session_deinit(struct session *s) {
     must(s->multi == NULL && s->pubsub == NULL && s->blocked == NULL && list_empty(&s->watches) &&
          !list_linked(&s->paused));
-    mem_free(s->pledge);
+    mem_free(s->durability_wait);
     resp_writer_deinit(&s->reply);
 }
 

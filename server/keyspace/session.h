@@ -69,12 +69,12 @@ struct large_arg {
     struct heap_string *heap; /* server/types/string.h; held until the command is over */
 };
 
-struct multi_state;   /* server/exec/multi.c */
-struct pubsub_member; /* server/pubsub */
-struct blocked_state; /* server/keyspace/waiting.h */
-struct acl_user;      /* server/acl */
-struct replica;       /* server/repl */
-struct pledge_wait;   /* server/exec/pledges.h */
+struct multi_state;     /* server/exec/multi.c */
+struct pubsub_member;   /* server/pubsub */
+struct blocked_state;   /* server/keyspace/waiting.h */
+struct acl_user;        /* server/acl */
+struct replica;         /* server/repl */
+struct durability_wait; /* server/exec/durability.h */
 
 struct session {
     uint32_t flags;
@@ -92,11 +92,11 @@ struct session {
     struct link paused;        /* on exec's list while SESSION_PAUSED */
     struct link watches;       /* keys watched, owned by keyspace/watch */
     size_t watch_bytes;        /* memory that they take */
-    struct pubsub_member *pubsub;  /* owned by pubsub; NULL without subscriptions */
-    struct blocked_state *blocked; /* owned by keyspace/waiting; NULL: it waits for no key */
-    const struct acl_user *user;   /* borrowed; NULL: nobody who would need rights */
-    struct pledge_wait *pledge;    /* owned: what its replies wait for besides; NULL: nothing */
-    struct replica *replica;       /* owned by repl; NULL: it never said that it replicates */
+    struct pubsub_member *pubsub;            /* owned by pubsub; NULL without subscriptions */
+    struct blocked_state *blocked;           /* owned by keyspace/waiting; NULL: it waits for no key */
+    const struct acl_user *user;             /* borrowed; NULL: nobody who would need rights */
+    struct durability_wait *durability_wait; /* owned: what its replies wait for besides; NULL: nothing */
+    struct replica *replica;                 /* owned by repl; NULL: it never said that it replicates */
 };
 
 /* pool is borrowed. The session starts in `db`, RESP2, with `flags`. */

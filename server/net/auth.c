@@ -124,7 +124,7 @@ void cmd_reset(struct call *call) {
     tracking_stop(net->parts.tracking, s);
     s->flags &= ~(uint32_t)(SESSION_MONITOR | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_NO_EVICT |
                             SESSION_NO_TOUCH | SESSION_READONLY);
-    acl_greet(net->parts.acl, s);
+    acl_reset_session(net->parts.acl, s);
     s->db = keyspace_database(net->keyspace, 0);
     s->db_index = 0;
     s->reply.proto = 2;

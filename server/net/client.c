@@ -41,7 +41,7 @@ static void on_eof(struct io_stream *stream, int error) {
     }
     c->state |= CLIENT_EOF;
     const struct exec *x = c->net->exec;
-    bool debugs = unlikely(exec_is_listening(x)) && exec_session_is_aside(x, &c->session);
+    bool debugs = unlikely(exec_is_listening(x)) && exec_session_has_yielded(x, &c->session);
     if ((client_waits(c) || debugs) && !client_is_served(c))
         client_close_soon(c, "Client closed connection");
     else
@@ -137,7 +137,7 @@ struct session *client_open(struct net *net, int socket, uint32_t session_flags,
     list_append(&net->clients, &c->all);
     session_init(&c->session, net->next_id++, keyspace_database(net->keyspace, 0), net->parts.resp_pool,
                  &client_session_ops, session_flags);
-    acl_greet(net->parts.acl, &c->session);
+    acl_reset_session(net->parts.acl, &c->session);
     clients_by_id_add(&net->by_id, c);
     list_init(&c->by_memory);
     c->created_ms = c->active_ms = net_now_ms(net);
@@ -189,7 +189,7 @@ static void bury(struct client *c) {
 void clients_bury_dying(struct net *net) {
     LIST_FOR(it, tmp, &net->dying) {
         struct client *c = LIST_OWNER(it, struct client, dying);
-        if (unlikely(exec_session_is_aside(net->exec, &c->session))) continue;
+        if (unlikely(exec_session_has_yielded(net->exec, &c->session))) continue;
         list_remove(&c->dying);
         bury(c);
     }

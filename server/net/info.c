@@ -57,7 +57,7 @@ void net_cron(struct io_timer *timer) {
     io_stats(net->io, &io);
     rate_sample(&net->net_in, now_us, io.recv_bytes - net->in_base);
     rate_sample(&net->net_out, now_us, io.send_bytes - net->out_base);
-    if (unlikely(!list_empty(&net->gated))) net_pledges_look(net);
+    if (unlikely(!list_empty(&net->gated))) net_durability_check(net);
     next_second(net, net_now_ms(net));
     look_at_some(net, net_now_ms(net));
 }

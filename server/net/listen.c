@@ -106,7 +106,7 @@ static void close_tcp(struct net *net) {
 void net_let_go(struct net *net) {
     for (unsigned i = 0; i < NET_LISTENERS_MAX; i++)
         if (net->listeners[i] && net->listeners[i]->is_unix) unlink(net->conf.unixsocket);
-    io_claim_release(&net->unix_claim);
+    io_lockfile_release(&net->unix_lock);
 }
 
 void net_stop_listening(struct net *net) {
@@ -186,8 +186,9 @@ static bool take_path(struct net *net, const char *path, const struct io_addr *a
     struct buf self = {0}, other = {0};
     struct stat there;
     int pid;
-    io_claim_self(&self, net->conf.port);
-    bool taken = io_claim(&net->unix_claim, net->io, path, buf_cstr(&self), &other) == IO_CLAIM_TAKEN;
+    io_lockfile_describe_self(&self, net->conf.port);
+    bool taken =
+        io_lockfile_acquire(&net->unix_lock, net->io, path, buf_cstr(&self), &other) == IO_LOCKFILE_BUSY;
     if (!taken && io_unix_lives(addr, &pid)) {
         taken = true;
         buf_clear(&other);

@@ -35,10 +35,10 @@ bool net_start(struct net *net, const struct net_parts *parts) {
     net->gate->opened = net_gate_opened;
     net->gate->failed = net_gate_failed;
     net->gate->owner = net;
-    net->pledges = exec_pledges(parts->exec);
-    net->pledges->opened = net_gate_opened;
-    net->pledges->failed = net_pledges_failed;
-    net->pledges->owner = net;
+    net->durability = exec_durability(parts->exec);
+    net->durability->opened = net_gate_opened;
+    net->durability->failed = net_durability_failed;
+    net->durability->owner = net;
     resp_parser_init(&net->parser);
     resp_arena_init(&net->arena);
     net->requests = mem_alloc(NET_BATCH_MAX * sizeof(*net->requests));
@@ -55,8 +55,8 @@ bool net_close(struct net *net) {
     if (net->started) {
         net->gate->opened = NULL;
         net->gate->failed = NULL;
-        net->pledges->opened = NULL;
-        net->pledges->failed = NULL;
+        net->durability->opened = NULL;
+        net->durability->failed = NULL;
     }
     if (!net->started) return true;
     net->closing = true;

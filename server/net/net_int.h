@@ -11,7 +11,7 @@
 #define TORC_NET_NET_INT_H
 
 #include "common/conf/conf_types.h"
-#include "common/io/io_claim.h"
+#include "common/io/io_lockfile.h"
 #include "common/io/io_stream.h"
 #include "common/metrics/rate.h"
 #include "common/resp/resp_parser.h"
@@ -61,8 +61,8 @@ struct query {
 struct gate_mark {
     uint64_t position;
     struct resp_chunk *chunk;
-    struct pledge_wait *pledge; /* owned: what else it waits for; NULL: nothing */
-    bool withheld;              /* … for net_withhold to end */
+    struct durability_wait *durability_wait; /* owned: what else it waits for; NULL: nothing */
+    bool withheld;                           /* … for net_withhold to end */
     int64_t since_ms;
 };
 struct gate_marks {
@@ -168,7 +168,7 @@ struct net {
     struct exec *exec;
     struct keyspace *keyspace;
     struct commit_gate *gate;
-    struct pledges *pledges;
+    struct durability *durability;
     struct logger *log;
     struct net_conf conf;
     struct net_stats stats;
@@ -177,8 +177,8 @@ struct net {
 
     struct net_listener *listeners[NET_LISTENERS_MAX]; /* owned; NULL: free place */
     unsigned listeners_closing;
-    struct io_claim unix_claim; /* of the Unix socket's path */
-    struct conf_words bound;    /* what is listened on now: copies, to come back to when new ones fail */
+    struct io_lockfile unix_lock; /* of the Unix socket's path */
+    struct conf_words bound;      /* what is listened on now: copies, to come back to when new ones fail */
     int bound_port, bound_tls_port;
     int listen_keepalive_s; /* what the listeners give their sockets */
 
@@ -280,8 +280,8 @@ void client_check_output_limit(struct client *c);
 void net_gate_opened(void *owner);
 void net_gate_failed(void *owner, const char *error);
 /* The same where replicas are waited for; the second looks for who has waited too long. */
-void net_pledges_failed(void *owner, const char *error);
-void net_pledges_look(struct net *net);
+void net_durability_failed(void *owner, const char *error);
+void net_durability_check(struct net *net);
 
 /* --- memory.c --- */
 void net_memory_init(struct net *net);

@@ -122,15 +122,15 @@ static void add_mark(struct client *c, struct resp_chunk *chunk, uint64_t positi
         }
     }
     m->marks[m->count++] =
-        (struct gate_mark){position, chunk, c->session.pledge, withheld, net_now_ms(c->net)};
-    c->session.pledge = NULL;
+        (struct gate_mark){position, chunk, c->session.durability_wait, withheld, net_now_ms(c->net)};
+    c->session.durability_wait = NULL;
 }
 
 static void free_marks(struct client *c) {
     if (c->marks == NULL) return;
     list_remove(&c->marks->link);
     for (uint32_t i = c->marks->first; i < c->marks->count; i++)
-        mem_free(c->marks->marks[i].pledge);
+        mem_free(c->marks->marks[i].durability_wait);
     if (c->marks->marks != c->marks->own) mem_free(c->marks->marks);
     mem_free_sized(c->marks, sizeof(*c->marks));
     c->marks = NULL;
@@ -139,7 +139,7 @@ static void free_marks(struct client *c) {
 
 static bool may_leave(const struct net *net, const struct gate_mark *mark) {
     if (unlikely(mark->withheld && net->withheld)) return false;
-    return mark->position <= net->gate->safe && pledges_kept(net->pledges, mark->pledge);
+    return mark->position <= net->gate->safe && durability_reached(net->durability, mark->durability_wait);
 }
 
 void net_gate_opened(void *owner) {
@@ -149,7 +149,7 @@ void net_gate_opened(void *owner) {
         struct client *c = m->client;
         uint32_t before = m->first;
         while (m->first < m->count && may_leave(net, &m->marks[m->first]))
-            mem_free(m->marks[m->first++].pledge);
+            mem_free(m->marks[m->first++].durability_wait);
         if (m->first != before) client_output_ready(c);
         if (m->first == m->count) free_marks(c);
     }
@@ -222,7 +222,7 @@ static void fail_first(struct client *c, const char *error) {
     struct gate_marks *m = c->marks;
     struct gate_mark *mark = &m->marks[m->first];
     fail_part(c, mark->chunk, m->first + 1 < m->count ? m->marks[m->first + 1].chunk : NULL, error);
-    mem_free(mark->pledge);
+    mem_free(mark->durability_wait);
     if (++m->first == m->count) free_marks(c);
     client_output_ready(c);
 }
@@ -230,24 +230,25 @@ static void fail_first(struct client *c, const char *error) {
 #define UNCONFIRMED                                                                                          \
     "UNCONFIRMED not enough replicas have acknowledged this in time: the write stays here, and may survive"
 
-void net_pledges_look(struct net *net) {
+void net_durability_check(struct net *net) {
     int64_t now_ms = net_now_ms(net);
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
         while (c->marks) {
             const struct gate_mark *mark = &c->marks->marks[c->marks->first];
-            if (!pledges_await_replicas(net->pledges, mark->pledge)) break;
+            if (!durability_awaits_replicas(net->durability, mark->durability_wait)) break;
             if (now_ms - mark->since_ms < *net->parts.ack_timeout_ms) break;
             fail_first(c, UNCONFIRMED);
         }
     }
 }
 
-void net_pledges_failed(void *owner, const char *error) {
+void net_durability_failed(void *owner, const char *error) {
     struct net *net = owner;
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
-        while (c->marks && pledges_await_replicas(net->pledges, c->marks->marks[c->marks->first].pledge))
+        while (c->marks &&
+               durability_awaits_replicas(net->durability, c->marks->marks[c->marks->first].durability_wait))
             fail_first(c, error);
     }
 }
@@ -287,10 +288,10 @@ static uint64_t needed_position(const struct client *c) {
 }
 
 /* What is kept by now is forgotten. */
-static bool waits_for_pledge(struct client *c) {
-    if (!pledges_kept(c->net->pledges, c->session.pledge)) return true;
-    mem_free(c->session.pledge);
-    c->session.pledge = NULL;
+static bool waits_for_durability(struct client *c) {
+    if (!durability_reached(c->net->durability, c->session.durability_wait)) return true;
+    mem_free(c->session.durability_wait);
+    c->session.durability_wait = NULL;
     return false;
 }
 
@@ -359,10 +360,10 @@ static void collect(struct client *c) {
     join_loans(chain, &last, &memory, pool);
     c->out_bytes += bytes;
     uint64_t position = needed_position(c);
-    bool pledged = unlikely(c->session.pledge != NULL) && waits_for_pledge(c);
+    bool awaits_durability = unlikely(c->session.durability_wait != NULL) && waits_for_durability(c);
     bool withheld = unlikely(c->net->withheld == NET_WITHHELD_ALL) &&
                     !(c->session.flags & (SESSION_REPLICA | SESSION_PEER));
-    if (unlikely(c->out_last) && !pledged && goes_into_last(c, chain, position)) {
+    if (unlikely(c->out_last) && !awaits_durability && goes_into_last(c, chain, position)) {
         struct resp_chunk *rest = chain->next;
         memory -= resp_chunk_memory(chain);
         chain->next = NULL;
@@ -370,7 +371,7 @@ static void collect(struct client *c) {
         if (likely(rest == NULL)) return;
         chain = rest;
     }
-    if (unlikely(position || pledged || withheld)) add_mark(c, chain, position, withheld);
+    if (unlikely(position || awaits_durability || withheld)) add_mark(c, chain, position, withheld);
     c->out_memory += memory;
     c->net->memory.fresh += memory;
     append_chain(c, chain, last);
@@ -403,7 +404,7 @@ static void flush(struct client *c) {
     if (unlikely(c->session.flags & SESSION_CLOSE_NOW)) return;
     if (unlikely(c->state & CLIENT_EOF) && !client_is_served(c))
         c->session.flags |= SESSION_CLOSE_AFTER_REPLY;
-    if (likely(!exec_session_is_aside(c->net->exec, &c->session)) || exec_is_listening(c->net->exec))
+    if (likely(!exec_session_has_yielded(c->net->exec, &c->session)) || exec_is_listening(c->net->exec))
         collect(c); /* else it is still being written */
     c->state &= ~(uint32_t)CLIENT_PUSHED;
     client_check_output_limit(c);

@@ -58,9 +58,9 @@ static void write_server(struct buf *out, void *module) {
     put_option(out, sys, "hz", "hz");
     put_option(out, sys, "configured_hz", "hz");
     LINE(out, "lru_clock:%u\r\nexecutable:%s\r\n", sys->keyspace->access_clock, sys->executable);
-    if (farewell_lasts(&sys->farewell))
+    if (shutdown_drain_active(&sys->drain))
         LINE(out, "shutdown_in_milliseconds:%lld\r\n",
-             (long long)(sys->farewell.until_us - io_now_us(sys->io)) / 1000);
+             (long long)(sys->drain.until_us - io_now_us(sys->io)) / 1000);
     LINE(out, "config_file:%s\r\nio_threads_active:0\r\n", conf_file(sys->conf) ? conf_file(sys->conf) : "");
 }
 

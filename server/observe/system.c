@@ -31,15 +31,15 @@ void system_init(struct system *sys, const char *program, struct rng *rng) {
 
 void system_deinit(struct system *sys) {
     run_samples_stop(&sys->turn_samples);
-    farewell_deinit(&sys->farewell);
+    shutdown_drain_deinit(&sys->drain);
     mem_free((char *)sys->executable);
 }
 
-static void end_farewell(struct system *sys); /* below, with the rest of the end */
+static void finish_drain(struct system *sys); /* below, with the rest of the end */
 
 void system_sample(struct system *sys) {
     if (sys->asked_by) system_shutdown_by_signal(sys, sys->asked_by, sys->asked_actions);
-    if (unlikely(farewell_lasts(&sys->farewell)) && farewell_look(&sys->farewell)) end_farewell(sys);
+    if (unlikely(shutdown_drain_active(&sys->drain)) && shutdown_drain_poll(&sys->drain)) finish_drain(sys);
     rate_sample(&sys->ops_rate, io_now_us(sys->io), exec_stats(sys->exec)->commands);
     mem_account_note_peak(sys->keyspace->account);
     FILE *statm = fopen("/proc/self/statm", "r");
@@ -99,7 +99,7 @@ static void cmd_lolwut(struct call *call) {
 /* --- the end --- */
 
 static const char *end(struct system *sys, struct call *call, unsigned actions) {
-    farewell_tell(&sys->farewell);
+    shutdown_drain_log(&sys->drain);
     const char *error = aof_before_shutdown(sys->aof, actions & SHUTDOWN_FORCE);
     if (error) return error;
     bool save = (actions & SHUTDOWN_SAVE) && !sys->persist->loading;
@@ -114,24 +114,24 @@ static const char *end(struct system *sys, struct call *call, unsigned actions) 
 #define SHUTDOWN_FAILED "ERR Errors trying to SHUTDOWN. Check logs."
 
 const char *system_shutdown(struct system *sys, struct call *call, unsigned actions) {
-    struct farewell *f = &sys->farewell;
-    if (!farewell_lasts(f)) log_notice(sys->log, "User requested shutdown...");
-    bool waits = !(actions & SHUTDOWN_NOW) && (farewell_lasts(f) || farewell_begin(f, actions));
+    struct shutdown_drain *f = &sys->drain;
+    if (!shutdown_drain_active(f)) log_notice(sys->log, "User requested shutdown...");
+    bool waits = !(actions & SHUTDOWN_NOW) && (shutdown_drain_active(f) || shutdown_drain_begin(f, actions));
     if (!waits) {
-        if (farewell_lasts(f)) farewell_end(f, NULL);
+        if (shutdown_drain_active(f)) shutdown_drain_end(f, NULL);
         return end(sys, call, actions);
     }
-    if (call) farewell_join(f, call->session);
+    if (call) shutdown_drain_join(f, call->session);
     return NULL;
 }
 
 /* The replicas have everything, or the time is up. */
-static void end_farewell(struct system *sys) {
-    struct farewell *f = &sys->farewell;
+static void finish_drain(struct system *sys) {
+    struct shutdown_drain *f = &sys->drain;
     const char *error = end(sys, NULL, f->actions);
     if (error)
         log_warning(sys->log, "Errors trying to shut down the server. Check the logs for more information.");
-    farewell_end(f, error);
+    shutdown_drain_end(f, error);
 }
 
 /* DEBUG PAUSE-CRON holds it back, so that it can be aborted. */
@@ -145,9 +145,9 @@ void system_shutdown_by_signal(struct system *sys, const char *signal, unsigned 
 }
 
 static bool abort_shutdown(struct system *sys) {
-    if (sys->asked_by == NULL && !farewell_lasts(&sys->farewell)) return false;
+    if (sys->asked_by == NULL && !shutdown_drain_active(&sys->drain)) return false;
     sys->asked_by = NULL;
-    if (farewell_lasts(&sys->farewell)) farewell_end(&sys->farewell, SHUTDOWN_FAILED);
+    if (shutdown_drain_active(&sys->drain)) shutdown_drain_end(&sys->drain, SHUTDOWN_FAILED);
     log_notice(sys->log, "Shutdown manually aborted.");
     return true;
 }
@@ -156,7 +156,7 @@ void system_shutdown_saved(struct system *sys, bool saved) {
     sys->saving = false;
     sys->stopping = saved || sys->forced;
     if (saved) return;
-    if (!sys->forced) farewell_end(&sys->farewell, SHUTDOWN_FAILED);
+    if (!sys->forced) shutdown_drain_end(&sys->drain, SHUTDOWN_FAILED);
     log_warning(sys->log, "Error trying to save the DB, %s.",
                 sys->forced ? "exiting all the same" : "can't exit");
     if (!sys->forced)

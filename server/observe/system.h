@@ -11,7 +11,7 @@
 #include "common/metrics/rate.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/call.h"
-#include "server/observe/farewell.h"
+#include "server/observe/shutdown_drain.h"
 #include "server/persist/aof.h"
 #include "server/persist/persist.h"
 
@@ -48,7 +48,7 @@ struct system {
     bool forced;                     /* even if that fails */
     const char *asked_by;            /* the signal that asks for it while the timers are paused; NULL: none */
     unsigned asked_actions;
-    struct farewell farewell; /* to replicas */
+    struct shutdown_drain drain; /* to replicas */
     struct rate ops_rate;
     uint64_t rss_bytes;     /* sampled by system_sample */
     uint64_t startup_bytes; /* used_memory of the empty server */

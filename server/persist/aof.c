@@ -123,7 +123,8 @@ void aof_suspend(struct aof *a, const char *what, int error) {
     struct buf text = {0};
     buf_printf(&text, "%s, applied in memory, not durable", a->error);
     commit_gate_suspend(gate_of(a), buf_cstr(&text));
-    pledges_advance(exec_pledges(a->parts.exec), PROMISE_SYNCED, a->journal.appended); /* nobody waits on */
+    durability_advance(exec_durability(a->parts.exec), PROMISE_SYNCED,
+                       a->journal.appended); /* nobody waits on */
     buf_deinit(&text);
 }
 
@@ -274,19 +275,19 @@ static void close_increment(struct io *io, int fd, int64_t size) {
 }
 
 void aof_let_go(struct aof *a) {
-    io_claim_release(&a->claim);
+    io_lockfile_release(&a->lock);
 }
 
-void aof_rename_claim(struct aof *a) {
-    io_claim_rename(&a->claim, buf_cstr(&a->parts.persist->claims.self));
+void aof_update_lock_holder(struct aof *a) {
+    io_lockfile_set_holder(&a->lock, buf_cstr(&a->parts.persist->locks.self));
 }
 
-bool aof_claim(struct aof *a, struct buf *why) {
+bool aof_lock(struct aof *a, struct buf *why) {
     const struct aof_place *p = &a->place;
-    if (claims_hold(&a->claim, p->folder, p->prefix)) return true;
-    io_claim_release(&a->claim);
+    if (file_locks_holds(&a->lock, p->folder, p->prefix)) return true;
+    io_lockfile_release(&a->lock);
     aof_folder_make(p); /* where it cannot be, nobody else writes */
-    return claims_take(&a->parts.persist->claims, &a->claim, p->folder, p->prefix, why);
+    return file_locks_acquire(&a->parts.persist->locks, &a->lock, p->folder, p->prefix, why);
 }
 
 void aof_deinit(struct aof *a) {
@@ -336,9 +337,9 @@ void aof_replace_file(struct aof *a, int fd) {
 
 /* --- starting --- */
 
-bool aof_claim_at_start(struct aof *a) {
+bool aof_lock_at_start(struct aof *a) {
     struct buf why = {0};
-    bool ok = aof_claim(a, &why);
+    bool ok = aof_lock(a, &why);
     if (!ok)
         log_warning(
             a->parts.log,
@@ -565,7 +566,7 @@ bool aof_apply_appendonly(void *owner, struct conf_error *err) {
     if (a->parts.io == NULL) return true;
     a->on_wanted = false;
     if (a->conf.appendonly == (a->state == AOF_ON)) return true;
-    if (!a->conf.appendonly && exec_pledges(a->parts.exec)->active >> PROMISE_SYNCED & 1)
+    if (!a->conf.appendonly && exec_durability(a->parts.exec)->active >> PROMISE_SYNCED & 1)
         return conf_fail(err,
                          "keys are promised to be on disk (promise … synced), which needs appendonly yes");
     if (a->state == AOF_LOADING) return conf_fail(err, "the append only file is being loaded");
@@ -573,7 +574,7 @@ bool aof_apply_appendonly(void *owner, struct conf_error *err) {
         if (a->state == AOF_FAILED) return conf_fail(err, "Unable to turn on AOF: it could not be loaded");
         if (a->state == AOF_OFF && !aof_follow_dir(a, err)) return false;
         struct buf why = {0};
-        bool ours = aof_claim(a, &why) || conf_fail(err, "%s", buf_cstr(&why));
+        bool ours = aof_lock(a, &why) || conf_fail(err, "%s", buf_cstr(&why));
         buf_deinit(&why);
         if (!ours) return false;
         if (a->rewrite) aof_rewrite_abort(a, "appendonly was turned on, which begins with one of its own");
@@ -649,11 +650,11 @@ static bool has_grown(const struct aof *a) {
 }
 
 /* Writes of which more is promised than the policy does. */
-static void keep_pledges(struct aof *a) {
-    struct pledges *pledges = exec_pledges(a->parts.exec);
-    if (likely(!(pledges->active >> PROMISE_SYNCED & 1)) || !a->published) return;
-    pledges_advance(pledges, PROMISE_SYNCED, a->journal.synced);
-    uint64_t wanted = pledges_wanted(pledges, PROMISE_SYNCED);
+static void advance_durability(struct aof *a) {
+    struct durability *durability = exec_durability(a->parts.exec);
+    if (likely(!(durability->active >> PROMISE_SYNCED & 1)) || !a->published) return;
+    durability_advance(durability, PROMISE_SYNCED, a->journal.synced);
+    uint64_t wanted = durability_awaited(durability, PROMISE_SYNCED);
     if (wanted) journal_ask_sync(&a->journal, wanted);
 }
 
@@ -667,7 +668,7 @@ void aof_turn(struct aof *a) {
     if (waits_for_base(a)) journal_anew(&a->journal);
     /* Only here, between units: a transaction that turns it off is journaled whole. */
     if (unlikely(a->state == AOF_STOPPING) && a->journaling) listen(a, false);
-    keep_pledges(a);
+    advance_durability(a);
     journal_turn(&a->journal);
     if (unlikely(a->behind_us || is_behind(a))) look_at_backlog(a);
     if (a->state == AOF_STOPPING) close_up(a);
@@ -726,7 +727,7 @@ static void cmd_bgrewriteaof(struct call *call) {
         resp_errorf(call->reply, "ERR %s", err.text);
         return;
     }
-    bool ours = aof_claim(a, &why);
+    bool ours = aof_lock(a, &why);
     if (!ours) resp_errorf(call->reply, "ERR %s", buf_cstr(&why));
     buf_deinit(&why);
     if (!ours) return;

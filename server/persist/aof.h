@@ -10,7 +10,7 @@
 
 #include "common/base/log.h"
 #include "common/conf/conf.h"
-#include "common/io/io_claim.h"
+#include "common/io/io_lockfile.h"
 #include "common/metrics/info.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/task.h"
@@ -80,7 +80,7 @@ struct aof {
     struct aof_conf conf;
     struct aof_parts parts;
     struct aof_place place;
-    struct io_claim claim; /* of the place, while anything is written there */
+    struct io_lockfile lock; /* of the place, while anything is written there */
     struct aof_manifest manifest;
     struct aof_stats stats;
     struct aof_load *load;
@@ -125,7 +125,7 @@ void aof_init(struct aof *a, const struct aof_parts *parts, struct info_registry
 void aof_deinit(struct aof *a);
 /* Other servers may write the files from now on: this one ends. */
 void aof_let_go(struct aof *a);
-void aof_rename_claim(struct aof *a); /* after persist_set_port */
+void aof_update_lock_holder(struct aof *a); /* after persist_set_port */
 
 /* CONFIG SET dir: the files are found there from now on. */
 bool aof_follow_dir(struct aof *a, struct conf_error *err);

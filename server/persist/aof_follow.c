@@ -116,28 +116,28 @@ static bool move(struct aof *a, struct aof_place *to, struct conf_error *err) {
 
 /* The same of a server that runs: it has a claim to where it is. */
 static bool move_on(struct aof *a, struct aof_place *to, struct conf_error *err) {
-    struct io_claim claim = {0};
+    struct io_lockfile lock = {0};
     struct buf why = {0};
-    bool ok = claims_take(&a->parts.persist->claims, &claim, to->folder, to->prefix, &why) ||
+    bool ok = file_locks_acquire(&a->parts.persist->locks, &lock, to->folder, to->prefix, &why) ||
               conf_fail(err, "%s", buf_cstr(&why));
     ok = ok && move(a, to, err);
-    io_claim_release(ok ? &a->claim : &claim);
-    if (ok) a->claim = claim;
+    io_lockfile_release(ok ? &a->lock : &lock);
+    if (ok) a->lock = lock;
     buf_deinit(&why);
     return ok;
 }
 
 bool aof_come_home(struct aof *a, struct buf *why) {
     const struct aof_place *there = &a->place;
-    struct io_claim claim = {0};
-    if (!claims_take(&a->parts.persist->claims, &claim, there->folder, there->prefix, why)) return false;
+    struct io_lockfile lock = {0};
+    if (!file_locks_acquire(&a->parts.persist->locks, &lock, there->folder, there->prefix, why)) return false;
     struct aof_place home;
     struct conf_error err;
     aof_place_init(&home, a->parts.io, *a->parts.dir, a->conf.folder_name, a->conf.file_name);
     bool ok = move(a, &home, &err);
-    io_claim_release(ok ? &claim : &a->claim);
+    io_lockfile_release(ok ? &lock : &a->lock);
     if (!ok) {
-        a->claim = claim;
+        a->lock = lock;
         log_warning(a->parts.log, "%s: it stays in %s", err.text, there->folder);
     }
     aof_place_deinit(&home);

@@ -36,7 +36,7 @@ void aof_history_turn(struct aof *a) {
     if (a->history || a->rewrite || !stored) return;
     a->gc_wanted = false;
     struct buf why = {0};
-    bool ours = a->manifest.history_count && aof_claim(a, &why);
+    bool ours = a->manifest.history_count && aof_lock(a, &why);
     buf_deinit(&why);
     if (!ours) return;
     struct aof_history *h = a->history = mem_zalloc(sizeof(*h));

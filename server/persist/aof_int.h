@@ -20,10 +20,10 @@ void aof_replace_file(struct aof *a, int fd);
 /* The journal goes on in the manifest's last increment, `size` bytes long, which a->fd has open. */
 void aof_open_journal(struct aof *a, int64_t size);
 /* The files are this server's alone from now on. False: *why tells whose they are. */
-bool aof_claim(struct aof *a, struct buf *why);
+bool aof_lock(struct aof *a, struct buf *why);
 bool aof_is_sound(const struct aof *a); /* the journal has a file that it may go on with */
 
-bool aof_claim_at_start(struct aof *a); /* false: logged */
+bool aof_lock_at_start(struct aof *a); /* false: logged */
 
 /* --- aof_start.c --- */
 /* While a->adoption is under way: false: it failed, and was logged. It ends with a->load. */

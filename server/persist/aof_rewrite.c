@@ -348,7 +348,7 @@ static void name_temp(struct aof_rewrite *w) {
 /* A folder that was moved took its claim along. */
 static bool is_ours(struct aof *a) {
     struct buf why = {0};
-    bool ours = aof_claim(a, &why);
+    bool ours = aof_lock(a, &why);
     if (!ours) log_warning(a->parts.log, "%s", buf_cstr(&why));
     if (!ours) aof_suspend(a, "replacing", EBUSY);
     if (!ours) a->rewrite_retry_us = io_now_us(a->parts.io) + RETRY_US;

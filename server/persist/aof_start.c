@@ -14,8 +14,8 @@
 #include "common/base/num.h"
 #include "server/persist/aof_int.h"
 #include "server/persist/aof_load.h"
-#include "server/persist/others.h"
 #include "server/persist/persist.h"
+#include "server/persist/stray_files.h"
 #include <errno.h>
 
 #define END_US  2000000  /* files that a server left at its end may be so far apart; */
@@ -268,7 +268,7 @@ static bool begin_load(struct aof *a, const struct origin *origin) {
     if (origin->id[0])
         p->origin = *origin;
     else
-        origin_draw(&p->origin, &a->parts.keyspace->rng);
+        origin_generate(&p->origin, &a->parts.keyspace->rng);
     a->load = aof_load_create(a, &a->manifest);
     if (a->load) a->state = AOF_LOADING;
     return a->load;
@@ -312,7 +312,7 @@ static bool start_with_files(struct aof *a) {
         adopt_snapshot(a);
         return true;
     }
-    if (!names_files(a)) others_tell(a->parts.io, a->parts.log, a->place.root);
+    if (!names_files(a)) stray_files_log(a->parts.io, a->parts.log, a->place.root);
     if (snapshot->file.plain) note_beside(a, &files, snapshot);
     return begin_load(a, &files.origin);
 }
@@ -345,7 +345,7 @@ static bool start_without_files(struct aof *a) {
 }
 
 bool aof_start(struct aof *a) {
-    if (a->conf.appendonly && !aof_claim_at_start(a)) return false;
+    if (a->conf.appendonly && !aof_lock_at_start(a)) return false;
     if (!read_manifest(a) || !find_place(a)) return false;
     return a->conf.appendonly ? start_with_files(a) : start_without_files(a);
 }

@@ -89,8 +89,8 @@ static void write_persistence(struct buf *out, void *module) {
     const struct persist_stats *st = &p->stats;
     bool background = p->snapshot && p->task == PERSIST_BGSAVE;
     size_t total = 0, done = p->snapshot ? snapshot_keys(p->snapshot, &total) : 0;
-    put(out, "loading", p->loading || (p->loading_aside && !p->loading_async));
-    put(out, "async_loading", p->loading_aside && p->loading_async);
+    put(out, "loading", p->loading || (p->loading_shadow && !p->loading_async));
+    put(out, "async_loading", p->loading_shadow && p->loading_async);
     put(out, "current_cow_peak", p->snapshot ? p->buffers_peak : 0);
     put(out, "current_cow_size", persist_buffer_bytes(p));
     put(out, "current_cow_size_age", 0);

@@ -10,7 +10,7 @@
 
 #define HEAD_BYTES (16 << 10)
 
-void origin_draw(struct origin *o, struct rng *rng) {
+void origin_generate(struct origin *o, struct rng *rng) {
     *o = (struct origin){.era = 1};
     rng_hex(rng, o->id, ORIGIN_ID_CHARS);
 }

@@ -25,7 +25,7 @@ struct origin {
 };
 
 /* Data that begins here. */
-void origin_draw(struct origin *o, struct rng *rng);
+void origin_generate(struct origin *o, struct rng *rng);
 /* Appends "<id> <era> <journaled>". */
 void origin_print(const struct origin *o, struct buf *out);
 void origin_put_line(const struct origin *o, struct buf *out); /* the first of a file of commands */

@@ -13,10 +13,10 @@
 #include "server/keyspace/walk.h"
 #include "server/persist/load.h"
 #include "server/persist/migrate.h"
-#include "server/persist/others.h"
 #include "server/persist/persist_int.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/snapshot.h"
+#include "server/persist/stray_files.h"
 #include <errno.h>
 #include <unistd.h>
 
@@ -199,21 +199,21 @@ static void begin_reload(struct persist *p) {
 /* While there are save points. Without them a snapshot claims its file by itself, as long as it is made. */
 static bool claim_file(struct persist *p, struct buf *why) {
     const char *folder = *p->folder, *name = p->conf.dbfilename;
-    struct io_claim next = {0};
+    struct io_lockfile next = {0};
     bool wanted = p->conf.save.count > 0;
-    p->claim_later = wanted && p->claims_itself && p->snapshot;
-    if (p->claim_later || (wanted && claims_hold(&p->claim, folder, name))) return true;
-    if (wanted && claims_hold(&p->leaving, folder, name)) {
+    p->claim_later = wanted && p->snapshot_takes_lock && p->snapshot;
+    if (p->claim_later || (wanted && file_locks_holds(&p->lock, folder, name))) return true;
+    if (wanted && file_locks_holds(&p->leaving, folder, name)) {
         next = p->leaving;
-        p->leaving = (struct io_claim){0};
-    } else if (wanted && !claims_take(&p->claims, &next, folder, name, why)) {
+        p->leaving = (struct io_lockfile){0};
+    } else if (wanted && !file_locks_acquire(&p->locks, &next, folder, name, why)) {
         return false;
     }
     if (p->snapshot && p->leaving.io == NULL)
-        p->leaving = p->claim; /* it goes on to where it began */
+        p->leaving = p->lock; /* it goes on to where it began */
     else
-        io_claim_release(&p->claim);
-    p->claim = next;
+        io_lockfile_release(&p->lock);
+    p->lock = next;
     return true;
 }
 
@@ -227,13 +227,13 @@ bool persist_apply_files(void *persist, struct conf_error *err) {
 }
 
 void persist_set_port(struct persist *p, int port) {
-    claims_set_port(&p->claims, p->port = port);
-    io_claim_rename(&p->claim, buf_cstr(&p->claims.self));
+    file_locks_set_port(&p->locks, p->port = port);
+    io_lockfile_set_holder(&p->lock, buf_cstr(&p->locks.self));
 }
 
 void persist_let_go(struct persist *p) {
-    io_claim_release(&p->leaving);
-    io_claim_release(&p->claim);
+    io_lockfile_release(&p->leaving);
+    io_lockfile_release(&p->lock);
 }
 
 /* What could not be claimed while the snapshot under way held it by itself. */
@@ -245,7 +245,7 @@ static void claim_now(struct persist *p) {
 
 static bool claim_at_start(struct persist *p) {
     struct buf why = {0};
-    claims_init(&p->claims, p->io, p->log, p->port);
+    file_locks_init(&p->locks, p->io, p->log, p->port);
     bool ok = claim_file(p, &why);
     if (!ok)
         log_warning(p->log, "Fatal error: %s. Give this one a `dir` or a `dbfilename` of its own.",
@@ -284,7 +284,7 @@ static void task_done(void *owner, const char *error) {
     bool too_slow = p->too_slow;
     p->too_slow = false;
     p->snapshot = NULL;
-    io_claim_release(&p->leaving);
+    io_lockfile_release(&p->leaving);
     if (p->claim_later) claim_now(p);
     if (error && too_slow && task != PERSIST_NOTHING && !p->flushed) {
         put_off(p, error);
@@ -367,8 +367,8 @@ static void begin_task(struct persist *p) {
     conf.folder = *p->folder;
     conf.name = p->conf.dbfilename;
     conf.known = &p->known;
-    p->claims_itself = p->claim.io == NULL;
-    if (p->claims_itself) conf.claim_as = buf_cstr(&p->claims.self);
+    p->snapshot_takes_lock = p->lock.io == NULL;
+    if (p->snapshot_takes_lock) conf.lock_holder = buf_cstr(&p->locks.self);
     if (p->task == PERSIST_BGSAVE) log_notice(p->log, "Background saving started by pid %d", (int)getpid());
     p->snapshot = snapshot_begin(&conf, task_done, p);
 }
@@ -386,13 +386,13 @@ bool persist_is_idle(const struct persist *p) {
 static void note_buffers(struct persist *p) {
     int64_t bytes = persist_buffer_bytes(p);
     if (bytes > p->buffers_peak) p->buffers_peak = bytes;
-    strain_look(&p->strain, bytes, persist_buffer_max(p));
+    backpressure_update(&p->backpressure, bytes, persist_buffer_max(p));
 }
 
 void persist_turn(struct persist *p) {
     migrate_turn(p->migrate);
     if (p->wanted && can_begin(p)) begin_task(p);
-    if (p->snapshot || p->held || unlikely(p->strain.bytes)) note_buffers(p);
+    if (p->snapshot || p->held || unlikely(p->backpressure.bytes)) note_buffers(p);
     if (p->snapshot && p->conf.key_save_delay_us == 0) snapshot_hurry(p->snapshot);
     const char *reason = p->snapshot ? persist_must_end(p) : NULL;
     if (unlikely(reason != NULL) && snapshot_abort(p->snapshot, reason)) p->too_slow = true;
@@ -447,10 +447,10 @@ int64_t persist_buffer_bytes(const struct persist *p) {
     return p->buffers.used + (int64_t)walk_copied_bytes(p->keyspace->walk);
 }
 
-static bool is_strained(void *owner) {
+static bool has_backpressure(void *owner) {
     struct persist *p = owner;
     int64_t bytes = persist_buffer_bytes(p);
-    return unlikely(bytes > 0) && strain_holds(&p->strain, bytes, persist_buffer_max(p));
+    return unlikely(bytes > 0) && backpressure_blocks_writes(&p->backpressure, bytes, persist_buffer_max(p));
 }
 
 static bool would_fill(void *owner, const struct database *db, struct slice key) {
@@ -458,7 +458,8 @@ static bool would_fill(void *owner, const struct database *db, struct slice key)
 }
 
 const char *persist_must_end(const struct persist *p) {
-    return strain_ends(&p->strain, persist_buffer_bytes(p), persist_buffer_max(p), p->longest);
+    return backpressure_abort_reason(&p->backpressure, persist_buffer_bytes(p), persist_buffer_max(p),
+                                     p->longest);
 }
 
 /* --- gates --- */
@@ -501,7 +502,7 @@ bool persist_start(struct persist *p, struct exec *exec) {
     p->observer = (struct exec_observer){.owner = p, .active = never, .gone = session_gone};
     exec_add_gate(exec, &p->loading_gate);
     exec_add_gate(exec, &p->failing_gate);
-    p->hold = (struct exec_hold){.owner = p, .active = is_strained, .holds = would_fill};
+    p->hold = (struct exec_hold){.owner = p, .active = has_backpressure, .holds = would_fill};
     exec_add_hold(exec, &p->hold);
     exec_add_observer(exec, &p->observer);
     const struct migrate_parts parts = {
@@ -509,7 +510,7 @@ bool persist_start(struct persist *p, struct exec *exec) {
     p->migrate = migrate_create(&parts);
     p->keyspace->flushed = on_flushed;
     p->keyspace->flushed_owner = p;
-    strain_init(&p->strain, p->io);
+    backpressure_init(&p->backpressure, p->io);
     if (!claim_at_start(p)) return false;
     char *path = persist_file_path(p);
     int error = file_head_read(p->io, path, &p->found);
@@ -521,13 +522,13 @@ bool persist_start(struct persist *p, struct exec *exec) {
 }
 
 static void begin_empty(struct persist *p) {
-    others_tell(p->io, p->log, *p->folder);
+    stray_files_log(p->io, p->log, *p->folder);
     p->started(p->owner);
 }
 
 void persist_load(struct persist *p) {
     p->origin = p->found.origin;
-    if (p->origin.id[0] == 0) origin_draw(&p->origin, &p->keyspace->rng);
+    if (p->origin.id[0] == 0) origin_generate(&p->origin, &p->keyspace->rng);
     if (p->origin.era < p->least_era) p->origin.era = p->least_era;
     p->origin.journaled = false;
     p->known = p->found.file;
@@ -548,9 +549,9 @@ bool persist_close(struct persist *p) {
 
 void persist_deinit(struct persist *p) {
     if (p->migrate) migrate_destroy(&p->migrate);
-    strain_deinit(&p->strain);
+    backpressure_deinit(&p->backpressure);
     persist_let_go(p);
-    claims_deinit(&p->claims);
+    file_locks_deinit(&p->locks);
     mem_free(p->emptiers);
     persist_forget_functions(p);
     persist_forget_arrived(p);

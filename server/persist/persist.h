@@ -8,11 +8,11 @@
 #include "common/conf/conf_types.h"
 #include "common/metrics/info.h"
 #include "server/exec/exec.h"
-#include "server/persist/claims.h"
+#include "server/persist/backpressure.h"
+#include "server/persist/file_locks.h"
 #include "server/persist/libraries.h"
 #include "server/persist/origin.h"
 #include "server/persist/script_store.h"
-#include "server/persist/strain.h"
 #include "server/persist/stream_point.h"
 
 struct io;
@@ -69,14 +69,14 @@ struct persist {
     char *const *folder;
     int port; /* by which others are told who this is */
 
-    struct claims claims;    /* the append-only file's, too */
-    struct io_claim claim;   /* of the snapshot; held while there are save points */
-    bool claims_itself;      /* the snapshot under way does: there were no save points */
-    bool claim_later;        /* there are now */
-    struct io_claim leaving; /* of one under way, whose name is not the configured one any more */
-    struct origin origin;    /* of what is in memory */
-    uint64_t least_era;      /* of it, if the snapshot is loaded at the start */
-    struct file_head found;  /* the snapshot that the start found; not plain: there is none */
+    struct file_locks locks;    /* the append-only file's, too */
+    struct io_lockfile lock;    /* of the snapshot; held while there are save points */
+    bool snapshot_takes_lock;   /* the snapshot under way does: there were no save points */
+    bool claim_later;           /* there are now */
+    struct io_lockfile leaving; /* of one under way, whose name is not the configured one any more */
+    struct origin origin;       /* of what is in memory */
+    uint64_t least_era;         /* of it, if the snapshot is loaded at the start */
+    struct file_head found;     /* the snapshot that the start found; not plain: there is none */
     struct io_file_id known; /* the snapshot that was loaded or written last: the next one may replace it */
 
     struct mem_account buffers; /* of snapshots: not counted as used */
@@ -102,10 +102,10 @@ struct persist {
     struct libraries arrived;    /* of a full sync that is not complete */
     /* A full sync is being read while the old data is served (`async`: a later state of it); one is being
      * sent. */
-    bool loading_aside, loading_async, sending;
+    bool loading_shadow, loading_async, sending;
     struct exec_gate loading_gate, failing_gate;
     struct exec_hold hold;
-    struct strain strain;
+    struct backpressure backpressure;
     bool too_slow;         /* the snapshot under way ends because the disk does not keep up: no error */
     int64_t not_before_us; /* what was put off for that */
     struct exec_observer observer;
@@ -146,7 +146,7 @@ bool persist_load_due(const struct persist *p);
 void persist_load_step(struct persist *p);
 /* Each 100 ms: save points. */
 void persist_cron(struct persist *p);
-/* Why what is under way has to be put off, or NULL (strain.h). */
+/* Why what is under way has to be put off, or NULL (backpressure.h). */
 const char *persist_must_end(const struct persist *p);
 /* For the append-only file, which is rewritten by the same walk: how a snapshot is made here (folder and name
  * are the caller's to set), and whether those of this module wait. */

@@ -581,7 +581,7 @@ struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
     s->file.checksum = conf->checksum;
     s->file.sync_early = conf->sync_early;
     s->file.makes_folder = conf->aof_base;
-    s->file.claim_as = conf->claim_as;
+    s->file.lock_holder = conf->lock_holder;
     s->file.log = conf->log;
     s->file.origin = conf->origin;
     s->file.keeps_others = conf->known;

@@ -48,7 +48,7 @@ void snapshot_file_init(struct snapshot_file *f, struct io *io, const char *fold
 }
 
 void snapshot_file_deinit(struct snapshot_file *f) {
-    must(f->claim.io == NULL);
+    must(f->lock.io == NULL);
     mem_free(f->folder);
     mem_free(f->temp);
     mem_free(f->path);
@@ -62,9 +62,9 @@ static bool failed(struct snapshot_file *f, const char *what, int error) {
 
 /* Where no lock can be had there is nobody to keep out, or no way to. */
 static bool is_claimed(struct snapshot_file *f) {
-    if (f->claim_as == NULL || f->claim.io) return true;
+    if (f->lock_holder == NULL || f->lock.io) return true;
     struct buf other = {0};
-    bool taken = io_claim(&f->claim, f->io, f->path, f->claim_as, &other) == IO_CLAIM_TAKEN;
+    bool taken = io_lockfile_acquire(&f->lock, f->io, f->path, f->lock_holder, &other) == IO_LOCKFILE_BUSY;
     if (taken)
         snprintf(f->error, sizeof(f->error), "%s belongs to another server (%s)", f->path, buf_cstr(&other));
     buf_deinit(&other);
@@ -146,12 +146,12 @@ void snapshot_file_commit(struct snapshot_file *f) {
         return;
     io_disk_identify(f->io, f->path, &f->known);
     failed(f, "Error making the new name of the DB file durable", io_disk_sync_dir(f->io, f->folder));
-    io_claim_release(&f->claim);
+    io_lockfile_release(&f->lock);
 }
 
 void snapshot_file_discard(struct snapshot_file *f) {
     if (f->fd >= 0) io_disk_close(f->io, f->fd);
     f->fd = -1;
     if (f->made) io_disk_unlink(f->io, f->temp); /* else it would be another's */
-    io_claim_release(&f->claim);
+    io_lockfile_release(&f->lock);
 }

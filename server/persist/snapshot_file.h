@@ -5,7 +5,7 @@
 #ifndef TORC_PERSIST_SNAPSHOT_FILE_H
 #define TORC_PERSIST_SNAPSHOT_FILE_H
 
-#include "common/io/io_claim.h"
+#include "common/io/io_lockfile.h"
 #include "server/persist/origin.h"
 #include "server/persist/rdb_out.h"
 #include <stdbool.h>
@@ -22,8 +22,8 @@ struct snapshot_file {
     struct origin origin;
     bool keeps_others;       /* a file in its place that is neither this one nor of the same origin: */
     struct io_file_id known; /* afterwards its own */
-    const char *claim_as;    /* borrowed; not NULL: claims the path while the file is made */
-    struct io_claim claim;
+    const char *lock_holder; /* borrowed; not NULL: claims the path while the file is made */
+    struct io_lockfile lock;
     char error[256]; /* "" while all went well */
 };
 

@@ -144,14 +144,15 @@ static int64_t loaders_miss(struct full_sync *f) {
     return (int64_t)behind;
 }
 
-static bool is_strained(void *owner) {
+static bool has_backpressure(void *owner) {
     struct full_sync *f = owner;
-    if (unlikely(f->loads) && strain_holds(&f->strain, loaders_miss(f), behind_max(f))) return true;
+    if (unlikely(f->loads) && backpressure_blocks_writes(&f->backpressure, loaders_miss(f), behind_max(f)))
+        return true;
     return unlikely(full_sync_active(f)) && waits_too_much(f);
 }
 
 static void look_at_loaders(struct full_sync *f) {
-    strain_look(&f->strain, loaders_miss(f), behind_max(f));
+    backpressure_update(&f->backpressure, loaders_miss(f), behind_max(f));
     f->loads = count_in(f, REPLICA_LOADING) > 0;
 }
 
@@ -237,7 +238,7 @@ static bool is_time(struct full_sync *f, unsigned waiting) {
 }
 
 void full_sync_turn(struct full_sync *f) {
-    if (unlikely(f->loads) || unlikely(f->strain.bytes)) look_at_loaders(f);
+    if (unlikely(f->loads) || unlikely(f->backpressure.bytes)) look_at_loaders(f);
     if (unlikely(f->spool != NULL)) spool_turn(f->spool);
     if (unlikely(full_sync_active(f))) {
         const char *reason = persist_must_end(f->parts.persist);
@@ -295,13 +296,13 @@ void full_sync_init(struct full_sync *f, const struct full_sync_parts *parts, st
     f->parts = *parts;
     f->target = (struct snapshot_target){f, ready, take};
     f->spool_events = (struct spool_events){f, length_known, take, ready, snapshot_done};
-    f->hold = (struct exec_hold){.owner = f, .active = is_strained, .holds = holds};
+    f->hold = (struct exec_hold){.owner = f, .active = has_backpressure, .holds = holds};
     exec_add_hold(exec, &f->hold);
-    strain_init(&f->strain, parts->io);
+    backpressure_init(&f->backpressure, parts->io);
 }
 
 void full_sync_deinit(struct full_sync *f) {
-    strain_deinit(&f->strain);
+    backpressure_deinit(&f->backpressure);
 }
 
 bool full_sync_stop(struct full_sync *f) {

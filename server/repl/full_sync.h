@@ -8,7 +8,7 @@
  * and keeps it until it has loaded; so nothing piles up here, however fast clients write. A Redis can only
  * take it behind the snapshot, when it has loaded that: then it waits in the backlog, and writes are slowed
  * down before that is too much. While the snapshot is sent, what may wait grows with the part that is done;
- * while it is loaded, writes go on at a pace that never uses up what is left (strain.h).
+ * while it is loaded, writes go on at a pace that never uses up what is left (backpressure.h).
  *
  *      to a Torc:   $FRAMES ─ S<len> bytes of the snapshot ─ L<len> of the stream ─ S… ─ L… ─ E, then the stream
  *      to a Redis:  $EOF:<mark> ─ the snapshot ─ <mark>, and the stream once it has said REPLCONF ACK
@@ -16,9 +16,9 @@
 #ifndef TORC_REPL_FULL_SYNC_H
 #define TORC_REPL_FULL_SYNC_H
 
+#include "server/persist/backpressure.h"
 #include "server/persist/persist.h"
 #include "server/persist/snapshot.h"
-#include "server/persist/strain.h"
 #include "server/repl/replicas.h"
 #include "server/repl/spool.h"
 
@@ -47,9 +47,9 @@ struct full_sync {
     int64_t since_us; /* somebody waits since then; 0: nobody does */
     bool aborted;
     struct exec_hold hold;
-    struct strain strain; /* of what waits for those that load */
-    bool loads;           /* somebody does */
-    uint64_t begun;       /* full syncs, counted by replica */
+    struct backpressure backpressure; /* of what waits for those that load */
+    bool loads;                       /* somebody does */
+    uint64_t begun;                   /* full syncs, counted by replica */
 };
 
 void full_sync_init(struct full_sync *f, const struct full_sync_parts *parts, struct exec *exec);

@@ -32,7 +32,7 @@ static const char *why_unblocked(void *owner, const struct call *call) {
 static void let_clients_go(struct repl *r) {
     exec_refuse_waiting(r->parts.exec, why_unblocked, r);
     waits_refuse(&r->waits, unblocked_text);
-    pledges_give_up(exec_pledges(r->parts.exec), gone_text);
+    durability_fail_replica_waits(exec_durability(r->parts.exec), gone_text);
 }
 
 void repl_set_primary(struct repl *r, const char *host, int port, bool ordered) {
@@ -258,25 +258,25 @@ static void key_expired(void *owner, const struct stream_point *point, int db_in
 
 /* --- promises of replicas --- */
 
-static struct pledges *pledges_of(const struct repl *r) {
-    return exec_pledges(r->parts.exec);
+static struct durability *durability_of(const struct repl *r) {
+    return exec_durability(r->parts.exec);
 }
 
 static bool promises_replicas(const struct repl *r) {
-    return pledges_of(r)->active >> PROMISE_REPLICAS;
+    return durability_of(r)->active >> PROMISE_REPLICAS;
 }
 
-static void keep_pledges(struct repl *r) {
-    struct pledges *pledges = pledges_of(r);
+static void advance_durability(struct repl *r) {
+    struct durability *durability = durability_of(r);
     bool wanted = false;
     if (likely(!promises_replicas(r)) || r->feed.follows) return;
     for (int n = 1; n <= PROMISE_REPLICAS_MAX; n++) {
         unsigned line = promise_replicas(n);
-        if (!pledges_wanted(pledges, line)) continue;
+        if (!durability_awaited(durability, line)) continue;
         unsigned count =
             n == PROMISE_REPLICAS_MAX && r->terms.acks > (unsigned)n ? r->terms.acks : (unsigned)n;
-        pledges_advance(pledges, line, replicas_safe(&r->replicas, count));
-        wanted |= pledges_wanted(pledges, line) > 0;
+        durability_advance(durability, line, replicas_safe(&r->replicas, count));
+        wanted |= durability_awaited(durability, line) > 0;
     }
     if (wanted) replicas_ask(&r->replicas);
 }
@@ -354,7 +354,7 @@ bool repl_has_work(const struct repl *r) {
 void repl_feed(struct repl *r) {
     waits_turn(&r->waits);
     if (likely(!r->feed.active)) return;
-    keep_pledges(r);
+    advance_durability(r);
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);
     full_sync_turn(&r->full_sync);
     replicas_feed(&r->replicas);

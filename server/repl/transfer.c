@@ -6,15 +6,15 @@
 
 #define LINE_MAX_BYTES 256
 
-void transfer_begin(struct transfer *t, const struct arrival_conf *conf, uint64_t offset, size_t backlog_size,
-                    size_t *backlog_memory) {
-    *t = (struct transfer){.arrival = arrival_create(conf)};
+void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf, uint64_t offset,
+                    size_t backlog_size, size_t *backlog_memory) {
+    *t = (struct transfer){.receiver = rdb_receiver_create(conf)};
     backlog_init(&t->stream, backlog_size, backlog_memory);
     backlog_begin(&t->stream, offset);
 }
 
 void transfer_end(struct transfer *t) {
-    if (t->arrival) arrival_destroy(&t->arrival);
+    if (t->receiver) rdb_receiver_destroy(&t->receiver);
     backlog_clear(&t->stream);
     buf_deinit(&t->head);
 }
@@ -72,7 +72,7 @@ static void read_frame_head(struct transfer *t) {
 
 static void add_snapshot(struct transfer *t, const char *bytes, size_t len) {
     t->bytes += len;
-    arrival_add(t->arrival, bytes, len);
+    rdb_receiver_add(t->receiver, bytes, len);
 }
 
 static const char *add_frame(struct transfer *t, const char *at, const char *end) {
@@ -135,7 +135,7 @@ void transfer_add(struct transfer *t, const char *bytes, size_t len) {
 }
 
 bool transfer_is_full(const struct transfer *t) {
-    return arrival_is_full(t->arrival);
+    return rdb_receiver_is_full(t->receiver);
 }
 
 /* --- reading --- */
@@ -144,20 +144,20 @@ static void snapshot_read(struct transfer *t) {
     t->read = true;
     if (t->form != TRANSFER_MARKED) return;
     struct buf rest = {0};
-    buf_append_slice(&rest, arrival_rest(t->arrival));
+    buf_append_slice(&rest, rdb_receiver_rest(t->receiver));
     transfer_add(t, rest.ptr, rest.len);
     buf_deinit(&rest);
 }
 
 enum transfer_state transfer_step(struct transfer *t, int64_t now_us) {
     if (!t->read && t->error[0] == 0) {
-        switch (arrival_step(t->arrival, now_us)) {
-        case ARRIVAL_MORE: return TRANSFER_MORE;
-        case ARRIVAL_STARVED:
+        switch (rdb_receiver_step(t->receiver, now_us)) {
+        case RDB_RECEIVER_MORE: return TRANSFER_MORE;
+        case RDB_RECEIVER_STARVED:
             if (t->ended) fail(t, "the snapshot is not whole");
             break;
-        case ARRIVAL_FAILED: fail(t, arrival_error(t->arrival)); break;
-        case ARRIVAL_DONE: snapshot_read(t); break;
+        case RDB_RECEIVER_FAILED: fail(t, rdb_receiver_error(t->receiver)); break;
+        case RDB_RECEIVER_DONE: snapshot_read(t); break;
         }
     }
     if (t->error[0]) return TRANSFER_FAILED;

@@ -7,7 +7,7 @@
 #ifndef TORC_REPL_TRANSFER_H
 #define TORC_REPL_TRANSFER_H
 
-#include "server/persist/arrival.h"
+#include "server/persist/rdb_receiver.h"
 #include "server/repl/backlog.h"
 
 enum transfer_state {
@@ -18,7 +18,7 @@ enum transfer_state {
 };
 
 struct transfer {
-    struct arrival *arrival; /* owned */
+    struct rdb_receiver *receiver; /* owned */
     enum { TRANSFER_HEADER, TRANSFER_COUNTED, TRANSFER_MARKED, TRANSFER_FRAMED } form;
     struct buf head; /* a line that is not whole yet; then what lies behind the snapshot */
     char mark[41];
@@ -31,8 +31,8 @@ struct transfer {
 };
 
 /* `offset` is where the snapshot stands in the stream. */
-void transfer_begin(struct transfer *t, const struct arrival_conf *conf, uint64_t offset, size_t backlog_size,
-                    size_t *backlog_memory);
+void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf, uint64_t offset,
+                    size_t backlog_size, size_t *backlog_memory);
 void transfer_end(struct transfer *t); /* whatever was not taken out of it goes */
 void transfer_add(struct transfer *t, const char *bytes, size_t len);
 /* Enough came: the connection should rest. */

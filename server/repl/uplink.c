@@ -106,7 +106,7 @@ static void end_loading(struct uplink *u) {
     if (u->state != UPLINK_LOADING) return;
     transfer_end(&u->transfer);
     u->async = false;
-    u->parts.persist->loading_aside = false;
+    u->parts.persist->loading_shadow = false;
     if (u->bare) u->parts.persist->loading = false;
     u->bare = false;
 }
@@ -214,19 +214,19 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     u->offset = offset;
     u->asked_us = io_now_us(parts->io); /* the snapshot answers questions that were asked before it */
     log_notice(parts->log, "Full resync from master: %s:%llu", u->id, (unsigned long long)offset);
-    struct arrival_conf conf = {.keyspace = parts->keyspace,
-                                .log = parts->log,
-                                .checksum = parts->persist->conf.rdb_checksum,
-                                .key_delay_us = &parts->persist->conf.key_load_delay_us,
-                                .function = persist_keep_arrived,
-                                .scripts = &parts->persist->scripts,
-                                .owner = parts->persist};
+    struct rdb_receiver_conf conf = {.keyspace = parts->keyspace,
+                                     .log = parts->log,
+                                     .checksum = parts->persist->conf.rdb_checksum,
+                                     .key_delay_us = &parts->persist->conf.key_load_delay_us,
+                                     .function = persist_keep_arrived,
+                                     .scripts = &parts->persist->scripts,
+                                     .owner = parts->persist};
     set_state(u, UPLINK_LOADING);
     u->loads_on = u->weighed = false;
     persist_forget_arrived(parts->persist);
     transfer_begin(&u->transfer, &conf, offset, parts->feed->backlog.size, &parts->feed->memory);
     u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->feed->id);
-    parts->persist->loading_aside = true;
+    parts->persist->loading_shadow = true;
     parts->persist->loading_async = u->async;
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
 }
@@ -567,7 +567,8 @@ bool uplink_stop(struct uplink *u) {
 /* A primary that lost its data would take ours, too. */
 static bool comes_empty(const struct uplink *u) {
     const struct keyspace *ks = u->parts.keyspace;
-    if (u->ordered || u->parts.conf->empties_with_primary || arrival_keys(u->transfer.arrival)) return false;
+    if (u->ordered || u->parts.conf->empties_with_primary || rdb_receiver_keys(u->transfer.receiver))
+        return false;
     if (slice_is(slice_of(u->id), u->parts.feed->id)) return false; /* a FLUSHALL that we missed */
     return keyspace_count(ks) > 0;
 }
@@ -610,11 +611,11 @@ static void send_ack(struct uplink *u) {
 static void serve_what_came(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     struct transfer *t = &u->transfer;
-    struct shadow *shadow = arrival_take(t->arrival);
-    int db = arrival_point(t->arrival)->db;
+    struct shadow *shadow = rdb_receiver_take(t->receiver);
+    int db = rdb_receiver_point(t->receiver)->db;
     log_notice(parts->log, "MASTER <-> REPLICA sync: Finished with success, %llu keys",
-               (unsigned long long)arrival_keys(t->arrival));
-    u->keys_loaded = arrival_keys(t->arrival);
+               (unsigned long long)rdb_receiver_keys(t->receiver));
+    u->keys_loaded = rdb_receiver_keys(t->receiver);
     persist_take_arrived(parts->persist);
     shadow_serve(&shadow);
     feed_replace(parts->feed, u->id, &t->stream, u->offset);
@@ -636,8 +637,9 @@ static void serve_what_came(struct uplink *u) {
  * the link ends in one way or the other. */
 static void weigh(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
-    uint64_t coming = arrival_used_mem(u->transfer.arrival), here = (uint64_t)parts->keyspace->account->used;
-    if (u->weighed || arrival_keys(u->transfer.arrival) == 0) return;
+    uint64_t coming = rdb_receiver_used_mem(u->transfer.receiver),
+             here = (uint64_t)parts->keyspace->account->used;
+    if (u->weighed || rdb_receiver_keys(u->transfer.receiver) == 0) return;
     u->weighed = true;
     uint64_t total = room_total(parts->io);
     if (keyspace_count(parts->keyspace) == 0 || coming + here <= total - total / 16) return;

@@ -87,7 +87,7 @@ static void push_double(lua_State *L, struct slice text) {
 static void push_next(lua_State *L, const char **at, const char *end) {
     struct resp_token token;
     luaL_checkstack(L, 6, "a reply is nested too deeply");
-    vm_go_deeper(L);
+    vm_check_stack(L);
     bool whole = resp_token_next(at, end, &token);
     while (whole && token.type == '|') { /* attributes are not shown to scripts */
         for (int64_t i = 0; i < token.count; i++)

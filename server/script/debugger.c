@@ -289,7 +289,7 @@ static void evaluate(struct debugger *d, const struct slice *argv, int argc) {
         say(d, "<error> %s", error ? error : "?");
     }
     r->vm = scripts;
-    if (d->console->interrupted) vm_settle(d->console, L, 0);
+    if (d->console->interrupted) vm_clear_interrupt(d->console, L, 0);
     lua_settop(L, VM_SLOTS);
     buf_deinit(&code);
 }
@@ -561,7 +561,7 @@ bool debugger_takes(struct debugger *d, const struct call *call) {
     const uint32_t silent = SESSION_REPLY_OFF | SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT;
     if (likely(d->client_count == 0) || (call->flags & CALL_IN_EXEC) || (s->flags & silent)) return false;
     uint64_t *place = place_of(d, s->id);
-    if (place == NULL || !exec_may_step_aside(d->runner->parts.exec)) return false;
+    if (place == NULL || !exec_may_yield(d->runner->parts.exec)) return false;
     *place = 0;
     d->client_count--;
     d->session = call->session;

@@ -76,7 +76,7 @@ static size_t bytes_of(const struct eval_script *s) {
 
 static void forget(struct eval *e, struct eval_script *s) {
     map_remove(&e->scripts, (struct slice){s->digest, SHA1_HEX_CHARS});
-    struct eval_script **place = &e->places[s->hash % EVAL_PLACES];
+    struct eval_script **place = &e->places[s->hash % EVAL_CACHE_SLOTS];
     if (*place == s) *place = NULL;
     if (list_linked(&s->used)) {
         list_remove(&s->used);
@@ -144,13 +144,13 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
         list_remove(&s->used);
         e->used_count--;
     }
-    e->places[hash % EVAL_PLACES] = s;
+    e->places[hash % EVAL_CACHE_SLOTS] = s;
     return s;
 }
 
 static struct eval_script *find_text(const struct eval *e, struct slice text) {
     uint64_t hash = hash_slice(&e->runner->parts.keyspace->secret, text);
-    struct eval_script *s = e->places[hash % EVAL_PLACES];
+    struct eval_script *s = e->places[hash % EVAL_CACHE_SLOTS];
     return s && s->hash == hash && slice_eq(s->text, text) ? s : NULL;
 }
 

@@ -12,7 +12,7 @@
 #include "server/script/run.h"
 
 #define EVAL_SCRIPTS_MAX 500
-#define EVAL_PLACES      1024
+#define EVAL_CACHE_SLOTS 1024
 
 struct eval_script {
     char digest[SHA1_HEX_CHARS + 1];
@@ -35,7 +35,7 @@ struct eval {
     /* Whether replicas take scripts from the stream; set at boot. */
     bool (*tells)(const void *owner);
     const void *tells_owner;
-    struct eval_script *places[EVAL_PLACES]; /* by the text's hash: spares the digest */
+    struct eval_script *places[EVAL_CACHE_SLOTS]; /* by the text's hash: spares the digest */
     struct eval_script *found; /* by the text or digest of the command under way, NULL: not looked for */
     const char *found_by;
 };

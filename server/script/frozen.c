@@ -6,7 +6,7 @@ static const char mark; /* its address is the key */
 
 #define READ_ONLY "Attempt to modify a readonly table"
 
-int frozen_refuse(lua_State *L) {
+int frozen_raise(lua_State *L) {
     lua_pushliteral(L, READ_ONLY);
     return lua_error(L);
 }

@@ -15,9 +15,9 @@ void frozen_make(lua_State *L);
 bool frozen_is(lua_State *L, int index);
 /* Pushes the table behind a view. For our own functions only. */
 void frozen_push_inside(lua_State *L, int index);
-int frozen_refuse(lua_State *L); /* raises the error */
+int frozen_raise(lua_State *L); /* raises the error */
 static inline void frozen_check(lua_State *L, int index) {
-    if (__builtin_expect(frozen_is(L, index), 0)) frozen_refuse(L);
+    if (__builtin_expect(frozen_is(L, index), 0)) frozen_raise(L);
 }
 
 #endif

@@ -158,10 +158,10 @@ static int open_functions(lua_State *L) {
     lib_redis_open(L, LIB_REDIS_LOAD);
     lua_pushcfunction(L, register_function);
     lua_setfield(L, -2, "register_function");
-    libraries_miss(L);
+    libraries_forbid_missing(L);
     frozen_make(L);
     lua_setfield(L, -2, "redis");
-    libraries_miss(L);
+    libraries_forbid_missing(L);
     keep(L, &load_key);
 
     lua_newtable(L); /* the environment: a view that looks elsewhere later */

@@ -242,7 +242,7 @@ static void go_down(struct decoder *d) {
     if (++d->depth > d->settings->decode_depth_max || !lua_checkstack(d->L, 6))
         luaL_error(d->L, "Found too many nested data structures (%d) at character %d", d->depth,
                    (int)(d->at - d->begin));
-    vm_go_deeper(d->L);
+    vm_check_stack(d->L);
 }
 
 static void push_object(struct decoder *d) {

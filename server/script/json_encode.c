@@ -67,7 +67,7 @@ static void put_number(struct encoder *e, int index) {
         text_add(&e->out, word, strlen(word));
         return;
     }
-    char *at = text_room(&e->out, 64);
+    char *at = text_reserve(&e->out, 64);
     if (fabs(n) < 1e9 && n == (int32_t)n && (n != 0 || !signbit(n)) && e->settings->precision >= 10)
         e->out.len += num_format_int64(at, (int64_t)n);
     else
@@ -142,7 +142,7 @@ static void put_object(struct encoder *e) {
 static void put_table(struct encoder *e) {
     if (++e->depth > e->settings->encode_depth_max || !lua_checkstack(e->L, 6))
         luaL_error(e->L, "Cannot serialise, excessive nesting (%d)", e->depth);
-    vm_go_deeper(e->L);
+    vm_check_stack(e->L);
     int length = array_length(e);
     if (length > 0)
         put_array(e, length);

@@ -90,7 +90,7 @@ static int base_pairs(lua_State *L) {
 /* Errors of commands are tables; scripts get their texts, as they always did. */
 static int base_pcall(lua_State *L) {
     luaL_checkany(L, 1);
-    vm_go_deeper(L);
+    vm_check_stack(L);
     lua_pushboolean(L, 1);
     lua_insert(L, 1);
     if (lua_pcall(L, lua_gettop(L) - 2, LUA_MULTRET, 0) == 0) return lua_gettop(L);
@@ -131,7 +131,7 @@ static int base_load(lua_State *L) {
     for (;;) {
         size_t len;
         lua_pushvalue(L, 1);
-        vm_go_deeper(L);
+        vm_check_stack(L);
         lua_call(L, 0, 1);
         if (lua_isnil(L, -1)) break;
         if (!lua_isstring(L, -1)) return luaL_error(L, "reader function must return a string");

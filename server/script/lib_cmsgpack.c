@@ -18,7 +18,7 @@
 
 /* A type byte and a big-endian number of so many bytes. */
 static void put_head(struct text *out, unsigned char type, uint64_t n, int bytes) {
-    char *at = text_room(out, (size_t)bytes + 1);
+    char *at = text_reserve(out, (size_t)bytes + 1);
     *at++ = (char)type;
     for (int i = bytes - 1; i >= 0; i--)
         *at++ = (char)(n >> (8 * i));
@@ -240,7 +240,7 @@ static void push_float(struct input *in, int bytes) {
 static void push_next(struct input *in) {
     lua_State *L = in->L;
     vm_tick(L);
-    vm_go_deeper(L);
+    vm_check_stack(L);
     luaL_checkstack(L, 6, "too many return values at once; use unpack_one or unpack_limit instead.");
     unsigned char type = (unsigned char)take(in, 1);
     switch (type) {

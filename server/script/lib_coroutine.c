@@ -5,7 +5,7 @@
 
 /* Upvalue: the function of LuaJIT's that does it. */
 static int go_in(lua_State *L) {
-    vm_go_deeper(L);
+    vm_check_stack(L);
     lua_pushvalue(L, lua_upvalueindex(1));
     lua_insert(L, 1);
     lua_call(L, lua_gettop(L) - 1, LUA_MULTRET);

@@ -26,7 +26,7 @@ static int string_rep(lua_State *L) {
     size_t total = len * (size_t)count;
     struct text t;
     text_begin(&t, L);
-    char *to = text_room(&t, total);
+    char *to = text_reserve(&t, total);
     memcpy(to, s, len);
     for (size_t have = len;
          have < total;) { /* what is there is copied behind itself, from the same place in s */
@@ -164,7 +164,7 @@ static void add_replacement(struct pattern *p, struct text *out, const char *at,
     switch (lua_type(L, 3)) {
     case LUA_TFUNCTION:
         lua_pushvalue(L, 3);
-        vm_go_deeper(L);
+        vm_check_stack(L);
         lua_call(L, pattern_push_captures(p, at, end), 1);
         break;
     case LUA_TTABLE:
@@ -261,8 +261,8 @@ static void add_quoted(struct text *out, const char *s, size_t len) {
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"
 static void add_formatted(lua_State *L, struct text *out, char *spec, char letter, int arg) {
     size_t len, end = strlen(spec);
-    char *room =
-        text_room(out, 512); /* 99 characters of width; %f has up to 309 digits before its dot, 99 behind */
+    char *room = text_reserve(
+        out, 512); /* 99 characters of width; %f has up to 309 digits before its dot, 99 behind */
     switch (letter) {
     case 'c':
         out->len += (size_t)snprintf(room, 512, strcat(spec, "c"), (int)luaL_checknumber(L, arg));

@@ -89,7 +89,7 @@ static void put_integer(lua_State *L, struct text *out, int arg, bool little, si
     /* What is beyond 64 bits was never defined: it is what processors make of it. */
     uint64_t value = n < 0 ? (uint64_t)(n > -0x1p63 ? (int64_t)n : INT64_MIN) : n < 0x1p64 ? (uint64_t)n : 0;
     if (size == 0) return;
-    char *at = text_room(out, size);
+    char *at = text_reserve(out, size);
     for (size_t i = 0; i < size; i++) {
         at[little ? i : size - 1 - i] = (char)value;
         value = i < 7 ? value >> 8 : 0;

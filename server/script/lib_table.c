@@ -49,7 +49,7 @@ static int table_sort(lua_State *L) {
         lua_pushvalue(L, lua_upvalueindex(2));
         lua_replace(L, 2);
     }
-    vm_go_deeper(L);
+    vm_check_stack(L);
     lua_pushvalue(L, lua_upvalueindex(1));
     lua_insert(L, 1);
     lua_call(L, 2, 0);

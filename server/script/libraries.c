@@ -75,7 +75,7 @@ static int missing(lua_State *L) {
     return luaL_error(L, "Script attempted to access nonexistent global variable '%s'", name ? name : "?");
 }
 
-void libraries_miss(lua_State *L) {
+void libraries_forbid_missing(lua_State *L) {
     lua_createtable(L, 0, 1);
     lua_pushcfunction(L, missing);
     lua_setfield(L, -2, "__index");
@@ -96,7 +96,7 @@ static void open_globals(lua_State *L) {
 /* Functions that are made from now on have the view for their globals. */
 static void seal(lua_State *L) {
     libraries_push_globals(L);
-    libraries_miss(L);
+    libraries_forbid_missing(L);
     lua_pushvalue(L, -1);
     frozen_make(L);
     lua_pushvalue(L, -1);

@@ -12,7 +12,7 @@ void libraries_open(lua_State *L);
 /* Pushes the table of globals itself, for our own functions only: scripts have a read-only view of it. */
 void libraries_push_globals(lua_State *L);
 /* Reading what the table on top of the stack does not have is an error from now on. */
-void libraries_miss(lua_State *L);
+void libraries_forbid_missing(lua_State *L);
 /* Adds a table of functions and constants, which is on the stack and is popped, to the globals. Read-only
  * from now on. */
 void libraries_add_global(lua_State *L, const char *name);

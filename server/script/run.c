@@ -132,24 +132,24 @@ static void tell_slow(struct runner *r) {
 static void on_interrupt(void *owner, lua_State *L) {
     struct runner *r = owner;
     if (!r->active) {
-        vm_settle(vm_of(L), L, 0);
+        vm_clear_interrupt(vm_of(L), L, 0);
         return;
     }
     if (r->loading) {
-        vm_settle(r->vm, L, 1);
+        vm_clear_interrupt(r->vm, L, 1);
         vm_error(L, "FUNCTION LOAD timeout");
     }
     if (!r->killed) {
-        vm_settle(r->vm, L, 0);
+        vm_clear_interrupt(r->vm, L, 0);
         if (!r->slow) tell_slow(r);
-        if (exec_may_step_aside(r->parts.exec)) {
+        if (exec_may_yield(r->parts.exec)) {
             r->due = UINT64_MAX;
-            exec_step_aside(r->parts.exec);
+            exec_yield(r->parts.exec);
         }
         interrupt_after(r, SLICE_US);
     }
     if (!r->killed) return;
-    vm_settle(r->vm, L, 1); /* with each instruction: no pcall outlives it */
+    vm_clear_interrupt(r->vm, L, 1); /* with each instruction: no pcall outlives it */
     vm_error(L, r->eval ? "Script killed by user with SCRIPT KILL."
                         : "Script killed by user with FUNCTION KILL.");
 }
@@ -400,7 +400,7 @@ static void begin(struct runner *r, struct vm *vm, struct call *call) {
 static void end(struct runner *r) {
     r->active = 0;
     r->due = UINT64_MAX;
-    if (unlikely(r->vm->interrupted)) vm_settle(r->vm, r->vm->L, 0);
+    if (unlikely(r->vm->interrupted)) vm_clear_interrupt(r->vm, r->vm->L, 0);
 }
 
 static void end_watch(struct runner *r) {

@@ -15,7 +15,7 @@ void scripts_register_options(struct scripts *s, struct conf *conf) {
 /* --- BUSY --- */
 
 static bool is_busy(void *owner) {
-    return exec_is_aside(((const struct scripts *)owner)->runner.parts.exec);
+    return exec_has_yielded(((const struct scripts *)owner)->runner.parts.exec);
 }
 
 /* What half a script has done cannot be saved. */
@@ -54,7 +54,7 @@ void scripts_start(struct scripts *s, const struct run_parts *parts, struct libr
     s->busy = (struct exec_gate){.name = "busy", .owner = s, .active = is_busy, .check = check_busy};
     exec_add_gate(parts->exec, &s->busy);
     exec_set_script_flags(parts->exec, command_flags, s);
-    if (s->runner.alarm.made) exec_allow_aside(parts->exec);
+    if (s->runner.alarm.made) exec_allow_yield(parts->exec);
     s->started = true;
 }
 
@@ -95,10 +95,10 @@ struct script_store scripts_store(struct scripts *s) {
 
 void scripts_abandon(struct scripts *s) {
     struct exec *exec = s->runner.parts.exec;
-    if (!exec_is_aside(exec)) return;
+    if (!exec_has_yielded(exec)) return;
     runner_abandon(&s->runner);
-    while (exec_is_aside(exec))
-        exec_go_on(exec);
+    while (exec_has_yielded(exec))
+        exec_resume_yielded(exec);
 }
 
 void scripts_memory(const struct scripts *s, struct scripts_memory *out) {

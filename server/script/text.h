@@ -17,17 +17,17 @@ struct text {
 void text_begin(struct text *t, lua_State *L);
 /* Room for `more` bytes; raises an error where memory is out. */
 void text_grow(struct text *t, size_t more);
-static inline char *text_room(struct text *t, size_t more) {
+static inline char *text_reserve(struct text *t, size_t more) {
     if (__builtin_expect(t->cap - t->len < more, 0)) text_grow(t, more);
     return t->ptr + t->len;
 }
 static inline void text_add(struct text *t, const void *bytes, size_t len) {
     if (len == 0) return;
-    memcpy(text_room(t, len), bytes, len);
+    memcpy(text_reserve(t, len), bytes, len);
     t->len += len;
 }
 static inline void text_char(struct text *t, char c) {
-    *text_room(t, 1) = c;
+    *text_reserve(t, 1) = c;
     t->len++;
 }
 /* Pushes the string. */

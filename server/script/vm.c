@@ -80,7 +80,7 @@ void vm_interrupt(struct vm *vm) {
     lua_sethook(vm->L, on_hook, LUA_MASKCOUNT, 1);
 }
 
-void vm_settle(struct vm *vm, lua_State *L, int again) {
+void vm_clear_interrupt(struct vm *vm, lua_State *L, int again) {
     vm->interrupted = again;
     if (again)
         lua_sethook(L, on_hook, LUA_MASKCOUNT, 1);
@@ -90,7 +90,7 @@ void vm_settle(struct vm *vm, lua_State *L, int again) {
 
 void vm_watch_lines(struct vm *vm, lua_Hook hook) {
     vm->on_line = hook;
-    vm_settle(vm, vm->L, 0);
+    vm_clear_interrupt(vm, vm->L, 0);
 }
 
 /* --- for the libraries --- */

@@ -58,7 +58,7 @@ void vm_watch_lines(struct vm *vm, lua_Hook hook);
 void vm_interrupt(struct vm *vm);
 /* The interruption is dealt with. `again`: on_interrupt is called again with the next instruction, for ever.
  */
-void vm_settle(struct vm *vm, lua_State *L, int again);
+void vm_clear_interrupt(struct vm *vm, lua_State *L, int again);
 
 /* For functions written in C: every now and then, in all that may take long. May raise an error. */
 static inline void vm_tick(lua_State *L) {
@@ -71,7 +71,7 @@ static inline void vm_enter(struct vm *vm) {
     vm->stack_end = (const char *)__builtin_frame_address(0) - VM_STACK_BYTES;
 }
 /* For C functions that call themselves or Lua functions: raises an error where the stack nears its end. */
-static inline void vm_go_deeper(lua_State *L) {
+static inline void vm_check_stack(lua_State *L) {
     if (unlikely((const char *)__builtin_frame_address(0) < vm_of(L)->stack_end))
         luaL_error(L, "C stack overflow");
 }

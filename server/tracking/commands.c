@@ -20,7 +20,7 @@ static struct tracker *begin(struct tracking *t, struct session *s) {
     return tracker;
 }
 
-static void turn_on(struct tracking *t, struct session *s, const struct tracking_wish *w) {
+static void turn_on(struct tracking *t, struct session *s, const struct tracking_request *w) {
     struct tracker *tracker = tracker_of(t, s);
     if (tracker == NULL) tracker = begin(t, s);
     tracking_mode_set(&tracker->mode, w);
@@ -35,15 +35,16 @@ static struct tracking_mode *mode_of(const struct call *call) {
 }
 
 static void cmd_tracking(struct call *call) {
-    struct tracking_wish w;
-    if (tracking_wish_read(&w, call->argv, call->argc, mode_of(call), is_there, call->module, call->reply)) {
+    struct tracking_request w;
+    if (tracking_request_parse(&w, call->argv, call->argc, mode_of(call), is_there, call->module,
+                               call->reply)) {
         if (w.on)
             turn_on(call->module, call->session, &w);
         else
             tracking_stop(call->module, call->session);
         resp_ok(call->reply);
     }
-    tracking_wish_deinit(&w);
+    tracking_request_deinit(&w);
 }
 
 static void cmd_caching(struct call *call) {

@@ -11,7 +11,7 @@ static void tell_broken(struct tracker *t) {
     session_output_pending(s);
 }
 
-void tracking_tell(const struct tracking *t, struct tracker *to, const struct slice *keys, size_t count) {
+void tracking_send(const struct tracking *t, struct tracker *to, const struct slice *keys, size_t count) {
     struct session *s = to->session;
     if (to->mode.redirect) s = t->parts.session_by_id(t->parts.net, to->mode.redirect);
     if (s == NULL) {

@@ -66,10 +66,10 @@ static void tell(const struct tracking *t, const struct prefix *p, struct tracke
     void *by;
     while (map_next(&p->keys, &cursor, &keys[count], &by))
         if (!to->mode.no_loop || (uintptr_t)by != to->session->id + 1) count++;
-    if (count) tracking_tell(t, to, keys, count);
+    if (count) tracking_send(t, to, keys, count);
 }
 
-void prefixes_tell(struct tracking *t) {
+void prefixes_flush(struct tracking *t) {
     while (!list_empty(&t->due_prefixes)) {
         struct prefix *p = LIST_OWNER(t->due_prefixes.next, struct prefix, due);
         struct slice *keys = mem_alloc((p->keys.count + 1) * sizeof(*keys));

@@ -48,7 +48,7 @@ static void tell_put_off(struct tracking *t, struct tracker *to) {
         memcpy(&key.len, at, sizeof(key.len));
         key.ptr = at + sizeof(key.len);
         at = key.ptr + key.len;
-        tracking_tell(t, to, &key, 1);
+        tracking_send(t, to, &key, 1);
     }
     buf_deinit(&waiting);
 }
@@ -67,7 +67,7 @@ static void invalidate(struct tracking *t, struct slice key, uint64_t by, bool e
         if (is_running && !early)
             put_off(t, to, key);
         else
-            tracking_tell(t, to, &key, 1);
+            tracking_send(t, to, &key, 1);
     }
     readers_free(r);
 }
@@ -159,7 +159,7 @@ static void keep_limit(struct tracking *t) {
     for (size_t left = FORGOTTEN_MIN + added; left > 0 && excess_keys(t);) {
         struct readers_table *table = &t->tables[t->hand++ % TRACKING_TABLES];
         if (table->keys.count == 0) continue;
-        struct slice key = readers_some(table);
+        struct slice key = readers_random_key(table);
         char *copy = mem_strndup(key.ptr, key.len);
         invalidate(t, (struct slice){copy, key.len}, 0, true);
         mem_free(copy);
@@ -172,7 +172,7 @@ static void tell_all_to_forget(struct tracking *t) {
     t->flushed = false;
     clear_tables(t);
     LIST_FOR(it, tmp, &t->trackers) {
-        tracking_tell(t, LIST_OWNER(it, struct tracker, all), NULL, 0);
+        tracking_send(t, LIST_OWNER(it, struct tracker, all), NULL, 0);
     }
 }
 
@@ -196,7 +196,7 @@ void tracking_keys_lost(struct tracking *t, bool (*is_lost)(void *owner, struct 
         readers_each(&t->tables[i], invalidate_if_lost, &loss);
     LIST_FOR(it, tmp, &t->trackers) {
         struct tracker *tracker = LIST_OWNER(it, struct tracker, all);
-        if (tracker->mode.broadcast) tracking_tell(t, tracker, NULL, 0);
+        if (tracker->mode.broadcast) tracking_send(t, tracker, NULL, 0);
     }
 }
 
@@ -212,7 +212,7 @@ void tracking_turn_end(struct tracking *t) {
         list_remove(&to->due);
         tell_put_off(t, to);
     }
-    if (!list_empty(&t->due_prefixes)) prefixes_tell(t);
+    if (!list_empty(&t->due_prefixes)) prefixes_flush(t);
     if (t->flushed) tell_all_to_forget(t);
     keep_limit(t);
 }

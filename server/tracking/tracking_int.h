@@ -54,13 +54,13 @@ void tracking_observe(struct tracking *t);
 /* --- messages: who is told, and in which words (messages.c) --- */
 
 /* `keys` NULL: everything shall be forgotten. */
-void tracking_tell(const struct tracking *t, struct tracker *to, const struct slice *keys, size_t count);
+void tracking_send(const struct tracking *t, struct tracker *to, const struct slice *keys, size_t count);
 
 /* --- prefixes (prefixes.c) --- */
 
 void prefix_add(struct tracking *t, struct tracker *tracker, struct slice bytes);
 void prefixes_leave(struct tracking *t, struct tracker *tracker);
 void prefixes_changed(struct tracking *t, struct slice key, uint64_t by);
-void prefixes_tell(struct tracking *t);
+void prefixes_flush(struct tracking *t);
 
 #endif

@@ -31,7 +31,7 @@ static struct verdict judge(const struct acl_user *u, const char *const *words) 
         argv[argc] = slice_of(words[argc]);
     const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
     if (spec->sub_count) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
-    return rights_judge(u, spec, argv, argc);
+    return rights_check(u, spec, argv, argc);
 }
 
 static void may_do_the_same(const struct acl_user *a, const struct acl_user *b) {
@@ -70,7 +70,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         for (const char *at = text.ptr, *end = at + text.len; at < end;) {
             const char *stop = memchr(at, '\n', (size_t)(end - at));
             if (stop == NULL) stop = end;
-            users_take_over(&users, (struct slice){at, (size_t)(stop - at)});
+            users_import(&users, (struct slice){at, (size_t)(stop - at)});
             at = stop + 1;
         }
     }

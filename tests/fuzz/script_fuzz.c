@@ -21,7 +21,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
  * so many times nothing goes on. */
 static void on_interrupt(void *owner, lua_State *L) {
     unsigned *steps = owner;
-    vm_settle(vm_of(L), L, 1);
+    vm_clear_interrupt(vm_of(L), L, 1);
     if (++*steps > STEPS) luaL_error(L, "enough");
 }
 

@@ -1,5 +1,5 @@
 /* Users as other servers describe them, and refusals of several logs. */
-#include "common/acl/refusals.h"
+#include "common/acl/acl_log.h"
 #include "common/acl/users.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 static void becomes(const char *line, const char *wanted) {
     struct users users = {0};
     struct buf text = {0};
-    users_take_over(&users, slice_of(line));
+    users_import(&users, slice_of(line));
     users_describe(&users, &text);
     assert_string_equal(buf_cstr(&text), wanted);
     buf_deinit(&text);
@@ -59,31 +59,31 @@ static void what_is_allowed_can_be_written(void **state) {
 
 /* --- ACL LOG --- */
 
-static void refuse(struct refusals *r, const char *object, int64_t now_ms) {
-    struct refusal refusal = {
+static void refuse(struct acl_log *r, const char *object, int64_t now_ms) {
+    struct acl_denial refusal = {
         .reason = DENIED_KEY, .object = slice_of(object), .user = SLICE("u"), .client = SLICE("c")};
-    refusals_add(r, &refusal, now_ms, 10);
+    acl_log_add(r, &refusal, now_ms, 10);
 }
 
 static void logs_become_one(void **state) {
-    struct refusals one, other, all;
-    refusals_init(&one);
-    refusals_init(&other);
-    refusals_init(&all);
+    struct acl_log one, other, all;
+    acl_log_init(&one);
+    acl_log_init(&other);
+    acl_log_init(&all);
     refuse(&one, "a", 1000);
     refuse(&one, "b", 3000);
     refuse(&other, "c", 2000);
     refuse(&other, "a", 4000);  /* the same as the first */
     refuse(&other, "b", 99000); /* more than a minute later, which is another one */
-    refusals_add_all(&all, &one);
-    refusals_add_all(&all, &other);
+    acl_log_merge(&all, &one);
+    acl_log_merge(&all, &other);
     assert_int_equal(all.count, 4);
     struct resp_pool pool;
     struct resp_writer w;
     struct buf text = {0};
     resp_pool_init(&pool);
     resp_writer_init(&w, &pool);
-    refusals_reply(&all, &w, 10, 100000);
+    acl_log_reply(&all, &w, 10, 100000);
     resp_writer_move(&w, &text);
     const char *at = buf_cstr(&text);
     static const char *const order[] = {"$6\r\nobject\r\n$1\r\nb", "$6\r\nobject\r\n$1\r\na",
@@ -97,9 +97,9 @@ static void logs_become_one(void **state) {
     buf_deinit(&text);
     resp_writer_deinit(&w);
     resp_pool_deinit(&pool);
-    refusals_clear(&one);
-    refusals_clear(&other);
-    refusals_clear(&all);
+    acl_log_clear(&one);
+    acl_log_clear(&other);
+    acl_log_clear(&all);
 }
 
 int main(void) {

@@ -11,7 +11,7 @@ struct walk {
 static int go_down(struct walk *w, int depth) {
     char room[200];
     memset(room, depth, sizeof(room));
-    fiber_leave(w->fiber);
+    fiber_yield(w->fiber);
     w->sum += depth;
     int below = depth < w->depth ? go_down(w, depth + 1) : 0;
     assert_int_equal(room[100], (char)depth);
@@ -32,7 +32,7 @@ static void leaves_and_goes_on(void **state) {
         for (int i = 1; i <= w.depth; i++) {
             assert_false(fiber_inside(w.fiber));
             assert_int_equal(w.sum, i * (i - 1) / 2);
-            assert_int_equal(fiber_go_on(w.fiber), i == w.depth);
+            assert_int_equal(fiber_resume(w.fiber), i == w.depth);
         }
     }
     fiber_destroy(&w.fiber);

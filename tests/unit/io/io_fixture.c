@@ -42,7 +42,7 @@ struct io_tls_context *fixture_tls(void) {
     certificate_write(file);
     fclose(file);
     struct io_tls_settings settings = {
-        .cert_file = path, .key_file = path, .ca_file = path, .clients = IO_TLS_CLIENTS_PROVE};
+        .cert_file = path, .key_file = path, .ca_file = path, .clients = IO_TLS_CLIENT_CERT_REQUIRED};
     tls = io_tls_context_create(&settings, error);
     if (tls == NULL) fail_msg("%s", error);
     unlink(path);

@@ -46,7 +46,7 @@ static void test_a_table_shrinks_as_keys_leave(void **state) {
     init(&t, 1000);
     for (unsigned left = 1000; left > 0; left--) {
         unsigned key;
-        memcpy(&key, readers_some(&t).ptr, sizeof(key));
+        memcpy(&key, readers_random_key(&t).ptr, sizeof(key));
         readers_free(readers_take(&t, (struct slice){(const char *)&key, sizeof(key)}));
         assert_true(t.keys.cap <= 8 * t.keys.count);
     }
@@ -89,7 +89,7 @@ static void test_what_is_cleared_is_freed_in_steps(void **state) {
     assert_non_null(pool.garbage);
     readers_add(&t, SLICE("again"), 1);
     assert_null(pool.garbage);
-    assert_true(slice_eq(readers_some(&t), SLICE("again")));
+    assert_true(slice_eq(readers_random_key(&t), SLICE("again")));
     deinit(&t);
 }
 

@@ -1,5 +1,5 @@
-/* See farewell.h. */
-#include "server/observe/farewell.h"
+/* See shutdown_drain.h. */
+#include "server/observe/shutdown_drain.h"
 #include "common/base/mem.h"
 #include "common/io/io_stream.h"
 
@@ -10,25 +10,25 @@ static bool never(void *owner) {
 }
 
 static void session_gone(void *owner, struct session *s) {
-    struct farewell *f = owner;
+    struct shutdown_drain *f = owner;
     for (int i = 0; i < f->count; i++)
         if (f->sessions[i] == s) f->sessions[i--] = f->sessions[--f->count];
 }
 
-void farewell_init(struct farewell *f) {
+void shutdown_drain_init(struct shutdown_drain *f) {
     f->observer = (struct exec_observer){.owner = f, .active = never, .gone = session_gone};
     exec_add_observer(f->exec, &f->observer);
 }
 
-void farewell_deinit(struct farewell *f) {
+void shutdown_drain_deinit(struct shutdown_drain *f) {
     mem_free(f->sessions);
 }
 
-static bool lacks_something(const struct farewell *f, const struct replica *replica) {
+static bool lacks_something(const struct shutdown_drain *f, const struct replica *replica) {
     return replica->state != REPLICA_GREETING && replica->acked != f->replicas->parts.feed->applied;
 }
 
-static unsigned count_lagging(const struct farewell *f) {
+static unsigned count_lagging(const struct shutdown_drain *f) {
     unsigned count = 0;
     LIST_FOR(at, next, &f->replicas->all) {
         count += lacks_something(f, LIST_OWNER(at, struct replica, link));
@@ -37,12 +37,12 @@ static unsigned count_lagging(const struct farewell *f) {
 }
 
 /* Clients still hear from here that there is another primary. */
-static bool has_left(struct farewell *f) {
+static bool has_left(struct shutdown_drain *f) {
     if (f->left_us == 0 && f->keyspace->follows) f->left_us = io_now_us(f->io);
     return f->left_us && io_now_us(f->io) - f->left_us >= LAST_WORDS_US;
 }
 
-bool farewell_begin(struct farewell *f, unsigned actions) {
+bool shutdown_drain_begin(struct shutdown_drain *f, unsigned actions) {
     if (f->keyspace->follows || *f->timeout_s == 0) return false;
     f->leaves = guard_can_leave(f->guard) && guard_ask_to_leave(f->guard, NULL, 0) == NULL;
     f->left_us = 0;
@@ -56,18 +56,18 @@ bool farewell_begin(struct farewell *f, unsigned actions) {
     return true;
 }
 
-void farewell_join(struct farewell *f, struct session *s) {
+void shutdown_drain_join(struct shutdown_drain *f, struct session *s) {
     f->sessions = mem_realloc(f->sessions, (size_t)(f->count + 1) * sizeof(struct session *));
     f->sessions[f->count++] = s;
     s->flags |= SESSION_BLOCKED;
 }
 
-bool farewell_look(struct farewell *f) {
+bool shutdown_drain_poll(struct shutdown_drain *f) {
     if (io_now_us(f->io) >= f->until_us) return true;
     return f->leaves ? has_left(f) : count_lagging(f) == 0;
 }
 
-void farewell_end(struct farewell *f, const char *error) {
+void shutdown_drain_end(struct shutdown_drain *f, const char *error) {
     f->until_us = 0;
     if (error == NULL) return;
     if (f->leaves)
@@ -83,7 +83,7 @@ void farewell_end(struct farewell *f, const char *error) {
     }
 }
 
-void farewell_tell(const struct farewell *f) {
+void shutdown_drain_log(const struct shutdown_drain *f) {
     unsigned lagging = count_lagging(f);
     uint64_t end = f->replicas->parts.feed->applied;
     if (f->keyspace->follows || f->replicas->count == 0) return;

@@ -1,5 +1,5 @@
-/* See pledges.h. */
-#include "server/exec/pledges.h"
+/* See durability.h. */
+#include "server/exec/durability.h"
 #include "common/base/mem.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/session.h"
@@ -11,24 +11,24 @@
     for (uint32_t rest = (set), line = 0; rest && (line = (uint32_t)__builtin_ctz(rest), true);              \
          rest &= rest - 1)
 
-void pledges_init(struct pledges *p, struct keyspace *ks) {
-    *p = (struct pledges){.keyspace = ks};
+void durability_init(struct durability *p, struct keyspace *ks) {
+    *p = (struct durability){.keyspace = ks};
     for (unsigned i = 0; i < PROMISE_LINES; i++)
         commit_gate_init(&p->lines[i]);
 }
 
-void pledges_deinit(struct pledges *p) {
+void durability_deinit(struct durability *p) {
     for (unsigned i = 0; i < PROMISE_LINES; i++)
         commit_gate_deinit(&p->lines[i]);
     promise_index_deinit(&p->index);
 }
 
-static uint64_t position_of(const struct pledges *p, unsigned line) {
+static uint64_t position_of(const struct durability *p, unsigned line) {
     const struct unit *unit = &p->keyspace->unit;
     return line == PROMISE_SYNCED ? unit->journal_position : unit->stream_position;
 }
 
-void pledges_set(struct pledges *p, const struct promises *promises, int replicas) {
+void durability_configure(struct durability *p, const struct promises *promises, int replicas) {
     promise_index_build(&p->index, promises, rng_next(&p->keyspace->rng));
     p->all = replicas ? 1u << promise_replicas(replicas) : 0;
     p->active = p->all | p->index.lines;
@@ -40,15 +40,16 @@ void pledges_set(struct pledges *p, const struct promises *promises, int replica
 /* --- what a command did and saw --- */
 
 static void wait_for(struct session *s, unsigned line, uint64_t position) {
-    if (s->pledge == NULL) s->pledge = mem_zalloc(sizeof(*s->pledge));
-    if (position > s->pledge->positions[line]) s->pledge->positions[line] = position;
+    if (s->durability_wait == NULL) s->durability_wait = mem_zalloc(sizeof(*s->durability_wait));
+    if (position > s->durability_wait->positions[line]) s->durability_wait->positions[line] = position;
 }
 
 static bool has_news(const struct commit_gate *gate) {
     return gate->last > gate->safe;
 }
 
-void pledges_note_key(struct pledges *p, struct session *s, struct slice key, uint64_t hash, bool wrote) {
+void durability_note_key(struct durability *p, struct session *s, struct slice key, uint64_t hash,
+                         bool wrote) {
     if (wrote) {
         uint32_t lines = p->all | promises_of(&p->index, key);
         EACH_LINE(line, lines) {
@@ -63,7 +64,7 @@ void pledges_note_key(struct pledges *p, struct session *s, struct slice key, ui
 }
 
 /* FLUSHALL and its like touch every key; who looks at all keys may see the last write of all. */
-void pledges_note_all(struct pledges *p, struct session *s, bool wrote) {
+void durability_note_all(struct durability *p, struct session *s, bool wrote) {
     EACH_LINE(line, p->active) {
         struct commit_gate *gate = &p->lines[line];
         if (wrote) commit_gate_wrote_all(gate, position_of(p, line));
@@ -73,7 +74,7 @@ void pledges_note_all(struct pledges *p, struct session *s, bool wrote) {
 
 /* --- what becomes safe --- */
 
-void pledges_advance(struct pledges *p, unsigned line, uint64_t position) {
+void durability_advance(struct durability *p, unsigned line, uint64_t position) {
     struct commit_gate *gate = &p->lines[line];
     if (position <= gate->safe) return;
     bool waited = has_news(gate);
@@ -81,12 +82,12 @@ void pledges_advance(struct pledges *p, unsigned line, uint64_t position) {
     if (waited && p->opened) p->opened(p->owner);
 }
 
-uint64_t pledges_wanted(const struct pledges *p, unsigned line) {
+uint64_t durability_awaited(const struct durability *p, unsigned line) {
     const struct commit_gate *gate = &p->lines[line];
     return has_news(gate) ? gate->last : 0;
 }
 
-void pledges_give_up(struct pledges *p, const char *error) {
+void durability_fail_replica_waits(struct durability *p, const char *error) {
     bool waited = false;
     EACH_LINE(line, p->active & REPLICA_LINES) {
         waited |= has_news(&p->lines[line]);
@@ -97,14 +98,14 @@ void pledges_give_up(struct pledges *p, const char *error) {
     }
 }
 
-bool pledges_kept(const struct pledges *p, const struct pledge_wait *wait) {
+bool durability_reached(const struct durability *p, const struct durability_wait *wait) {
     if (wait == NULL) return true;
     for (unsigned i = 0; i < PROMISE_LINES; i++)
         if (wait->positions[i] > p->lines[i].safe) return false;
     return true;
 }
 
-bool pledges_await_replicas(const struct pledges *p, const struct pledge_wait *wait) {
+bool durability_awaits_replicas(const struct durability *p, const struct durability_wait *wait) {
     if (wait == NULL) return false;
     for (unsigned i = PROMISE_REPLICAS; i < PROMISE_LINES; i++)
         if (wait->positions[i] > p->lines[i].safe) return true;

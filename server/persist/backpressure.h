@@ -8,12 +8,12 @@
  *
  * One element may be larger than all that, and has to be in memory once to be saved: so the longest one does
  * not count. A slow disk is no failed one: in none of these cases is anything refused. */
-#ifndef TORC_PERSIST_STRAIN_H
-#define TORC_PERSIST_STRAIN_H
+#ifndef TORC_PERSIST_BACKPRESSURE_H
+#define TORC_PERSIST_BACKPRESSURE_H
 
 #include "common/io/io.h"
 
-struct strain {
+struct backpressure {
     struct io *io; /* borrowed */
     struct io_timer tick;
     int64_t limit; /* bytes at which writes wait; grows from tick to tick */
@@ -22,13 +22,14 @@ struct strain {
     int64_t max;              /* the same; 0: nothing is under way */
 };
 
-void strain_init(struct strain *s, struct io *io);
-void strain_deinit(struct strain *s);
+void backpressure_init(struct backpressure *s, struct io *io);
+void backpressure_deinit(struct backpressure *s);
 /* In each turn while something is under way, and once behind it with 0 bytes. */
-void strain_look(struct strain *s, int64_t bytes, int64_t max);
+void backpressure_update(struct backpressure *s, int64_t bytes, int64_t max);
 /* Whether writes that would add to `bytes` wait. */
-bool strain_holds(struct strain *s, int64_t bytes, int64_t max);
+bool backpressure_blocks_writes(struct backpressure *s, int64_t bytes, int64_t max);
 /* Why the snapshot has to be put off, or NULL. `longest`: bytes of a record that no buffer is made for. */
-const char *strain_ends(const struct strain *s, int64_t bytes, int64_t max, int64_t longest);
+const char *backpressure_abort_reason(const struct backpressure *s, int64_t bytes, int64_t max,
+                                      int64_t longest);
 
 #endif

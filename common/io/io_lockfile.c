@@ -1,8 +1,8 @@
-/* See io_claim.h.
+/* See io_lockfile.h.
  *
  * The file goes with its claim. So whoever got the lock looks whether the file still has its name: the one
  * before may have taken it away between opening and locking. */
-#include "common/io/io_claim.h"
+#include "common/io/io_lockfile.h"
 #include "common/base/mem.h"
 #include "common/io/io_file.h"
 #include <errno.h>
@@ -30,7 +30,7 @@ static int open_lock(struct io *io, const char *path) {
     return fd == -EACCES ? io_disk_open(io, path, O_RDONLY, 0) : fd;
 }
 
-static void write_name(struct io_claim *c, const char *self) {
+static void write_name(struct io_lockfile *c, const char *self) {
     /* On a full disk others are refused all the same, by nobody's name. */
     if (io_disk_write(c->io, c->fd, self, strlen(self), 0) >= 0)
         io_disk_truncate(c->io, c->fd, (int64_t)strlen(self));
@@ -44,8 +44,8 @@ static void read_name(struct io *io, int fd, struct buf *out) {
         buf_append_char(out, name[i] >= ' ' && name[i] < 127 ? name[i] : '?');
 }
 
-enum io_claimed io_claim(struct io_claim *c, struct io *io, const char *path, const char *self,
-                         struct buf *other) {
+enum io_lockfile_result io_lockfile_acquire(struct io_lockfile *c, struct io *io, const char *path,
+                                            const char *self, struct buf *other) {
     char *lock = lock_path(path);
     int error = -ELOOP;
     for (int i = 0; i < TRIES && error == -ELOOP; i++) {
@@ -54,27 +54,27 @@ enum io_claimed io_claim(struct io_claim *c, struct io *io, const char *path, co
         if (error == -EWOULDBLOCK) read_name(io, fd, other);
         if (error == 0 && !io_disk_is_at(io, fd, lock)) error = -ELOOP;
         if (error == 0) {
-            *c = (struct io_claim){io, lock, fd};
+            *c = (struct io_lockfile){io, lock, fd};
             write_name(c, self);
-            return IO_CLAIM_HELD;
+            return IO_LOCKFILE_ACQUIRED;
         }
         if (fd >= 0) io_disk_close(io, fd);
     }
     mem_free(lock);
-    if (error == -EWOULDBLOCK) return IO_CLAIM_TAKEN;
+    if (error == -EWOULDBLOCK) return IO_LOCKFILE_BUSY;
     buf_append_str(other, strerror(-error));
-    return IO_CLAIM_NONE;
+    return IO_LOCKFILE_UNAVAILABLE;
 }
 
-void io_claim_release(struct io_claim *c) {
+void io_lockfile_release(struct io_lockfile *c) {
     if (c->io == NULL) return;
     if (io_disk_is_at(c->io, c->fd, c->path)) io_disk_unlink(c->io, c->path);
     io_disk_close(c->io, c->fd);
     mem_free(c->path);
-    *c = (struct io_claim){0};
+    *c = (struct io_lockfile){0};
 }
 
-bool io_claim_is_of(const struct io_claim *c, const char *path) {
+bool io_lockfile_holds(const struct io_lockfile *c, const char *path) {
     if (c->io == NULL) return false;
     char *lock = lock_path(path);
     bool is = strcmp(lock, c->path) == 0 && io_disk_is_at(c->io, c->fd, lock);
@@ -82,11 +82,11 @@ bool io_claim_is_of(const struct io_claim *c, const char *path) {
     return is;
 }
 
-void io_claim_rename(struct io_claim *c, const char *self) {
+void io_lockfile_set_holder(struct io_lockfile *c, const char *self) {
     if (c->io) write_name(c, self);
 }
 
-void io_claim_self(struct buf *out, int port) {
+void io_lockfile_describe_self(struct buf *out, int port) {
     char host[256] = "";
     if (gethostname(host, sizeof(host) - 1) != 0 || host[0] == 0) snprintf(host, sizeof(host), "?");
     buf_printf(out, "pid %d on host %s, port %d", (int)getpid(), host, port);

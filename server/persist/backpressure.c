@@ -1,8 +1,8 @@
-/* See strain.h.
+/* See backpressure.h.
  *
  * The pace is a share of what is left, in bytes per second: so it ends at twice the maximum, and never gets
  * there. A single large value may exceed it, and the next ones pay for that, with a second at most. */
-#include "server/persist/strain.h"
+#include "server/persist/backpressure.h"
 #include "common/base/list.h"
 
 #define USED_UP_US   10000000 /* in so long the pace would use up what is left, if it stayed as it is */
@@ -23,7 +23,7 @@ static int64_t paced(int64_t bytes, int64_t max, int64_t us) {
 }
 
 static void on_tick(struct io_timer *timer) {
-    struct strain *s = LIST_OWNER(timer, struct strain, tick);
+    struct backpressure *s = LIST_OWNER(timer, struct backpressure, tick);
     if (s->bytes <= s->max) return;
     int64_t now_us = io_now_us(s->io);
     s->limit += paced(s->bytes, s->max, now_us - s->ticked_us);
@@ -36,16 +36,16 @@ static void on_tick(struct io_timer *timer) {
     io_timer_set(s->io, timer, now_us + TICK_US);
 }
 
-void strain_init(struct strain *s, struct io *io) {
-    *s = (struct strain){.io = io};
+void backpressure_init(struct backpressure *s, struct io *io) {
+    *s = (struct backpressure){.io = io};
     io_timer_init(&s->tick, on_tick);
 }
 
-void strain_deinit(struct strain *s) {
+void backpressure_deinit(struct backpressure *s) {
     if (s->io) io_timer_cancel(s->io, &s->tick);
 }
 
-void strain_look(struct strain *s, int64_t bytes, int64_t max) {
+void backpressure_update(struct backpressure *s, int64_t bytes, int64_t max) {
     if (bytes < s->bytes || s->bytes == 0) s->shrunk_us = io_now_us(s->io);
     if (bytes <= max || s->bytes <= s->max) s->limit = max;
     s->bytes = bytes;
@@ -56,11 +56,12 @@ void strain_look(struct strain *s, int64_t bytes, int64_t max) {
     }
 }
 
-bool strain_holds(struct strain *s, int64_t bytes, int64_t max) {
+bool backpressure_blocks_writes(struct backpressure *s, int64_t bytes, int64_t max) {
     return bytes > max && bytes > s->limit;
 }
 
-const char *strain_ends(const struct strain *s, int64_t bytes, int64_t max, int64_t longest) {
+const char *backpressure_abort_reason(const struct backpressure *s, int64_t bytes, int64_t max,
+                                      int64_t longest) {
     int64_t least = max / LEFT_LEAST, still_us = io_now_us(s->io) - s->shrunk_us;
     static const char stands[] = "its buffers are full and the disk stands still";
     if (bytes <= CHUNKS_LEAST) return bytes > max && still_us > STILL_US ? stands : NULL;

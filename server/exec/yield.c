@@ -1,9 +1,9 @@
 /* Requests that may take long and cannot be cut into slices: those that run scripts.
  *
- *      exec_run_request ─► a stack of its own ─► dispatch … script … exec_step_aside ─┐
+ *      exec_run_request ─► a stack of its own ─► dispatch … script … exec_yield ─┐
  *              ▲                                                                      │
  *              └────────────── the loop goes on; everybody else is told BUSY ◄────────┘
- *      loop: exec_go_on ─► … the script goes on, until it ends or steps aside again
+ *      loop: exec_resume_yielded ─► … the script goes on, until it ends or steps aside again
  *
  * So a script of any length, also one within EXEC, stays one request: what follows it (its unit, the commit
  * gate, statistics, its reply) is done by the same code in the same order. While it is aside its unit is
@@ -14,53 +14,53 @@
 #include "server/exec/exec_int.h"
 #include "server/keyspace/waiting.h"
 
-void aside_init(struct aside *a) {
-    *a = (struct aside){0};
+void yield_init(struct yield_state *a) {
+    *a = (struct yield_state){0};
 }
 
-void aside_deinit(struct aside *a) {
-    must(!a->waits);
+void yield_deinit(struct yield_state *a) {
+    must(!a->suspended);
     if (a->fiber) fiber_destroy(&a->fiber);
 }
 
-void exec_allow_aside(struct exec *x) {
-    x->aside.allowed = true;
+void exec_allow_yield(struct exec *x) {
+    x->yield.allowed = true;
 }
 
-bool exec_may_step_aside(const struct exec *x) {
-    return x->aside.fiber && fiber_inside(x->aside.fiber) &&
-           !(x->aside.call.session->flags & SESSION_PRIMARY);
+bool exec_may_yield(const struct exec *x) {
+    return x->yield.fiber && fiber_inside(x->yield.fiber) &&
+           !(x->yield.call.session->flags & SESSION_PRIMARY);
 }
 
-bool exec_is_aside(const struct exec *x) {
-    return unlikely(x->aside.waits) && !fiber_inside(x->aside.fiber);
+bool exec_has_yielded(const struct exec *x) {
+    return unlikely(x->yield.suspended) && !fiber_inside(x->yield.fiber);
 }
 
-bool exec_session_is_aside(const struct exec *x, const struct session *s) {
-    return x->aside.waits && x->aside.call.session == s;
+bool exec_session_has_yielded(const struct exec *x, const struct session *s) {
+    return x->yield.suspended && x->yield.call.session == s;
 }
 
 bool exec_is_listening(const struct exec *x) {
-    return x->aside.listens && !(x->aside.call.session->flags & SESSION_CLOSE_NOW);
+    return x->yield.listens && !(x->yield.call.session->flags & SESSION_CLOSE_NOW);
 }
 
-bool exec_listens_in_vain(const struct exec *x) {
-    return exec_is_aside(x) && x->aside.listens && !exec_is_listening(x);
+bool exec_listener_is_orphaned(const struct exec *x) {
+    return exec_has_yielded(x) && x->yield.listens && !exec_is_listening(x);
 }
 
 void exec_stop_listening(struct exec *x) {
-    x->aside.listens = false;
+    x->yield.listens = false;
 }
 
 /* --- on the main stack --- */
 
 static void run(void *arg) {
     struct exec *x = arg;
-    exec_dispatch(x, &x->aside.call);
+    exec_dispatch(x, &x->yield.call);
 }
 
 /* The request's words and hashes die with the turn. */
-static void keep_words(struct aside *a) {
+static void keep_words(struct yield_state *a) {
     struct call *call = &a->call;
     size_t bytes = (size_t)call->argc * sizeof(struct slice);
     for (int i = 0; i < call->argc; i++)
@@ -76,9 +76,9 @@ static void keep_words(struct aside *a) {
     call->hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
 }
 
-void aside_run(struct exec *x, struct call *call) {
-    struct aside *a = &x->aside;
-    if (!a->allowed || a->waits) {
+void yield_run(struct exec *x, struct call *call) {
+    struct yield_state *a = &x->yield;
+    if (!a->allowed || a->suspended) {
         exec_dispatch(x, call);
         return;
     }
@@ -86,24 +86,24 @@ void aside_run(struct exec *x, struct call *call) {
     a->call = *call;
     if (likely(fiber_run(a->fiber, run, x))) return;
     keep_words(a);
-    a->waits = true;
+    a->suspended = true;
     if (!a->listens) a->call.session->flags |= SESSION_BLOCKED;
     exec_look_at_switches(x);
 }
 
 /* True: it is done. */
 static bool go_on(struct exec *x) {
-    struct aside *a = &x->aside;
+    struct yield_state *a = &x->yield;
     struct session *s = a->call.session;
-    must(a->waits);
+    must(a->suspended);
     s->flags &= ~(uint32_t)SESSION_BLOCKED;
-    bool done = fiber_go_on(a->fiber);
+    bool done = fiber_resume(a->fiber);
     if (!done) {
         if (!a->listens) s->flags |= SESSION_BLOCKED;
         return false;
     }
     x->running = NULL;
-    a->waits = false;
+    a->suspended = false;
     mem_free(a->words);
     a->words = NULL;
     exec_look_at_switches(x);
@@ -111,34 +111,34 @@ static bool go_on(struct exec *x) {
     return true;
 }
 
-void exec_go_on(struct exec *x) {
-    struct session *s = x->aside.call.session;
+void exec_resume_yielded(struct exec *x) {
+    struct session *s = x->yield.call.session;
     if (!go_on(x)) return;
     if (s->ops && s->ops->resume) s->ops->resume(s);
     if (waiting_ready(x->keyspace)) blocking_serve(x);
 }
 
-void aside_hear(struct exec *x, const struct slice *argv, int argc) {
-    x->aside.heard = argv;
-    x->aside.heard_count = argc;
+void yield_deliver_request(struct exec *x, const struct slice *argv, int argc) {
+    x->yield.heard = argv;
+    x->yield.heard_count = argc;
     go_on(x);
 }
 
 /* --- on its own --- */
 
 bool exec_listen(struct exec *x, const struct slice **argv, int *argc) {
-    struct aside *a = &x->aside;
+    struct yield_state *a = &x->yield;
     a->heard = NULL;
     a->listens = true;
-    exec_step_aside(x);
+    exec_yield(x);
     a->listens = false;
     *argv = a->heard;
     *argc = a->heard_count;
     return a->heard != NULL;
 }
 
-void exec_step_aside(struct exec *x) {
-    struct aside *a = &x->aside;
+void exec_yield(struct exec *x) {
+    struct yield_state *a = &x->yield;
     struct keyspace *ks = x->keyspace;
     const struct session *running = x->running;
     const struct call *current = x->current;
@@ -147,7 +147,7 @@ void exec_step_aside(struct exec *x) {
     ks->paused = true; /* nothing expires */
     x->running = NULL;
     x->current = NULL;
-    fiber_leave(a->fiber);
+    fiber_yield(a->fiber);
     keyspace_set_now(ks, now_ms);
     ks->slept_ms = slept_ms;
     ks->paused = paused;

@@ -1,8 +1,8 @@
-/* See arrival.h.
+/* See rdb_receiver.h.
  *
  * The window holds what arrived and was not read yet. A string needs to be there in one piece, so when
  * reading comes to its end (RDB_SHORT) nothing is tried again before as many bytes are there as it wants. */
-#include "server/persist/arrival.h"
+#include "server/persist/rdb_receiver.h"
 #include "common/base/buf.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"
@@ -18,8 +18,8 @@
 #define WINDOW_FULL ((size_t)4 << 20)
 #define STEP_BUDGET 64 /* keys or elements */
 
-struct arrival {
-    struct arrival_conf conf;
+struct rdb_receiver {
+    struct rdb_receiver_conf conf;
     struct shadow *shadow; /* owned */
     struct buf window;
     size_t read;     /* of the window */
@@ -39,14 +39,14 @@ struct arrival {
 /* --- what the records tell --- */
 
 static bool sink_database(void *owner, uint64_t index, struct rdb_in *in) {
-    struct arrival *a = owner;
+    struct rdb_receiver *a = owner;
     if (shadow_database(a->shadow, index > INT32_MAX ? -1 : (int64_t)index)) return true;
     return rdb_fail(in, "the data has a database %llu: `databases` is too low here",
                     (unsigned long long)index);
 }
 
 static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
-    struct arrival *a = owner;
+    struct rdb_receiver *a = owner;
     struct keyspace *ks = a->conf.keyspace;
     struct database *db = shadow_database(a->shadow, key->db_index);
     struct slice name = entry_key(key->entry);
@@ -64,13 +64,13 @@ static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) 
 }
 
 static void sink_empty_key(void *owner, struct slice key) {
-    const struct arrival *a = owner;
+    const struct rdb_receiver *a = owner;
     log_notice(a->conf.log, "Loading RDB: skipping empty key: %.*s", key.len < 256 ? (int)key.len : 256,
                key.ptr);
 }
 
 static void sink_aux(void *owner, struct slice name, struct slice value) {
-    struct arrival *a = owner;
+    struct rdb_receiver *a = owner;
     int64_t number = 0;
     bool is_number = num_parse_int64(value.ptr, value.len, &number);
     if (slice_is(name, "used-mem") && is_number && number > 0) a->used_mem = (uint64_t)number;
@@ -79,15 +79,15 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
 }
 
 static bool sink_function(void *owner, struct slice library, struct rdb_in *in) {
-    struct arrival *a = owner;
+    struct rdb_receiver *a = owner;
     a->conf.function(a->conf.owner, library);
     return true;
 }
 
 /* --- life --- */
 
-struct arrival *arrival_create(const struct arrival_conf *conf) {
-    struct arrival *a = mem_zalloc(sizeof(*a));
+struct rdb_receiver *rdb_receiver_create(const struct rdb_receiver_conf *conf) {
+    struct rdb_receiver *a = mem_zalloc(sizeof(*a));
     a->conf = *conf;
     a->shadow = shadow_create(conf->keyspace);
     shadow_database(a->shadow, 0); /* where records without a database go */
@@ -103,7 +103,7 @@ struct arrival *arrival_create(const struct arrival_conf *conf) {
     return a;
 }
 
-void arrival_destroy(struct arrival **a) {
+void rdb_receiver_destroy(struct rdb_receiver **a) {
     rdb_records_deinit(&(*a)->records);
     if ((*a)->shadow) shadow_discard(&(*a)->shadow);
     buf_deinit(&(*a)->window);
@@ -113,7 +113,7 @@ void arrival_destroy(struct arrival **a) {
 
 /* --- reading --- */
 
-void arrival_add(struct arrival *a, const char *bytes, size_t len) {
+void rdb_receiver_add(struct rdb_receiver *a, const char *bytes, size_t len) {
     if (a->read && a->window.cap - a->window.len < len) {
         memmove(a->window.ptr, a->window.ptr + a->read, a->window.len - a->read);
         a->window.len -= a->read;
@@ -123,36 +123,36 @@ void arrival_add(struct arrival *a, const char *bytes, size_t len) {
     buf_append(&a->window, bytes, len);
 }
 
-static size_t unread(const struct arrival *a) {
+static size_t unread(const struct rdb_receiver *a) {
     return a->window.len - a->read;
 }
 
-bool arrival_is_full(const struct arrival *a) {
+bool rdb_receiver_is_full(const struct rdb_receiver *a) {
     return !a->ended && unread(a) >= WINDOW_FULL && unread(a) >= a->wanted;
 }
 
 /* The checksum covers all but itself, which are the last bytes that were read. */
-static void sum(struct arrival *a, size_t end) {
+static void sum(struct rdb_receiver *a, size_t end) {
     if (!a->conf.checksum || end <= a->summed) return;
     a->crc = crc64(a->crc, a->window.ptr + a->summed, end - a->summed);
     a->summed = end;
 }
 
-static enum arrival_state finish(struct arrival *a) {
+static enum rdb_receiver_state finish(struct rdb_receiver *a) {
     a->ended = true;
     uint64_t told = a->records.checksum;
-    if (a->records.version < RDB_VERSION_CHECKSUM || told == 0 || !a->conf.checksum) return ARRIVAL_DONE;
+    if (a->records.version < RDB_VERSION_CHECKSUM || told == 0 || !a->conf.checksum) return RDB_RECEIVER_DONE;
     sum(a, a->read - RDB_CHECKSUM_LEN);
-    if (told == a->crc) return ARRIVAL_DONE;
+    if (told == a->crc) return RDB_RECEIVER_DONE;
     snprintf(a->error, sizeof(a->error), "the checksum is wrong: expected %llx, got %llx",
              (unsigned long long)told, (unsigned long long)a->crc);
-    return ARRIVAL_FAILED;
+    return RDB_RECEIVER_FAILED;
 }
 
-enum arrival_state arrival_step(struct arrival *a, int64_t now_us) {
-    if (a->ended) return a->error[0] ? ARRIVAL_FAILED : ARRIVAL_DONE;
-    if (now_us < a->rest_until_us) return ARRIVAL_MORE;
-    if (unread(a) < a->wanted) return ARRIVAL_STARVED;
+enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *a, int64_t now_us) {
+    if (a->ended) return a->error[0] ? RDB_RECEIVER_FAILED : RDB_RECEIVER_DONE;
+    if (now_us < a->rest_until_us) return RDB_RECEIVER_MORE;
+    if (unread(a) < a->wanted) return RDB_RECEIVER_STARVED;
     struct rdb_in in;
     rdb_in_init(&in, (struct slice){a->window.ptr + a->read, unread(a)}, RDB_ENDLESS);
     bool slowed = *a->conf.key_delay_us > 0;
@@ -163,10 +163,10 @@ enum arrival_state arrival_step(struct arrival *a, int64_t now_us) {
     if (slowed && a->keys != keys) a->rest_until_us = now_us + *a->conf.key_delay_us;
     if (status == RDB_DONE) return finish(a);
     sum(a, a->read);
-    if (status == RDB_AGAIN) return ARRIVAL_MORE;
+    if (status == RDB_AGAIN) return RDB_RECEIVER_MORE;
     if (status == RDB_SHORT) {
         a->wanted = in.wanted > unread(a) ? in.wanted : unread(a) + 1;
-        return ARRIVAL_STARVED;
+        return RDB_RECEIVER_STARVED;
     }
     struct slice key = rdb_records_key(&a->records);
     if (key.len)
@@ -175,33 +175,33 @@ enum arrival_state arrival_step(struct arrival *a, int64_t now_us) {
     else
         snprintf(a->error, sizeof(a->error), "%s", in.error);
     a->ended = true;
-    return ARRIVAL_FAILED;
+    return RDB_RECEIVER_FAILED;
 }
 
 /* --- asking --- */
 
-const char *arrival_error(const struct arrival *a) {
+const char *rdb_receiver_error(const struct rdb_receiver *a) {
     return a->error;
 }
 
-struct slice arrival_rest(const struct arrival *a) {
+struct slice rdb_receiver_rest(const struct rdb_receiver *a) {
     return (struct slice){a->window.ptr + a->read, unread(a)};
 }
 
-struct shadow *arrival_take(struct arrival *a) {
+struct shadow *rdb_receiver_take(struct rdb_receiver *a) {
     struct shadow *shadow = a->shadow;
     a->shadow = NULL;
     return shadow;
 }
 
-uint64_t arrival_keys(const struct arrival *a) {
+uint64_t rdb_receiver_keys(const struct rdb_receiver *a) {
     return a->keys;
 }
 
-uint64_t arrival_used_mem(const struct arrival *a) {
+uint64_t rdb_receiver_used_mem(const struct rdb_receiver *a) {
     return a->used_mem;
 }
 
-const struct stream_point *arrival_point(const struct arrival *a) {
+const struct stream_point *rdb_receiver_point(const struct rdb_receiver *a) {
     return &a->point;
 }

@@ -1,39 +1,39 @@
 /* What users are refused: asked by exec, noted for ACL LOG and INFO. */
 #include "server/acl/acl_int.h"
 
-void acl_note_refusal(struct acl *acl, const struct call *call, enum denied reason, struct slice object,
-                      struct slice user) {
+void acl_note_denial(struct acl *acl, const struct call *call, enum denied reason, struct slice object,
+                     struct slice user) {
     const struct session *s = exec_running_session(acl->parts.exec);
     bool in_multi = call->flags & CALL_IN_EXEC || call->session->flags & SESSION_MULTI;
     struct buf client = {0};
     if (s == NULL) s = call->session;
     if (acl->parts.describe) acl->parts.describe(s, &client);
-    struct refusal refusal = {.reason = reason,
-                              .context = call->flags & CALL_IN_SCRIPT ? REFUSED_IN_SCRIPT
-                                         : in_multi                   ? REFUSED_IN_MULTI
-                                                                      : REFUSED_AT_TOPLEVEL,
-                              .object = object,
-                              .user = user,
-                              .client = buf_slice(&client)};
-    acl_registry_note(&acl->registry, &refusal, call->now_ms);
+    struct acl_denial denial = {.reason = reason,
+                                .context = call->flags & CALL_IN_SCRIPT ? ACL_CONTEXT_SCRIPT
+                                           : in_multi                   ? ACL_CONTEXT_MULTI
+                                                                        : ACL_CONTEXT_TOPLEVEL,
+                                .object = object,
+                                .user = user,
+                                .client = buf_slice(&client)};
+    acl_registry_note(&acl->registry, &denial, call->now_ms);
     buf_deinit(&client);
 }
 
 static struct verdict judge(const struct call *call) {
-    return rights_judge(call->session->user, call->spec, call->argv, call->argc);
+    return rights_check(call->session->user, call->spec, call->argv, call->argc);
 }
 
-const char *acl_refusal(void *owner, const struct call *call) {
+const char *acl_check_call(void *owner, const struct call *call) {
     struct acl *acl = owner;
     struct verdict v = judge(call);
     bool sorts = call->spec->id == CMD_SORT || call->spec->id == CMD_SORT_RO;
     if (v.denied == DENIED_NOTHING) {
         if (!sorts) return NULL;
-        return rights_refuse_sort(call->session->user, call->spec, call->argv, call->argc);
+        return rights_check_sort(call->session->user, call->spec, call->argv, call->argc);
     }
-    acl_note_refusal(acl, call, v.denied,
-                     v.denied == DENIED_COMMAND ? slice_of(call->spec->name) : call->argv[v.at],
-                     slice_of(call->session->user->name));
+    acl_note_denial(acl, call, v.denied,
+                    v.denied == DENIED_COMMAND ? slice_of(call->spec->name) : call->argv[v.at],
+                    slice_of(call->session->user->name));
     buf_clear(&acl->text);
     if (call->flags & CALL_IN_SCRIPT)
         buf_append_str(&acl->text, "ERR ACL failure in script: ");

@@ -1,5 +1,5 @@
 /* See answers.h. */
-#include "common/acl/answers.h"
+#include "common/acl/queries.h"
 #include "common/acl/rights.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
@@ -109,7 +109,7 @@ static void answer_dryrun(const struct question *q) {
     }
     const struct command_spec *spec = find_command(q);
     if (spec == NULL) return;
-    struct verdict v = rights_judge(user, spec, q->argv + 3, q->argc - 3);
+    struct verdict v = rights_check(user, spec, q->argv + 3, q->argc - 3);
     struct slice object = q->argv[3 + v.at];
     if (v.denied == DENIED_NOTHING)
         resp_ok(q->w);
@@ -182,8 +182,8 @@ static void answer_help(const struct question *q) {
     describe_help(q->w, q->argv[0], command_by_id(CMD_ACL));
 }
 
-void acl_answer(const struct users *users, const struct command_spec *spec, const struct slice *argv,
-                int argc, struct resp_writer *w) {
+void acl_run_query(const struct users *users, const struct command_spec *spec, const struct slice *argv,
+                   int argc, struct resp_writer *w) {
     struct question q = {users, argv, argc, w};
     switch (spec->id) {
     case CMD_ACL_CAT: answer_cat(&q); break;

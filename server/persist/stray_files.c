@@ -1,5 +1,5 @@
 /* See others.h. */
-#include "server/persist/others.h"
+#include "server/persist/stray_files.h"
 #include "common/base/buf.h"
 
 #define NAMES_MAX 8
@@ -32,7 +32,7 @@ static void look_at(void *owner, const char *name) {
     }
 }
 
-void others_tell(struct io *io, struct logger *log, const char *folder) {
+void stray_files_log(struct io *io, struct logger *log, const char *folder) {
     struct others o = {.io = io, .folder = folder};
     io_disk_list(io, folder, look_at, &o);
     if (o.count)

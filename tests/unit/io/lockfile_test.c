@@ -1,7 +1,7 @@
 /* Names that belong to one process at a time. */
 #include "common/base/mem.h"
-#include "common/io/io_claim.h"
 #include "common/io/io_file.h"
+#include "common/io/io_lockfile.h"
 #include "common/io/sim.h"
 #include "tests/unit/io/io_fixture.h"
 #include <errno.h>
@@ -40,21 +40,21 @@ static struct io *real(void) {
 
 static void the_second_hears_of_the_first(void **state) {
     struct io *io = real();
-    struct io_claim first = {0}, second = {0};
+    struct io_lockfile first = {0}, second = {0};
     struct buf other = {0};
-    assert_int_equal(io_claim(&first, io, path, "pid 7, port 1", &other), IO_CLAIM_HELD);
-    assert_int_equal(io_claim(&second, io, path, "pid 8, port 2", &other), IO_CLAIM_TAKEN);
+    assert_int_equal(io_lockfile_acquire(&first, io, path, "pid 7, port 1", &other), IO_LOCKFILE_ACQUIRED);
+    assert_int_equal(io_lockfile_acquire(&second, io, path, "pid 8, port 2", &other), IO_LOCKFILE_BUSY);
     assert_string_equal(buf_cstr(&other), "pid 7, port 1");
-    assert_true(io_claim_is_of(&first, path) && !io_claim_is_of(&second, path));
-    io_claim_rename(&first, "p");
+    assert_true(io_lockfile_holds(&first, path) && !io_lockfile_holds(&second, path));
+    io_lockfile_set_holder(&first, "p");
     buf_clear(&other);
-    assert_int_equal(io_claim(&second, io, path, "pid 8, port 2", &other), IO_CLAIM_TAKEN);
+    assert_int_equal(io_lockfile_acquire(&second, io, path, "pid 8, port 2", &other), IO_LOCKFILE_BUSY);
     assert_string_equal(buf_cstr(&other), "p");
-    io_claim_release(&first);
+    io_lockfile_release(&first);
     assert_int_equal(access(lock, F_OK), -1);
-    assert_int_equal(io_claim(&second, io, path, "pid 8, port 2", &other), IO_CLAIM_HELD);
-    io_claim_release(&second);
-    io_claim_release(&second);
+    assert_int_equal(io_lockfile_acquire(&second, io, path, "pid 8, port 2", &other), IO_LOCKFILE_ACQUIRED);
+    io_lockfile_release(&second);
+    io_lockfile_release(&second);
     buf_deinit(&other);
     io_destroy(&io);
 }
@@ -67,10 +67,10 @@ static void the_kernel_lets_go(void **state) {
     pid_t pid = fork();
     assert_true(pid >= 0);
     struct io *io = real();
-    struct io_claim claim = {0};
+    struct io_lockfile claim = {0};
     struct buf other = {0};
     if (pid == 0) {
-        char held = io_claim(&claim, io, path, "the child", &other) == IO_CLAIM_HELD;
+        char held = io_lockfile_acquire(&claim, io, path, "the child", &other) == IO_LOCKFILE_ACQUIRED;
         if (write(ready[1], &held, 1) != 1) _exit(1);
         for (;;)
             pause();
@@ -78,14 +78,14 @@ static void the_kernel_lets_go(void **state) {
     char held = 0;
     assert_int_equal(read(ready[0], &held, 1), 1);
     assert_true(held);
-    assert_int_equal(io_claim(&claim, io, path, "the parent", &other), IO_CLAIM_TAKEN);
+    assert_int_equal(io_lockfile_acquire(&claim, io, path, "the parent", &other), IO_LOCKFILE_BUSY);
     assert_string_equal(buf_cstr(&other), "the child");
     kill(pid, SIGKILL);
     assert_int_equal(waitpid(pid, NULL, 0), pid);
     assert_int_equal(access(lock, F_OK), 0);
     buf_clear(&other);
-    assert_int_equal(io_claim(&claim, io, path, "the parent", &other), IO_CLAIM_HELD);
-    io_claim_release(&claim);
+    assert_int_equal(io_lockfile_acquire(&claim, io, path, "the parent", &other), IO_LOCKFILE_ACQUIRED);
+    io_lockfile_release(&claim);
     close(ready[0]);
     close(ready[1]);
     buf_deinit(&other);
@@ -95,24 +95,25 @@ static void the_kernel_lets_go(void **state) {
 /* Whoever takes the folder away takes the claim with it. */
 static void a_lock_that_lost_its_name_holds_nothing(void **state) {
     struct io *io = real();
-    struct io_claim first = {0}, second = {0};
+    struct io_lockfile first = {0}, second = {0};
     struct buf other = {0};
-    assert_int_equal(io_claim(&first, io, path, "a", &other), IO_CLAIM_HELD);
+    assert_int_equal(io_lockfile_acquire(&first, io, path, "a", &other), IO_LOCKFILE_ACQUIRED);
     assert_int_equal(unlink(lock), 0);
-    assert_false(io_claim_is_of(&first, path));
-    assert_int_equal(io_claim(&second, io, path, "b", &other), IO_CLAIM_HELD);
-    io_claim_release(&first); /* not the second's file */
-    assert_true(io_claim_is_of(&second, path));
-    io_claim_release(&second);
+    assert_false(io_lockfile_holds(&first, path));
+    assert_int_equal(io_lockfile_acquire(&second, io, path, "b", &other), IO_LOCKFILE_ACQUIRED);
+    io_lockfile_release(&first); /* not the second's file */
+    assert_true(io_lockfile_holds(&second, path));
+    io_lockfile_release(&second);
     buf_deinit(&other);
     io_destroy(&io);
 }
 
 static void where_there_is_no_folder_nobody_is_kept_out(void **state) {
     struct io *io = real();
-    struct io_claim claim = {0};
+    struct io_lockfile claim = {0};
     struct buf other = {0};
-    assert_int_equal(io_claim(&claim, io, "/no/such/folder/data", "a", &other), IO_CLAIM_NONE);
+    assert_int_equal(io_lockfile_acquire(&claim, io, "/no/such/folder/data", "a", &other),
+                     IO_LOCKFILE_UNAVAILABLE);
     assert_string_equal(buf_cstr(&other), strerror(ENOENT));
     assert_null(claim.io);
     buf_deinit(&other);
@@ -125,13 +126,13 @@ static void a_simulated_disk_does_the_same(void **state) {
     struct io_config config = {.engine = IO_ENGINE_SIM, .world = world};
     char error[160];
     struct io *io = io_create(&config, error);
-    struct io_claim first = {0}, second = {0};
+    struct io_lockfile first = {0}, second = {0};
     struct buf other = {0};
-    assert_int_equal(io_claim(&first, io, "/data", "a", &other), IO_CLAIM_HELD);
-    assert_int_equal(io_claim(&second, io, "/data", "b", &other), IO_CLAIM_TAKEN);
+    assert_int_equal(io_lockfile_acquire(&first, io, "/data", "a", &other), IO_LOCKFILE_ACQUIRED);
+    assert_int_equal(io_lockfile_acquire(&second, io, "/data", "b", &other), IO_LOCKFILE_BUSY);
     sim_disk_kill(io);
-    assert_int_equal(io_claim(&second, io, "/data", "b", &other), IO_CLAIM_HELD);
-    io_claim_release(&second);
+    assert_int_equal(io_lockfile_acquire(&second, io, "/data", "b", &other), IO_LOCKFILE_ACQUIRED);
+    io_lockfile_release(&second);
     assert_false(io_disk_exists(io, "/.data.lock"));
     mem_free(first.path);
     buf_deinit(&other);

@@ -67,7 +67,7 @@ static void a_disk_that_pauses_delays_writes_a_little(void **state) {
     for (int s = 0; s < 10 && p->stats.saves == 0; s++)
         world_settle(w);
     assert_int_equal(p->stats.saves, 1);
-    assert_int_equal(p->strain.limit, p->strain.max);
+    assert_int_equal(p->backpressure.limit, p->backpressure.max);
     world_destroy(&w);
 }
 

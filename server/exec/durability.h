@@ -8,8 +8,8 @@
  * safe. A session waits for the latest position of each line that its command wrote or could have seen. What
  * needs nothing of the kind pays one test. Replies that wait too long for replicas become errors: their write
  * stays. */
-#ifndef TORC_EXEC_PLEDGES_H
-#define TORC_EXEC_PLEDGES_H
+#ifndef TORC_EXEC_DURABILITY_H
+#define TORC_EXEC_DURABILITY_H
 
 #include "server/exec/commit_gate.h"
 #include "server/exec/promises.h"
@@ -18,11 +18,11 @@ struct call;
 struct keyspace;
 
 /* What a session's replies wait for; exists while there is something. */
-struct pledge_wait {
+struct durability_wait {
     uint64_t positions[PROMISE_LINES]; /* 0: nothing */
 };
 
-struct pledges {
+struct durability {
     struct keyspace *keyspace; /* borrowed */
     struct commit_gate lines[PROMISE_LINES];
     struct promise_index index;
@@ -34,25 +34,26 @@ struct pledges {
     void *owner;
 };
 
-void pledges_init(struct pledges *p, struct keyspace *ks);
-void pledges_deinit(struct pledges *p);
+void durability_init(struct durability *p, struct keyspace *ks);
+void durability_deinit(struct durability *p);
 /* From now on so much is promised: `replicas` of every key, and what `promises` (borrowed) say. */
-void pledges_set(struct pledges *p, const struct promises *promises, int replicas);
+void durability_configure(struct durability *p, const struct promises *promises, int replicas);
 
 /* A call has run: notes what it wrote and what its reply could have seen. */
-void pledges_note_key(struct pledges *p, struct session *s, struct slice key, uint64_t hash, bool wrote);
-void pledges_note_all(struct pledges *p, struct session *s, bool wrote);
+void durability_note_key(struct durability *p, struct session *s, struct slice key, uint64_t hash,
+                         bool wrote);
+void durability_note_all(struct durability *p, struct session *s, bool wrote);
 
 /* A line is safe up to there. */
-void pledges_advance(struct pledges *p, unsigned line, uint64_t position);
+void durability_advance(struct durability *p, unsigned line, uint64_t position);
 /* Up to where somebody waits for a line: 0, nobody does. */
-uint64_t pledges_wanted(const struct pledges *p, unsigned line);
+uint64_t durability_awaited(const struct durability *p, unsigned line);
 /* All that waits for replicas is answered by an error. */
-void pledges_give_up(struct pledges *p, const char *error);
+void durability_fail_replica_waits(struct durability *p, const char *error);
 /* Whether all of it is there; NULL is nothing. */
-bool pledges_kept(const struct pledges *p, const struct pledge_wait *wait);
+bool durability_reached(const struct durability *p, const struct durability_wait *wait);
 
 /* Whether some of what is missing is for replicas to say. */
-bool pledges_await_replicas(const struct pledges *p, const struct pledge_wait *wait);
+bool durability_awaits_replicas(const struct durability *p, const struct durability_wait *wait);
 
 #endif

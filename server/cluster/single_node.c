@@ -7,7 +7,7 @@
 #include "server/keyspace/database.h"
 #include <stdio.h>
 
-bool cluster_is_lone(const struct cluster *c) {
+bool cluster_is_single_node(const struct cluster *c) {
     return !c->recorded && (c->map.epoch == 0 || (c->map.member_count == 1 && c->self == 0));
 }
 
@@ -71,7 +71,7 @@ static bool unassign_all(struct call *call, struct slot_map *next) {
     return true;
 }
 
-bool cluster_edit_lone(struct call *call, struct buf *text) {
+bool cluster_edit_single_node(struct call *call, struct buf *text) {
     const struct cluster *c = call->module;
     struct slot_map next = c->map; /* borrows its shard and member */
     struct slot_map_shard shard = {.name = "lone"};

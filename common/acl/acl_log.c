@@ -1,5 +1,5 @@
-/* See refusals.h. */
-#include "common/acl/refusals.h"
+/* See acl_log.h. */
+#include "common/acl/acl_log.h"
 #include "common/base/mem.h"
 #include <stdlib.h>
 
@@ -10,17 +10,17 @@ struct entry {
     struct link link;
     int64_t id, count, created_ms, updated_ms;
     enum denied reason;
-    enum refusal_context context;
+    enum acl_denial_context context;
     char *object, *user, *client; /* owned; an object may have any bytes */
     size_t object_len;
 };
 
-void refusals_init(struct refusals *r) {
-    *r = (struct refusals){.id_step = 1};
+void acl_log_init(struct acl_log *r) {
+    *r = (struct acl_log){.id_step = 1};
     list_init(&r->entries);
 }
 
-static void forget(struct refusals *r, struct entry *e) {
+static void forget(struct acl_log *r, struct entry *e) {
     list_remove(&e->link);
     r->count--;
     mem_free(e->object);
@@ -29,58 +29,58 @@ static void forget(struct refusals *r, struct entry *e) {
     mem_free_sized(e, sizeof(*e));
 }
 
-void refusals_clear(struct refusals *r) {
+void acl_log_clear(struct acl_log *r) {
     while (r->count)
         forget(r, LIST_OWNER(r->entries.next, struct entry, link));
 }
 
-static bool is_same(const struct entry *e, const struct refusal *refusal, int64_t now_ms) {
-    return e->reason == refusal->reason && e->context == refusal->context &&
-           llabs(now_ms - e->updated_ms) <= SAME_WITHIN_MS && slice_eq(slice_of(e->user), refusal->user) &&
-           slice_eq((struct slice){e->object, e->object_len}, refusal->object);
+static bool is_same(const struct entry *e, const struct acl_denial *denial, int64_t now_ms) {
+    return e->reason == denial->reason && e->context == denial->context &&
+           llabs(now_ms - e->updated_ms) <= SAME_WITHIN_MS && slice_eq(slice_of(e->user), denial->user) &&
+           slice_eq((struct slice){e->object, e->object_len}, denial->object);
 }
 
-static struct entry *find_same(const struct refusals *r, const struct refusal *refusal, int64_t now_ms) {
+static struct entry *find_same(const struct acl_log *r, const struct acl_denial *denial, int64_t now_ms) {
     int left = LOOK_BACK;
     LIST_FOR(it, tmp, &r->entries) {
         struct entry *e = LIST_OWNER(it, struct entry, link);
         if (left-- == 0) break;
-        if (is_same(e, refusal, now_ms)) return e;
+        if (is_same(e, denial, now_ms)) return e;
     }
     return NULL;
 }
 
-static struct entry *create(struct refusals *r, const struct refusal *refusal, int64_t now_ms) {
+static struct entry *create(struct acl_log *r, const struct acl_denial *denial, int64_t now_ms) {
     struct entry *e = mem_zalloc(sizeof(*e));
     e->id = r->next_id;
     r->next_id += r->id_step;
     e->created_ms = now_ms;
-    e->reason = refusal->reason;
-    e->context = refusal->context;
-    e->object = mem_strndup(refusal->object.ptr, refusal->object.len);
-    e->object_len = refusal->object.len;
-    e->user = mem_strndup(refusal->user.ptr, refusal->user.len);
+    e->reason = denial->reason;
+    e->context = denial->context;
+    e->object = mem_strndup(denial->object.ptr, denial->object.len);
+    e->object_len = denial->object.len;
+    e->user = mem_strndup(denial->user.ptr, denial->user.len);
     r->count++;
     return e;
 }
 
-void refusals_add(struct refusals *r, const struct refusal *refusal, int64_t now_ms, int64_t max) {
-    struct entry *e = find_same(r, refusal, now_ms);
+void acl_log_add(struct acl_log *r, const struct acl_denial *denial, int64_t now_ms, int64_t max) {
+    struct entry *e = find_same(r, denial, now_ms);
     if (e)
         list_remove(&e->link);
     else
-        e = create(r, refusal, now_ms);
+        e = create(r, denial, now_ms);
     list_prepend(&r->entries, &e->link);
     e->count++;
     e->updated_ms = now_ms;
     mem_free(e->client);
-    e->client = mem_strndup(refusal->client.ptr, refusal->client.len);
+    e->client = mem_strndup(denial->client.ptr, denial->client.len);
     while (r->count && (int64_t)r->count > max)
         forget(r, LIST_OWNER(r->entries.prev, struct entry, link));
 }
 
 /* Behind all that are not older. */
-static void insert(struct refusals *r, struct entry *e) {
+static void insert(struct acl_log *r, struct entry *e) {
     struct link *before = &r->entries;
     while (before->next != &r->entries &&
            LIST_OWNER(before->next, struct entry, link)->updated_ms >= e->updated_ms)
@@ -88,7 +88,7 @@ static void insert(struct refusals *r, struct entry *e) {
     list_insert_after(before, &e->link);
 }
 
-static void join(struct refusals *r, struct entry *e, const struct entry *other) {
+static void join(struct acl_log *r, struct entry *e, const struct entry *other) {
     e->count += other->count;
     if (other->created_ms < e->created_ms) {
         e->created_ms = other->created_ms;
@@ -102,7 +102,7 @@ static void join(struct refusals *r, struct entry *e, const struct entry *other)
     insert(r, e);
 }
 
-static void insert_copy(struct refusals *r, const struct entry *from) {
+static void insert_copy(struct acl_log *r, const struct entry *from) {
     struct entry *e = mem_alloc(sizeof(*e));
     *e = *from;
     e->object = mem_strndup(from->object, from->object_len);
@@ -112,14 +112,14 @@ static void insert_copy(struct refusals *r, const struct entry *from) {
     r->count++;
 }
 
-void refusals_add_all(struct refusals *r, const struct refusals *from) {
+void acl_log_merge(struct acl_log *r, const struct acl_log *from) {
     LIST_FOR(it, tmp, &from->entries) {
         const struct entry *other = LIST_OWNER(it, struct entry, link);
-        struct refusal as = {other->reason,
-                             other->context,
-                             {other->object, other->object_len},
-                             slice_of(other->user),
-                             slice_of(other->client)};
+        struct acl_denial as = {other->reason,
+                                other->context,
+                                {other->object, other->object_len},
+                                slice_of(other->user),
+                                slice_of(other->client)};
         struct entry *same = find_same(r, &as, other->updated_ms);
         if (same)
             join(r, same, other);
@@ -154,7 +154,7 @@ static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t no
     resp_int(w, e->updated_ms);
 }
 
-void refusals_reply(const struct refusals *r, struct resp_writer *w, size_t count, int64_t now_ms) {
+void acl_log_reply(const struct acl_log *r, struct resp_writer *w, size_t count, int64_t now_ms) {
     resp_array(w, count < r->count ? count : r->count);
     LIST_FOR(it, tmp, &r->entries) {
         if (count-- == 0) break;
