@@ -34,7 +34,7 @@ static void on_signal(void *owner, int signo) {
 }
 
 static void on_child(void *owner, int signo) {
-    scripts_tend(&((struct service *)owner)->events.scripts);
+    scripts_tick(&((struct service *)owner)->events.scripts);
 }
 
 static bool is_any(const char *word, const char *a, const char *b) {
@@ -47,7 +47,7 @@ static bool enter_folder(struct service *s) {
         fprintf(stderr, "Fatal error, can't enter the folder '%s': %s\n", s->options.dir, strerror(errno));
         return false;
     }
-    if (!settings_entered(&s->options.settings, &err)) {
+    if (!settings_check_scripts(&s->options.settings, &err)) {
         fprintf(stderr, "Fatal error: %s\n", err.text);
         return false;
     }
@@ -85,7 +85,7 @@ static void write_pidfile(struct service *s) {
 }
 
 /* systemd, with Type=notify. */
-static void tell_supervisor(const struct service *s, const char *text) {
+static void notify_supervisor(const struct service *s, const char *text) {
     const char *path = getenv("NOTIFY_SOCKET");
     if (path && s->options.supervised) io_datagram_send(path, text, strlen(text));
 }
@@ -99,10 +99,10 @@ static int run(struct service *s) {
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
     io_signal_watch(s->io, SIGCHLD, on_child, s);
-    tell_supervisor(s, "READY=1\n");
+    notify_supervisor(s, "READY=1\n");
     while (service_turn(s)) {
     }
-    tell_supervisor(s, "STOPPING=1\n");
+    notify_supervisor(s, "STOPPING=1\n");
     if (pidfile_of(s)) unlink(pidfile_of(s));
     log_warning(&s->log, "Torc's sentinel is now ready to exit, bye bye...");
     service_deinit(s);

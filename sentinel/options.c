@@ -24,7 +24,7 @@ static bool take_line(void *owner, const struct slice *words, int count, struct 
 
 /* All lines were read: those that stood before the group that they are about. */
 static bool settled(void *owner, struct conf_error *err) {
-    return settings_settle(&((struct options *)owner)->settings, err);
+    return settings_finish_load(&((struct options *)owner)->settings, err);
 }
 
 static bool print_lines(void *owner, struct buf *out) {
@@ -40,7 +40,7 @@ static bool print_lines(void *owner, struct buf *out) {
 static const struct conf_option table[] = {
     CONF_OPT_INT("port", FIELD, clients.port, 0, 65535, "26379", IMMUTABLE),
     CONF_OPT_INT("tls-port", FIELD, clients.tls_port, 0, 65535, "0", IMMUTABLE),
-    CONF_OPT_BOOL("tls-replication", FIELD, encrypts, "no", IMMUTABLE),
+    CONF_OPT_BOOL("tls-replication", FIELD, use_tls, "no", IMMUTABLE),
     CONF_OPT_WORDS("bind", FIELD, clients.bind, "* -::*", .flags = CONF_IMMUTABLE | CONF_MULTI_ARG),
     CONF_OPT_BOOL("protected-mode", FIELD, clients.protected_mode, "no"),
     CONF_OPT_INT("tcp-backlog", FIELD, clients.tcp_backlog, 0, 65535, "511", IMMUTABLE),
@@ -79,16 +79,16 @@ void options_register(struct options *o, struct conf *conf) {
     commands_declare();
     acl_registry_register(&o->users, conf);
     tls_register_options(&o->tls, conf, NULL);
-    options_register_foreign(conf);
+    options_register_ignored(conf);
 }
 
 int options_port(const struct options *o) {
     return o->clients.port ? o->clients.port : o->clients.tls_port;
 }
 
-int options_port_for_others(const struct options *o) {
+int options_announced_port(const struct options *o) {
     if (o->settings.announce_port) return o->settings.announce_port;
-    return o->encrypts && o->clients.tls_port ? o->clients.tls_port : options_port(o);
+    return o->use_tls && o->clients.tls_port ? o->clients.tls_port : options_port(o);
 }
 
 void options_deinit(struct options *o) {

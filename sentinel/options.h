@@ -10,7 +10,7 @@ struct options {
     struct settings settings;
     struct tls_options tls;
     struct acl_registry users;
-    bool encrypts; /* tls-replication: what it says to servers and to other sentinels */
+    bool use_tls; /* tls-replication: what it says to servers and to other sentinels */
     char *dir, *pidfile, *logfile;
     bool daemonize, syslog;
     char *syslog_ident;
@@ -19,9 +19,9 @@ struct options {
 
 /* `o` is zero-initialised. */
 void options_register(struct options *o, struct conf *conf);
-void options_register_foreign(struct conf *conf); /* what redis.conf has besides */
+void options_register_ignored(struct conf *conf); /* what redis.conf has besides */
 /* Where others find it, and whose files are its own: the port, or the encrypted one. */
-int options_port_for_others(const struct options *o);
+int options_announced_port(const struct options *o);
 int options_port(const struct options *o);
 void options_deinit(struct options *o);
 

@@ -8,7 +8,7 @@
 
 #include "common/base/rng.h"
 #include "sentinel/commands/commands.h"
-#include "sentinel/members/founding.h"
+#include "sentinel/members/bootstrap.h"
 #include "sentinel/options.h"
 #include "sentinel/store.h"
 
@@ -21,19 +21,19 @@ struct service {
     struct options options;
     struct clients clients;
     struct events events;
-    struct roster roster;
+    struct monitored monitored;
     struct peers peers;
-    struct founding founding;
-    struct desk desk;
+    struct bootstrap bootstrap;
+    struct command_context context;
     struct controller *controller;
     struct store store;
     struct rng rng;
     struct io_timer tick, decision;
     struct buf state; /* to be stored next */
-    bool state_waits;
+    bool state_pending;
     char run_id[41];
     int64_t started_us, ticked_us;
-    bool located; /* it knows its own address */
+    bool address_known; /* it knows its own address */
     bool stopping;
 };
 

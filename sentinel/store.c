@@ -10,7 +10,7 @@
 /* --- reading --- */
 
 /* The number of a whole one, whose state is appended; 0: it is none. */
-static uint64_t read_one(struct slice text, struct buf *state) {
+static uint64_t parse_state_file(struct slice text, struct buf *state) {
     unsigned long long number, len, crc;
     int head = 0;
     const char *end = text.len ? memchr(text.ptr, '\n', text.len) : NULL;
@@ -24,10 +24,10 @@ static uint64_t read_one(struct slice text, struct buf *state) {
 
 bool store_open(struct store *s, struct io *io, struct logger *log, const char *dir, int port,
                 struct buf *state, void (*done)(void *owner, bool ok), void *owner) {
-    bool there = false;
+    bool any_exists = false;
     *s = (struct store){.io = io, .log = log, .done = done, .owner = owner};
     for (int i = 0; i < 2; i++) {
-        struct buf text = {0}, one = {0};
+        struct buf text = {0}, parsed = {0};
         struct conf_error error;
         bool absent = false;
         buf_printf(&s->path[i], "%s/sentinel-%d.state%s", dir, port, i ? "2" : "");
@@ -35,23 +35,23 @@ bool store_open(struct store *s, struct io *io, struct logger *log, const char *
             log_warning(log, "%s cannot be read: %s", s->path[i].ptr, error.text);
             return false;
         }
-        there |= !absent;
+        any_exists |= !absent;
         buf_cstr(&text);
-        uint64_t number = read_one(buf_slice(&text), &one);
+        uint64_t number = parse_state_file(buf_slice(&text), &parsed);
         if (number > s->number) {
             s->number = number;
             buf_clear(state);
-            buf_append_slice(state, buf_slice(&one));
+            buf_append_slice(state, buf_slice(&parsed));
         }
         buf_deinit(&text);
-        buf_deinit(&one);
+        buf_deinit(&parsed);
     }
-    if (there && s->number == 0)
+    if (any_exists && s->number == 0)
         log_warning(log,
                     "%s and its second are damaged. What this sentinel promised is lost with them: remove "
                     "both, and it joins the others as a new one",
                     s->path[0].ptr);
-    return !there || s->number;
+    return !any_exists || s->number;
 }
 
 /* --- writing --- */
@@ -76,7 +76,7 @@ static bool sync_folder(const char *path) {
     return ok;
 }
 
-static void work(struct io_job *job) {
+static void write_job(struct io_job *job) {
     struct store *s = LIST_OWNER(job, struct store, job);
     const char *path = s->path[s->number % 2].ptr;
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -85,7 +85,7 @@ static void work(struct io_job *job) {
     if (fd >= 0) close(fd);
 }
 
-static void worked(struct io_job *job) {
+static void write_job_done(struct io_job *job) {
     struct store *s = LIST_OWNER(job, struct store, job);
     must(s->busy);
     s->busy = false;
@@ -104,7 +104,7 @@ void store_write(struct store *s, struct slice state) {
     buf_printf(&s->text, "torc-sentinel %llu %zu %llx\n", (unsigned long long)s->number, state.len,
                (unsigned long long)crc64(0, state.ptr, state.len));
     buf_append_slice(&s->text, state);
-    io_job_submit(s->io, &s->job, IO_LANE_DISK, work, worked);
+    io_job_submit(s->io, &s->job, IO_LANE_DISK, write_job, write_job_done);
 }
 
 void store_close(struct store *s) {

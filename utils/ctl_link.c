@@ -3,7 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define PATIENCE_US 15000000
+#define TIMEOUT_US 15000000
 
 static void up(void *owner) {
     ((struct ctl_link *)owner)->up = true;
@@ -15,7 +15,7 @@ static void down(void *owner, const char *why, int error) {
     l->failed = true;
 }
 static void push(void *owner, struct slice message) {}
-static const struct caller_ops ops = {up, down, push};
+static const struct resp_client_ops ops = {up, down, push};
 
 bool ctl_link_init(struct ctl_link *l) {
     char error[160];
@@ -25,20 +25,20 @@ bool ctl_link_init(struct ctl_link *l) {
         return false;
     }
     resp_pool_init(&l->pool);
-    caller_init(&l->caller, l->io, &l->pool, &ops, l);
+    resp_client_init(&l->conn, l->io, &l->pool, &ops, l);
     return true;
 }
 
-static void close_it(struct ctl_link *l) {
-    caller_close(&l->caller);
-    while (!caller_is_quiet(&l->caller))
+static void disconnect(struct ctl_link *l) {
+    resp_client_close(&l->conn);
+    while (!resp_client_is_drained(&l->conn))
         io_turn(l->io, 100000);
     l->up = l->failed = false;
 }
 
 void ctl_link_deinit(struct ctl_link *l) {
-    close_it(l);
-    caller_deinit(&l->caller);
+    disconnect(l);
+    resp_client_deinit(&l->conn);
     buf_deinit(&l->reply);
     resp_pool_deinit(&l->pool);
     tls_deinit(&l->tls);
@@ -52,9 +52,9 @@ bool ctl_link_open(struct ctl_link *l, const char *address) {
         snprintf(l->why, sizeof(l->why), "'%.100s' is not host:port", address);
         return false;
     }
-    close_it(l);
-    int64_t until_us = io_now_us(l->io) + PATIENCE_US;
-    caller_open(&l->caller, host, port, true, &l->login, l->encrypts ? &l->tls : NULL);
+    disconnect(l);
+    int64_t until_us = io_now_us(l->io) + TIMEOUT_US;
+    resp_client_open(&l->conn, host, port, true, &l->login, l->use_tls ? &l->tls : NULL);
     while (!l->up && !l->failed && io_now_us(l->io) < until_us)
         io_turn(l->io, 100000);
     if (!l->up && !l->failed) snprintf(l->why, sizeof(l->why), "it does not answer");
@@ -68,11 +68,11 @@ static void on_answer(void *owner, struct slice reply) {
     l->answered = true;
 }
 
-const struct buf *ctl_ask(struct ctl_link *l, const struct slice *words, unsigned count) {
+const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count) {
     if (!l->up) return NULL;
-    int64_t until_us = io_now_us(l->io) + PATIENCE_US;
+    int64_t until_us = io_now_us(l->io) + TIMEOUT_US;
     l->answered = false;
-    caller_ask(&l->caller, words, count, on_answer, l);
+    resp_client_send_argv(&l->conn, words, count, on_answer, l);
     while (!l->answered && io_now_us(l->io) < until_us)
         io_turn(l->io, 100000);
     if (l->answered && l->reply.len) return &l->reply;
@@ -80,7 +80,7 @@ const struct buf *ctl_ask(struct ctl_link *l, const struct slice *words, unsigne
     return NULL;
 }
 
-const struct buf *ctl_say(struct ctl_link *l, ...) {
+const struct buf *ctl_command(struct ctl_link *l, ...) {
     struct slice words[16];
     unsigned count = 0;
     va_list args;
@@ -88,7 +88,7 @@ const struct buf *ctl_say(struct ctl_link *l, ...) {
     for (const char *word; (word = va_arg(args, const char *)) && count < 16;)
         words[count++] = slice_of(word);
     va_end(args);
-    return ctl_ask(l, words, count);
+    return ctl_command_argv(l, words, count);
 }
 
 const char *ctl_field(struct slice reply, const char *name, struct buf *out) {

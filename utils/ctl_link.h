@@ -2,15 +2,15 @@
 #ifndef TORC_CTL_LINK_H
 #define TORC_CTL_LINK_H
 
-#include "common/net/caller.h"
+#include "common/net/resp_client.h"
 
 struct ctl_link {
     struct io *io;
     struct resp_pool pool;
-    struct caller caller;
-    struct caller_login login;
+    struct resp_client conn;
+    struct resp_credentials login;
     struct tls_options tls;
-    bool encrypts;
+    bool use_tls;
     struct buf reply;
     char why[200]; /* there is no answer */
     bool up, answered, failed;
@@ -21,8 +21,8 @@ void ctl_link_deinit(struct ctl_link *l);
 /* Connects to "host:port"; false: l->why. What was open before is closed. */
 bool ctl_link_open(struct ctl_link *l, const char *address);
 /* NULL: l->why. The answer is borrowed until the next question; an error is one, too. */
-const struct buf *ctl_ask(struct ctl_link *l, const struct slice *words, unsigned count);
-const struct buf *ctl_say(struct ctl_link *l, ...)
+const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count);
+const struct buf *ctl_command(struct ctl_link *l, ...)
     __attribute__((sentinel)); /* words of text, ended by NULL */
 /* A field of an answer that is a list of names and values; "": it has none. Owned by `out`. */
 const char *ctl_field(struct slice reply, const char *name, struct buf *out);

@@ -52,17 +52,17 @@ static struct slice find_server(struct slice reply, const char *host, uint16_t p
 /* --- looking --- */
 
 /* `reply` is SENTINEL MASTER. */
-static void look_at_primary(struct view *v, const struct record_group *g, struct slice reply, bool down) {
-    const struct record_member *lead = record_primary(g);
+static void check_primary(struct view *v, const struct record_group *g, struct slice reply, bool down) {
+    const struct record_member *primary = record_primary(g);
     int64_t turn_ms = number_field(reply, "turn-milliseconds");
     struct buf state = {0};
     bool fenced = strcmp(ctl_field(reply, "guard-state", &state), "fenced") == 0;
     buf_deinit(&state);
     if (down)
-        problem(v, "The primary of %s, %s:%u, does not answer.", g->name, lead->host, lead->port);
+        problem(v, "The primary of %s, %s:%u, does not answer.", g->name, primary->host, primary->port);
     else if (fenced)
-        problem(v, "The primary of %s, %s:%u, has restarted, and is not confirmed yet.", g->name, lead->host,
-                lead->port);
+        problem(v, "The primary of %s, %s:%u, has restarted, and is not confirmed yet.", g->name,
+                primary->host, primary->port);
     else if (turn_ms >= LONG_TURN_MS)
         problem(v, "The primary of %s has been busy with one command for %lld ms.", g->name,
                 (long long)turn_ms);
@@ -79,21 +79,21 @@ static void look_at_primary(struct view *v, const struct record_group *g, struct
             g->name, g->name);
 }
 
-static bool look_at_group(struct view *v, struct ctl_link *l, const struct record_group *g,
-                          struct member_view *members) {
-    const struct buf *reply = ctl_say(l, "SENTINEL", "MASTER", g->name, NULL);
-    const struct record_member *lead = record_primary(g);
+static bool check_group(struct view *v, struct ctl_link *l, const struct record_group *g,
+                        struct member_view *members) {
+    const struct buf *reply = ctl_command(l, "SENTINEL", "MASTER", g->name, NULL);
+    const struct record_member *primary = record_primary(g);
     unsigned replicas = 0;
     if (reply == NULL) return false;
     bool down = has_flag(buf_slice(reply), "s_down") || has_flag(buf_slice(reply), "disconnected");
     int64_t offset = number_field(buf_slice(reply), "master-repl-offset");
-    look_at_primary(v, g, buf_slice(reply), down);
-    reply = ctl_say(l, "SENTINEL", "REPLICAS", g->name, NULL);
+    check_primary(v, g, buf_slice(reply), down);
+    reply = ctl_command(l, "SENTINEL", "REPLICAS", g->name, NULL);
     if (reply == NULL) return false;
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct record_member *m = &g->members[i];
-        members[i] = (struct member_view){.primary = m == lead, .down = down, .away = m->away};
-        if (m == lead) continue;
+        members[i] = (struct member_view){.primary = m == primary, .down = down, .away = m->away};
+        if (m == primary) continue;
         struct slice one = find_server(buf_slice(reply), m->host, m->port);
         members[i].down = one.ptr == NULL || has_flag(one, "s_down") || has_flag(one, "disconnected");
         replicas += !members[i].down;
@@ -116,11 +116,11 @@ static bool look_at_group(struct view *v, struct ctl_link *l, const struct recor
     return true;
 }
 
-static bool look_at_sentinels(struct view *v, struct ctl_link *l) {
+static bool check_sentinels(struct view *v, struct ctl_link *l) {
     const struct record *r = &v->record;
     unsigned up = 0;
     if (r->group_count == 0) return true;
-    const struct buf *reply = ctl_say(l, "SENTINEL", "SENTINELS", r->groups[0].name, NULL);
+    const struct buf *reply = ctl_command(l, "SENTINEL", "SENTINELS", r->groups[0].name, NULL);
     if (reply == NULL) return false;
     for (unsigned i = 0; i < r->sentinel_count; i++) {
         const struct record_sentinel *s = &r->sentinels[i];
@@ -141,7 +141,7 @@ static bool look_at_sentinels(struct view *v, struct ctl_link *l) {
     return true;
 }
 
-static void look_at_slots(struct view *v) {
+static void check_slots(struct view *v) {
     const struct record *r = &v->record;
     unsigned free_slots = 0;
     for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
@@ -149,10 +149,10 @@ static void look_at_slots(struct view *v) {
     if (free_slots) problem(v, "%u slots belong to no group: their keys cannot be used.", free_slots);
 }
 
-bool view_take(struct view *v, struct ctl_link *l) {
+bool view_fetch(struct view *v, struct ctl_link *l) {
     struct resp_token text;
     *v = (struct view){0};
-    const struct buf *reply = ctl_say(l, "SENTINEL", "RECORD", NULL);
+    const struct buf *reply = ctl_command(l, "SENTINEL", "RECORD", NULL);
     if (reply == NULL) return false;
     const char *at = reply->ptr;
     if (!resp_token_next(&at, reply->ptr + reply->len, &text) || text.type != '$') {
@@ -170,11 +170,11 @@ bool view_take(struct view *v, struct ctl_link *l) {
     v->members = mem_zalloc((members + 1) * sizeof(*v->members));
     v->sentinel_down = mem_zalloc((v->record.sentinel_count + 1) * sizeof(*v->sentinel_down));
     for (unsigned i = 0; i < v->record.group_count; i++) {
-        if (!look_at_group(v, l, &v->record.groups[i], v->members + at_member)) return false;
+        if (!check_group(v, l, &v->record.groups[i], v->members + at_member)) return false;
         at_member += v->record.groups[i].member_count;
     }
-    look_at_slots(v);
-    return look_at_sentinels(v, l);
+    check_slots(v);
+    return check_sentinels(v, l);
 }
 
 void view_deinit(struct view *v) {

@@ -21,7 +21,7 @@ struct view {
 };
 
 /* Asks the sentinel that `l` is connected to. False: l->why. */
-bool view_take(struct view *v, struct ctl_link *l);
+bool view_fetch(struct view *v, struct ctl_link *l);
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);
 void view_print_json(const struct view *v, struct buf *out);

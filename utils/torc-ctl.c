@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define AGAIN_MS  100 /* so often it looks whether the sentinels are done */
+#define POLL_MS   100 /* so often it looks whether the sentinels are done */
 #define TRIES_MAX 200
 
 static const char usage[] =
@@ -39,7 +39,7 @@ static const char usage[] =
 struct ctl {
     struct ctl_link link;
     const char *sentinels;
-    struct caller_login server_login;
+    struct resp_credentials server_login;
     bool json, yes;
 };
 
@@ -66,7 +66,7 @@ static bool connect_to_any(struct ctl *c) {
     return false;
 }
 
-static bool agrees(const struct ctl *c) {
+static bool confirm(const struct ctl *c) {
     char answer[8] = "";
     if (c->yes) return true;
     printf("Go on? [y/N] ");
@@ -83,16 +83,16 @@ static bool is_ok(struct ctl *c, const struct buf *reply) {
     return false;
 }
 
-static int show(struct ctl *c, bool judges) {
+static int show(struct ctl *c, bool fail_on_problems) {
     struct view v;
     struct buf out = {0};
-    bool ok = view_take(&v, &c->link);
+    bool ok = view_fetch(&v, &c->link);
     if (ok && c->json)
         view_print_json(&v, &out);
     else if (ok)
         view_print(&v, &out);
     fputs(buf_cstr(&out), stdout);
-    int code = !ok || (judges && v.problem_count);
+    int code = !ok || (fail_on_problems && v.problem_count);
     if (!ok) fail("the deployment cannot be shown", c->link.why);
     view_deinit(&v);
     buf_deinit(&out);
@@ -101,7 +101,7 @@ static int show(struct ctl *c, bool judges) {
 
 static int export(struct ctl *c) {
     struct view v;
-    bool ok = view_take(&v, &c->link);
+    bool ok = view_fetch(&v, &c->link);
     if (ok) fwrite(v.text.ptr, 1, v.text.len, stdout);
     view_deinit(&v);
     return ok ? 0 : fail("the record cannot be read", c->link.why);
@@ -134,8 +134,8 @@ static void show_plan(const struct plan *p) {
 }
 
 /* "SENTINEL <word> <group> <host> <port> [<more>]" */
-static bool tell_address(struct ctl *c, const char *word, const char *group, const char *at,
-                         const char *more) {
+static bool send_with_address(struct ctl *c, const char *word, const char *group, const char *at,
+                              const char *more) {
     char host[SLOT_MAP_HOST_MAX + 1], digits[8];
     uint16_t port;
     if (!slot_map_parse_address(slice_of(at), host, &port)) {
@@ -143,7 +143,7 @@ static bool tell_address(struct ctl *c, const char *word, const char *group, con
         return false;
     }
     snprintf(digits, sizeof(digits), "%u", port);
-    return is_ok(c, ctl_say(&c->link, "SENTINEL", word, group, host, digits, more, NULL));
+    return is_ok(c, ctl_command(&c->link, "SENTINEL", word, group, host, digits, more, NULL));
 }
 
 static unsigned count_sentinels(const struct ctl *c) {
@@ -156,7 +156,7 @@ static unsigned count_sentinels(const struct ctl *c) {
 }
 
 static bool set_if_given(struct ctl *c, const char *group, const char *option, const char *value) {
-    return value == NULL || is_ok(c, ctl_say(&c->link, "SENTINEL", "SET", group, option, value, NULL));
+    return value == NULL || is_ok(c, ctl_command(&c->link, "SENTINEL", "SET", group, option, value, NULL));
 }
 
 /* All of them are told, since that is how they find each other. */
@@ -167,7 +167,7 @@ static bool monitor(struct ctl *c, const struct plan *p) {
     snprintf(quorum, sizeof(quorum), "%u", count_sentinels(c) / 2 + 1);
     while (next_of(&rest, at, sizeof(at))) {
         if (!ctl_link_open(&c->link, at)) return false;
-        if (!tell_address(c, "MONITOR", p->name, primary, quorum) && !strstr(c->link.why, "Duplicate"))
+        if (!send_with_address(c, "MONITOR", p->name, primary, quorum) && !strstr(c->link.why, "Duplicate"))
             return false;
         if (!set_if_given(c, p->name, "auth-user", c->server_login.user) ||
             !set_if_given(c, p->name, "auth-pass", c->server_login.password))
@@ -179,7 +179,7 @@ static bool monitor(struct ctl *c, const struct plan *p) {
 /* The sentinels have found each other, and agreed on the group. */
 static bool is_recorded(struct ctl *c, const char *group) {
     struct view v;
-    bool there = view_take(&v, &c->link) && record_group(&v.record, slice_of(group)) &&
+    bool there = view_fetch(&v, &c->link) && record_group(&v.record, slice_of(group)) &&
                  v.record.sentinel_count >= count_sentinels(c);
     view_deinit(&v);
     return there;
@@ -195,12 +195,13 @@ static bool make_group(struct ctl *c, const struct plan *p) {
                      "the sentinels do not agree on it; their logs say why. Does its primary answer them?");
             return false;
         }
-        ctl_sleep(&c->link, AGAIN_MS);
+        ctl_sleep(&c->link, POLL_MS);
     }
     next_of(&rest, at, sizeof(at));
     while (next_of(&rest, at, sizeof(at)))
-        if (!tell_address(c, "ADD", p->name, at, NULL)) return false;
-    return p->slots[0] == '\0' || is_ok(c, ctl_say(&c->link, "SENTINEL", "SLOTS", p->name, p->slots, NULL));
+        if (!send_with_address(c, "ADD", p->name, at, NULL)) return false;
+    return p->slots[0] == '\0' ||
+           is_ok(c, ctl_command(&c->link, "SENTINEL", "SLOTS", p->name, p->slots, NULL));
 }
 
 static int create(struct ctl *c, int count, char **words) {
@@ -217,7 +218,7 @@ static int create(struct ctl *c, int count, char **words) {
                      SLOTS_COUNT * (i + 1) / count - 1);
         show_plan(&plans[i]);
     }
-    if (count == 0 || !agrees(c)) goto end;
+    if (count == 0 || !confirm(c)) goto end;
     while (made < count && make_group(c, &plans[made])) {
         printf("%s is made.\n", plans[made].name);
         made++;
@@ -238,8 +239,8 @@ static int change(struct ctl *c, const char *what, const struct buf *reply) {
 
 static int add(struct ctl *c, const char *group, const char *at) {
     printf("%s becomes a replica of %s. What it holds now is replaced by the group's data.\n", at, group);
-    if (!agrees(c)) return 1;
-    if (!tell_address(c, "ADD", group, at, NULL)) return fail(at, c->link.why);
+    if (!confirm(c)) return 1;
+    if (!send_with_address(c, "ADD", group, at, NULL)) return fail(at, c->link.why);
     puts("Done.");
     return 0;
 }
@@ -249,21 +250,21 @@ static int remove_one(struct ctl *c, const char *group, const char *at) {
         printf("%s is no member of %s any more; it goes on to run.\n", at, group);
     else
         printf("%s is watched no longer; its servers go on to run.\n", group);
-    if (!agrees(c)) return 1;
-    if (at == NULL) return change(c, group, ctl_say(&c->link, "SENTINEL", "REMOVE", group, NULL));
-    if (!tell_address(c, "DROP", group, at, NULL)) return fail(at, c->link.why);
+    if (!confirm(c)) return 1;
+    if (at == NULL) return change(c, group, ctl_command(&c->link, "SENTINEL", "REMOVE", group, NULL));
+    if (!send_with_address(c, "DROP", group, at, NULL)) return fail(at, c->link.why);
     puts("Done.");
     return 0;
 }
 
 /* Who leads a group. */
-struct reign {
+struct primary_info {
     uint64_t epoch;
     char at[RECORD_HOST_MAX + 8];
 };
 
-static bool read_reign(struct ctl *c, const char *group, struct reign *out) {
-    const struct buf *reply = ctl_say(&c->link, "SENTINEL", "MASTER", group, NULL);
+static bool fetch_primary(struct ctl *c, const char *group, struct primary_info *out) {
+    const struct buf *reply = ctl_command(&c->link, "SENTINEL", "MASTER", group, NULL);
     struct buf host = {0}, text = {0};
     if (!is_ok(c, reply)) return false;
     out->epoch = strtoull(ctl_field(buf_slice(reply), "config-epoch", &text), NULL, 10);
@@ -276,23 +277,23 @@ static bool read_reign(struct ctl *c, const char *group, struct reign *out) {
 
 /* It returns when there is a new primary, so that the old one can be ended next. */
 static int fail_over(struct ctl *c, const char *group, bool forced) {
-    struct reign old, now;
-    if (!read_reign(c, group, &old)) return fail(group, c->link.why);
+    struct primary_info old, now;
+    if (!fetch_primary(c, group, &old)) return fail(group, c->link.why);
     if (forced)
         printf("The server of %s that has most becomes its primary. Writes that only absent servers have are "
                "lost for good, though they were acknowledged.\n",
                group);
     else
         printf("A replica takes the place of %s, the primary of %s.\n", old.at, group);
-    if (forced && !agrees(c)) return 1;
-    if (!is_ok(c, ctl_say(&c->link, "SENTINEL", "FAILOVER", group, forced ? "FORCE" : NULL, NULL)))
+    if (forced && !confirm(c)) return 1;
+    if (!is_ok(c, ctl_command(&c->link, "SENTINEL", "FAILOVER", group, forced ? "FORCE" : NULL, NULL)))
         return fail(group, c->link.why);
     now = old;
     for (int tries = 0; now.epoch == old.epoch; tries++) {
         if (tries == TRIES_MAX)
             return fail(group, "it has no new primary yet; 'status' tells what is missing");
-        ctl_sleep(&c->link, AGAIN_MS);
-        if (!read_reign(c, group, &now)) return fail(group, c->link.why);
+        ctl_sleep(&c->link, POLL_MS);
+        if (!fetch_primary(c, group, &now)) return fail(group, c->link.why);
     }
     if (!forced && strcmp(now.at, old.at) == 0)
         return fail(group, "no replica caught up in time, so the primary stays");
@@ -302,12 +303,12 @@ static int fail_over(struct ctl *c, const char *group, bool forced) {
 
 static int set_acks(struct ctl *c, const char *group, const char *number) {
     printf("Writes to %s are acknowledged when %s of its replicas have them.\n", group, number);
-    return change(c, group, ctl_say(&c->link, "SENTINEL", "ACKS", group, number, NULL));
+    return change(c, group, ctl_command(&c->link, "SENTINEL", "ACKS", group, number, NULL));
 }
 
 static int give_slots(struct ctl *c, const char *group, const char *ranges) {
     printf("%s owns the slots '%s', and no others. Keys stay where they are.\n", group, ranges);
-    return change(c, group, ctl_say(&c->link, "SENTINEL", "SLOTS", group, ranges, NULL));
+    return change(c, group, ctl_command(&c->link, "SENTINEL", "SLOTS", group, ranges, NULL));
 }
 
 static int run(struct ctl *c, int count, char **words) {
@@ -362,7 +363,7 @@ int main(int argc, char **argv) {
         } else if (strcmp(argv[at], "--yes") == 0) {
             c.yes = true;
         } else if (strcmp(argv[at], "--tls") == 0) {
-            c.link.encrypts = true;
+            c.link.use_tls = true;
         } else if (at + 1 < argc && take_value(&c, argv[at], argv[at + 1])) {
             at++;
         } else if (strcmp(argv[at], "--version") == 0 || strcmp(argv[at], "-v") == 0) {

@@ -21,7 +21,7 @@ struct tls_reload {
 
 /* Two files that are not the same look different: by their place, size and time. That of the last change of
  * status also shows permissions that were mended, and a copy that kept its date. */
-static uint64_t look_at(uint64_t seen, const char *path) {
+static uint64_t hash_file(uint64_t seen, const char *path) {
     struct stat file;
     if (path == NULL) return seen;
     if (stat(path, &file) != 0) return seen * 31 + 1;
@@ -32,12 +32,12 @@ static uint64_t look_at(uint64_t seen, const char *path) {
     return seen;
 }
 
-static uint64_t look_at_all(const struct tls_conf *c) {
+static uint64_t hash_files(const struct tls_conf *c) {
     const char *const paths[] = {c->cert_file, c->key_file, c->client_cert_file, c->client_key_file,
                                  c->ca_file,   c->ca_dir,   c->dh_file};
     uint64_t seen = 1;
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
-        seen = look_at(seen, paths[i]);
+        seen = hash_file(seen, paths[i]);
     return seen;
 }
 
@@ -74,7 +74,7 @@ static bool loses_certificate(const struct tls_options *tls, const struct io_tls
 
 static bool renew(struct tls_options *tls, struct conf_error *err) {
     char error[IO_TLS_ERROR_MAX];
-    uint64_t files = look_at_all(&tls->conf);
+    uint64_t files = hash_files(&tls->conf);
     struct io_tls_context *context = create_context(&tls->conf, error);
     if (context == NULL) return conf_fail(err, "%.400s", error);
     if (loses_certificate(tls, context)) {
@@ -98,11 +98,11 @@ struct io_tls_context *tls_to_accept(struct tls_options *tls, struct conf_error 
 }
 
 void tls_begin_changes(struct tls_options *tls) {
-    tls->gathers = true;
+    tls->batching = true;
 }
 
 bool tls_end_changes(struct tls_options *tls, struct conf_error *err) {
-    tls->gathers = false;
+    tls->batching = false;
     return tls->context == NULL || renew(tls, err);
 }
 
@@ -169,7 +169,7 @@ static bool reload_end(struct tls_options *tls) {
 bool tls_look_at_files(struct tls_options *tls) {
     if (tls->context == NULL) return false;
     if (tls->reload) return __atomic_load_n(&tls->reload->done, __ATOMIC_ACQUIRE) && reload_end(tls);
-    uint64_t files = look_at_all(&tls->conf);
+    uint64_t files = hash_files(&tls->conf);
     if (files != tls->files) reload_begin(tls, files);
     return false;
 }
@@ -188,7 +188,7 @@ void tls_deinit(struct tls_options *tls) {
 static bool apply(void *owner, struct conf_error *err) {
     struct tls_options *tls = owner;
     struct conf_error why;
-    if (tls->context == NULL || tls->gathers || renew(tls, &why)) return true;
+    if (tls->context == NULL || tls->batching || renew(tls, &why)) return true;
     log_warning(tls->log, "%s", why.text);
     return conf_fail(err, "Unable to update TLS configuration. Check server logs.");
 }

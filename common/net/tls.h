@@ -23,7 +23,7 @@ struct tls_options {
     struct io_tls_context *context; /* NULL: nobody asked for one yet */
     uint64_t files;                 /* what they looked like */
     struct tls_reload *reload;      /* owned: changed files that are being read; NULL: none */
-    bool gathers;                   /* between tls_begin_changes and tls_end_changes */
+    bool batching;                  /* between tls_begin_changes and tls_end_changes */
 };
 
 /* Declares the options (before loading); all are borrowed. */

@@ -3,16 +3,16 @@
 
 /* --- who it is --- */
 
-void client_greet(struct client *c) {
+void client_reset_user(struct client *c) {
     const struct acl_registry *users = c->clients->users;
     c->user = users->first;
     if (acl_registry_is_open(users))
-        c->flags |= CLIENT_TRUSTED;
+        c->flags |= CLIENT_AUTHENTICATED;
     else
-        c->flags &= ~(uint32_t)CLIENT_TRUSTED;
+        c->flags &= ~(uint32_t)CLIENT_AUTHENTICATED;
 }
 
-static void note(struct client *c, enum denied reason, struct slice object, struct slice user) {
+static void log_denial(struct client *c, enum denied reason, struct slice object, struct slice user) {
     struct buf line = {0};
     client_describe(c, &line);
     struct acl_denial refusal = {.reason = reason,
@@ -24,27 +24,27 @@ static void note(struct client *c, enum denied reason, struct slice object, stru
     buf_deinit(&line);
 }
 
-bool client_log_in(struct client *c, struct slice command, struct slice name, struct slice password) {
+bool client_authenticate(struct client *c, struct slice command, struct slice name, struct slice password) {
     const struct acl_user *user = acl_registry_login(c->clients->users, name, password);
     if (user == NULL) {
-        note(c, DENIED_AUTH, command, name);
+        log_denial(c, DENIED_AUTH, command, name);
         return false;
     }
     c->user = user;
-    c->flags |= CLIENT_TRUSTED;
+    c->flags |= CLIENT_AUTHENTICATED;
     return true;
 }
 
 /* --- what it may do --- */
 
-const char *client_refusal(struct client *c, const struct command_spec *spec, const struct slice *argv,
-                           int argc) {
-    struct buf *text = &c->clients->refusal;
+const char *client_check_acl(struct client *c, const struct command_spec *spec, const struct slice *argv,
+                             int argc) {
+    struct buf *text = &c->clients->acl_error;
     if (c->user->unrestricted) return NULL;
     struct verdict v = rights_check(c->user, spec, argv, argc);
     if (v.denied == DENIED_NOTHING) return NULL;
-    note(c, v.denied, v.denied == DENIED_COMMAND ? slice_of(spec->name) : argv[v.at],
-         slice_of(c->user->name));
+    log_denial(c, v.denied, v.denied == DENIED_COMMAND ? slice_of(spec->name) : argv[v.at],
+               slice_of(c->user->name));
     buf_clear(text);
     buf_append_str(text, "NOPERM ");
     rights_explain(text, c->user, spec, v.denied);
@@ -53,7 +53,7 @@ const char *client_refusal(struct client *c, const struct command_spec *spec, co
 
 /* --- users that change --- */
 
-static bool keeps_all(const struct client *c, const struct buf *names, bool patterns) {
+static bool may_keep_all(const struct client *c, const struct buf *names, bool patterns) {
     for (const char *at = names->ptr; at && at < names->ptr + names->len; at += strlen(at) + 1)
         if (!rights_keep_channel(c->user, slice_of(at), patterns)) return false;
     return true;
@@ -66,8 +66,8 @@ static void changed(void *owner, const struct acl_user *user, void *by) {
     LIST_FOR(at, next, &cs->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
         if (c->user != user || c->flags & CLIENT_CLOSED) continue;
-        if (is_open) c->flags |= CLIENT_TRUSTED;
-        if (!keeps_all(c, &c->channels, false) || !keeps_all(c, &c->patterns, true)) client_end(c, by);
+        if (is_open) c->flags |= CLIENT_AUTHENTICATED;
+        if (!may_keep_all(c, &c->channels, false) || !may_keep_all(c, &c->patterns, true)) client_kill(c, by);
     }
 }
 
@@ -77,8 +77,8 @@ static void ended(void *owner, const struct acl_user *user, void *by) {
         struct client *c = LIST_OWNER(at, struct client, all);
         if (c->user != user) continue;
         c->user = cs->users->first;
-        c->flags &= ~(uint32_t)CLIENT_TRUSTED; /* whatever it may still send */
-        client_end(c, by);
+        c->flags &= ~(uint32_t)CLIENT_AUTHENTICATED; /* whatever it may still send */
+        client_kill(c, by);
     }
 }
 

@@ -14,15 +14,15 @@ static struct client *client_of(struct io_stream *s) {
     return c;
 }
 
-void client_touch(struct client *c) {
+void client_mark_dirty(struct client *c) {
     if (!list_linked(&c->dirty)) list_append(&c->clients->dirty, &c->dirty);
 }
 
 void client_close(struct client *c, bool when_sent) {
     if (c->flags & CLIENT_CLOSED) return;
     if (when_sent && (outlet_waiting(&c->out) || io_stream_sending(&c->stream))) {
-        c->flags |= CLIENT_CLOSES;
-        client_touch(c);
+        c->flags |= CLIENT_CLOSE_AFTER_REPLY;
+        client_mark_dirty(c);
         return;
     }
     c->flags |= CLIENT_CLOSED;
@@ -30,9 +30,9 @@ void client_close(struct client *c, bool when_sent) {
     io_stream_close(&c->stream);
 }
 
-void client_end(struct client *c, const struct client *running) {
+void client_kill(struct client *c, const struct client *running) {
     if (c == running)
-        c->flags |= CLIENT_CLOSES;
+        c->flags |= CLIENT_CLOSE_AFTER_REPLY;
     else
         client_close(c, false);
 }
@@ -64,20 +64,20 @@ static void run(struct client *c, const struct resp_command *command) {
                         .reply = &c->out.writer,
                         .owner = cs->owner};
     struct resp_mark begin = resp_mark(call.reply);
-    bool skips = c->flags & CLIENT_SKIPS;
-    c->flags &= ~(uint32_t)CLIENT_SKIPS;
+    bool skips = c->flags & CLIENT_REPLY_SKIP;
+    c->flags &= ~(uint32_t)CLIENT_REPLY_SKIP;
     c->active_us = io_now_us(cs->io);
     snprintf(c->last, sizeof(c->last), "%.*s", slice_shown(command->argv[0]), command->argv[0].ptr);
     cs->commands++;
     cs->run(&call);
-    if (skips || c->flags & CLIENT_MUTE) resp_truncate(call.reply, begin);
-    client_touch(c);
+    if (skips || c->flags & CLIENT_REPLY_OFF) resp_truncate(call.reply, begin);
+    client_mark_dirty(c);
 }
 
 static void run_all(struct client *c) {
     size_t at = 0, used = 0;
     enum resp_result result = RESP_MORE;
-    while (!(c->flags & (CLIENT_CLOSES | CLIENT_CLOSED | CLIENT_WAITS))) {
+    while (!(c->flags & (CLIENT_CLOSE_AFTER_REPLY | CLIENT_CLOSED | CLIENT_BLOCKED))) {
         struct resp_command command;
         result = resp_parse(&c->parser, &c->clients->arena, c->in.ptr + at, c->in.len - at, &used, &command);
         if (result == RESP_ERR) break;
@@ -95,20 +95,20 @@ static void run_all(struct client *c) {
     resp_arena_reset(&c->clients->arena);
 }
 
-void client_wait(struct client *c) {
-    c->flags |= CLIENT_WAITS;
+void client_block(struct client *c) {
+    c->flags |= CLIENT_BLOCKED;
 }
 
-void client_go_on(struct client *c) {
-    c->flags &= ~(uint32_t)CLIENT_WAITS;
-    client_touch(c);
+void client_unblock(struct client *c) {
+    c->flags &= ~(uint32_t)CLIENT_BLOCKED;
+    client_mark_dirty(c);
     run_all(c);
 }
 
 static void on_recv(struct io_stream *s, struct io_buf buf) {
     struct client *c = client_of(s);
     c->clients->bytes_in += buf.len;
-    if (!(c->flags & CLIENT_CLOSES)) buf_append(&c->in, buf.bytes, buf.len);
+    if (!(c->flags & CLIENT_CLOSE_AFTER_REPLY)) buf_append(&c->in, buf.bytes, buf.len);
     io_buf_return(s->io, buf);
     run_all(c);
     if (c->in.len <= IN_MAX) return;
@@ -130,7 +130,7 @@ void client_flush(struct client *c) {
         return;
     }
     outlet_flush(&c->out, &c->stream, false);
-    if (c->flags & CLIENT_CLOSES && outlet_waiting(&c->out) == 0) client_close(c, true);
+    if (c->flags & CLIENT_CLOSE_AFTER_REPLY && outlet_waiting(&c->out) == 0) client_close(c, true);
 }
 
 static void on_sent(struct io_stream *s, size_t bytes, int error) {
@@ -138,8 +138,8 @@ static void on_sent(struct io_stream *s, size_t bytes, int error) {
     c->clients->bytes_out += bytes;
     if (error)
         client_close(c, false);
-    else if (outlet_on_sent(&c->out, bytes) || c->flags & CLIENT_CLOSES)
-        client_touch(c);
+    else if (outlet_on_sent(&c->out, bytes) || c->flags & CLIENT_CLOSE_AFTER_REPLY)
+        client_mark_dirty(c);
 }
 
 static const struct io_stream_ops stream_ops = {
@@ -175,7 +175,8 @@ void client_describe(const struct client *c, struct buf *out) {
         "user=%s redir=-1 resp=%d lib-name=%s lib-ver=%s",
         (unsigned long long)c->id, peer, local, io_stream_fd(&c->stream), c->name ? c->name : "",
         (long long)(now_us - c->since_us) / 1000000, (long long)(now_us - c->active_us) / 1000000,
-        client_listens(c) ? "P" : "N", c->channel_count, c->pattern_count, c->in.len, c->in.cap - c->in.len,
-        (unsigned long long)outlet_waiting(&c->out), c->last[0] ? c->last : "NULL", c->user->name,
-        c->out.writer.proto, c->lib_name ? c->lib_name : "", c->lib_version ? c->lib_version : "");
+        client_is_subscribed(c) ? "P" : "N", c->channel_count, c->pattern_count, c->in.len,
+        c->in.cap - c->in.len, (unsigned long long)outlet_waiting(&c->out), c->last[0] ? c->last : "NULL",
+        c->user->name, c->out.writer.proto, c->lib_name ? c->lib_name : "",
+        c->lib_version ? c->lib_version : "");
 }

@@ -18,13 +18,13 @@
 struct clients;
 
 enum client_flag {
-    CLIENT_TRUSTED = 1 << 0, /* it need not log in, or has done so */
-    CLIENT_CLOSES = 1 << 1,  /* as soon as it has what it is owed */
+    CLIENT_AUTHENTICATED = 1 << 0,     /* it need not log in, or has done so */
+    CLIENT_CLOSE_AFTER_REPLY = 1 << 1, /* as soon as it has what it is owed */
     CLIENT_CLOSED = 1 << 2,
-    CLIENT_MUTE = 1 << 4,    /* CLIENT REPLY OFF */
-    CLIENT_SKIPS = 1 << 5,   /* CLIENT REPLY SKIP: the next reply */
-    CLIENT_IS_PEER = 1 << 6, /* another sentinel */
-    CLIENT_WAITS = 1 << 7,   /* for the reply to its last command */
+    CLIENT_REPLY_OFF = 1 << 4,  /* CLIENT REPLY OFF */
+    CLIENT_REPLY_SKIP = 1 << 5, /* CLIENT REPLY SKIP: the next reply */
+    CLIENT_IS_PEER = 1 << 6,    /* another sentinel */
+    CLIENT_BLOCKED = 1 << 7,    /* for the reply to its last command */
 };
 
 struct client {
@@ -53,12 +53,12 @@ struct call {
     void *owner; /* clients->owner */
 };
 
-struct door {
+struct listener_slot {
     struct io_listener listener;
     struct clients *clients;
     bool encrypted;
 };
-#define DOORS_MAX 32
+#define LISTENERS_MAX 32
 
 struct clients_conf {
     int port, tls_port; /* 0: none */
@@ -75,14 +75,14 @@ struct clients {
     const struct clients_conf *conf;
     struct tls_options *tls;
     struct acl_registry *users;
-    struct buf refusal; /* the latest, in words */
+    struct buf acl_error; /* the latest, in words */
     void (*run)(struct call *call);
     void *owner;
     struct resp_pool pool;
     struct resp_arena arena;
     struct link all, dirty;
-    struct door doors[DOORS_MAX];
-    unsigned door_count, doors_open;
+    struct listener_slot listeners[LISTENERS_MAX];
+    unsigned listener_count, listeners_open;
     unsigned count;
     uint64_t next_id;
     uint64_t connections, refused, commands, bytes_in, bytes_out; /* so far */
@@ -101,19 +101,19 @@ void clients_deinit(struct clients *cs);
 /* At the end of a turn: sends what was written. */
 void clients_flush(struct clients *cs);
 /* Each second: who is silent for longer than `timeout` goes. */
-void clients_tend(struct clients *cs);
+void clients_tick(struct clients *cs);
 
 /* Takes the socket. `tls` NULL: in clear text. */
 struct client *client_open(struct clients *cs, int socket, struct io_tls_context *tls);
 void client_close(struct client *c, bool when_sent);
 /* Whose command is under way hears the reply first. */
-void client_end(struct client *c, const struct client *running);
+void client_kill(struct client *c, const struct client *running);
 /* The reply comes later: what the client sent behind the command waits. Who answers finds it by its id,
  * writes the reply, and lets it go on. */
-void client_wait(struct client *c);
+void client_block(struct client *c);
 struct client *clients_find(const struct clients *cs, uint64_t id); /* NULL: it is gone */
-void client_go_on(struct client *c);
-void client_touch(struct client *c); /* something was written to it */
+void client_unblock(struct client *c);
+void client_mark_dirty(struct client *c); /* something was written to it */
 void client_flush(struct client *c);
 
 /* --- who it is, and what it may do (access.c) ---
@@ -124,12 +124,12 @@ void client_flush(struct client *c);
 /* What becomes of clients when users change; the owner is the struct clients. */
 extern const struct acl_registry_ops clients_users_ops;
 /* The client is new, or as good as new. */
-void client_greet(struct client *c);
+void client_reset_user(struct client *c);
 /* Makes the client this user's. False: the name or the password is wrong, which is noted. */
-bool client_log_in(struct client *c, struct slice command, struct slice name, struct slice password);
+bool client_authenticate(struct client *c, struct slice command, struct slice name, struct slice password);
 /* Why it may not run this; NULL: it may. Borrowed until the next one. */
-const char *client_refusal(struct client *c, const struct command_spec *spec, const struct slice *argv,
-                           int argc);
+const char *client_check_acl(struct client *c, const struct command_spec *spec, const struct slice *argv,
+                             int argc);
 
 /* --- subscriptions --- */
 
@@ -138,7 +138,7 @@ unsigned clients_publish(struct clients *cs, struct slice channel, struct slice 
 void client_subscribe(struct client *c, struct slice name, bool pattern);
 void client_unsubscribe(struct client *c, struct slice name, bool pattern);
 void client_unsubscribe_all(struct client *c, bool pattern);
-static inline bool client_listens(const struct client *c) {
+static inline bool client_is_subscribed(const struct client *c) {
     return c->channel_count + c->pattern_count > 0;
 }
 

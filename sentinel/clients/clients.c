@@ -21,7 +21,7 @@ void clients_init(struct clients *cs, struct io *io, struct logger *log, const s
 }
 
 void clients_deinit(struct clients *cs) {
-    buf_deinit(&cs->refusal);
+    buf_deinit(&cs->acl_error);
     resp_arena_deinit(&cs->arena);
     resp_pool_deinit(&cs->pool);
 }
@@ -36,26 +36,26 @@ static const char *why_refused(const struct clients *cs, int socket) {
 }
 
 static void on_accept(struct io_listener *l, int socket) {
-    const struct door *door = LIST_OWNER(l, struct door, listener);
-    struct clients *cs = door->clients;
+    const struct listener_slot *slot = LIST_OWNER(l, struct listener_slot, listener);
+    struct clients *cs = slot->clients;
     const char *why = why_refused(cs, socket);
     struct conf_error err;
-    struct io_tls_context *tls = door->encrypted ? tls_to_accept(cs->tls, &err) : NULL;
-    if (why == NULL && (tls || !door->encrypted)) {
-        client_greet(client_open(cs, socket, tls));
+    struct io_tls_context *tls = slot->encrypted ? tls_to_accept(cs->tls, &err) : NULL;
+    if (why == NULL && (tls || !slot->encrypted)) {
+        client_reset_user(client_open(cs, socket, tls));
         return;
     }
     cs->refused++;
-    io_socket_refuse(cs->io, socket, why, door->encrypted ? 0 : strlen(why));
+    io_socket_refuse(cs->io, socket, why, slot->encrypted ? 0 : strlen(why));
 }
 
-static void on_door_closed(struct io_listener *l) {
-    LIST_OWNER(l, struct door, listener)->clients->doors_open--;
+static void on_listener_closed(struct io_listener *l) {
+    LIST_OWNER(l, struct listener_slot, listener)->clients->listeners_open--;
 }
 
 /* An address that begins with - may be missing on this machine. */
-static bool open_door(struct clients *cs, const char *word, int at_port, bool encrypted) {
-    struct door *door = &cs->doors[cs->door_count];
+static bool open_listener(struct clients *cs, const char *word, int at_port, bool encrypted) {
+    struct listener_slot *slot = &cs->listeners[cs->listener_count];
     bool optional = word[0] == '-';
     struct io_listen_options options = {.backlog = cs->conf->tcp_backlog,
                                         .keepalive_s = (unsigned)cs->conf->tcp_keepalive_s};
@@ -63,12 +63,12 @@ static bool open_door(struct clients *cs, const char *word, int at_port, bool en
     int unknown = io_addr_parse(&options.addr, word + optional, port)
                       ? 0
                       : io_addr_resolve(&options.addr, word + optional, port);
-    door->clients = cs;
-    door->encrypted = encrypted;
-    int error = unknown ? 0 : io_listen(cs->io, &door->listener, &options, on_accept);
+    slot->clients = cs;
+    slot->encrypted = encrypted;
+    int error = unknown ? 0 : io_listen(cs->io, &slot->listener, &options, on_accept);
     if (unknown == 0 && error == 0) {
-        cs->door_count++;
-        cs->doors_open++;
+        cs->listener_count++;
+        cs->listeners_open++;
         return true;
     }
     if (optional && error != EADDRINUSE) return true;
@@ -77,9 +77,9 @@ static bool open_door(struct clients *cs, const char *word, int at_port, bool en
     return false;
 }
 
-static bool open_doors(struct clients *cs, int port, bool encrypted) {
-    for (int i = 0; port && i < cs->conf->bind.count && cs->door_count < DOORS_MAX; i++)
-        if (!open_door(cs, cs->conf->bind.item[i], port, encrypted)) return false;
+static bool open_listeners(struct clients *cs, int port, bool encrypted) {
+    for (int i = 0; port && i < cs->conf->bind.count && cs->listener_count < LISTENERS_MAX; i++)
+        if (!open_listener(cs, cs->conf->bind.item[i], port, encrypted)) return false;
     return true;
 }
 
@@ -90,22 +90,23 @@ bool clients_listen(struct clients *cs) {
         log_warning(cs->log, "tls-port cannot be served: %s", err.text);
         return false;
     }
-    if (!open_doors(cs, cs->conf->port, false) || !open_doors(cs, cs->conf->tls_port, true)) return false;
-    if (cs->door_count == 0) log_warning(cs->log, "No address of 'bind' can be listened on");
-    return cs->door_count > 0;
+    if (!open_listeners(cs, cs->conf->port, false) || !open_listeners(cs, cs->conf->tls_port, true))
+        return false;
+    if (cs->listener_count == 0) log_warning(cs->log, "No address of 'bind' can be listened on");
+    return cs->listener_count > 0;
 }
 
 void clients_close(struct clients *cs) {
     if (cs->closing) return;
     cs->closing = true;
-    for (unsigned i = 0; i < cs->door_count; i++)
-        io_listener_close(&cs->doors[i].listener, on_door_closed);
+    for (unsigned i = 0; i < cs->listener_count; i++)
+        io_listener_close(&cs->listeners[i].listener, on_listener_closed);
     LIST_FOR(at, next, &cs->all)
     client_close(LIST_OWNER(at, struct client, all), true);
 }
 
 bool clients_drained(const struct clients *cs) {
-    return cs->doors_open == 0 && cs->count == 0;
+    return cs->listeners_open == 0 && cs->count == 0;
 }
 
 struct client *clients_find(const struct clients *cs, uint64_t id) {
@@ -128,12 +129,12 @@ void clients_flush(struct clients *cs) {
     resp_pool_step(&cs->pool, 1000);
 }
 
-void clients_tend(struct clients *cs) {
+void clients_tick(struct clients *cs) {
     int64_t now_us = io_now_us(cs->io), timeout_us = (int64_t)cs->conf->timeout_s * 1000000;
     if (timeout_us == 0) return;
     LIST_FOR(at, next, &cs->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
-        if (!client_listens(c) && !(c->flags & CLIENT_IS_PEER) && now_us - c->active_us > timeout_us)
+        if (!client_is_subscribed(c) && !(c->flags & CLIENT_IS_PEER) && now_us - c->active_us > timeout_us)
             client_close(c, false);
     }
 }
@@ -158,8 +159,8 @@ void client_unsubscribe(struct client *c, struct slice name, bool pattern) {
     struct buf *names = pattern ? &c->patterns : &c->channels;
     char *at = find(names, name);
     if (at == NULL) return;
-    size_t len = name.len + 1, behind = (size_t)(names->ptr + names->len - at) - len;
-    memmove(at, at + len, behind);
+    size_t len = name.len + 1, tail = (size_t)(names->ptr + names->len - at) - len;
+    memmove(at, at + len, tail);
     names->len -= len;
     --*(pattern ? &c->pattern_count : &c->channel_count);
 }
@@ -169,7 +170,7 @@ void client_unsubscribe_all(struct client *c, bool pattern) {
     *(pattern ? &c->pattern_count : &c->channel_count) = 0;
 }
 
-static unsigned tell(struct client *c, struct slice channel, struct slice message) {
+static unsigned deliver(struct client *c, struct slice channel, struct slice message) {
     struct resp_writer *w = &c->out.writer;
     unsigned count = 0;
     if (find(&c->channels, channel)) {
@@ -189,7 +190,7 @@ static unsigned tell(struct client *c, struct slice channel, struct slice messag
         resp_bulk_slice(w, message);
         count++;
     }
-    if (count) client_touch(c);
+    if (count) client_mark_dirty(c);
     return count;
 }
 
@@ -197,7 +198,7 @@ unsigned clients_publish(struct clients *cs, struct slice channel, struct slice 
     unsigned count = 0;
     LIST_FOR(at, next, &cs->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
-        if (client_listens(c) && !(c->flags & CLIENT_CLOSED)) count += tell(c, channel, message);
+        if (client_is_subscribed(c) && !(c->flags & CLIENT_CLOSED)) count += deliver(c, channel, message);
     }
     return count;
 }

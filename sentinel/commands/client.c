@@ -6,7 +6,7 @@
 #include "sentinel/commands/commands.h"
 
 static bool is_of_type(const struct client *c, struct slice type) {
-    return slice_is(type, client_listens(c) ? "pubsub" : "normal");
+    return slice_is(type, client_is_subscribed(c) ? "pubsub" : "normal");
 }
 
 static bool is_type(struct slice type) {
@@ -43,7 +43,7 @@ static void cmd_list(struct call *call) {
 /* What CLIENT KILL asks for; NULL: any. */
 struct filter {
     const struct slice *id, *addr, *laddr, *type, *user;
-    bool spares_caller;
+    bool skip_me;
 };
 
 static bool is_at(const struct io_addr *addr, bool known, struct slice wanted) {
@@ -65,8 +65,8 @@ static int64_t kill_all(struct call *call, const struct filter *f) {
     int64_t count = 0;
     LIST_FOR(at, next, &call->client->clients->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
-        if (c->flags & CLIENT_CLOSED || !matches(c, f) || (f->spares_caller && c == call->client)) continue;
-        client_end(c, call->client);
+        if (c->flags & CLIENT_CLOSED || !matches(c, f) || (f->skip_me && c == call->client)) continue;
+        client_kill(c, call->client);
         count++;
     }
     return count;
@@ -79,7 +79,7 @@ static bool has_user(struct call *call, struct slice name) {
 }
 
 static void cmd_kill(struct call *call) {
-    struct filter f = {.spares_caller = true};
+    struct filter f = {.skip_me = true};
     if (call->argc == 3) {
         f = (struct filter){.addr = &call->argv[2]};
         if (kill_all(call, &f))
@@ -104,7 +104,7 @@ static void cmd_kill(struct call *call) {
             f.user = value;
         else if (value && slice_is(call->argv[i], "skipme") &&
                  (slice_is(*value, "yes") || slice_is(*value, "no")))
-            f.spares_caller = slice_is(*value, "yes");
+            f.skip_me = slice_is(*value, "yes");
         else {
             resp_error(call->reply, "ERR syntax error");
             return;
@@ -116,12 +116,12 @@ static void cmd_kill(struct call *call) {
 static void cmd_reply(struct call *call) {
     struct client *c = call->client;
     if (slice_is(call->argv[2], "on")) {
-        c->flags &= ~(uint32_t)(CLIENT_MUTE | CLIENT_SKIPS);
+        c->flags &= ~(uint32_t)(CLIENT_REPLY_OFF | CLIENT_REPLY_SKIP);
         resp_ok(call->reply);
     } else if (slice_is(call->argv[2], "off")) {
-        c->flags |= CLIENT_MUTE;
+        c->flags |= CLIENT_REPLY_OFF;
     } else if (slice_is(call->argv[2], "skip")) {
-        if (!(c->flags & CLIENT_MUTE)) c->flags |= CLIENT_SKIPS;
+        if (!(c->flags & CLIENT_REPLY_OFF)) c->flags |= CLIENT_REPLY_SKIP;
     } else {
         resp_error(call->reply, "ERR syntax error");
     }

@@ -8,7 +8,7 @@
 
 #define ERR_SYNTAX "ERR syntax error"
 
-static struct desk *desk_of(const struct call *call) {
+static struct command_context *context_of(const struct call *call) {
     return call->owner;
 }
 
@@ -19,7 +19,7 @@ static void cmd_ping(struct call *call) {
     struct slice text = call->argc == 2 ? call->argv[1] : SLICE("");
     if (call->argc > 2) {
         resp_error(call->reply, "ERR wrong number of arguments for 'ping' command");
-    } else if (client_listens(c) && call->reply->proto == 2) {
+    } else if (client_is_subscribed(c) && call->reply->proto == 2) {
         resp_array(call->reply, 2);
         resp_bulk_cstr(call->reply, "pong");
         resp_bulk_slice(call->reply, text);
@@ -39,18 +39,18 @@ static void cmd_reset(struct call *call) {
     struct client *c = call->client;
     client_unsubscribe_all(c, false);
     client_unsubscribe_all(c, true);
-    c->flags &= ~(uint32_t)(CLIENT_MUTE | CLIENT_SKIPS);
-    client_greet(c);
+    c->flags &= ~(uint32_t)(CLIENT_REPLY_OFF | CLIENT_REPLY_SKIP);
+    client_reset_user(c);
     call->reply->proto = 2;
     resp_simple(call->reply, "RESET");
 }
 
 static void cmd_role(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     resp_array(call->reply, 2);
     resp_bulk_cstr(call->reply, "sentinel");
-    resp_array(call->reply, d->settings->count);
-    LIST_FOR(at, next, &d->settings->groups)
+    resp_array(call->reply, ctx->settings->count);
+    LIST_FOR(at, next, &ctx->settings->groups)
     resp_bulk_cstr(call->reply, LIST_OWNER(at, struct group_settings, link)->name);
 }
 
@@ -65,15 +65,15 @@ static void cmd_shutdown(struct call *call) {
             return;
         }
     }
-    log_warning(desk_of(call)->log, "User requested shutdown...");
-    desk_of(call)->stops = true;
+    log_warning(context_of(call)->log, "User requested shutdown...");
+    context_of(call)->shutdown_requested = true;
     client_close(call->client, true);
 }
 
 /* --- AUTH, HELLO --- */
 
 static bool authenticate(struct call *call, struct slice user, struct slice password) {
-    if (client_log_in(call->client, call->argv[0], user, password)) return true;
+    if (client_authenticate(call->client, call->argv[0], user, password)) return true;
     resp_error(call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
     return false;
 }
@@ -145,7 +145,7 @@ static void cmd_hello(struct call *call) {
             return;
         }
     }
-    if (!(call->client->flags & CLIENT_TRUSTED)) {
+    if (!(call->client->flags & CLIENT_AUTHENTICATED)) {
         resp_error(call->reply,
                    "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
                    "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and "
@@ -163,7 +163,7 @@ static void cmd_hello(struct call *call) {
 
 /* --- subscriptions --- */
 
-static void tell_subscription(struct call *call, const char *kind, const struct slice *name) {
+static void reply_subscription(struct call *call, const char *kind, const struct slice *name) {
     resp_push(call->reply, 3);
     resp_bulk_cstr(call->reply, kind);
     if (name)
@@ -176,7 +176,7 @@ static void tell_subscription(struct call *call, const char *kind, const struct 
 static void subscribe(struct call *call, bool pattern) {
     for (int i = 1; i < call->argc; i++) {
         client_subscribe(call->client, call->argv[i], pattern);
-        tell_subscription(call, pattern ? "psubscribe" : "subscribe", &call->argv[i]);
+        reply_subscription(call, pattern ? "psubscribe" : "subscribe", &call->argv[i]);
     }
 }
 
@@ -185,16 +185,16 @@ static void unsubscribe(struct call *call, bool pattern) {
     const char *kind = pattern ? "punsubscribe" : "unsubscribe";
     for (int i = 1; i < call->argc; i++) {
         client_unsubscribe(c, call->argv[i], pattern);
-        tell_subscription(call, kind, &call->argv[i]);
+        reply_subscription(call, kind, &call->argv[i]);
     }
     if (call->argc > 1) return;
     struct buf *names = pattern ? &c->patterns : &c->channels;
-    if (names->len == 0) tell_subscription(call, kind, NULL);
+    if (names->len == 0) reply_subscription(call, kind, NULL);
     while (names->len) {
         char *first = mem_strdup(names->ptr);
         struct slice name = slice_of(first);
         client_unsubscribe(c, name, pattern);
-        tell_subscription(call, kind, &name);
+        reply_subscription(call, kind, &name);
         mem_free(first);
     }
 }
@@ -224,7 +224,7 @@ static void cmd_publish(struct call *call) {
 /* --- COMMAND, INFO, ACL --- */
 
 static void cmd_command(struct call *call) {
-    const struct command_names *names = &desk_of(call)->names;
+    const struct command_names *names = &context_of(call)->names;
     const struct slice *rest = call->argv + 2;
     int count = call->argc - 2;
     struct resp_writer *w = call->reply;
@@ -247,13 +247,13 @@ static void cmd_command(struct call *call) {
 
 static void cmd_info(struct call *call) {
     struct buf text = {0};
-    info_write(&desk_of(call)->info, call->argv + 1, (size_t)call->argc - 1, &text);
+    info_write(&context_of(call)->info, call->argv + 1, (size_t)call->argc - 1, &text);
     resp_bulk_slice(call->reply, buf_slice(&text));
     buf_deinit(&text);
 }
 
 static void run_acl(struct call *call, const struct command_spec *sub) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     struct acl_registry *users = call->client->clients->users;
     if (sub->id == CMD_ACL_WHOAMI) {
         resp_bulk_cstr(call->reply, call->client->user->name);
@@ -263,31 +263,32 @@ static void run_acl(struct call *call, const struct command_spec *sub) {
                                                   .argv = call->argv,
                                                   .argc = call->argc,
                                                   .reply = call->reply,
-                                                  .now_ms = io_wall_us(d->io) / 1000,
+                                                  .now_ms = io_wall_us(ctx->io) / 1000,
                                                   .by = call->client});
     if (users->conf.file == NULL && (sub->id == CMD_ACL_SETUSER || sub->id == CMD_ACL_DELUSER))
-        d->rewrites = true;
+        ctx->config_dirty = true;
 }
 
 /* --- messages of other sentinels: PEER <id> <host> <port> <message> --- */
 
 static void cmd_peer(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     int64_t port = 0;
     num_parse_int64(call->argv[3].ptr, call->argv[3].len, &port);
-    struct peer *p =
-        port > 0 && port < 65536 ? peers_meet(d->peers, call->argv[1], call->argv[2], (uint16_t)port) : NULL;
+    struct peer *p = port > 0 && port < 65536
+                         ? peers_learn(ctx->peers, call->argv[1], call->argv[2], (uint16_t)port)
+                         : NULL;
     if (p == NULL) {
         resp_error(call->reply, "ERR PEER is how sentinels talk: <id> <host> <port> <message>");
         return;
     }
     call->client->flags |= CLIENT_IS_PEER;
-    p->heard_us = io_now_us(d->io);
+    p->heard_us = io_now_us(ctx->io);
     resp_ok(call->reply);
     /* Who lost its disk is still known to others, perhaps to nobody else. */
-    if (controller_record(d->controller)->version == 0)
-        controller_join(d->controller, p->host, p->port, watch_now_us(&d->roster->watch));
-    controller_receive(d->controller, p->id, call->argv[4], watch_now_us(&d->roster->watch));
+    if (controller_record(ctx->controller)->version == 0)
+        controller_join(ctx->controller, p->host, p->port, watch_now_us(&ctx->monitored->watch));
+    controller_receive(ctx->controller, p->id, call->argv[4], watch_now_us(&ctx->monitored->watch));
 }
 
 /* --- dispatch --- */
@@ -295,7 +296,7 @@ static void cmd_peer(struct call *call) {
 static const struct {
     unsigned id; /* enum command_id */
     void (*run)(struct call *call);
-    bool open; /* also for who gave no password */
+    bool no_auth; /* also for who gave no password */
 } table[] = {{CMD_PING, cmd_ping, false},
              {CMD_QUIT, cmd_quit, true},
              {CMD_RESET, cmd_reset, true},
@@ -325,31 +326,31 @@ static bool may_in_subscription(unsigned id) {
            id == CMD_PSUBSCRIBE || id == CMD_UNSUBSCRIBE || id == CMD_PUNSUBSCRIBE;
 }
 
-static void wrong_count(struct call *call, const char *name) {
+static void reply_wrong_arity(struct call *call, const char *name) {
     resp_errorf(call->reply, "ERR wrong number of arguments for '%s' command", name);
 }
 
 /* The client's user has no right to it, which was replied. */
-static bool is_refused(struct call *call, const struct command_spec *spec) {
+static bool deny_by_acl(struct call *call, const struct command_spec *spec) {
     const struct command_spec *sub =
         call->argc > 1 ? command_lookup_sub(spec, call->argv[1].ptr, call->argv[1].len) : NULL;
-    const char *error = client_refusal(call->client, sub ? sub : spec, call->argv, call->argc);
+    const char *error = client_check_acl(call->client, sub ? sub : spec, call->argv, call->argc);
     if (error) resp_error(call->reply, error);
     return error != NULL;
 }
 
 /* What servers do not have. False: it is neither. */
-static bool run_own(struct call *call) {
+static bool run_sentinel_only(struct call *call) {
     bool sentinel = slice_is(call->argv[0], "sentinel"), peer = slice_is(call->argv[0], "peer");
     if (!sentinel && !peer) return false;
-    if (!(call->client->flags & CLIENT_TRUSTED))
+    if (!(call->client->flags & CLIENT_AUTHENTICATED))
         resp_error(call->reply, "NOAUTH Authentication required.");
-    else if (is_refused(call, command_lookup(call->argv[0].ptr, call->argv[0].len)))
+    else if (deny_by_acl(call, command_lookup(call->argv[0].ptr, call->argv[0].len)))
         return true;
     else if (sentinel && call->argc < 2)
-        wrong_count(call, "sentinel");
+        reply_wrong_arity(call, "sentinel");
     else if (peer && call->argc != 5)
-        wrong_count(call, "peer");
+        reply_wrong_arity(call, "peer");
     else if (sentinel)
         sentinel_run(call);
     else
@@ -358,13 +359,13 @@ static bool run_own(struct call *call) {
 }
 
 static void run_subcommand(struct call *call, const struct command_spec *container) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     const struct command_spec *sub = command_lookup_sub(container, call->argv[1].ptr, call->argv[1].len);
-    if (sub == NULL || d->names.disabled[sub->id])
+    if (sub == NULL || ctx->names.disabled[sub->id])
         resp_errorf(call->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.", slice_shown(call->argv[1]),
                     call->argv[1].ptr, container->id == CMD_ACL ? "ACL" : "CLIENT");
     else if (!command_arity_ok(sub, call->argc))
-        wrong_count(call, sub->name);
+        reply_wrong_arity(call, sub->name);
     else if (container->id == CMD_ACL)
         run_acl(call, sub);
     else
@@ -372,9 +373,9 @@ static void run_subcommand(struct call *call, const struct command_spec *contain
 }
 
 void command_run(struct call *call) {
-    struct desk *d = desk_of(call);
-    if (run_own(call)) return;
-    const struct command_spec *spec = command_names_lookup(&d->names, call->argv[0]);
+    struct command_context *ctx = context_of(call);
+    if (run_sentinel_only(call)) return;
+    const struct command_spec *spec = command_names_lookup(&ctx->names, call->argv[0]);
     unsigned at = 0;
     while (spec && at < sizeof(table) / sizeof(table[0]) && table[at].id != spec->id)
         at++;
@@ -383,16 +384,17 @@ void command_run(struct call *call) {
         describe_unknown(&text, call->argv, call->argc);
         resp_error_slice(call->reply, buf_slice(&text));
         buf_deinit(&text);
-    } else if (!table[at].open && !(call->client->flags & CLIENT_TRUSTED)) {
+    } else if (!table[at].no_auth && !(call->client->flags & CLIENT_AUTHENTICATED)) {
         resp_error(call->reply, "NOAUTH Authentication required.");
     } else if (!command_arity_ok(spec, call->argc)) {
-        wrong_count(call, spec->name);
-    } else if (client_listens(call->client) && call->reply->proto == 2 && !may_in_subscription(spec->id)) {
+        reply_wrong_arity(call, spec->name);
+    } else if (client_is_subscribed(call->client) && call->reply->proto == 2 &&
+               !may_in_subscription(spec->id)) {
         resp_errorf(call->reply,
                     "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET "
                     "are allowed in this context",
                     spec->name);
-    } else if (!table[at].open && is_refused(call, spec)) {
+    } else if (!table[at].no_auth && deny_by_acl(call, spec)) {
         return;
     } else if (table[at].run) {
         table[at].run(call);
@@ -403,17 +405,17 @@ void command_run(struct call *call) {
 
 /* --- the file --- */
 
-bool commands_save(struct desk *d) {
+bool commands_rewrite_config(struct command_context *ctx) {
     struct resp_writer reply;
     struct buf text = {0};
-    d->rewrites = false;
-    if (conf_file(d->conf) == NULL) return true;
-    resp_writer_init(&reply, &d->clients->pool);
-    conf_rewrite(d->conf, d->files, false, &reply);
+    ctx->config_dirty = false;
+    if (conf_file(ctx->conf) == NULL) return true;
+    resp_writer_init(&reply, &ctx->clients->pool);
+    conf_rewrite(ctx->conf, ctx->files, false, &reply);
     resp_writer_move(&reply, &text);
     bool ok = text.len == 0 || text.ptr[0] != '-';
     if (!ok)
-        log_warning(d->log, "%s cannot be rewritten: %.*s", conf_file(d->conf), (int)text.len - 3,
+        log_warning(ctx->log, "%s cannot be rewritten: %.*s", conf_file(ctx->conf), (int)text.len - 3,
                     text.ptr + 1);
     resp_writer_deinit(&reply);
     buf_deinit(&text);
@@ -422,21 +424,21 @@ bool commands_save(struct desk *d) {
 
 /* --- life --- */
 
-void commands_init(struct desk *d) {
+void commands_init(struct command_context *ctx) {
     for (unsigned id = 0; id < command_count_all(); id++)
-        d->names.disabled[id] = d->names.moved[id] = true;
+        ctx->names.disabled[id] = ctx->names.moved[id] = true;
     for (unsigned i = 0; i < sizeof(table) / sizeof(table[0]); i++)
-        d->names.disabled[table[i].id] = d->names.moved[table[i].id] = false;
+        ctx->names.disabled[table[i].id] = ctx->names.moved[table[i].id] = false;
     for (unsigned i = 0; i < sizeof(subcommands) / sizeof(subcommands[0]); i++)
-        d->names.disabled[subcommands[i]] = false;
-    d->names.disabled_count = command_count() - sizeof(table) / sizeof(table[0]);
-    d->names.disabled_subcount =
+        ctx->names.disabled[subcommands[i]] = false;
+    ctx->names.disabled_count = command_count() - sizeof(table) / sizeof(table[0]);
+    ctx->names.disabled_subcount =
         command_count_all() - command_count() - sizeof(subcommands) / sizeof(subcommands[0]);
-    info_registry_init(&d->info);
-    info_register_sections(d);
+    info_registry_init(&ctx->info);
+    info_register_sections(ctx);
 }
 
-void commands_deinit(struct desk *d) {
-    info_registry_deinit(&d->info);
-    command_names_deinit(&d->names);
+void commands_deinit(struct command_context *ctx) {
+    info_registry_deinit(&ctx->info);
+    command_names_deinit(&ctx->names);
 }

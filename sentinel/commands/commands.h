@@ -11,11 +11,11 @@
 #include "common/metrics/info.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/events/events.h"
-#include "sentinel/members/roster.h"
+#include "sentinel/members/monitored.h"
 #include "sentinel/peers/peers.h"
 
 /* What commands may know of the sentinel; all borrowed, but for what they ask of it. */
-struct desk {
+struct command_context {
     struct io *io;
     struct logger *log;
     struct conf *conf;
@@ -23,7 +23,7 @@ struct desk {
     struct settings *settings;
     struct clients *clients;
     struct events *events;
-    struct roster *roster;
+    struct monitored *monitored;
     struct peers *peers;
     struct controller *controller;
     struct info_registry info;
@@ -31,15 +31,15 @@ struct desk {
     const char *run_id;
     int64_t started_us;
     int *loglevel;
-    bool rewrites; /* the file is to get the lines of now */
-    bool stops;    /* the sentinel is to end */
+    bool config_dirty;       /* the file is to get the lines of now */
+    bool shutdown_requested; /* the sentinel is to end */
 };
 
-void commands_declare(void);        /* before options are read: users may have rules about them */
-void commands_init(struct desk *d); /* the borrowed parts are set */
-void commands_deinit(struct desk *d);
+void commands_declare(void); /* before options are read: users may have rules about them */
+void commands_init(struct command_context *ctx); /* the borrowed parts are set */
+void commands_deinit(struct command_context *ctx);
 /* The configuration file gets the lines of now. False: the log says why not. */
-bool commands_save(struct desk *d);
+bool commands_rewrite_config(struct command_context *ctx);
 void command_run(struct call *call); /* call->owner is the desk */
 
 /* --- within the folder --- */
@@ -56,14 +56,15 @@ extern const struct sentinel_command sentinel_commands[], deployment_commands[];
 /* Changes of the record that commands of Redis make: the group of argument 2 goes, which is answered then;
  * replicas that are down do. */
 void deployment_remove_group(struct call *call);
-void deployment_drop_dead(struct desk *d, const char *group);
+void deployment_drop_dead(struct command_context *ctx, const char *group);
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */
-void info_register_sections(struct desk *d);
+void info_register_sections(struct command_context *ctx);
 
 /* The arrays of fields of SENTINEL MASTER, REPLICAS, SENTINELS. */
-void describe_primary(struct desk *d, struct group_settings *g, struct resp_writer *reply);
-void describe_replicas(struct desk *d, const struct group_settings *g, struct resp_writer *reply);
-void describe_sentinels(struct desk *d, struct resp_writer *reply);
-unsigned count_replicas(const struct desk *d, const struct group_settings *g);
+void describe_primary(struct command_context *ctx, struct group_settings *g, struct resp_writer *reply);
+void describe_replicas(struct command_context *ctx, const struct group_settings *g,
+                       struct resp_writer *reply);
+void describe_sentinels(struct command_context *ctx, struct resp_writer *reply);
+unsigned count_replicas(const struct command_context *ctx, const struct group_settings *g);
 
 #endif

@@ -8,54 +8,55 @@
 
 #define CHANGE_US 10000000
 
-static struct desk *desk_of(const struct call *call) {
+static struct command_context *context_of(const struct call *call) {
     return call->owner;
 }
 
 static void cmd_record(struct call *call) {
-    resp_bulk_slice(call->reply, controller_record_text(desk_of(call)->controller));
+    resp_bulk_slice(call->reply, controller_record_text(context_of(call)->controller));
 }
 
 /* --- changes --- */
 
-struct wish {
-    struct desk *desk;
+struct pending_change {
+    struct command_context *context;
     uint64_t client; /* who waits for it; 0: nobody */
     char group[GROUP_NAME_MAX + 1], id[SENTINEL_ID_LEN + 1], host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
     uint64_t number;
-    char *text; /* owned */
-    bool is_so; /* there is nothing to change: an earlier attempt made it, perhaps */
+    char *text;           /* owned */
+    bool already_applied; /* there is nothing to change: an earlier attempt made it, perhaps */
 };
 
-static void granted(void *arg, const char *why_not) {
-    struct wish *w = arg;
-    struct client *c = clients_find(w->desk->clients, w->client);
+static void change_done(void *arg, const char *why_not) {
+    struct pending_change *change = arg;
+    struct client *c = clients_find(change->context->clients, change->client);
     if (c) {
-        if (why_not && !w->is_so)
+        if (why_not && !change->already_applied)
             resp_errorf(&c->out.writer, "ERR %s", why_not);
         else
             resp_ok(&c->out.writer);
-        client_go_on(c);
+        client_unblock(c);
     }
-    mem_free(w->text);
-    mem_free_sized(w, sizeof(*w));
+    mem_free(change->text);
+    mem_free_sized(change, sizeof(*change));
 }
 
-static struct wish *wish_of(struct call *call) {
-    struct wish *w = mem_zalloc(sizeof(*w));
+static struct pending_change *pending_change_create(struct call *call) {
+    struct pending_change *change = mem_zalloc(sizeof(*change));
     struct slice name = call->argv[2];
-    w->desk = desk_of(call);
-    w->client = call->client->id;
-    snprintf(w->group, sizeof(w->group), "%.*s", (int)(name.len < GROUP_NAME_MAX ? name.len : GROUP_NAME_MAX),
-             name.ptr);
-    return w;
+    change->context = context_of(call);
+    change->client = call->client->id;
+    snprintf(change->group, sizeof(change->group), "%.*s",
+             (int)(name.len < GROUP_NAME_MAX ? name.len : GROUP_NAME_MAX), name.ptr);
+    return change;
 }
 
-static void make(struct call *call, controller_change_fn *change, struct wish *w) {
-    struct desk *d = w->desk;
-    client_wait(call->client);
-    controller_change(d->controller, change, granted, w, CHANGE_US, watch_now_us(&d->roster->watch));
+static void submit(struct call *call, controller_change_fn *apply, struct pending_change *change) {
+    struct command_context *ctx = change->context;
+    client_block(call->client);
+    controller_change(ctx->controller, apply, change_done, change, CHANGE_US,
+                      watch_now_us(&ctx->monitored->watch));
 }
 
 /* "host port", the last two arguments. `host` has room for any. False: the error was replied. */
@@ -72,104 +73,106 @@ static bool read_address(struct call *call, char *host, uint16_t *port) {
     return true;
 }
 
-static bool take_address(struct call *call, struct wish *w) {
-    if (read_address(call, w->host, &w->port)) return true;
-    mem_free_sized(w, sizeof(*w));
+static bool take_address(struct call *call, struct pending_change *change) {
+    if (read_address(call, change->host, &change->port)) return true;
+    mem_free_sized(change, sizeof(*change));
     return false;
 }
 
 static void cmd_announce(struct call *call) {
-    struct desk *d = desk_of(call);
-    struct group_settings *g = settings_find(d->settings, call->argv[2]);
-    const struct record_group *recorded = record_group(controller_record(d->controller), call->argv[2]);
-    struct named at;
+    struct command_context *ctx = context_of(call);
+    struct group_settings *g = settings_find(ctx->settings, call->argv[2]);
+    const struct record_group *recorded = record_group(controller_record(ctx->controller), call->argv[2]);
+    struct host_port at;
     if (!read_address(call, at.host, &at.port)) return;
     if (g == NULL || recorded == NULL || record_member(recorded, call->argv[3]) == NULL) {
         resp_error(call->reply, "ERR No such member. If it was removed: 'torc-ctl add' takes it in again, "
                                 "and without its torc.guard it runs by itself");
         return;
     }
-    roster_announced(d->roster, g, &at);
+    monitored_announced(ctx->monitored, g, &at);
     resp_ok(call->reply);
 }
 
 static bool add_member(void *arg, struct record *r, struct buf *why) {
-    struct wish *w = arg;
-    const struct record_group *g = record_group(r, slice_of(w->group));
-    w->is_so = g && record_member_at(g, w->host, w->port);
-    return !w->is_so && record_add_member(r, w->group, w->id, w->host, w->port, why);
+    struct pending_change *change = arg;
+    const struct record_group *g = record_group(r, slice_of(change->group));
+    change->already_applied = g && record_member_at(g, change->host, change->port);
+    return !change->already_applied &&
+           record_add_member(r, change->group, change->id, change->host, change->port, why);
 }
 
 static void cmd_add(struct call *call) {
-    struct wish *w = wish_of(call);
-    if (!take_address(call, w)) return;
-    rng_hex(w->desk->roster->rng, w->id, SENTINEL_ID_LEN);
-    make(call, add_member, w);
+    struct pending_change *change = pending_change_create(call);
+    if (!take_address(call, change)) return;
+    rng_hex(change->context->monitored->rng, change->id, SENTINEL_ID_LEN);
+    submit(call, add_member, change);
 }
 
 static bool drop_member(void *arg, struct record *r, struct buf *why) {
-    struct wish *w = arg;
-    const struct record_group *g = record_group(r, slice_of(w->group));
-    const struct record_member *m = g ? record_member_at(g, w->host, w->port) : NULL;
-    w->is_so = g && m == NULL;
-    return !w->is_so && record_remove_member(r, w->group, m ? m->id : "", why);
+    struct pending_change *change = arg;
+    const struct record_group *g = record_group(r, slice_of(change->group));
+    const struct record_member *m = g ? record_member_at(g, change->host, change->port) : NULL;
+    change->already_applied = g && m == NULL;
+    return !change->already_applied && record_remove_member(r, change->group, m ? m->id : "", why);
 }
 
 static void cmd_drop(struct call *call) {
-    struct wish *w = wish_of(call);
-    if (take_address(call, w)) make(call, drop_member, w);
+    struct pending_change *change = pending_change_create(call);
+    if (take_address(call, change)) submit(call, drop_member, change);
 }
 
 static bool drop_dead(void *arg, struct record *r, struct buf *why) {
-    const struct wish *w = arg;
-    const struct record_group *g = record_group(r, slice_of(w->group));
+    const struct pending_change *change = arg;
+    const struct record_group *g = record_group(r, slice_of(change->group));
     bool any = false;
     for (unsigned i = g ? g->member_count : 0; i-- > 0;)
-        if (controller_is_sdown(w->desk->controller, g->members[i].id))
-            any |= record_remove_member(r, w->group, g->members[i].id, why);
+        if (controller_is_sdown(change->context->controller, g->members[i].id))
+            any |= record_remove_member(r, change->group, g->members[i].id, why);
     return any;
 }
 
-void deployment_drop_dead(struct desk *d, const char *group) {
-    struct wish *w = mem_zalloc(sizeof(*w));
-    w->desk = d;
-    snprintf(w->group, sizeof(w->group), "%s", group);
-    controller_change(d->controller, drop_dead, granted, w, CHANGE_US, watch_now_us(&d->roster->watch));
+void deployment_drop_dead(struct command_context *ctx, const char *group) {
+    struct pending_change *change = mem_zalloc(sizeof(*change));
+    change->context = ctx;
+    snprintf(change->group, sizeof(change->group), "%s", group);
+    controller_change(ctx->controller, drop_dead, change_done, change, CHANGE_US,
+                      watch_now_us(&ctx->monitored->watch));
 }
 
 static bool remove_group(void *arg, struct record *r, struct buf *why) {
-    struct wish *w = arg;
-    w->is_so = record_group(r, slice_of(w->group)) == NULL;
-    return !w->is_so && record_remove_group(r, w->group, why);
+    struct pending_change *change = arg;
+    change->already_applied = record_group(r, slice_of(change->group)) == NULL;
+    return !change->already_applied && record_remove_group(r, change->group, why);
 }
 
 void deployment_remove_group(struct call *call) {
-    make(call, remove_group, wish_of(call));
+    submit(call, remove_group, pending_change_create(call));
 }
 
 /* Those of Redis say nothing that could be promised. */
-static unsigned silent_members(const struct desk *d, const struct record_group *g) {
+static unsigned count_redis_members(const struct command_context *ctx, const struct record_group *g) {
     unsigned count = 0;
     for (unsigned i = 0; i < g->member_count; i++) {
-        const struct server *s = roster_find(d->roster, g->members[i].id);
+        const struct server *s = monitored_find(ctx->monitored, g->members[i].id);
         count += s && s->kind == SERVER_REDIS;
     }
     return count;
 }
 
 static bool set_acks(void *arg, struct record *r, struct buf *why) {
-    struct wish *w = arg;
-    const struct record_group *g = record_group(r, slice_of(w->group));
-    unsigned silent = g && w->number ? silent_members(w->desk, g) : 0;
-    if (silent && w->number + silent >= g->member_count) {
+    struct pending_change *change = arg;
+    const struct record_group *g = record_group(r, slice_of(change->group));
+    unsigned redis_members = g && change->number ? count_redis_members(change->context, g) : 0;
+    if (redis_members && change->number + redis_members >= g->member_count) {
         buf_printf(
             why,
             "%u servers of group '%s' are of Redis, whose word is no promise: writes would wait for ever",
-            silent, w->group);
+            redis_members, change->group);
         return false;
     }
-    w->is_so = g && g->acks == w->number && g->coming == 0;
-    return !w->is_so && record_set_acks(r, w->group, (unsigned)w->number, why);
+    change->already_applied = g && g->acks == change->number && g->coming == 0;
+    return !change->already_applied && record_set_acks(r, change->group, (unsigned)change->number, why);
 }
 
 static void cmd_acks(struct call *call) {
@@ -178,30 +181,30 @@ static void cmd_acks(struct call *call) {
         resp_error(call->reply, "ERR The number of replicas that acknowledge a write is 0 or more");
         return;
     }
-    struct wish *w = wish_of(call);
-    w->number = number;
-    make(call, set_acks, w);
+    struct pending_change *change = pending_change_create(call);
+    change->number = number;
+    submit(call, set_acks, change);
 }
 
 static bool give_slots(void *arg, struct record *r, struct buf *why) {
-    const struct wish *w = arg;
-    return record_assign_slots(r, w->group, w->text, why);
+    const struct pending_change *change = arg;
+    return record_assign_slots(r, change->group, change->text, why);
 }
 
 static void cmd_slots(struct call *call) {
-    struct wish *w = wish_of(call);
-    w->text = mem_strndup(call->argv[3].ptr, call->argv[3].len);
-    make(call, give_slots, w);
+    struct pending_change *change = pending_change_create(call);
+    change->text = mem_strndup(call->argv[3].ptr, call->argv[3].len);
+    submit(call, give_slots, change);
 }
 
 static bool forget_sentinel(void *arg, struct record *r, struct buf *why) {
-    struct wish *w = arg;
-    w->is_so = record_sentinel(r, slice_of(w->group)) == NULL;
-    return !w->is_so && record_remove_sentinel(r, w->group, why);
+    struct pending_change *change = arg;
+    change->already_applied = record_sentinel(r, slice_of(change->group)) == NULL;
+    return !change->already_applied && record_remove_sentinel(r, change->group, why);
 }
 
 static void cmd_forget(struct call *call) {
-    make(call, forget_sentinel, wish_of(call));
+    submit(call, forget_sentinel, pending_change_create(call));
 }
 
 const struct sentinel_command deployment_commands[] = {

@@ -4,14 +4,14 @@
 #include <stdio.h>
 
 struct fields {
-    struct desk *desk;
+    struct command_context *context;
     struct resp_writer *reply;
     struct resp_deferred head;
     size_t count;
 };
 
-static struct fields begin(struct desk *d, struct resp_writer *reply) {
-    return (struct fields){.desk = d, .reply = reply, .head = resp_deferred(reply)};
+static struct fields begin(struct command_context *ctx, struct resp_writer *reply) {
+    return (struct fields){.context = ctx, .reply = reply, .head = resp_deferred(reply)};
 }
 static void end(struct fields *f) {
     resp_deferred_fill(f->reply, f->head, RESP_MAP, f->count);
@@ -27,76 +27,79 @@ static void number(struct fields *f, const char *name, int64_t value) {
     f->count++;
 }
 /* Since then, 0: never. */
-static int64_t age_ms(const struct desk *d, int64_t then_us) {
-    return then_us ? (watch_now_us(&d->roster->watch) - then_us) / 1000 : 0;
+static int64_t age_ms(const struct command_context *ctx, int64_t then_us) {
+    return then_us ? (watch_now_us(&ctx->monitored->watch) - then_us) / 1000 : 0;
 }
 
-static void server_flags(const struct desk *d, const struct server *s, bool primary, struct buf *out) {
+static void server_flags(const struct command_context *ctx, const struct server *s, bool primary,
+                         struct buf *out) {
     buf_append_str(out, primary ? "master" : "slave");
-    if (s->id[0] && controller_is_sdown(d->controller, s->id)) buf_append_str(out, ",s_down");
-    if (primary && controller_is_odown(d->controller, s->group->name)) buf_append_str(out, ",o_down");
-    bool useless = s->reply_us > s->ok_us; /* it wants another password, say */
-    if (!server_is_up(s) || useless) buf_append_str(out, ",disconnected");
-    if (primary && controller_in_failover(d->controller, s->group->name))
+    if (s->id[0] && controller_is_sdown(ctx->controller, s->id)) buf_append_str(out, ",s_down");
+    if (primary && controller_is_odown(ctx->controller, s->group->name)) buf_append_str(out, ",o_down");
+    bool ping_fails = s->reply_us > s->ok_us; /* it wants another password, say */
+    if (!server_is_up(s) || ping_fails) buf_append_str(out, ",disconnected");
+    if (primary && controller_in_failover(ctx->controller, s->group->name))
         buf_append_str(out, ",failover_in_progress");
 }
 
 static void common_fields(struct fields *f, const struct server *s, bool primary) {
     struct buf flags = {0};
     char host[IO_ADDR_TEXT_MAX];
-    server_flags(f->desk, s, primary, &flags);
-    text(f, "ip", server_announced(s, host));
+    server_flags(f->context, s, primary, &flags);
+    text(f, "ip", server_announced_host(s, host));
     number(f, "port", s->port);
-    text(f, "runid", s->said.run_id);
+    text(f, "runid", s->info.run_id);
     text(f, "flags", buf_cstr(&flags));
     number(f, "link-pending-commands", s->commands.count);
     number(f, "link-refcount", 1);
-    number(f, "last-ping-sent", age_ms(f->desk, s->asked_us));
-    number(f, "last-ok-ping-reply", age_ms(f->desk, s->ok_us));
-    number(f, "last-ping-reply", age_ms(f->desk, s->reply_us));
-    if (s->id[0] && controller_is_sdown(f->desk->controller, s->id))
-        number(f, "s-down-time", age_ms(f->desk, s->ok_us ? s->ok_us : s->since_us));
+    number(f, "last-ping-sent", age_ms(f->context, s->asked_us));
+    number(f, "last-ok-ping-reply", age_ms(f->context, s->ok_us));
+    number(f, "last-ping-reply", age_ms(f->context, s->reply_us));
+    if (s->id[0] && controller_is_sdown(f->context->controller, s->id))
+        number(f, "s-down-time", age_ms(f->context, s->ok_us ? s->ok_us : s->since_us));
     number(f, "down-after-milliseconds", s->group->down_after_ms);
-    number(f, "info-refresh", age_ms(f->desk, s->informed_us));
+    number(f, "info-refresh", age_ms(f->context, s->info_us));
     text(f, "role-reported",
-         s->said.role == ROLE_UNKNOWN ? server_role_name(primary ? ROLE_PRIMARY : ROLE_REPLICA)
-                                      : server_role_name(s->said.role));
-    number(f, "role-reported-time", age_ms(f->desk, s->said.role_us ? s->said.role_us : s->since_us));
+         s->info.role == ROLE_UNKNOWN ? server_role_name(primary ? ROLE_PRIMARY : ROLE_REPLICA)
+                                      : server_role_name(s->info.role));
+    number(f, "role-reported-time", age_ms(f->context, s->info.role_us ? s->info.role_us : s->since_us));
     buf_deinit(&flags);
 }
 
 /* A heartbeat is fresher than INFO. */
 static int64_t offset_of(const struct server *s) {
-    return (int64_t)(s->beat_us ? s->beat.offset : s->said.offset);
+    return (int64_t)(s->beat_us ? s->beat.offset : s->info.offset);
 }
 
 /* The one that clients were told of: a Redis is not before it has obeyed. */
-static const struct server *told_primary(const struct desk *d, const struct group_settings *g) {
-    const struct server *s = roster_at(d->roster, g, g->host, g->port);
-    return s && s->id[0] ? s : roster_primary(d->roster, g);
+static const struct server *announced_primary(const struct command_context *ctx,
+                                              const struct group_settings *g) {
+    const struct server *s = monitored_find_at(ctx->monitored, g, g->host, g->port);
+    return s && s->id[0] ? s : monitored_primary(ctx->monitored, g);
 }
 
-static bool is_replica(const struct desk *d, const struct group_settings *g, const struct server *s) {
-    return s->id[0] && s->said.announced && s != told_primary(d, g);
+static bool is_replica(const struct command_context *ctx, const struct group_settings *g,
+                       const struct server *s) {
+    return s->id[0] && s->info.announced && s != announced_primary(ctx, g);
 }
 
-unsigned count_replicas(const struct desk *d, const struct group_settings *g) {
+unsigned count_replicas(const struct command_context *ctx, const struct group_settings *g) {
     unsigned count = 0;
     LIST_FOR(at, next, (struct link *)(uintptr_t)&g->servers)
-    count += is_replica(d, g, LIST_OWNER(at, struct server, mate));
+    count += is_replica(ctx, g, LIST_OWNER(at, struct server, group_link));
     return count;
 }
 
-void describe_primary(struct desk *d, struct group_settings *g, struct resp_writer *reply) {
-    const struct record_group *recorded = record_group(controller_record(d->controller), slice_of(g->name));
-    const struct server *s = told_primary(d, g);
-    bool switches = s != roster_primary(d->roster, g);
-    struct fields f = begin(d, reply);
+void describe_primary(struct command_context *ctx, struct group_settings *g, struct resp_writer *reply) {
+    const struct record_group *recorded = record_group(controller_record(ctx->controller), slice_of(g->name));
+    const struct server *s = announced_primary(ctx, g);
+    bool switches = s != monitored_primary(ctx->monitored, g);
+    struct fields f = begin(ctx, reply);
     text(&f, "name", g->name);
     if (s) common_fields(&f, s, true);
     number(&f, "config-epoch", recorded ? (int64_t)recorded->epoch - switches : 0);
-    number(&f, "num-slaves", count_replicas(d, g));
-    number(&f, "num-other-sentinels", d->peers->count);
+    number(&f, "num-slaves", count_replicas(ctx, g));
+    number(&f, "num-other-sentinels", ctx->peers->count);
     number(&f, "quorum", g->quorum);
     number(&f, "failover-timeout", g->failover_timeout_ms);
     number(&f, "parallel-syncs", g->parallel_syncs);
@@ -107,34 +110,35 @@ void describe_primary(struct desk *d, struct group_settings *g, struct resp_writ
     end(&f);
 }
 
-static void describe_replica(struct desk *d, const struct server *s, struct resp_writer *reply) {
-    struct fields f = begin(d, reply);
+static void describe_replica(struct command_context *ctx, const struct server *s, struct resp_writer *reply) {
+    struct fields f = begin(ctx, reply);
     char name[LOOKUP_HOST_MAX + 8];
     snprintf(name, sizeof(name), "%s:%u", s->host, s->port);
     text(&f, "name", name);
     common_fields(&f, s, false);
-    number(&f, "master-link-down-time", s->said.link_down_ms);
-    text(&f, "master-link-status", s->said.link_up ? "ok" : "err");
-    text(&f, "master-host", s->said.primary.host[0] ? s->said.primary.host : "?");
-    number(&f, "master-port", s->said.primary.port);
-    number(&f, "slave-priority", s->said.priority);
+    number(&f, "master-link-down-time", s->info.link_down_ms);
+    text(&f, "master-link-status", s->info.link_up ? "ok" : "err");
+    text(&f, "master-host", s->info.primary.host[0] ? s->info.primary.host : "?");
+    number(&f, "master-port", s->info.primary.port);
+    number(&f, "slave-priority", s->info.priority);
     number(&f, "slave-repl-offset", offset_of(s));
-    number(&f, "replica-announced", s->said.announced);
+    number(&f, "replica-announced", s->info.announced);
     end(&f);
 }
 
-void describe_replicas(struct desk *d, const struct group_settings *g, struct resp_writer *reply) {
-    resp_array(reply, count_replicas(d, g));
+void describe_replicas(struct command_context *ctx, const struct group_settings *g,
+                       struct resp_writer *reply) {
+    resp_array(reply, count_replicas(ctx, g));
     LIST_FOR(at, next, (struct link *)(uintptr_t)&g->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, mate);
-        if (is_replica(d, g, s)) describe_replica(d, s, reply);
+        const struct server *s = LIST_OWNER(at, struct server, group_link);
+        if (is_replica(ctx, g, s)) describe_replica(ctx, s, reply);
     }
 }
 
-static void describe_sentinel(struct desk *d, const struct peer *p, struct resp_writer *reply) {
-    struct fields f = begin(d, reply);
-    int64_t now_us = io_now_us(d->io), heard_ms = p->heard_us ? (now_us - p->heard_us) / 1000 : 0;
-    bool up = caller_is_up(&p->caller);
+static void describe_sentinel(struct command_context *ctx, const struct peer *p, struct resp_writer *reply) {
+    struct fields f = begin(ctx, reply);
+    int64_t now_us = io_now_us(ctx->io), heard_ms = p->heard_us ? (now_us - p->heard_us) / 1000 : 0;
+    bool up = resp_client_is_up(&p->conn);
     text(&f, "name", p->id);
     text(&f, "ip", p->host);
     number(&f, "port", p->port);
@@ -143,7 +147,7 @@ static void describe_sentinel(struct desk *d, const struct peer *p, struct resp_
          p->down ? up ? "s_down,sentinel" : "s_down,sentinel,disconnected"
          : up    ? "sentinel"
                  : "sentinel,disconnected");
-    number(&f, "link-pending-commands", p->caller.count);
+    number(&f, "link-pending-commands", p->conn.count);
     number(&f, "link-refcount", 1);
     number(&f, "last-ping-sent", p->asked_us ? (now_us - p->asked_us) / 1000 : 0);
     number(&f, "last-ok-ping-reply", heard_ms);
@@ -154,10 +158,10 @@ static void describe_sentinel(struct desk *d, const struct peer *p, struct resp_
     end(&f);
 }
 
-void describe_sentinels(struct desk *d, struct resp_writer *reply) {
-    resp_array(reply, d->peers->count);
-    LIST_FOR(at, next, &d->peers->all) {
+void describe_sentinels(struct command_context *ctx, struct resp_writer *reply) {
+    resp_array(reply, ctx->peers->count);
+    LIST_FOR(at, next, &ctx->peers->all) {
         const struct peer *p = LIST_OWNER(at, struct peer, link);
-        if (p->id[0] && !p->leaving) describe_sentinel(d, p, reply);
+        if (p->id[0] && !p->leaving) describe_sentinel(ctx, p, reply);
     }
 }

@@ -8,30 +8,30 @@
 #define LINE(out, ...) buf_printf(out, __VA_ARGS__)
 
 static void write_server(struct buf *out, void *module) {
-    const struct desk *d = module;
+    const struct command_context *ctx = module;
     struct utsname system = {0};
-    int64_t up_s = (io_now_us(d->io) - d->started_us) / 1000000;
-    const struct clients_conf *conf = d->clients->conf;
+    int64_t up_s = (io_now_us(ctx->io) - ctx->started_us) / 1000000;
+    const struct clients_conf *conf = ctx->clients->conf;
     int port = conf->port ? conf->port : conf->tls_port;
     uname(&system);
     LINE(out, "redis_version:%s\r\ntorc_version:%s\r\nredis_git_sha1:00000000\r\nredis_git_dirty:0\r\n",
          REDIS_VERSION, TORC_VERSION);
     LINE(out, "redis_mode:sentinel\r\nos:%s %s %s\r\narch_bits:%zu\r\nmultiplexing_api:%s\r\n",
-         system.sysname, system.release, system.machine, sizeof(void *) * 8, io_engine_name(d->io));
+         system.sysname, system.release, system.machine, sizeof(void *) * 8, io_engine_name(ctx->io));
     LINE(out, "process_id:%d\r\nrun_id:%s\r\ntcp_port:%d\r\nserver_time_usec:%lld\r\n", (int)getpid(),
-         d->run_id, port, (long long)io_wall_us(d->io));
+         ctx->run_id, port, (long long)io_wall_us(ctx->io));
     LINE(out, "uptime_in_seconds:%lld\r\nuptime_in_days:%lld\r\nconfig_file:%s\r\n", (long long)up_s,
-         (long long)up_s / 86400, conf_file(d->conf) ? conf_file(d->conf) : "");
+         (long long)up_s / 86400, conf_file(ctx->conf) ? conf_file(ctx->conf) : "");
 }
 
 static void write_clients(struct buf *out, void *module) {
-    const struct desk *d = module;
-    LINE(out, "connected_clients:%u\r\nmaxclients:%lld\r\nblocked_clients:0\r\n", d->clients->count,
-         (long long)d->clients->conf->maxclients);
+    const struct command_context *ctx = module;
+    LINE(out, "connected_clients:%u\r\nmaxclients:%lld\r\nblocked_clients:0\r\n", ctx->clients->count,
+         (long long)ctx->clients->conf->maxclients);
 }
 
 static void write_stats(struct buf *out, void *module) {
-    const struct clients *cs = ((const struct desk *)module)->clients;
+    const struct clients *cs = ((const struct command_context *)module)->clients;
     LINE(out,
          "total_connections_received:%llu\r\ntotal_commands_processed:%llu\r\ntotal_net_input_bytes:%llu\r\n"
          "total_net_output_bytes:%llu\r\nrejected_connections:%llu\r\n",
@@ -40,9 +40,9 @@ static void write_stats(struct buf *out, void *module) {
          (unsigned long long)cs->refused);
 }
 
-static void put_cpu(struct buf *out, const char *suffix, int who) {
+static void put_cpu(struct buf *out, const char *suffix, int target) {
     struct rusage use = {0};
-    getrusage(who, &use);
+    getrusage(target, &use);
     LINE(out, "used_cpu_sys%s:%ld.%06ld\r\nused_cpu_user%s:%ld.%06ld\r\n", suffix, (long)use.ru_stime.tv_sec,
          (long)use.ru_stime.tv_usec, suffix, (long)use.ru_utime.tv_sec, (long)use.ru_utime.tv_usec);
 }
@@ -52,32 +52,33 @@ static void write_cpu(struct buf *out, void *module) {
     put_cpu(out, "_children", RUSAGE_CHILDREN);
 }
 
-static const char *status_of(const struct desk *d, const struct group_settings *g, const struct server *s) {
-    if (controller_is_odown(d->controller, g->name)) return "odown";
-    return s && s->id[0] && controller_is_sdown(d->controller, s->id) ? "sdown" : "ok";
+static const char *status_of(const struct command_context *ctx, const struct group_settings *g,
+                             const struct server *s) {
+    if (controller_is_odown(ctx->controller, g->name)) return "odown";
+    return s && s->id[0] && controller_is_sdown(ctx->controller, s->id) ? "sdown" : "ok";
 }
 
 static void write_sentinel(struct buf *out, void *module) {
-    const struct desk *d = module;
-    const struct record *r = controller_record(d->controller);
+    const struct command_context *ctx = module;
+    const struct record *r = controller_record(ctx->controller);
     unsigned number = 0;
     LINE(out, "sentinel_masters:%u\r\nsentinel_tilt:0\r\nsentinel_tilt_since_seconds:-1\r\n",
-         d->settings->count);
+         ctx->settings->count);
     LINE(out, "sentinel_running_scripts:%u\r\nsentinel_scripts_queue_length:%u\r\n",
-         d->events->scripts.running, d->events->scripts.count);
+         ctx->events->scripts.running, ctx->events->scripts.count);
     LINE(out, "sentinel_simulate_failure_flags:0\r\nsentinel_id:%s\r\nsentinel_record_version:%llu\r\n",
-         controller_id(d->controller), (unsigned long long)r->version);
+         controller_id(ctx->controller), (unsigned long long)r->version);
     LINE(out, "sentinel_members:%u\r\nsentinel_majority:%s\r\n", r->sentinel_count,
-         controller_has_majority(d->controller) ? "ok" : "lost");
-    LIST_FOR(at, next, &d->settings->groups) {
+         controller_has_majority(ctx->controller) ? "ok" : "lost");
+    LIST_FOR(at, next, &ctx->settings->groups) {
         const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
         LINE(out, "master%u:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n", number++, g->name,
-             status_of(d, g, roster_primary(d->roster, g)), g->host, g->port, count_replicas(d, g),
-             d->peers->count + 1);
+             status_of(ctx, g, monitored_primary(ctx->monitored, g)), g->host, g->port,
+             count_replicas(ctx, g), ctx->peers->count + 1);
     }
 }
 
-void info_register_sections(struct desk *d) {
+void info_register_sections(struct command_context *ctx) {
     static const struct info_section sections[] = {
         {"server", "Server", INFO_DEFAULT, INFO_RANK_SERVER, write_server},
         {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS, write_clients},
@@ -86,5 +87,5 @@ void info_register_sections(struct desk *d) {
         {"sentinel", "Sentinel", INFO_DEFAULT, INFO_RANK_CPU + 10, write_sentinel},
     };
     for (unsigned i = 0; i < sizeof(sections) / sizeof(sections[0]); i++)
-        info_register(&d->info, &sections[i], d);
+        info_register(&ctx->info, &sections[i], ctx);
 }

@@ -6,14 +6,14 @@
 #include "common/base/glob.h"
 #include "common/base/num.h"
 #include "sentinel/commands/commands.h"
-#include "sentinel/members/shared.h"
+#include "sentinel/members/shared_settings.h"
 #include <stdio.h>
 
-static struct desk *desk_of(const struct call *call) {
+static struct command_context *context_of(const struct call *call) {
     return call->owner;
 }
 
-static void wrong_count(struct call *call) {
+static void reply_wrong_arity(struct call *call) {
     char name[64];
     size_t len = call->argv[1].len < sizeof(name) ? call->argv[1].len : sizeof(name) - 1;
     for (size_t i = 0; i < len; i++)
@@ -25,14 +25,14 @@ static void wrong_count(struct call *call) {
 
 /* The group of argument 2; answers the client where there is none. */
 static struct group_settings *group_of(struct call *call) {
-    struct group_settings *g = settings_find(desk_of(call)->settings, call->argv[2]);
+    struct group_settings *g = settings_find(context_of(call)->settings, call->argv[2]);
     if (g == NULL) resp_error(call->reply, "ERR No such master with that name");
     return g;
 }
 
 /* The change holds either way, until the next start. */
 static void save_and_reply(struct call *call) {
-    if (commands_save(desk_of(call)))
+    if (commands_rewrite_config(context_of(call)))
         resp_ok(call->reply);
     else
         resp_error(call->reply, "ERR Failed to save config file. Check server logs.");
@@ -41,47 +41,47 @@ static void save_and_reply(struct call *call) {
 /* --- who is primary --- */
 
 static void cmd_get_address(struct call *call) {
-    const struct group_settings *g = settings_find(desk_of(call)->settings, call->argv[2]);
+    const struct group_settings *g = settings_find(context_of(call)->settings, call->argv[2]);
     if (g == NULL) {
         resp_null_array(call->reply);
         return;
     }
     resp_array(call->reply, 2);
-    const struct server *s = roster_at(desk_of(call)->roster, g, g->host, g->port);
+    const struct server *s = monitored_find_at(context_of(call)->monitored, g, g->host, g->port);
     char host[IO_ADDR_TEXT_MAX];
-    resp_bulk_cstr(call->reply, s ? server_announced(s, host) : g->host);
+    resp_bulk_cstr(call->reply, s ? server_announced_host(s, host) : g->host);
     resp_bulk_int(call->reply, g->port);
 }
 
 static void cmd_master(struct call *call) {
     struct group_settings *g = group_of(call);
-    if (g) describe_primary(desk_of(call), g, call->reply);
+    if (g) describe_primary(context_of(call), g, call->reply);
 }
 
 static void cmd_masters(struct call *call) {
-    struct desk *d = desk_of(call);
-    resp_array(call->reply, d->settings->count);
-    LIST_FOR(at, next, &d->settings->groups)
-    describe_primary(d, LIST_OWNER(at, struct group_settings, link), call->reply);
+    struct command_context *ctx = context_of(call);
+    resp_array(call->reply, ctx->settings->count);
+    LIST_FOR(at, next, &ctx->settings->groups)
+    describe_primary(ctx, LIST_OWNER(at, struct group_settings, link), call->reply);
 }
 
 static void cmd_replicas(struct call *call) {
     const struct group_settings *g = group_of(call);
-    if (g) describe_replicas(desk_of(call), g, call->reply);
+    if (g) describe_replicas(context_of(call), g, call->reply);
 }
 
 static void cmd_sentinels(struct call *call) {
-    if (group_of(call)) describe_sentinels(desk_of(call), call->reply);
+    if (group_of(call)) describe_sentinels(context_of(call), call->reply);
 }
 
 static void cmd_myid(struct call *call) {
-    resp_bulk_cstr(call->reply, controller_id(desk_of(call)->controller));
+    resp_bulk_cstr(call->reply, controller_id(context_of(call)->controller));
 }
 
 /* --- what is watched --- */
 
 static void cmd_monitor(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     struct conf_error err;
     int64_t port, quorum;
     bool ok = num_parse_int64(call->argv[5].ptr, call->argv[5].len, &quorum);
@@ -93,17 +93,17 @@ static void cmd_monitor(struct call *call) {
         resp_error(call->reply, "ERR Invalid port number");
         return;
     }
-    struct group_settings *known = settings_find(d->settings, call->argv[2]);
-    if (known && known->recorded) { /* another sentinel was told first */
-        known->recorded = false;
+    struct group_settings *known = settings_find(ctx->settings, call->argv[2]);
+    if (known && known->from_record) { /* another sentinel was told first */
+        known->from_record = false;
         known->quorum = quorum > 0 && quorum < INT32_MAX ? (int)quorum : known->quorum;
-        shared_set(d->roster, known, SLICE("quorum"));
+        shared_settings_publish(ctx->monitored, known, SLICE("quorum"));
         save_and_reply(call);
     } else {
         struct group_settings *g =
-            settings_add(d->settings, call->argv[2], call->argv[3], port, quorum, &err);
+            settings_add(ctx->settings, call->argv[2], call->argv[3], port, quorum, &err);
         if (g) {
-            roster_watch(d->roster, g);
+            monitored_add_group(ctx->monitored, g);
             save_and_reply(call);
         } else if (strcmp(err.text, "Can't resolve instance hostname.") == 0) {
             resp_error(call->reply, "ERR Invalid IP address or hostname specified");
@@ -114,31 +114,31 @@ static void cmd_monitor(struct call *call) {
 }
 
 static void cmd_remove(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     struct group_settings *g = group_of(call);
     if (g == NULL) return;
-    if (record_group(controller_record(d->controller), call->argv[2])) {
+    if (record_group(controller_record(ctx->controller), call->argv[2])) {
         deployment_remove_group(call);
         return;
     }
-    event_say(d->events, LOG_LEVEL_WARNING, "-monitor", g->name, "master %s %s %u", g->name, g->host,
-              g->port);
-    roster_forget(d->roster, g);
-    settings_remove(d->settings, g);
+    event_emit(ctx->events, LOG_LEVEL_WARNING, "-monitor", g->name, "master %s %s %u", g->name, g->host,
+               g->port);
+    monitored_remove_group(ctx->monitored, g);
+    settings_remove(ctx->settings, g);
     save_and_reply(call);
 }
 
 /* Forgets servers that are gone. One that follows the primary again is found again. */
 static void cmd_reset(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     int64_t count = 0;
-    LIST_FOR(at, next, &d->settings->groups) {
+    LIST_FOR(at, next, &ctx->settings->groups) {
         struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
         if (!glob_match(call->argv[2].ptr, call->argv[2].len, g->name, strlen(g->name), false)) continue;
-        event_say(d->events, LOG_LEVEL_WARNING, "+reset-master", g->name, "master %s %s %u", g->name, g->host,
-                  g->port);
-        roster_reset(d->roster, g);
-        deployment_drop_dead(d, g->name);
+        event_emit(ctx->events, LOG_LEVEL_WARNING, "+reset-master", g->name, "master %s %s %u", g->name,
+                   g->host, g->port);
+        monitored_reset_group(ctx->monitored, g);
+        deployment_drop_dead(ctx, g->name);
         count++;
     }
     resp_int(call->reply, count);
@@ -149,14 +149,14 @@ static bool is_script(struct slice option) {
 }
 
 static void cmd_set(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     struct group_settings *g = group_of(call);
     struct conf_error err;
     int used = 0;
     if (g == NULL) return;
     for (int i = 3; i < call->argc; i += 1 + used) {
         struct slice option = call->argv[i], value = i + 1 < call->argc ? call->argv[i + 1] : SLICE("");
-        if (is_script(option) && d->settings->deny_scripts_reconfig) {
+        if (is_script(option) && ctx->settings->deny_scripts_reconfig) {
             resp_error(call->reply,
                        "ERR Reconfiguration of scripts path is denied for security reasons. Check the "
                        "deny-scripts-reconfig configuration directive in your Sentinel configuration");
@@ -177,11 +177,12 @@ static void cmd_set(struct call *call) {
             return;
         default: break;
         }
-        shared_set(d->roster, g, option);
-        if (slice_is(option, "auth-pass") || slice_is(option, "auth-user")) roster_login_again(d->roster, g);
+        shared_settings_publish(ctx->monitored, g, option);
+        if (slice_is(option, "auth-pass") || slice_is(option, "auth-user"))
+            monitored_reconnect_group(ctx->monitored, g);
         if (slice_is(option, "auth-pass")) value = SLICE("******");
-        event_say(d->events, LOG_LEVEL_WARNING, "+set", g->name, "master %s %s %u %.*s %.*s", g->name,
-                  g->host, g->port, slice_shown(option), option.ptr, slice_shown(value), value.ptr);
+        event_emit(ctx->events, LOG_LEVEL_WARNING, "+set", g->name, "master %s %s %u %.*s %.*s", g->name,
+                   g->host, g->port, slice_shown(option), option.ptr, slice_shown(value), value.ptr);
     }
     save_and_reply(call);
 }
@@ -189,25 +190,27 @@ static void cmd_set(struct call *call) {
 /* --- failover --- */
 
 static void cmd_failover(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     const struct group_settings *g = group_of(call);
     struct buf why = {0};
     if (g == NULL) return;
     bool forced = call->argc == 4 && slice_is(call->argv[3], "force");
     if (call->argc > 3 && !forced) {
-        wrong_count(call);
+        reply_wrong_arity(call);
         return;
     }
-    const struct server *primary = roster_primary(d->roster, g);
-    bool alive = primary && primary->id[0] && !controller_is_sdown(d->controller, primary->id);
+    const struct server *primary = monitored_primary(ctx->monitored, g);
+    bool alive = primary && primary->id[0] && !controller_is_sdown(ctx->controller, primary->id);
     enum failover_kind kind = alive ? FAILOVER_PLANNED : FAILOVER_UNPLANNED;
-    if (forced && !(alive && controller_observed_state(d->controller, primary->id)->state == MEMBER_LEADING))
+    if (forced &&
+        !(alive && controller_observed_state(ctx->controller, primary->id)->state == MEMBER_LEADING))
         kind = FAILOVER_FORCED;
-    if (kind != FAILOVER_FORCED && controller_in_failover(d->controller, g->name))
+    if (kind != FAILOVER_FORCED && controller_in_failover(ctx->controller, g->name))
         resp_error(call->reply, "INPROG Failover already in progress");
-    else if (count_replicas(d, g) == 0)
+    else if (count_replicas(ctx, g) == 0)
         resp_error(call->reply, "NOGOODSLAVE No suitable replica to promote");
-    else if (controller_failover(d->controller, g->name, kind, NULL, watch_now_us(&d->roster->watch), &why))
+    else if (controller_failover(ctx->controller, g->name, kind, NULL, watch_now_us(&ctx->monitored->watch),
+                                 &why))
         resp_ok(call->reply);
     else
         resp_errorf(call->reply, "NOGOODSLAVE No suitable replica to promote: %s", buf_cstr(&why));
@@ -215,13 +218,13 @@ static void cmd_failover(struct call *call) {
 }
 
 static void cmd_ckquorum(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     const struct group_settings *g = group_of(call);
     if (g == NULL) return;
-    unsigned usable = 1, all = d->peers->count + 1;
-    LIST_FOR(at, next, &d->peers->all) {
+    unsigned usable = 1, all = ctx->peers->count + 1;
+    LIST_FOR(at, next, &ctx->peers->all) {
         const struct peer *p = LIST_OWNER(at, struct peer, link);
-        usable += p->id[0] && !p->leaving && !p->down && caller_is_up(&p->caller);
+        usable += p->id[0] && !p->leaving && !p->down && resp_client_is_up(&p->conn);
     }
     struct buf text = {0};
     bool quorum = usable >= (unsigned)g->quorum, majority = usable > all / 2;
@@ -243,13 +246,13 @@ static void cmd_ckquorum(struct call *call) {
 /* For Redis's sentinels and for tests: what this one thinks; it votes for nobody, ours agree in another way.
  */
 static void cmd_is_down(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     int64_t port = 0, down = 0;
     num_parse_int64(call->argv[3].ptr, call->argv[3].len, &port);
-    LIST_FOR(at, next, &d->roster->servers) {
+    LIST_FOR(at, next, &ctx->monitored->servers) {
         const struct server *s = LIST_OWNER(at, struct server, link);
         if (s->port == port && slice_eq(slice_of(s->host), call->argv[2]) && s->id[0])
-            down |= controller_is_sdown(d->controller, s->id);
+            down |= controller_is_sdown(ctx->controller, s->id);
     }
     resp_array(call->reply, 3);
     resp_int(call->reply, down);
@@ -262,18 +265,18 @@ static void cmd_is_down(struct call *call) {
 static void info_of(struct call *call, const struct server *s) {
     resp_array(call->reply, 2);
     resp_int(call->reply,
-             s->informed_us ? (watch_now_us(&desk_of(call)->roster->watch) - s->informed_us) / 1000 : 0);
-    if (s->said.text.len)
-        resp_bulk_slice(call->reply, buf_slice(&s->said.text));
+             s->info_us ? (watch_now_us(&context_of(call)->monitored->watch) - s->info_us) / 1000 : 0);
+    if (s->info.text.len)
+        resp_bulk_slice(call->reply, buf_slice(&s->info.text));
     else
         resp_null(call->reply);
 }
 
 static void cmd_info_cache(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     struct resp_deferred all = resp_deferred(call->reply);
     size_t groups = 0;
-    LIST_FOR(at, next, &d->settings->groups) {
+    LIST_FOR(at, next, &ctx->settings->groups) {
         const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
         bool wanted = false;
         for (int i = 2; i < call->argc; i++)
@@ -283,7 +286,7 @@ static void cmd_info_cache(struct call *call) {
         resp_bulk_cstr(call->reply, g->name);
         struct resp_deferred servers = resp_deferred(call->reply);
         size_t count = 0;
-        LIST_FOR(one, after, &d->roster->servers) {
+        LIST_FOR(one, after, &ctx->monitored->servers) {
             const struct server *s = LIST_OWNER(one, struct server, link);
             if (s->group != g) continue;
             info_of(call, s);
@@ -295,7 +298,7 @@ static void cmd_info_cache(struct call *call) {
 }
 
 static void cmd_pending_scripts(struct call *call) {
-    scripts_describe(&desk_of(call)->events->scripts, call->reply);
+    scripts_describe(&context_of(call)->events->scripts, call->reply);
 }
 
 /* --- CONFIG --- */
@@ -318,21 +321,21 @@ static bool config_matches(const struct call *call, const char *name) {
 }
 
 static void config_get(struct call *call) {
-    struct desk *d = desk_of(call);
+    struct command_context *ctx = context_of(call);
     struct resp_deferred head = resp_deferred(call->reply);
     struct buf value = {0};
     size_t count = 0;
     for (const char *const *name = settings_globals; *name; name++) {
         if (!config_matches(call, *name)) continue;
         buf_clear(&value);
-        settings_get_global(d->settings, *name, &value);
+        settings_get_global(ctx->settings, *name, &value);
         resp_bulk_cstr(call->reply, *name);
         resp_bulk_slice(call->reply, buf_slice(&value));
         count++;
     }
     if (config_matches(call, "loglevel")) {
         const struct conf_choice *level = levels;
-        while (level->value != *d->loglevel)
+        while (level->value != *ctx->loglevel)
             level++;
         resp_bulk_cstr(call->reply, "loglevel");
         resp_bulk_cstr(call->reply, level->name);
@@ -349,7 +352,7 @@ static bool is_option(struct slice name) {
 }
 
 /* All is known and nothing comes twice, before the first is set. */
-static bool config_is_sound(struct call *call) {
+static bool config_args_valid(struct call *call) {
     for (int i = 3; i < call->argc; i += 2) {
         struct slice name = call->argv[i];
         const char *why = !is_option(name)      ? "Invalid argument '%.*s' to SENTINEL CONFIG SET"
@@ -369,15 +372,15 @@ static bool config_is_sound(struct call *call) {
 }
 
 static void config_set(struct call *call) {
-    struct desk *d = desk_of(call);
-    if (!config_is_sound(call)) return;
+    struct command_context *ctx = context_of(call);
+    if (!config_args_valid(call)) return;
     for (int i = 3; i < call->argc; i += 2) {
         struct slice name = call->argv[i], value = call->argv[i + 1];
         const struct conf_choice *level = slice_is(name, "loglevel") ? level_of(value) : NULL;
-        bool ok = level || settings_set_global(d->settings, name, value) == SETTINGS_OK;
-        if (level) *d->loglevel = level->value;
-        if (level) d->log->level = (enum log_level)level->value;
-        if (slice_is(name, "sentinel-user") || slice_is(name, "sentinel-pass")) peers_login_again(d->peers);
+        bool ok = level || settings_set_global(ctx->settings, name, value) == SETTINGS_OK;
+        if (level) *ctx->loglevel = level->value;
+        if (level) ctx->log->level = (enum log_level)level->value;
+        if (slice_is(name, "sentinel-user") || slice_is(name, "sentinel-pass")) peers_reconnect(ctx->peers);
         if (ok) continue;
         resp_errorf(call->reply, "ERR Invalid value '%.*s' to SENTINEL CONFIG SET '%.*s'", slice_shown(value),
                     value.ptr, slice_shown(name), name.ptr);
@@ -417,11 +420,11 @@ static struct {
              {"SCRIPT-RETRY-DELAY", 30000}};
 #define TIMES (sizeof(times) / sizeof(times[0]))
 
-static void apply_times(struct desk *d) {
-    d->roster->watch.info_period_ms = times[0].ms;
-    d->roster->watch.ping_period_ms = times[1].ms;
-    d->events->scripts.run_max_ms = times[11].ms;
-    d->events->scripts.retry_ms = times[12].ms;
+static void apply_times(struct command_context *ctx) {
+    ctx->monitored->watch.info_period_ms = times[0].ms;
+    ctx->monitored->watch.ping_period_ms = times[1].ms;
+    ctx->events->scripts.run_max_ms = times[11].ms;
+    ctx->events->scripts.retry_ms = times[12].ms;
 }
 
 static void cmd_debug(struct call *call) {
@@ -451,7 +454,7 @@ static void cmd_debug(struct call *call) {
         }
         times[at].ms = ms;
     }
-    apply_times(desk_of(call));
+    apply_times(context_of(call));
     resp_ok(call->reply);
 }
 
@@ -468,7 +471,8 @@ static void cmd_simulate(struct call *call) {
             resp_error(call->reply, "ERR Unknown failure simulation specified");
             return;
         }
-        *(election ? &desk_of(call)->events->dies_at_begin : &desk_of(call)->events->dies_at_end) = true;
+        *(election ? &context_of(call)->events->crash_after_election
+                   : &context_of(call)->events->crash_after_promotion) = true;
     }
     resp_ok(call->reply);
 }
@@ -542,7 +546,7 @@ void sentinel_run(struct call *call) {
         if (command->arity > 0 ? call->argc == command->arity : call->argc >= -command->arity)
             command->run(call);
         else
-            wrong_count(call);
+            reply_wrong_arity(call);
         return;
     }
     resp_errorf(call->reply, "ERR unknown subcommand '%.*s'. Try SENTINEL HELP.", slice_shown(call->argv[1]),

@@ -8,21 +8,21 @@ static void notify(struct events *e, const char *name, const char *group, const 
     scripts_add(&e->scripts, words, 3);
 }
 
-static void tell(struct events *e, enum log_level level, const char *name, const char *group,
+static void emit(struct events *e, enum log_level level, const char *name, const char *group,
                  struct buf *text) {
     log_at(e->log, level, "%s %s", name, buf_cstr(text));
     clients_publish(e->clients, slice_of(name), buf_slice(text));
     if (level == LOG_LEVEL_WARNING) notify(e, name, group, buf_cstr(text));
 }
 
-void event_say(struct events *e, enum log_level level, const char *name, const char *group, const char *fmt,
-               ...) {
+void event_emit(struct events *e, enum log_level level, const char *name, const char *group, const char *fmt,
+                ...) {
     struct buf text = {0};
     va_list args;
     va_start(args, fmt);
     buf_vprintf(&text, fmt, args);
     va_end(args);
-    tell(e, level, name, group, &text);
+    emit(e, level, name, group, &text);
     buf_deinit(&text);
 }
 
@@ -39,8 +39,8 @@ static enum log_level level_of(const char *name) {
     return strcmp(name + 1, "role-change") == 0 ? LOG_LEVEL_VERBOSE : LOG_LEVEL_WARNING;
 }
 
-void event_tell(struct events *e, const char *name, const struct record_group *g,
-                const struct record_member *m, const char *more) {
+void event_emit_member(struct events *e, const char *name, const struct record_group *g,
+                       const struct record_member *m, const char *more) {
     const struct record_member *primary = record_primary(g);
     struct buf text = {0};
     if (m == NULL) m = primary;
@@ -51,17 +51,17 @@ void event_tell(struct events *e, const char *name, const struct record_group *g
         buf_printf(&text, "slave %s:%u %s %u @ %s %s %u", m->host, m->port, m->host, m->port, g->name,
                    primary->host, primary->port);
     if (more && more[0]) buf_printf(&text, " %s", more);
-    tell(e, level_of(name), name, g->name, &text);
+    emit(e, level_of(name), name, g->name, &text);
     buf_deinit(&text);
 }
 
-void event_switched(struct events *e, const struct record_group *g, const struct group_settings *from,
-                    const struct record_member *to, bool leader) {
+void event_emit_switch(struct events *e, const struct record_group *g, const struct group_settings *from,
+                       const struct record_member *to, bool leader) {
     char from_port[8], to_port[8];
-    event_say(e, LOG_LEVEL_WARNING, "+switch-master", g->name, "%s %s %u %s %u", g->name, from->host,
-              from->port, to->host, to->port);
+    event_emit(e, LOG_LEVEL_WARNING, "+switch-master", g->name, "%s %s %u %s %u", g->name, from->host,
+               from->port, to->host, to->port);
     for (unsigned i = 0; i < g->member_count; i++)
-        if (&g->members[i] != to) event_tell(e, "+slave", g, &g->members[i], "");
+        if (&g->members[i] != to) event_emit_member(e, "+slave", g, &g->members[i], "");
     const struct group_settings *settings = settings_find(e->settings, slice_of(g->name));
     if (settings == NULL || settings->reconfig_script == NULL) return;
     snprintf(from_port, sizeof(from_port), "%u", from->port);

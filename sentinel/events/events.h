@@ -18,17 +18,17 @@ struct events {
     struct clients *clients;
     struct scripts scripts;
     const struct settings *settings;
-    bool dies_at_begin, dies_at_end; /* SENTINEL SIMULATE-FAILURE: in the next failover */
+    bool crash_after_election, crash_after_promotion; /* SENTINEL SIMULATE-FAILURE: in the next failover */
 };
 
 /* A line as it is. Warnings start the notification-script of the group, too; `group` NULL: of nobody. */
-void event_say(struct events *e, enum log_level level, const char *name, const char *group, const char *fmt,
-               ...) __attribute__((format(printf, 5, 6)));
+void event_emit(struct events *e, enum log_level level, const char *name, const char *group, const char *fmt,
+                ...) __attribute__((format(printf, 5, 6)));
 /* About a member of a group, or (NULL) its primary; `more` follows the usual words. */
-void event_tell(struct events *e, const char *name, const struct record_group *g,
-                const struct record_member *m, const char *more);
+void event_emit_member(struct events *e, const char *name, const struct record_group *g,
+                       const struct record_member *m, const char *more);
 /* The group has another primary; `leader`: this sentinel made it so. */
-void event_switched(struct events *e, const struct record_group *g, const struct group_settings *from,
-                    const struct record_member *to, bool leader);
+void event_emit_switch(struct events *e, const struct record_group *g, const struct group_settings *from,
+                       const struct record_member *to, bool leader);
 
 #endif

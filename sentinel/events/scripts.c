@@ -30,138 +30,138 @@ void scripts_init(struct scripts *s, struct io *io, struct logger *log, struct c
     list_init(&s->all);
 }
 
-static void forget(struct scripts *s, struct script *one) {
-    for (unsigned i = 0; one->words[i]; i++)
-        mem_free(one->words[i]);
-    list_remove(&one->link);
+static void script_destroy(struct scripts *s, struct script *script) {
+    for (unsigned i = 0; script->words[i]; i++)
+        mem_free(script->words[i]);
+    list_remove(&script->link);
     s->count--;
-    mem_free_sized(one, sizeof(*one));
+    mem_free_sized(script, sizeof(*script));
 }
 
 void scripts_deinit(struct scripts *s) {
     while (!list_empty(&s->all))
-        forget(s, LIST_OWNER(s->all.next, struct script, link));
+        script_destroy(s, LIST_OWNER(s->all.next, struct script, link));
 }
 
 /* The oldest that does not run makes room. */
-static void make_room(struct scripts *s) {
+static void evict_if_full(struct scripts *s) {
     LIST_FOR(at, next, &s->all) {
-        struct script *one = LIST_OWNER(at, struct script, link);
+        struct script *script = LIST_OWNER(at, struct script, link);
         if (s->count < QUEUE_MAX) return;
-        if (one->pid == 0) forget(s, one);
+        if (script->pid == 0) script_destroy(s, script);
     }
 }
 
 void scripts_add(struct scripts *s, const char *const *words, unsigned count) {
-    struct script *one = mem_zalloc(sizeof(*one));
-    make_room(s);
+    struct script *script = mem_zalloc(sizeof(*script));
+    evict_if_full(s);
     for (unsigned i = 0; i < count && i < WORDS_MAX; i++)
-        one->words[i] = mem_strdup(words[i]);
-    list_init(&one->link);
-    list_append(&s->all, &one->link);
+        script->words[i] = mem_strdup(words[i]);
+    list_init(&script->link);
+    list_append(&s->all, &script->link);
     s->count++;
-    scripts_tend(s);
+    scripts_tick(s);
 }
 
 /* It gets the signals that this process keeps for itself. */
-static int start(struct script *one) {
-    posix_spawnattr_t how;
+static int start(struct script *script) {
+    posix_spawnattr_t attr;
     sigset_t none, all;
     sigemptyset(&none);
     sigfillset(&all);
-    posix_spawnattr_init(&how);
-    posix_spawnattr_setsigmask(&how, &none);
-    posix_spawnattr_setsigdefault(&how, &all);
-    posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-    int error = posix_spawn(&one->pid, one->words[0], NULL, &how, one->words, environ);
-    posix_spawnattr_destroy(&how);
-    if (error) one->pid = 0;
+    posix_spawnattr_init(&attr);
+    posix_spawnattr_setsigmask(&attr, &none);
+    posix_spawnattr_setsigdefault(&attr, &all);
+    posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
+    int error = posix_spawn(&script->pid, script->words[0], NULL, &attr, script->words, environ);
+    posix_spawnattr_destroy(&attr);
+    if (error) script->pid = 0;
     return error;
 }
 
-static void tell_error(struct scripts *s, const struct script *one, int signo, int code) {
+static void publish_error(struct scripts *s, const struct script *script, int signo, int code) {
     struct buf text = {0};
-    buf_printf(&text, "%s %d %d", one->words[0], signo, code);
+    buf_printf(&text, "%s %d %d", script->words[0], signo, code);
     clients_publish(s->clients, SLICE("-script-error"), buf_slice(&text));
     buf_deinit(&text);
 }
 
-static void cut_short(struct scripts *s, const struct script *one) {
+static void kill_overdue(struct scripts *s, const struct script *script) {
     struct buf text = {0};
-    buf_printf(&text, "%s %d", one->words[0], (int)one->pid);
+    buf_printf(&text, "%s %d", script->words[0], (int)script->pid);
     log_warning(s->log, "-script-timeout %s", buf_cstr(&text));
     clients_publish(s->clients, SLICE("-script-timeout"), buf_slice(&text));
     buf_deinit(&text);
-    kill(one->pid, SIGKILL);
+    kill(script->pid, SIGKILL);
 }
 
-static void run(struct scripts *s, struct script *one, int64_t now_us) {
-    int error = start(one);
-    one->at_us = now_us;
-    one->tries++;
+static void run(struct scripts *s, struct script *script, int64_t now_us) {
+    int error = start(script);
+    script->at_us = now_us;
+    script->tries++;
     if (error == 0) {
         s->running++;
         return;
     }
-    log_warning(s->log, "The script %s cannot be started: %s", one->words[0], strerror(error));
-    tell_error(s, one, 0, NOT_STARTED);
-    forget(s, one);
+    log_warning(s->log, "The script %s cannot be started: %s", script->words[0], strerror(error));
+    publish_error(s, script, 0, NOT_STARTED);
+    script_destroy(s, script);
 }
 
-static void finish(struct scripts *s, struct script *one, int status, int64_t now_us) {
+static void finish(struct scripts *s, struct script *script, int status, int64_t now_us) {
     bool failed = WIFSIGNALED(status) || WEXITSTATUS(status) == 1;
     s->running--;
-    one->pid = 0;
-    if (failed && one->tries < TRIES_MAX) {
-        one->at_us = now_us + (s->retry_ms * 1000 << (one->tries - 1));
+    script->pid = 0;
+    if (failed && script->tries < TRIES_MAX) {
+        script->at_us = now_us + (s->retry_ms * 1000 << (script->tries - 1));
         return;
     }
-    if (status) tell_error(s, one, WIFSIGNALED(status) ? WTERMSIG(status) : 0, WEXITSTATUS(status));
+    if (status) publish_error(s, script, WIFSIGNALED(status) ? WTERMSIG(status) : 0, WEXITSTATUS(status));
     if (status)
-        log_warning(s->log, "The script %s %s %s ended with %s %d", one->words[0],
-                    one->words[1] ? one->words[1] : "", one->words[2] ? one->words[2] : "",
+        log_warning(s->log, "The script %s %s %s ended with %s %d", script->words[0],
+                    script->words[1] ? script->words[1] : "", script->words[2] ? script->words[2] : "",
                     WIFSIGNALED(status) ? "signal" : "exit code",
                     WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
-    forget(s, one);
+    script_destroy(s, script);
 }
 
-static void look_at(struct scripts *s, struct script *one, int64_t now_us) {
+static void poll_script(struct scripts *s, struct script *script, int64_t now_us) {
     int status;
-    if (one->pid && waitpid(one->pid, &status, WNOHANG) == one->pid)
-        finish(s, one, status, now_us);
-    else if (one->pid && now_us - one->at_us > s->run_max_ms * 1000)
-        cut_short(s, one);
-    else if (one->pid == 0 && s->running < RUNNING_MAX && now_us >= one->at_us)
-        run(s, one, now_us);
+    if (script->pid && waitpid(script->pid, &status, WNOHANG) == script->pid)
+        finish(s, script, status, now_us);
+    else if (script->pid && now_us - script->at_us > s->run_max_ms * 1000)
+        kill_overdue(s, script);
+    else if (script->pid == 0 && s->running < RUNNING_MAX && now_us >= script->at_us)
+        run(s, script, now_us);
 }
 
-void scripts_tend(struct scripts *s) {
+void scripts_tick(struct scripts *s) {
     int64_t now_us = io_now_us(s->io);
     LIST_FOR(at, next, &s->all)
-    look_at(s, LIST_OWNER(at, struct script, link), now_us);
+    poll_script(s, LIST_OWNER(at, struct script, link), now_us);
 }
 
 void scripts_describe(const struct scripts *s, struct resp_writer *reply) {
     int64_t now_us = io_now_us(s->io);
     resp_array(reply, s->count);
     LIST_FOR(at, next, (struct link *)(uintptr_t)&s->all) {
-        const struct script *one = LIST_OWNER(at, struct script, link);
+        const struct script *script = LIST_OWNER(at, struct script, link);
         unsigned words = 0;
-        while (one->words[words])
+        while (script->words[words])
             words++;
         resp_map(reply, 5);
         resp_bulk_cstr(reply, "argv");
         resp_array(reply, words);
         for (unsigned i = 0; i < words; i++)
-            resp_bulk_cstr(reply, one->words[i]);
+            resp_bulk_cstr(reply, script->words[i]);
         resp_bulk_cstr(reply, "flags");
-        resp_bulk_cstr(reply, one->pid ? "running" : "scheduled");
+        resp_bulk_cstr(reply, script->pid ? "running" : "scheduled");
         resp_bulk_cstr(reply, "pid");
-        resp_bulkf(reply, "%d", (int)one->pid);
-        resp_bulk_cstr(reply, one->pid ? "run-time" : "run-delay");
-        int64_t ms = (one->pid ? now_us - one->at_us : one->at_us - now_us) / 1000;
+        resp_bulkf(reply, "%d", (int)script->pid);
+        resp_bulk_cstr(reply, script->pid ? "run-time" : "run-delay");
+        int64_t ms = (script->pid ? now_us - script->at_us : script->at_us - now_us) / 1000;
         resp_bulkf(reply, "%lld", (long long)(ms > 0 ? ms : 0));
         resp_bulk_cstr(reply, "retry-num");
-        resp_bulkf(reply, "%u", one->tries);
+        resp_bulkf(reply, "%u", script->tries);
     }
 }

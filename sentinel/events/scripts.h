@@ -23,7 +23,7 @@ struct scripts {
 void scripts_init(struct scripts *s, struct io *io, struct logger *log, struct clients *clients);
 /* `words` begin with the program, and are copied. */
 void scripts_add(struct scripts *s, const char *const *words, unsigned count);
-void scripts_tend(struct scripts *s); /* now and then, and after SIGCHLD */
+void scripts_tick(struct scripts *s); /* now and then, and after SIGCHLD */
 void scripts_describe(const struct scripts *s, struct resp_writer *reply); /* SENTINEL PENDING-SCRIPTS */
 void scripts_deinit(struct scripts *s);                                    /* those that run go on */
 

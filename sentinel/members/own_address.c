@@ -4,13 +4,13 @@
 
 /* A server on loopback tells nothing of how other machines get here, so it counts only where there is no
  * other. */
-bool own_address_find(const struct roster *r, char *host) {
+bool own_address_find(const struct monitored *mon, char *host) {
     bool found = false;
-    if (r->settings->announce_ip) {
-        snprintf(host, LOOKUP_HOST_MAX + 1, "%s", r->settings->announce_ip);
+    if (mon->settings->announce_ip) {
+        snprintf(host, LOOKUP_HOST_MAX + 1, "%s", mon->settings->announce_ip);
         return true;
     }
-    for (struct link *at = r->servers.next; at != &r->servers; at = at->next) {
+    for (struct link *at = mon->servers.next; at != &mon->servers; at = at->next) {
         const struct io_addr *there = &LIST_OWNER(at, struct server, link)->commands.addr;
         struct io_addr here;
         if (there->len == 0 || (found && io_addr_is_loopback(there)) || !io_addr_toward(there, &here))

@@ -3,9 +3,9 @@
 #ifndef TORC_SENTINEL_OWN_ADDRESS_H
 #define TORC_SENTINEL_OWN_ADDRESS_H
 
-#include "sentinel/members/roster.h"
+#include "sentinel/members/monitored.h"
 
 /* Asks no DNS. `host` has LOOKUP_HOST_MAX + 1 bytes. False: there is no way to any server yet. */
-bool own_address_find(const struct roster *r, char *host);
+bool own_address_find(const struct monitored *mon, char *host);
 
 #endif

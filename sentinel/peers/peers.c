@@ -38,48 +38,49 @@ static void down(void *owner, const char *why, int error) {
 
 static void push(void *owner, struct slice message) {}
 
-static const struct caller_ops ops = {up, down, push};
+static const struct resp_client_ops ops = {up, down, push};
 
 static void open_to(struct peer *p) {
     const struct settings *settings = p->peers->settings;
-    const struct caller_login *login = settings->peers.password ? &settings->peers : &p->peers->own_login;
-    p->tried_us = io_now_us(p->peers->io);
-    caller_open(&p->caller, p->host, p->port, settings->resolve_hostnames, login, settings->tls);
+    const struct resp_credentials *login =
+        settings->peers.password ? &settings->peers : &p->peers->default_login;
+    p->connect_us = io_now_us(p->peers->io);
+    resp_client_open(&p->conn, p->host, p->port, settings->resolve_hostnames, login, settings->tls);
 }
 
-static void answered(void *owner, struct slice reply) {
+static void on_reply(void *owner, struct slice reply) {
     struct peer *p = owner;
-    bool refuses = reply.ptr && reply.ptr[0] == '-';
+    bool rejects_us = reply.ptr && reply.ptr[0] == '-';
     p->asked_us = 0;
     if (reply.ptr == NULL) return;
-    if (refuses && !p->refuses)
+    if (rejects_us && !p->rejects_us)
         log_warning(
             p->peers->log,
             "The sentinel at %s:%u does not listen to this one: %.*s. How this one logs in there, say "
             "'sentinel sentinel-user' and 'sentinel sentinel-pass'",
             p->host, p->port, slice_shown(reply) - 2, reply.ptr);
-    p->refuses = refuses;
+    p->rejects_us = rejects_us;
     p->reached_us = io_now_us(p->peers->io);
 }
 
 static void send_to(struct peers *ps, struct peer *p, struct slice message) {
     char port[8];
-    if (!caller_is_up(&p->caller)) {
-        if (caller_is_idle(&p->caller)) open_to(p);
+    if (!resp_client_is_up(&p->conn)) {
+        if (resp_client_is_idle(&p->conn)) open_to(p);
         return;
     }
-    if (outlet_waiting(&p->caller.out) > UNSENT_MAX) return;
+    if (outlet_waiting(&p->conn.out) > UNSENT_MAX) return;
     if (p->asked_us == 0) p->asked_us = io_now_us(ps->io);
     snprintf(port, sizeof(port), "%u", ps->port);
     const struct slice words[] = {SLICE("PEER"), slice_of(ps->id), slice_of(ps->address), slice_of(port),
                                   message};
-    caller_ask(&p->caller, words, 5, answered, p);
+    resp_client_send_argv(&p->conn, words, 5, on_reply, p);
 }
 
-void peers_login_again(struct peers *ps) {
+void peers_reconnect(struct peers *ps) {
     LIST_FOR(at, next, &ps->all) {
         struct peer *p = LIST_OWNER(at, struct peer, link);
-        caller_close(&p->caller);
+        resp_client_close(&p->conn);
     }
 }
 
@@ -104,7 +105,7 @@ static struct peer *add(struct peers *ps, const char *host, uint16_t port) {
     p->since_us = io_now_us(ps->io);
     snprintf(p->host, sizeof(p->host), "%s", host);
     p->port = port;
-    caller_init(&p->caller, ps->io, ps->pool, &ops, p);
+    resp_client_init(&p->conn, ps->io, ps->pool, &ops, p);
     list_init(&p->link);
     list_append(&ps->all, &p->link);
     return p;
@@ -117,14 +118,14 @@ void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct sli
 
 static void move(struct peer *p, const char *host, uint16_t port) {
     if (p->port == port && strcmp(p->host, host) == 0) return;
-    caller_close(&p->caller);
+    resp_client_close(&p->conn);
     snprintf(p->host, sizeof(p->host), "%s", host);
     p->port = port;
-    p->tried_us = 0;
+    p->connect_us = 0;
     p->peers->ops->moved(p->peers->owner, p);
 }
 
-struct peer *peers_meet(struct peers *ps, struct slice id, struct slice host, uint16_t port) {
+struct peer *peers_learn(struct peers *ps, struct slice id, struct slice host, uint16_t port) {
     char text[LOOKUP_HOST_MAX + 1];
     if (id.len != SENTINEL_ID_LEN || slice_eq(id, slice_of(ps->id)) || host.len == 0 || port == 0)
         return NULL;
@@ -139,7 +140,7 @@ struct peer *peers_meet(struct peers *ps, struct slice id, struct slice host, ui
     if (p == NULL || p->id[0]) p = add(ps, text, port);
     memcpy(p->id, id.ptr, id.len);
     ps->count++;
-    ps->ops->met(ps->owner, p);
+    ps->ops->added(ps->owner, p);
     return p;
 }
 
@@ -147,10 +148,10 @@ static void forget(struct peers *ps, struct peer *p) {
     if (p->leaving) return;
     p->leaving = true;
     if (p->id[0]) ps->count--;
-    caller_close(&p->caller);
+    resp_client_close(&p->conn);
 }
 
-void peers_record(struct peers *ps, const struct record *before, const struct record *now) {
+void peers_apply_record(struct peers *ps, const struct record *before, const struct record *now) {
     for (unsigned i = 0; i < before->sentinel_count; i++) {
         struct slice id = slice_of(before->sentinels[i].id);
         struct peer *p = peers_find(ps, id);
@@ -159,43 +160,43 @@ void peers_record(struct peers *ps, const struct record *before, const struct re
     for (unsigned i = 0; i < now->sentinel_count; i++) {
         const struct record_sentinel *s = &now->sentinels[i], *was = record_sentinel(before, slice_of(s->id));
         if (was == NULL || was->port != s->port || strcmp(was->host, s->host) != 0)
-            peers_meet(ps, slice_of(s->id), slice_of(s->host), s->port);
+            peers_learn(ps, slice_of(s->id), slice_of(s->host), s->port);
     }
 }
 
 /* --- time --- */
 
-static void judge(struct peer *p, int64_t now_us) {
-    if (caller_is_up(&p->caller) && p->asked_us == 0 && !p->down) p->reached_us = now_us;
+static void update_down(struct peer *p, int64_t now_us) {
+    if (resp_client_is_up(&p->conn) && p->asked_us == 0 && !p->down) p->reached_us = now_us;
     bool silent = now_us - p->reached_us > SILENT_MS * 1000;
-    bool is_down = (silent || p->refuses) && now_us - p->heard_us > SILENT_MS * 1000 &&
+    bool is_down = (silent || p->rejects_us) && now_us - p->heard_us > SILENT_MS * 1000 &&
                    now_us - p->since_us > SILENT_MS * 1000;
     if (is_down == p->down || p->id[0] == '\0') return;
     p->down = is_down;
-    p->peers->ops->judged(p->peers->owner, p);
+    p->peers->ops->down_changed(p->peers->owner, p);
 }
 
-static void tend(struct peers *ps, struct peer *p, int64_t now_us) {
+static void tick_peer(struct peers *ps, struct peer *p, int64_t now_us) {
     if (p->leaving) {
-        if (!caller_is_quiet(&p->caller)) return;
+        if (!resp_client_is_drained(&p->conn)) return;
         list_remove(&p->link);
-        caller_deinit(&p->caller);
+        resp_client_deinit(&p->conn);
         mem_free_sized(p, sizeof(*p));
         return;
     }
-    bool hangs = !caller_is_up(&p->caller) && now_us - p->tried_us > CONNECT_MS * 1000;
+    bool hangs = !resp_client_is_up(&p->conn) && now_us - p->connect_us > CONNECT_MS * 1000;
     bool silent = p->asked_us && now_us - p->asked_us > 2 * SILENT_MS * 1000;
-    bool refuses =
-        p->refuses && now_us - p->tried_us > CONNECT_MS * 1000; /* it may know us by another login */
-    judge(p, now_us);
-    if (hangs || silent || refuses) caller_close(&p->caller);
-    if (caller_is_idle(&p->caller) && now_us - p->tried_us > RETRY_MS * 1000) open_to(p);
+    bool rejects_us =
+        p->rejects_us && now_us - p->connect_us > CONNECT_MS * 1000; /* it may know us by another login */
+    update_down(p, now_us);
+    if (hangs || silent || rejects_us) resp_client_close(&p->conn);
+    if (resp_client_is_idle(&p->conn) && now_us - p->connect_us > RETRY_MS * 1000) open_to(p);
 }
 
-void peers_tend(struct peers *ps) {
+void peers_tick(struct peers *ps) {
     int64_t now_us = io_now_us(ps->io);
     LIST_FOR(at, next, &ps->all)
-    tend(ps, LIST_OWNER(at, struct peer, link), now_us);
+    tick_peer(ps, LIST_OWNER(at, struct peer, link), now_us);
 }
 
 /* --- the end --- */

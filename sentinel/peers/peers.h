@@ -9,7 +9,7 @@
 #define TORC_SENTINEL_PEERS_H
 
 #include "common/base/log.h"
-#include "common/net/caller.h"
+#include "common/net/resp_client.h"
 #include "common/record/record.h"
 #include "sentinel/watch/settings.h"
 
@@ -21,19 +21,19 @@ struct peer {
     char id[SENTINEL_ID_LEN + 1]; /* "": we only know where it is */
     char host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
-    struct caller caller;
-    int64_t since_us, tried_us, heard_us; /* heard_us: its last message; 0: none yet */
-    int64_t asked_us;                     /* the oldest message that it has not answered; 0: all are */
-    int64_t reached_us;                   /* when it last answered, or was connected and owed no answer */
+    struct resp_client conn;
+    int64_t since_us, connect_us, heard_us; /* heard_us: its last message; 0: none yet */
+    int64_t asked_us;                       /* the oldest message that it has not answered; 0: all are */
+    int64_t reached_us;                     /* when it last answered, or was connected and owed no answer */
     bool down;
-    bool refuses; /* what it answers is an error: it wants a login */
+    bool rejects_us; /* what it answers is an error: it wants a login */
     bool leaving;
 };
 
 struct peers_ops {
-    void (*met)(void *owner, struct peer *p);    /* a new one */
-    void (*judged)(void *owner, struct peer *p); /* `down` is another one */
-    void (*moved)(void *owner, struct peer *p);  /* its address is */
+    void (*added)(void *owner, struct peer *p);        /* a new one */
+    void (*down_changed)(void *owner, struct peer *p); /* `down` is another one */
+    void (*moved)(void *owner, struct peer *p);        /* its address is */
 };
 
 struct peers {
@@ -46,8 +46,8 @@ struct peers {
     char id[SENTINEL_ID_LEN + 1];      /* ours */
     char address[LOOKUP_HOST_MAX + 1]; /* ours, as others reach it; "": not known yet */
     uint16_t port;
-    struct caller_login
-        own_login; /* our requirepass, which is theirs, too, unless sentinel-pass says otherwise */
+    struct resp_credentials
+        default_login; /* our requirepass, which is theirs, too, unless sentinel-pass says otherwise */
     struct link all;
     unsigned count;
 };
@@ -59,14 +59,14 @@ void peers_close(struct peers *ps);
 bool peers_drained(const struct peers *ps);
 
 /* Notes where a sentinel is. Ours is left out. */
-struct peer *peers_meet(struct peers *ps, struct slice id, struct slice host, uint16_t port);
+struct peer *peers_learn(struct peers *ps, struct slice id, struct slice host, uint16_t port);
 struct peer *peers_find(const struct peers *ps, struct slice id); /* NULL: never met */
 /* What changed in the record. The rest of it may be older than what a sentinel said of itself. */
-void peers_record(struct peers *ps, const struct record *before, const struct record *now);
+void peers_apply_record(struct peers *ps, const struct record *before, const struct record *now);
 void peers_send(struct peers *ps, const char *id, struct slice message);
 /* To whoever is there. */
 void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct slice message);
-void peers_login_again(struct peers *ps); /* the settings have another user or password */
-void peers_tend(struct peers *ps);        /* ten times a second */
+void peers_reconnect(struct peers *ps); /* the settings have another user or password */
+void peers_tick(struct peers *ps);      /* ten times a second */
 
 #endif

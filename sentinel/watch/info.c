@@ -8,11 +8,11 @@ const char *server_role_name(enum server_role role) {
     return names[role];
 }
 
-void said_init(struct said *s) {
-    *s = (struct said){.announced = true, .priority = 100};
+void server_info_init(struct server_info *s) {
+    *s = (struct server_info){.announced = true, .priority = 100};
 }
 
-void said_deinit(struct said *s) {
+void server_info_deinit(struct server_info *s) {
     buf_deinit(&s->text);
     mem_free(s->replicas);
 }
@@ -28,7 +28,7 @@ static int64_t number(struct slice text) {
 }
 
 /* "ip=127.0.0.1,port=6380,state=online,…": the value of one name in it. */
-static bool part(struct slice line, const char *name, struct slice *out) {
+static bool find_field(struct slice line, const char *name, struct slice *out) {
     const char *end = line.ptr + line.len;
     size_t len = strlen(name);
     for (const char *at = line.ptr, *next; at < end; at = next + 1) {
@@ -43,18 +43,18 @@ static bool part(struct slice line, const char *name, struct slice *out) {
 }
 
 /* "slave0:ip=…"; before 2.8 it was "slave0:127.0.0.1,6380,online". */
-static void add_replica(struct said *s, struct slice value) {
+static void add_replica(struct server_info *s, struct slice value) {
     struct slice host, port;
-    if (!part(value, "ip", &host) || !part(value, "port", &port)) return;
+    if (!find_field(value, "ip", &host) || !find_field(value, "port", &port)) return;
     int64_t at = number(port);
     if (at < 1 || at > 65535 || host.len == 0) return;
     s->replicas = mem_realloc(s->replicas, (s->replica_count + 1) * sizeof(*s->replicas));
-    struct named *one = &s->replicas[s->replica_count++];
+    struct host_port *one = &s->replicas[s->replica_count++];
     copy(one->host, sizeof(one->host), host);
     one->port = (uint16_t)at;
 }
 
-static void take(struct said *s, struct slice name, struct slice value, int64_t now_us) {
+static void parse_line(struct server_info *s, struct slice name, struct slice value, int64_t now_us) {
     if (slice_is(name, "run_id")) {
         copy(s->run_id, sizeof(s->run_id), value);
     } else if (slice_is(name, "role")) {
@@ -85,7 +85,7 @@ static void take(struct said *s, struct slice name, struct slice value, int64_t 
     }
 }
 
-void said_read(struct said *s, struct slice text, int64_t now_us) {
+void server_info_parse(struct server_info *s, struct slice text, int64_t now_us) {
     const char *end = text.ptr + text.len;
     s->replica_count = 0;
     s->link_down_ms = 0;
@@ -100,9 +100,9 @@ void said_read(struct said *s, struct slice text, int64_t now_us) {
         const char *colon = memchr(at, ':', len);
         if (colon == NULL) continue;
         struct slice name = {at, (size_t)(colon - at)};
-        take(s, name, (struct slice){colon + 1, len - name.len - 1}, now_us);
+        parse_line(s, name, (struct slice){colon + 1, len - name.len - 1}, now_us);
     }
-    if (s->role == ROLE_PRIMARY) s->primary = (struct named){0};
+    if (s->role == ROLE_PRIMARY) s->primary = (struct host_port){0};
     buf_clear(&s->text);
     buf_append_slice(&s->text, text);
 }

@@ -5,12 +5,12 @@
 #include <errno.h>
 #include <stdio.h>
 
-#define MAGIC        0x5e12e12eu
-#define RETRY_MS     100
-#define CONNECT_MS   1000 /* a connection that takes longer is tried anew */
-#define SILENT_MS    3000 /* without a beat: its machine may have lost the connection without a word */
-#define ASK_OFTEN_MS 1000
-#define OFTEN_MS     15000
+#define MAGIC               0x5e12e12eu
+#define RETRY_MS            100
+#define CONNECT_MS          1000 /* a connection that takes longer is tried anew */
+#define SILENT_MS           3000 /* without a beat: its machine may have lost the connection without a word */
+#define FAST_INFO_PERIOD_MS 1000
+#define FAST_INFO_FOR_MS    15000
 
 /* --- time, less what we slept --- */
 
@@ -25,21 +25,21 @@ static int64_t ms_since(const struct server *s, int64_t then_us) {
 /* A second at most, and often enough to know in time. */
 static int64_t ping_period_ms(const struct server *s) {
     int64_t wanted = s->group->down_after_ms / 4, usual = s->watch->ping_period_ms;
-    if (s->kind == SERVER_TORC && caller_is_up(&s->beats)) return usual;
+    if (s->kind == SERVER_TORC && resp_client_is_up(&s->beats)) return usual;
     if (wanted < 25) wanted = 25;
     return wanted < usual ? wanted : usual;
 }
 
 static int64_t info_period_ms(const struct server *s) {
     int64_t usual = s->watch->info_period_ms;
-    if (s->primary_us && s->said.role == ROLE_REPLICA)
+    if (s->primary_us && s->info.role == ROLE_REPLICA)
         return RETRY_MS; /* clients wait to hear that it was promoted */
-    return now_of(s) < s->often_until_us && ASK_OFTEN_MS < usual ? ASK_OFTEN_MS : usual;
+    return now_of(s) < s->fast_info_until_us && FAST_INFO_PERIOD_MS < usual ? FAST_INFO_PERIOD_MS : usual;
 }
 
 /* --- asking --- */
 
-static bool is_sound(struct slice reply) {
+static bool is_valid_pong(struct slice reply) {
     static const char *const answers[] = {"+PONG", "-LOADING", "-MASTERDOWN", "-BUSY", "-MISCONF", "-FENCED"};
     for (unsigned i = 0; i < sizeof(answers) / sizeof(answers[0]); i++)
         if (reply.len >= strlen(answers[i]) && memcmp(reply.ptr, answers[i], strlen(answers[i])) == 0)
@@ -47,8 +47,8 @@ static bool is_sound(struct slice reply) {
     return false;
 }
 
-static void note_since(int64_t *since_us, bool is_so, int64_t now_us) {
-    if (!is_so)
+static void track_since(int64_t *since_us, bool holds, int64_t now_us) {
+    if (!holds)
         *since_us = 0;
     else if (*since_us == 0)
         *since_us = now_us;
@@ -59,10 +59,10 @@ static void on_pong(void *owner, struct slice reply) {
     if (reply.ptr == NULL || s->leaving) return;
     s->reply_us = now_of(s);
     s->asked_us = 0;
-    note_since(&s->loading_us, resp_is_error(reply, "LOADING"), s->reply_us);
-    note_since(&s->misconf_us, resp_is_error(reply, "MISCONF"), s->reply_us);
+    track_since(&s->loading_us, resp_is_error(reply, "LOADING"), s->reply_us);
+    track_since(&s->misconf_us, resp_is_error(reply, "MISCONF"), s->reply_us);
     s->disk_fails = s->misconf_us && ms_since(s, s->misconf_us) >= s->group->down_after_ms;
-    if (is_sound(reply)) {
+    if (is_valid_pong(reply)) {
         s->ok_us = s->reply_us;
         s->watch->ops->alive(s);
     } else {
@@ -74,9 +74,9 @@ static void on_pong(void *owner, struct slice reply) {
 static void ping(struct server *s) {
     const char *word = settings_command(s->group, "PING");
     if (word == NULL) return;
-    s->asked_last_us = now_of(s);
-    if (s->asked_us == 0) s->asked_us = s->asked_last_us;
-    caller_say(&s->commands, on_pong, s, word, NULL);
+    s->last_ping_us = now_of(s);
+    if (s->asked_us == 0) s->asked_us = s->last_ping_us;
+    resp_client_send(&s->commands, on_pong, s, word, NULL);
 }
 
 static void on_info(void *owner, struct slice reply) {
@@ -85,20 +85,20 @@ static void on_info(void *owner, struct slice reply) {
     const char *at = reply.ptr;
     if (at == NULL || !resp_token_next(&at, reply.ptr + reply.len, &text)) return;
     if (text.type != '$' && text.type != '=') return;
-    s->informed_us = now_of(s);
-    said_read(&s->said, text.text, s->informed_us);
-    if (!s->leaving) s->watch->ops->informed(s);
+    s->info_us = now_of(s);
+    server_info_parse(&s->info, text.text, s->info_us);
+    if (!s->leaving) s->watch->ops->on_info_parsed(s);
 }
 
-static void ask_info(struct server *s) {
+static void send_info(struct server *s) {
     const char *word = settings_command(s->group, "INFO");
-    s->informed_us = now_of(s); /* asked, that is: not again at once */
-    if (word) caller_say(&s->commands, on_info, s, word, NULL);
+    s->info_us = now_of(s); /* asked, that is: not again at once */
+    if (word) resp_client_send(&s->commands, on_info, s, word, NULL);
 }
 
-void server_ask_often(struct server *s) {
-    s->often_until_us = now_of(s) + OFTEN_MS * 1000;
-    if (caller_is_up(&s->commands)) ask_info(s);
+void server_refresh_info(struct server *s) {
+    s->fast_info_until_us = now_of(s) + FAST_INFO_FOR_MS * 1000;
+    if (resp_client_is_up(&s->commands)) send_info(s);
 }
 
 /* --- Torc or Redis? --- */
@@ -117,52 +117,53 @@ static bool status_field(struct slice reply, const char *name, char *out, size_t
 }
 
 /* Further connections go where the first one went, whatever its name means by now. */
-static void open_beside(struct server *s, struct caller *c) {
+static void open_secondary(struct server *s, struct resp_client *c) {
     char host[IO_ADDR_TEXT_MAX];
-    if (caller_is_idle(c))
-        caller_open(c, io_addr_host(&s->commands.addr, host), s->port, false, &s->group->login,
-                    s->watch->settings->tls);
+    if (resp_client_is_idle(c))
+        resp_client_open(c, io_addr_host(&s->commands.addr, host), s->port, false, &s->group->login,
+                         s->watch->settings->tls);
 }
 
-static void close_others(struct server *s) {
-    caller_close(&s->beats);
-    caller_close(&s->hellos);
-    caller_close(&s->says);
+static void close_secondaries(struct server *s) {
+    resp_client_close(&s->beats);
+    resp_client_close(&s->hellos);
+    resp_client_close(&s->publisher);
     s->beat_us = 0;
 }
 
 /* Only members are watched: any other Torc is to notice that nobody knows where it is. */
-static void tend_beats(struct server *s) {
+static void update_beats_connection(struct server *s) {
     if (s->kind == SERVER_TORC && server_is_member(s))
-        open_beside(s, &s->beats);
+        open_secondary(s, &s->beats);
     else
-        caller_close(&s->beats);
+        resp_client_close(&s->beats);
 }
 
 /* A Torc does not become a Redis by refusing the question. */
-static bool tells_kind(const struct server *s, struct slice reply) {
+static bool reveals_kind(const struct server *s, struct slice reply) {
     if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR unknown command")) return true;
     return s->kind != SERVER_TORC && !resp_is_error(reply, "NOAUTH");
 }
 
 static void on_status(void *owner, struct slice reply) {
     struct server *s = owner;
-    char run[sizeof(s->own_run)] = "", dropped[2] = "";
-    if (reply.ptr == NULL || s->leaving || !tells_kind(s, reply)) return;
+    char run[sizeof(s->reported_run_id)] = "", dropped[2] = "";
+    if (reply.ptr == NULL || s->leaving || !reveals_kind(s, reply)) return;
     if (resp_is_error(reply, "NOPERM"))
         log_warning(
             s->watch->log,
             "%s:%u is watched as a Redis, without fencing: the user of 'auth-user' needs +guard there",
             s->host, s->port);
-    s->own_id[0] = '\0';
-    s->kind = status_field(reply, "member-id", s->own_id, sizeof(s->own_id)) ? SERVER_TORC : SERVER_REDIS;
+    s->reported_id[0] = '\0';
+    s->kind =
+        status_field(reply, "member-id", s->reported_id, sizeof(s->reported_id)) ? SERVER_TORC : SERVER_REDIS;
     status_field(reply, "run-id", run, sizeof(run));
-    if (run[0] == '\0' || strcmp(run, s->own_run) != 0)
-        close_others(s); /* they may lead to who was there before */
-    memcpy(s->own_run, run, sizeof(run));
+    if (run[0] == '\0' || strcmp(run, s->reported_run_id) != 0)
+        close_secondaries(s); /* they may lead to who was there before */
+    memcpy(s->reported_run_id, run, sizeof(run));
     s->dropped = status_field(reply, "dropped", dropped, sizeof(dropped)) && dropped[0] == '1';
     s->identified = true;
-    tend_beats(s);
+    update_beats_connection(s);
     s->watch->ops->up(s);
 }
 
@@ -175,67 +176,67 @@ static void commands_up(void *owner) {
     s->asked_us = 0;
     snprintf(name, sizeof(name), "sentinel-%.8s-cmd", s->watch->id);
     const char *client = settings_command(s->group, "CLIENT");
-    if (client) caller_say(&s->commands, NULL, NULL, client, "SETNAME", name, NULL);
-    caller_say(&s->commands, on_status, s, "GUARD", "STATUS", NULL);
+    if (client) resp_client_send(&s->commands, NULL, NULL, client, "SETNAME", name, NULL);
+    resp_client_send(&s->commands, on_status, s, "GUARD", "STATUS", NULL);
     ping(s);
-    ask_info(s);
+    send_info(s);
 }
 
 /* Is it dead? The next attempt tells. */
-static void find_out(struct server *s) {
-    s->tried_us = 0;
-    s->watch->hurries = true;
+static void reconnect_at_once(struct server *s) {
+    s->connect_us = 0;
+    s->watch->wants_early_tick = true;
 }
 
 static void commands_down(void *owner, const char *why, int error) {
     struct server *s = owner;
     s->refused = error == ECONNREFUSED;
-    if (s->ok_us && s->tried_us) log_debug(s->watch->log, "%s:%u: %s", s->host, s->port, why);
-    if (error == ECONNRESET || error == 0) find_out(s);
+    if (s->ok_us && s->connect_us) log_debug(s->watch->log, "%s:%u: %s", s->host, s->port, why);
+    if (error == ECONNRESET || error == 0) reconnect_at_once(s);
     if (s->refused) s->watch->ops->refused(s);
 }
 
-static void nothing_pushed(void *owner, struct slice message) {}
+static void ignore_push(void *owner, struct slice message) {}
 
-static const struct caller_ops commands_ops = {commands_up, commands_down, nothing_pushed};
+static const struct resp_client_ops commands_ops = {commands_up, commands_down, ignore_push};
 
 /* --- beats --- */
 
 static void beats_up(void *owner) {
     struct server *s = owner;
-    caller_say(&s->beats, NULL, NULL, "GUARD", "WATCH", s->watch->id, NULL);
-    caller_listen(&s->beats);
+    resp_client_send(&s->beats, NULL, NULL, "GUARD", "WATCH", s->watch->id, NULL);
+    resp_client_expect_pushes(&s->beats);
 }
 
 /* Its process ended, perhaps: whether its port is closed tells. */
 static void beats_down(void *owner, const char *why, int error) {
     struct server *s = owner;
     s->beat_us = 0;
-    find_out(s);
+    reconnect_at_once(s);
 }
 
 static enum server_role role_of(struct slice word) {
     return slice_is(word, "primary") ? ROLE_PRIMARY : slice_is(word, "replica") ? ROLE_REPLICA : ROLE_UNKNOWN;
 }
 
-static uint64_t count_of(struct slice word) {
+static uint64_t parse_uint(struct slice word) {
     uint64_t value = 0;
     num_parse_uint64(word.ptr, word.len, &value);
     return value;
 }
 
 /* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> */
-static void take_beat(struct server *s, const struct slice *words, struct slice run) {
-    if (!slice_eq(run, slice_of(s->own_run))) { /* another process has this address now */
+static void handle_beat(struct server *s, const struct slice *words, struct slice run) {
+    if (!slice_eq(run, slice_of(s->reported_run_id))) { /* another process has this address now */
         server_reconnect(s);
         return;
     }
-    s->beat = (struct beat){.seq = count_of(words[1]),
+    s->beat = (struct beat){.seq = parse_uint(words[1]),
                             .role = role_of(words[2]),
-                            .epoch = count_of(words[3]),
-                            .version = count_of(words[4]),
-                            .offset = count_of(words[5]),
-                            .turn_ms = (int64_t)count_of(words[6])};
+                            .epoch = parse_uint(words[3]),
+                            .version = parse_uint(words[4]),
+                            .offset = parse_uint(words[5]),
+                            .turn_ms = (int64_t)parse_uint(words[6])};
     snprintf(s->beat.state, sizeof(s->beat.state), "%.*s", (int)(words[7].len < 15 ? words[7].len : 15),
              words[7].ptr);
     snprintf(s->beat.run, sizeof(s->beat.run), "%.*s",
@@ -245,10 +246,10 @@ static void take_beat(struct server *s, const struct slice *words, struct slice 
 }
 
 /* BYE <member-id>, or "-" for anybody */
-static void take_bye(struct server *s, struct slice heir) {
-    snprintf(s->heir, sizeof(s->heir), "%.*s", heir.len == SENTINEL_ID_LEN ? SENTINEL_ID_LEN : 0,
-             heir.len ? heir.ptr : "");
-    s->watch->ops->leaves(s);
+static void handle_bye(struct server *s, struct slice candidate) {
+    snprintf(s->candidate, sizeof(s->candidate), "%.*s",
+             candidate.len == SENTINEL_ID_LEN ? SENTINEL_ID_LEN : 0, candidate.len ? candidate.ptr : "");
+    s->watch->ops->on_bye(s);
 }
 
 static void on_beat(void *owner, struct slice message) {
@@ -261,21 +262,21 @@ static void on_beat(void *owner, struct slice message) {
     while (count < 9 && resp_token_next(&at, end, &token))
         words[count++] = token.text;
     if (count >= 8 && slice_is(words[0], "BEAT"))
-        take_beat(s, words, count > 8 ? words[8] : SLICE(""));
+        handle_beat(s, words, count > 8 ? words[8] : SLICE(""));
     else if (count >= 2 && slice_is(words[0], "BYE"))
-        take_bye(s, words[1]);
+        handle_bye(s, words[1]);
     else if (count && slice_is(words[0], "STAY"))
-        s->watch->ops->stays(s);
+        s->watch->ops->on_stay(s);
 }
 
-static const struct caller_ops beats_ops = {beats_up, beats_down, on_beat};
+static const struct resp_client_ops beats_ops = {beats_up, beats_down, on_beat};
 
 void server_answer_beat(struct server *s, const char *word, uint64_t number, uint64_t configuration) {
     char digits[24], more[24];
-    if (!caller_is_up(&s->beats)) return;
+    if (!resp_client_is_up(&s->beats)) return;
     snprintf(digits, sizeof(digits), "%llu", (unsigned long long)number);
     snprintf(more, sizeof(more), "%llu", (unsigned long long)configuration);
-    caller_say(&s->beats, NULL, NULL, word, digits, configuration ? more : NULL, NULL);
+    resp_client_send(&s->beats, NULL, NULL, word, digits, configuration ? more : NULL, NULL);
 }
 
 /* --- hellos --- */
@@ -283,8 +284,8 @@ void server_answer_beat(struct server *s, const char *word, uint64_t number, uin
 static void hellos_up(void *owner) {
     struct server *s = owner;
     const char *subscribe = settings_command(s->group, "SUBSCRIBE");
-    caller_listen(&s->hellos);
-    if (subscribe) caller_say(&s->hellos, NULL, NULL, subscribe, SERVER_HELLOS, NULL);
+    resp_client_expect_pushes(&s->hellos);
+    if (subscribe) resp_client_send(&s->hellos, NULL, NULL, subscribe, HELLO_CHANNEL, NULL);
 }
 
 static void hellos_down(void *owner, const char *why, int error) {}
@@ -296,66 +297,66 @@ static void on_hello(void *owner, struct slice message) {
     if (resp_token_next(&at, end, &token) && resp_token_next(&at, end, &kind) &&
         slice_is(kind.text, "message") && resp_token_next(&at, end, &channel) &&
         resp_token_next(&at, end, &text))
-        s->watch->ops->heard(s, text.text);
+        s->watch->ops->on_hello_message(s, text.text);
 }
 
-static const struct caller_ops hellos_ops = {hellos_up, hellos_down, on_hello};
+static const struct resp_client_ops hellos_ops = {hellos_up, hellos_down, on_hello};
 
-static void says_up(void *owner) {}
-static const struct caller_ops says_ops = {says_up, hellos_down, nothing_pushed};
+static void publisher_up(void *owner) {}
+static const struct resp_client_ops publisher_ops = {publisher_up, hellos_down, ignore_push};
 
 /* One that is not answered is enough. */
-void server_say_hello(struct server *s, const char *text) {
+void server_publish_hello(struct server *s, const char *text) {
     const char *publish = settings_command(s->group, "PUBLISH");
-    if (caller_is_up(&s->says) && s->says.count == 0 && publish)
-        caller_say(&s->says, NULL, NULL, publish, SERVER_HELLOS, text, NULL);
+    if (resp_client_is_up(&s->publisher) && s->publisher.count == 0 && publish)
+        resp_client_send(&s->publisher, NULL, NULL, publish, HELLO_CHANNEL, text, NULL);
 }
 
 /* --- connections --- */
 
 static void open_commands(struct server *s) {
-    s->tried_us = now_of(s);
-    caller_open(&s->commands, s->host, s->port, s->watch->settings->resolve_hostnames, &s->group->login,
-                s->watch->settings->tls);
+    s->connect_us = now_of(s);
+    resp_client_open(&s->commands, s->host, s->port, s->watch->settings->resolve_hostnames, &s->group->login,
+                     s->watch->settings->tls);
 }
 
 /* A connection that hangs, while the server may be back at another place of the same name. */
-static void give_up_hanging(struct server *s) {
-    if (caller_is_idle(&s->commands)) return;
-    int64_t patience_ms = s->group->down_after_ms / 2 > CONNECT_MS ? s->group->down_after_ms / 2 : CONNECT_MS;
-    bool connecting = !server_is_up(s) && ms_since(s, s->tried_us) > patience_ms;
-    bool silent =
-        caller_is_up(&s->commands) && s->asked_us && !s->beat_us && ms_since(s, s->asked_us) > patience_ms;
+static void close_if_unresponsive(struct server *s) {
+    if (resp_client_is_idle(&s->commands)) return;
+    int64_t timeout_ms = s->group->down_after_ms / 2 > CONNECT_MS ? s->group->down_after_ms / 2 : CONNECT_MS;
+    bool connecting = !server_is_up(s) && ms_since(s, s->connect_us) > timeout_ms;
+    bool silent = resp_client_is_up(&s->commands) && s->asked_us && !s->beat_us &&
+                  ms_since(s, s->asked_us) > timeout_ms;
     if (!connecting && !silent) return;
     int64_t asked_us = s->asked_us;
-    caller_close(&s->commands);
+    resp_client_close(&s->commands);
     s->asked_us = asked_us; /* it still is silent since then */
 }
 
 /* Nothing is sent on that connection unasked, so nothing would tell that its other end is gone. */
-static void give_up_silent(struct server *s) {
-    const struct caller *c = &s->beats;
-    int64_t since_us = caller_is_up(c) ? c->heard_us : c->began_us;
-    if (!caller_is_idle(c) && io_now_us(c->io) - since_us > SILENT_MS * 1000) close_others(s);
+static void close_if_beats_stopped(struct server *s) {
+    const struct resp_client *c = &s->beats;
+    int64_t since_us = resp_client_is_up(c) ? c->heard_us : c->began_us;
+    if (!resp_client_is_idle(c) && io_now_us(c->io) - since_us > SILENT_MS * 1000) close_secondaries(s);
 }
 
-void server_tend(struct server *s) {
+void server_tick(struct server *s) {
     if (s->leaving) {
-        if (s->commands.count == 0 || ms_since(s, s->asked_us) > CONNECT_MS) caller_close(&s->commands);
+        if (s->commands.count == 0 || ms_since(s, s->asked_us) > CONNECT_MS) resp_client_close(&s->commands);
         return;
     }
-    give_up_silent(s);
-    give_up_hanging(s);
-    if (caller_is_idle(&s->commands) && ms_since(s, s->tried_us) >= RETRY_MS) open_commands(s);
+    close_if_beats_stopped(s);
+    close_if_unresponsive(s);
+    if (resp_client_is_idle(&s->commands) && ms_since(s, s->connect_us) >= RETRY_MS) open_commands(s);
     if (server_is_up(s)) {
-        if (ms_since(s, s->asked_last_us) >= ping_period_ms(s)) ping(s);
-        if (ms_since(s, s->informed_us) >= info_period_ms(s)) ask_info(s);
-        tend_beats(s);
-        if (s->wants_hellos) open_beside(s, &s->hellos);
-        if (s->wants_hellos) open_beside(s, &s->says);
+        if (ms_since(s, s->last_ping_us) >= ping_period_ms(s)) ping(s);
+        if (ms_since(s, s->info_us) >= info_period_ms(s)) send_info(s);
+        update_beats_connection(s);
+        if (s->wants_hellos) open_secondary(s, &s->hellos);
+        if (s->wants_hellos) open_secondary(s, &s->publisher);
     }
-    if (!s->wants_hellos) caller_close(&s->hellos);
-    if (!s->wants_hellos) caller_close(&s->says);
+    if (!s->wants_hellos) resp_client_close(&s->hellos);
+    if (!s->wants_hellos) resp_client_close(&s->publisher);
 }
 
 /* --- life --- */
@@ -365,30 +366,30 @@ struct server *server_create(struct watch *w, struct group_settings *group, cons
     s->magic = MAGIC;
     s->watch = w;
     s->group = group;
-    said_init(&s->said);
+    server_info_init(&s->info);
     list_init(&s->link);
-    list_init(&s->mate);
-    caller_init(&s->commands, w->io, w->pool, &commands_ops, s);
-    caller_init(&s->beats, w->io, w->pool, &beats_ops, s);
-    caller_init(&s->hellos, w->io, w->pool, &hellos_ops, s);
-    caller_init(&s->says, w->io, w->pool, &says_ops, s);
+    list_init(&s->group_link);
+    resp_client_init(&s->commands, w->io, w->pool, &commands_ops, s);
+    resp_client_init(&s->beats, w->io, w->pool, &beats_ops, s);
+    resp_client_init(&s->hellos, w->io, w->pool, &hellos_ops, s);
+    resp_client_init(&s->publisher, w->io, w->pool, &publisher_ops, s);
     snprintf(s->host, sizeof(s->host), "%s", host);
     s->port = port;
     s->since_us = now_of(s);
-    s->often_until_us = s->since_us + OFTEN_MS * 1000; /* others find it as well, and change it */
+    s->fast_info_until_us = s->since_us + FAST_INFO_FOR_MS * 1000; /* others find it as well, and change it */
     return s;
 }
 
-const char *server_announced(const struct server *s, char *out) {
+const char *server_announced_host(const struct server *s, char *out) {
     struct io_addr addr;
     if (s->watch->settings->announce_hostnames || io_addr_parse(&addr, s->host, s->port)) return s->host;
     return s->commands.addr.len ? io_addr_host(&s->commands.addr, out) : s->host;
 }
 
 void server_reconnect(struct server *s) {
-    caller_close(&s->commands);
-    close_others(s);
-    s->tried_us = 0;
+    resp_client_close(&s->commands);
+    close_secondaries(s);
+    s->connect_us = 0;
 }
 
 void server_move(struct server *s, const char *host, uint16_t port) {
@@ -399,16 +400,16 @@ void server_move(struct server *s, const char *host, uint16_t port) {
     server_reconnect(s);
 }
 
-void server_leave(struct server *s, bool lingers) {
+void server_close(struct server *s, bool drain) {
     s->leaving = true;
     s->asked_us = now_of(s);
-    if (!lingers) caller_close(&s->commands);
-    close_others(s);
+    if (!drain) resp_client_close(&s->commands);
+    close_secondaries(s);
 }
 
-bool server_is_quiet(const struct server *s) {
-    return caller_is_quiet(&s->commands) && caller_is_quiet(&s->beats) && caller_is_quiet(&s->hellos) &&
-           caller_is_quiet(&s->says);
+bool server_is_drained(const struct server *s) {
+    return resp_client_is_drained(&s->commands) && resp_client_is_drained(&s->beats) &&
+           resp_client_is_drained(&s->hellos) && resp_client_is_drained(&s->publisher);
 }
 
 void server_destroy(struct server **server) {
@@ -417,10 +418,10 @@ void server_destroy(struct server **server) {
     *server = NULL;
     s->magic = 0;
     list_remove(&s->link);
-    caller_deinit(&s->commands);
-    caller_deinit(&s->beats);
-    caller_deinit(&s->hellos);
-    caller_deinit(&s->says);
-    said_deinit(&s->said);
+    resp_client_deinit(&s->commands);
+    resp_client_deinit(&s->beats);
+    resp_client_deinit(&s->hellos);
+    resp_client_deinit(&s->publisher);
+    server_info_deinit(&s->info);
     mem_free_sized(s, sizeof(*s));
 }

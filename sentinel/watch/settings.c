@@ -16,8 +16,8 @@ static void set_text(char **field, struct slice text) {
     *field = text.len ? mem_strndup(text.ptr, text.len) : NULL;
 }
 
-static void forget_renamed(struct group_settings *g) {
-    for (struct renamed *r = g->renamed, *next; r; r = next) {
+static void free_renamed(struct group_settings *g) {
+    for (struct renamed_command *r = g->renamed, *next; r; r = next) {
         next = r->next;
         mem_free(r->from);
         mem_free(r->to);
@@ -25,8 +25,8 @@ static void forget_renamed(struct group_settings *g) {
     }
 }
 
-static void forget_known(struct known *k) {
-    for (struct known *next; k; k = next) {
+static void free_known(struct known_replica *k) {
+    for (struct known_replica *next; k; k = next) {
         next = k->next;
         mem_free(k->host);
         mem_free(k);
@@ -37,8 +37,8 @@ void settings_remove(struct settings *s, struct group_settings *g) {
     list_remove(&g->link);
     map_remove(&s->names, slice_of(g->name));
     s->count--;
-    forget_renamed(g);
-    forget_known(g->replicas);
+    free_renamed(g);
+    free_known(g->replicas);
     mem_free(g->name);
     mem_free(g->host);
     mem_free(g->login.user);
@@ -52,7 +52,7 @@ void settings_deinit(struct settings *s) {
     while (!list_empty(&s->groups))
         settings_remove(s, LIST_OWNER(s->groups.next, struct group_settings, link));
     map_deinit(&s->names);
-    buf_deinit(&s->early);
+    buf_deinit(&s->deferred);
     mem_free(s->announce_ip);
     mem_free(s->peers.user);
     mem_free(s->peers.password);
@@ -104,8 +104,8 @@ struct group_settings *settings_add(struct settings *s, struct slice name, struc
     g->down_after_ms = DOWN_AFTER_MS;
     g->failover_timeout_ms = FAILOVER_TIMEOUT_MS;
     g->parallel_syncs = 1;
-    g->unshared = ~0u;
-    g->loading = !s->entered;
+    g->unpublished = ~0u;
+    g->loading = !s->dir_entered;
     list_init(&g->link);
     list_append(&s->groups, &g->link);
     list_init(&g->servers);
@@ -122,14 +122,14 @@ bool settings_move(struct group_settings *g, const char *host, uint16_t port) {
     return true;
 }
 
-static bool take_number(struct slice word, int64_t min, int64_t max, int64_t *out) {
+static bool parse_number(struct slice word, int64_t min, int64_t max, int64_t *out) {
     int64_t value;
     if (!num_parse_int64(word.ptr, word.len, &value) || value < min || value > max) return false;
     *out = value;
     return true;
 }
 
-static bool take_script(const struct group_settings *g, struct slice path, char **field) {
+static bool set_script(const struct group_settings *g, struct slice path, char **field) {
     char *text = path.len ? mem_strndup(path.ptr, path.len) : NULL;
     if (text && !g->loading && access(text, X_OK) != 0) {
         mem_free(text);
@@ -141,7 +141,7 @@ static bool take_script(const struct group_settings *g, struct slice path, char 
 }
 
 static void rename_command(struct group_settings *g, struct slice from, struct slice to) {
-    struct renamed **at = &g->renamed;
+    struct renamed_command **at = &g->renamed;
     while (*at && !slice_is(from, (*at)->from))
         at = &(*at)->next;
     if (*at == NULL) {
@@ -153,7 +153,7 @@ static void rename_command(struct group_settings *g, struct slice from, struct s
 }
 
 const char *settings_command(const struct group_settings *g, const char *name) {
-    for (const struct renamed *r = g->renamed; r; r = r->next)
+    for (const struct renamed_command *r = g->renamed; r; r = r->next)
         if (strcasecmp(r->from, name) == 0) return r->to[0] ? r->to : NULL;
     return name;
 }
@@ -195,21 +195,21 @@ enum settings_result settings_set(struct group_settings *g, struct slice option,
     *used = options[at].words;
     bool ok = true;
     switch (at) {
-    case DOWN_AFTER: ok = take_number(words[0], 1, INT64_MAX / 1000, &g->down_after_ms); break;
-    case FAILOVER_TIMEOUT: ok = take_number(words[0], 1, INT64_MAX / 1000, &g->failover_timeout_ms); break;
-    case REBOOT: ok = take_number(words[0], 0, INT64_MAX / 1000, &g->reboot_ms); break;
+    case DOWN_AFTER: ok = parse_number(words[0], 1, INT64_MAX / 1000, &g->down_after_ms); break;
+    case FAILOVER_TIMEOUT: ok = parse_number(words[0], 1, INT64_MAX / 1000, &g->failover_timeout_ms); break;
+    case REBOOT: ok = parse_number(words[0], 0, INT64_MAX / 1000, &g->reboot_ms); break;
     case PARALLEL_SYNCS:
-        ok = take_number(words[0], 1, INT32_MAX, &number);
+        ok = parse_number(words[0], 1, INT32_MAX, &number);
         if (ok) g->parallel_syncs = (int)number;
         break;
     case QUORUM:
-        ok = take_number(words[0], 1, INT32_MAX, &number);
+        ok = parse_number(words[0], 1, INT32_MAX, &number);
         if (ok) g->quorum = (int)number;
         break;
     case AUTH_PASS: set_text(&g->login.password, words[0]); break;
     case AUTH_USER: set_text(&g->login.user, words[0]); break;
-    case NOTIFICATION: ok = take_script(g, words[0], &g->notification_script); break;
-    case RECONFIG: ok = take_script(g, words[0], &g->reconfig_script); break;
+    case NOTIFICATION: ok = set_script(g, words[0], &g->notification_script); break;
+    case RECONFIG: ok = set_script(g, words[0], &g->reconfig_script); break;
     default: rename_command(g, words[0], words[1]); break;
     }
     if (ok) return SETTINGS_OK;
@@ -227,7 +227,7 @@ const char *const settings_globals[] = {
     "resolve-hostnames", "announce-hostnames", "announce-ip", "announce-port",
     "sentinel-user",     "sentinel-pass",      NULL};
 
-static bool take_bool(struct slice value, bool *field) {
+static bool parse_bool(struct slice value, bool *field) {
     bool yes = slice_is(value, "yes");
     if (!yes && !slice_is(value, "no")) return false;
     *field = yes;
@@ -238,13 +238,13 @@ enum settings_result settings_set_global(struct settings *s, struct slice option
     int64_t port;
     bool ok = true;
     if (slice_is(option, "resolve-hostnames")) {
-        ok = take_bool(value, &s->resolve_hostnames);
+        ok = parse_bool(value, &s->resolve_hostnames);
     } else if (slice_is(option, "announce-hostnames")) {
-        ok = take_bool(value, &s->announce_hostnames);
+        ok = parse_bool(value, &s->announce_hostnames);
     } else if (slice_is(option, "announce-ip")) {
         set_text(&s->announce_ip, value);
     } else if (slice_is(option, "announce-port")) {
-        ok = take_number(value, 0, 65535, &port);
+        ok = parse_number(value, 0, 65535, &port);
         if (ok) s->announce_port = (int)port;
     } else if (slice_is(option, "sentinel-user")) {
         set_text(&s->peers.user, value);
@@ -291,9 +291,9 @@ static bool monitor_line(struct settings *s, const struct slice *words, int coun
 static bool known_line(struct group_settings *g, const struct slice *words, int count,
                        struct conf_error *err) {
     int64_t port;
-    if (count < 2 || !take_number(words[1], 1, 65535, &port))
+    if (count < 2 || !parse_number(words[1], 1, 65535, &port))
         return conf_fail(err, "Wrong hostname or port for replica.");
-    struct known *k = mem_zalloc(sizeof(*k));
+    struct known_replica *k = mem_zalloc(sizeof(*k));
     k->host = mem_strndup(words[0].ptr, words[0].len);
     k->port = (uint16_t)port;
     k->next = g->replicas;
@@ -302,14 +302,14 @@ static bool known_line(struct group_settings *g, const struct slice *words, int 
 }
 
 /* What Redis Sentinel notes for itself. Ours keep what they agreed on in a file of their own. */
-static bool is_its_own(struct slice word) {
+static bool is_redis_state_line(struct slice word) {
     static const char *const words[] = {"current-epoch", "config-epoch", "leader-epoch", "known-sentinel"};
     for (unsigned i = 0; i < sizeof(words) / sizeof(words[0]); i++)
         if (slice_is(word, words[i])) return true;
     return false;
 }
 
-static bool take_id(struct settings *s, const struct slice *words, int count, struct conf_error *err) {
+static bool myid_line(struct settings *s, const struct slice *words, int count, struct conf_error *err) {
     if (count != 1 || words[0].len != SENTINEL_ID_LEN ||
         strspn(words[0].ptr, "0123456789abcdef") < SENTINEL_ID_LEN)
         return conf_fail(err, "Malformed Sentinel id in myid option.");
@@ -318,41 +318,42 @@ static bool take_id(struct settings *s, const struct slice *words, int count, st
 }
 
 /* A line may stand before that of its group. */
-static bool keep_early(struct settings *s, const struct slice *words, int count) {
+static bool defer_line(struct settings *s, const struct slice *words, int count) {
     for (int i = 0; i < count; i++) {
-        buf_append_quoted(&s->early, words[i].ptr, words[i].len);
-        buf_append_char(&s->early, i + 1 < count ? ' ' : '\n');
+        buf_append_quoted(&s->deferred, words[i].ptr, words[i].len);
+        buf_append_char(&s->deferred, i + 1 < count ? ' ' : '\n');
     }
     return true;
 }
 
-bool settings_settle(struct settings *s, struct conf_error *err) {
-    struct buf early = s->early;
+bool settings_finish_load(struct settings *s, struct conf_error *err) {
+    struct buf deferred = s->deferred;
     bool ok = true;
-    s->early = (struct buf){0};
-    s->settled = true;
-    for (char *at = early.ptr, *end; ok && at && at < early.ptr + early.len; at = end + 1) {
+    s->deferred = (struct buf){0};
+    s->loaded = true;
+    for (char *at = deferred.ptr, *end; ok && at && at < deferred.ptr + deferred.len; at = end + 1) {
         struct conf_line line;
-        end = memchr(at, '\n', (size_t)(early.ptr + early.len - at));
+        end = memchr(at, '\n', (size_t)(deferred.ptr + deferred.len - at));
         ok = conf_line_split((struct slice){at, (size_t)(end - at)}, &line);
         ok = ok && settings_line(s, line.word, line.count, err);
         conf_line_deinit(&line);
     }
-    buf_deinit(&early);
+    buf_deinit(&deferred);
     return ok;
 }
 
-static bool is_there(const char *script, struct conf_error *err) {
+static bool check_script(const char *script, struct conf_error *err) {
     return script == NULL || access(script, X_OK) == 0 ||
            conf_fail(err, "The script %s does not exist or cannot be executed.", script);
 }
 
-bool settings_entered(struct settings *s, struct conf_error *err) {
-    s->entered = true;
+bool settings_check_scripts(struct settings *s, struct conf_error *err) {
+    s->dir_entered = true;
     LIST_FOR(at, next, &s->groups) {
         struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
         g->loading = false;
-        if (!is_there(g->notification_script, err) || !is_there(g->reconfig_script, err)) return false;
+        if (!check_script(g->notification_script, err) || !check_script(g->reconfig_script, err))
+            return false;
     }
     return true;
 }
@@ -360,10 +361,10 @@ bool settings_entered(struct settings *s, struct conf_error *err) {
 bool settings_line(struct settings *s, const struct slice *words, int count, struct conf_error *err) {
     int used;
     if (slice_is(words[0], "monitor")) return monitor_line(s, words + 1, count - 1, err);
-    if (slice_is(words[0], "myid")) return take_id(s, words + 1, count - 1, err);
-    if (is_its_own(words[0])) return true;
+    if (slice_is(words[0], "myid")) return myid_line(s, words + 1, count - 1, err);
+    if (is_redis_state_line(words[0])) return true;
     if (slice_is(words[0], "deny-scripts-reconfig"))
-        return (count == 2 && take_bool(words[1], &s->deny_scripts_reconfig)) ||
+        return (count == 2 && parse_bool(words[1], &s->deny_scripts_reconfig)) ||
                conf_fail(err, "Please specify yes or no for the deny-scripts-reconfig options.");
     if (count == 2) {
         enum settings_result result = settings_set_global(s, words[0], words[1]);
@@ -374,7 +375,7 @@ bool settings_line(struct settings *s, const struct slice *words, int count, str
     }
     if (count < 3) return conf_fail(err, "Unrecognized sentinel configuration statement.");
     struct group_settings *g = settings_find(s, words[1]);
-    if (g == NULL && !s->settled) return keep_early(s, words, count);
+    if (g == NULL && !s->loaded) return defer_line(s, words, count);
     if (g == NULL) return conf_fail(err, "No such master with specified name.");
     if (slice_is(words[0], "known-replica") || slice_is(words[0], "known-slave"))
         return known_line(g, words + 2, count - 2, err);
@@ -408,9 +409,9 @@ static void print_group(const struct group_settings *g, struct buf *out) {
     print_quoted(out, "auth-pass", g->name, g->login.password);
     print_quoted(out, "notification-script", g->name, g->notification_script);
     print_quoted(out, "client-reconfig-script", g->name, g->reconfig_script);
-    for (const struct renamed *r = g->renamed; r; r = r->next)
+    for (const struct renamed_command *r = g->renamed; r; r = r->next)
         buf_printf(out, "sentinel rename-command %s %s \"%s\"\n", g->name, r->from, r->to);
-    for (const struct known *k = g->replicas; k; k = k->next)
+    for (const struct known_replica *k = g->replicas; k; k = k->next)
         buf_printf(out, "sentinel known-replica %s %s %u\n", g->name, k->host, k->port);
 }
 

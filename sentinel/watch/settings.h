@@ -12,7 +12,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "common/conf/conf.h"
-#include "common/net/caller.h"
+#include "common/net/resp_client.h"
 
 #define GROUP_NAME_MAX      255
 #define DOWN_AFTER_MS       300
@@ -20,14 +20,14 @@
 #define SENTINEL_ID_LEN     40
 
 /* A command that the servers of a group call otherwise. */
-struct renamed {
-    struct renamed *next;
+struct renamed_command {
+    struct renamed_command *next;
     char *from, *to; /* owned; `to` "": it is off */
 };
 
 /* Somebody that the file names, as a hint where to begin. */
-struct known {
-    struct known *next;
+struct known_replica {
+    struct known_replica *next;
     char *host; /* owned */
     uint16_t port;
 };
@@ -41,14 +41,14 @@ struct group_settings {
     int64_t down_after_ms, failover_timeout_ms;
     int parallel_syncs;
     int64_t reboot_ms;                           /* master-reboot-down-after-period */
-    struct caller_login login;                   /* its words are owned */
+    struct resp_credentials login;               /* its words are owned */
     char *notification_script, *reconfig_script; /* owned; NULL: none */
-    struct renamed *renamed;
-    struct known *replicas;
-    bool recorded;     /* nobody told this sentinel of it but the record */
-    unsigned unshared; /* bits of the shared settings that were said here, and are not in the record yet */
-    unsigned sharing;  /* changes of the record that are under way for them */
-    bool loading;      /* `dir`, where scripts may lie, is not entered yet */
+    struct renamed_command *renamed;
+    struct known_replica *replicas;
+    bool from_record;     /* nobody told this sentinel of it but the record */
+    unsigned unpublished; /* bits of the shared settings that were said here, and are not in the record yet */
+    unsigned publishing;  /* changes of the record that are under way for them */
+    bool loading;         /* `dir`, where scripts may lie, is not entered yet */
 };
 
 struct settings {
@@ -60,9 +60,9 @@ struct settings {
     int announce_port;            /* 0: the port that it listens on */
     struct tls_options *tls;      /* borrowed; for all connections that it makes; NULL: in clear text */
     bool resolve_hostnames, announce_hostnames, deny_scripts_reconfig;
-    struct caller_login peers; /* sentinel-user, sentinel-pass */
-    struct buf early;          /* lines about groups that did not come yet */
-    bool settled, entered;     /* all were read; `dir` was entered */
+    struct resp_credentials peers; /* sentinel-user, sentinel-pass */
+    struct buf deferred;           /* lines about groups that did not come yet */
+    bool loaded, dir_entered;      /* all were read; `dir` was entered */
 };
 
 void settings_init(struct settings *s);
@@ -71,9 +71,9 @@ void settings_deinit(struct settings *s);
 /* The arguments of one line `sentinel …`. */
 bool settings_line(struct settings *s, const struct slice *words, int count, struct conf_error *err);
 /* All lines were read. False: one is about a group that there is not. */
-bool settings_settle(struct settings *s, struct conf_error *err);
+bool settings_finish_load(struct settings *s, struct conf_error *err);
 /* `dir` was entered: are the scripts there? */
-bool settings_entered(struct settings *s, struct conf_error *err);
+bool settings_check_scripts(struct settings *s, struct conf_error *err);
 /* All of them, as lines. */
 void settings_print(const struct settings *s, struct buf *out);
 

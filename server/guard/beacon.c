@@ -10,7 +10,7 @@
 static void on_answer(void *owner, struct slice reply) {
     struct beacon *b = owner;
     int64_t now_us = io_now_us(b->caller.io);
-    caller_close(&b->caller);
+    resp_client_close(&b->caller);
     if (reply.ptr == NULL || reply.ptr[0] != '-') return;
     if (b->warned_us && now_us - b->warned_us < WARN_AGAIN_US) return;
     char at[IO_ADDR_TEXT_MAX];
@@ -29,12 +29,12 @@ static void on_up(void *owner) {
     const char *host = conf->announce_host ? conf->announce_host : conf->source_address;
     char local[IO_ADDR_TEXT_MAX], port[16];
     struct io_addr addr;
-    if (host == NULL && caller_local(&b->caller, &addr)) host = io_addr_host(&addr, local);
+    if (host == NULL && resp_client_local_addr(&b->caller, &addr)) host = io_addr_host(&addr, local);
     if (host == NULL) return; /* the connection is gone already */
     snprintf(port, sizeof(port), "%d",
              conf->announce_port ? conf->announce_port : link->port(link->port_owner));
-    caller_say(&b->caller, on_answer, b, "SENTINEL", "ANNOUNCE", link->terms->group, link->terms->member,
-               host, port, NULL);
+    resp_client_send(&b->caller, on_answer, b, "SENTINEL", "ANNOUNCE", link->terms->group,
+                     link->terms->member, host, port, NULL);
 }
 
 static void on_down(void *owner, const char *why, int error) {
@@ -42,7 +42,7 @@ static void on_down(void *owner, const char *why, int error) {
     log_verbose(b->parts.link->log, "A sentinel cannot be told where this server is: %s", why);
 }
 
-static const struct caller_ops caller_ops = {.up = on_up, .down = on_down};
+static const struct resp_client_ops resp_client_ops = {.up = on_up, .down = on_down};
 
 static bool is_watched(const struct beacon *b) {
     int64_t heard_us = BOARD_GET(b->parts.heartbeat->board.heard_us);
@@ -54,12 +54,12 @@ static void on_look(struct io_timer *timer) {
     const struct uplink_parts *link = b->parts.link;
     const struct record *r = b->parts.record;
     bool managed = repl_terms_exist(link->terms);
-    if (!managed || io_now_us(link->io) - b->caller.began_us >= PATIENCE_US) caller_close(&b->caller);
+    if (!managed || io_now_us(link->io) - b->caller.began_us >= PATIENCE_US) resp_client_close(&b->caller);
     if (!managed) return;
     beacon_begin(b);
-    if (is_watched(b) || !caller_is_idle(&b->caller) || r->sentinel_count == 0) return;
+    if (is_watched(b) || !resp_client_is_idle(&b->caller) || r->sentinel_count == 0) return;
     const struct record_sentinel *s = &r->sentinels[b->calls++ % r->sentinel_count];
-    caller_open(&b->caller, s->host, s->port, true, &b->login, link->conf->encrypted ? link->tls : NULL);
+    resp_client_open(&b->caller, s->host, s->port, true, &b->login, link->conf->encrypted ? link->tls : NULL);
 }
 
 /* --- life --- */
@@ -75,7 +75,7 @@ void beacon_register_options(struct beacon *b, struct conf *conf) {
 void beacon_init(struct beacon *b, const struct beacon_parts *parts) {
     b->parts = *parts;
     resp_pool_init(&b->pool);
-    caller_init(&b->caller, parts->link->io, &b->pool, &caller_ops, b);
+    resp_client_init(&b->caller, parts->link->io, &b->pool, &resp_client_ops, b);
     io_timer_init(&b->timer, on_look);
 }
 
@@ -88,12 +88,12 @@ bool beacon_stop(struct beacon *b) {
     if (b->parts.link == NULL) return true;
     b->stopped = true;
     io_timer_cancel(b->caller.io, &b->timer);
-    caller_close(&b->caller);
-    return caller_is_quiet(&b->caller);
+    resp_client_close(&b->caller);
+    return resp_client_is_drained(&b->caller);
 }
 
 void beacon_deinit(struct beacon *b) {
     if (b->parts.link == NULL) return;
-    caller_deinit(&b->caller);
+    resp_client_deinit(&b->caller);
     resp_pool_deinit(&b->pool);
 }

@@ -7,7 +7,7 @@
 #ifndef TORC_GUARD_BEACON_H
 #define TORC_GUARD_BEACON_H
 
-#include "common/net/caller.h"
+#include "common/net/resp_client.h"
 #include "server/guard/heartbeat.h"
 #include "server/repl/uplink.h"
 
@@ -20,9 +20,9 @@ struct beacon_parts {
 
 struct beacon {
     struct beacon_parts parts;
-    struct caller_login login; /* options */
+    struct resp_credentials login; /* options */
     struct resp_pool pool;
-    struct caller caller;
+    struct resp_client caller;
     struct io_timer timer;
     unsigned calls;    /* so far; sentinels take turns */
     int64_t warned_us; /* of a refusal; 0: never */

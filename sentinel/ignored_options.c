@@ -157,7 +157,7 @@ static const char *const names[] = {
 
 static struct conf_option table[NAMES];
 
-void options_register_foreign(struct conf *conf) {
+void options_register_ignored(struct conf *conf) {
     for (size_t i = 0; i < NAMES; i++)
         table[i] = (struct conf_option){.name = names[i],
                                         .kind = CONF_STRING,

@@ -1,4 +1,4 @@
-#include "sentinel/members/shared.h"
+#include "sentinel/members/shared_settings.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "sentinel/record/changes.h"
@@ -7,11 +7,11 @@
 #define CHANGE_US 5000000
 
 /* One of them, by its name; all are numbers. */
-static const struct shared {
+static const struct shared_option {
     const char *name;
     size_t offset;
     bool wide; /* int64_t, or int */
-    int64_t otherwise;
+    int64_t default_value;
 } options[] = {
     {"down-after-milliseconds", offsetof(struct group_settings, down_after_ms), true, DOWN_AFTER_MS},
     {"failover-timeout", offsetof(struct group_settings, failover_timeout_ms), true, FAILOVER_TIMEOUT_MS},
@@ -21,12 +21,12 @@ static const struct shared {
 };
 #define OPTIONS (sizeof(options) / sizeof(options[0]))
 
-static int64_t get(const struct group_settings *g, const struct shared *o) {
+static int64_t get(const struct group_settings *g, const struct shared_option *o) {
     const char *field = (const char *)g + o->offset;
     return o->wide ? *(const int64_t *)field : *(const int *)field;
 }
 
-static void put(struct group_settings *g, const struct shared *o, int64_t value) {
+static void put(struct group_settings *g, const struct shared_option *o, int64_t value) {
     char *field = (char *)g + o->offset;
     if (o->wide)
         *(int64_t *)field = value;
@@ -39,11 +39,11 @@ static bool has(unsigned bits, unsigned option) {
 }
 
 /* True: one of them is another now. What was said here and is still on its way stays. */
-static bool take(struct group_settings *g, const struct record_group *recorded) {
+static bool load_from_record(struct group_settings *g, const struct record_group *recorded) {
     bool changed = false;
     for (unsigned i = 0; i < OPTIONS; i++) {
-        if (has(g->unshared, i)) continue;
-        int64_t value = record_setting_number(recorded, options[i].name, options[i].otherwise);
+        if (has(g->unpublished, i)) continue;
+        int64_t value = record_setting_number(recorded, options[i].name, options[i].default_value);
         changed |= value != get(g, &options[i]);
         put(g, &options[i], value);
     }
@@ -53,71 +53,73 @@ static bool take(struct group_settings *g, const struct record_group *recorded) 
 /* --- to the record --- */
 
 struct change {
-    struct roster *roster;
+    struct monitored *monitored;
     char group[GROUP_NAME_MAX + 1];
     unsigned which; /* bits of options; the others may be changed at another sentinel meanwhile */
     int64_t values[OPTIONS];
-    bool is_there; /* the record says the same already */
+    bool already_applied; /* the record says the same already */
 };
 
 static bool apply(void *arg, struct record *r, struct buf *why) {
     struct change *change = arg;
     const struct record_group *g = record_group(r, slice_of(change->group));
-    change->is_there = g != NULL;
+    change->already_applied = g != NULL;
     for (unsigned i = 0; g && i < OPTIONS; i++) {
-        const struct shared *o = &options[i];
+        const struct shared_option *o = &options[i];
         int64_t value = change->values[i];
-        if (!has(change->which, i) || record_setting_number(g, o->name, o->otherwise) == value) continue;
+        if (!has(change->which, i) || record_setting_number(g, o->name, o->default_value) == value) continue;
         char text[24];
         text[num_format_int64(text, value)] = '\0';
-        change->is_there = false;
-        if (!record_set(r, change->group, o->name, value == o->otherwise ? NULL : text, why)) return false;
+        change->already_applied = false;
+        if (!record_set(r, change->group, o->name, value == o->default_value ? NULL : text, why))
+            return false;
     }
-    return g && !change->is_there;
+    return g && !change->already_applied;
 }
 
 /* What did not get there is tried again with the next record. */
 static void applied(void *arg, const char *why_not) {
     struct change *change = arg;
-    const struct roster *r = change->roster;
-    struct group_settings *g = settings_find(r->settings, slice_of(change->group));
-    if (g && g->sharing) g->sharing--;
-    if (g && (why_not == NULL || change->is_there)) {
+    const struct monitored *mon = change->monitored;
+    struct group_settings *g = settings_find(mon->settings, slice_of(change->group));
+    if (g && g->publishing) g->publishing--;
+    if (g && (why_not == NULL || change->already_applied)) {
         unsigned left = 0;
         for (unsigned i = 0; i < OPTIONS; i++) {
             bool arrived = has(change->which, i) && get(g, &options[i]) == change->values[i];
-            if (has(g->unshared, i) && !arrived) left |= 1u << i;
+            if (has(g->unpublished, i) && !arrived) left |= 1u << i;
         }
-        g->unshared = left;
-        const struct record_group *now = record_group(controller_record(r->controller), slice_of(g->name));
-        if (now) take(g, now);
+        g->unpublished = left;
+        const struct record_group *now = record_group(controller_record(mon->controller), slice_of(g->name));
+        if (now) load_from_record(g, now);
     }
     mem_free_sized(change, sizeof(*change));
 }
 
-static void share(struct roster *r, struct group_settings *g) {
+static void propose(struct monitored *mon, struct group_settings *g) {
     struct change *change = mem_zalloc(sizeof(*change));
-    g->sharing++;
-    change->roster = r;
-    change->which = g->unshared;
+    g->publishing++;
+    change->monitored = mon;
+    change->which = g->unpublished;
     snprintf(change->group, sizeof(change->group), "%s", g->name);
     for (unsigned i = 0; i < OPTIONS; i++)
         change->values[i] = get(g, &options[i]);
-    controller_change(r->controller, apply, applied, change, CHANGE_US, watch_now_us(&r->watch));
+    controller_change(mon->controller, apply, applied, change, CHANGE_US, watch_now_us(&mon->watch));
 }
 
-void shared_set(struct roster *r, struct group_settings *g, struct slice option) {
+void shared_settings_publish(struct monitored *mon, struct group_settings *g, struct slice option) {
     for (unsigned i = 0; i < OPTIONS; i++) {
         if (!slice_is(option, options[i].name)) continue;
-        g->unshared |= 1u << i;
-        if (record_group(controller_record(r->controller), slice_of(g->name))) share(r, g);
+        g->unpublished |= 1u << i;
+        if (record_group(controller_record(mon->controller), slice_of(g->name))) propose(mon, g);
     }
 }
 
 /* --- from the record --- */
 
-bool shared_take(struct roster *r, struct group_settings *g, const struct record_group *recorded) {
-    bool changed = take(g, recorded);
-    if (g->unshared && g->sharing == 0) share(r, g);
+bool shared_settings_apply(struct monitored *mon, struct group_settings *g,
+                           const struct record_group *recorded) {
+    bool changed = load_from_record(g, recorded);
+    if (g->unpublished && g->publishing == 0) propose(mon, g);
     return changed;
 }

@@ -1,0 +1,164 @@
+#include "sentinel/members/bootstrap.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/resp/resp_reply.h"
+#include <stdio.h>
+
+#define HELLO_MS      2000
+#define HELLO_SOON_MS 300 /* while somebody is no member yet */
+#define GATHER_MS     2000
+#define FALLBACK_MS   10000 /* for the primary of the first group, before that of another will do */
+#define WARN_EVERY_MS 10000
+
+void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,
+                    struct controller *controller, struct logger *log) {
+    *b = (struct bootstrap){.monitored = monitored, .peers = peers, .controller = controller, .log = log};
+}
+
+static int64_t now_of(const struct bootstrap *b) {
+    return watch_now_us(&b->monitored->watch);
+}
+
+static bool is_member(const struct bootstrap *b) {
+    return controller_record(b->controller)->version > 0;
+}
+
+static void start_deployment(struct bootstrap *b, struct slice text) {
+    struct buf why = {0};
+    if (controller_bootstrap(b->controller, text, now_of(b), &why))
+        log_notice(b->log, "These sentinels begin with this one; others join it");
+    else
+        log_warning(b->log, "No deployment can be begun: %s", buf_cstr(&why));
+    buf_deinit(&why);
+}
+
+static void join(struct bootstrap *b, const char *host, uint16_t port) {
+    if (!b->joining) log_notice(b->log, "Joining the sentinels of %s:%u", host, port);
+    b->joining = true;
+    controller_join(b->controller, host, port, now_of(b));
+}
+
+/* --- a Torc keeps who was first --- */
+
+static void on_found(void *owner, struct slice reply) {
+    struct server *s = owner;
+    struct bootstrap *b = ((struct monitored *)s->watch->owner)->owner;
+    struct resp_token text;
+    struct record first = {0};
+    struct buf ours = {0}, why = {0};
+    const char *at = reply.ptr;
+    if (at == NULL || is_member(b) || !resp_token_next(&at, reply.ptr + reply.len, &text)) return;
+    controller_bootstrap_record(b->controller, &ours);
+    if (text.type == '$' && slice_eq(text.text, buf_slice(&ours)))
+        start_deployment(b, text.text);
+    else if (text.type == '$' && record_parse(&first, text.text, &why) && first.sentinel_count)
+        join(b, first.sentinels[0].host, first.sentinels[0].port);
+    else
+        log_warning(b->log, "%s:%u does not tell who watches it: %.*s", s->host, s->port,
+                    slice_shown(text.text), text.text.ptr);
+    record_deinit(&first);
+    buf_deinit(&ours);
+    buf_deinit(&why);
+}
+
+static void send_found(struct bootstrap *b, struct server *s) {
+    struct buf text = {0};
+    controller_bootstrap_record(b->controller, &text);
+    const struct slice words[] = {SLICE("GUARD"), SLICE("FOUND"), buf_slice(&text)};
+    resp_client_send_argv(&s->commands, words, 3, on_found, s);
+    buf_deinit(&text);
+}
+
+/* One that is managed has sentinels already: their hellos tell where they are. */
+static bool is_unmanaged_primary(const struct server *s) {
+    return s->info.role == ROLE_PRIMARY && s->id[0] == '\0' && s->reported_id[0] == '\0' && server_is_up(s);
+}
+
+void bootstrap_server_up(struct bootstrap *b, struct server *s) {
+    b->hello_us = 0; /* say hello there */
+}
+
+/* --- hellos: "<id> <host> <port> <1: it is a member>" --- */
+
+static struct slice next_word(struct slice *rest) {
+    const char *blank = memchr(rest->ptr, ' ', rest->len);
+    size_t len = blank ? (size_t)(blank - rest->ptr) : rest->len;
+    struct slice word = {rest->ptr, len};
+    rest->ptr += blank ? len + 1 : len;
+    rest->len -= blank ? len + 1 : len;
+    return word;
+}
+
+void bootstrap_on_hello(struct bootstrap *b, struct server *s, struct slice hello) {
+    struct slice id = next_word(&hello), host = next_word(&hello), digits = next_word(&hello);
+    int64_t port;
+    if (!num_parse_int64(digits.ptr, digits.len, &port) || port < 1 || port > 65535) return;
+    struct peer *p = peers_learn(b->peers, id, host, (uint16_t)port);
+    if (p == NULL || is_member(b)) return;
+    p->heard_us = io_now_us(b->peers->io); /* it may be the one to found, though it cannot be reached yet */
+    if (slice_is(hello, "1")) join(b, p->host, p->port);
+}
+
+static void publish_hello(struct bootstrap *b) {
+    char text[SENTINEL_ID_LEN + LOOKUP_HOST_MAX + 16];
+    snprintf(text, sizeof(text), "%s %s %u %d", b->peers->id, b->peers->address, b->peers->port,
+             is_member(b));
+    b->hello_us = now_of(b);
+    LIST_FOR(at, next, &b->monitored->servers) {
+        struct server *s = LIST_OWNER(at, struct server, link);
+        if (s->wants_hellos) server_publish_hello(s, text);
+    }
+}
+
+/* --- a Redis keeps nothing --- */
+
+static bool has_lowest_id(const struct bootstrap *b) {
+    LIST_FOR(at, next, &b->peers->all) {
+        const struct peer *p = LIST_OWNER(at, struct peer, link);
+        if (!p->down && strcmp(p->id, b->peers->id) < 0) return false;
+    }
+    return true;
+}
+
+static void bootstrap_through_redis(struct bootstrap *b) {
+    int64_t now_us = now_of(b);
+    if (b->reached_us == 0) b->reached_us = now_us;
+    if (now_us - b->reached_us < GATHER_MS * 1000 || !has_lowest_id(b)) return;
+    struct buf text = {0};
+    controller_bootstrap_record(b->controller, &text);
+    start_deployment(b, buf_slice(&text));
+    buf_deinit(&text);
+}
+
+/* All must ask the same primary: that of the group whose name comes first. NULL: it is waited for. */
+static struct server *rendezvous_primary(struct bootstrap *b) {
+    struct server *best = NULL;
+    const char *first = NULL;
+    LIST_FOR(at, next, &b->monitored->servers) {
+        struct server *s = LIST_OWNER(at, struct server, link);
+        if (first == NULL || strcmp(s->group->name, first) < 0) first = s->group->name;
+        if (is_unmanaged_primary(s) && (best == NULL || strcmp(s->group->name, best->group->name) < 0))
+            best = s;
+    }
+    if (best == NULL || best->group->name == first) return best;
+    if (b->missed_us == 0) b->missed_us = now_of(b);
+    return now_of(b) - b->missed_us > FALLBACK_MS * 1000 ? best : NULL;
+}
+
+void bootstrap_tick(struct bootstrap *b) {
+    int64_t now_us = now_of(b);
+    bool all_joined = is_member(b) && controller_record(b->controller)->sentinel_count > b->peers->count;
+    bool hello_due = now_us - b->hello_us >= (all_joined ? HELLO_MS : HELLO_SOON_MS) * 1000;
+    if (hello_due) publish_hello(b);
+    if (is_member(b)) return;
+    const char *trouble = controller_membership_problem(b->controller);
+    if (b->joining && now_us - b->warned_us > WARN_EVERY_MS * 1000) {
+        if (b->warned_us) log_warning(b->log, "%s", trouble);
+        b->warned_us = now_us;
+    }
+    struct server *s = hello_due && !b->joining ? rendezvous_primary(b) : NULL;
+    if (s && s->kind == SERVER_TORC)
+        send_found(b, s);
+    else if (s)
+        bootstrap_through_redis(b);
+}

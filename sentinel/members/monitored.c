@@ -1,0 +1,369 @@
+/* See roster.h: who is there, as the record has it, and what they say. */
+#include "sentinel/members/monitored_int.h"
+#include <stdio.h>
+
+#define HANDOVER_US  3000000 /* so long a successor is looked for */
+#define LONG_TURN_MS 100
+#define SEEN_EVERY   5 /* beats of a replica: it only needs to know that it is watched, and sends cost most */
+#define GONE_US      60000000 /* after which a server that never became a member is not tried any more */
+
+/* --- who is there --- */
+
+struct server *monitored_find(const struct monitored *mon, const char *id) {
+    return map_get(&mon->ids, slice_of(id));
+}
+
+struct server *monitored_find_at(const struct monitored *mon, const struct group_settings *g,
+                                 const char *host, uint16_t port) {
+    LIST_FOR(at, next, (struct link *)(uintptr_t)&g->servers) {
+        struct server *s = LIST_OWNER(at, struct server, group_link);
+        if (s->port == port && strcmp(s->host, host) == 0) return s;
+    }
+    return NULL;
+}
+
+struct server *monitored_primary(const struct monitored *mon, const struct group_settings *g) {
+    const struct record *record = controller_record(mon->controller);
+    const struct record_group *group = record_group(record, slice_of(g->name));
+    return group ? monitored_find(mon, group->primary) : monitored_find_at(mon, g, g->host, g->port);
+}
+
+struct server *monitored_add(struct monitored *mon, struct group_settings *g, const char *host,
+                             uint16_t port) {
+    struct server *s = server_create(&mon->watch, g, host, port);
+    list_append(&mon->servers, &s->link);
+    list_append(&g->servers, &s->group_link);
+    return s;
+}
+
+static void set_id(struct monitored *mon, struct server *s, const char *id) {
+    if (strcmp(s->id, id) == 0) return;
+    if (s->id[0] && monitored_find(mon, s->id) == s) map_remove(&mon->ids, slice_of(s->id));
+    memcpy(s->id, id, strlen(id) + 1);
+    if (id[0]) map_put(&mon->ids, slice_of(id), s);
+}
+
+/* A member that the record has no longer is told so. */
+static void remove_server(struct monitored *mon, struct server *s) {
+    bool released = monitored_release(mon, s);
+    set_id(mon, s, "");
+    list_remove(&s->group_link);
+    list_remove(&s->link);
+    list_append(&mon->leaving, &s->link);
+    server_close(s, released);
+}
+
+void monitored_add_group(struct monitored *mon, struct group_settings *g) {
+    if (monitored_find_at(mon, g, g->host, g->port) == NULL)
+        monitored_add(mon, g, g->host, g->port)->wants_hellos = true;
+    for (const struct known_replica *k = g->replicas; k; k = k->next)
+        if (monitored_find_at(mon, g, k->host, k->port) == NULL) monitored_add(mon, g, k->host, k->port);
+}
+
+void monitored_remove_group(struct monitored *mon, struct group_settings *g) {
+    LIST_FOR(at, next, &g->servers) {
+        struct server *s = LIST_OWNER(at, struct server, group_link);
+        remove_server(mon, s);
+    }
+}
+
+void monitored_reset_group(struct monitored *mon, struct group_settings *g) {
+    LIST_FOR(at, next, &g->servers) {
+        struct server *s = LIST_OWNER(at, struct server, group_link);
+        if (s->id[0] == '\0') remove_server(mon, s);
+    }
+    monitored_add_group(mon, g);
+}
+
+void monitored_reconnect_group(struct monitored *mon, struct group_settings *g) {
+    LIST_FOR(at, next, &g->servers) {
+        struct server *s = LIST_OWNER(at, struct server, group_link);
+        server_reconnect(s);
+    }
+}
+
+void monitored_close(struct monitored *mon) {
+    LIST_FOR(at, next, &mon->servers)
+    remove_server(mon, LIST_OWNER(at, struct server, link));
+}
+
+bool monitored_drained(const struct monitored *mon) {
+    return list_empty(&mon->servers) && list_empty(&mon->leaving);
+}
+
+/* A primary that wants to go. True: another one takes its place, or has done so. */
+static bool start_handover(struct monitored *mon, const struct server *s, struct buf *why) {
+    const struct record_group *g = record_group(controller_record(mon->controller), slice_of(s->group->name));
+    const struct record_member *primary = g ? record_primary(g) : NULL;
+    if (primary && strcmp(primary->id, s->id) != 0) return true;
+    return controller_failover(mon->controller, s->group->name, FAILOVER_PLANNED,
+                               s->candidate[0] ? s->candidate : NULL, watch_now_us(&mon->watch), why);
+}
+
+/* Replicas say ten times a second what they have: soon one may have everything. */
+static void retry_handover(struct monitored *mon, struct server *s) {
+    struct buf why = {0};
+    if (start_handover(mon, s, &why) || watch_now_us(&mon->watch) > s->handover_until_us)
+        s->handover_until_us = 0;
+    buf_deinit(&why);
+}
+
+static bool is_gone(const struct monitored *mon, const struct server *s) {
+    if (s->id[0] || watch_now_us(&mon->watch) - (s->reply_us ? s->reply_us : s->since_us) < GONE_US)
+        return false;
+    return record_group(controller_record(mon->controller), slice_of(s->group->name)) != NULL;
+}
+
+void monitored_tick(struct monitored *mon) {
+    LIST_FOR(at, next, &mon->servers) {
+        struct server *s = LIST_OWNER(at, struct server, link);
+        server_tick(s);
+        if (s->handover_until_us) retry_handover(mon, s);
+        if (is_gone(mon, s)) remove_server(mon, s);
+    }
+    LIST_FOR(gone, after, &mon->leaving) {
+        struct server *s = LIST_OWNER(gone, struct server, link);
+        server_tick(s);
+        if (server_is_drained(s)) server_destroy(&s);
+    }
+}
+
+/* --- what servers say --- */
+
+static enum member_state state_of(const char *word) {
+    static const struct {
+        const char *word;
+        enum member_state state;
+    } states[] = {{"free", MEMBER_FREE},
+                  {"fenced", MEMBER_FENCED},
+                  {"leading", MEMBER_LEADING},
+                  {"joining", MEMBER_JOINING},
+                  {"following", MEMBER_FOLLOWING}};
+    for (unsigned i = 0; i < sizeof(states) / sizeof(states[0]); i++)
+        if (strcmp(states[i].word, word) == 0) return states[i].state;
+    return MEMBER_FREE;
+}
+
+static struct observed_state sight_of(const struct server *s) {
+    bool guarded = s->kind == SERVER_TORC;
+    enum member_state follows = s->info.syncs ? MEMBER_JOINING : MEMBER_FOLLOWING;
+    struct observed_state sight = {.state = guarded || s->info.role != ROLE_REPLICA ? MEMBER_FREE : follows,
+                                   .guarded = guarded,
+                                   .is_replica = s->info.role == ROLE_REPLICA,
+                                   .link_down = !guarded && !s->info.link_up,
+                                   .offset = s->info.offset,
+                                   .disk_fails = s->disk_fails,
+                                   .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,
+                                   .primary_port = s->info.primary.port};
+    memcpy(sight.run, s->info.run_id, sizeof(sight.run));
+    if (s->beat_us) {
+        sight.state = state_of(s->beat.state);
+        sight.is_replica = s->beat.role == ROLE_REPLICA;
+        sight.busy = s->beat.turn_ms > LONG_TURN_MS;
+        sight.epoch = s->beat.epoch;
+        sight.version = s->beat.version;
+        sight.offset = s->beat.offset;
+        memcpy(sight.run, s->beat.run, sizeof(sight.run));
+    }
+    snprintf(sight.primary_host, sizeof(sight.primary_host), "%.*s", RECORD_HOST_MAX, s->info.primary.host);
+    return sight;
+}
+
+/* A Redis that answers, and serves nobody: its disk fails, or as the primary it loads for too long, or stays
+ * a replica. */
+static bool cannot_serve(const struct monitored *mon, const struct server *s) {
+    int64_t now_us = watch_now_us(&mon->watch),
+            since_us = s->info.role_us > s->primary_us ? s->info.role_us : s->primary_us;
+    if (s->disk_fails || s->primary_us == 0) return s->disk_fails;
+    if (s->info.role == ROLE_REPLICA)
+        return ((now_us - since_us) / 1000 - s->group->down_after_ms) / 2 > mon->watch.info_period_ms;
+    return s->loading_us && s->group->reboot_ms && (now_us - s->loading_us) / 1000 > s->group->reboot_ms;
+}
+
+/* INFO is no sign of life where PING gets an error. */
+static void report_observed(struct monitored *mon, struct server *s, bool dated) {
+    struct observed_state sight = sight_of(s);
+    if (s->id[0] == '\0' || s->info.role == ROLE_UNKNOWN || s->reply_us > s->ok_us) return;
+    sight.info_is_stale = dated;
+    sight.unhealthy = cannot_serve(mon, s);
+    controller_member_observed(mon->controller, s->id, &sight, watch_now_us(&mon->watch));
+}
+
+static void on_info_parsed(struct server *s) {
+    struct monitored *mon = s->watch->owner;
+    if (s->info.role == ROLE_PRIMARY && (s->id[0] == '\0' || server_is_member(s)))
+        for (unsigned i = 0; i < s->info.replica_count; i++)
+            discovery_probe(mon, s->group, &s->info.replicas[i], false);
+    if (controller_record(mon->controller)->version == 0 && s->info.role == ROLE_REPLICA)
+        discovery_probe(mon, s->group, &s->info.primary, true); /* there other sentinels meet */
+    if (!server_is_member(s))
+        discovery_consider(mon, s);
+    else if (s->kind == SERVER_REDIS)
+        report_observed(mon, s, false);
+    else
+        controller_set_priority(mon->controller, s->id, sight_of(s).priority);
+    mon->ops->on_info_parsed(mon->owner, s);
+}
+
+static void beats(struct server *s) {
+    struct monitored *mon = s->watch->owner;
+    static const char *const words[] = {"SEEN", "RENEWED", "REFUSED"};
+    struct observed_state sight = sight_of(s);
+    struct controller_answer answer = {.kind = ANSWER_SEEN};
+    if (server_is_member(s))
+        answer = controller_member_observed(mon->controller, s->id, &sight, watch_now_us(&mon->watch));
+    if (sight.is_replica && s->beat.seq % SEEN_EVERY != 1) return;
+    bool renewed = answer.kind == ANSWER_RENEWED;
+    server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_FENCED ? answer.number : s->beat.seq,
+                       renewed ? answer.number : 0);
+}
+
+/* --- what the record says --- */
+
+/* A group that others watch is watched here, too. */
+static struct group_settings *settings_of(struct monitored *mon, const struct record_group *g) {
+    struct group_settings *known = settings_find(mon->settings, slice_of(g->name));
+    const struct record_member *primary = record_primary(g);
+    struct conf_error err;
+    if (known || primary == NULL) return known;
+    int64_t quorum = record_setting_number(g, "quorum", 1);
+    known =
+        settings_add(mon->settings, slice_of(g->name), slice_of(primary->host), primary->port, quorum, &err);
+    if (known == NULL)
+        log_warning(mon->watch.log, "The group %s cannot be watched: %s", g->name, err.text);
+    else
+        known->from_record = true, known->unpublished = 0;
+    return known;
+}
+
+static void apply_member(struct monitored *mon, struct group_settings *g, const struct record_member *m) {
+    struct server *s = monitored_find(mon, m->id), *there = monitored_find_at(mon, g, m->host, m->port);
+    if (s == NULL) s = there ? there : monitored_add(mon, g, m->host, m->port);
+    if (there && there != s) remove_server(mon, there);
+    server_move(s, m->host, m->port);
+    set_id(mon, s, m->id); /* another one, where a server lost its disk */
+}
+
+static void apply_group(struct monitored *mon, const struct record_group *g) {
+    struct group_settings *settings = settings_of(mon, g);
+    if (settings == NULL) return;
+    for (unsigned i = 0; i < g->member_count; i++)
+        apply_member(mon, settings, &g->members[i]);
+    LIST_FOR(at, next, &settings->servers) {
+        struct server *s = LIST_OWNER(at, struct server, group_link);
+        if (s->id[0] == '\0') continue;
+        if (record_member(g, slice_of(s->id)) == NULL) remove_server(mon, s);
+        s->wants_hellos = strcmp(s->id, g->primary) == 0;
+        if (!s->wants_hellos)
+            s->primary_us = 0;
+        else if (s->primary_us == 0)
+            s->primary_us = watch_now_us(&mon->watch);
+    }
+}
+
+const struct record_group *record_group_near(const struct record *r, struct slice name, unsigned at) {
+    bool there = at < r->group_count && slice_eq(name, slice_of(r->groups[at].name));
+    return there ? &r->groups[at] : record_group(r, name);
+}
+
+void monitored_apply_record(struct monitored *mon, const struct record *before, const struct record *now) {
+    for (unsigned i = 0; i < before->group_count; i++) {
+        struct slice name = slice_of(before->groups[i].name);
+        struct group_settings *gone =
+            record_group_near(now, name, i) ? NULL : settings_find(mon->settings, name);
+        if (gone == NULL) continue;
+        monitored_remove_group(mon, gone);
+        settings_remove(mon->settings, gone);
+    }
+    for (unsigned i = 0; i < now->group_count; i++)
+        apply_group(mon, &now->groups[i]);
+    LIST_FOR(at, next, &mon->servers) {
+        struct server *s = LIST_OWNER(at, struct server, link);
+        if (!server_is_member(s) && s->info.role != ROLE_UNKNOWN) discovery_consider(mon, s);
+    }
+}
+
+void monitored_refresh_info(struct monitored *mon, const char *group) {
+    const struct group_settings *g = settings_find(mon->settings, slice_of(group));
+    if (g == NULL) return;
+    LIST_FOR(at, next, (struct link *)(uintptr_t)&g->servers)
+    server_refresh_info(LIST_OWNER(at, struct server, group_link));
+}
+
+/* --- from the watch --- */
+
+static void up(struct server *s) {
+    struct monitored *mon = s->watch->owner;
+    if (s->id[0] && !server_is_member(s))
+        controller_member_lost(mon->controller, s->id, watch_now_us(&mon->watch));
+    mon->ops->up(mon->owner, s);
+}
+static void alive(struct server *s) {
+    struct monitored *mon = s->watch->owner;
+    if (s->kind == SERVER_REDIS) report_observed(mon, s, true);
+}
+static void refused(struct server *s) {
+    struct monitored *mon = s->watch->owner;
+    if (s->id[0] && s->ok_us) controller_member_lost(mon->controller, s->id, watch_now_us(&mon->watch));
+}
+static void on_hello_message(struct server *s, struct slice hello) {
+    struct monitored *mon = s->watch->owner;
+    mon->ops->on_hello_message(mon->owner, s, hello);
+}
+static void on_bye(struct server *s) {
+    struct monitored *mon = s->watch->owner;
+    struct buf why = {0};
+    if (!start_handover(mon, s, &why)) {
+        log_notice(mon->watch.log, "%s:%u shuts down, and nobody can take its place yet: %s", s->host,
+                   s->port, buf_cstr(&why));
+        s->handover_until_us = watch_now_us(&mon->watch) + HANDOVER_US;
+    }
+    buf_deinit(&why);
+}
+static void on_stay(struct server *s) {
+    struct monitored *mon = s->watch->owner;
+    s->handover_until_us = 0;
+    if (s == monitored_primary(mon, s->group))
+        controller_abort_failover(mon->controller, s->group->name, watch_now_us(&mon->watch));
+}
+
+static const struct watch_ops watch_ops = {.up = up,
+                                           .alive = alive,
+                                           .refused = refused,
+                                           .on_info_parsed = on_info_parsed,
+                                           .beats = beats,
+                                           .on_bye = on_bye,
+                                           .on_stay = on_stay,
+                                           .on_hello_message = on_hello_message};
+
+/* --- life --- */
+
+void monitored_init(struct monitored *mon, const struct monitored_parts *parts, struct settings *settings,
+                    const struct monitored_ops *ops, void *owner) {
+    *mon = (struct monitored){.watch = {.io = parts->io,
+                                        .log = parts->log,
+                                        .pool = parts->pool,
+                                        .ops = &watch_ops,
+                                        .owner = mon,
+                                        .settings = settings,
+                                        .info_period_ms = 10000,
+                                        .ping_period_ms = 1000},
+                              .settings = settings,
+                              .rng = parts->rng,
+                              .ops = ops,
+                              .owner = owner};
+    list_init(&mon->servers);
+    list_init(&mon->leaving);
+    map_init(&mon->ids, 1); /* ids are random */
+}
+
+void monitored_start(struct monitored *mon, struct controller *controller) {
+    mon->controller = controller;
+    memcpy(mon->watch.id, controller_id(controller), SENTINEL_ID_LEN + 1);
+    LIST_FOR(at, next, &mon->settings->groups)
+    monitored_add_group(mon, LIST_OWNER(at, struct group_settings, link));
+}
+
+void monitored_deinit(struct monitored *mon) {
+    map_deinit(&mon->ids);
+}
