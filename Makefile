@@ -206,7 +206,7 @@ $(OUT)/tests/sim/failover/%-whole.o:
 	@mv -f $@.part $@
 
 # Functions of the proxy that its simulation puts faults around (tests/sim/proxy/planted).
-PLANTED := backend_send backends_expire client_push client_queue giveback_take leads_before leads_begin leads_pending \
+PLANTED := backend_send backends_expire client_push client_queue requeue_take_over probe_is_older probe_begin probe_pending \
            private_drop request_answer resp_chunks_return servers_take
 $(PROXY_SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(PROXY_HELPERS)) $(PROXY_LIB) $(COMMON_LIB)
 	$(call link,$(PLANT) -lcmocka $(PROXY_LIBS))

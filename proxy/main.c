@@ -174,7 +174,7 @@ static int run(struct proxy *p) {
         ok = service_start(&p->services[i], &p->owner, &p->inherited);
     if (!ok) for_all(p, service_stop);
     for (unsigned i = 1; i < p->count && ok; i++)
-        service_run_beside(&p->services[i]);
+        service_run_in_thread(&p->services[i]);
     if (ok) service_run(&p->services[0]);
     if (ok) wait_for_others(p);
     for (unsigned i = 0; i < p->count; i++)

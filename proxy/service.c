@@ -11,50 +11,50 @@ static bool is_set(const bool *flag) {
     return __atomic_load_n(flag, __ATOMIC_SEQ_CST);
 }
 
-static void on_told(struct io_waker *waker) {
-    struct seat *seat = LIST_OWNER(waker, struct seat, told);
-    struct service *s = seat->service;
-    if (seat->worker.thread.closing) return;
+static void on_flags_changed(struct io_waker *waker) {
+    struct service_thread *st = LIST_OWNER(waker, struct service_thread, flags_changed);
+    struct service *s = st->service;
+    if (st->worker.thread.closing) return;
     if (is_set(&s->stopping))
-        worker_close(&seat->worker);
+        worker_close(&st->worker);
     else if (is_set(&s->retiring))
-        worker_retire(&seat->worker);
-    else if (seat->index == 0 && __atomic_exchange_n(&s->reloading, false, __ATOMIC_SEQ_CST))
-        config_reload(&seat->worker.commands);
+        worker_retire(&st->worker);
+    else if (st->index == 0 && __atomic_exchange_n(&s->reloading, false, __ATOMIC_SEQ_CST))
+        config_reload(&st->worker.commands);
 }
 
 /* A thread that is still starting sees the flag when it has started. */
-static void tell(struct service *s, bool *flag) {
+static void set_flag(struct service *s, bool *flag) {
     __atomic_store_n(flag, true, __ATOMIC_SEQ_CST);
-    for (int i = 0; s->seats && i < s->options.threads; i++)
-        if (is_set(&s->seats[i].started)) io_waker_fire(&s->seats[i].told);
+    for (int i = 0; s->service_threads && i < s->options.threads; i++)
+        if (is_set(&s->service_threads[i].started)) io_waker_fire(&s->service_threads[i].flags_changed);
 }
 
 void service_stop(struct service *s) {
-    tell(s, &s->stopping);
+    set_flag(s, &s->stopping);
 }
 void service_retire(struct service *s) {
-    tell(s, &s->retiring);
+    set_flag(s, &s->retiring);
 }
 void service_reload(struct service *s) {
-    tell(s, &s->reloading);
+    set_flag(s, &s->reloading);
 }
 
 /* --- one thread --- */
 
-static void work(struct seat *seat) {
-    struct service *s = seat->service;
-    struct worker *w = &seat->worker;
-    seat->failed = !worker_init(w, seat->index, &s->crew, s->settings, s->log, &s->desk, NULL);
+static void work(struct service_thread *st) {
+    struct service *s = st->service;
+    struct worker *w = &st->worker;
+    st->failed = !worker_init(w, st->index, &s->crew, s->settings, s->log, &s->config_ctx, NULL);
     struct io *io = w->thread.io;
     if (io) {
-        io_waker_init(io, &seat->told, on_told);
-        __atomic_store_n(&seat->started, true, __ATOMIC_SEQ_CST);
-        if (seat->index == 0) s->owner->has_loop(s, io);
+        io_waker_init(io, &st->flags_changed, on_flags_changed);
+        __atomic_store_n(&st->started, true, __ATOMIC_SEQ_CST);
+        if (st->index == 0) s->owner->has_loop(s, io);
     }
-    if (seat->failed) s->owner->ends(s);
+    if (st->failed) s->owner->ends(s);
     if (io == NULL) return;
-    if (!seat->failed && __atomic_add_fetch(&s->listening, 1, __ATOMIC_SEQ_CST) == s->options.threads)
+    if (!st->failed && __atomic_add_fetch(&s->listening, 1, __ATOMIC_SEQ_CST) == s->options.threads)
         s->owner->listens(s);
     if (is_set(&s->retiring)) worker_retire(w);
     if (is_set(&s->stopping)) worker_close(w);
@@ -64,11 +64,11 @@ static void work(struct seat *seat) {
 }
 
 /* From its first moment to its last. */
-static void sit(void *owner) {
+static void thread_main(void *owner) {
     struct mem_account account = {0}, *before = mem_account_enter(&account);
-    struct seat *seat = owner;
-    work(seat);
-    __atomic_sub_fetch(&seat->service->running, 1, __ATOMIC_SEQ_CST);
+    struct service_thread *st = owner;
+    work(st);
+    __atomic_sub_fetch(&st->service->running, 1, __ATOMIC_SEQ_CST);
     mem_account_enter(before);
 }
 
@@ -79,7 +79,7 @@ bool service_load(struct service *s, struct logger *log, const struct conf_files
     struct conf_error err;
     *s = (struct service){.log = log, .files = files};
     s->conf = conf_create("Torc " TORC_VERSION, log);
-    s->desk = (struct desk){
+    s->config_ctx = (struct config_context){
         .conf = s->conf, .options = &s->options, .files = files, .log = log, .argc = argc, .argv = argv};
     proxy_options_register(&s->options, s->conf);
     if (!conf_load(s->conf, files, argc, argv, message)) return false;
@@ -92,7 +92,7 @@ bool service_load(struct service *s, struct logger *log, const struct conf_files
 void service_deinit(struct service *s) {
     proxy_settings_return(&s->settings);
     mem_free(s->threads);
-    mem_free(s->seats);
+    mem_free(s->service_threads);
     proxy_options_deinit(&s->options);
     conf_destroy(&s->conf);
 }
@@ -128,7 +128,7 @@ static bool ports_are_free(const struct service *s) {
     return true;
 }
 
-static void say_what_it_is(const struct service *s) {
+static void log_summary(const struct service *s) {
     const struct topology *map = s->options.map;
     int threads = s->options.threads, port = s->options.port ? s->options.port : s->options.tls_port;
     if (map->is_pool)
@@ -143,10 +143,10 @@ bool service_start(struct service *s, const struct service_owner *owner, struct 
     int threads = s->options.threads, failed = 0;
     s->owner = owner;
     s->inherited = inherited;
-    say_what_it_is(s);
+    log_summary(s);
     limit_clients(s);
     if (!ports_are_free(s)) return false;
-    s->seats = mem_zalloc((size_t)threads * sizeof(*s->seats));
+    s->service_threads = mem_zalloc((size_t)threads * sizeof(*s->service_threads));
     s->threads = mem_zalloc((size_t)threads * sizeof(*s->threads));
     s->crew = (struct crew){.threads = s->threads,
                             .count = (unsigned)threads,
@@ -158,15 +158,16 @@ bool service_start(struct service *s, const struct service_owner *owner, struct 
     rng_hex(&rng, s->crew.run_id, sizeof(s->crew.run_id) - 1);
     s->settings = proxy_settings_take(&s->options);
     for (int i = 0; i < threads; i++) {
-        s->seats[i].service = s;
-        s->seats[i].index = (unsigned)i;
-        s->threads[i] = &s->seats[i].worker.thread;
-        worker_inherit(&s->seats[i].worker, inherited);
+        s->service_threads[i].service = s;
+        s->service_threads[i].index = (unsigned)i;
+        s->threads[i] = &s->service_threads[i].worker.thread;
+        worker_inherit(&s->service_threads[i].worker, inherited);
     }
     s->running = 1; /* the first, which is to come */
     for (s->joinable = 1; s->joinable < threads && !failed; s->joinable++) {
         __atomic_add_fetch(&s->running, 1, __ATOMIC_SEQ_CST);
-        failed = io_thread_start(&s->seats[s->joinable].thread, sit, &s->seats[s->joinable]);
+        failed = io_thread_start(&s->service_threads[s->joinable].thread, thread_main,
+                                 &s->service_threads[s->joinable]);
     }
     if (failed) {
         s->joinable--;
@@ -177,15 +178,15 @@ bool service_start(struct service *s, const struct service_owner *owner, struct 
 }
 
 void service_run(struct service *s) {
-    sit(&s->seats[0]);
+    thread_main(&s->service_threads[0]);
 }
 
-void service_run_beside(struct service *s) {
-    int failed = io_thread_start(&s->seats[0].thread, sit, &s->seats[0]);
+void service_run_in_thread(struct service *s) {
+    int failed = io_thread_start(&s->service_threads[0].thread, thread_main, &s->service_threads[0]);
     if (failed == 0) return;
     log_warning(s->log, "A thread cannot be started: %s", strerror(failed));
-    s->seats[0].thread.run = NULL; /* there is nothing to join */
-    s->seats[0].failed = true;
+    s->service_threads[0].thread.run = NULL; /* there is nothing to join */
+    s->service_threads[0].failed = true;
     __atomic_sub_fetch(&s->running, 1, __ATOMIC_SEQ_CST);
     s->owner->ends(s);
 }
@@ -197,14 +198,14 @@ bool service_is_over(const struct service *s) {
 }
 
 bool service_join(struct service *s) {
-    bool failed = s->seats == NULL;
+    bool failed = s->service_threads == NULL;
     if (failed) return false;
     for (int i = 0; i < s->joinable; i++)
-        if (s->seats[i].thread.run) io_thread_join(&s->seats[i].thread);
+        if (s->service_threads[i].thread.run) io_thread_join(&s->service_threads[i].thread);
     crew_end(&s->crew);
     for (int i = 0; i < s->options.threads; i++) {
-        failed |= s->seats[i].failed;
-        if (s->seats[i].worker.thread.crew) worker_deinit(&s->seats[i].worker);
+        failed |= s->service_threads[i].failed;
+        if (s->service_threads[i].worker.thread.crew) worker_deinit(&s->service_threads[i].worker);
     }
     return !failed;
 }
@@ -212,7 +213,7 @@ bool service_join(struct service *s) {
 unsigned service_listeners(const struct service *s, const struct io_listener **out) {
     unsigned count = 0;
     for (int i = 0; i < s->options.threads; i++)
-        for (unsigned d = 0; d < s->seats[i].worker.door_count; d++)
-            out[count++] = &s->seats[i].worker.doors[d].listener;
+        for (unsigned d = 0; d < s->service_threads[i].worker.door_count; d++)
+            out[count++] = &s->service_threads[i].worker.doors[d].listener;
     return count;
 }

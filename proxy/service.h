@@ -10,10 +10,10 @@
 
 struct service;
 
-struct seat { /* of one thread */
+struct service_thread { /* of one thread */
     struct io_thread thread;
     struct worker worker;
-    struct io_waker told; /* that the service stops, retires, or loads its configuration again */
+    struct io_waker flags_changed; /* that the service stops, retires, or loads its configuration again */
     struct service *service;
     unsigned index;
     bool started; /* atomic: its loop can be woken */
@@ -36,10 +36,10 @@ struct service {
     const struct conf_files *files;
     struct conf *conf;
     struct proxy_options options;
-    struct desk desk;
+    struct config_context config_ctx;
     struct crew crew;
     struct proxy_settings *settings; /* as loaded */
-    struct seat *seats;
+    struct service_thread *service_threads;
     struct thread **threads;
     int listening, running, joinable;   /* atomic, but for the last: threads that accept clients; that run */
     bool retiring, stopping, reloading; /* atomic */
@@ -53,7 +53,7 @@ void service_deinit(struct service *s);
 /* Starts all threads but the first, which is for service_run. False: the log says why. */
 bool service_start(struct service *s, const struct service_owner *owner, struct inheritance *inherited);
 void service_run(struct service *s);           /* the first thread: until the service has ended */
-void service_run_beside(struct service *s);    /* the same, in a thread of its own */
+void service_run_in_thread(struct service *s); /* the same, in a thread of its own */
 bool service_is_over(const struct service *s); /* no thread runs any more */
 /* Waits for its threads. False: one of them had failed. */
 bool service_join(struct service *s);

@@ -5,13 +5,13 @@
  *      flush:   each server and each client that has something to get gets one send */
 #include "proxy/worker.h"
 #include "common/base/mem.h"
-#include "proxy/clients/audience.h"
 #include "proxy/clients/clients.h"
-#include "proxy/clients/giveback.h"
-#include "proxy/clients/leads.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
+#include "proxy/clients/probe.h"
 #include "proxy/clients/redirect.h"
+#include "proxy/clients/requeue.h"
+#include "proxy/clients/subscriber_counts.h"
 #include "proxy/clients/subscriptions.h"
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/transaction.h"
@@ -21,14 +21,14 @@
 #include "proxy/core/retry.h"
 #include "proxy/exporter.h"
 #include "proxy/handover.h"
+#include "proxy/servers/function_sync.h"
 #include "proxy/servers/health.h"
-#include "proxy/servers/lane.h"
-#include "proxy/servers/newcomers.h"
 #include "proxy/servers/pool.h"
 #include "proxy/servers/publisher.h"
 #include "proxy/servers/sentinels.h"
+#include "proxy/servers/tracking_conns.h"
 #include "proxy/users/access.h"
-#include "proxy/users/census.h"
+#include "proxy/users/acl_poller.h"
 #include <errno.h>
 #include <string.h>
 
@@ -45,16 +45,16 @@ static void on_cron(struct io_timer *timer) {
     if (late_us < LATE_US) late_us = 0;
     if (late_us == 0) servers_tend(&w->servers, now_us); /* else what came meanwhile is read first */
     sentinels_tend(w->servers.sentinels, now_us);
-    newcomers_tend(w->newcomers);
+    function_sync_tend(w->function_sync);
     exporter_expire(w->exporter, now_us);
     health_check(&w->servers, now_us, late_us);
     pool_tend(&w->servers, now_us);
     clients_tend(&w->clients, now_us);
     subscriptions_tend(w->clients.subscriptions);
-    lanes_tend(&w->servers, now_us);
+    tracking_conns_tend(&w->servers, now_us);
     commands_tend(&w->commands, now_us);
     config_tend(&w->commands, now_us);
-    census_tend(&w->clients, now_us);
+    acl_poller_tend(&w->clients, now_us);
     io_timer_set(w->thread.io, timer, now_us + CRON_US);
 }
 
@@ -115,7 +115,7 @@ void worker_inherit(struct worker *w, struct inheritance *from) {
 
 static void leaves(struct client *c) {
     if (c->flags & CLIENT_WAITS) private_end_wait(c, true);
-    if (!giveback_take(c)) private_drop(c);
+    if (!requeue_take_over(c)) private_drop(c);
     transaction_drop(c);
     subscriptions_drop(c);
     tracking_leave(c);
@@ -130,12 +130,12 @@ static void told(struct client *c, const struct request *r) {
 }
 
 static const struct client_hooks hooks = {
-    .comes = access_greet, .run = dispatch, .idle = private_idle, .told = told, .leaves = leaves};
+    .comes = access_reset_client, .run = dispatch, .idle = private_idle, .told = told, .leaves = leaves};
 
 /* --- life --- */
 
 bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct proxy_settings *settings,
-                 struct logger *log, struct desk *desk, struct sim_world *world) {
+                 struct logger *log, struct config_context *config_ctx, struct sim_world *world) {
     struct thread *t = &w->thread;
     if (!thread_init(t, index, crew, settings, log, world)) return false;
     retry_init(t);
@@ -143,24 +143,24 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     if (index == 0) {
         publisher_create(&w->servers);
         sentinels_create(&w->servers);
-        w->newcomers = newcomers_create(&w->servers);
+        w->function_sync = function_sync_create(&w->servers);
     }
-    clients_init(&w->clients, t, &w->servers, &hooks, &redirect_way);
-    leads_init(&w->clients);
+    clients_init(&w->clients, t, &w->servers, &hooks, &redirect_ops);
+    probe_init(&w->clients);
     w->clients.subscriptions = subscriptions_create(&w->clients);
-    w->clients.audience = audience_create(&w->clients);
+    w->clients.subscriber_counts = subscriber_counts_create(&w->clients);
     w->clients.monitor = monitor_create(&w->clients);
     w->clients.tracking = tracking_create(&w->clients);
     access_create(&w->clients, client_command_describe);
-    if (index == 0) census_create(&w->clients);
-    commands_init(&w->commands, &w->clients, index == 0 ? desk : NULL);
+    if (index == 0) acl_poller_create(&w->clients);
+    commands_init(&w->commands, &w->clients, index == 0 ? config_ctx : NULL);
     w->complete = true;
     w->ticked_us = io_now_us(t->io);
     io_timer_init(&w->cron, on_cron);
     io_timer_set(t->io, &w->cron, w->ticked_us + CRON_US);
     crew_open(t);
     sentinels_tend(w->servers.sentinels, w->ticked_us);
-    census_tend(&w->clients, w->ticked_us);
+    acl_poller_tend(&w->clients, w->ticked_us);
     bool ok = true;
     if (index == 0) w->exporter = exporter_create(&w->commands, &ok);
     return ok && listen_everywhere(w);
@@ -172,18 +172,18 @@ void worker_deinit(struct worker *w) {
     if (w->complete) {
         publisher_destroy(&w->servers.publisher);
         sentinels_destroy(&w->servers.sentinels);
-        newcomers_destroy(&w->newcomers);
-        census_destroy(&w->clients);
+        function_sync_destroy(&w->function_sync);
+        acl_poller_destroy(&w->clients);
         exporter_destroy(&w->exporter);
         commands_deinit(&w->commands);
         monitor_destroy(&w->clients.monitor);
         tracking_destroy(&w->clients.tracking);
         subscriptions_destroy(&w->clients.subscriptions);
-        audience_destroy(&w->clients.audience);
+        subscriber_counts_destroy(&w->clients.subscriber_counts);
         access_destroy(&w->clients);
-        leads_deinit(&w->clients);
+        probe_deinit(&w->clients);
         clients_deinit(&w->clients);
-        lanes_deinit(&w->servers);
+        tracking_conns_deinit_all(&w->servers);
         servers_deinit(&w->servers);
     }
     requests_deinit(t);

@@ -26,18 +26,18 @@ struct worker {
     struct commands commands;
     struct door doors[PROXY_DOORS_MAX];
     unsigned door_count, doors_closing;
-    struct inheritance *inherits; /* borrowed; NULL: nothing */
-    struct exporter *exporter;    /* of the first thread; NULL: there is none */
-    struct newcomers *newcomers;  /* the same */
+    struct inheritance *inherits;        /* borrowed; NULL: nothing */
+    struct exporter *exporter;           /* of the first thread; NULL: there is none */
+    struct function_sync *function_sync; /* the same */
     struct io_timer cron;
     int64_t ticked_us;
     bool retiring, vacated, complete; /* complete: worker_init got to its end */
 };
 
-/* By the thread that will run it. crew, log and desk are borrowed, settings are held. `world`: of a
+/* By the thread that will run it. crew, log and config_ctx are borrowed, settings are held. `world`: of a
  * simulation, else NULL. False: the log says why, and worker_deinit is the only call left. */
 bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct proxy_settings *settings,
-                 struct logger *log, struct desk *desk, struct sim_world *world);
+                 struct logger *log, struct config_context *config_ctx, struct sim_world *world);
 /* What a word of `bind` means, be it an address or a name. 0 or an EAI_ code. Blocks: for the start only. */
 int worker_address(struct io_addr *addr, const char *word, int port);
 /* Before worker_init. Borrowed. */

@@ -4,15 +4,15 @@
 #include "proxy/clients/client.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "proxy/core/cargo.h"
 #include "proxy/core/credentials.h"
+#include "proxy/core/large_arg.h"
 #include <stdio.h>
 
 #define MAGIC            0xc11e4701u
 #define QUEUED_MAX       1024          /* requests of one client under way */
 #define QUEUED_BYTES_MAX (1024 * 1024) /* and their size */
 #define UNSENT_MAX       (1024 * 1024) /* replies that it did not take yet */
-#define CARGO_MIN        (256 * 1024)  /* an argument that is not copied */
+#define LARGE_ARG_MIN    (256 * 1024)  /* an argument that is not copied */
 #define TAIL_KEPT        (64 * 1024)   /* an empty tail larger than that is given back */
 #define AHEAD_MAX        (64 * 1024)   /* what a client that blocks may send ahead */
 
@@ -39,7 +39,7 @@ static void reply_passed(struct client *c) {
 /* A reply that stops in the middle can be followed by nothing that its client would understand. */
 static void answered(struct request *r) {
     struct client *c = r->client;
-    if (unlikely(c == NULL)) return; /* it led, and left the queue together with those that followed */
+    if (unlikely(c == NULL)) return; /* a probe, which left the queue with the requests that waited for it */
     if (unlikely(r->flags & REQUEST_PASSING)) {
         client_close(c, false);
         return;
@@ -69,7 +69,7 @@ struct request *client_request(struct client *c, const struct command_spec *spec
     struct request *r = request_new(c->thread, spec, answered, NULL);
     r->client = c;
     r->piece = pass_on;
-    r->way = c->clients->way;
+    r->ops = c->clients->ops;
     return r;
 }
 
@@ -143,7 +143,7 @@ void client_push(struct client *c, const char *bytes, size_t len) {
         return;
     }
     resp_raw(&c->out.writer, bytes, len);
-    c->flags |= CLIENT_HEARS;
+    c->flags |= CLIENT_GOT_PUSHES;
     client_touch_output(c);
 }
 
@@ -193,7 +193,7 @@ static void tail_append(struct client *c, const char *bytes, size_t len) {
     }
     if (c->tail_cap - c->tail_len < len) {
         size_t want = c->tail_len + len, missing = resp_parser_missing(&c->parser, c->tail_len);
-        if (missing > len && missing < CARGO_MIN) want = c->tail_len + missing;
+        if (missing > len && missing < LARGE_ARG_MIN) want = c->tail_len + missing;
         c->tail_cap = mem_good_size(want + want / 4);
         c->tail = mem_realloc(c->tail, c->tail_cap);
     }
@@ -202,37 +202,38 @@ static void tail_append(struct client *c, const char *bytes, size_t len) {
 }
 
 /* What the parser waits for is a large argument: it arrives where it will stay. */
-static void await_cargo(struct client *c) {
+static void await_large_arg(struct client *c) {
     size_t have, len = resp_parser_awaits(&c->parser, c->tail_len - c->tail_pos, &have);
-    if (len < CARGO_MIN || have == len || c->flags & (CLIENT_FILLS | CLIENT_CLOSE_WHEN_SENT)) return;
-    struct cargo *cargo = len <= c->thread->conf->query_limit ? cargo_create(len) : NULL;
-    if (cargo == NULL) {
+    if (len < LARGE_ARG_MIN || have == len || c->flags & (CLIENT_READS_LARGE_ARG | CLIENT_CLOSE_WHEN_SENT))
+        return;
+    struct large_arg *large_arg = len <= c->thread->conf->query_limit ? large_arg_create(len) : NULL;
+    if (large_arg == NULL) {
         log_warning(c->thread->log, "Closing client %llu: there is no room for an argument of %zu bytes",
                     (unsigned long long)c->id, len);
         client_close(c, false);
         return;
     }
-    cargo->next = c->cargo;
-    c->cargo = cargo;
+    large_arg->next = c->large_arg;
+    c->large_arg = large_arg;
     c->tail_len -= have;
-    memcpy(cargo->bytes, c->tail + c->tail_len, have);
-    resp_parser_detach(&c->parser, cargo->bytes);
-    c->flags |= CLIENT_FILLS;
-    io_stream_recv_into(&c->stream, cargo->bytes + have, len - have);
+    memcpy(large_arg->bytes, c->tail + c->tail_len, have);
+    resp_parser_detach(&c->parser, large_arg->bytes);
+    c->flags |= CLIENT_READS_LARGE_ARG;
+    io_stream_recv_into(&c->stream, large_arg->bytes + have, len - have);
 }
 
 /* Its bytes are not in one piece: `text` has their number alone. One that must wait is cut once more, as it
  * is. */
-static bool run_with_cargo(struct client *c, const struct resp_command *command, struct slice text) {
+static bool run_with_large_args(struct client *c, const struct resp_command *command, struct slice text) {
     struct thread *t = c->thread;
     struct slice apart = {"", text.len};
-    for (const struct cargo *cargo = c->cargo; cargo; cargo = cargo->next)
-        apart.len += cargo->len;
-    t->cargo = c->cargo;
+    for (const struct large_arg *large_arg = c->large_arg; large_arg; large_arg = large_arg->next)
+        apart.len += large_arg->len;
+    t->large_arg = c->large_arg;
     bool begun = c->clients->hooks->run(c, command, apart);
-    t->cargo = NULL;
+    t->large_arg = NULL;
     if (begun)
-        cargo_return_all(&c->cargo);
+        large_arg_return_all(&c->large_arg);
     else
         resp_parser_uncut(&c->parser, command->argv, command->argc, text.ptr, text.len);
     return begun;
@@ -241,7 +242,7 @@ static bool run_with_cargo(struct client *c, const struct resp_command *command,
 /* CLIENT REPLY SKIP means the command behind it, also when that has to wait. */
 static bool run_command(struct client *c, const struct resp_command *command, struct slice text) {
     bool skips = c->flags & CLIENT_SKIPS;
-    if (unlikely(c->cargo != NULL)) return run_with_cargo(c, command, text);
+    if (unlikely(c->large_arg != NULL)) return run_with_large_args(c, command, text);
     if (likely(!skips)) return c->clients->hooks->run(c, command, text);
     c->flags = (c->flags & ~(uint32_t)CLIENT_SKIPS) | CLIENT_SKIPPING;
     bool begun = c->clients->hooks->run(c, command, text);
@@ -300,8 +301,8 @@ static void settle(struct client *c) {
 
 static void check_query(struct client *c) {
     size_t bytes = c->tail_len - c->tail_pos;
-    for (const struct cargo *cargo = c->cargo; cargo; cargo = cargo->next)
-        bytes += cargo->len;
+    for (const struct large_arg *large_arg = c->large_arg; large_arg; large_arg = large_arg->next)
+        bytes += large_arg->len;
     if (bytes <= c->thread->conf->query_limit) return;
     log_warning(c->thread->log, "Closing client %llu that sent a request of more than %llu bytes",
                 (unsigned long long)c->id, (unsigned long long)c->thread->conf->query_limit);
@@ -311,8 +312,8 @@ static void check_query(struct client *c) {
 static void on_filled(struct io_stream *s) {
     struct client *c = client_of(s);
     c->active_us = io_now_us(s->io);
-    c->thread->stats.bytes_in += c->cargo->len;
-    c->flags &= ~(uint32_t)CLIENT_FILLS;
+    c->thread->stats.bytes_in += c->large_arg->len;
+    c->flags &= ~(uint32_t)CLIENT_READS_LARGE_ARG;
 }
 
 static void on_recv(struct io_stream *s, struct io_buf buf) {
@@ -338,15 +339,15 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     io_buf_return(s->io, buf);
     if (c->flags & CLIENT_CLOSED) return;
     check_query(c);
-    if (!(c->flags & (CLIENT_HELD | CLIENT_FULL))) await_cargo(c);
+    if (!(c->flags & (CLIENT_HELD | CLIENT_FULL))) await_large_arg(c);
 }
 
 void client_go_on(struct client *c) {
     if (c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_CLOSED)) return;
     c->flags &= ~(uint32_t)(CLIENT_HELD | CLIENT_FULL);
-    if (c->tail_len || c->cargo) run_tail(c);
+    if (c->tail_len || c->large_arg) run_tail(c);
     settle(c);
-    if (!(c->flags & (CLIENT_HELD | CLIENT_FULL | CLIENT_CLOSED))) await_cargo(c);
+    if (!(c->flags & (CLIENT_HELD | CLIENT_FULL | CLIENT_CLOSED))) await_large_arg(c);
 }
 
 void client_unpause(struct client *c) {
@@ -407,7 +408,7 @@ void client_flush(struct client *c) {
     }
     outlet_flush(&c->out, &c->stream, !closing && !(c->flags & CLIENT_FULL));
     c->active_us = io_now_us(c->thread->io);
-    if (unlikely(c->flags & CLIENT_HEARS)) check_unread(c, c->active_us);
+    if (unlikely(c->flags & CLIENT_GOT_PUSHES)) check_unread(c, c->active_us);
 }
 
 static void on_sent(struct io_stream *s, size_t bytes, int error) {
@@ -489,7 +490,7 @@ static void on_closed(struct io_stream *s) {
     __atomic_sub_fetch(&c->thread->crew->clients, 1, __ATOMIC_RELAXED);
     outlet_deinit(&c->out);
     resp_parser_deinit(&c->parser);
-    cargo_return_all(&c->cargo); /* the stream wrote into it until now */
+    large_arg_return_all(&c->large_arg); /* the stream wrote into it until now */
     tail_free(c);
     mem_free(c->name);
     mem_free(c->lib_name);

@@ -34,24 +34,25 @@ enum client_flags {
     CLIENT_SKIPPING = 1 << 12, /* and this is the one */
     CLIENT_NO_EVICT = 1 << 13, /* shown by CLIENT LIST, and no more */
     CLIENT_NO_TOUCH = 1 << 14,
-    CLIENT_READWRITE = 1 << 15,  /* is served by primaries */
-    CLIENT_WAITS = 1 << 16,      /* for replicas: WAIT, WAITAOF */
-    CLIENT_HEARS = 1 << 17,      /* was sent messages, which come without being asked for */
-    CLIENT_LOST = 1 << 18,       /* the connection went on which it watched keys */
-    CLIENT_FILLS = 1 << 19,      /* the latest cargo is being received */
-    CLIENT_TARGET = 1 << 20,     /* gets invalidations of others: CLIENT TRACKING … REDIRECT */
-    CLIENT_RESTRICTED = 1 << 21, /* its user may not do everything: each command is judged (access.h) */
-    CLIENT_UNSETTLED = 1 << 22,  /* its user is in question: the next command waits for the answer */
-    CLIENT_AS_ITSELF = 1 << 23,  /* what is under way is judged by servers, too, as its user's (dispatch.c) */
+    CLIENT_READWRITE = 1 << 15,       /* is served by primaries */
+    CLIENT_WAITS = 1 << 16,           /* for replicas: WAIT, WAITAOF */
+    CLIENT_GOT_PUSHES = 1 << 17,      /* was sent messages, which come without being asked for */
+    CLIENT_LOST = 1 << 18,            /* the connection went on which it watched keys */
+    CLIENT_READS_LARGE_ARG = 1 << 19, /* the latest cargo is being received */
+    CLIENT_TARGET = 1 << 20,          /* gets invalidations of others: CLIENT TRACKING … REDIRECT */
+    CLIENT_RESTRICTED = 1 << 21,      /* its user may not do everything: each command is judged (access.h) */
+    CLIENT_ACL_PENDING = 1 << 22,     /* its user is in question: the next command waits for the answer */
+    CLIENT_OWN_CREDENTIALS =
+        1 << 23, /* what is under way is judged by servers, too, as its user's (dispatch.c) */
 };
 
 struct access;
-struct audience;
+struct subscriber_counts;
 struct backend;
-struct census;
+struct acl_poller;
 struct client;
 struct credentials;
-struct member;
+struct user_entry;
 struct monitor;
 struct subscriber;
 struct subscriptions;
@@ -82,7 +83,7 @@ struct clients {
     struct thread *thread;
     struct servers *servers;
     const struct client_hooks *hooks;
-    const struct request_way *way; /* of their requests: redirect.h */
+    const struct request_ops *ops; /* of their requests: redirect.h */
     struct link all;
     size_t count;
     uint64_t next_id;
@@ -93,16 +94,16 @@ struct clients {
     struct io_timer pause_end;
     int64_t paused_until_us; /* CLIENT PAUSE; 0: clients are served */
     bool pauses_all;         /* and not writes alone */
-    struct link orphans;     /* giveback.c: connections whose clients have left */
-    struct map *unsettled;   /* leads.c: slots whose owner is in question */
+    struct link orphans;     /* requeue.c: connections whose clients have left */
+    struct map *probes;      /* probe.c: slots whose owner is in question */
     struct subscriptions *subscriptions;
-    struct audience *audience;
+    struct subscriber_counts *subscriber_counts;
     struct monitor *monitor;
     struct tracking *tracking;
-    struct access *access; /* users/access.h */
-    struct census *census; /* of the first thread */
-    bool is_open;          /* whoever comes is the default user, without a password */
-    void *above;           /* what the hooks' owner needs: the commands' struct */
+    struct access *access;         /* users/access.h */
+    struct acl_poller *acl_poller; /* of the first thread */
+    bool is_open;                  /* whoever comes is the default user, without a password */
+    void *above;                   /* what the hooks' owner needs: the commands' struct */
 };
 
 struct client {
@@ -116,21 +117,21 @@ struct client {
     uint64_t id;
     uint64_t address_hash;
     int db;
-    uint64_t lane;  /* whose connections to the servers it shares (lane.h); 0: with all */
-    uint64_t epoch; /* of the servers' map when its requests under way were routed */
-    uint64_t wrote; /* the `bit` of each shard that it wrote to */
+    uint64_t conns_id; /* whose connections to the servers it shares (tracking_conns.h); 0: with all */
+    uint64_t epoch;    /* of the servers' map when its requests under way were routed */
+    uint64_t wrote;    /* the `bit` of each shard that it wrote to */
     struct request *first, *last;
     unsigned queued;
     size_t queued_bytes; /* of these requests */
     struct outlet out;
     struct resp_parser parser;
-    struct cargo *cargo; /* held: large arguments of the command under way, the latest first */
-    char *tail;          /* owned */
+    struct large_arg *large_arg; /* held: large arguments of the command under way, the latest first */
+    char *tail;                  /* owned */
     size_t tail_pos, tail_len, tail_cap;
     int64_t created_us, active_us;
     int64_t unread_us; /* since when more waits for it than the soft limit; 0: less does */
     const struct command_spec *last_command;
-    const struct member *user;       /* of the thread's roster; NULL: the proxy's default user */
+    const struct user_entry *user;   /* of the thread's roster; NULL: the proxy's default user */
     const char *user_name;           /* borrowed */
     struct credentials *credentials; /* held; NULL: of that one, who has none */
     char *name, *lib_name, *lib_ver; /* owned; NULL: none */
@@ -175,7 +176,7 @@ char *client_addr(const struct client *c, bool peer, char *out);
 bool client_needs_auth(const struct client *c);
 /* How the connection logs in over which the command goes that is being dispatched. NULL: as the proxy. */
 static inline struct credentials *client_credentials(const struct client *c) {
-    return unlikely(c->flags & CLIENT_AS_ITSELF) ? c->credentials : NULL;
+    return unlikely(c->flags & CLIENT_OWN_CREDENTIALS) ? c->credentials : NULL;
 }
 /* It waits for a server to answer a command that blocks. */
 bool client_blocks(const struct client *c);

@@ -58,8 +58,8 @@ void clients_flush(struct clients *c) {
 /* --- life --- */
 
 void clients_init(struct clients *c, struct thread *t, struct servers *servers,
-                  const struct client_hooks *hooks, const struct request_way *way) {
-    *c = (struct clients){.thread = t, .servers = servers, .hooks = hooks, .way = way};
+                  const struct client_hooks *hooks, const struct request_ops *ops) {
+    *c = (struct clients){.thread = t, .servers = servers, .hooks = hooks, .ops = ops};
     list_init(&c->all);
     list_init(&c->ready);
     list_init(&c->dirty);

@@ -6,7 +6,7 @@
 
 /* `hooks` and `way` are borrowed. */
 void clients_init(struct clients *c, struct thread *t, struct servers *servers,
-                  const struct client_hooks *hooks, const struct request_way *way);
+                  const struct client_hooks *hooks, const struct request_ops *ops);
 void clients_deinit(struct clients *c);
 /* The options changed. */
 void clients_set(struct clients *c);

@@ -67,8 +67,8 @@ void private_each(struct client *c, void (*each)(struct backend *b, void *arg), 
     const struct servers *s = c->servers;
     for (unsigned i = 0; i < s->count; i++)
         if (s->of[i]) each_of(s->of[i], c, each, arg);
-    for (unsigned i = 0; i < s->stranger_count; i++)
-        each_of(s->strangers[i], c, each, arg);
+    for (unsigned i = 0; i < s->unmapped_count; i++)
+        each_of(s->unmapped[i], c, each, arg);
 }
 
 static void give_back(struct backend *b, void *arg) {

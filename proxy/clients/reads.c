@@ -24,7 +24,7 @@ static struct upstream *by_weight(const struct choice *choice) {
     for (unsigned i = 0; i < choice->count; i++)
         sum += choice->of[i]->weight;
     if (sum == 0) return choice->of[0];
-    uint32_t at = thread_chance(choice->of[0]->thread) % sum;
+    uint32_t at = thread_random(choice->of[0]->thread) % sum;
     unsigned i = 0;
     while (at >= choice->of[i]->weight)
         at -= choice->of[i++]->weight;
@@ -93,7 +93,7 @@ static struct backend *next_holder(const struct client *c, uint32_t place, struc
     uint16_t shards[ROUTER_COPIES_MAX];
     for (unsigned count = router_owners(&c->servers->router, place, shards), i = 1; i < count; i++) {
         *asked = servers_upstream(c->servers, shards[i]);
-        struct backend *b = lane_backend(*asked, c->db, c->out.writer.proto, c->lane, as);
+        struct backend *b = backend_for_client(*asked, c->db, c->out.writer.proto, c->conns_id, as);
         if (b) return b;
     }
     return NULL;
@@ -105,7 +105,7 @@ struct backend *reads_backend(const struct client *c, const struct command_spec 
     bool reads = spec->flags & COMMAND_READONLY;
     struct credentials *as = client_credentials(c); /* replicas need not have the same users */
     if (u && unlikely(u->replica_count) && reads && !as) u = reads_choose(u, c);
-    struct backend *b = u ? lane_backend(u, c->db, c->out.writer.proto, c->lane, as) : NULL;
+    struct backend *b = u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, as) : NULL;
     *asked = u;
     return likely(b != NULL) || !reads || c->servers->router.copies == 1 ? b
                                                                          : next_holder(c, place, as, asked);
@@ -132,7 +132,8 @@ bool reads_ask_other(struct backend *b, struct request *r) {
         return false;
     if (r->flags & REQUEST_PASSING) return false;
     struct upstream *other = other_holder(t->members[CREW_SERVERS], b->upstream, r);
-    struct backend *to = other ? lane_backend(other, b->db, b->proto, b->lane, b->credentials) : NULL;
+    struct backend *to =
+        other ? backend_for_client(other, b->db, b->proto, b->conns_id, b->credentials) : NULL;
     if (to == NULL) return false;
     r->redirects++;
     backend_send_on(to, b, r);

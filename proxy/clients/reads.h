@@ -11,7 +11,7 @@
 
 #include "proxy/clients/client.h"
 #include "proxy/servers/backend.h"
-#include "proxy/servers/lane.h"
+#include "proxy/servers/tracking_conns.h"
 
 /* Whom to ask for a read that `owner` is primary for. */
 struct upstream *reads_choose(struct upstream *owner, const struct client *c);

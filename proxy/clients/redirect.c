@@ -1,12 +1,12 @@
-/* Who leads (leads.h) is sent on at once, a few times, and then with pauses (retry.c). A connection of one
+/* Who leads (probe.h) is sent on at once, a few times, and then with pauses (retry.c). A connection of one
  * client alone has no part in it: nothing of that client is behind, and it may block for ever. */
 #include "proxy/clients/redirect.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "proxy/clients/leads.h"
 #include "proxy/clients/private.h"
+#include "proxy/clients/probe.h"
 #include "proxy/clients/reads.h"
-#include "proxy/servers/lane.h"
+#include "proxy/servers/tracking_conns.h"
 #include <stdio.h>
 
 #define HOPS_MAX 5 /* without a pause between them */
@@ -17,7 +17,7 @@ struct parked {
     struct request *request;
     uint16_t slot;
     int db;
-    uint64_t lane;
+    uint64_t conns_id;
     unsigned tries; /* to find a primary */
     uint8_t proto;
     bool is_private;
@@ -90,22 +90,22 @@ static void fail_down(struct thread *t, struct request *r, uint16_t slot, const 
 
 /* The connection on which a request goes on; NULL: the server is down, or its client has gone. */
 static struct backend *next_backend(const struct request *r, struct upstream *to, bool is_private, int db,
-                                    uint8_t proto, uint64_t lane, struct credentials *as) {
-    if (!is_private) return lane_backend(to, db, proto, lane, as);
+                                    uint8_t proto, uint64_t conns_id, struct credentials *as) {
+    if (!is_private) return backend_for_client(to, db, proto, conns_id, as);
     return r->client ? private_follow(r->client, to) : NULL;
 }
 
 /* Who leads and is not wanted any more ends here as well. */
-static void go_on(struct thread *t, struct retry *retry) {
+static void resend(struct thread *t, struct retry *retry) {
     struct parked *p = LIST_OWNER(retry, struct parked, retry);
     struct servers *s = t->members[CREW_SERVERS];
     struct request *r = p->request;
     bool late = !t->closing && retry_is_over(t, r->moved_us);
     struct upstream *to = NULL;
     if (r->done && !t->closing && !late) to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, p->slot);
-    struct backend *b = to ? next_backend(r, to, p->is_private, p->db, p->proto, p->lane, p->as) : NULL;
+    struct backend *b = to ? next_backend(r, to, p->is_private, p->db, p->proto, p->conns_id, p->as) : NULL;
     if (b == NULL && to && p->waits) {
-        retry_after(t, retry, p->tries++, go_on);
+        retry_after(t, retry, p->tries++, resend);
         return;
     }
     if (b) {
@@ -130,7 +130,7 @@ static struct retry *park(struct backend *b, struct request *r, uint16_t slot, c
     p->slot = slot;
     p->db = b->db;
     p->proto = b->proto;
-    p->lane = b->lane;
+    p->conns_id = b->conns_id;
     p->is_private = b->is_private;
     p->as = credentials_hold(b->credentials);
     if (at) memcpy(p->at, at, strlen(at));
@@ -141,30 +141,30 @@ static struct retry *park(struct backend *b, struct request *r, uint16_t slot, c
 
 /* --- who leads, and who follows --- */
 
-void redirect_led(struct thread *t, struct request *r) {
+void redirect_probe_done(struct thread *t, struct request *r) {
     struct clients *c = clients_of(t);
     bool is_error = r->reply.len && r->reply.ptr[0] == '-';
-    if (r->flags & REQUEST_LEADS)
-        leads_end(c, r->place, r->serial, !is_error);
+    if (r->flags & REQUEST_PROBES)
+        probe_end(c, r->place, r->serial, !is_error);
     else if (!is_error && r->client && r->client->own && !t->closing)
-        leads_tell(c, r->place, r->client->own->upstream->at);
+        probe_report_owner(c, r->place, r->client->own->upstream->at);
 }
 
 /* True: `r` waits for the one that leads. Else it may lead itself. */
-static bool follow(struct backend *b, struct request *r, uint16_t slot, const char *at, bool moved) {
+static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, const char *at, bool moved) {
     struct clients *c = clients_of(b->upstream->thread);
     if (r->place == REQUEST_NO_PLACE) return false;
     if (b->is_private) {
-        if (moved) r->flags |= REQUEST_LEARNS;
+        if (moved) r->flags |= REQUEST_LEARNS_OWNER;
         return false;
     }
-    if (leads_before(c, r->place, r->serial)) {
-        leads_wait(c, r->place, park(b, r, slot, NULL), go_on);
+    if (probe_is_older(c, r->place, r->serial)) {
+        probe_wait(c, r->place, park(b, r, slot, NULL), resend);
         return true;
     }
     if (!moved) return false; /* the slot stays where it is, key by key */
-    r->flags |= REQUEST_LEADS;
-    leads_begin(c, r->place, r->serial, at);
+    r->flags |= REQUEST_PROBES;
+    probe_begin(c, r->place, r->serial, at);
     return false;
 }
 
@@ -184,19 +184,19 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (to == NULL) return false;
     memcpy(at, to->at, sizeof(at)); /* as the map names it */
     t->stats.moved++;
-    lane_strays(s, b->lane);
+    tracking_conns_note_redirect(s, b->conns_id);
     if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
     if (r->redirects < UINT8_MAX) r->redirects++;
     if (retry_is_over(t, r->moved_us)) {
         give_up(t, r, slot);
         return false;
     }
-    if (follow(b, r, slot, at, moved)) return true;
+    if (wait_for_probe(b, r, slot, at, moved)) return true;
     if (r->redirects > HOPS_MAX) {
-        retry_after(t, park(b, r, slot, at), r->redirects - HOPS_MAX, go_on);
+        retry_after(t, park(b, r, slot, at), r->redirects - HOPS_MAX, resend);
         return true;
     }
-    struct backend *next = next_backend(r, to, b->is_private, b->db, b->proto, b->lane, b->credentials);
+    struct backend *next = next_backend(r, to, b->is_private, b->db, b->proto, b->conns_id, b->credentials);
     if (next == NULL) {
         fail_down(t, r, slot, to);
         return false;
@@ -219,13 +219,13 @@ static void hold(struct thread *t, struct parked *p) {
     struct request *r = p->request;
     if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
     p->waits = true;
-    if (leads_before(c, r->place, r->serial)) {
-        leads_wait(c, r->place, &p->retry, go_on);
+    if (probe_is_older(c, r->place, r->serial)) {
+        probe_wait(c, r->place, &p->retry, resend);
         return;
     }
-    r->flags |= REQUEST_LEADS;
-    leads_begin(c, r->place, r->serial, "");
-    retry_after(t, &p->retry, r->redirects++, go_on);
+    r->flags |= REQUEST_PROBES;
+    probe_begin(c, r->place, r->serial, "");
+    retry_after(t, &p->retry, r->redirects++, resend);
 }
 
 void redirect_hold(const struct client *c, struct request *r, struct slice text) {
@@ -236,7 +236,7 @@ void redirect_hold(const struct client *c, struct request *r, struct slice text)
     p->slot = (uint16_t)r->place;
     p->db = c->db;
     p->proto = c->out.writer.proto;
-    p->lane = c->lane;
+    p->conns_id = c->conns_id;
     p->as = credentials_hold(client_credentials(c));
     buf_append_slice(&p->text, text);
     r->flags |= REQUEST_SENT; /* as if it were in a backend's queue */
@@ -254,15 +254,15 @@ static bool waits_for_primary(struct backend *b, struct request *r) {
 struct retry *redirect_detain(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct clients *c = clients_of(t);
-    if (b->is_private || leads_pending(c, r->place)) return NULL;
+    if (b->is_private || probe_pending(c, r->place)) return NULL;
     r->moved_us = io_now_us(t->io);
-    r->flags |= REQUEST_LEADS;
-    leads_begin(c, r->place, r->serial, "");
+    r->flags |= REQUEST_PROBES;
+    probe_begin(c, r->place, r->serial, "");
     return park(b, r, (uint16_t)r->place, NULL);
 }
 
 void redirect_resume(struct thread *t, struct retry *detained) {
-    go_on(t, detained);
+    resend(t, detained);
 }
 
 /* What was never sent may be sent to another one, whatever it is. */
@@ -274,21 +274,22 @@ static void writes(struct request *r, uint64_t bit) {
     if (r->client) r->client->wrote |= bit;
 }
 
-const struct request_way redirect_way = {redirect_refused, redirect_lost, writes, redirect_led};
+const struct request_ops redirect_ops = {redirect_refused, redirect_lost, writes, redirect_probe_done};
 
 /* --- scouts --- */
 
 static void writes_nothing(struct request *r, uint64_t bit) {}
 
-static const struct request_way scouting = {redirect_refused, redirect_lost, writes_nothing, redirect_led};
+static const struct request_ops find_owner_ops = {redirect_refused, redirect_lost, writes_nothing,
+                                                  redirect_probe_done};
 
-void redirect_scout(struct clients *c, struct slice name) {
+void redirect_find_owner(struct clients *c, struct slice name) {
     uint32_t place = router_place(&c->servers->router, name);
     struct upstream *u = servers_owner(c->servers, place);
     struct backend *b = u ? backend_shared(u, 0, 2) : NULL;
     if (b == NULL) return;
     struct request *r = request_new(c->thread, NULL, request_ignore, NULL);
     r->place = place;
-    r->way = &scouting;
+    r->ops = &find_owner_ops;
     backend_send_words(b, r, (struct slice[]){SLICE("EXISTS"), name}, 2);
 }

@@ -1,4 +1,4 @@
-/* MOVED and ASK: whom to ask next. In which order, leads.h says. */
+/* MOVED and ASK: whom to ask next. In which order, probe.h says. */
 #ifndef TORC_PROXY_REDIRECT_H
 #define TORC_PROXY_REDIRECT_H
 
@@ -6,11 +6,11 @@
 #include "proxy/servers/backend.h"
 
 /* Of clients' requests: they follow MOVED and ASK, and reads are asked of others. */
-extern const struct request_way redirect_way;
+extern const struct request_ops redirect_ops;
 /* Its functions, for other ways. */
 bool redirect_refused(struct backend *b, struct request *r);
 bool redirect_lost(struct backend *b, struct request *r);
-void redirect_led(struct thread *t, struct request *r);
+void redirect_probe_done(struct thread *t, struct request *r);
 
 /* The address that a MOVED or ASK of `b` names. False: `reply` is neither. */
 bool redirect_read(const struct backend *b, const struct buf *reply, char at[TOPOLOGY_TEXT_MAX + 1]);
@@ -26,6 +26,6 @@ struct retry *redirect_detain(struct backend *b, struct request *r);
 void redirect_resume(struct thread *t, struct retry *detained);
 
 /* Finds the owner of a name's slot, for who cannot follow a MOVED. */
-void redirect_scout(struct clients *c, struct slice name);
+void redirect_find_owner(struct clients *c, struct slice name);
 
 #endif

@@ -17,7 +17,7 @@ static void end_search(struct search *s) {
     mem_free_sized(s, sizeof(*s));
 }
 
-static void loaded(struct request *r) {
+static void on_script_loaded(struct request *r) {
     end_search(r->owner);
 }
 
@@ -31,11 +31,11 @@ static void load(struct search *s) {
         end_search(s);
         return;
     }
-    backend_send_words(b, request_new(s->thread, NULL, loaded, s),
+    backend_send_words(b, request_new(s->thread, NULL, on_script_loaded, s),
                        (struct slice[]){SLICE("SCRIPT"), SLICE("LOAD"), text.text}, 3);
 }
 
-static void shown(struct request *r) {
+static void on_script_shown(struct request *r) {
     struct search *s = r->owner;
     if (s->text.len == 0 && r->reply.len && r->reply.ptr[0] == '$') {
         s->text = r->reply;
@@ -60,18 +60,19 @@ static void ask(struct search *s, struct upstream *u, struct slice digest) {
     struct backend *b = backend_shared(u, 0, 2);
     if (b == NULL) return;
     s->left++;
-    backend_send_words(b, request_new(s->thread, NULL, shown, s),
+    backend_send_words(b, request_new(s->thread, NULL, on_script_shown, s),
                        (struct slice[]){SLICE("SCRIPT"), SLICE("SHOW"), digest}, 3);
 }
 
 /* True: it is looked for, and the reply is still to come. */
-static bool seek(struct backend *b, struct request *r) {
+static bool begin_search(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct servers *servers = t->members[CREW_SERVERS];
     static const char refusal[] = "-NOSCRIPT ";
     if (r->reply.len < sizeof(refusal) || memcmp(r->reply.ptr, refusal, sizeof(refusal) - 1) != 0)
         return false;
-    if (r->flags & REQUEST_SOUGHT || r->place == REQUEST_NO_PLACE || servers->map->is_pool || t->closing)
+    if (r->flags & REQUEST_SCRIPT_SEARCHED || r->place == REQUEST_NO_PLACE || servers->map->is_pool ||
+        t->closing)
         return false;
     struct buf text = {0};
     struct slice digest;
@@ -79,7 +80,7 @@ static bool seek(struct backend *b, struct request *r) {
     s->thread = t;
     s->place = r->place;
     s->left = 1; /* until all are asked */
-    r->flags |= REQUEST_SOUGHT;
+    r->flags |= REQUEST_SCRIPT_SEARCHED;
     if (read_digest(b, r, &text, &digest))
         for (unsigned i = 0; i < servers->count; i++)
             if (servers_upstream(servers, (uint16_t)i) != b->upstream)
@@ -92,15 +93,15 @@ static bool seek(struct backend *b, struct request *r) {
 }
 
 static bool refused(struct backend *b, struct request *r) {
-    return seek(b, r) || redirect_refused(b, r);
+    return begin_search(b, r) || redirect_refused(b, r);
 }
 
 static void writes(struct request *r, uint64_t bit) {
-    redirect_way.writes(r, bit);
+    redirect_ops.writes(r, bit);
 }
 
-const struct request_way scripts_way = {refused, redirect_lost, writes, redirect_led};
+const struct request_ops scripts_ops = {refused, redirect_lost, writes, redirect_probe_done};
 
-bool scripts_concern(const struct command_spec *spec) {
+bool scripts_applies(const struct command_spec *spec) {
     return spec->id == CMD_EVALSHA || spec->id == CMD_EVALSHA_RO;
 }

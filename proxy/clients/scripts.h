@@ -9,8 +9,8 @@
 
 #include "proxy/servers/backend.h"
 
-bool scripts_concern(const struct command_spec *spec);
+bool scripts_applies(const struct command_spec *spec);
 /* Of requests that these commands make. */
-extern const struct request_way scripts_way;
+extern const struct request_ops scripts_ops;
 
 #endif

@@ -11,16 +11,16 @@
  * subscriptions_tend.
  *
  * A sharded channel is its slot's: a server refuses it with MOVED, and ends it with `sunsubscribe` when the
- * slot goes. Then a scout finds the new owner, and the map that comes of it moves the channel. */
+ * slot goes. Then redirect_find_owner finds the new owner, and the map that comes of it moves the channel. */
 #include "proxy/clients/subscriptions.h"
 #include "commands/command_ids.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
-#include "proxy/clients/audience.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/redirect.h"
+#include "proxy/clients/subscriber_counts.h"
 #include "proxy/servers/backend.h"
 
 #define ASK_AGAIN_US 1000000 /* for what was refused */
@@ -115,8 +115,8 @@ static struct subscriptions *subscriptions_of(const struct backend *b) {
 }
 
 static void feed_lost(struct backend *b) {
-    if (b->upstream->feed != b) return;
-    b->upstream->feed = NULL;
+    if (b->upstream->push_conn != b) return;
+    b->upstream->push_conn = NULL;
     subscriptions_of(b)->broken = true;
 }
 
@@ -153,7 +153,7 @@ static void gossip_known(struct request *r) {
 }
 
 static void ask_for_gossip(struct upstream *u) {
-    backend_send_words(u->feed, request_new(u->thread, NULL, gossip_known, u),
+    backend_send_words(u->push_conn, request_new(u->thread, NULL, gossip_known, u),
                        (struct slice[]){SLICE("CLUSTER"), SLICE("INFO")}, 2);
 }
 
@@ -163,9 +163,9 @@ static bool belongs(const struct channel *ch, const struct upstream *u) {
 
 /* The server's feed, opened with all that belongs there. NULL: the server is down; tend tries again. */
 static struct backend *feed_of(struct subscriptions *s, struct upstream *u) {
-    if (u->feed) return u->feed;
-    u->feed = backend_feed(u, feed_pushed, feed_lost);
-    if (u->feed == NULL) {
+    if (u->push_conn) return u->push_conn;
+    u->push_conn = backend_for_pushes(u, feed_pushed, feed_lost);
+    if (u->push_conn == NULL) {
         s->broken = true;
         return NULL;
     }
@@ -174,9 +174,9 @@ static struct backend *feed_of(struct subscriptions *s, struct upstream *u) {
     struct slice key;
     void *value;
     while (map_next(&s->channels, &cursor, &key, &value)) {
-        if (belongs(value, u)) feed_say(s, u->feed, value, true);
+        if (belongs(value, u)) feed_say(s, u->push_conn, value, true);
     }
-    return u->feed;
+    return u->push_conn;
 }
 
 /* Tells the servers that have the channel, or are to have it. */
@@ -184,8 +184,8 @@ static void each_upstream(struct subscriptions *s, struct channel *ch, bool join
     TOPOLOGY_FOR(i, s->servers->map) {
         struct upstream *u = servers_upstream(s->servers, i);
         if (!belongs(ch, u)) continue;
-        bool fresh = u->feed == NULL;
-        struct backend *feed = joins ? feed_of(s, u) : u->feed;
+        bool fresh = u->push_conn == NULL;
+        struct backend *feed = joins ? feed_of(s, u) : u->push_conn;
         if (feed && !(fresh && joins)) feed_say(s, feed, ch, joins); /* a fresh one was told already */
     }
 }
@@ -223,7 +223,7 @@ static void send_scouts(struct subscriptions *s) {
     s->moved = false;
     while (map_next(&s->channels, &cursor, &key, &value)) {
         const struct channel *ch = value;
-        if (ch->kind == KIND_SHARDED && !ch->confirmed) redirect_scout(s->clients, name_of(ch));
+        if (ch->kind == KIND_SHARDED && !ch->confirmed) redirect_find_owner(s->clients, name_of(ch));
     }
 }
 
@@ -298,7 +298,8 @@ static void deliver(const struct channel *ch, struct slice message) {
 /* Nodes of a Redis Cluster tell each other of every message, and each tells those who have a pattern: one is
  * enough. */
 static bool is_echo(struct subscriptions *s, const struct backend *b, struct slice channel) {
-    return b->upstream->gossips && !audience_is_event(channel) && owner_of_name(s, channel) != b->upstream;
+    return b->upstream->gossips && !subscriber_counts_is_event(channel) &&
+           owner_of_name(s, channel) != b->upstream;
 }
 
 /* What a server says of sharded channels: that it has one, or lost it. */
@@ -343,7 +344,7 @@ static void feed_pushed(struct backend *b, struct slice message) {
 static struct channel *channel_new(struct subscriptions *s, enum kind kind, struct slice name) {
     struct channel *ch = mem_zalloc(sizeof(*ch));
     ch->kind = kind;
-    ch->everywhere = kind == KIND_PATTERN || (kind == KIND_CHANNEL && audience_is_event(name));
+    ch->everywhere = kind == KIND_PATTERN || (kind == KIND_CHANNEL && subscriber_counts_is_event(name));
     list_init(&ch->members);
     buf_append_slice(&ch->key, key_of(s, kind, name));
     ch->owner = owner_of(s, ch);
@@ -377,7 +378,7 @@ static void join(struct subscriptions *s, struct subscriber *who, enum kind kind
     m->channel = ch;
     m->subscriber = who;
     m->since = who->asked;
-    audience_note(s->clients->audience, buf_slice(&ch->key), 1, list_empty(&ch->members));
+    subscriber_counts_note(s->clients->subscriber_counts, buf_slice(&ch->key), 1, list_empty(&ch->members));
     list_append(&ch->members, &m->link);
     map_put(&who->memberships, buf_slice(&ch->key), m);
     who->count[kind]++;
@@ -390,7 +391,7 @@ static void leave(struct subscriptions *s, struct subscriber *who, struct member
     who->count[ch->kind]--;
     who->client->listens--;
     list_remove(&m->link);
-    audience_note(s->clients->audience, buf_slice(&ch->key), -1, -list_empty(&ch->members));
+    subscriber_counts_note(s->clients->subscriber_counts, buf_slice(&ch->key), -1, -list_empty(&ch->members));
     mem_free_sized(m, sizeof(*m));
     channel_leave_if_empty(s, ch);
 }
@@ -404,7 +405,7 @@ void subscriptions_drop(struct client *c) {
     void *value;
     while (map_next(&who->memberships, &cursor, &key, &value))
         leave(c->clients->subscriptions, who, value);
-    audience_tell(c->clients->audience, NULL, NULL);
+    subscriber_counts_publish(c->clients->subscriber_counts, NULL, NULL);
     map_deinit(&who->memberships);
     buf_deinit(&who->early);
     mem_free_sized(who, sizeof(*who));
@@ -484,12 +485,12 @@ static void answer_when_confirmed(struct client *c, const struct command_spec *s
     whole->flags &= (uint16_t)~REQUEST_MUTE; /* messages and what belongs to them always come */
     whole->flags |= REQUEST_TELLS;
     for (unsigned i = 0; i < s->count; i++) {
-        struct backend *feed = s->of[i] ? s->of[i]->feed : NULL;
+        struct backend *feed = s->of[i] ? s->of[i]->push_conn : NULL;
         if (feed == NULL || feed->first == NULL) continue;
         f->left++;
         backend_send_words(feed, request_new(t, NULL, confirmed, f), &SLICE("PING"), 1);
     }
-    audience_tell(c->clients->audience, told, f);
+    subscriber_counts_publish(c->clients->subscriber_counts, told, f);
     confirm(f);
 }
 

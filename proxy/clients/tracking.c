@@ -26,7 +26,7 @@ static struct readers_table *part_of(struct tracking *t, struct slice key) {
     return &t->keys[slots_of_key(key) % TRACKING_PARTS];
 }
 
-static void tell_readers(struct tracking *t, const struct readers *r, struct slice key) {
+static void invalidate_readers(struct tracking *t, const struct readers *r, struct slice key) {
     for (uint32_t i = 0; i < r->count; i++) {
         struct tracker *to = tracker_by(t, r->ids[i]);
         if (to && !to->mode.broadcast) tracking_send(to, &key, 1, false);
@@ -36,7 +36,7 @@ static void tell_readers(struct tracking *t, const struct readers *r, struct sli
 static void invalidate(struct tracking *t, struct slice key) {
     struct readers *r = readers_take(part_of(t, key), key);
     if (r == NULL) return;
-    tell_readers(t, r, key);
+    invalidate_readers(t, r, key);
     readers_free(r);
 }
 
@@ -62,7 +62,7 @@ static void forget_all(struct tracking *t) {
         readers_clear(&t->keys[i]);
     LIST_FOR(at, next, &t->trackers) {
         struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
-        if (!tracker->mode.broadcast && !tracker->lane) tracking_tell_all(tracker);
+        if (!tracker->mode.broadcast && !tracker->conns) tracking_invalidate_all(tracker);
     }
 }
 
@@ -98,8 +98,8 @@ static void forget_slots(struct tracking *t, const struct slot_set *set) {
 
 /* --- lanes --- */
 
-static void heard(struct lane *l, struct slice push) {
-    struct tracking *t = l->owner;
+static void invalidated(struct tracking_conns *tc, struct slice push) {
+    struct tracking *t = tc->owner;
     const char *at = push.ptr, *end = push.ptr + push.len;
     struct resp_token token;
     for (int i = 0; i < 3; i++) /* > invalidate, and how many keys */
@@ -110,13 +110,13 @@ static void heard(struct lane *l, struct slice push) {
 }
 
 /* What was read there is in the slots that the map gives it, unless a request strayed. */
-static void deaf(struct lane *l, const struct upstream *u) {
-    struct tracking *t = l->owner;
+static void invalidations_lost(struct tracking_conns *tc, const struct upstream *u) {
+    struct tracking *t = tc->owner;
     const struct topology *map = t->servers->map;
     uint16_t shard = u ? topology_shard_at(map, u->at) : TOPOLOGY_NONE;
     struct slot_set set = {.bits = {0}};
-    if (shard == TOPOLOGY_NONE || l->strays || map->is_pool) {
-        l->strays = false;
+    if (shard == TOPOLOGY_NONE || tc->redirected || map->is_pool) {
+        tc->redirected = false;
         forget_all(t);
         return;
     }
@@ -125,19 +125,19 @@ static void deaf(struct lane *l, const struct upstream *u) {
     forget_slots(t, &set);
 }
 
-static void moved(struct lane *l, const struct slot_set *slots) {
-    forget_slots(l->owner, slots);
+static void moved(struct tracking_conns *tc, const struct slot_set *slots) {
+    forget_slots(tc->owner, slots);
 }
 
-static void settled(struct lane *l) {
-    trackers_settle(l->owner);
+static void settled(struct tracking_conns *tc) {
+    trackers_settle(tc->owner);
 }
 
-static const struct lane_ops reads_ops = {heard, deaf, moved, settled};
+static const struct tracking_conns_ops reads_ops = {invalidated, invalidations_lost, moved, settled};
 
 /* Of a lane with one client there is nothing to look up. */
-static void own_heard(struct lane *l, struct slice push) {
-    struct tracker *to = l->owner;
+static void own_invalidated(struct tracking_conns *tc, struct slice push) {
+    struct tracker *to = tc->owner;
     const char *at = push.ptr, *end = push.ptr + push.len;
     struct resp_token token;
     size_t count = 0;
@@ -151,26 +151,27 @@ static void own_heard(struct lane *l, struct slice push) {
     mem_free(keys);
 }
 
-static void own_deaf(struct lane *l, const struct upstream *u) {
-    struct tracker *to = l->owner;
+static void own_invalidations_lost(struct tracking_conns *tc, const struct upstream *u) {
+    struct tracker *to = tc->owner;
     if (to->mode.broadcast)
         tracking_send(to, NULL, 0, false); /* it may have read by others */
     else
-        tracking_tell_all(to);
+        tracking_invalidate_all(to);
 }
 
-static void own_moved(struct lane *l, const struct slot_set *slots) {
-    own_deaf(l, NULL);
+static void own_moved(struct tracking_conns *tc, const struct slot_set *slots) {
+    own_invalidations_lost(tc, NULL);
 }
 
-static void own_settled(struct lane *l) {
-    trackers_settle(((const struct tracker *)l->owner)->client->clients->tracking);
+static void own_settled(struct tracking_conns *tc) {
+    trackers_settle(((const struct tracker *)tc->owner)->client->clients->tracking);
 }
 
-static const struct lane_ops own_ops = {own_heard, own_deaf, own_moved, own_settled};
+static const struct tracking_conns_ops own_ops = {own_invalidated, own_invalidations_lost, own_moved,
+                                                  own_settled};
 
-static struct lane *own_lane(struct tracker *t) {
-    const struct tracking_request *w = &t->wish;
+static struct tracking_conns *own_conns(struct tracker *t) {
+    const struct tracking_request *w = &t->pending;
     struct slice *words = mem_alloc((2 * (size_t)w->prefix_count + 2) * sizeof(*words));
     int count = 0;
     bool all = false;
@@ -182,12 +183,12 @@ static struct lane *own_lane(struct tracker *t) {
         words[count++] = SLICE("PREFIX");
         words[count++] = t->prefixes[i];
     }
-    struct lane *l = lane_create(t->client->servers, &own_ops, t, true, words, count);
-    l->everywhere = w->broadcast;
-    l->db = t->client->db;
-    l->proto = t->client->out.writer.proto;
+    struct tracking_conns *tc = tracking_conns_create(t->client->servers, &own_ops, t, true, words, count);
+    tc->everywhere = w->broadcast;
+    tc->db = t->client->db;
+    tc->proto = t->client->out.writer.proto;
     mem_free(words);
-    return l;
+    return tc;
 }
 
 /* --- trackers --- */
@@ -204,7 +205,7 @@ static struct tracker *tracker_new(struct client *c) {
     return tracker;
 }
 
-static void wish_free(struct tracker *t) {
+static void pending_free(struct tracker *t) {
     mem_free(t->prefixes);
     t->prefixes = NULL;
     t->whole = NULL;
@@ -217,15 +218,15 @@ void tracking_drop(struct client *c) {
     if (tracker->whole) tracker->whole->flags &= (uint16_t)~REQUEST_PARTS;
     prefixes_leave(tracker);
     map_deinit(&tracker->mode.prefixes);
-    wish_free(tracker);
-    lane_leave(&tracker->lane);
+    pending_free(tracker);
+    tracking_conns_release(&tracker->conns);
     map_remove(&t->by_id, tracking_id(&c->id));
     list_remove(&tracker->all);
     mem_free_sized(tracker, sizeof(*tracker));
     c->tracker = NULL;
-    c->lane = 0;
+    c->conns_id = 0;
     if (--t->count) return;
-    lane_leave(&t->reads);
+    tracking_conns_release(&t->reads);
     forget_all(t);
 }
 
@@ -243,7 +244,7 @@ static void answer(struct tracker *t, const char *error) {
     else
         resp_ok(reply);
     deferred_end(c->thread, whole);
-    wish_free(t);
+    pending_free(t);
     if (error == NULL) t->is_on = true;
     if (!t->is_on) tracking_drop(c);
     deferred_finish(c->thread, whole);
@@ -252,13 +253,13 @@ static void answer(struct tracker *t, const char *error) {
 /* All servers have been told, or cannot be. */
 static void settle(struct tracker *t) {
     const char *refusal = NULL;
-    struct lane *l = t->lane ? t->lane : t->client->clients->tracking->reads;
+    struct tracking_conns *tc = t->conns ? t->conns : t->client->clients->tracking->reads;
     bool ready;
-    if (t->mode.broadcast && !t->lane) {
+    if (t->mode.broadcast && !t->conns) {
         ready = prefixes_are_ready(t, &refusal);
     } else {
-        ready = lane_is_ready(l);
-        if (l->refusal[0]) refusal = l->refusal;
+        ready = tracking_conns_is_ready(tc);
+        if (tc->refusal[0]) refusal = tc->refusal;
     }
     if (refusal) {
         char text[TOPOLOGY_TEXT_MAX + 256];
@@ -273,68 +274,70 @@ static void settle(struct tracker *t) {
 void trackers_settle(struct tracking *t) {
     LIST_FOR(at, next, &t->trackers) {
         struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
-        if (tracker->whole && !tracker->seeks) settle(tracker);
+        if (tracker->whole && !tracker->finds_target) settle(tracker);
     }
 }
 
 /* What was read on other connections is remembered no longer. */
-static void change_lane(struct tracker *t) {
+static void change_conns(struct tracker *t) {
     struct client *c = t->client;
     struct tracking *all = c->clients->tracking;
-    bool alone = t->wish.no_loop;
-    if (t->is_on && (alone || t->lane)) tracking_tell_all(t);
-    lane_leave(&t->lane);
+    bool alone = t->pending.no_loop;
+    if (t->is_on && (alone || t->conns)) tracking_invalidate_all(t);
+    tracking_conns_release(&t->conns);
     if (alone) {
-        t->lane = own_lane(t);
-        c->lane = t->lane->number;
-    } else if (t->wish.broadcast) {
-        c->lane = 0;
+        t->conns = own_conns(t);
+        c->conns_id = t->conns->number;
+    } else if (t->pending.broadcast) {
+        c->conns_id = 0;
     } else {
-        if (all->reads == NULL) all->reads = lane_create(all->servers, &reads_ops, all, true, NULL, 0);
-        c->lane = all->reads->number;
+        if (all->reads == NULL)
+            all->reads = tracking_conns_create(all->servers, &reads_ops, all, true, NULL, 0);
+        c->conns_id = all->reads->number;
     }
 }
 
-static void found(struct tracker *t, bool is_there) {
-    t->seeks = false;
+static void on_target_found(struct tracker *t, bool is_there) {
+    t->finds_target = false;
     if (!is_there) {
         answer(t, "ERR The client ID you want redirect to does not exist");
         return;
     }
-    if (t->lane || t->wish.no_loop) prefixes_leave(t); /* the wish has them all */
-    change_lane(t);
-    tracking_mode_set(&t->mode, &t->wish);
-    prefixes_join(t, t->prefixes, t->wish.prefix_count);
+    if (t->conns || t->pending.no_loop) prefixes_leave(t); /* the wish has them all */
+    change_conns(t);
+    tracking_mode_set(&t->mode, &t->pending);
+    prefixes_join(t, t->prefixes, t->pending.prefix_count);
     settle(t);
 }
 
 /* The wish's prefixes, and those that the client has, if they all go to another lane. */
-static void take_prefixes(struct tracker *t, const struct tracking_request *wish) {
+static void take_prefixes(struct tracker *t, const struct tracking_request *pending) {
     size_t cursor = 0, known = t->mode.prefixes.count;
-    struct slice *all = mem_alloc(((size_t)wish->prefix_count + known + 1) * sizeof(*all));
+    struct slice *all = mem_alloc(((size_t)pending->prefix_count + known + 1) * sizeof(*all));
     void *ignored;
     int count = 0;
-    for (; count < wish->prefix_count; count++)
-        all[count] = *wish->prefixes[count];
-    if (wish->broadcast && count == 0) all[count++] = SLICE("");
-    while ((t->lane || wish->no_loop) && map_next(&t->mode.prefixes, &cursor, &all[count], &ignored))
+    for (; count < pending->prefix_count; count++)
+        all[count] = *pending->prefixes[count];
+    if (pending->broadcast && count == 0) all[count++] = SLICE("");
+    while ((t->conns || pending->no_loop) && map_next(&t->mode.prefixes, &cursor, &all[count], &ignored))
         count++;
     t->prefixes = slices_copy(all, count);
-    t->wish.prefix_count = count;
+    t->pending.prefix_count = count;
     mem_free(all);
 }
 
-void tracking_begin(struct client *c, const struct command_spec *spec, const struct tracking_request *wish) {
+void tracking_begin(struct client *c, const struct command_spec *spec,
+                    const struct tracking_request *pending) {
     struct tracker *t = c->tracker ? c->tracker : tracker_new(c);
-    t->wish = *wish;
-    t->wish.prefixes = NULL;
-    take_prefixes(t, wish);
+    t->pending = *pending;
+    t->pending.prefixes = NULL;
+    take_prefixes(t, pending);
     t->whole = deferred_create(c, spec);
-    t->seeks = true;
-    if (wish->redirect)
-        tracking_seek(t, found);
+    t->finds_target = true;
+    if (pending->redirect)
+        tracking_find_target(t, on_target_found);
     else
-        found(t, true);
+        on_target_found(t, true);
 }
 
 struct tracking_mode *tracking_mode_of(const struct client *c) {
@@ -348,11 +351,11 @@ struct tracking_mode *tracking_mode_of(const struct client *c) {
 bool tracking_waits(struct client *c) {
     const struct tracker *t = c->tracker;
     if (t->whole) return true;
-    if (t->lane || !(t->mode.opt_in || t->mode.opt_out)) return false;
+    if (t->conns || !(t->mode.opt_in || t->mode.opt_out)) return false;
     uint64_t wanted = tracking_mode_counts(&t->mode) ? c->clients->tracking->reads->number : 0;
-    if (c->lane == wanted) return false;
+    if (c->conns_id == wanted) return false;
     if (c->first) return wanted != 0;
-    c->lane = wanted;
+    c->conns_id = wanted;
     return false;
 }
 
@@ -363,9 +366,9 @@ void tracking_read(const struct client *c, const struct command_spec *spec, cons
     struct tracking *t = c->clients->tracking;
     bool alone = c->own != NULL;
     if (!(spec->flags & COMMAND_READONLY) && !(spec->acl & ACL_SCRIPTING)) return;
-    tracker->is_blank = false;
+    tracker->cache_is_empty = false;
     if (tracker->mode.broadcast || !tracking_mode_counts(&tracker->mode)) return;
-    if (tracker->lane && !alone) return;
+    if (tracker->conns && !alone) return;
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys(spec, argv, argc, &keys) == KEYS_OK)
@@ -417,8 +420,8 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
         struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
         if (tracker->mode.broadcast)
             tracking_send(tracker, NULL, 0, false);
-        else if (tracker->lane)
-            tracking_tell_all(tracker);
+        else if (tracker->conns)
+            tracking_invalidate_all(tracker);
     }
 }
 

@@ -6,8 +6,8 @@
  *
  * A message waits for the replies that its client is still owed, so it never overtakes the one that it
  * concerns. Where changes may have gone unheard (a link broke, slots moved, a server was replaced), whoever
- * read there is told to forget. Lanes are in servers/lane.h; a client with NOLOOP has one for itself, since
- * only the server knows who changed a key. */
+ * read there is told to forget. Lanes are in servers/tracking_conns.h; a client with NOLOOP has one for
+ * itself, since only the server knows who changed a key. */
 #ifndef TORC_PROXY_TRACKING_H
 #define TORC_PROXY_TRACKING_H
 
@@ -20,7 +20,8 @@ void tracking_destroy(struct tracking **t);
 /* What the client asked for; NULL: it does not track. */
 struct tracking_mode *tracking_mode_of(const struct client *c);
 /* CLIENT TRACKING ON, which is answered when all servers have been told. */
-void tracking_begin(struct client *c, const struct command_spec *spec, const struct tracking_request *wish);
+void tracking_begin(struct client *c, const struct command_spec *spec,
+                    const struct tracking_request *pending);
 /* It tracks nothing any more: OFF, RESET. */
 void tracking_drop(struct client *c);
 /* It closes. */

@@ -4,7 +4,7 @@
 
 #include "common/tracking/readers.h"
 #include "proxy/clients/tracking.h"
-#include "proxy/servers/lane.h"
+#include "proxy/servers/tracking_conns.h"
 
 #define TRACKING_PARTS 64 /* of the table, by slot: one that moved concerns one of them */
 
@@ -12,12 +12,12 @@ struct tracker {
     struct link all;
     struct client *client;
     struct tracking_mode mode;
-    struct lane *lane;     /* of its own: it has NOLOOP */
-    bool is_on;            /* it was answered with OK once */
-    bool seeks;            /* the client that shall get its messages */
-    bool is_blank;         /* it was told to forget everything, and has read nothing since */
-    struct request *whole; /* CLIENT TRACKING's, while it is under way; NULL: it is not */
-    struct tracking_request wish;
+    struct tracking_conns *conns; /* of its own: it has NOLOOP */
+    bool is_on;                   /* it was answered with OK once */
+    bool finds_target;            /* the client that shall get its messages */
+    bool cache_is_empty;          /* it was told to forget everything, and has read nothing since */
+    struct request *whole;        /* CLIENT TRACKING's, while it is under way; NULL: it is not */
+    struct tracking_request pending;
     struct slice *prefixes; /* owned; those of the wish */
 };
 
@@ -26,7 +26,7 @@ struct tracking {
     struct thread *thread;
     struct servers *servers;
     struct map_listener listener;
-    struct lane *reads; /* of all who track keys, but for those with NOLOOP; NULL: nobody does */
+    struct tracking_conns *reads; /* of all who track keys, but for those with NOLOOP; NULL: nobody does */
     struct readers_table keys[TRACKING_PARTS];
     struct readers_pool readers; /* of all parts */
     unsigned hand;
@@ -42,9 +42,9 @@ struct tracking {
 /* `keys` NULL: everything shall be forgotten. `behind`: the reply to what the client waits for concerns them,
  * however long it takes. */
 void tracking_send(struct tracker *to, const struct slice *keys, size_t count, bool behind);
-void tracking_tell_all(struct tracker *to);
+void tracking_invalidate_all(struct tracker *to);
 /* Looks for the client that shall get the messages; `found` is called in any case. */
-void tracking_seek(struct tracker *t, void (*found)(struct tracker *t, bool is_there));
+void tracking_find_target(struct tracker *t, void (*found)(struct tracker *t, bool is_there));
 void redirected_free(struct tracking *t);
 struct slice tracking_id(const uint64_t *id); /* as a key of the maps */
 

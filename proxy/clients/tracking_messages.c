@@ -37,12 +37,12 @@ static void push(struct client *c, struct slice keys, bool behind) {
     r->reply = text;
     client_queue(c, r, text.len);
     r->flags &= (uint16_t)~REQUEST_MUTE; /* CLIENT REPLY concerns replies alone */
-    c->flags |= CLIENT_HEARS;
+    c->flags |= CLIENT_GOT_PUSHES;
 }
 
 /* --- to another one --- */
 
-struct parcel {
+struct delivery {
     struct crew_call call;
     struct link link;      /* in tracking.redirected */
     uint64_t from, target; /* clients */
@@ -51,13 +51,13 @@ struct parcel {
     void (*found)(struct tracker *t, bool is_there); /* of a search, which brings nothing */
 };
 
-static void parcel_free(struct parcel *p) {
+static void delivery_free(struct delivery *p) {
     buf_deinit(&p->keys);
     mem_free_sized(p, sizeof(*p));
 }
 
 void redirected_free(struct tracking *t) {
-    LIST_FOR(at, next, &t->redirected) parcel_free(LIST_OWNER(at, struct parcel, link));
+    LIST_FOR(at, next, &t->redirected) delivery_free(LIST_OWNER(at, struct delivery, link));
 }
 
 static struct tracking *tracking_of(void *clients) {
@@ -79,14 +79,14 @@ static struct client *find(struct tracking *t, uint64_t id, bool marks) {
 
 /* In RESP2 only who is subscribed to something understands it. */
 static bool visit(void *member, struct crew_call *call) {
-    struct parcel *p = LIST_OWNER(call, struct parcel, call);
+    struct delivery *p = LIST_OWNER(call, struct delivery, call);
     struct client *to = find(tracking_of(member), p->target, p->found != NULL);
     p->missed = to == NULL;
     if (to && !p->found && (to->out.writer.proto == 3 || to->listens)) push(to, buf_slice(&p->keys), false);
     return true;
 }
 
-static void tell_broken(struct tracker *t) {
+static void report_broken_redirect(struct tracker *t) {
     struct client *c = t->client;
     struct resp_writer w;
     struct buf text = {0};
@@ -102,38 +102,38 @@ static void tell_broken(struct tracker *t) {
 }
 
 static void arrived(struct crew_call *call) {
-    struct parcel *p = LIST_OWNER(call, struct parcel, call);
+    struct delivery *p = LIST_OWNER(call, struct delivery, call);
     struct tracker *from =
         map_get(&tracking_of(call->origin->members[CREW_CLIENTS])->by_id, tracking_id(&p->from));
     if (from && p->found)
         p->found(from, !p->missed);
     else if (from && p->missed && from->mode.redirect == p->target)
-        tell_broken(from);
-    parcel_free(p);
+        report_broken_redirect(from);
+    delivery_free(p);
 }
 
-static void post(struct tracking *t, struct parcel *p) {
+static void post(struct tracking *t, struct delivery *p) {
     p->call.to = CREW_CLIENTS;
     p->call.visit = visit;
     p->call.done = arrived;
     crew_start(t->thread, &p->call, (unsigned)(p->target % t->thread->crew->count), 1);
 }
 
-static struct parcel *parcel_from(const struct tracker *t, uint64_t target) {
-    struct parcel *p = mem_zalloc(sizeof(*p));
+static struct delivery *delivery_create(const struct tracker *t, uint64_t target) {
+    struct delivery *p = mem_zalloc(sizeof(*p));
     p->from = t->client->id;
     p->target = target;
     return p;
 }
 
-void tracking_seek(struct tracker *t, void (*found)(struct tracker *t, bool is_there)) {
-    struct parcel *p = parcel_from(t, t->wish.redirect);
+void tracking_find_target(struct tracker *t, void (*found)(struct tracker *t, bool is_there)) {
+    struct delivery *p = delivery_create(t, t->pending.redirect);
     p->found = found;
     post(t->client->clients->tracking, p);
 }
 
 static void redirect(struct client *c, struct slice keys) {
-    struct parcel *p = parcel_from(c->tracker, c->tracker->mode.redirect);
+    struct delivery *p = delivery_create(c->tracker, c->tracker->mode.redirect);
     buf_append_slice(&p->keys, keys);
     list_append(&c->clients->tracking->redirected, &p->link);
 }
@@ -150,7 +150,7 @@ void tracking_turn_end(struct tracking *t) {
     if (unlikely(tracking_has_work(t))) readers_collect(&t->readers, FREED_MAX);
     if (likely(list_empty(&t->redirected))) return;
     while (!list_empty(&t->redirected)) {
-        struct parcel *p = LIST_OWNER(t->redirected.next, struct parcel, link);
+        struct delivery *p = LIST_OWNER(t->redirected.next, struct delivery, link);
         list_remove(&p->link);
         post(t, p);
     }
@@ -182,8 +182,8 @@ void tracking_send(struct tracker *to, const struct slice *keys, size_t count, b
     buf_deinit(&text);
 }
 
-void tracking_tell_all(struct tracker *to) {
-    if (to->is_blank) return;
-    to->is_blank = true;
+void tracking_invalidate_all(struct tracker *to) {
+    if (to->cache_is_empty) return;
+    to->cache_is_empty = true;
     tracking_send(to, NULL, 0, false);
 }

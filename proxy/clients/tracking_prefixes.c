@@ -8,12 +8,12 @@
 #include "common/base/mem.h"
 #include "proxy/clients/tracking_int.h"
 
-#define SAID_MAX 1000 /* prefixes of a lane */
+#define PREFIXES_MAX 1000 /* prefixes of a lane */
 
 struct broadcast {
     struct link link; /* in tracking.broadcasts */
     struct tracking *tracking;
-    struct lane *lane;
+    struct tracking_conns *conns;
     struct map prefixes; /* → struct prefix */
     size_t members, prefix_len_max;
     struct link due; /* prefixes with keys of the message under way */
@@ -39,14 +39,14 @@ static bool listens(const struct tracker *t, const struct broadcast *b) {
     return false;
 }
 
-static void tell_members(struct broadcast *b) {
+static void invalidate_members(struct broadcast *b) {
     LIST_FOR(at, next, &b->tracking->trackers) {
         struct tracker *t = LIST_OWNER(at, struct tracker, all);
-        if (t->mode.broadcast && !t->lane && listens(t, b)) tracking_send(t, NULL, 0, false);
+        if (t->mode.broadcast && !t->conns && listens(t, b)) tracking_send(t, NULL, 0, false);
     }
 }
 
-static void sort_in(struct broadcast *b, struct slice key) {
+static void match_key(struct broadcast *b, struct slice key) {
     for (size_t len = 0; len <= key.len && len <= b->prefix_len_max; len++) {
         struct prefix *p = map_get(&b->prefixes, (struct slice){key.ptr, len});
         if (p == NULL) continue;
@@ -60,18 +60,18 @@ static void sort_in(struct broadcast *b, struct slice key) {
     }
 }
 
-static void heard(struct lane *l, struct slice push) {
-    struct broadcast *b = l->owner;
+static void invalidated(struct tracking_conns *tc, struct slice push) {
+    struct broadcast *b = tc->owner;
     const char *at = push.ptr, *end = push.ptr + push.len;
     struct resp_token token;
     for (int i = 0; i < 3; i++) /* > invalidate, and how many keys */
         if (!resp_token_next(&at, end, &token)) return;
     if (token.null) {
-        tell_members(b);
+        invalidate_members(b);
         return;
     }
     while (resp_token_next(&at, end, &token))
-        sort_in(b, token.text);
+        match_key(b, token.text);
     while (!list_empty(&b->due)) {
         struct prefix *p = LIST_OWNER(b->due.next, struct prefix, due);
         list_remove(&p->due);
@@ -81,19 +81,19 @@ static void heard(struct lane *l, struct slice push) {
     }
 }
 
-static void deaf(struct lane *l, const struct upstream *u) {
-    tell_members(l->owner);
+static void invalidations_lost(struct tracking_conns *tc, const struct upstream *u) {
+    invalidate_members(tc->owner);
 }
 
-static void moved(struct lane *l, const struct slot_set *slots) {
-    tell_members(l->owner);
+static void moved(struct tracking_conns *tc, const struct slot_set *slots) {
+    invalidate_members(tc->owner);
 }
 
-static void settled(struct lane *l) {
-    trackers_settle(((const struct broadcast *)l->owner)->tracking);
+static void settled(struct tracking_conns *tc) {
+    trackers_settle(((const struct broadcast *)tc->owner)->tracking);
 }
 
-static const struct lane_ops ops = {heard, deaf, moved, settled};
+static const struct tracking_conns_ops ops = {invalidated, invalidations_lost, moved, settled};
 
 /* --- who listens --- */
 
@@ -102,11 +102,11 @@ static bool overlap(struct slice a, struct slice b) {
     return shared == 0 || memcmp(a.ptr, b.ptr, shared) == 0;
 }
 
-static bool has_room(const struct broadcast *b, struct slice bytes) {
+static bool accepts_prefix(const struct broadcast *b, struct slice bytes) {
     size_t cursor = 0;
     struct slice known;
     void *ignored;
-    if (b->prefixes.count >= SAID_MAX) return false;
+    if (b->prefixes.count >= PREFIXES_MAX) return false;
     while (map_next(&b->prefixes, &cursor, &known, &ignored))
         if (overlap(known, bytes)) return false;
     return true;
@@ -131,7 +131,7 @@ static struct slice *words_with(const struct broadcast *b, struct slice bytes, i
 static struct broadcast *broadcast_for(struct tracking *t, struct slice bytes) {
     LIST_FOR(at, next, &t->broadcasts) {
         struct broadcast *b = LIST_OWNER(at, struct broadcast, link);
-        if (has_room(b, bytes)) return b;
+        if (accepts_prefix(b, bytes)) return b;
     }
     struct broadcast *b = mem_zalloc(sizeof(*b));
     b->tracking = t;
@@ -150,10 +150,10 @@ static struct prefix *prefix_for(struct tracking *t, struct slice bytes) {
     struct prefix *p = mem_zalloc(sizeof(*p));
     int count;
     struct slice *words = words_with(b, bytes, &count);
-    if (b->lane)
-        lane_add(b->lane, bytes, words, count);
+    if (b->conns)
+        tracking_conns_add_prefix(b->conns, bytes, words, count);
     else
-        b->lane = lane_create(t->servers, &ops, b, false, words, count);
+        b->conns = tracking_conns_create(t->servers, &ops, b, false, words, count);
     mem_free(words);
     p->broadcast = b;
     list_init(&p->due);
@@ -166,7 +166,7 @@ void prefixes_join(struct tracker *t, const struct slice *prefixes, int count) {
     struct tracking *all = t->client->clients->tracking;
     for (int i = 0; i < count; i++) {
         if (map_get(&t->mode.prefixes, prefixes[i])) continue;
-        if (t->lane) { /* its own, which knows them */
+        if (t->conns) { /* its own, which knows them */
             map_put(&t->mode.prefixes, prefixes[i], t);
             continue;
         }
@@ -190,7 +190,7 @@ static void broadcast_end(struct broadcast *b) {
     }
     map_deinit(&b->prefixes);
     list_remove(&b->link);
-    lane_leave(&b->lane);
+    tracking_conns_release(&b->conns);
     mem_free_sized(b, sizeof(*b));
 }
 
@@ -218,9 +218,9 @@ bool prefixes_are_ready(const struct tracker *t, const char **refusal) {
     void *value;
     bool ready = true;
     while (map_next(&t->mode.prefixes, &cursor, &name, &value)) {
-        struct lane *l = ((const struct prefix *)value)->broadcast->lane;
-        ready &= lane_is_ready(l);
-        if (l->refusal[0]) *refusal = l->refusal;
+        struct tracking_conns *tc = ((const struct prefix *)value)->broadcast->conns;
+        ready &= tracking_conns_is_ready(tc);
+        if (tc->refusal[0]) *refusal = tc->refusal;
     }
     return ready;
 }

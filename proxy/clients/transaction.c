@@ -7,12 +7,12 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "proxy/clients/deferred.h"
-#include "proxy/clients/leads.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
+#include "proxy/clients/probe.h"
 #include "proxy/clients/redirect.h"
 #include "proxy/clients/tracking.h"
-#include "proxy/servers/lane.h"
+#include "proxy/servers/tracking_conns.h"
 
 #define TRIES_MAX 3 /* of a transaction whose slot keeps moving, without a pause between them */
 
@@ -29,7 +29,7 @@ struct transaction {
     int64_t place;                  /* of its first key (router.h); PLACE_NONE: none yet */
     int db;
     uint8_t proto;
-    uint64_t lane;
+    uint64_t conns_id;
     struct credentials *as; /* held; the server judges again what EXEC runs */
     unsigned count, tries;
     struct buf texts, queued; /* the commands' bytes, and of each a struct queued */
@@ -145,14 +145,14 @@ static uint32_t goes_to(const struct transaction *t) {
 }
 
 /* Others wait until it has found the owner. */
-static bool leads(const struct transaction *t) {
-    return leads_is(t->clients, goes_to(t), t->retry.serial);
+static bool is_probe(const struct transaction *t) {
+    return probe_is(t->clients, goes_to(t), t->retry.serial);
 }
 
 static void finish(struct transaction *t, struct slice reply) {
     buf_append_slice(&t->whole->reply, reply);
     deferred_finish(t->clients->thread, t->whole);
-    leads_end(t->clients, goes_to(t), t->retry.serial, reply.ptr[0] == '*');
+    probe_end(t->clients, goes_to(t), t->retry.serial, reply.ptr[0] == '*');
     transaction_free(t);
 }
 
@@ -183,17 +183,17 @@ static bool part_lost(struct backend *b, struct request *r) {
     return false;
 }
 
-static const struct request_way part_way = {.refused = part_refused, .lost = part_lost};
+static const struct request_ops part_ops = {.refused = part_refused, .lost = part_lost};
 
 static void send_again(struct thread *thread, struct retry *retry);
 
 static void await_primary(struct transaction *t) {
     struct clients *c = t->clients;
-    if (leads_before(c, goes_to(t), t->retry.serial)) {
-        leads_wait(c, goes_to(t), &t->retry, send_again);
+    if (probe_is_older(c, goes_to(t), t->retry.serial)) {
+        probe_wait(c, goes_to(t), &t->retry, send_again);
         return;
     }
-    if (!leads(t)) leads_begin(c, goes_to(t), t->retry.serial, "");
+    if (!is_probe(t)) probe_begin(c, goes_to(t), t->retry.serial, "");
     retry_after(c->thread, &t->retry, t->tries++, send_again);
 }
 
@@ -209,8 +209,8 @@ static void send_again(struct thread *thread, struct retry *retry) {
     }
     struct upstream *u = NULL;
     if (!thread->closing && !late)
-        u = leads(t) && t->at[0] ? servers_at(s, t->at) : servers_owner(s, goes_to(t));
-    struct backend *b = u ? lane_backend(u, t->db, t->proto, t->lane, t->as) : NULL;
+        u = is_probe(t) && t->at[0] ? servers_at(s, t->at) : servers_owner(s, goes_to(t));
+    struct backend *b = u ? backend_for_client(u, t->db, t->proto, t->conns_id, t->as) : NULL;
     if (b)
         send_all(t, b);
     else if (u && may_wait(t))
@@ -221,7 +221,7 @@ static void send_again(struct thread *thread, struct retry *retry) {
 
 static void lead(struct transaction *t) {
     struct thread *thread = t->clients->thread;
-    leads_begin(t->clients, goes_to(t), t->retry.serial, t->at);
+    probe_begin(t->clients, goes_to(t), t->retry.serial, t->at);
     if (t->tries < TRIES_MAX)
         send_again(thread, &t->retry);
     else
@@ -241,8 +241,8 @@ static void exec_done(struct request *r) {
         finish(t, buf_slice(&r->reply));
     else if (t->watches) /* as if a key had changed */
         finish(t, t->proto == 3 ? SLICE("_\r\n") : SLICE("*-1\r\n"));
-    else if (leads_before(t->clients, goes_to(t), t->retry.serial))
-        leads_wait(t->clients, goes_to(t), &t->retry, send_again);
+    else if (probe_is_older(t->clients, goes_to(t), t->retry.serial))
+        probe_wait(t->clients, goes_to(t), &t->retry, send_again);
     else
         lead(t);
 }
@@ -251,7 +251,7 @@ static void send_part(struct transaction *t, struct backend *b, const char *text
                       void (*done)(struct request *r)) {
     struct request *r = request_new(t->clients->thread, NULL, done, t);
     if (t->place >= 0) r->place = (uint32_t)t->place;
-    r->way = &part_way;
+    r->ops = &part_ops;
     backend_send(b, r, text, len);
 }
 
@@ -304,9 +304,10 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
         return;
     }
     struct upstream *u = servers_owner(c->servers, goes_to(t));
-    struct backend *b = t->watches ? private_take(c, c->own->upstream)
-                        : u ? lane_backend(u, c->db, c->out.writer.proto, c->lane, client_credentials(c))
-                            : NULL;
+    struct backend *b =
+        t->watches ? private_take(c, c->own->upstream)
+        : u        ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c))
+                   : NULL;
     if (b == NULL && (t->watches || u == NULL || !may_wait(t))) {
         reply_error(c, "CLUSTERDOWN the shard of the transaction's keys is down");
         transaction_drop(c);
@@ -315,7 +316,7 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
     c->transaction = NULL;
     t->db = c->db;
     t->proto = c->out.writer.proto;
-    t->lane = c->lane;
+    t->conns_id = c->conns_id;
     t->as = credentials_hold(client_credentials(c));
     t->whole = client_request(c, spec);
     t->whole->flags |= REQUEST_PARTS;

@@ -6,7 +6,7 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/gather.h"
 #include "proxy/users/access.h"
-#include "proxy/users/census.h"
+#include "proxy/users/acl_poller.h"
 
 #define LOG_COUNT 10 /* without a number */
 
@@ -35,18 +35,18 @@ void acl_command_answer(struct local_call *call) {
     answer(call->client->clients, call->spec, call->argv, call->argc, call->reply);
 }
 
-struct question {
-    struct census_wait wait;
+struct pending_query {
+    struct acl_poller_wait wait;
     struct clients *clients;
     struct request *whole;
     struct slice *argv; /* owned, with their bytes; NULL: the reply is there already */
     int argc;
 };
 
-static void known(struct census_wait *wait) {
-    struct question *q = LIST_OWNER(wait, struct question, wait);
+static void known(struct acl_poller_wait *wait) {
+    struct pending_query *q = LIST_OWNER(wait, struct pending_query, wait);
     struct thread *t = wait->call.origin;
-    if (q->whole->client) q->whole->client->flags &= ~(uint32_t)CLIENT_UNSETTLED;
+    if (q->whole->client) q->whole->client->flags &= ~(uint32_t)CLIENT_ACL_PENDING;
     if (q->argv && q->whole->client) {
         answer(q->clients, q->whole->spec, q->argv, q->argc, deferred_begin(t, q->whole));
         deferred_end(t, q->whole);
@@ -57,14 +57,14 @@ static void known(struct census_wait *wait) {
 }
 
 static void ask(struct clients *clients, struct request *whole, struct slice *argv, int argc) {
-    struct question *q = mem_zalloc(sizeof(*q));
+    struct pending_query *q = mem_zalloc(sizeof(*q));
     q->clients = clients;
     q->whole = whole;
     q->argv = argv;
     q->argc = argc;
-    q->wait.why = CENSUS_CHANGED;
+    q->wait.why = ACL_POLLER_CHANGED;
     q->wait.known = known;
-    census_ask(clients, &q->wait);
+    acl_poller_refresh(clients, &q->wait);
 }
 
 void acl_command_ask(struct local_call *call) {
@@ -91,7 +91,7 @@ static bool changed(struct gather *g) {
 }
 
 void acl_command_change(struct client *c, const struct command_spec *spec, struct slice text) {
-    c->flags |= CLIENT_UNSETTLED;
+    c->flags |= CLIENT_ACL_PENDING;
     gather_all_shards(c, spec, text, changed, NULL);
 }
 

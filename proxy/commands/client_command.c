@@ -11,7 +11,7 @@
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/transaction.h"
 #include "proxy/users/access.h"
-#include "proxy/users/census.h"
+#include "proxy/users/acl_poller.h"
 #include <stdio.h>
 
 #define ERR_SYNTAX  "ERR syntax error"
@@ -116,7 +116,7 @@ void client_command_reply(struct local_call *call) {
 
 struct ask {
     struct crew_call call;
-    struct census_wait wait; /* for the servers to tell whether `user` exists */
+    struct acl_poller_wait wait; /* for the servers to tell whether `user` exists */
     struct request *whole;
     /* whom it means; 0, ANY and "" are everybody */
     uint64_t id, caller;
@@ -318,7 +318,7 @@ static bool take_filter(struct local_call *call, struct slice word, struct slice
 }
 
 /* No client is a user that the proxy has not heard of: the question is only whether the name is wrong. */
-static void users_known(struct census_wait *wait) {
+static void users_known(struct acl_poller_wait *wait) {
     struct ask *ask = LIST_OWNER(wait, struct ask, wait);
     struct thread *t = wait->call.origin;
     const struct client *c = ask->whole->client;
@@ -336,9 +336,9 @@ static void users_known(struct census_wait *wait) {
 
 static void ask_for_users(struct local_call *call, struct ask *ask) {
     ask->whole = deferred_create(call->client, call->spec);
-    ask->wait.why = CENSUS_CHANGED;
+    ask->wait.why = ACL_POLLER_CHANGED;
     ask->wait.known = users_known;
-    census_ask(call->client->clients, &ask->wait);
+    acl_poller_refresh(call->client->clients, &ask->wait);
 }
 
 void client_command_kill(struct local_call *call) {

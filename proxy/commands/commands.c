@@ -4,12 +4,12 @@
 #define SAMPLE_US 100000
 #define MEMORY_US 1000000 /* asking the allocator costs some fifty microseconds */
 
-void commands_init(struct commands *c, struct clients *clients, struct desk *desk) {
+void commands_init(struct commands *c, struct clients *clients, struct config_context *config_ctx) {
     *c = (struct commands){.thread = clients->thread,
                            .servers = clients->servers,
                            .clients = clients,
                            .until_sample = HOT_KEYS_EVERY,
-                           .desk = desk};
+                           .config_ctx = config_ctx};
     key_refs_init(&c->keys);
     clients->above = c;
     clients->thread->members[CREW_COMMANDS] = c;

@@ -7,7 +7,7 @@
 #include "common/metrics/rate.h"
 #include "proxy/clients/client.h"
 
-struct desk;
+struct config_context;
 
 struct commands {
     struct thread *thread;
@@ -21,11 +21,12 @@ struct commands {
     } rates;
     int64_t rates_us, memory_us, files_us; /* when they were looked at */
     size_t memory_startup, memory_peak;    /* of the process; of the first thread, else 0 */
-    struct desk *desk; /* config.h; of the first thread, and NULL where nothing can be changed (tests) */
+    struct config_context
+        *config_ctx; /* config.h; of the first thread, and NULL where nothing can be changed (tests) */
 };
 
 /* `desk` is borrowed. */
-void commands_init(struct commands *c, struct clients *clients, struct desk *desk);
+void commands_init(struct commands *c, struct clients *clients, struct config_context *config_ctx);
 void commands_deinit(struct commands *c);
 /* From the thread's timer: what is known by looking at it from time to time. */
 void commands_tend(struct commands *c, int64_t now_us);

@@ -1,5 +1,5 @@
-/* A CONFIG that concerns both sides asks the shards first, in one go; when all of them agree the desk does
- * its part. So an error of a server leaves the proxy as it was. */
+/* A CONFIG that concerns both sides asks the shards first, in one go; when all of them agree the config
+ * context does its part. So an error of a server leaves the proxy as it was. */
 #include "proxy/commands/config.h"
 #include "commands/command_ids.h"
 #include "common/base/glob.h"
@@ -69,10 +69,10 @@ struct job {
     struct request *whole;
     uint16_t id; /* of the command */
     uint8_t proto;
-    struct slice *words; /* owned, with their bytes: patterns, or names and values, for the desk */
+    struct slice *words; /* owned, with their bytes: patterns, or names and values, for the config context */
     int count;
     struct buf shards;            /* what a server said */
-    struct buf reply;             /* what the desk said */
+    struct buf reply;             /* what the config context said */
     struct buf map;               /* and of the map's options */
     bool remaps;                  /* the map is another one */
     struct proxy_settings *fresh; /* held; NULL: nothing changed */
@@ -97,7 +97,7 @@ static struct job *job_new(const struct client *c, const struct command_spec *sp
     return job;
 }
 
-/* --- at the desk --- */
+/* --- at the config context --- */
 
 static void set_failed(struct resp_writer *reply, struct slice name, const char *why) {
     resp_errorf(reply, "ERR CONFIG SET failed (possibly related to argument '%.*s') - %s",
@@ -122,7 +122,7 @@ static int map_pairs_first(struct slice *words, int count) {
 }
 
 /* All or nothing: the map is made first, which changes nothing yet. */
-static void desk_set(struct desk *desk, struct job *job, struct resp_writer *reply) {
+static void config_ctx_set(struct config_context *config_ctx, struct job *job, struct resp_writer *reply) {
     struct slice about = job->words[0];
     struct conf_error err = {{0}};
     uint32_t errors = reply->error_count;
@@ -131,9 +131,9 @@ static void desk_set(struct desk *desk, struct job *job, struct resp_writer *rep
         set_failed(reply, about, "duplicate parameter");
         return;
     }
-    const struct topology *was = desk->options->map, *fresh = NULL;
+    const struct topology *was = config_ctx->options->map, *fresh = NULL;
     if (of_map) {
-        struct proxy_options next = *desk->options;
+        struct proxy_options next = *config_ctx->options;
         fresh = next.map = map_lines_set(was, job->words, of_map, &about, &err);
         if (fresh == NULL || !proxy_options_check(&next, &err)) {
             set_failed(reply, about, err.text);
@@ -142,7 +142,7 @@ static void desk_set(struct desk *desk, struct job *job, struct resp_writer *rep
         }
     }
     if (job->count > of_map)
-        conf_set(desk->conf, job->words + of_map, job->count - of_map, (struct conf_caller){0}, reply);
+        conf_set(config_ctx->conf, job->words + of_map, job->count - of_map, (struct conf_caller){0}, reply);
     else
         resp_ok(reply);
     if (reply->error_count != errors) {
@@ -150,18 +150,19 @@ static void desk_set(struct desk *desk, struct job *job, struct resp_writer *rep
         return;
     }
     if (fresh) {
-        desk->options->map = (struct topology *)(uintptr_t)fresh;
-        desk->options->map_was_set = job->remaps = true;
-        log_notice(desk->log, "CONFIG SET has changed the map: %u shards own %u slots",
+        config_ctx->options->map = (struct topology *)(uintptr_t)fresh;
+        config_ctx->options->map_was_set = job->remaps = true;
+        log_notice(config_ctx->log, "CONFIG SET has changed the map: %u shards own %u slots",
                    topology_shards(fresh), topology_slots_owned(fresh));
         topology_return(&was);
     }
-    desk->log->level = (enum log_level)desk->options->loglevel;
-    job->fresh = proxy_settings_take(desk->options);
+    config_ctx->log->level = (enum log_level)config_ctx->options->loglevel;
+    job->fresh = proxy_settings_take(config_ctx->options);
 }
 
 /* The options that make the map, as far as they are asked for. */
-static void desk_get_map(const struct desk *desk, const struct job *job, struct resp_writer *reply) {
+static void config_ctx_get_map(const struct config_context *config_ctx, const struct job *job,
+                               struct resp_writer *reply) {
     struct resp_deferred header = resp_deferred(reply);
     size_t pairs = 0;
     for (size_t i = 0; map_lines_name(i); i++) {
@@ -171,7 +172,7 @@ static void desk_get_map(const struct desk *desk, const struct job *job, struct 
         for (int k = 0; k < job->count; k++)
             asked = asked || glob_match(job->words[k].ptr, job->words[k].len, name, strlen(name), true);
         if (!asked) continue;
-        map_lines_print(desk->options->map, name, "", " ", &value);
+        map_lines_print(config_ctx->options->map, name, "", " ", &value);
         resp_bulk_cstr(reply, name);
         resp_bulk(reply, buf_cstr(&value), value.len ? value.len - 1 : 0);
         buf_deinit(&value);
@@ -180,23 +181,23 @@ static void desk_get_map(const struct desk *desk, const struct job *job, struct 
     resp_deferred_fill(reply, header, RESP_MAP, pairs);
 }
 
-static void ask_desk(struct commands *c, struct job *job) {
-    struct desk *desk = c->desk;
+static void ask_config_ctx(struct commands *c, struct job *job) {
+    struct config_context *config_ctx = c->config_ctx;
     struct resp_writer reply;
     resp_writer_init(&reply, &c->thread->pool);
     reply.proto = job->proto;
     if (job->id == CMD_CONFIG_RESETSTAT)
         resp_ok(&reply);
-    else if (desk == NULL)
+    else if (config_ctx == NULL)
         resp_error(&reply, "ERR this proxy's configuration cannot be reached");
     else if (job->id == CMD_CONFIG_GET)
-        conf_get_reply(desk->conf, job->words, job->count, &reply);
+        conf_get_reply(config_ctx->conf, job->words, job->count, &reply);
     else if (job->id == CMD_CONFIG_SET)
-        desk_set(desk, job, &reply);
+        config_ctx_set(config_ctx, job, &reply);
     else
-        conf_rewrite(desk->conf, desk->files, false, &reply);
+        conf_rewrite(config_ctx->conf, config_ctx->files, false, &reply);
     resp_writer_move(&reply, &job->reply);
-    if (job->id == CMD_CONFIG_GET && desk) desk_get_map(desk, job, &reply);
+    if (job->id == CMD_CONFIG_GET && config_ctx) config_ctx_get_map(config_ctx, job, &reply);
     resp_writer_move(&reply, &job->map);
     resp_writer_deinit(&reply);
 }
@@ -205,12 +206,12 @@ static bool visit(void *member, struct crew_call *call) {
     struct commands *c = member;
     struct job *job = LIST_OWNER(call, struct job, call);
     if (job->id == CMD_CONFIG_RESETSTAT) metrics_reset(c);
-    if (c->thread->index == 0) ask_desk(c, job);
+    if (c->thread->index == 0) ask_config_ctx(c, job);
     if (job->fresh) take_settings(c, job->fresh);
     return true;
 }
 
-/* The desk's pairs, then those of the servers whose names the proxy does not own. */
+/* The config context's pairs, then those of the servers whose names the proxy does not own. */
 static void merge_pairs(const struct job *job, struct buf *out) {
     const struct buf *parts[] = {&job->reply, &job->map, &job->shards};
     struct buf body = {0};
@@ -254,7 +255,7 @@ static void done(struct crew_call *call) {
         finish(job);
 }
 
-static void to_desk(struct thread *t, struct job *job) {
+static void to_config_ctx(struct thread *t, struct job *job) {
     job->call.to = CREW_COMMANDS;
     job->call.visit = visit;
     job->call.done = done;
@@ -286,7 +287,7 @@ static bool shards_answered(struct gather *g) {
         job_free(job);
         return true;
     }
-    to_desk(g->clients->thread, job);
+    to_config_ctx(g->clients->thread, job);
     return false;
 }
 
@@ -295,7 +296,7 @@ static void ask_both(struct client *c, const struct command_spec *spec, const st
     struct buf text = {0};
     if (count == 0 && spec->id != CMD_CONFIG_RESETSTAT) {
         job->whole = deferred_create(c, spec);
-        to_desk(c->thread, job);
+        to_config_ctx(c->thread, job);
         return;
     }
     struct slice *words = mem_alloc(((size_t)count + 2) * sizeof(*words));
@@ -421,7 +422,7 @@ static void reload_done(struct crew_call *call) {
 /* All threads take the options as they are now, and the map that was configured. */
 static void spread(struct commands *c, bool remaps) {
     struct reload *reload = mem_zalloc(sizeof(*reload));
-    reload->fresh = proxy_settings_take(c->desk->options);
+    reload->fresh = proxy_settings_take(c->config_ctx->options);
     reload->remaps = remaps;
     reload->call.to = CREW_COMMANDS;
     reload->call.visit = reload_visit;
@@ -430,64 +431,66 @@ static void spread(struct commands *c, bool remaps) {
 }
 
 void config_tend(struct commands *c, int64_t now_us) {
-    if (c->desk == NULL || now_us - c->files_us < FILES_US) return;
+    if (c->config_ctx == NULL || now_us - c->files_us < FILES_US) return;
     c->files_us = now_us;
-    if (tls_look_at_files(&c->desk->options->tls)) spread(c, false);
+    if (tls_look_at_files(&c->config_ctx->options->tls)) spread(c, false);
 }
 
 /* Takes over what the file says; the map is moved. */
-static void take_over(struct desk *desk, struct conf *loaded, struct proxy_options *options) {
-    struct topology *map = desk->options->map;
+static void take_over(struct config_context *config_ctx, struct conf *loaded, struct proxy_options *options) {
+    struct topology *map = config_ctx->options->map;
     struct conf_error err;
     struct buf was = {0}, is = {0};
-    tls_begin_changes(&desk->options->tls);
+    tls_begin_changes(&config_ctx->options->tls);
     for (size_t i = 0; proxy_option_at(i); i++) {
         const struct conf_option *option = proxy_option_at(i);
         buf_clear(&was);
         buf_clear(&is);
-        if (!conf_print(desk->conf, option->name, &was) || !conf_print(loaded, option->name, &is)) continue;
+        if (!conf_print(config_ctx->conf, option->name, &was) || !conf_print(loaded, option->name, &is))
+            continue;
         if (slice_eq(buf_slice(&was), buf_slice(&is))) continue;
         if (option->flags & CONF_IMMUTABLE)
-            log_warning(desk->log, "The option '%s' changes with a restart only (SIGUSR2)", option->name);
-        else if (!conf_assign(desk->conf, option->name, buf_cstr(&is), &err))
-            log_warning(desk->log, "The option '%s' stays as it was: %s", option->name, err.text);
+            log_warning(config_ctx->log, "The option '%s' changes with a restart only (SIGUSR2)",
+                        option->name);
+        else if (!conf_assign(config_ctx->conf, option->name, buf_cstr(&is), &err))
+            log_warning(config_ctx->log, "The option '%s' stays as it was: %s", option->name, err.text);
         else
-            log_notice(desk->log, "The option '%s' has changed", option->name);
+            log_notice(config_ctx->log, "The option '%s' has changed", option->name);
     }
-    if (!tls_end_changes(&desk->options->tls, &err))
-        log_warning(desk->log, "TLS goes on with the certificates from before: %s", err.text);
-    desk->options->maxclients = proxy_options_clients(desk->options->maxclients);
-    desk->options->map = options->map;
-    desk->options->map_was_set = false;
+    if (!tls_end_changes(&config_ctx->options->tls, &err))
+        log_warning(config_ctx->log, "TLS goes on with the certificates from before: %s", err.text);
+    config_ctx->options->maxclients = proxy_options_clients(config_ctx->options->maxclients);
+    config_ctx->options->map = options->map;
+    config_ctx->options->map_was_set = false;
     options->map = map;
-    desk->log->level = (enum log_level)desk->options->loglevel;
+    config_ctx->log->level = (enum log_level)config_ctx->options->loglevel;
     buf_deinit(&was);
     buf_deinit(&is);
 }
 
 void config_reload(struct commands *c) {
-    struct desk *desk = c->desk;
+    struct config_context *config_ctx = c->config_ctx;
     struct proxy_options options = {0};
     struct buf message = {0};
     struct conf_error err;
-    struct conf *conf = conf_create("Torc " TORC_VERSION, desk->log);
+    struct conf *conf = conf_create("Torc " TORC_VERSION, config_ctx->log);
     proxy_options_register(&options, conf);
-    if (!conf_load(conf, desk->files, desk->argc, desk->argv, &message)) {
-        log_warning(desk->log, "The configuration was not loaded again: %s", buf_cstr(&message));
+    if (!conf_load(conf, config_ctx->files, config_ctx->argc, config_ctx->argv, &message)) {
+        log_warning(config_ctx->log, "The configuration was not loaded again: %s", buf_cstr(&message));
     } else if (!proxy_options_check(&options, &err)) {
-        log_warning(desk->log, "The configuration was not loaded again: %s", err.text);
-    } else if (options.map->is_pool != desk->options->map->is_pool) {
-        log_warning(desk->log,
+        log_warning(config_ctx->log, "The configuration was not loaded again: %s", err.text);
+    } else if (options.map->is_pool != config_ctx->options->map->is_pool) {
+        log_warning(config_ctx->log,
                     "The configuration was not loaded again: slots become a pool, or a pool slots, "
                     "with a restart only (SIGUSR2)");
     } else {
-        take_over(desk, conf, &options);
-        const struct topology *map = desk->options->map;
+        take_over(config_ctx, conf, &options);
+        const struct topology *map = config_ctx->options->map;
         if (map->is_pool)
-            log_notice(desk->log, "The configuration was loaded again: a pool of %u servers",
+            log_notice(config_ctx->log, "The configuration was loaded again: a pool of %u servers",
                        topology_shards(map));
         else
-            log_notice(desk->log, "The configuration was loaded again: %u shards own %u slots",
+            log_notice(config_ctx->log, "The configuration was loaded again: %u shards own %u slots",
                        topology_shards(map), topology_slots_owned(map));
         spread(c, true);
     }

@@ -1,12 +1,12 @@
 /* CONFIG: the proxy's own options, and those of the servers.
  *
- *      CONFIG GET|SET|REWRITE|RESETSTAT … ─┬─ options that the proxy owns ─► the desk (the first thread)
+ *      CONFIG GET|SET|REWRITE|RESETSTAT … ─┬─ options that the proxy owns ─► the config context (the first thread)
  *                                          └─ all others ─► all shards
  *      CONFIG … SHARD [name]              ─► all shards, or this one, whoever owns the option
  *
- * The desk holds the conf; when a value changed it hands every thread new settings (options.h). The lines of
- * the map are options, too: the map that comes of them is made whole and checked before anything changes, and
- * proposed to the publisher. */
+ * The config context holds the conf; when a value changed it hands every thread new settings (options.h). The
+ * lines of the map are options, too: the map that comes of them is made whole and checked before anything
+ * changes, and proposed to the publisher. */
 #ifndef TORC_PROXY_CONFIG_H
 #define TORC_PROXY_CONFIG_H
 
@@ -14,7 +14,7 @@
 #include "proxy/commands/commands.h"
 
 /* Used by the first thread alone, once threads run. All borrowed. */
-struct desk {
+struct config_context {
     struct conf *conf;
     struct proxy_options *options;
     const struct conf_files *files;

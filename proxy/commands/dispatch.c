@@ -14,12 +14,12 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/commands/describe.h"
-#include "proxy/clients/giveback.h"
-#include "proxy/clients/leads.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
+#include "proxy/clients/probe.h"
 #include "proxy/clients/reads.h"
 #include "proxy/clients/redirect.h"
+#include "proxy/clients/requeue.h"
 #include "proxy/clients/scripts.h"
 #include "proxy/clients/subscriptions.h"
 #include "proxy/clients/tracking.h"
@@ -65,7 +65,7 @@ static struct request *forward(const struct way *way, struct backend *b, uint32_
     struct client *c = way->client;
     struct request *r = client_request(c, way->spec);
     r->place = place;
-    if (unlikely(scripts_concern(way->spec))) r->way = &scripts_way;
+    if (unlikely(scripts_applies(way->spec))) r->ops = &scripts_ops;
     client_queue(c, r, way->text.len);
     if (likely(way->text.ptr[0] == '*'))
         backend_send(b, r, way->text.ptr, way->text.len);
@@ -286,7 +286,7 @@ static void route_blocking(const struct way *way) {
         return;
     }
     struct request *r = forward(way, b, (uint32_t)(place < 0 ? 0 : place));
-    if (giveback_concerns(way->spec)) r->piece = NULL; /* all of the reply, or it could not be given back */
+    if (requeue_applies(way->spec)) r->piece = NULL; /* all of the reply, or it could not be given back */
 }
 
 static void route_transaction(const struct way *way) {
@@ -394,7 +394,7 @@ static bool is_paused(const struct way *way) {
 static bool is_unsettled(const struct way *way) {
     if (way->spec->route == ROUTE_LOCAL) return false;
     int64_t place = way->spec->route == ROUTE_ONE_SLOT ? place_of(way) : PLACE_NONE;
-    return place < 0 || leads_pending(way->client->clients, (uint32_t)place);
+    return place < 0 || probe_pending(way->client->clients, (uint32_t)place);
 }
 
 /* What of a restricted client a server has to judge as well, so that it goes over connections of the client's
@@ -423,16 +423,18 @@ static bool must_wait(const struct way *way) {
         way->client->flags |= CLIENT_PAUSED;
         return true;
     }
-    if (unlikely(c->flags & CLIENT_NEEDS_AUTH) && access_is_open_question(c)) {
+    if (unlikely(c->flags & CLIENT_NEEDS_AUTH) && access_awaits_users(c)) {
         way->client->flags |= CLIENT_PAUSED;
         return true;
     }
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if (likely(c->first == NULL)) return false;
-    if (c->epoch != c->servers->epoch || c->own || c->flags & (CLIENT_WAITS | CLIENT_UNSETTLED)) return true;
-    if (unlikely(c->flags & CLIENT_RESTRICTED) && goes_as_itself(way) != !!(c->flags & CLIENT_AS_ITSELF))
+    if (c->epoch != c->servers->epoch || c->own || c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING))
         return true;
-    if (unlikely(c->clients->unsettled->count != 0) && is_unsettled(way)) return true;
+    if (unlikely(c->flags & CLIENT_RESTRICTED) &&
+        goes_as_itself(way) != !!(c->flags & CLIENT_OWN_CREDENTIALS))
+        return true;
+    if (unlikely(c->clients->probes->count != 0) && is_unsettled(way)) return true;
     if (unlikely(c->subscriber != NULL) && subscriptions_pending(c) &&
         way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION)
         return true; /* it may publish to itself */
@@ -446,8 +448,8 @@ static const char *judge(const struct way *way) {
     bool queues = transaction_queues(c);
     const char *error = access_refusal(c, way->spec, way->argv, way->argc, queues);
     if (error && queues) transaction_spoil(c);
-    c->flags &= ~(uint32_t)CLIENT_AS_ITSELF;
-    if (!error && goes_as_itself(way)) c->flags |= CLIENT_AS_ITSELF;
+    c->flags &= ~(uint32_t)CLIENT_OWN_CREDENTIALS;
+    if (!error && goes_as_itself(way)) c->flags |= CLIENT_OWN_CREDENTIALS;
     return error;
 }
 
@@ -457,7 +459,7 @@ static const char *refusal(const struct way *way, char *room, size_t size) {
     unsigned id = way->spec->id;
     if (unlikely(c->flags & CLIENT_NEEDS_AUTH) && client_needs_auth(c) &&
         !(way->spec->flags & COMMAND_NO_AUTH))
-        return access_login_first(c);
+        return access_login_error(c);
     if (unlikely(c->flags & CLIENT_RESTRICTED)) {
         const char *error = judge(way);
         if (error) return error;

@@ -8,7 +8,7 @@
 #include "proxy/clients/private.h"
 #include "proxy/clients/reads.h"
 #include "proxy/clients/redirect.h"
-#include "proxy/servers/lane.h"
+#include "proxy/servers/tracking_conns.h"
 #include <stdlib.h>
 
 static struct gather *gather_for(struct clients *clients, struct request *whole, unsigned part_count) {
@@ -34,7 +34,7 @@ static struct merge merge_of(const struct gather *g) {
                           .parts = g->parts,
                           .part_count = g->part_count,
                           .positions = g->positions,
-                          .begin = random ? thread_chance(g->clients->thread) % g->part_count : 0};
+                          .begin = random ? thread_random(g->clients->thread) % g->part_count : 0};
 }
 
 void gather_merge(const struct gather *g, struct buf *out) {
@@ -90,11 +90,12 @@ static void part_writes(struct request *r, uint64_t bit) {
     if (g->whole->client) g->whole->client->wrote |= bit;
 }
 
-static const struct request_way part_way = {redirect_refused, redirect_lost, part_writes, redirect_led};
+static const struct request_ops part_ops = {redirect_refused, redirect_lost, part_writes,
+                                            redirect_probe_done};
 
 static struct request *part_new(struct gather *g, unsigned index, uint32_t place) {
     struct request *r = request_new(g->clients->thread, g->whole->spec, part_done, g);
-    r->way = &part_way;
+    r->ops = &part_ops;
     r->part = index;
     r->place = place;
     return r;
@@ -121,7 +122,7 @@ static void part_hold(const struct client *c, struct request *part, const struct
 /* The server of the part; NULL: it is down, and the part was answered with that. */
 static struct backend *part_backend(const struct client *c, struct request *part, struct upstream *u) {
     struct backend *b =
-        u ? lane_backend(u, c->db, c->out.writer.proto, c->lane, client_credentials(c)) : NULL;
+        u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c)) : NULL;
     if (b == NULL) part_refuse(c->thread, part, u);
     return b;
 }

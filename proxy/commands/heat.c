@@ -14,9 +14,9 @@
 /* At random distances, so that a pattern in the commands cannot hide from it. */
 void heat_sample(struct commands *c, int db, const struct command_spec *spec, const struct slice *argv,
                  int argc) {
-    c->until_sample = HOT_KEYS_EVERY / 2 + thread_chance(c->thread) % HOT_KEYS_EVERY;
+    c->until_sample = HOT_KEYS_EVERY / 2 + thread_random(c->thread) % HOT_KEYS_EVERY;
     if (command_keys(spec, argv, argc, &c->keys) != KEYS_OK || c->keys.count == 0) return;
-    struct slice name = argv[c->keys.refs[thread_chance(c->thread) % (unsigned)c->keys.count].pos];
+    struct slice name = argv[c->keys.refs[thread_random(c->thread) % (unsigned)c->keys.count].pos];
     hot_keys_use(&c->hot_keys, db, name, upstream_hash(name),
                  (uint64_t)HOT_KEYS_EVERY * (uint64_t)c->keys.count, io_now_us(c->thread->io) / 1000);
 }

@@ -66,7 +66,7 @@ static void local_reset(struct local_call *call) {
     c->db = 0;
     c->out.writer.proto = call->reply->proto = 2;
     c->flags &= ~(uint32_t)(CLIENT_READONLY | CLIENT_READWRITE);
-    access_greet(c);
+    access_reset_client(c);
     c->flags &= ~(uint32_t)(CLIENT_MUTE | CLIENT_SKIPS | CLIENT_NO_EVICT | CLIENT_NO_TOUCH);
     monitor_leave(c);
     login_set_word(&c->name, SLICE(""));

@@ -4,7 +4,7 @@
 #include "common/base/version.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/users/access.h"
-#include "proxy/users/census.h"
+#include "proxy/users/acl_poller.h"
 
 #define WRONG_PASSWORD "WRONGPASS invalid username-password pair or user is disabled."
 
@@ -28,7 +28,7 @@ static bool refuse(struct resp_writer *w, const char *error) {
 static bool log_in(const struct login *l, struct slice name, struct slice password, bool *undecided) {
     if (access_login(l->client, name, password)) return true;
     *undecided = !l->is_last && access_asks_servers(l->client, name);
-    if (!*undecided) access_note_login(l->client, l->argv[0], name);
+    if (!*undecided) access_note_failed_login(l->client, l->argv[0], name);
     return false;
 }
 
@@ -48,9 +48,9 @@ static bool auth(const struct login *l, struct resp_writer *w) {
 
 /* --- HELLO [protover [AUTH user password] [SETNAME name]] --- */
 
-struct greeting {
+struct hello_args {
     int64_t proto;
-    const struct slice *name, *password, *title; /* NULL: not said */
+    const struct slice *name, *password, *client_name; /* NULL: not said */
 };
 
 static bool reply_hello(const struct client *c, struct resp_writer *w) {
@@ -73,7 +73,7 @@ static bool reply_hello(const struct client *c, struct resp_writer *w) {
 }
 
 /* False: it was refused. */
-static bool read_greeting(const struct login *l, struct greeting *g, struct resp_writer *w) {
+static bool parse_hello(const struct login *l, struct hello_args *g, struct resp_writer *w) {
     const struct slice *argv = l->argv;
     if (l->argc > 1 && !num_parse_int64(argv[1].ptr, argv[1].len, &g->proto))
         return !refuse(w, "ERR Protocol version is not an integer or out of range");
@@ -86,8 +86,8 @@ static bool read_greeting(const struct login *l, struct greeting *g, struct resp
             g->password = &argv[i + 2];
             i += 2;
         } else if (slice_is(argv[i], "SETNAME") && i + 1 < l->argc) {
-            g->title = &argv[++i];
-            if (!login_name_ok(*g->title)) return !refuse(w, LOGIN_NAME_ERROR);
+            g->client_name = &argv[++i];
+            if (!login_name_ok(*g->client_name)) return !refuse(w, LOGIN_NAME_ERROR);
         } else {
             resp_errorf(w, "ERR Syntax error in HELLO option '%.*s'", slice_shown(argv[i]), argv[i].ptr);
             return false;
@@ -98,16 +98,16 @@ static bool read_greeting(const struct login *l, struct greeting *g, struct resp
 
 static bool hello(const struct login *l, struct resp_writer *w) {
     struct client *c = l->client;
-    struct greeting g = {.proto = c->out.writer.proto};
+    struct hello_args g = {.proto = c->out.writer.proto};
     bool undecided = false;
-    if (!read_greeting(l, &g, w)) return true;
+    if (!parse_hello(l, &g, w)) return true;
     if (g.name && !log_in(l, *g.name, *g.password, &undecided))
         return !undecided && refuse(w, WRONG_PASSWORD);
     if (client_needs_auth(c))
         return refuse(w, "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
                          "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and "
                          "select the RESP protocol version at the same time");
-    if (g.title) login_set_word(&c->name, *g.title);
+    if (g.client_name) login_set_word(&c->name, *g.client_name);
     c->out.writer.proto = w->proto = (uint8_t)g.proto;
     return reply_hello(c, w);
 }
@@ -115,7 +115,7 @@ static bool hello(const struct login *l, struct resp_writer *w) {
 /* --- asking the servers --- */
 
 struct pending {
-    struct census_wait wait;
+    struct acl_poller_wait wait;
     struct request *whole;
     struct slice *argv; /* owned, with their bytes */
     int argc;
@@ -123,13 +123,13 @@ struct pending {
     attempt *run;
 };
 
-static void known(struct census_wait *wait) {
+static void known(struct acl_poller_wait *wait) {
     struct pending *p = LIST_OWNER(wait, struct pending, wait);
     struct thread *t = wait->call.origin;
     struct client *c = p->whole->client;
     if (c) {
         struct login l = {c, p->argv, p->argc, true};
-        c->flags &= ~(uint32_t)CLIENT_UNSETTLED;
+        c->flags &= ~(uint32_t)CLIENT_ACL_PENDING;
         (void)p->run(&l, deferred_begin(t, p->whole));
         deferred_end(t, p->whole);
     }
@@ -139,7 +139,7 @@ static void known(struct census_wait *wait) {
     mem_free_sized(p, sizeof(*p));
 }
 
-static void run(struct local_call *call, attempt *run) {
+static void run_login(struct local_call *call, attempt *run) {
     struct client *c = call->client;
     struct login l = {c, call->argv, call->argc, false};
     if (run(&l, client_reply_begin(c))) {
@@ -155,18 +155,18 @@ static void run(struct local_call *call, attempt *run) {
     for (int i = 0; i < call->argc; i++)
         p->bytes += call->argv[i].len;
     p->run = run;
-    p->wait.why = CENSUS_LOGIN_FAILED;
+    p->wait.why = ACL_POLLER_LOGIN_FAILED;
     p->wait.known = known;
-    c->flags |= CLIENT_UNSETTLED;
-    census_ask(c->clients, &p->wait);
+    c->flags |= CLIENT_ACL_PENDING;
+    acl_poller_refresh(c->clients, &p->wait);
 }
 
 void login_auth(struct local_call *call) {
-    run(call, auth);
+    run_login(call, auth);
 }
 
 void login_hello(struct local_call *call) {
-    run(call, hello);
+    run_login(call, hello);
 }
 
 /* --- names --- */

@@ -1,5 +1,5 @@
 /* AUTH and HELLO: a client says who it is. A name or password that is not known may have been made a moment
- * ago, so before it is refused the servers are asked (census.h); what the client sent behind it waits
+ * ago, so before it is refused the servers are asked (acl_poller.h); what the client sent behind it waits
  * meanwhile. */
 #ifndef TORC_PROXY_LOGIN_H
 #define TORC_PROXY_LOGIN_H

@@ -1,8 +1,8 @@
 #include "proxy/commands/process_info.h"
 #include "common/base/num.h"
 #include "common/base/version.h"
-#include "proxy/clients/audience.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/subscriber_counts.h"
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/utsname.h>
@@ -55,7 +55,8 @@ void process_info_clients(const struct thread *t, const struct metrics_totals *t
 void process_info_stats(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
     const struct thread_stats *st = &totals->stats;
     const struct pace *pace = &totals->pace;
-    const struct audience *audience = ((const struct clients *)t->members[CREW_CLIENTS])->audience;
+    const struct subscriber_counts *subscriber_counts =
+        ((const struct clients *)t->members[CREW_CLIENTS])->subscriber_counts;
     const struct {
         const char *name;
         uint64_t value;
@@ -83,9 +84,9 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
                 {"sync_full", 0},
                 {"sync_partial_ok", 0},
                 {"sync_partial_err", 0},
-                {"pubsub_channels", audience_count(audience, 'c')},
-                {"pubsub_patterns", audience_count(audience, 'p')},
-                {"pubsubshard_channels", audience_count(audience, 's')},
+                {"pubsub_channels", subscriber_counts_names(subscriber_counts, 'c')},
+                {"pubsub_patterns", subscriber_counts_names(subscriber_counts, 'p')},
+                {"pubsubshard_channels", subscriber_counts_names(subscriber_counts, 's')},
                 {"tracking_total_keys", totals->tracking.keys},
                 {"tracking_total_items", totals->tracking.items},
                 {"tracking_total_prefixes", totals->tracking.prefixes}};

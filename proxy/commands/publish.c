@@ -5,8 +5,8 @@
 #include "common/base/map.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
-#include "proxy/clients/audience.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/subscriber_counts.h"
 
 static bool read_int(const struct buf *reply, int64_t *out) {
     return reply->len > 3 && reply->ptr[0] == ':' && num_parse_int64(reply->ptr + 1, reply->len - 3, out);
@@ -25,7 +25,7 @@ static bool published(struct gather *g) {
 
 bool publish_take(struct client *c, const struct command_spec *spec, uint32_t place, const struct slice *argv,
                   int argc) {
-    int64_t more = audience_unseen(c->clients->audience, spec->id == CMD_SPUBLISH, argv[1]);
+    int64_t more = subscriber_counts_hidden(c->clients->subscriber_counts, spec->id == CMD_SPUBLISH, argv[1]);
     uint16_t shard = more ? router_owner(&c->servers->router, place) : TOPOLOGY_NONE;
     if (shard == TOPOLOGY_NONE) return false;
     gather_one_more(deferred_create(c, spec), shard, argv, argc, published, (void *)(intptr_t)more);
@@ -60,7 +60,7 @@ static void merge_names(const struct gather *g, struct buf *out) {
 
 /* No server lists patterns: one of them knows all that everybody has, if all ask every server. */
 static void merge_patterns(const struct gather *g, struct buf *out) {
-    int64_t most = (int64_t)audience_count(g->clients->audience, 'p'), count;
+    int64_t most = (int64_t)subscriber_counts_names(g->clients->subscriber_counts, 'p'), count;
     for (unsigned i = 0; i < g->part_count; i++)
         if (read_int(&g->parts[i].reply, &count) && count > most) most = count;
     buf_printf(out, ":%lld\r\n", (long long)most);
@@ -79,8 +79,9 @@ static void merge_counts(const struct gather *g, bool sharded, struct buf *out) 
         if (ok) buf_append(out, start, (size_t)(at - start));
         ok = ok && resp_token_next(&at, end, &count);
         if (!ok) break;
-        struct audience_sum ours = audience_of(g->clients->audience, sharded ? 's' : 'c', name.text);
-        bool everywhere = !sharded && audience_is_event(name.text);
+        struct subscriber_sum ours =
+            subscriber_counts_get(g->clients->subscriber_counts, sharded ? 's' : 'c', name.text);
+        bool everywhere = !sharded && subscriber_counts_is_event(name.text);
         int64_t others = count.count - ours.threads * (everywhere ? g->part_count : 1);
         buf_printf(out, ":%lld\r\n", (long long)((others > 0 ? others : 0) + ours.clients));
     }

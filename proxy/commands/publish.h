@@ -1,4 +1,4 @@
-/* PUBLISH and PUBSUB: what servers count is put right (clients/audience.h). */
+/* PUBLISH and PUBSUB: what servers count is put right (clients/subscriber_counts.h). */
 #ifndef TORC_PROXY_PUBLISH_H
 #define TORC_PROXY_PUBLISH_H
 

@@ -58,7 +58,7 @@ void request_answer(struct thread *t, struct request *r) {
     must(r->magic == MAGIC);
     if (r->flags & REQUEST_ANSWERED) return;
     r->flags |= REQUEST_ANSWERED;
-    if (unlikely(r->flags & (REQUEST_LEADS | REQUEST_LEARNS))) r->way->led(t, r);
+    if (unlikely(r->flags & (REQUEST_PROBES | REQUEST_LEARNS_OWNER))) r->ops->probe_done(t, r);
     if (likely(r->done != NULL)) r->done(r);
 }
 

@@ -25,24 +25,24 @@ struct client;
 #define REQUEST_NO_PLACE UINT32_MAX
 
 enum request_flags {
-    REQUEST_QUEUED = 1 << 0,   /* in its client's queue */
-    REQUEST_SENT = 1 << 1,     /* in its backend's queue */
-    REQUEST_ANSWERED = 1 << 2, /* what else comes for it is dropped */
-    REQUEST_PARTS = 1 << 3,    /* its parts are under way */
-    REQUEST_PASSING = 1 << 4,  /* some of its reply went on: there can be no error of ours behind it */
-    REQUEST_MUTE = 1 << 5,     /* its client wants no reply (CLIENT REPLY) */
-    REQUEST_TELLS = 1 << 6,    /* its reply confirms subscriptions */
-    REQUEST_LEADS = 1 << 7,    /* others wait until it has found the owner of its slot (leads.h) */
-    REQUEST_LEARNS = 1 << 8,   /* nobody waits for it, but its answer tells who owns the slot */
-    REQUEST_FAILED = 1 << 9,   /* the reply is an error of ours: no server said it */
-    REQUEST_MARKS = 1 << 10,   /* no reply of its own: somebody is told when those before it are out */
-    REQUEST_SOUGHT = 1 << 11,  /* its script was looked for (scripts.h) */
+    REQUEST_QUEUED = 1 << 0,       /* in its client's queue */
+    REQUEST_SENT = 1 << 1,         /* in its backend's queue */
+    REQUEST_ANSWERED = 1 << 2,     /* what else comes for it is dropped */
+    REQUEST_PARTS = 1 << 3,        /* its parts are under way */
+    REQUEST_PASSING = 1 << 4,      /* some of its reply went on: there can be no error of ours behind it */
+    REQUEST_MUTE = 1 << 5,         /* its client wants no reply (CLIENT REPLY) */
+    REQUEST_TELLS = 1 << 6,        /* its reply confirms subscriptions */
+    REQUEST_PROBES = 1 << 7,       /* others wait until it has found the owner of its slot (probe.h) */
+    REQUEST_LEARNS_OWNER = 1 << 8, /* nobody waits for it, but its answer tells who owns the slot */
+    REQUEST_FAILED = 1 << 9,       /* the reply is an error of ours: no server said it */
+    REQUEST_MARKS = 1 << 10,       /* no reply of its own: somebody is told when those before it are out */
+    REQUEST_SCRIPT_SEARCHED = 1 << 11, /* its script was looked for (scripts.h) */
 };
 
 struct request;
 
 /* By the connection that `r` was sent on. */
-struct request_way {
+struct request_ops {
     /* An error came. True: it was no answer, and the reply is still to come from elsewhere. */
     bool (*refused)(struct backend *b, struct request *r);
     /* The connection broke before the reply. True: somebody else was asked. */
@@ -50,7 +50,7 @@ struct request_way {
     /* A write goes out to the shard with this bit (upstream.h). */
     void (*writes)(struct request *r, uint64_t bit);
     /* It leads, or learns, and is answered. */
-    void (*led)(struct thread *t, struct request *r);
+    void (*probe_done)(struct thread *t, struct request *r);
 };
 
 struct request {
@@ -71,7 +71,7 @@ struct request {
     struct buf reply;
     void (*piece)(struct request *r, const char *bytes, size_t len);
     void (*done)(struct request *r); /* must not free r */
-    const struct request_way *way;   /* NULL: an error is an answer, and what is lost is lost */
+    const struct request_ops *ops;   /* NULL: an error is an answer, and what is lost is lost */
     void *owner;                     /* of `done` */
     uint32_t part;                   /* which part of the owner's it is */
     uint32_t place;                  /* of its keys (router.h), or REQUEST_NO_PLACE */

@@ -17,7 +17,7 @@ bool thread_init(struct thread *t, unsigned index, struct crew *crew, struct pro
     const struct crew_call *early = t->inbox.newest; /* others may have called already */
     must(early == NULL || crew->count > 1);
     t->index = index;
-    t->chance = index;
+    t->random_state = index;
     t->crew = crew;
     t->log = log;
     t->settings = proxy_settings_hold(settings);
@@ -48,7 +48,7 @@ void thread_deinit(struct thread *t) {
     if (t->io) io_destroy(&t->io);
 }
 
-uint32_t thread_chance(struct thread *t) {
-    t->chance = t->chance * 6364136223846793005u + 1442695040888963407u;
-    return (uint32_t)(t->chance >> 33);
+uint32_t thread_random(struct thread *t) {
+    t->random_state = t->random_state * 6364136223846793005u + 1442695040888963407u;
+    return (uint32_t)(t->random_state >> 33);
 }

@@ -17,7 +17,7 @@
 #include "common/resp/resp_writer.h"
 #include "proxy/core/options.h"
 
-struct cargo;
+struct large_arg;
 struct request;
 struct thread;
 
@@ -80,7 +80,7 @@ struct thread {
 
     struct resp_pool pool;
     struct resp_arena arena;
-    struct cargo *cargo;            /* large arguments of the command that is being dispatched; NULL: none */
+    struct large_arg *large_arg;    /* large arguments of the command that is being dispatched; NULL: none */
     struct resp_writer own_reply;   /* a reply of ours that has to wait its turn, while it is written */
     struct request *spare_requests; /* request.c */
     unsigned spare_count;
@@ -88,9 +88,9 @@ struct thread {
     struct link retries; /* retry.c */
     struct io_timer retry_timer;
     struct thread_stats stats;
-    uint64_t chance; /* state of thread_chance */
-    bool closing;    /* the process ends */
-    bool ended;      /* and so did all threads: calls end where they are */
+    uint64_t random_state; /* state of thread_random */
+    bool closing;          /* the process ends */
+    bool ended;            /* and so did all threads: calls end where they are */
 };
 
 /* By the thread itself. crew and log are borrowed, settings are held. `world`: of a simulation, else NULL.
@@ -101,7 +101,7 @@ void thread_deinit(struct thread *t);
 /* The options changed. `fresh` is held. */
 void thread_set(struct thread *t, struct proxy_settings *fresh);
 /* A number that nobody counts on to be secret. */
-uint32_t thread_chance(struct thread *t);
+uint32_t thread_random(struct thread *t);
 
 /* --- calls (crew.c) --- */
 

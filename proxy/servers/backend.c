@@ -8,7 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "proxy/core/cargo.h"
+#include "proxy/core/large_arg.h"
 #include <stdio.h>
 
 #define MAGIC        0xbac4e4d1u
@@ -38,16 +38,16 @@ bool backend_gathers(const struct backend *b) {
 
 void backend_write_words(struct backend *b, const struct slice *words, int count) {
     struct resp_writer *w = &b->out.writer;
-    struct cargo *cargo = b->upstream->thread->cargo;
+    struct large_arg *large_arg = b->upstream->thread->large_arg;
     char header[NUM_INT64_CHARS_MAX + 3] = "*";
     size_t len = 1 + num_format_int64(header + 1, count);
     memcpy(header + len, "\r\n", 2);
     resp_raw(w, header, len + 2);
     for (int i = 0; i < count; i++)
-        if (likely(cargo == NULL))
+        if (likely(large_arg == NULL))
             resp_bulk_slice(w, words[i]);
         else
-            cargo_write(cargo, w, words[i]);
+            large_arg_write(large_arg, w, words[i]);
 }
 
 void backend_append_words(struct buf *out, const struct slice *words, int count) {
@@ -60,8 +60,8 @@ void backend_append_words(struct buf *out, const struct slice *words, int count)
 }
 
 static void append(struct backend *b, struct request *r, uint64_t text_at) {
-    if (r->way && r->spec && r->spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
-        r->way->writes(r, b->upstream->bit);
+    if (r->ops && r->spec && r->spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
+        r->ops->writes(r, b->upstream->bit);
     r->text_at = text_at;
     r->text_len = (size_t)(outlet_position(&b->out) - text_at);
     r->sent_us = io_now_us(b->upstream->thread->io);
@@ -127,7 +127,7 @@ static void complete(struct backend *b) {
     if (unlikely(is_error)) {
         b->upstream->errors++;
         bool wanted = r->done && !(r->flags & REQUEST_ANSWERED); /* else its reply is not whole */
-        again = wanted && r->way && r->way->refused(b, r);
+        again = wanted && r->ops && r->ops->refused(b, r);
     }
     outlet_done(&b->out, text_end);
     if (unlikely(again)) return;
@@ -229,7 +229,7 @@ static void end(struct backend *b, const char *why, const char *refusal) {
         struct request *r = pop(b);
         bool was_sent = r->text_at < b->out.given;
         bool wanted = r->done && !(r->flags & REQUEST_ANSWERED);
-        if (wanted && r->way && !refusal && r->way->lost(b, r)) continue;
+        if (wanted && r->ops && !refusal && r->ops->lost(b, r)) continue;
         if (refusal)
             request_fail(u->thread, r, "%s", refusal);
         else if (was_sent)
@@ -372,12 +372,12 @@ void backend_turn_to(struct backend *b, int db, uint8_t proto) {
     if (b->greetings) outlet_hold(&b->out);
 }
 
-static void mention(struct backend *b, const struct slice *words, int count,
-                    void (*done)(struct request *r)) {
+static void send_own(struct backend *b, const struct slice *words, int count,
+                     void (*done)(struct request *r)) {
     backend_send_words(b, request_new(b->upstream->thread, NULL, done, b), words, count);
 }
 
-static void id_came(struct request *r) {
+static void on_client_id(struct request *r) {
     struct backend *b = r->owner;
     if (r->reply.len > 3 && r->reply.ptr[0] == ':')
         num_parse_int64(r->reply.ptr + 1, r->reply.len - 3, &b->server_id);
@@ -396,8 +396,8 @@ static void greet_server(struct backend *b) {
     if (b->proto == 3) greet_proto(b);
     if (b->db) greet_db(b);
     if (b->upstream->primary)
-        mention(b, &SLICE("READONLY"), 1, request_ignore); /* of use in cluster mode only */
-    if (b->is_private) mention(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, id_came);
+        send_own(b, &SLICE("READONLY"), 1, request_ignore); /* of use in cluster mode only */
+    if (b->is_private) send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
     if (b->credentials) /* the last: who they are may not say all of the above */
         greet(b, GREETING_USER,
               (struct slice[]){SLICE("AUTH"), b->credentials->user, b->credentials->password}, 3);
@@ -419,7 +419,7 @@ static void connect_to(struct backend *b) {
 static void connect_all(struct upstream *u) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        if (b->state == BACKEND_SOUGHT) connect_to(b);
+        if (b->state == BACKEND_RESOLVING) connect_to(b);
     }
 }
 
@@ -433,7 +433,7 @@ static void found(struct lookup *l) {
         upstream_note_down(u, io_addr_resolve_error(l->error));
         LIST_FOR(at, next, &u->backends) {
             struct backend *b = LIST_OWNER(at, struct backend, all);
-            if (b->state == BACKEND_SOUGHT) backend_close(b, u->down_why);
+            if (b->state == BACKEND_RESOLVING) backend_close(b, u->down_why);
         }
     }
     LIST_FOR(at, next, &u->backends) {
@@ -469,23 +469,23 @@ struct backend *backend_shared(struct upstream *u, int db, uint8_t proto) {
     return likely(!u->ejected) ? backend_shared_anyway(u, db, proto) : NULL;
 }
 
-struct backend *backend_of_lane(struct upstream *u, int db, uint8_t proto, uint64_t lane,
-                                const struct credentials *as) {
+struct backend *backend_find(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                             const struct credentials *as) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        if (b->db == db && b->proto == proto && b->lane == lane && !b->is_private &&
+        if (b->db == db && b->proto == proto && b->conns_id == conns_id && !b->is_private &&
             b->state != BACKEND_CLOSING && credentials_same(b->credentials, as))
             return b;
     }
     return NULL;
 }
 
-static struct backend *shared(struct upstream *u, int db, uint8_t proto, uint64_t lane,
+static struct backend *shared(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
                               struct credentials *as) {
-    struct backend *b = backend_of_lane(u, db, proto, lane, as);
+    struct backend *b = backend_find(u, db, proto, conns_id, as);
     if (b || u->down_until_us > io_now_us(u->thread->io) || u->at[0] == '@') return b;
     b = create(u, db, proto, as, NULL, NULL);
-    b->lane = lane;
+    b->conns_id = conns_id;
     return b;
 }
 
@@ -497,9 +497,9 @@ struct backend *backend_shared_anyway(struct upstream *u, int db, uint8_t proto)
     return b;
 }
 
-struct backend *backend_for_lane(struct upstream *u, int db, uint8_t proto, uint64_t lane,
-                                 struct credentials *as) {
-    return u->ejected ? NULL : shared(u, db, proto, lane, as);
+struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                                     struct credentials *as) {
+    return u->ejected ? NULL : shared(u, db, proto, conns_id, as);
 }
 
 struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,
@@ -516,15 +516,16 @@ struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struc
     return upstream_is_down(u) ? NULL : create(u, db, proto, as, holder, broken);
 }
 
-struct backend *backend_feed(struct upstream *u, void (*pushed)(struct backend *b, struct slice message),
-                             void (*broken)(struct backend *b)) {
+struct backend *backend_for_pushes(struct upstream *u,
+                                   void (*pushed)(struct backend *b, struct slice message),
+                                   void (*broken)(struct backend *b)) {
     struct backend *b = upstream_is_down(u) ? NULL : create(u, 0, 3, NULL, NULL, broken);
     if (b) b->pushed = pushed;
     return b;
 }
 
 /* Idle connections of one user do not keep those of others from being kept. */
-static void make_room(const struct backend *b) {
+static void evict_idle(const struct backend *b) {
     LIST_FOR(at, next, &b->upstream->backends) {
         struct backend *other = LIST_OWNER(at, struct backend, all);
         if (!other->idle || credentials_same(other->credentials, b->credentials)) continue;
@@ -536,7 +537,7 @@ static void make_room(const struct backend *b) {
 void backend_give_back(struct backend *b) {
     b->holder = NULL;
     b->broken = NULL;
-    if (b->upstream->idle_count == IDLE_MAX) make_room(b);
+    if (b->upstream->idle_count == IDLE_MAX) evict_idle(b);
     if (b->state != BACKEND_UP || b->first || b->upstream->idle_count == IDLE_MAX || b->upstream->closing) {
         backend_close(b, "it is not needed any more");
         return;
@@ -570,14 +571,14 @@ void backends_close(struct upstream *u) {
 void backends_demote(struct upstream *u) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        if (b->state != BACKEND_CLOSING && !b->is_private) mention(b, &SLICE("READONLY"), 1, request_ignore);
+        if (b->state != BACKEND_CLOSING && !b->is_private) send_own(b, &SLICE("READONLY"), 1, request_ignore);
     }
 }
 
 /* --- time --- */
 
 /* A command that blocks takes as long as its client wants. */
-static bool takes_its_time(const struct request *r) {
+static bool is_blocking(const struct request *r) {
     return r->spec && r->spec->route == ROUTE_PRIVATE && r->spec->route_kind != ROUTE_KIND_TRANSACTION;
 }
 
@@ -601,13 +602,13 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     }
     if (b->state < BACKEND_UP && now_us - b->first->sent_us > timeout_us) {
         /* nothing was sent, and nothing will be */
-        upstream_note_down(u, b->state == BACKEND_SOUGHT ? "its name is not found"
-                                                         : "it does not take connections");
+        upstream_note_down(u, b->state == BACKEND_RESOLVING ? "its name is not found"
+                                                            : "it does not take connections");
         backend_close(b, u->down_why);
         return;
     }
     if (b->is_private) { /* what is under way there belongs together */
-        if (takes_its_time(b->first) || now_us - b->first->sent_us <= timeout_us) return;
+        if (is_blocking(b->first) || now_us - b->first->sent_us <= timeout_us) return;
         t->stats.timeouts++;
         u->timeouts++;
         backend_close(b, "it did not reply in time");

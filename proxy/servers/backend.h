@@ -2,7 +2,7 @@
  *
  *      upstream (one server, as this thread sees it)
  *        ├─ shared backends, one for each (lane, database, protocol) in use: requests of all clients of the
- *        │  lane (lane.h), pipelined
+ *        │  lane (tracking_conns.h), pipelined
  *        └─ private backends: of one client while it blocks, is in a transaction, or is subscribed
  *
  * Replies come in the order of the requests, so a backend needs no ids: a queue is enough. A connection is
@@ -23,7 +23,7 @@
 #include "proxy/servers/upstream.h"
 
 enum backend_state {
-    BACKEND_SOUGHT,
+    BACKEND_RESOLVING,
     BACKEND_CONNECTING,
     BACKEND_UP,
     BACKEND_CLOSING
@@ -45,7 +45,7 @@ struct backend {
     int db;
     struct credentials *credentials; /* held; it is logged in with them. NULL: as the proxy */
     int64_t used_us;                 /* of one with credentials: when something was sent */
-    uint64_t lane;                   /* whose requests it carries (lane.h); 0: everybody's */
+    uint64_t conns_id;               /* whose requests it carries (tracking_conns.h); 0: everybody's */
     bool tracks;                     /* its server remembers for the lane what was read on it */
     unsigned greetings;              /* that were not answered yet: what follows them waits */
     struct client *holder;           /* of a private one, for the clients' modules; NULL: nobody */
@@ -62,11 +62,12 @@ struct backend {
 struct backend *backend_shared(struct upstream *u, int db, uint8_t proto);
 struct backend *backend_shared_anyway(struct upstream *u, int db, uint8_t proto); /* even if it is ejected */
 /* The same of a lane, and logged in as a client's user (held meanwhile; NULL: as the proxy), for what the
- * server itself has to judge. The first finds only what is open. Who asks for clients calls lane_backend. */
-struct backend *backend_of_lane(struct upstream *u, int db, uint8_t proto, uint64_t lane,
-                                const struct credentials *as);
-struct backend *backend_for_lane(struct upstream *u, int db, uint8_t proto, uint64_t lane,
-                                 struct credentials *as);
+ * server itself has to judge. The first finds only what is open. Who asks for clients calls
+ * backend_for_client. */
+struct backend *backend_find(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                             const struct credentials *as);
+struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                                     struct credentials *as);
 /* A connection for one client alone (borrowed holder); NULL as above. It ends with backend_give_back, when
  * nothing of the client is left on it, or with backend_close. `as`: as above, or NULL. */
 struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,
@@ -75,8 +76,9 @@ void backend_give_back(struct backend *b);
 /* The client of a private one went on to another database or protocol. */
 void backend_turn_to(struct backend *b, int db, uint8_t proto);
 /* A RESP3 connection whose pushes go to `pushed`. */
-struct backend *backend_feed(struct upstream *u, void (*pushed)(struct backend *b, struct slice message),
-                             void (*broken)(struct backend *b));
+struct backend *backend_for_pushes(struct upstream *u,
+                                   void (*pushed)(struct backend *b, struct slice message),
+                                   void (*broken)(struct backend *b));
 
 /* Sends `r` with these bytes: a whole request in multibulk form. */
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len);

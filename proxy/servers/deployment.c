@@ -25,7 +25,7 @@ bool deployment_wanted(const struct deployment *d) {
 
 /* --- the record becomes a map --- */
 
-struct news {
+struct record_proposal {
     struct proposal proposal;
     struct record record;
     struct logger *log;
@@ -53,12 +53,12 @@ static void put_slots(const struct record *r, unsigned group, struct buf *out) {
 static void set_members(struct topology *map, const struct record_group *g) {
     char primary[TOPOLOGY_TEXT_MAX + 1], at[TOPOLOGY_REPLICAS_MAX][TOPOLOGY_TEXT_MAX + 1];
     const char *replicas[TOPOLOGY_REPLICAS_MAX];
-    const struct record_member *lead = record_primary(g);
+    const struct record_member *primary_member = record_primary(g);
     unsigned count = 0;
-    if (lead == NULL) return;
-    put_address(lead->host, lead->port, primary);
+    if (primary_member == NULL) return;
+    put_address(primary_member->host, primary_member->port, primary);
     for (unsigned i = 0; i < g->member_count && count < TOPOLOGY_REPLICAS_MAX; i++) {
-        if (&g->members[i] == lead || g->members[i].away) continue;
+        if (&g->members[i] == primary_member || g->members[i].away) continue;
         put_address(g->members[i].host, g->members[i].port, at[count]);
         replicas[count] = at[count];
         count++;
@@ -87,27 +87,28 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
 }
 
 static bool apply(struct proposal *p, struct topology **next) {
-    struct news *news = LIST_OWNER(p, struct news, proposal);
+    struct record_proposal *record_proposal = LIST_OWNER(p, struct record_proposal, proposal);
     struct conf_error err;
-    struct topology *map = map_of(&news->record, &err);
+    struct topology *map = map_of(&record_proposal->record, &err);
     if (map == NULL) {
-        log_warning(news->log, "The sentinels' record of version %llu makes no map: %s",
-                    (unsigned long long)news->record.version, err.text);
+        log_warning(record_proposal->log, "The sentinels' record of version %llu makes no map: %s",
+                    (unsigned long long)record_proposal->record.version, err.text);
         return false;
     }
     const struct topology *old = *next;
     topology_follow(map, old);
-    for (unsigned i = 0; i < news->record.group_count; i++) /* what it kept of the old one may be older */
-        set_members(map, &news->record.groups[i]);
+    for (unsigned i = 0; i < record_proposal->record.group_count;
+         i++) /* what it kept of the old one may be older */
+        set_members(map, &record_proposal->record.groups[i]);
     topology_return(&old);
     *next = map;
     return true;
 }
 
 static void known(struct proposal *p) {
-    struct news *news = LIST_OWNER(p, struct news, proposal);
-    record_deinit(&news->record);
-    mem_free_sized(news, sizeof(*news));
+    struct record_proposal *record_proposal = LIST_OWNER(p, struct record_proposal, proposal);
+    record_deinit(&record_proposal->record);
+    mem_free_sized(record_proposal, sizeof(*record_proposal));
 }
 
 /* `configured`: the options name who told it. Any other address may be that of another deployment by now. */
@@ -115,26 +116,26 @@ static bool propose(struct deployment *d, struct slice text, bool configured) {
     struct thread *t = d->servers->thread;
     struct buf why = {0};
     if (record_version(text) <= d->last.version) return false;
-    struct news *news = mem_zalloc(sizeof(*news));
-    news->proposal.apply = apply;
-    news->proposal.known = known;
-    news->log = t->log;
-    if (!record_parse(&news->record, text, &why)) {
+    struct record_proposal *record_proposal = mem_zalloc(sizeof(*record_proposal));
+    record_proposal->proposal.apply = apply;
+    record_proposal->proposal.known = known;
+    record_proposal->log = t->log;
+    if (!record_parse(&record_proposal->record, text, &why)) {
         log_warning(t->log, "The sentinels' record cannot be read: %s", buf_cstr(&why));
-        known(&news->proposal);
+        known(&record_proposal->proposal);
         buf_deinit(&why);
         return false;
     }
-    if (!configured && !record_same_deployment(&news->record, &d->last)) {
-        known(&news->proposal);
+    if (!configured && !record_same_deployment(&record_proposal->record, &d->last)) {
+        known(&record_proposal->proposal);
         return false;
     }
     if (d->last.version == 0)
-        log_notice(t->log, "The sentinels tell of %u groups of servers", news->record.group_count);
-    d->last.version = news->record.version;
-    d->last.sentinel_count = news->record.sentinel_count;
-    memcpy(d->last.sentinels, news->record.sentinels, sizeof(d->last.sentinels));
-    publisher_propose(d->servers, &news->proposal);
+        log_notice(t->log, "The sentinels tell of %u groups of servers", record_proposal->record.group_count);
+    d->last.version = record_proposal->record.version;
+    d->last.sentinel_count = record_proposal->record.sentinel_count;
+    memcpy(d->last.sentinels, record_proposal->record.sentinels, sizeof(d->last.sentinels));
+    publisher_propose(d->servers, &record_proposal->proposal);
     return true;
 }
 
@@ -142,12 +143,12 @@ static bool propose(struct deployment *d, struct slice text, bool configured) {
 
 static void write_next(struct deployment *d);
 
-static void work(struct io_job *job) {
+static void write_file(struct io_job *job) {
     struct deployment *d = LIST_OWNER(job, struct deployment, job);
     d->ok = conf_file_replace(&conf_posix_files, d->path.ptr, buf_slice(&d->text), &d->error);
 }
 
-static void worked(struct io_job *job) {
+static void on_written(struct io_job *job) {
     struct deployment *d = LIST_OWNER(job, struct deployment, job);
     d->writes = false;
     if (!d->ok)
@@ -164,10 +165,10 @@ static void write_next(struct deployment *d) {
     d->next = text;
     d->waits = false;
     d->writes = true;
-    io_job_submit(d->servers->thread->io, &d->job, IO_LANE_DISK, work, worked);
+    io_job_submit(d->servers->thread->io, &d->job, IO_LANE_DISK, write_file, on_written);
 }
 
-static void keep(struct deployment *d, struct slice text) {
+static void save(struct deployment *d, struct slice text) {
     buf_clear(&d->next);
     buf_append_slice(&d->next, text);
     d->waits = true;
@@ -186,13 +187,13 @@ static void load(struct deployment *d) {
 
 /* --- asking --- */
 
-static void came(struct request *r) {
+static void on_record(struct request *r) {
     struct deployment *d = r->owner;
     struct resp_token text;
     const char *at = r->reply.ptr;
     if (d->servers->thread->closing || r->reply.len == 0) return;
     if (!resp_token_next(&at, r->reply.ptr + r->reply.len, &text)) return;
-    if (text.type == '$' && !text.null && propose(d, text.text, r->part)) keep(d, text.text);
+    if (text.type == '$' && !text.null && propose(d, text.text, r->part)) save(d, text.text);
     if (text.type == '-' && d->last.version == 0)
         log_verbose(d->servers->thread->log,
                     "A sentinel tells no record: %.*s. Those of Redis have none: name the "
@@ -201,7 +202,7 @@ static void came(struct request *r) {
 }
 
 void deployment_ask(struct deployment *d, struct backend *b, bool configured) {
-    struct request *r = request_new(d->servers->thread, NULL, came, d);
+    struct request *r = request_new(d->servers->thread, NULL, on_record, d);
     r->part = configured;
     backend_send_words(b, r, (struct slice[]){SLICE("SENTINEL"), SLICE("RECORD")}, 2);
 }

@@ -6,7 +6,7 @@
 #include "proxy/servers/backend.h"
 #include <stdio.h>
 
-#define MISSED_US 500000
+#define EJECTED_INTERVAL_US 500000
 
 static void failed(struct upstream *u, const char *why) {
     const struct proxy_options *conf = u->thread->conf;
@@ -77,7 +77,7 @@ static void ping(struct upstream *u, struct backend *b, void (*done)(struct requ
 }
 
 /* Asked before a client says HELLO 3, which would be too late: it would have been told that all is well. */
-static void versed(struct request *r) {
+static void on_resp3_support(struct request *r) {
     struct upstream *u = r->owner;
     const char *at = r->reply.ptr, *end = at + r->reply.len;
     struct resp_token list, entry;
@@ -88,20 +88,20 @@ static void versed(struct request *r) {
 
 static void ask_for_resp3(struct upstream *u, struct backend *b) {
     u->own_requests++;
-    backend_send_words(b, request_new(u->thread, NULL, versed, u),
+    backend_send_words(b, request_new(u->thread, NULL, on_resp3_support, u),
                        (struct slice[]){SLICE("COMMAND"), SLICE("INFO"), SLICE("HELLO")}, 3);
 }
 
 /* Who is left out is wanted back at once, however rare checks are. */
 static int64_t interval_us(const struct upstream *u) {
     int64_t us = (int64_t)u->thread->conf->health_interval_ms * 1000;
-    return u->ejected && us > MISSED_US ? MISSED_US : us;
+    return u->ejected && us > EJECTED_INTERVAL_US ? EJECTED_INTERVAL_US : us;
 }
 
-static void check(struct upstream *u, int64_t now_us, int64_t stood_us) {
+static void check(struct upstream *u, int64_t now_us, int64_t stalled_us) {
     const struct proxy_options *conf = u->thread->conf;
     if (u->checking) { /* the one before has no answer yet */
-        u->check_us += stood_us;
+        u->check_us += stalled_us;
         if (now_us - u->check_us < (int64_t)conf->health_timeout_ms * 1000) return;
         if (u->replies_bytes != u->check_bytes)
             passed(u);
@@ -115,7 +115,7 @@ static void check(struct upstream *u, int64_t now_us, int64_t stood_us) {
     u->check_us = now_us;
     u->check_bytes = u->replies_bytes;
     /* Who only listens does not notice that a server has gone without a word. */
-    if (u->feed && u->feed->first == NULL) ping(u, u->feed, request_ignore);
+    if (u->push_conn && u->push_conn->first == NULL) ping(u, u->push_conn, request_ignore);
     struct backend *b = backend_shared_anyway(u, 0, 2);
     if (b == NULL) {
         failed(u, u->down_why);
@@ -126,13 +126,13 @@ static void check(struct upstream *u, int64_t now_us, int64_t stood_us) {
     if (u->resp3 == RESP3_UNKNOWN) ask_for_resp3(u, b);
 }
 
-void health_check(struct servers *s, int64_t now_us, int64_t stood_us) {
+void health_check(struct servers *s, int64_t now_us, int64_t stalled_us) {
     if (s->thread->conf->health_interval_ms == 0) return;
     for (unsigned i = 0; i < s->count; i++) {
         struct upstream *u = s->of[i];
         if (u == NULL) continue;
-        check(u, now_us, stood_us);
+        check(u, now_us, stalled_us);
         for (unsigned k = 0; k < u->replica_count; k++)
-            check(u->replicas[k], now_us, stood_us);
+            check(u->replicas[k], now_us, stalled_us);
     }
 }

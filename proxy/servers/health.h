@@ -11,6 +11,6 @@
 
 /* `stood_us`: how long this thread did not get to look at its sockets. What a server sent meanwhile is not
  * its fault. */
-void health_check(struct servers *s, int64_t now_us, int64_t stood_us);
+void health_check(struct servers *s, int64_t now_us, int64_t stalled_us);
 
 #endif

@@ -30,44 +30,44 @@ static void change(struct servers *s, uint16_t shard, bool out, const char *why)
     if (s->thread->conf->pool_auto_eject) servers_leave_out(s, shard, out);
 }
 
-struct news {
+struct ejection {
     struct crew_call call;
     char at[TOPOLOGY_TEXT_MAX + 1], why[160];
     bool out;
 };
 
-static bool hear(void *member, struct crew_call *call) {
+static bool apply_ejection(void *member, struct crew_call *call) {
     struct servers *s = member;
-    const struct news *news = LIST_OWNER(call, struct news, call);
+    const struct ejection *ejection = LIST_OWNER(call, struct ejection, call);
     if (s->thread->closing || !s->map->is_pool) return true;
-    uint16_t shard = topology_shard_at(s->map, news->at);
-    if (shard != TOPOLOGY_NONE && strcmp(s->map->shards[shard].primary.at, news->at) == 0)
-        change(s, shard, news->out, news->why);
+    uint16_t shard = topology_shard_at(s->map, ejection->at);
+    if (shard != TOPOLOGY_NONE && strcmp(s->map->shards[shard].primary.at, ejection->at) == 0)
+        change(s, shard, ejection->out, ejection->why);
     return true;
 }
 
-static void heard(struct crew_call *call) {
-    struct news *news = LIST_OWNER(call, struct news, call);
-    mem_free_sized(news, sizeof(*news));
+static void free_ejection(struct crew_call *call) {
+    struct ejection *ejection = LIST_OWNER(call, struct ejection, call);
+    mem_free_sized(ejection, sizeof(*ejection));
 }
 
-static void tell(const struct upstream *u, bool out) {
+static void broadcast_ejection(const struct upstream *u, bool out) {
     struct thread *t = u->thread;
-    struct news *news = mem_zalloc(sizeof(*news));
-    news->call.to = CREW_SERVERS;
-    news->call.visit = hear;
-    news->call.done = heard;
-    news->out = out;
-    memcpy(news->at, u->at, sizeof(news->at));
-    snprintf(news->why, sizeof(news->why), "%s", u->down_why[0] ? u->down_why : "it does not answer");
+    struct ejection *ejection = mem_zalloc(sizeof(*ejection));
+    ejection->call.to = CREW_SERVERS;
+    ejection->call.visit = apply_ejection;
+    ejection->call.done = free_ejection;
+    ejection->out = out;
+    memcpy(ejection->at, u->at, sizeof(ejection->at));
+    snprintf(ejection->why, sizeof(ejection->why), "%s", u->down_why[0] ? u->down_why : "it does not answer");
     bool ejects = t->conf->pool_auto_eject;
     if (out)
         log_warning(t->log, "Server '%s' at %s %s: %s", u->shard, u->at,
-                    ejects ? "is left out of the pool" : "is away, and its keys with it", news->why);
+                    ejects ? "is left out of the pool" : "is away, and its keys with it", ejection->why);
     else
         log_notice(t->log, "Server '%s' at %s %s", u->shard, u->at,
                    ejects ? "is taken into the pool again" : "is back");
-    crew_start(t, &news->call, 0, t->crew->count);
+    crew_start(t, &ejection->call, 0, t->crew->count);
 }
 
 /* Without checks it is tried again when its time is over, with the requests of clients. */
@@ -78,10 +78,10 @@ static bool is_ready(const struct upstream *u, int64_t now_us) {
     return conf->health_interval_ms == 0 || u->checks_passed >= (unsigned)conf->health_successes;
 }
 
-static void judge(const struct upstream *u, int64_t now_us) {
+static void update_ejection(const struct upstream *u, int64_t now_us) {
     unsigned limit = (unsigned)u->thread->conf->pool_failure_limit;
     if (u->ejected ? is_ready(u, now_us) : u->checks_failed >= limit || u->requests_failed >= limit)
-        tell(u, !u->ejected);
+        broadcast_ejection(u, !u->ejected);
 }
 
 /* --- what lies where --- */
@@ -111,7 +111,7 @@ void pool_tend(struct servers *s, int64_t now_us) {
     if (!s->map->is_pool || s->thread->closing) return;
     TOPOLOGY_FOR(i, s->map) {
         struct upstream *u = servers_upstream(s, i);
-        judge(u, now_us);
+        update_ejection(u, now_us);
         count_keys(u, now_us);
     }
 }

@@ -8,10 +8,10 @@ struct round {
 };
 
 struct publisher {
-    struct servers *servers;    /* of the first thread */
-    const struct topology *map; /* held; the latest */
-    struct link fresh, told;    /* proposals: to be applied; in the round under way */
-    bool under_way;
+    struct servers *servers;      /* of the first thread */
+    const struct topology *map;   /* held; the latest */
+    struct link queued, in_round; /* proposals: to be applied; in the round under way */
+    bool round_running;
     struct io_waker waker;
 };
 
@@ -39,31 +39,31 @@ static void taken(struct crew_call *call) {
     struct publisher *p = round->publisher;
     topology_return(&round->map);
     mem_free_sized(round, sizeof(*round));
-    p->under_way = false;
+    p->round_running = false;
     if (p->servers->thread->ended) return;
-    answer(p->servers->thread, &p->told);
-    if (!list_empty(&p->fresh)) publish(p);
+    answer(p->servers->thread, &p->in_round);
+    if (!list_empty(&p->queued)) publish(p);
 }
 
 static void publish(struct publisher *p) {
     struct topology *next = topology_copy(p->map);
     bool changed = false;
-    while (!list_empty(&p->fresh)) {
-        struct proposal *proposal = LIST_OWNER(p->fresh.next, struct proposal, link);
+    while (!list_empty(&p->queued)) {
+        struct proposal *proposal = LIST_OWNER(p->queued.next, struct proposal, link);
         list_remove(&proposal->link);
-        list_append(&p->told, &proposal->link);
+        list_append(&p->in_round, &proposal->link);
         changed |= proposal->apply(proposal, &next);
     }
     const struct topology *made = next;
     if (!changed) {
         topology_return(&made);
-        answer(p->servers->thread, &p->told);
+        answer(p->servers->thread, &p->in_round);
         return;
     }
     next->epoch = p->map->epoch + 1;
     topology_return(&p->map);
     p->map = made;
-    p->under_way = true;
+    p->round_running = true;
     struct round *round = mem_zalloc(sizeof(*round));
     round->map = topology_hold(made);
     round->publisher = p;
@@ -75,14 +75,14 @@ static void publish(struct publisher *p) {
 
 static void on_wake(struct io_waker *waker) {
     struct publisher *p = LIST_OWNER(waker, struct publisher, waker);
-    if (!p->under_way && !list_empty(&p->fresh)) publish(p);
+    if (!p->round_running && !list_empty(&p->queued)) publish(p);
 }
 
 /* --- proposals --- */
 
 static bool visit(void *member, struct crew_call *call) {
     struct publisher *p = ((struct servers *)member)->publisher;
-    list_append(&p->fresh, &LIST_OWNER(call, struct proposal, call)->link);
+    list_append(&p->queued, &LIST_OWNER(call, struct proposal, call)->link);
     io_waker_fire(&p->waker);
     return false;
 }
@@ -107,8 +107,8 @@ struct publisher *publisher_create(struct servers *s) {
     must(s->thread->index == 0);
     p->servers = s;
     p->map = topology_hold(s->map);
-    list_init(&p->fresh);
-    list_init(&p->told);
+    list_init(&p->queued);
+    list_init(&p->in_round);
     io_waker_init(s->thread->io, &p->waker, on_wake);
     s->publisher = p;
     return p;
@@ -126,8 +126,8 @@ void publisher_destroy(struct publisher **publisher) {
     struct publisher *p = *publisher;
     *publisher = NULL;
     if (p == NULL) return;
-    end(&p->told);
-    end(&p->fresh);
+    end(&p->in_round);
+    end(&p->queued);
     topology_return(&p->map);
     mem_free_sized(p, sizeof(*p));
 }

@@ -10,13 +10,13 @@
 
 #define SENTINELS_MAX 16
 #define ASK_US        1000000
-#define HEARD_US      10000000 /* what was said longer ago counts no more */
+#define REPORT_TTL_US 10000000 /* what was said longer ago counts no more */
 
 /* What one sentinel says of one group. */
-struct word {
+struct report {
     char group[TOPOLOGY_NAME_MAX + 1];
     uint64_t epoch;
-    int64_t heard_us;
+    int64_t received_us;
     char primary[TOPOLOGY_TEXT_MAX + 1];
     unsigned replica_count;
     char replicas[TOPOLOGY_REPLICAS_MAX][TOPOLOGY_TEXT_MAX + 1];
@@ -25,8 +25,8 @@ struct word {
 struct sentinel {
     struct sentinels *all;
     struct upstream *upstream;
-    struct word *words; /* owned; by the number of a group among those of the map */
-    unsigned word_count;
+    struct report *reports; /* owned; by the number of a group among those of the map */
+    unsigned report_count;
 };
 
 struct group {
@@ -48,60 +48,61 @@ struct sentinels {
 
 /* --- what is believed goes into the map --- */
 
-struct news {
+struct report_proposal {
     struct proposal proposal;
-    struct word word;
+    struct report report;
 };
 
 static bool apply(struct proposal *p, struct topology **next) {
-    const struct news *news = LIST_OWNER(p, struct news, proposal);
+    const struct report_proposal *report_proposal = LIST_OWNER(p, struct report_proposal, proposal);
     const char *replicas[TOPOLOGY_REPLICAS_MAX];
-    for (unsigned i = 0; i < news->word.replica_count; i++)
-        replicas[i] = news->word.replicas[i];
-    return topology_set_group(*next, news->word.group, news->word.primary, replicas,
-                              news->word.replica_count);
+    for (unsigned i = 0; i < report_proposal->report.replica_count; i++)
+        replicas[i] = report_proposal->report.replicas[i];
+    return topology_set_group(*next, report_proposal->report.group, report_proposal->report.primary, replicas,
+                              report_proposal->report.replica_count);
 }
 
 static void known(struct proposal *p) {
-    struct news *news = LIST_OWNER(p, struct news, proposal);
-    mem_free_sized(news, sizeof(*news));
+    struct report_proposal *report_proposal = LIST_OWNER(p, struct report_proposal, proposal);
+    mem_free_sized(report_proposal, sizeof(*report_proposal));
 }
 
 /* An older story than was known: more than half of all sentinels tell it, and none a newer one. */
-static bool all_forgot(const struct sentinels *all, const struct word *word, uint64_t known, int64_t now_us) {
+static bool majority_was_reset(const struct sentinels *all, const struct report *report, uint64_t known,
+                               int64_t now_us) {
     unsigned agree = 0;
     for (unsigned i = 0; i < all->count; i++)
-        for (unsigned k = 0; k < all->of[i]->word_count; k++) {
-            const struct word *w = &all->of[i]->words[k];
-            if (now_us - w->heard_us > HEARD_US || strcmp(w->group, word->group) != 0) continue;
+        for (unsigned k = 0; k < all->of[i]->report_count; k++) {
+            const struct report *w = &all->of[i]->reports[k];
+            if (now_us - w->received_us > REPORT_TTL_US || strcmp(w->group, report->group) != 0) continue;
             if (w->epoch >= known) return false;
-            agree += w->epoch == word->epoch && strcmp(w->primary, word->primary) == 0;
+            agree += w->epoch == report->epoch && strcmp(w->primary, report->primary) == 0;
         }
     return agree > all->count / 2;
 }
 
-static void believe(struct sentinels *all, const struct word *word) {
+static void accept_report(struct sentinels *all, const struct report *report) {
     struct group *group = all->groups;
     int64_t now_us = io_now_us(all->servers->thread->io);
-    while (group < all->groups + all->group_count && strcmp(group->name, word->group) != 0)
+    while (group < all->groups + all->group_count && strcmp(group->name, report->group) != 0)
         group++;
     if (group == all->groups + all->group_count) return; /* the map does not follow it any more */
-    if (word->epoch < group->epoch && !all_forgot(all, word, group->epoch, now_us)) return;
-    group->epoch = word->epoch;
-    struct news *news = mem_zalloc(sizeof(*news));
-    news->proposal.apply = apply;
-    news->proposal.known = known;
-    news->word = *word;
-    publisher_propose(all->servers, &news->proposal);
+    if (report->epoch < group->epoch && !majority_was_reset(all, report, group->epoch, now_us)) return;
+    group->epoch = report->epoch;
+    struct report_proposal *report_proposal = mem_zalloc(sizeof(*report_proposal));
+    report_proposal->proposal.apply = apply;
+    report_proposal->proposal.known = known;
+    report_proposal->report = *report;
+    publisher_propose(all->servers, &report_proposal->proposal);
 }
 
 /* --- asking --- */
 
 /* One sentinel about one group, in three words that it answers in one go. While it fails over, MASTER names
  * the old primary with the new epoch already; GET-MASTER-ADDR-BY-NAME has the new one. */
-struct question {
+struct query {
     struct sentinel *of;
-    struct word word;
+    struct report report;
     bool has_epoch;
 };
 
@@ -130,72 +131,73 @@ static bool open_reply(const struct request *r, const char **at, const char **en
     return r->reply.len && resp_token_next(at, *end, head) && strchr("*%", head->type) && !head->null;
 }
 
-static void epoch_came(struct request *r) {
-    struct question *q = r->owner;
+static void on_epoch(struct request *r) {
+    struct query *q = r->owner;
     const char *at, *end;
     struct resp_token head;
     if (!open_reply(r, &at, &end, &head)) return; /* one that does not know the group says so */
     struct slice epoch = field(at, end, head.count, "config-epoch");
-    q->has_epoch = num_parse_uint64(epoch.ptr, epoch.len, &q->word.epoch);
+    q->has_epoch = num_parse_uint64(epoch.ptr, epoch.len, &q->report.epoch);
 }
 
-static void address_came(struct request *r) {
-    struct question *q = r->owner;
+static void on_address(struct request *r) {
+    struct query *q = r->owner;
     const char *at, *end;
     struct resp_token head, ip, port;
     if (open_reply(r, &at, &end, &head) && resp_token_next(&at, end, &ip) && resp_token_next(&at, end, &port))
-        put_address(ip.text, port.text, q->word.primary);
+        put_address(ip.text, port.text, q->report.primary);
 }
 
-static void read_replicas(const struct request *r, struct word *word) {
+static void read_replicas(const struct request *r, struct report *report) {
     const char *at, *end;
     struct resp_token head, one;
     if (!open_reply(r, &at, &end, &head)) return;
-    for (int64_t i = 0; i < head.count && word->replica_count < TOPOLOGY_REPLICAS_MAX; i++) {
+    for (int64_t i = 0; i < head.count && report->replica_count < TOPOLOGY_REPLICAS_MAX; i++) {
         const char *inside = at;
-        char *to = word->replicas[word->replica_count];
+        char *to = report->replicas[report->replica_count];
         if (!resp_token_next(&inside, end, &one) || !resp_value_skip(&at, end)) break;
         if (slice_eq(field(inside, at, one.count, "replica-announced"), SLICE("0"))) continue;
         if (put_address(field(inside, at, one.count, "ip"), field(inside, at, one.count, "port"), to) &&
-            strcmp(to, word->primary) != 0)
-            word->replica_count++;
+            strcmp(to, report->primary) != 0)
+            report->replica_count++;
     }
 }
 
-static void keep(struct sentinel *of, const struct word *word) {
+static void keep(struct sentinel *of, const struct report *report) {
     unsigned i = 0;
-    while (i < of->word_count && strcmp(of->words[i].group, word->group) != 0)
+    while (i < of->report_count && strcmp(of->reports[i].group, report->group) != 0)
         i++;
-    if (i == of->word_count) of->words = mem_realloc(of->words, ++of->word_count * sizeof(*of->words));
-    of->words[i] = *word;
+    if (i == of->report_count)
+        of->reports = mem_realloc(of->reports, ++of->report_count * sizeof(*of->reports));
+    of->reports[i] = *report;
 }
 
-static void replicas_came(struct request *r) {
-    struct question *q = r->owner;
+static void on_replicas(struct request *r) {
+    struct query *q = r->owner;
     struct thread *t = q->of->upstream->thread;
-    if (q->has_epoch && q->word.primary[0] && !t->closing && !q->of->upstream->closing) {
-        read_replicas(r, &q->word);
-        q->word.heard_us = io_now_us(t->io);
-        keep(q->of, &q->word);
-        believe(q->of->all, &q->word);
+    if (q->has_epoch && q->report.primary[0] && !t->closing && !q->of->upstream->closing) {
+        read_replicas(r, &q->report);
+        q->report.received_us = io_now_us(t->io);
+        keep(q->of, &q->report);
+        accept_report(q->of->all, &q->report);
     }
     mem_free_sized(q, sizeof(*q));
 }
 
 static void ask(struct sentinel *of, const char *group) {
     static const struct {
-        const char *word;
+        const char *subcommand;
         void (*done)(struct request *r);
-    } parts[] = {
-        {"MASTER", epoch_came}, {"GET-MASTER-ADDR-BY-NAME", address_came}, {"REPLICAS", replicas_came}};
+    } parts[] = {{"MASTER", on_epoch}, {"GET-MASTER-ADDR-BY-NAME", on_address}, {"REPLICAS", on_replicas}};
     struct backend *b = backend_shared(of->upstream, 0, 2);
     if (b == NULL) return;
-    struct question *q = mem_zalloc(sizeof(*q));
+    struct query *q = mem_zalloc(sizeof(*q));
     q->of = of;
-    snprintf(q->word.group, sizeof(q->word.group), "%s", group);
+    snprintf(q->report.group, sizeof(q->report.group), "%s", group);
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
-        backend_send_words(b, request_new(of->upstream->thread, NULL, parts[i].done, q),
-                           (struct slice[]){SLICE("SENTINEL"), slice_of(parts[i].word), slice_of(group)}, 3);
+        backend_send_words(
+            b, request_new(of->upstream->thread, NULL, parts[i].done, q),
+            (struct slice[]){SLICE("SENTINEL"), slice_of(parts[i].subcommand), slice_of(group)}, 3);
 }
 
 static bool is_named(const char *sentinels, const char *at) {
@@ -232,19 +234,19 @@ static void pushed(struct backend *b, struct slice message) {
     if (slice_eq(what.text, SLICE("message")) && !b->upstream->thread->closing) ask_all(all);
 }
 
-static void feed_lost(struct backend *b) {
-    if (b->upstream->feed == b) b->upstream->feed = NULL;
+static void push_conn_lost(struct backend *b) {
+    if (b->upstream->push_conn == b) b->upstream->push_conn = NULL;
 }
 
 static void listen_to(struct sentinel *of) {
     struct upstream *u = of->upstream;
-    if (u->feed) return;
-    u->feed = backend_feed(u, pushed, feed_lost);
-    if (u->feed == NULL) return;
+    if (u->push_conn) return;
+    u->push_conn = backend_for_pushes(u, pushed, push_conn_lost);
+    if (u->push_conn == NULL) return;
     backend_write_words(
-        u->feed,
+        u->push_conn,
         (struct slice[]){SLICE("SUBSCRIBE"), SLICE("+switch-master"), SLICE("+slave"), SLICE("+record")}, 4);
-    backend_send_words(u->feed, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
+    backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
 }
 
 /* --- which there are --- */
@@ -256,11 +258,11 @@ static bool is_known(const struct sentinels *all, const char *at) {
 }
 
 /* Questions that are under way point to it: it is kept until they have ended. */
-static void let_go(struct sentinels *all, unsigned i) {
+static void remove_sentinel(struct sentinels *all, unsigned i) {
     struct sentinel *of = all->of[i];
     backends_close(of->upstream);
     all->leaving[all->leaving_count++] = of->upstream;
-    mem_free(of->words);
+    mem_free(of->reports);
     mem_free_sized(of, sizeof(*of));
     all->of[i] = all->of[--all->count];
 }
@@ -272,7 +274,7 @@ static void take_sentinels(struct sentinels *all, const char *rest) {
         if (is_named(rest, all->of[i]->upstream->at))
             i++;
         else
-            let_go(all, i);
+            remove_sentinel(all, i);
     while (all->count < SENTINELS_MAX && proxy_options_next_sentinel(&rest, at)) {
         if (at[0] == '\0' || is_known(all, at)) continue;
         struct sentinel *of = all->of[all->count++] = mem_zalloc(sizeof(*of));
@@ -356,7 +358,7 @@ void sentinels_destroy(struct sentinels **sentinels) {
     if (all == NULL) return;
     for (unsigned i = 0; i < all->count; i++) {
         upstream_destroy(&all->of[i]->upstream);
-        mem_free(all->of[i]->words);
+        mem_free(all->of[i]->reports);
         mem_free_sized(all->of[i], sizeof(*all->of[i]));
     }
     for (unsigned i = 0; i < all->leaving_count; i++)

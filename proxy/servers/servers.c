@@ -44,9 +44,9 @@ bool servers_refuse_resp3(const struct servers *s) {
 
 /* --- strangers --- */
 
-static void add_stranger(struct servers *s, struct upstream *u) {
-    s->strangers = mem_realloc(s->strangers, (s->stranger_count + 1) * sizeof(*s->strangers));
-    s->strangers[s->stranger_count++] = u;
+static void add_unmapped(struct servers *s, struct upstream *u) {
+    s->unmapped = mem_realloc(s->unmapped, (s->unmapped_count + 1) * sizeof(*s->unmapped));
+    s->unmapped[s->unmapped_count++] = u;
     u->left_us = io_now_us(s->thread->io);
 }
 
@@ -69,19 +69,19 @@ struct upstream *servers_at(struct servers *s, const char *at) {
     if (shard != TOPOLOGY_NONE) u = find(servers_upstream(s, shard), at, &addr);
     for (unsigned i = 0; u == NULL && i < s->count; i++)
         u = find(s->of[i], at, &addr);
-    for (unsigned i = 0; u == NULL && i < s->stranger_count; i++)
-        u = find(s->strangers[i], at, &addr);
+    for (unsigned i = 0; u == NULL && i < s->unmapped_count; i++)
+        u = find(s->unmapped[i], at, &addr);
     if (u) return u;
     u = upstream_create(s->thread, &s->traffic, at, at);
-    add_stranger(s, u);
+    add_unmapped(s, u);
     return u;
 }
 
 /* A client that blocks there waits for keys that are somewhere else now: its connection ends with the others.
  */
-static void tend_strangers(struct servers *s, int64_t now_us) {
-    for (unsigned i = 0; i < s->stranger_count;) {
-        struct upstream *u = s->strangers[i];
+static void tend_unmapped(struct servers *s, int64_t now_us) {
+    for (unsigned i = 0; i < s->unmapped_count;) {
+        struct upstream *u = s->unmapped[i];
         bool late = now_us - u->left_us > (int64_t)s->thread->conf->request_timeout_ms * 1000;
         backends_expire(u, now_us);
         if (backends_answered(u) || late) backends_close(u);
@@ -90,27 +90,27 @@ static void tend_strangers(struct servers *s, int64_t now_us) {
             continue;
         }
         upstream_destroy(&u);
-        s->strangers[i] = s->strangers[--s->stranger_count];
+        s->unmapped[i] = s->unmapped[--s->unmapped_count];
     }
 }
 
 /* --- the next map --- */
 
-struct bag {
+struct spares {
     struct upstream **of; /* owned; NULL: it was taken */
     unsigned count;
 };
 
-static void put(struct bag *bag, struct upstream *u) {
-    bag->of = mem_realloc(bag->of, (bag->count + 1) * sizeof(*bag->of));
-    bag->of[bag->count++] = u;
+static void put(struct spares *spares, struct upstream *u) {
+    spares->of = mem_realloc(spares->of, (spares->count + 1) * sizeof(*spares->of));
+    spares->of[spares->count++] = u;
 }
 
-static struct upstream *take(struct bag *bag, const char *at) {
-    for (unsigned i = 0; i < bag->count; i++) {
-        struct upstream *u = bag->of[i];
+static struct upstream *take(struct spares *spares, const char *at) {
+    for (unsigned i = 0; i < spares->count; i++) {
+        struct upstream *u = spares->of[i];
         if (u == NULL || strcmp(u->at, at) != 0) continue;
-        bag->of[i] = NULL;
+        spares->of[i] = NULL;
         return u;
     }
     return NULL;
@@ -135,9 +135,10 @@ static void forget_checks(struct upstream *u) {
     u->down_until_us = 0;
 }
 
-static struct upstream *part(struct servers *s, struct bag *bag, const struct topology_server *server,
-                             const char *name, uint16_t shard) {
-    struct upstream *u = take(bag, server->at);
+static struct upstream *reuse_or_create(struct servers *s, struct spares *spares,
+                                        const struct topology_server *server, const char *name,
+                                        uint16_t shard) {
+    struct upstream *u = take(spares, server->at);
     if (u == NULL) u = upstream_create(s->thread, &s->traffic, server->at, name);
     upstream_name(u, name, shard);
     u->weight = server->weight;
@@ -146,9 +147,9 @@ static struct upstream *part(struct servers *s, struct bag *bag, const struct to
 }
 
 /* A shard whose servers are others, or play other parts. */
-static struct upstream *put_together(struct servers *s, struct bag *bag, uint16_t shard) {
+static struct upstream *assemble_shard(struct servers *s, struct spares *spares, uint16_t shard) {
     const struct topology_shard *of = &s->map->shards[shard];
-    struct upstream *u = part(s, bag, &of->primary, of->name, shard);
+    struct upstream *u = reuse_or_create(s, spares, &of->primary, of->name, shard);
     u->in_pool = s->map->is_pool;
     if (u->primary) {
         log_notice(s->thread->log, "%s is primary of shard '%s' now", u->at, of->name);
@@ -157,7 +158,7 @@ static struct upstream *put_together(struct servers *s, struct bag *bag, uint16_
         forget_checks(u);
     }
     for (unsigned i = 0; i < of->replica_count; i++) {
-        struct upstream *replica = part(s, bag, &of->replica[i], of->name, shard);
+        struct upstream *replica = reuse_or_create(s, spares, &of->replica[i], of->name, shard);
         replica->in_pool = false;
         if (replica->primary == NULL && (replica->connects || replica->outstanding)) {
             forget_checks(replica);
@@ -170,46 +171,46 @@ static struct upstream *put_together(struct servers *s, struct bag *bag, uint16_
     return u;
 }
 
-static void empty_into(struct bag *bag, struct upstream *u) {
+static void empty_into(struct spares *spares, struct upstream *u) {
     for (unsigned i = 0; i < u->replica_count; i++)
-        put(bag, u->replicas[i]);
+        put(spares, u->replicas[i]);
     u->replica_count = 0;
-    put(bag, u);
+    put(spares, u);
 }
 
-static void leave(struct servers *s, struct upstream *u) {
+static void unmap(struct servers *s, struct upstream *u) {
     u->primary = NULL;
-    add_stranger(s, u);
-    if (u->feed) backend_close(u->feed, "its server left the map");
+    add_unmapped(s, u);
+    if (u->push_conn) backend_close(u->push_conn, "its server left the map");
 }
 
 static void sort_upstreams(struct servers *s, const struct topology *old) {
     const struct topology *now = s->map;
     struct upstream **fresh = mem_zalloc((now->shard_count + 1) * sizeof(*fresh));
-    struct bag bag = {0};
+    struct spares spares = {0};
     unsigned kept = 0;
     for (unsigned i = 0; i < s->count; i++) {
         if (s->of[i] == NULL) continue;
         if (is_same(old, now, i))
             fresh[i] = s->of[i];
         else
-            empty_into(&bag, s->of[i]);
+            empty_into(&spares, s->of[i]);
     }
-    for (unsigned i = 0; i < s->stranger_count; i++) {
-        if (s->strangers[i]->closing)
-            s->strangers[kept++] = s->strangers[i];
+    for (unsigned i = 0; i < s->unmapped_count; i++) {
+        if (s->unmapped[i]->closing)
+            s->unmapped[kept++] = s->unmapped[i];
         else
-            put(&bag, s->strangers[i]);
+            put(&spares, s->unmapped[i]);
     }
-    s->stranger_count = kept;
+    s->unmapped_count = kept;
     mem_free(s->of);
     s->of = fresh;
     s->count = now->shard_count;
     TOPOLOGY_FOR(i, now)
-    if (fresh[i] == NULL && bag.count) fresh[i] = put_together(s, &bag, i);
-    for (unsigned i = 0; i < bag.count; i++)
-        if (bag.of[i]) leave(s, bag.of[i]);
-    mem_free(bag.of);
+    if (fresh[i] == NULL && spares.count) fresh[i] = assemble_shard(s, &spares, i);
+    for (unsigned i = 0; i < spares.count; i++)
+        if (spares.of[i]) unmap(s, spares.of[i]);
+    mem_free(spares.of);
 }
 
 /* Who is left out of the pool is out of its ring. */
@@ -225,7 +226,7 @@ static void make_router(struct servers *s) {
     settle_ring(s);
 }
 
-static void tell(struct servers *s, const struct topology *old) {
+static void notify_listeners(struct servers *s, const struct topology *old) {
     s->epoch++;
     LIST_FOR(at, next, &s->listeners) {
         struct map_listener *l = LIST_OWNER(at, struct map_listener, link);
@@ -239,7 +240,7 @@ void servers_take(struct servers *s, const struct topology *map) {
     s->map = topology_hold(map);
     sort_upstreams(s, old);
     make_router(s);
-    tell(s, old);
+    notify_listeners(s, old);
     topology_return(&old);
 }
 
@@ -256,14 +257,14 @@ void servers_set(struct servers *s) {
         settle_ring(s);
     else
         make_router(s);
-    tell(s, s->map);
+    notify_listeners(s, s->map);
 }
 
 /* --- a pool --- */
 
 void servers_leave_out(struct servers *s, uint16_t shard, bool out) {
     router_set_out(&s->router, shard, out);
-    tell(s, s->map);
+    notify_listeners(s, s->map);
 }
 
 bool servers_left_out(const struct servers *s, uint16_t shard) {
@@ -284,7 +285,7 @@ void servers_init(struct servers *s, struct thread *t) {
     *s = (struct servers){.thread = t, .map = topology_hold(t->conf->map), .epoch = 1};
     list_init(&s->traffic.dirty);
     list_init(&s->listeners);
-    list_init(&s->lanes);
+    list_init(&s->tracking_conns);
     slot_heat_init(&s->traffic.heat, io_now_us(t->io));
     router_init(&s->router, s->map, &shape);
     t->members[CREW_SERVERS] = s;
@@ -293,9 +294,9 @@ void servers_init(struct servers *s, struct thread *t) {
 void servers_deinit(struct servers *s) {
     for (unsigned i = 0; i < s->count; i++)
         upstream_destroy(&s->of[i]);
-    for (unsigned i = 0; i < s->stranger_count; i++)
-        upstream_destroy(&s->strangers[i]);
-    mem_free(s->strangers);
+    for (unsigned i = 0; i < s->unmapped_count; i++)
+        upstream_destroy(&s->unmapped[i]);
+    mem_free(s->unmapped);
     mem_free(s->of);
     router_deinit(&s->router);
     topology_return(&s->map);
@@ -305,7 +306,7 @@ void servers_deinit(struct servers *s) {
 void servers_tend(struct servers *s, int64_t now_us) {
     for (unsigned i = 0; i < s->count; i++)
         if (s->of[i]) backends_expire(s->of[i], now_us);
-    tend_strangers(s, now_us);
+    tend_unmapped(s, now_us);
     slot_heat_tick(&s->traffic.heat, now_us);
 }
 
@@ -329,14 +330,14 @@ void servers_close(struct servers *s) {
     s->gathers = false;
     for (unsigned i = 0; i < s->count; i++)
         if (s->of[i]) backends_close(s->of[i]);
-    for (unsigned i = 0; i < s->stranger_count; i++)
-        backends_close(s->strangers[i]);
+    for (unsigned i = 0; i < s->unmapped_count; i++)
+        backends_close(s->unmapped[i]);
 }
 
 bool servers_drained(const struct servers *s) {
     for (unsigned i = 0; i < s->count; i++)
         if (s->of[i] && !backends_drained(s->of[i])) return false;
-    for (unsigned i = 0; i < s->stranger_count; i++)
-        if (!backends_drained(s->strangers[i])) return false;
+    for (unsigned i = 0; i < s->unmapped_count; i++)
+        if (!backends_drained(s->unmapped[i])) return false;
     return true;
 }

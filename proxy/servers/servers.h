@@ -31,11 +31,11 @@ struct servers {
     struct traffic traffic;
     struct upstream **of; /* primaries, by shard; NULL: not needed yet */
     unsigned count;
-    struct upstream **strangers;
-    unsigned stranger_count;
+    struct upstream **unmapped;
+    unsigned unmapped_count;
     struct link listeners;
-    struct link lanes;           /* lane.h */
-    uint64_t lane_number;        /* of the latest one */
+    struct link tracking_conns;  /* tracking_conns.h */
+    uint64_t last_conns_id;      /* of the latest one */
     bool gathers;                /* some backends wait for the next turn */
     struct publisher *publisher; /* of the first thread */
     struct sentinels *sentinels; /* the same */

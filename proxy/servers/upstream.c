@@ -23,7 +23,7 @@ struct upstream *upstream_create(struct thread *t, struct traffic *traffic, cons
     snprintf(u->shard, sizeof(u->shard), "%s", shard);
     u->name_hash = upstream_hash(slice_of(u->at));
     list_init(&u->backends);
-    list_init(&u->ears);
+    list_init(&u->inval_conns);
     if (at[0] == '@')
         snprintf(u->down_why, sizeof(u->down_why), "no sentinel has told yet who is primary of '%s'", at + 1);
     else if (topology_split_address(slice_of(u->at), u->lookup.host, &u->lookup.port))

@@ -39,14 +39,14 @@ struct upstream {
     struct lookup lookup;
 
     struct link backends;
-    struct backend *usual; /* the shared one of database 0, RESP2: nearly all requests */
-    struct backend *feed;  /* of subscriptions; NULL: none yet */
-    struct link ears;      /* of lanes (lane.h) */
-    bool gossips;          /* it tells other servers what is published here (subscriptions.c) */
-    bool closing;          /* its connections end, and it with them */
-    unsigned idle_count;   /* backends that the next client gets */
-    int64_t down_until_us; /* 0: not known to be down */
-    unsigned failures;     /* attempts in a row */
+    struct backend *usual;     /* the shared one of database 0, RESP2: nearly all requests */
+    struct backend *push_conn; /* of subscriptions; NULL: none yet */
+    struct link inval_conns;   /* of lanes (tracking_conns.h) */
+    bool gossips;              /* it tells other servers what is published here (subscriptions.c) */
+    bool closing;              /* its connections end, and it with them */
+    unsigned idle_count;       /* backends that the next client gets */
+    int64_t down_until_us;     /* 0: not known to be down */
+    unsigned failures;         /* attempts in a row */
     char down_why[160];
 
     unsigned outstanding;                          /* requests sent and not answered */

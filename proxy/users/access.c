@@ -4,51 +4,51 @@
 #include "proxy/clients/private.h"
 #include "proxy/clients/subscriptions.h"
 #include "proxy/core/credentials.h"
-#include "proxy/users/roster.h"
+#include "proxy/users/user_table.h"
 
 #define DEFAULT SLICE("default")
 #define LOG_MAX 128 /* refusals that a thread keeps */
 
-static bool servers_rule(const struct clients *clients) {
+static bool servers_define_default(const struct clients *clients) {
     return clients->thread->conf->default_user == DEFAULT_USER_SERVERS;
 }
 
-static const struct member *find(const struct clients *clients, struct slice name) {
-    const struct roster *r = clients->access->roster;
-    return r ? roster_find(r, name) : NULL;
+static const struct user_entry *find(const struct clients *clients, struct slice name) {
+    const struct user_table *r = clients->access->user_table;
+    return r ? user_table_find(r, name) : NULL;
 }
 
 /* --- who it is --- */
 
 /* `user` NULL: the proxy's default user, or nobody yet. */
-static void become(struct client *c, const struct member *user) {
+static void set_user(struct client *c, const struct user_entry *user) {
     c->user = user;
     c->user_name = user ? user->name : "default";
     if (user == NULL || user->unrestricted)
-        c->flags &= ~(uint32_t)(CLIENT_RESTRICTED | CLIENT_AS_ITSELF);
+        c->flags &= ~(uint32_t)(CLIENT_RESTRICTED | CLIENT_OWN_CREDENTIALS);
     else
         c->flags |= CLIENT_RESTRICTED;
 }
 
-static void let_in(struct client *c) {
+static void set_authenticated(struct client *c) {
     c->flags &= ~(uint32_t)CLIENT_NEEDS_AUTH;
     c->parser.trusted = true;
 }
 
-static void shut_out(struct client *c) {
+static void set_unauthenticated(struct client *c) {
     c->flags |= CLIENT_NEEDS_AUTH;
     c->parser.trusted = false;
 }
 
-void access_greet(struct client *c) {
-    const struct member *user = servers_rule(c->clients) ? find(c->clients, DEFAULT) : NULL;
+void access_reset_client(struct client *c) {
+    const struct user_entry *user = servers_define_default(c->clients) ? find(c->clients, DEFAULT) : NULL;
     credentials_return(&c->credentials);
-    become(c, user);
+    set_user(c, user);
     if (user) c->credentials = credentials_create(DEFAULT, SLICE(""));
     if (c->clients->is_open)
-        let_in(c);
+        set_authenticated(c);
     else
-        shut_out(c);
+        set_unauthenticated(c);
 }
 
 /* The time that it takes does not tell how much of it was right. */
@@ -61,101 +61,102 @@ static bool same_secret(struct slice given, const char *secret) {
 }
 
 bool access_asks_servers(const struct client *c, struct slice name) {
-    return servers_rule(c->clients) || !slice_eq(name, DEFAULT);
+    return servers_define_default(c->clients) || !slice_eq(name, DEFAULT);
 }
 
 /* What it has of its own at a server is the old user's, and ends. */
-static void change_user(struct client *c, const struct member *user, struct credentials *credentials) {
+static void change_user(struct client *c, const struct user_entry *user, struct credentials *credentials) {
     bool same = credentials_same(c->credentials, credentials), was_restricted = c->flags & CLIENT_RESTRICTED;
     credentials_return(&c->credentials);
     c->credentials = credentials;
-    become(c, user);
+    set_user(c, user);
     if (!same && c->own && (was_restricted || c->flags & CLIENT_RESTRICTED)) private_forfeit(c);
 }
 
 bool access_login(struct client *c, struct slice name, struct slice password) {
-    const struct member *user = NULL;
+    const struct user_entry *user = NULL;
     struct credentials *credentials = NULL;
     if (access_asks_servers(c, name)) {
         user = find(c->clients, name);
-        if (user == NULL || !member_may_log_in(user, password)) return false;
+        if (user == NULL || !user_entry_may_log_in(user, password)) return false;
         credentials = credentials_create(name, password);
     } else if (c->thread->conf->requirepass && !same_secret(password, c->thread->conf->requirepass)) {
         return false;
     }
     change_user(c, user, credentials);
-    let_in(c);
+    set_authenticated(c);
     return true;
 }
 
 bool access_needs_no_password(const struct client *c) {
-    if (!servers_rule(c->clients)) return c->thread->conf->requirepass == NULL;
-    const struct member *user = find(c->clients, DEFAULT);
-    return user && member_needs_no_password(user);
+    if (!servers_define_default(c->clients)) return c->thread->conf->requirepass == NULL;
+    const struct user_entry *user = find(c->clients, DEFAULT);
+    return user && user_entry_needs_no_password(user);
 }
 
-bool access_is_open_question(const struct client *c) {
-    return servers_rule(c->clients) && c->clients->access->roster == NULL;
+bool access_awaits_users(const struct client *c) {
+    return servers_define_default(c->clients) && c->clients->access->user_table == NULL;
 }
 
-const char *access_login_first(const struct client *c) {
-    return servers_rule(c->clients) && access_users(c->clients) == NULL
+const char *access_login_error(const struct client *c) {
+    return servers_define_default(c->clients) && access_users(c->clients) == NULL
                ? "CLUSTERDOWN no server has told yet who may log in"
                : "NOAUTH Authentication required.";
 }
 
 /* --- changes --- */
 
-static void find_out_if_open(struct clients *clients) {
-    const struct member *user = servers_rule(clients) ? find(clients, DEFAULT) : NULL;
-    clients->is_open = servers_rule(clients) ? user && member_needs_no_password(user)
-                                             : clients->thread->conf->requirepass == NULL;
+static void update_is_open(struct clients *clients) {
+    const struct user_entry *user = servers_define_default(clients) ? find(clients, DEFAULT) : NULL;
+    clients->is_open = servers_define_default(clients) ? user && user_entry_needs_no_password(user)
+                                                       : clients->thread->conf->requirepass == NULL;
 }
 
 void access_set(struct clients *clients) {
-    find_out_if_open(clients);
+    update_is_open(clients);
 }
 
 static bool may_keep(void *owner, struct slice channel, bool is_pattern) {
-    return member_keeps_channel(owner, channel, is_pattern);
+    return user_entry_keeps_channel(owner, channel, is_pattern);
 }
 
 /* Who deleted itself still gets the reply. */
-static void end(struct client *c) {
+static void disconnect(struct client *c) {
     bool asked = c->first && c->first->spec && c->first->spec->parent == CMD_ACL;
     client_close(c, asked);
 }
 
-static void follow(struct client *c) {
-    if (c->flags & CLIENT_CLOSED || (c->user == NULL && !servers_rule(c->clients))) return;
-    const struct member *user = find(c->clients, slice_of(c->user_name));
+static void update_client(struct client *c) {
+    if (c->flags & CLIENT_CLOSED || (c->user == NULL && !servers_define_default(c->clients))) return;
+    const struct user_entry *user = find(c->clients, slice_of(c->user_name));
     bool is_default = slice_eq(slice_of(c->user_name), DEFAULT);
     if (user == NULL && !is_default) {
-        become(c, NULL);
-        end(c);
+        set_user(c, NULL);
+        disconnect(c);
         return;
     }
     bool was_restricted = c->flags & CLIENT_RESTRICTED;
-    become(c, user);
+    set_user(c, user);
     if (user && c->credentials == NULL) c->credentials = credentials_create(DEFAULT, SLICE(""));
-    if (user == NULL) shut_out(c);
-    if (is_default && c->clients->is_open) let_in(c);
+    if (user == NULL) set_unauthenticated(c);
+    if (is_default && c->clients->is_open) set_authenticated(c);
     if (c->flags & CLIENT_RESTRICTED && !was_restricted && c->own) private_forfeit(c);
-    if (c->flags & CLIENT_RESTRICTED && !subscriptions_all(c, may_keep, (void *)(uintptr_t)user)) end(c);
+    if (c->flags & CLIENT_RESTRICTED && !subscriptions_all(c, may_keep, (void *)(uintptr_t)user))
+        disconnect(c);
 }
 
 /* Clients point into the old roster until they have found themselves in the new one. */
-void access_take(struct clients *clients, const struct roster *roster) {
+void access_take(struct clients *clients, const struct user_table *user_table) {
     struct access *a = clients->access;
-    const struct roster *old = a->roster;
-    a->roster = roster_hold(roster);
-    find_out_if_open(clients);
+    const struct user_table *old = a->user_table;
+    a->user_table = user_table_hold(user_table);
+    update_is_open(clients);
     LIST_FOR(at, next, &clients->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
-        follow(c);
-        if (old == NULL) client_unpause(c); /* access_is_open_question */
+        update_client(c);
+        if (old == NULL) client_unpause(c); /* access_awaits_users */
     }
-    roster_return(&old);
+    user_table_return(&old);
 }
 
 /* --- refusals --- */
@@ -182,7 +183,7 @@ static void note(struct client *c, enum denied reason, struct slice object, stru
     }
 }
 
-void access_note_login(struct client *c, struct slice command, struct slice name) {
+void access_note_failed_login(struct client *c, struct slice command, struct slice name) {
     note(c, DENIED_AUTH, command, name, false);
 }
 
@@ -190,10 +191,10 @@ const char *access_refusal(struct client *c, const struct command_spec *spec, co
                            int argc, bool in_multi) {
     struct access *a = c->clients->access;
     const struct acl_user *by = NULL;
-    struct verdict v = member_judge(c->user, spec, argv, argc, &by);
+    struct verdict v = user_entry_check(c->user, spec, argv, argc, &by);
     if (v.denied == DENIED_NOTHING) {
         bool sorts = spec->id == CMD_SORT || spec->id == CMD_SORT_RO;
-        return sorts ? member_refuse_sort(c->user, spec, argv, argc) : NULL;
+        return sorts ? user_entry_refuse_sort(c->user, spec, argv, argc) : NULL;
     }
     note(c, v.denied, v.denied == DENIED_COMMAND ? slice_of(spec->name) : argv[v.at], slice_of(c->user_name),
          in_multi);
@@ -206,8 +207,8 @@ const char *access_refusal(struct client *c, const struct command_spec *spec, co
 /* --- asking --- */
 
 const struct users *access_users(const struct clients *clients) {
-    const struct roster *r = clients->access->roster;
-    return r && r->count ? roster_users(r) : NULL;
+    const struct user_table *r = clients->access->user_table;
+    return r && r->count ? user_table_users(r) : NULL;
 }
 
 bool access_has_user(const struct clients *clients, struct slice name) {
@@ -225,14 +226,14 @@ void access_create(struct clients *clients, void (*describe)(const struct client
     a->refusals.next_id = t->index;
     a->refusals.id_step = t->crew->count;
     clients->access = a;
-    find_out_if_open(clients);
+    update_is_open(clients);
 }
 
 void access_destroy(struct clients *clients) {
     struct access *a = clients->access;
     clients->access = NULL;
     acl_log_clear(&a->refusals);
-    roster_return(&a->roster);
+    user_table_return(&a->user_table);
     buf_deinit(&a->text);
     mem_free_sized(a, sizeof(*a));
 }

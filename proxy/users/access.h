@@ -12,13 +12,13 @@
 #include "common/acl/acl_log.h"
 #include "proxy/clients/client.h"
 
-struct roster;
+struct user_table;
 struct users;
 
 struct access {
     struct clients *clients;
     void (*describe)(const struct client *c, struct buf *out); /* as CLIENT LIST shows it */
-    const struct roster *roster;                               /* held; NULL: not known yet */
+    const struct user_table *user_table;                       /* held; NULL: not known yet */
     struct acl_log refusals;                                   /* of this thread, for ACL LOG */
     struct buf text;                                           /* the latest refusal */
 };
@@ -28,19 +28,19 @@ void access_destroy(struct clients *clients);
 /* The options have changed. */
 void access_set(struct clients *clients);
 /* The next roster. */
-void access_take(struct clients *clients, const struct roster *roster);
+void access_take(struct clients *clients, const struct user_table *user_table);
 
 /* The client is new, or as good as new. */
-void access_greet(struct client *c);
+void access_reset_client(struct client *c);
 /* Makes the client this user's. False: the name or the password is wrong, as far as is known. */
 bool access_login(struct client *c, struct slice name, struct slice password);
 /* Only a fresh look at the servers' users can tell that the name or the password is wrong. */
 bool access_asks_servers(const struct client *c, struct slice name);
 /* The servers rule, and have not been heard yet: whether the client has to log in is not known. It goes on
  * when it is. */
-bool access_is_open_question(const struct client *c);
+bool access_awaits_users(const struct client *c);
 /* Why a client that has to log in is refused. */
-const char *access_login_first(const struct client *c);
+const char *access_login_error(const struct client *c);
 /* The default user has no password: whoever reaches the proxy may come in. */
 bool access_needs_no_password(const struct client *c);
 
@@ -48,7 +48,7 @@ bool access_needs_no_password(const struct client *c);
 const char *access_refusal(struct client *c, const struct command_spec *spec, const struct slice *argv,
                            int argc, bool in_multi);
 /* Notes a login that failed. */
-void access_note_login(struct client *c, struct slice command, struct slice name);
+void access_note_failed_login(struct client *c, struct slice command, struct slice name);
 
 /* What ACL LIST shows. NULL: the servers do not tell. */
 const struct users *access_users(const struct clients *clients);

@@ -36,12 +36,12 @@ static void start(struct program *p, int argc, char **argv) {
     if (!conf_load(p->conf, &conf_posix_files, argc, argv, &message)) panic("%s", buf_cstr(&message));
     buf_deinit(&message);
     p->settings = proxy_settings_take(&p->options);
-    p->desk = (struct desk){.conf = p->conf,
-                            .options = &p->options,
-                            .files = &conf_posix_files,
-                            .log = &p->log,
-                            .argc = argc,
-                            .argv = argv};
+    p->config_ctx = (struct config_context){.conf = p->conf,
+                                            .options = &p->options,
+                                            .files = &conf_posix_files,
+                                            .log = &p->log,
+                                            .argc = argc,
+                                            .argv = argv};
     unsigned threads = (unsigned)p->options.threads;
     must(threads <= PROGRAM_THREADS_MAX);
     p->crew = (struct crew){.threads = p->threads, .count = threads, .occupied = threads};
@@ -50,7 +50,7 @@ static void start(struct program *p, int argc, char **argv) {
         p->threads[i] = &p->workers[i]->thread;
     }
     for (unsigned i = 0; i < threads; i++) {
-        if (!worker_init(p->workers[i], i, &p->crew, p->settings, &p->log, &p->desk, p->sim))
+        if (!worker_init(p->workers[i], i, &p->crew, p->settings, &p->log, &p->config_ctx, p->sim))
             panic("the proxy does not start");
         sim_set_turn(p->threads[i]->io, worker_body, p->workers[i]);
     }

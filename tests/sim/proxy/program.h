@@ -16,7 +16,7 @@ struct program {
     struct proxy_options options;
     struct proxy_settings *settings;
     struct crew crew;
-    struct desk desk;
+    struct config_context config_ctx;
     struct worker *workers[PROGRAM_THREADS_MAX];
     struct thread *threads[PROGRAM_THREADS_MAX];
     struct mem_account account; /* all that the proxy has allocated */

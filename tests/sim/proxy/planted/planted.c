@@ -1,7 +1,7 @@
 /* See planted.h. Each function is the proxy's, and what is planted in it. */
 #include "tests/sim/proxy/planted/planted.h"
-#include "proxy/clients/leads.h"
 #include "proxy/clients/private.h"
+#include "proxy/clients/probe.h"
 #include "proxy/worker.h"
 
 enum plant planted;
@@ -69,11 +69,11 @@ void __wrap_client_push(struct client *c, const char *bytes, size_t len) {
 }
 
 /* MOVED is believed at once, each goes on by itself, and a map that changed holds nobody back. */
-void __real_leads_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at);
-void __wrap_leads_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at);
-void __wrap_leads_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at) {
-    __real_leads_begin(c, place, serial, at);
-    if (planted == PLANT_BLIND_MOVE) leads_tell(c, place, at);
+void __real_probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at);
+void __wrap_probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at);
+void __wrap_probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at) {
+    __real_probe_begin(c, place, serial, at);
+    if (planted == PLANT_BLIND_MOVE) probe_report_owner(c, place, at);
 }
 
 void __real_servers_take(struct servers *s, const struct topology *map);
@@ -85,16 +85,16 @@ void __wrap_servers_take(struct servers *s, const struct topology *map) {
     LIST_FOR(at, next, &clients->all) LIST_OWNER(at, struct client, all)->epoch = s->epoch;
 }
 
-bool __real_leads_pending(const struct clients *c, uint32_t place);
-bool __wrap_leads_pending(const struct clients *c, uint32_t place);
-bool __wrap_leads_pending(const struct clients *c, uint32_t place) {
-    return planted != PLANT_BLIND_MOVE && __real_leads_pending(c, place);
+bool __real_probe_pending(const struct clients *c, uint32_t place);
+bool __wrap_probe_pending(const struct clients *c, uint32_t place);
+bool __wrap_probe_pending(const struct clients *c, uint32_t place) {
+    return planted != PLANT_BLIND_MOVE && __real_probe_pending(c, place);
 }
 
-bool __real_leads_before(const struct clients *c, uint32_t place, uint64_t serial);
-bool __wrap_leads_before(const struct clients *c, uint32_t place, uint64_t serial);
-bool __wrap_leads_before(const struct clients *c, uint32_t place, uint64_t serial) {
-    return planted != PLANT_BLIND_MOVE && __real_leads_before(c, place, serial);
+bool __real_probe_is_older(const struct clients *c, uint32_t place, uint64_t serial);
+bool __wrap_probe_is_older(const struct clients *c, uint32_t place, uint64_t serial);
+bool __wrap_probe_is_older(const struct clients *c, uint32_t place, uint64_t serial) {
+    return planted != PLANT_BLIND_MOVE && __real_probe_is_older(c, place, serial);
 }
 
 void __real_backends_expire(struct upstream *u, int64_t now_us);
@@ -103,10 +103,10 @@ void __wrap_backends_expire(struct upstream *u, int64_t now_us) {
     if (planted != PLANT_NO_TIMEOUT) __real_backends_expire(u, now_us);
 }
 
-bool __real_giveback_take(struct client *c);
-bool __wrap_giveback_take(struct client *c);
-bool __wrap_giveback_take(struct client *c) {
-    return planted != PLANT_KEPT_CONNECTION && __real_giveback_take(c);
+bool __real_requeue_take_over(struct client *c);
+bool __wrap_requeue_take_over(struct client *c);
+bool __wrap_requeue_take_over(struct client *c) {
+    return planted != PLANT_KEPT_CONNECTION && __real_requeue_take_over(c);
 }
 
 void __real_private_drop(struct client *c);

@@ -1,45 +1,45 @@
-#include "proxy/servers/newcomers.h"
+#include "proxy/servers/function_sync.h"
 #include "common/base/mem.h"
 #include "proxy/servers/backend.h"
 
 #define DUMP_EMPTY 10 /* bytes of a payload without functions: version and checksum */
 
-struct newcomers {
+struct function_sync {
     struct map_listener listener;
     struct servers *servers;
-    bool waits[TOPOLOGY_SHARDS_MAX]; /* by number: it has yet to get them */
-    unsigned count;                  /* of those */
-    bool busy;                       /* one is being given them */
-    uint16_t shard;                  /* that one */
+    bool pending[TOPOLOGY_SHARDS_MAX]; /* by number: it has yet to get them */
+    unsigned count;                    /* of those */
+    bool busy;                         /* one is being given them */
+    uint16_t shard;                    /* that one */
 };
 
-static void settle(struct newcomers *n, uint16_t shard) {
-    if (!n->waits[shard]) return;
-    n->waits[shard] = false;
+static void clear_pending(struct function_sync *n, uint16_t shard) {
+    if (!n->pending[shard]) return;
+    n->pending[shard] = false;
     n->count--;
 }
 
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now) {
-    struct newcomers *n = LIST_OWNER(l, struct newcomers, listener);
+    struct function_sync *n = LIST_OWNER(l, struct function_sync, listener);
     if (now->is_pool || old->is_pool || topology_shards(old) == 0) return;
     for (uint16_t i = 0; i < TOPOLOGY_SHARDS_MAX; i++) {
         bool is = i < now->shard_count && now->shards[i].name,
              was = i < old->shard_count && old->shards[i].name;
-        if (!is) settle(n, i);
-        if (!is || was || n->waits[i]) continue;
-        n->waits[i] = true;
+        if (!is) clear_pending(n, i);
+        if (!is || was || n->pending[i]) continue;
+        n->pending[i] = true;
         n->count++;
     }
 }
 
 /* Errors of ours say that nobody has answered: it is tried again. */
-static bool was_answered(struct newcomers *n, const struct request *r) {
+static bool was_answered(struct function_sync *n, const struct request *r) {
     if (r->reply.len && !(r->flags & REQUEST_FAILED)) return true;
     n->busy = false;
     return false;
 }
 
-static void give_up(struct newcomers *n, const struct buf *reply) {
+static void give_up(struct function_sync *n, const struct buf *reply) {
     const struct servers *s = n->servers;
     const char *name = n->shard < s->map->shard_count ? s->map->shards[n->shard].name : NULL;
     log_warning(s->thread->log, "The new shard '%s' did not get the functions of the others: %.*s",
@@ -48,26 +48,26 @@ static void give_up(struct newcomers *n, const struct buf *reply) {
 }
 
 static void restored(struct request *r) {
-    struct newcomers *n = r->owner;
+    struct function_sync *n = r->owner;
     if (!was_answered(n, r)) return;
     if (r->reply.ptr[0] == '-') give_up(n, &r->reply);
-    settle(n, n->shard);
+    clear_pending(n, n->shard);
     n->busy = false;
 }
 
 static void dumped(struct request *r) {
-    struct newcomers *n = r->owner;
+    struct function_sync *n = r->owner;
     struct servers *s = n->servers;
     const char *at = r->reply.ptr;
     struct resp_token payload;
     if (!was_answered(n, r)) return;
     if (r->reply.ptr[0] != '$' || !resp_token_next(&at, at + r->reply.len, &payload) ||
         payload.text.len <= DUMP_EMPTY) {
-        settle(n, n->shard); /* there are none, as on servers before 7.0 */
+        clear_pending(n, n->shard); /* there are none, as on servers before 7.0 */
         n->busy = false;
         return;
     }
-    struct backend *b = n->waits[n->shard] && !s->thread->closing
+    struct backend *b = n->pending[n->shard] && !s->thread->closing
                             ? backend_shared(servers_upstream(s, n->shard), 0, 2)
                             : NULL;
     n->busy = b != NULL;
@@ -78,35 +78,35 @@ static void dumped(struct request *r) {
 }
 
 /* A connection to some shard that has been there for longer. */
-static struct backend *elder(struct newcomers *n) {
+static struct backend *source_backend(struct function_sync *n) {
     TOPOLOGY_FOR(i, n->servers->map) {
-        struct backend *b = n->waits[i] ? NULL : backend_shared(servers_upstream(n->servers, i), 0, 2);
+        struct backend *b = n->pending[i] ? NULL : backend_shared(servers_upstream(n->servers, i), 0, 2);
         if (b) return b;
     }
     return NULL;
 }
 
-void newcomers_tend(struct newcomers *n) {
+void function_sync_tend(struct function_sync *n) {
     if (n == NULL || n->count == 0 || n->busy || n->servers->thread->closing) return;
     do
         n->shard = (uint16_t)((n->shard + 1) % TOPOLOGY_SHARDS_MAX);
-    while (!n->waits[n->shard]);
-    struct backend *b = elder(n);
+    while (!n->pending[n->shard]);
+    struct backend *b = source_backend(n);
     if (b == NULL) return;
     n->busy = true;
     backend_send_words(b, request_new(n->servers->thread, NULL, dumped, n),
                        (struct slice[]){SLICE("FUNCTION"), SLICE("DUMP")}, 2);
 }
 
-struct newcomers *newcomers_create(struct servers *s) {
-    struct newcomers *n = mem_zalloc(sizeof(*n));
+struct function_sync *function_sync_create(struct servers *s) {
+    struct function_sync *n = mem_zalloc(sizeof(*n));
     n->servers = s;
     n->listener.changed = map_changed;
     servers_listen(s, &n->listener);
     return n;
 }
 
-void newcomers_destroy(struct newcomers **n) {
+void function_sync_destroy(struct function_sync **n) {
     if (*n) mem_free_sized(*n, sizeof(**n));
     *n = NULL;
 }

@@ -1,6 +1,6 @@
 /* CLIENT UNBLOCK goes over another connection than the command, and may come before it: then it is said
  * again, with pauses (retry.c), until the command is answered. */
-#include "proxy/clients/giveback.h"
+#include "proxy/clients/requeue.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -20,10 +20,10 @@ struct orphan {
     uint16_t command;
     bool from_left, answered;
     unsigned tries;
-    unsigned under_way; /* requests and pauses that come back here */
+    unsigned refs; /* requests and pauses that come back here */
 };
 
-bool giveback_concerns(const struct command_spec *spec) {
+bool requeue_applies(const struct command_spec *spec) {
     switch (spec->id) {
     case CMD_BLPOP:
     case CMD_BRPOP:
@@ -43,8 +43,8 @@ static void broken(struct backend *b) {
     }
 }
 
-static void leave(struct orphan *o) {
-    if (--o->under_way) return;
+static void orphan_release(struct orphan *o) {
+    if (--o->refs) return;
     struct backend *b = o->backend;
     list_remove(&o->link);
     mem_free_sized(o, sizeof(*o));
@@ -55,8 +55,8 @@ static void leave(struct orphan *o) {
 
 /* Appends the words of the command that puts it back: the last one popped first, so that all lie as they lay.
  * A member that somebody added again meanwhile keeps its new score. False: nothing came. */
-static bool undo(const struct orphan *o, const char *at, const char *end, struct slice *words, int max,
-                 int *count) {
+static bool build_requeue(const struct orphan *o, const char *at, const char *end, struct slice *words,
+                          int max, int *count) {
     struct resp_token head, key, one, score;
     bool scored = o->command == CMD_BZPOPMIN || o->command == CMD_BZPOPMAX || o->command == CMD_BZMPOP;
     bool many = o->command == CMD_BLMPOP || o->command == CMD_BZMPOP;
@@ -85,36 +85,36 @@ static bool undo(const struct orphan *o, const char *at, const char *end, struct
     return true;
 }
 
-static void returned(struct request *r) {
+static void on_requeued(struct request *r) {
     struct orphan *o = r->owner;
     bool failed = r->reply.len == 0 || r->reply.ptr[0] == '-';
     if (failed)
         log_warning(o->thread->log, "What was popped for a client that had left could not be put back: %.*s",
                     (int)(r->reply.len < 200 ? r->reply.len : 200), r->reply.ptr ? r->reply.ptr : "");
     o->thread->stats.given_back += !failed;
-    leave(o);
+    orphan_release(o);
 }
 
 /* The command is answered: by an element, by nothing, or by an error. */
-static void came(struct request *r) {
+static void on_pop_reply(struct request *r) {
     struct orphan *o = r->owner;
-    int room = (int)(r->reply.len / 4) + 8, count = 0; /* no word is shorter than its header */
-    struct slice *words = mem_alloc((size_t)room * sizeof(*words));
+    int capacity = (int)(r->reply.len / 4) + 8, count = 0; /* no word is shorter than its header */
+    struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
     o->answered = true;
-    if (o->backend && undo(o, r->reply.ptr, r->reply.ptr + r->reply.len, words, room, &count)) {
+    if (o->backend && build_requeue(o, r->reply.ptr, r->reply.ptr + r->reply.len, words, capacity, &count)) {
         struct backend *b = o->backend;
         if (b->credentials) b = backend_shared(b->upstream, b->db, 2); /* its user may not push */
-        struct request *back = request_new(o->thread, NULL, returned, o);
-        o->under_way++;
+        struct request *requeue = request_new(o->thread, NULL, on_requeued, o);
+        o->refs++;
         if (b) {
-            backend_send_words(b, back, words, count);
+            backend_send_words(b, requeue, words, count);
         } else {
-            request_fail(o->thread, back, "CLUSTERDOWN its server is down");
-            request_release(o->thread, back);
+            request_fail(o->thread, requeue, "CLUSTERDOWN its server is down");
+            request_release(o->thread, requeue);
         }
     }
     mem_free(words);
-    leave(o);
+    orphan_release(o);
 }
 
 /* --- asking the server to let it go --- */
@@ -122,7 +122,7 @@ static void came(struct request *r) {
 static void unblock(struct thread *t, struct retry *retry);
 
 static void ask_again(struct orphan *o) {
-    o->under_way++;
+    o->refs++;
     retry_after(o->thread, &o->retry, o->tries++, unblock);
 }
 
@@ -134,7 +134,7 @@ static void unblocked(struct request *r) {
         backend_close(o->backend, "its client went away");
     else if (!o->answered && o->backend)
         ask_again(o);
-    leave(o);
+    orphan_release(o);
 }
 
 static void unblock(struct thread *t, struct retry *retry) {
@@ -144,14 +144,14 @@ static void unblock(struct thread *t, struct retry *retry) {
     if (b && !t->closing && b->server_id) shared = backend_shared(b->upstream, 0, 2);
     if (shared) {
         struct slice words[] = {SLICE("CLIENT"), SLICE("UNBLOCK"), {id, num_format_int64(id, b->server_id)}};
-        o->under_way++;
+        o->refs++;
         backend_send_words(shared, request_new(t, NULL, unblocked, o), words, 3);
     } else if (b && !t->closing && o->tries < TRIES_MAX) {
         ask_again(o); /* the connection's number is not known yet */
     } else if (b) {
         backend_close(b, "its client went away");
     }
-    leave(o);
+    orphan_release(o);
 }
 
 /* --- taking it over --- */
@@ -172,34 +172,34 @@ static bool pops_left(struct backend *b, const struct request *r) {
     return left;
 }
 
-static bool is_under_way(const struct backend *b, const struct request *r) {
+static bool is_in_flight(const struct backend *b, const struct request *r) {
     const struct request *at = b->first;
     while (at && at != r)
         at = at->behind;
     return at != NULL;
 }
 
-bool giveback_take(struct client *c) {
+bool requeue_take_over(struct client *c) {
     struct request *r = c->first;
     struct backend *b = c->own;
-    if (b == NULL || r == NULL || r->spec == NULL || !giveback_concerns(r->spec)) return false;
-    if (b->state != BACKEND_UP || !is_under_way(b, r) || r->flags & REQUEST_ANSWERED || c->thread->closing)
+    if (b == NULL || r == NULL || r->spec == NULL || !requeue_applies(r->spec)) return false;
+    if (b->state != BACKEND_UP || !is_in_flight(b, r) || r->flags & REQUEST_ANSWERED || c->thread->closing)
         return false;
     struct orphan *o = mem_zalloc(sizeof(*o));
     o->thread = c->thread;
     o->backend = b;
     o->command = r->spec->id;
     o->from_left = pops_left(b, r);
-    o->under_way = 2; /* the command, and unblock */
+    o->refs = 2; /* the command, and unblock */
     list_append(&c->clients->orphans, &o->link);
     c->own = NULL;
     b->holder = NULL;
     b->broken = broken;
     c->first = r->next;
-    r->flags &= (uint16_t) ~(REQUEST_QUEUED | REQUEST_MUTE | REQUEST_LEARNS);
+    r->flags &= (uint16_t) ~(REQUEST_QUEUED | REQUEST_MUTE | REQUEST_LEARNS_OWNER);
     r->client = NULL;
-    r->way = NULL;
-    r->done = came;
+    r->ops = NULL;
+    r->done = on_pop_reply;
     r->owner = o;
     unblock(c->thread, &o->retry);
     return true;

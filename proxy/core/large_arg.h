@@ -2,24 +2,24 @@
  * this thread half a second to copy, during which nobody else is served.
  *
  *      client ─ recv ─► cargo ─ lent ─► outlet of each server that gets it ─► freed when the last has answered */
-#ifndef TORC_PROXY_CARGO_H
-#define TORC_PROXY_CARGO_H
+#ifndef TORC_PROXY_LARGE_ARG_H
+#define TORC_PROXY_LARGE_ARG_H
 
 #include "common/resp/resp_writer.h"
 #include <stddef.h>
 
-struct cargo {
-    struct cargo *next; /* of the same command */
+struct large_arg {
+    struct large_arg *next; /* of the same command */
     unsigned holders;
     size_t len;
     char bytes[];
 };
 
-struct cargo *cargo_create(size_t len); /* held once; NULL: no memory */
-void cargo_return(struct cargo *c);
-void cargo_return_all(struct cargo **list);
+struct large_arg *large_arg_create(size_t len); /* held once; NULL: no memory */
+void large_arg_return(struct large_arg *c);
+void large_arg_return_all(struct large_arg **list);
 
 /* Writes a bulk: lent, if `s` is one of the list, which may be empty. */
-void cargo_write(struct cargo *list, struct resp_writer *w, struct slice s);
+void large_arg_write(struct large_arg *list, struct resp_writer *w, struct slice s);
 
 #endif

@@ -1,6 +1,6 @@
 /* A shard that does not have a user which others have counts as one where it is off and may do nothing: the
  * user waits there until all have it, or none. */
-#include "proxy/users/roster.h"
+#include "proxy/users/user_table.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
@@ -25,12 +25,12 @@ static bool is_same(const struct acl_user *a, const struct acl_user *b) {
     return same;
 }
 
-static size_t member_size(unsigned views) {
-    return sizeof(struct member) + views * sizeof(struct acl_user *);
+static size_t entry_size(unsigned views) {
+    return sizeof(struct user_entry) + views * sizeof(struct acl_user *);
 }
 
 /* Puts the views that differ into `views`, which has room for all. Their number. */
-static unsigned find_views(struct roster *r, struct slice name, const struct acl_user **views) {
+static unsigned find_views(struct user_table *r, struct slice name, const struct acl_user **views) {
     unsigned count = 0;
     for (unsigned i = 0; i < r->list_count; i++) {
         const struct acl_user *user = users_find(&r->lists[i], name);
@@ -47,11 +47,11 @@ static unsigned find_views(struct roster *r, struct slice name, const struct acl
     return count;
 }
 
-static struct member *make_member(struct roster *r, const struct acl_user *user,
-                                  const struct acl_user **views) {
+static struct user_entry *make_entry(struct user_table *r, const struct acl_user *user,
+                                     const struct acl_user **views) {
     unsigned count = find_views(r, slice_of(user->name), views);
-    struct member *m = mem_alloc(member_size(count));
-    *m = (struct member){.name = user->name, .unrestricted = true, .view_count = count};
+    struct user_entry *m = mem_alloc(entry_size(count));
+    *m = (struct user_entry){.name = user->name, .unrestricted = true, .view_count = count};
     for (unsigned i = 0; i < count; i++) {
         m->views[i] = views[i];
         m->unrestricted = m->unrestricted && views[i]->unrestricted;
@@ -60,7 +60,7 @@ static struct member *make_member(struct roster *r, const struct acl_user *user,
 }
 
 /* All lists get all names, so the first one has them. */
-static void fill_up(struct roster *r) {
+static void add_missing_users(struct user_table *r) {
     for (unsigned i = 1; i < r->list_count; i++)
         for (size_t k = 0; k < r->lists[i].count; k++) {
             struct slice name = slice_of(r->lists[i].list[k]->name);
@@ -68,8 +68,8 @@ static void fill_up(struct roster *r) {
         }
 }
 
-struct roster *roster_create(const struct slice *replies, unsigned count) {
-    struct roster *r = mem_zalloc(sizeof(*r));
+struct user_table *user_table_create(const struct slice *replies, unsigned count) {
+    struct user_table *r = mem_zalloc(sizeof(*r));
     r->holders = 1;
     r->lists = mem_zalloc((count + 1) * sizeof(*r->lists));
     for (unsigned i = 0; i < count; i++) {
@@ -79,42 +79,42 @@ struct roster *roster_create(const struct slice *replies, unsigned count) {
         if (!known) read_list(&r->lists[r->list_count++], replies[i]);
     }
     if (r->list_count == 0) return r;
-    fill_up(r);
+    add_missing_users(r);
     const struct users *all = &r->lists[0];
     const struct acl_user **views = mem_alloc(r->list_count * sizeof(*views));
-    r->members = mem_alloc((all->count + 1) * sizeof(*r->members));
+    r->entries = mem_alloc((all->count + 1) * sizeof(*r->entries));
     for (; r->count < all->count; r->count++)
-        r->members[r->count] = make_member(r, all->list[r->count], views);
+        r->entries[r->count] = make_entry(r, all->list[r->count], views);
     mem_free(views);
     return r;
 }
 
-const struct roster *roster_hold(const struct roster *r) {
+const struct user_table *user_table_hold(const struct user_table *r) {
     __atomic_add_fetch((unsigned *)(uintptr_t)&r->holders, 1, __ATOMIC_RELAXED);
     return r;
 }
 
-void roster_return(const struct roster **roster) {
-    struct roster *r = (struct roster *)(uintptr_t)*roster;
-    *roster = NULL;
+void user_table_return(const struct user_table **user_table) {
+    struct user_table *r = (struct user_table *)(uintptr_t)*user_table;
+    *user_table = NULL;
     if (r == NULL || __atomic_sub_fetch(&r->holders, 1, __ATOMIC_ACQ_REL)) return;
     for (size_t i = 0; i < r->count; i++)
-        mem_free_sized(r->members[i], member_size(r->members[i]->view_count));
+        mem_free_sized(r->entries[i], entry_size(r->entries[i]->view_count));
     for (unsigned i = 0; i < r->list_count; i++)
         users_clear(&r->lists[i]);
-    mem_free(r->members);
+    mem_free(r->entries);
     mem_free(r->lists);
     mem_free_sized(r, sizeof(*r));
 }
 
 /* --- asking --- */
 
-const struct member *roster_find(const struct roster *r, struct slice name) {
+const struct user_entry *user_table_find(const struct user_table *r, struct slice name) {
     size_t low = 0, high = r->count;
     while (low < high) {
         size_t middle = (low + high) / 2;
-        int order = slice_cmp(slice_of(r->members[middle]->name), name);
-        if (order == 0) return r->members[middle];
+        int order = slice_cmp(slice_of(r->entries[middle]->name), name);
+        if (order == 0) return r->entries[middle];
         if (order < 0)
             low = middle + 1;
         else
@@ -123,32 +123,32 @@ const struct member *roster_find(const struct roster *r, struct slice name) {
     return NULL;
 }
 
-const struct users *roster_users(const struct roster *r) {
+const struct users *user_table_users(const struct user_table *r) {
     return &r->lists[0];
 }
 
-const struct member *roster_disputed(const struct roster *r, const char *except) {
+const struct user_entry *user_table_disputed(const struct user_table *r, const char *except) {
     for (size_t i = 0; i < r->count; i++)
-        if (r->members[i]->view_count > 1 && strcmp(r->members[i]->name, except) != 0) return r->members[i];
+        if (r->entries[i]->view_count > 1 && strcmp(r->entries[i]->name, except) != 0) return r->entries[i];
     return NULL;
 }
 
 /* Every view is asked, so that the time does not tell which one refused. */
-bool member_may_log_in(const struct member *m, struct slice password) {
+bool user_entry_may_log_in(const struct user_entry *m, struct slice password) {
     bool accepted = true;
     for (unsigned i = 0; i < m->view_count; i++)
         accepted &= acl_user_accepts(m->views[i], password) && m->views[i]->on;
     return accepted;
 }
 
-bool member_needs_no_password(const struct member *m) {
+bool user_entry_needs_no_password(const struct user_entry *m) {
     for (unsigned i = 0; i < m->view_count; i++)
         if (!m->views[i]->on || !m->views[i]->any_password) return false;
     return true;
 }
 
-struct verdict member_judge(const struct member *m, const struct command_spec *spec, const struct slice *argv,
-                            int argc, const struct acl_user **by) {
+struct verdict user_entry_check(const struct user_entry *m, const struct command_spec *spec,
+                                const struct slice *argv, int argc, const struct acl_user **by) {
     struct verdict v = {DENIED_NOTHING, 0};
     for (unsigned i = 0; i < m->view_count && v.denied == DENIED_NOTHING; i++) {
         *by = m->views[i];
@@ -157,15 +157,15 @@ struct verdict member_judge(const struct member *m, const struct command_spec *s
     return v;
 }
 
-const char *member_refuse_sort(const struct member *m, const struct command_spec *spec,
-                               const struct slice *argv, int argc) {
+const char *user_entry_refuse_sort(const struct user_entry *m, const struct command_spec *spec,
+                                   const struct slice *argv, int argc) {
     const char *error = NULL;
     for (unsigned i = 0; i < m->view_count && error == NULL; i++)
         if (!m->views[i]->unrestricted) error = rights_check_sort(m->views[i], spec, argv, argc);
     return error;
 }
 
-bool member_keeps_channel(const struct member *m, struct slice channel, bool is_pattern) {
+bool user_entry_keeps_channel(const struct user_entry *m, struct slice channel, bool is_pattern) {
     for (unsigned i = 0; i < m->view_count; i++)
         if (!rights_keep_channel(m->views[i], channel, is_pattern)) return false;
     return true;

@@ -7,14 +7,14 @@
  * just before. So the connection stays until the server has said which of both it was. Elements that a
  * command moves (BLMOVE), and entries of a group (XREADGROUP) are not lost: they are where the client would
  * have had them. */
-#ifndef TORC_PROXY_GIVEBACK_H
-#define TORC_PROXY_GIVEBACK_H
+#ifndef TORC_PROXY_REQUEUE_H
+#define TORC_PROXY_REQUEUE_H
 
 #include "proxy/clients/client.h"
 
 /* The command pops something, so its reply must not leave in pieces. */
-bool giveback_concerns(const struct command_spec *spec);
+bool requeue_applies(const struct command_spec *spec);
 /* The client leaves. True: it blocked on such a command, and its connection is not the client's any more. */
-bool giveback_take(struct client *c);
+bool requeue_take_over(struct client *c);
 
 #endif

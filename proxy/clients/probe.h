@@ -13,29 +13,29 @@
  * The oldest leads. A slot may go on while those who followed are on their way: then the old server's last
  * refusal, that of 4, makes 4 lead before the new one has refused 2 and 3. These take over, and 4 follows.
  * `serial` is that of the request (request.h). */
-#ifndef TORC_PROXY_LEADS_H
-#define TORC_PROXY_LEADS_H
+#ifndef TORC_PROXY_PROBE_H
+#define TORC_PROXY_PROBE_H
 
 #include "proxy/clients/client.h"
 #include "proxy/core/retry.h"
 
-void leads_init(struct clients *c);
-void leads_deinit(struct clients *c);
+void probe_init(struct clients *c);
+void probe_deinit(struct clients *c);
 
 /* Somebody is on the way to the place's owner, whoever that is. */
-bool leads_pending(const struct clients *c, uint32_t place);
-bool leads_is(const struct clients *c, uint32_t place, uint64_t serial); /* this one */
+bool probe_pending(const struct clients *c, uint32_t place);
+bool probe_is(const struct clients *c, uint32_t place, uint64_t serial); /* this one */
 /* An older one, so this one waits. */
-bool leads_before(const struct clients *c, uint32_t place, uint64_t serial);
-/* The caller, for whom nobody leads before, does until leads_end, and is sent to `at` now: once more with
+bool probe_is_older(const struct clients *c, uint32_t place, uint64_t serial);
+/* The caller, for whom nobody leads before, does until probe_end, and is sent to `at` now: once more with
  * each MOVED. "": to the owner that the map names. */
-void leads_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at);
+void probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at);
 /* `wait`, whose serial is set, runs when who leads is through. */
-void leads_wait(struct clients *c, uint32_t place, struct retry *wait,
+void probe_wait(struct clients *c, uint32_t place, struct retry *wait,
                 void (*run)(struct thread *t, struct retry *wait));
 /* It is answered, by the place's owner or with an error. Nothing happens if it leads no more. */
-void leads_end(struct clients *c, uint32_t place, uint64_t serial, bool found);
+void probe_end(struct clients *c, uint32_t place, uint64_t serial, bool found);
 /* The server at `at` has answered for the place, to somebody for whom nobody waited. */
-void leads_tell(struct clients *c, uint32_t place, const char *at);
+void probe_report_owner(struct clients *c, uint32_t place, const char *at);
 
 #endif

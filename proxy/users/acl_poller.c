@@ -1,0 +1,322 @@
+/* Each shard's latest answer is kept. One that is down, or answers late, counts by what it said before; one
+ * that does not tell, because it knows no ACL or the proxy may not ask, has no users. */
+#include "proxy/users/acl_poller.h"
+#include "common/base/mem.h"
+#include "proxy/servers/backend.h"
+#include "proxy/users/access.h"
+#include "proxy/users/user_table.h"
+#include <stdio.h>
+
+#define ROUND_EVERY_US  1000000
+#define FAILED_EVERY_US 100000  /* for logins that fail */
+#define ROUND_MAX_US    500000  /* a server that stands still holds up nobody's login for longer */
+#define DISPUTE_US      3000000 /* a change reaches the shards one after the other */
+
+/* What a shard said. */
+struct answer {
+    struct buf users; /* its reply to ACL LIST */
+    bool received, refused;
+    struct backend *conn; /* a connection for these questions alone, which wait behind nobody; NULL: none */
+};
+
+struct acl_poller {
+    struct clients *clients;
+    struct answer *of; /* by shard */
+    unsigned count;
+    const struct user_table *user_table; /* held; the latest. NULL: none yet */
+    struct link queued, in_round;        /* who waits: for a round to come; for the one under way */
+    bool polling, publishing;            /* the round: servers are asked; threads are told */
+    bool active; /* somebody has needed the users: from then on they are asked for again and again */
+    uint16_t round;
+    unsigned left; /* answers that are to come */
+    int64_t began_us;
+    uint64_t epoch;      /* of the map that the latest roster was made by */
+    bool changed;        /* some answer is another one than before */
+    bool refusal_logged; /* the log knows that some server does not tell */
+    int64_t disputed_us; /* since when shards disagree; 0: they do not */
+    bool dispute_logged; /* by the log */
+};
+
+struct publication {
+    struct crew_call call;
+    struct acl_poller *acl_poller;
+    const struct user_table *user_table; /* held */
+};
+
+static void begin(struct acl_poller *c);
+
+static struct thread *thread_of(const struct acl_poller *c) {
+    return c->clients->thread;
+}
+
+/* --- the end of a round --- */
+
+static void answer_all(struct acl_poller *c) {
+    while (!list_empty(&c->in_round)) {
+        struct acl_poller_wait *w = LIST_OWNER(c->in_round.next, struct acl_poller_wait, link);
+        list_remove(&w->link);
+        crew_go_on(thread_of(c), &w->call);
+    }
+}
+
+static void finish(struct acl_poller *c) {
+    answer_all(c);
+    if (!list_empty(&c->queued)) acl_poller_tend(c->clients, io_now_us(thread_of(c)->io));
+}
+
+static bool take(void *member, struct crew_call *call) {
+    struct clients *clients = member;
+    if (!clients->thread->closing)
+        access_take(clients, LIST_OWNER(call, struct publication, call)->user_table);
+    return true;
+}
+
+/* When all threads have ended there is nobody to go on to: acl_poller_destroy answers. */
+static void taken(struct crew_call *call) {
+    struct publication *t = LIST_OWNER(call, struct publication, call);
+    struct acl_poller *c = t->acl_poller;
+    user_table_return(&t->user_table);
+    mem_free_sized(t, sizeof(*t));
+    if (thread_of(c)->ended) return;
+    c->publishing = false;
+    finish(c);
+}
+
+static void publish(struct acl_poller *c) {
+    struct publication *t = mem_zalloc(sizeof(*t));
+    t->acl_poller = c;
+    t->user_table = user_table_hold(c->user_table);
+    t->call.to = CREW_CLIENTS;
+    t->call.visit = take;
+    t->call.done = taken;
+    c->publishing = true;
+    crew_start(thread_of(c), &t->call, 0, thread_of(c)->crew->count);
+}
+
+static void make_user_table(struct acl_poller *c) {
+    const struct topology *map = c->clients->servers->map;
+    struct slice *replies = mem_alloc((c->count + 1) * sizeof(*replies));
+    unsigned count = 0;
+    TOPOLOGY_FOR(i, map)
+    if (i < c->count && c->of[i].received)
+        replies[count++] = c->of[i].refused ? SLICE("*0\r\n") : buf_slice(&c->of[i].users);
+    user_table_return(&c->user_table);
+    c->user_table = user_table_create(replies, count);
+    c->epoch = map->epoch;
+    mem_free(replies);
+}
+
+/* Said once for as long as it lasts. */
+static void log_dispute(struct acl_poller *c) {
+    bool proxy_rules = thread_of(c)->conf->default_user == DEFAULT_USER_PROXY;
+    const struct user_entry *m =
+        c->user_table ? user_table_disputed(c->user_table, proxy_rules ? "default" : "") : NULL;
+    int64_t now_us = io_now_us(thread_of(c)->io);
+    if (m == NULL || c->refusal_logged) {
+        c->disputed_us = 0;
+        c->dispute_logged = false;
+        return;
+    }
+    if (c->disputed_us == 0) c->disputed_us = now_us;
+    if (c->dispute_logged || now_us - c->disputed_us < DISPUTE_US) return;
+    c->dispute_logged = true;
+    log_warning(
+        thread_of(c)->log,
+        "The shards do not agree about the user '%s': through the proxy it may do what all of them allow",
+        m->name);
+}
+
+static void end_round(struct acl_poller *c) {
+    c->polling = false;
+    c->left = 0;
+    if (thread_of(c)->closing) return;
+    bool changed = c->changed || c->user_table == NULL || c->epoch != c->clients->servers->map->epoch;
+    c->changed = false;
+    if (changed) make_user_table(c);
+    log_dispute(c);
+    if (changed)
+        publish(c);
+    else
+        finish(c);
+}
+
+/* --- answers --- */
+
+static bool begins_with(const struct buf *reply, const char *word) {
+    size_t len = strlen(word);
+    return reply->len > len && memcmp(reply->ptr, word, len) == 0;
+}
+
+/* BUSY, say, is no refusal: it will tell later. */
+static bool is_refusal(const struct buf *reply) {
+    return begins_with(reply, "-ERR ") || begins_with(reply, "-NOPERM ") || begins_with(reply, "-NOAUTH ");
+}
+
+static void log_refusal(struct acl_poller *c, unsigned shard, const struct buf *reply) {
+    const struct topology_shard *of = &c->clients->servers->map->shards[shard];
+    if (c->refusal_logged) return;
+    c->refusal_logged = true;
+    log_warning(thread_of(c)->log,
+                "Shard '%s' at %s does not tell its users: clients log in as the default user alone, by the "
+                "proxy's requirepass. It said: %.*s",
+                of->name, of->primary.at, (int)(reply->len - 3 < 200 ? reply->len - 3 : 200), reply->ptr + 1);
+}
+
+static void keep(struct acl_poller *c, unsigned shard, struct buf *reply) {
+    struct answer *a = &c->of[shard];
+    bool refused = is_refusal(reply);
+    if (!refused && reply->ptr[0] != '*') return;
+    if (refused) log_refusal(c, shard, reply);
+    if (a->received && a->refused == refused && (refused || slice_eq(buf_slice(&a->users), buf_slice(reply))))
+        return;
+    a->received = c->changed = true;
+    a->refused = refused;
+    buf_deinit(&a->users);
+    if (refused) return;
+    a->users = *reply;
+    *reply = (struct buf){0};
+}
+
+static bool any_refused(const struct acl_poller *c) {
+    TOPOLOGY_FOR(i, c->clients->servers->map)
+    if (i < c->count && c->of[i].refused) return true;
+    return false;
+}
+
+/* One that is late is kept as well, for the next round. */
+static void on_acl_list(struct request *r) {
+    struct acl_poller *c = r->owner;
+    unsigned shard = r->part & UINT16_MAX;
+    const struct topology *map = c->clients->servers->map;
+    bool known = shard < c->count && shard < map->shard_count && map->shards[shard].name;
+    if (!(r->flags & REQUEST_FAILED) && r->reply.len > 3 && known && !thread_of(c)->closing)
+        keep(c, shard, &r->reply);
+    if (!c->polling || r->part >> 16 != c->round || --c->left) return;
+    if (c->refusal_logged && !any_refused(c)) c->refusal_logged = false;
+    end_round(c);
+}
+
+/* --- the beginning --- */
+
+static void grow(struct acl_poller *c) {
+    unsigned count = c->clients->servers->map->shard_count;
+    if (count <= c->count) return;
+    c->of = mem_realloc(c->of, count * sizeof(*c->of));
+    memset(c->of + c->count, 0, (count - c->count) * sizeof(*c->of));
+    c->count = count;
+}
+
+static void broken(struct backend *b) {
+    const struct acl_poller *c = ((struct clients *)b->upstream->thread->members[CREW_CLIENTS])->acl_poller;
+    for (unsigned i = 0; i < c->count; i++)
+        if (c->of[i].conn == b) c->of[i].conn = NULL;
+}
+
+/* To the server that is the shard's primary now. */
+static struct backend *conn_to(struct answer *a, struct upstream *u) {
+    if (a->conn && a->conn->upstream != u) backend_close(a->conn, "its server is another one now");
+    if (a->conn == NULL) a->conn = backend_private(u, 0, 2, NULL, NULL, broken);
+    return a->conn;
+}
+
+static void ask(struct acl_poller *c, uint16_t shard) {
+    struct upstream *u = servers_upstream(c->clients->servers, shard);
+    struct backend *b = conn_to(&c->of[shard], u);
+    if (b == NULL) return;
+    struct request *r = request_new(thread_of(c), NULL, on_acl_list, c);
+    r->part = (uint32_t)c->round << 16 | shard;
+    c->left++;
+    u->own_requests++;
+    backend_send_words(b, r, (struct slice[]){SLICE("ACL"), SLICE("LIST")}, 2);
+}
+
+static void begin(struct acl_poller *c) {
+    while (!list_empty(&c->queued)) {
+        struct link *at = c->queued.next;
+        list_remove(at);
+        list_append(&c->in_round, at);
+    }
+    grow(c);
+    c->began_us = io_now_us(thread_of(c)->io);
+    c->polling = true;
+    c->round++;
+    c->left = 1;
+    TOPOLOGY_FOR(i, c->clients->servers->map) ask(c, i);
+    if (--c->left == 0) end_round(c);
+}
+
+static bool is_due(const struct acl_poller *c, int64_t now_us) {
+    int64_t since_us = now_us - c->began_us;
+    if (since_us >= ROUND_EVERY_US || c->round == 0) return true;
+    LIST_FOR(at, next, &c->queued)
+    if (since_us >= FAILED_EVERY_US ||
+        LIST_OWNER(at, struct acl_poller_wait, link)->why == ACL_POLLER_CHANGED)
+        return true;
+    return false;
+}
+
+void acl_poller_tend(struct clients *clients, int64_t now_us) {
+    struct acl_poller *c = clients->acl_poller;
+    if (c == NULL || !c->active || c->publishing || clients->thread->closing) return;
+    if (c->polling && now_us - c->began_us > ROUND_MAX_US)
+        end_round(c);
+    else if (!c->polling && is_due(c, now_us))
+        begin(c);
+}
+
+/* --- who waits --- */
+
+static bool visit(void *member, struct crew_call *call) {
+    struct clients *clients = member;
+    struct acl_poller *c = clients->acl_poller;
+    if (clients->thread->closing) return true;
+    c->active = true;
+    list_append(&c->queued, &LIST_OWNER(call, struct acl_poller_wait, call)->link);
+    acl_poller_tend(clients, io_now_us(clients->thread->io));
+    return false;
+}
+
+static void done(struct crew_call *call) {
+    struct acl_poller_wait *w = LIST_OWNER(call, struct acl_poller_wait, call);
+    w->known(w);
+}
+
+void acl_poller_refresh(struct clients *clients, struct acl_poller_wait *w) {
+    list_init(&w->link);
+    w->call.to = CREW_CLIENTS;
+    w->call.visit = visit;
+    w->call.done = done;
+    crew_start(clients->thread, &w->call, 0, 1);
+}
+
+/* --- life --- */
+
+void acl_poller_create(struct clients *clients) {
+    struct acl_poller *c = mem_zalloc(sizeof(*c));
+    c->clients = clients;
+    list_init(&c->queued);
+    list_init(&c->in_round);
+    c->active = clients->thread->conf->default_user == DEFAULT_USER_SERVERS;
+    clients->acl_poller = c;
+}
+
+static void end(struct link *waiting) {
+    while (!list_empty(waiting)) {
+        struct acl_poller_wait *w = LIST_OWNER(waiting->next, struct acl_poller_wait, link);
+        list_remove(&w->link);
+        w->known(w);
+    }
+}
+
+void acl_poller_destroy(struct clients *clients) {
+    struct acl_poller *c = clients->acl_poller;
+    clients->acl_poller = NULL;
+    if (c == NULL) return;
+    end(&c->in_round);
+    end(&c->queued);
+    for (unsigned i = 0; i < c->count; i++)
+        buf_deinit(&c->of[i].users);
+    mem_free(c->of);
+    user_table_return(&c->user_table);
+    mem_free_sized(c, sizeof(*c));
+}
