@@ -265,7 +265,7 @@ static void drop_uplink(void *owner) {
 }
 
 static const char *role_of(void *owner) {
-    return repl_follows(owner) ? "replica" : "master";
+    return repl_is_replica(owner) ? "replica" : "master";
 }
 
 static void register_everywhere(struct server *s) {
@@ -313,7 +313,7 @@ static void start_scripts(struct server *s, bool measured) {
                               .measured = measured};
     scripts_start(&s->scripts, &parts, &s->persist.functions);
     s->persist.scripts = scripts_store(&s->scripts);
-    s->scripts.eval.tells = repl_tells_scripts;
+    s->scripts.eval.tells = repl_replicates_scripts;
     s->scripts.eval.tells_owner = &s->repl;
     s->system.scripts = &s->scripts;
 }
@@ -476,8 +476,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->keyspace.conf.slotted = cluster_enabled(s->cluster);
     keyspace_init(&s->keyspace, &s->keyspace.conf, &s->account, s->io, now_ms, setup->seed);
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
-    s->keyspace.stream_bytes = &s->repl.feed.memory;
-    s->keyspace.backlog_bytes = &s->repl.feed.backlog.size;
+    s->keyspace.stream_bytes = &s->repl.stream.memory;
+    s->keyspace.backlog_bytes = &s->repl.stream.backlog.size;
     s->exec = exec_create(&s->keyspace, &s->exec_conf);
     struct net_parts parts = {.io = s->io,
                               .exec = s->exec,
@@ -546,7 +546,7 @@ static int64_t patience_us(const struct server *s) {
 static bool wind_down(struct server *s) {
     if (!s->closing) {
         net_stop_listening(s->net); /* before any client hears of the end */
-        guard_keep_role(&s->guard);
+        guard_freeze_role(&s->guard);
         scripts_abandon(&s->scripts);
         ahead_deinit(&s->ahead, &s->account);
         supervisor_stopping(&s->supervisor);
@@ -556,7 +556,7 @@ static bool wind_down(struct server *s) {
     if (!repl_stop(&s->repl) || !guard_stop(&s->guard) || !cluster_stop(s->cluster)) return false;
     bool kept = aof_stop(&s->aof), persisted = persist_close(&s->persist);
     bool over = net_close(s->net) && persisted && kept && (s->leave_memory || io_jobs_pending(s->io) == 0);
-    if (over) guard_farewell(&s->guard);
+    if (over) guard_mark_clean_shutdown(&s->guard);
     return over;
 }
 
@@ -570,7 +570,7 @@ static void run_requests(struct server *s) {
  * data or begin a snapshot; what was written before reaches the disk and the replicas. */
 static void end_turn_beside_script(struct server *s) {
     if (!s->aof.journal.in_exec) journal_turn(&s->aof.journal);
-    repl_feed(&s->repl);
+    repl_propagate(&s->repl);
     guard_before_replies(&s->guard);
     net_flush(s->net);
     guard_turn_end(&s->guard);
@@ -642,7 +642,7 @@ bool server_turn(struct server *s) {
             return true;
         }
         if (unlikely(s->keyspace.follows != s->oom.follows)) oom_take_role(&s->oom, s->keyspace.follows);
-        repl_feed(&s->repl);
+        repl_propagate(&s->repl);
         tracking_turn_end(s->tracking);
         guard_before_replies(&s->guard);
         if (loop_enters(&s->loop, LOOP_REPLIES)) net_flush(s->net);

@@ -1,6 +1,7 @@
 #include "utils/ctl_view.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/record/member_state.h"
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -56,7 +57,7 @@ static void check_primary(struct view *v, const struct record_group *g, struct s
     const struct record_member *primary = record_primary(g);
     int64_t turn_ms = number_field(reply, "turn-milliseconds");
     struct buf state = {0};
-    bool fenced = strcmp(ctl_field(reply, "guard-state", &state), "fenced") == 0;
+    bool fenced = member_state_parse(ctl_field(reply, "guard-state", &state)) == MEMBER_FENCED;
     buf_deinit(&state);
     if (down)
         problem(v, "The primary of %s, %s:%u, does not answer.", g->name, primary->host, primary->port);

@@ -90,7 +90,7 @@ static int64_t renewed_by_replicas_us(const struct failover *f) {
         if (m->refused && m->renewed_us < first_us) first_us = m->renewed_us;
     }
     if (all || !f->unsure || first_us == INT64_MAX) return first_us;
-    return f->phase_us + LONE_US - FAILOVER_LEASE_US - FAILOVER_DRIFT_US;
+    return f->phase_us + LONE_US - LEASE_US - LEASE_DRIFT_US;
 }
 
 /* INT64_MAX: not known yet. */
@@ -101,7 +101,7 @@ static int64_t lease_ends_us(const struct failover *f) {
     if (replicas_us == INT64_MAX) return INT64_MAX;
     if (replicas_us > last_us) last_us = replicas_us;
     last_us = rule_last_renewal(last_us, f->in_force_since_us);
-    return last_us + FAILOVER_LEASE_US + FAILOVER_DRIFT_US;
+    return last_us + LEASE_US + LEASE_DRIFT_US;
 }
 
 /* --- who succeeds --- */

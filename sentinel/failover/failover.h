@@ -18,12 +18,10 @@
 #ifndef TORC_SENTINEL_FAILOVER_H
 #define TORC_SENTINEL_FAILOVER_H
 
+#include "common/record/lease.h"
 #include "common/record/record.h"
 #include "sentinel/failover/observed_state.h"
 #include "sentinel/record/promotion.h"
-
-#define FAILOVER_LEASE_US 400000 /* for so long a primary answers after it asked for a renewal */
-#define FAILOVER_DRIFT_US 10000  /* by which clocks of two machines may differ over that time */
 
 enum failover_kind {
     FAILOVER_UNPLANNED, /* the primary is down, or came back without its epoch */

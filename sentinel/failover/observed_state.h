@@ -2,18 +2,11 @@
 #ifndef TORC_SENTINEL_OBSERVED_STATE_H
 #define TORC_SENTINEL_OBSERVED_STATE_H
 
+#include "common/record/member_state.h"
 #include "common/record/record.h"
 
 /* What was last heard from a member, by a BEAT of its guard or, of a real Redis, by INFO: that is FREE as a
  * primary, JOINING in a full sync, and FOLLOWING otherwise, whether its link is up or not. */
-enum member_state {
-    MEMBER_SILENT,    /* nothing yet, or it is down */
-    MEMBER_FREE,      /* not managed: it has no record yet, or is a real Redis */
-    MEMBER_FENCED,    /* it started, and waits for an order */
-    MEMBER_LEADING,   /* unbroken since its epoch began */
-    MEMBER_JOINING,   /* a replica that does not have all yet */
-    MEMBER_FOLLOWING, /* a replica that has all that it ever acknowledged */
-};
 struct observed_state {
     enum member_state state;
     char run[RECORD_ID_LEN + 1]; /* its run_id */

@@ -130,20 +130,6 @@ void monitored_tick(struct monitored *mon) {
 
 /* --- what servers say --- */
 
-static enum member_state state_of(const char *word) {
-    static const struct {
-        const char *word;
-        enum member_state state;
-    } states[] = {{"free", MEMBER_FREE},
-                  {"fenced", MEMBER_FENCED},
-                  {"leading", MEMBER_LEADING},
-                  {"joining", MEMBER_JOINING},
-                  {"following", MEMBER_FOLLOWING}};
-    for (unsigned i = 0; i < sizeof(states) / sizeof(states[0]); i++)
-        if (strcmp(states[i].word, word) == 0) return states[i].state;
-    return MEMBER_FREE;
-}
-
 static struct observed_state sight_of(const struct server *s) {
     bool guarded = s->kind == SERVER_TORC;
     enum member_state follows = s->info.syncs ? MEMBER_JOINING : MEMBER_FOLLOWING;
@@ -157,7 +143,7 @@ static struct observed_state sight_of(const struct server *s) {
                                    .primary_port = s->info.primary.port};
     memcpy(sight.run, s->info.run_id, sizeof(sight.run));
     if (s->beat_us) {
-        sight.state = state_of(s->beat.state);
+        sight.state = member_state_parse(s->beat.state);
         sight.is_replica = s->beat.role == ROLE_REPLICA;
         sight.busy = s->beat.turn_ms > LONG_TURN_MS;
         sight.epoch = s->beat.epoch;

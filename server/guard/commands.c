@@ -38,23 +38,24 @@ static bool read_record(struct call *call, int arg, struct record *r) {
 }
 
 /* An address may be another server's by now. */
-static bool is_meant(struct call *call, const struct kept *kept, const struct record *r) {
+static bool is_meant(struct call *call, const struct durable_state *durable, const struct record *r) {
     const struct guard *g = call->module;
-    if (kept->member[0] == 0 || slice_eq(call->argv[2], slice_of(kept->member))) return true;
-    if (record_group_of(r, slice_of(kept->member)) == NULL && record_same_deployment(r, &g->record))
+    if (durable->member[0] == 0 || slice_eq(call->argv[2], slice_of(durable->member))) return true;
+    if (record_group_of(r, slice_of(durable->member)) == NULL && record_same_deployment(r, &g->record))
         return true; /* it was taken out, and comes anew */
-    resp_errorf(call->reply, "OTHER %s", kept->member);
+    resp_errorf(call->reply, "OTHER %s", durable->member);
     return false;
 }
 
 /* Whether it was taken out of the group that is kept, and never heard of that. `group`: its next one. */
-static bool has_left(const struct kept *kept, struct slice member, const struct record_group *group) {
-    if (kept->member[0] == 0) return false;
-    if (!slice_eq(member, slice_of(kept->member))) return true;
+static bool has_left(const struct durable_state *durable, struct slice member,
+                     const struct record_group *group) {
+    if (durable->member[0] == 0) return false;
+    if (!slice_eq(member, slice_of(durable->member))) return true;
     struct record before = {0};
     struct buf error = {0};
     const struct record_group *was =
-        record_parse(&before, buf_slice(&kept->record), &error) ? record_group_of(&before, member) : NULL;
+        record_parse(&before, buf_slice(&durable->record), &error) ? record_group_of(&before, member) : NULL;
     bool left = was && !record_continues(was, group);
     record_deinit(&before);
     buf_deinit(&error);
@@ -62,15 +63,15 @@ static bool has_left(const struct kept *kept, struct slice member, const struct 
 }
 
 /* The next group counts its own epochs. */
-static void forget_group(struct kept *kept) {
-    kept->member[0] = 0;
-    kept->refused = kept->led = 0;
-    buf_clear(&kept->founding);
+static void forget_group(struct durable_state *durable) {
+    durable->member[0] = 0;
+    durable->fence_epoch = durable->primary_epoch = 0;
+    buf_clear(&durable->bootstrap);
 }
 
 static void adopt(struct call *call, const struct record *r) {
     struct guard *g = call->module;
-    struct kept *next = &g->keeper.next;
+    struct durable_state *next = &g->store.next;
     bool compares =
         next->member[0] || record_same_deployment(r, &g->record); /* each deployment counts its own */
     uint64_t version = compares && next->record.len ? record_version(buf_slice(&next->record)) : 0;
@@ -81,7 +82,7 @@ static void adopt(struct call *call, const struct record *r) {
     }
     /* It may be another excerpt of the same record: what concerns this server is in each. */
     bool same = r->version == version && slice_eq(call->argv[2], slice_of(next->member));
-    if (same && g->keeper.wanted == g->keeper.written) {
+    if (same && g->store.wanted == g->store.written) {
         resp_ok(call->reply);
         return;
     }
@@ -91,10 +92,11 @@ static void adopt(struct call *call, const struct record *r) {
         buf_clear(&next->record);
         buf_append_slice(&next->record, call->argv[3]);
         bool names = group && slice_eq(call->argv[2], slice_of(group->primary));
-        if (names && record_may_lead(group, g->parts.run_id, next->member[0] != 0)) next->led = group->epoch;
+        if (names && record_may_lead(group, g->parts.run_id, next->member[0] != 0))
+            next->primary_epoch = group->epoch;
         if (group) memcpy(next->member, call->argv[2].ptr, RECORD_ID_LEN);
     }
-    wait_for_disk(call, same ? g->keeper.wanted : keeper_write(&g->keeper), answer_ok);
+    wait_for_disk(call, same ? g->store.wanted : guard_store_write(&g->store), answer_ok);
 }
 
 static void cmd_guard_adopt(struct call *call) {
@@ -105,28 +107,28 @@ static void cmd_guard_adopt(struct call *call) {
 }
 
 /* A managed server belongs to a deployment, whoever founded that: who is late joins by its record. */
-static const struct buf *founding_of(const struct kept *k) {
-    return k->founding.len || k->member[0] == 0 ? &k->founding : &k->record;
+static const struct buf *founding_of(const struct durable_state *k) {
+    return k->bootstrap.len || k->member[0] == 0 ? &k->bootstrap : &k->record;
 }
 
 static void answer_founding(struct guard *g, struct session *s) {
-    resp_bulk_slice(&s->reply, buf_slice(founding_of(&g->keeper.now)));
+    resp_bulk_slice(&s->reply, buf_slice(founding_of(&g->store.now)));
 }
 
 /* The first that comes founds the deployment; the others hear of it. */
 static void cmd_guard_found(struct call *call) {
     struct guard *g = call->module;
-    struct kept *next = &g->keeper.next;
+    struct durable_state *next = &g->store.next;
     struct record r = {0};
     if (!read_record(call, 2, &r)) return;
     record_deinit(&r);
-    if (founding_of(&g->keeper.now)->len) {
+    if (founding_of(&g->store.now)->len) {
         answer_founding(g, call->session);
         return;
     }
     bool first = founding_of(next)->len == 0;
-    if (first) buf_append_slice(&next->founding, call->argv[2]);
-    wait_for_disk(call, first ? keeper_write(&g->keeper) : g->keeper.wanted, answer_founding);
+    if (first) buf_append_slice(&next->bootstrap, call->argv[2]);
+    wait_for_disk(call, first ? guard_store_write(&g->store) : g->store.wanted, answer_founding);
 }
 
 /* --- a failover --- */
@@ -147,9 +149,9 @@ static bool take_epoch(struct call *call, uint64_t *epoch) {
 
 static void answer_refused(struct guard *g, struct session *s) {
     const struct repl *r = g->parts.repl;
-    int64_t age_us = repl_follows(r) ? io_now_us(g->parts.io) - r->uplink.asked_us : 0;
+    int64_t age_us = repl_is_replica(r) ? io_now_us(g->parts.io) - r->uplink.asked_us : 0;
     resp_array(&s->reply, 2);
-    resp_int(&s->reply, (int64_t)g->keeper.now.refused);
+    resp_int(&s->reply, (int64_t)g->store.now.fence_epoch);
     resp_int(&s->reply, age_us / 1000);
 }
 
@@ -157,31 +159,31 @@ static void cmd_guard_refuse(struct call *call) {
     struct guard *g = call->module;
     uint64_t epoch;
     if (!take_epoch(call, &epoch)) return;
-    if (epoch <= g->keeper.now.refused) {
+    if (epoch <= g->store.now.fence_epoch) {
         answer_refused(g, call->session);
         return;
     }
-    bool asked = epoch <= g->keeper.next.refused;
-    if (!asked) g->keeper.next.refused = epoch;
-    wait_for_disk(call, asked ? g->keeper.wanted : keeper_write(&g->keeper), answer_refused);
+    bool asked = epoch <= g->store.next.fence_epoch;
+    if (!asked) g->store.next.fence_epoch = epoch;
+    wait_for_disk(call, asked ? g->store.wanted : guard_store_write(&g->store), answer_refused);
 }
 
 /* What this server has: 0 nothing that is whole; 1 all that it ever acknowledged; 2 a state of its past. */
 static int completeness(const struct guard *g) {
     if (g->parts.repl->uplink.bare || g->parts.persist->loading) return 0;
-    return g->whole && g->group ? 1 : 2; /* without a record it may have lost its disk */
+    return g->data_complete && g->group ? 1 : 2; /* without a record it may have lost its disk */
 }
 
 static void cmd_guard_detach(struct call *call) {
     struct guard *g = call->module;
-    const struct feed *feed = &g->parts.repl->feed;
+    const struct repl_stream *stream = &g->parts.repl->stream;
     uint64_t epoch;
     if (!take_epoch(call, &epoch)) return;
-    if (epoch > g->keeper.now.refused) {
+    if (epoch > g->store.now.fence_epoch) {
         resp_error(call->reply, "ERR GUARD REFUSE comes first");
         return;
     }
-    if (exec_has_yielded(g->parts.exec) && !repl_follows(g->parts.repl)) {
+    if (exec_has_yielded(g->parts.exec) && !repl_is_replica(g->parts.repl)) {
         resp_error(call->reply,
                    "BUSY a script is running: how far the data goes is not known before it ends");
         return;
@@ -193,8 +195,8 @@ static void cmd_guard_detach(struct call *call) {
     }
     guard_detach(g, epoch);
     resp_array(call->reply, 4);
-    resp_int(call->reply, (int64_t)stream_epoch_of(slice_of(feed->id)));
-    resp_int(call->reply, (int64_t)feed->applied);
+    resp_int(call->reply, (int64_t)stream_epoch_of(slice_of(stream->id)));
+    resp_int(call->reply, (int64_t)stream->applied);
     resp_int(call->reply, completeness(g));
     resp_bulk_cstr(call->reply, g->parts.run_id);
 }
@@ -238,16 +240,16 @@ static void cmd_guard_status(struct call *call) {
     const struct repl *r = g->parts.repl;
     struct resp_writer *w = call->reply;
     resp_map(w, 13);
-    put_text(w, "member-id", g->keeper.now.member);
+    put_text(w, "member-id", g->store.now.member);
     put_text(w, "group", g->group ? g->group->name : "");
     put_number(w, "dropped", g->group == NULL && g->record.group_count); /* its group goes on without it */
     put_number(w, "version", g->record.version);
     put_number(w, "epoch", guard_epoch(g));
-    put_number(w, "refused", g->keeper.now.refused);
-    put_text(w, "role", guard_leads(g) ? "primary" : "replica");
-    put_text(w, "state", guard_state_name(guard_state(g)));
-    put_number(w, "last-epoch", stream_epoch_of(slice_of(r->feed.id)));
-    put_number(w, "offset", r->feed.applied);
+    put_number(w, "refused", g->store.now.fence_epoch);
+    put_text(w, "role", guard_reports_primary(g) ? "primary" : "replica");
+    put_text(w, "state", member_state_name(guard_member_state(g)));
+    put_number(w, "last-epoch", stream_epoch_of(slice_of(r->stream.id)));
+    put_number(w, "offset", r->stream.applied);
     put_number(w, "lease-ms", (uint64_t)guard_lease_ms(g));
     put_text(w, "run-id", g->parts.run_id);
     put_number(w, "turn-ms", 0); /* it is not long, or this would have waited: BEAT tells of those that are */

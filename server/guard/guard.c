@@ -11,7 +11,7 @@
 
 static bool is_shut(void *owner) {
     const struct guard *g = owner;
-    return g->state == GUARD_FENCED && repl_follows(g->parts.repl);
+    return g->state == MEMBER_FENCED && repl_is_replica(g->parts.repl);
 }
 
 /* In words that libraries know: they ask again. */
@@ -27,7 +27,7 @@ static bool holds_all(void *owner) {
 
 static void on_dismissal(struct io_timer *timer) {
     struct guard *g = LIST_OWNER(timer, struct guard, dismissal);
-    if (repl_follows(g->parts.repl)) g->parts.dismiss(g->parts.owner);
+    if (repl_is_replica(g->parts.repl)) g->parts.dismiss(g->parts.owner);
 }
 
 /* --- clients that wait for the disk --- */
@@ -44,7 +44,7 @@ static void session_gone(void *owner, struct session *s) {
 static void answer_waiters(struct guard *g, const char *error) {
     for (unsigned i = 0; i < g->waiter_count;) {
         struct guard_waiter w = g->waiters[i];
-        if (w.write > g->keeper.written) {
+        if (w.write > g->store.written) {
             i++;
             continue;
         }
@@ -63,8 +63,8 @@ static void on_kept(void *owner, const char *error) {
     if (error)
         log_warning(g->parts.log, "What sentinels ask for cannot be kept on the disk: %s", error);
     else
-        guard_act(g);
-    g->parts.repl->terms.epoch = guard_least_epoch(g); /* also while that has to wait */
+        guard_apply_record(g);
+    g->parts.repl->membership.epoch = guard_min_epoch(g); /* also while that has to wait */
     answer_waiters(g, error);
 }
 
@@ -78,57 +78,57 @@ static bool syncs_first(const struct guard *g) {
 /* What is to be kept though nobody asks for it: a primary that is further than what was agreed here, and
  * whether a restart will have forgotten something. */
 static void keep_what_changed(struct guard *g) {
-    struct kept *next = &g->keeper.next;
+    struct durable_state *next = &g->store.next;
     uint64_t met = g->parts.repl->uplink.met_epoch;
-    bool syncs = syncs_first(g), further = met > guard_least_epoch(g) && met > next->refused;
+    bool syncs = syncs_first(g), further = met > guard_min_epoch(g) && met > next->fence_epoch;
     int64_t now_us = io_now_us(g->parts.io);
     if (likely(!further && syncs == next->synced)) return;
-    if (g->keeper.busy || now_us - g->tried_us < RETRY_US) return;
+    if (g->store.busy || now_us - g->tried_us < RETRY_US) return;
     g->tried_us = now_us;
-    if (further) next->refused = met;
+    if (further) next->fence_epoch = met;
     next->synced = syncs;
-    keeper_write(&g->keeper);
+    guard_store_write(&g->store);
 }
 
 /* What a link brings: it is complete, or all had to be dropped for it. */
-void guard_look(struct guard *g) {
+void guard_poll(struct guard *g) {
     struct uplink *u = &g->parts.repl->uplink;
     BOARD_PUT(g->heartbeat.board.turn_since_us, io_elapsed_us(g->parts.io));
     if (g->asleep) return;
-    if (unlikely(g->postponed)) guard_act(g);
+    if (unlikely(g->postponed)) guard_apply_record(g);
     keep_what_changed(g);
-    if (g->state == GUARD_LEADING) guard_check_lease(g, false); /* without one no command runs */
+    if (g->state == MEMBER_LEADING) guard_check_lease(g, false); /* without one no command runs */
     if (u->state == UPLINK_NONE) return;
-    if (u->bare) g->whole = g->joined = false;
+    if (u->bare) g->data_complete = g->joined = false;
     if (uplink_caught_up(u) && !(g->joined && g->joined_epoch == u->epoch)) {
-        g->joined = g->whole = true;
+        g->joined = g->data_complete = true;
         g->joined_epoch = u->epoch;
-        g->state = GUARD_JOINING; /* and no longer fenced */
+        g->state = MEMBER_JOINING; /* and no longer fenced */
         log_notice(g->parts.log, "This replica has all that its primary had, in epoch %llu",
                    (unsigned long long)u->epoch);
     }
 }
 
 /* One that refused its own epoch is its primary all the same, until there is another. */
-enum guard_state guard_state(const struct guard *g) {
-    bool stopped = g->state == GUARD_FENCED && g->epoch && g->group->epoch == g->epoch;
-    if (stopped && strcmp(g->group->primary, g->keeper.now.member) == 0) return GUARD_LEADING;
-    if (g->state != GUARD_JOINING) return g->state;
-    return g->joined && g->joined_epoch >= g->group->epoch ? GUARD_FOLLOWING : GUARD_JOINING;
+enum member_state guard_member_state(const struct guard *g) {
+    bool stopped = g->state == MEMBER_FENCED && g->epoch && g->group->epoch == g->epoch;
+    if (stopped && strcmp(g->group->primary, g->store.now.member) == 0) return MEMBER_LEADING;
+    if (g->state != MEMBER_JOINING) return g->state;
+    return g->joined && g->joined_epoch >= g->group->epoch ? MEMBER_FOLLOWING : MEMBER_JOINING;
 }
 
 /* --- life --- */
 
-bool guard_leads(const struct guard *g) {
-    return guard_state(g) == GUARD_LEADING || !repl_follows(g->parts.repl);
+bool guard_reports_primary(const struct guard *g) {
+    return guard_member_state(g) == MEMBER_LEADING || !repl_is_replica(g->parts.repl);
 }
 
 uint64_t guard_epoch(const struct guard *g) {
-    return guard_leads(g) ? g->epoch : g->parts.repl->uplink.epoch;
+    return guard_reports_primary(g) ? g->epoch : g->parts.repl->uplink.epoch;
 }
 
 static bool counts(void *owner, const struct replica *replica) {
-    return guard_has_word(owner, replica);
+    return guard_replica_counts(owner, replica);
 }
 
 static bool never(void *owner) {
@@ -143,23 +143,25 @@ void guard_register_options(struct guard *g, struct conf *conf) {
         CONF_OPT_BOOL("primary-needs-lease", struct guard, needs_lease, "yes"),
     };
     conf_register(conf, options, CONF_COUNT(options), g, g);
-    beacon_register_options(&g->beacon, conf);
+    announcer_register_options(&g->announcer, conf);
 }
 
 bool guard_start(struct guard *g, const struct guard_parts *parts) {
     struct buf error = {0};
     g->parts = *parts;
-    g->keeper.io = parts->io;
-    g->keeper.files = parts->files;
-    g->keeper.done = on_kept;
-    g->keeper.owner = g;
+    g->store.io = parts->io;
+    g->store.files = parts->files;
+    g->store.done = on_kept;
+    g->store.owner = g;
     g->asleep = true;
+    g->state = MEMBER_FREE;
     io_timer_init(&g->dismissal, on_dismissal);
     heartbeat_init(&g->heartbeat, parts->io, parts->log);
     g->heartbeat.run_id = parts->run_id;
     g->heartbeat.renewed = on_renewed;
     g->heartbeat.owner = g;
-    beacon_init(&g->beacon, &(struct beacon_parts){&g->record, &g->heartbeat, &parts->repl->uplink.parts});
+    announcer_init(&g->announcer,
+                   &(struct announcer_parts){&g->record, &g->heartbeat, &parts->repl->uplink.parts});
     g->gate = (struct exec_gate){.name = "guard", .owner = g, .active = is_shut, .check = check_shut};
     g->hold = (struct exec_hold){.owner = g, .active = holds_all};
     g->observer = (struct exec_observer){.owner = g, .active = never, .gone = session_gone};
@@ -168,21 +170,20 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     exec_add_observer(parts->exec, &g->observer);
     parts->repl->replicas.counts = counts;
     parts->repl->replicas.counts_owner = g;
-    bool ok = keeper_open(&g->keeper, *parts->dir, &error);
-    if (ok && g->keeper.now.record.len)
-        ok = record_parse(&g->record, buf_slice(&g->keeper.now.record), &error);
+    bool ok = guard_store_open(&g->store, *parts->dir, &error);
+    if (ok && g->store.now.record.len) ok = record_parse(&g->record, buf_slice(&g->store.now.record), &error);
     if (!ok)
         log_warning(parts->log, "Fatal error: what was agreed with sentinels, torc.guard, cannot be read: %s",
                     buf_cstr(&error));
     buf_deinit(&error);
-    g->group = record_group_of(&g->record, slice_of(g->keeper.now.member));
-    g->whole = true;
-    parts->repl->terms.leave = guard_ask_to_leave;
-    parts->repl->terms.stay = guard_ask_to_stay;
-    parts->repl->terms.owner = g;
+    g->group = record_group_of(&g->record, slice_of(g->store.now.member));
+    g->data_complete = true;
+    parts->repl->membership.leave = guard_request_handover;
+    parts->repl->membership.stay = guard_cancel_handover;
+    parts->repl->membership.owner = g;
     if (!ok || g->group == NULL) return ok;
-    g->state = GUARD_FENCED;
-    guard_be_member(g);
+    g->state = MEMBER_FENCED;
+    guard_set_membership(g);
     parts->keyspace->follows = true; /* what is due while the files are loaded is the primary's to remove */
     log_notice(parts->log, "This server is a member of '%s', which sentinels manage: it waits for them",
                g->group->name);
@@ -191,58 +192,58 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
 
 /* Whether the files have all that this server ever acknowledged. */
 static bool has_all(const struct guard *g) {
-    const struct kept *k = &g->keeper.now;
-    if (k->clean && g->parts.repl->feed.applied == k->clean_offset) return true;
+    const struct durable_state *k = &g->store.now;
+    if (k->clean && g->parts.repl->stream.applied == k->clean_offset) return true;
     /* A replica says that it has a write before it is synced. What it had is, once it has led: so its stream
      * has an entry of that epoch. */
-    bool led = k->led && k->led == stream_epoch_of(slice_of(g->parts.repl->feed.id));
+    bool led = k->primary_epoch && k->primary_epoch == stream_epoch_of(slice_of(g->parts.repl->stream.id));
     return led && k->synced && syncs_first(g);
 }
 
 void guard_ready(struct guard *g) {
     g->asleep = false;
-    if (g->keeper.next.member[0] == 0) return;
-    if (g->state != GUARD_FREE) g->whole = has_all(g);
-    g->keeper.next.clean = false; /* from here on they may lack something again */
-    keeper_write(&g->keeper);     /* then it takes its role */
+    if (g->store.next.member[0] == 0) return;
+    if (g->state != MEMBER_FREE) g->data_complete = has_all(g);
+    g->store.next.clean = false;  /* from here on they may lack something again */
+    guard_store_write(&g->store); /* then it takes its role */
 }
 
-void guard_keep_role(struct guard *g) {
+void guard_freeze_role(struct guard *g) {
     g->ends = true;
 }
 
-void guard_farewell(struct guard *g) {
-    if (g->state == GUARD_FREE || !g->whole) return;
-    g->keeper.next.clean = true;
-    g->keeper.next.clean_offset = g->parts.repl->feed.applied;
-    keeper_write_now(&g->keeper);
+void guard_mark_clean_shutdown(struct guard *g) {
+    if (g->state == MEMBER_FREE || !g->data_complete) return;
+    g->store.next.clean = true;
+    g->store.next.clean_offset = g->parts.repl->stream.applied;
+    guard_store_write_now(&g->store);
 }
 
 bool guard_stop(struct guard *g) {
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->dismissal);
-    bool silent = beacon_stop(&g->beacon);
-    return heartbeat_stop(&g->heartbeat) && silent && !g->keeper.busy;
+    bool silent = announcer_stop(&g->announcer);
+    return heartbeat_stop(&g->heartbeat) && silent && !g->store.busy;
 }
 
 void guard_deinit(struct guard *g) {
-    beacon_deinit(&g->beacon);
-    keeper_deinit(&g->keeper);
+    announcer_deinit(&g->announcer);
+    guard_store_deinit(&g->store);
     record_deinit(&g->record);
     mem_free(g->waiters);
 }
 
 void guard_follow_dir(struct guard *g) {
-    if (g->parts.io) keeper_move(&g->keeper, *g->parts.dir);
+    if (g->parts.io) guard_store_move(&g->store, *g->parts.dir);
 }
 
 /* --- INFO --- */
 
 static void write_info(struct buf *out, void *module) {
     const struct guard *g = module;
-    if (g->state == GUARD_FREE) return;
+    if (g->state == MEMBER_FREE) return;
     buf_printf(out, "guard_group:%s\r\nguard_state:%s\r\nguard_epoch:%llu\r\nguard_record_version:%llu\r\n",
-               g->group ? g->group->name : "", guard_state_name(guard_state(g)),
-               (unsigned long long)guard_least_epoch(g), (unsigned long long)g->record.version);
+               g->group ? g->group->name : "", member_state_name(guard_member_state(g)),
+               (unsigned long long)guard_min_epoch(g), (unsigned long long)g->record.version);
 }
 
 void guard_register_info(struct guard *g, struct info_registry *registry) {

@@ -9,11 +9,11 @@
 #ifndef TORC_GUARD_GUARD_H
 #define TORC_GUARD_GUARD_H
 
+#include "common/record/member_state.h"
 #include "server/cluster/cluster.h"
-#include "server/guard/beacon.h"
+#include "server/guard/announcer.h"
 #include "server/guard/heartbeat.h"
-#include "server/guard/kept.h"
-#include "server/guard/state.h"
+#include "server/guard/store.h"
 #include "server/repl/repl.h"
 
 /* All borrowed. */
@@ -51,14 +51,14 @@ struct guard_waiter {
 
 struct guard {
     struct guard_parts parts;
-    struct keeper keeper;
+    struct guard_store store;
     struct guard_waiter *waiters; /* owned */
     unsigned waiter_count;
     struct record record;             /* the one that it acts on */
     const struct record_group *group; /* its own in that; NULL: it is free */
-    enum guard_state state;           /* JOINING also stands for FOLLOWING: guard_state tells */
+    enum member_state state;          /* JOINING also stands for FOLLOWING: guard_state tells */
     uint64_t epoch;                   /* that it leads, or led until it was fenced */
-    bool whole;                       /* it has all that it ever acknowledged */
+    bool data_complete;               /* it has all that it ever acknowledged */
     bool joined;                      /* it has had all that its primary had … */
     uint64_t joined_epoch;            /* … of this epoch */
     bool ends;        /* the server does: what reaches the disk now counts from the next start on */
@@ -71,7 +71,7 @@ struct guard {
     struct exec_observer observer;
     struct io_timer dismissal;
     struct heartbeat heartbeat;
-    struct beacon beacon;
+    struct announcer announcer;
     uint64_t satisfied; /* version of the record up to which all that it acknowledged is held as asked … */
     uint64_t owed;      /* … and up to where in the stream that is still to come true */
     uint64_t leaving;   /* the epoch in which it asked for a successor; 0: it does not */
@@ -81,6 +81,10 @@ struct guard {
     int64_t replicas_asked_us;
 };
 
+static inline bool guard_is_primary(const struct guard *g) {
+    return g->state == MEMBER_LEADING;
+}
+
 /* Before loading; `g` is zero-initialised and outlives the conf. */
 void guard_register_options(struct guard *g, struct conf *conf);
 /* Reads torc.guard, before the data is loaded. False: the reason was logged, the server must not start. */
@@ -88,28 +92,28 @@ bool guard_start(struct guard *g, const struct guard_parts *parts);
 /* The data is there: takes the role that the record gives it. */
 void guard_ready(struct guard *g);
 /* Each turn: before the requests, before replies are sent, and at its end. */
-void guard_look(struct guard *g);
+void guard_poll(struct guard *g);
 void guard_check_lease(struct guard *g, bool ran); /* ran: commands of this turn have */
-void guard_show(struct guard *g);
+void guard_publish(struct guard *g);
 static inline void guard_turn_begin(struct guard *g) {
-    if (unlikely(g->state != GUARD_FREE)) guard_look(g);
+    if (unlikely(g->state != MEMBER_FREE)) guard_poll(g);
 }
 static inline void guard_before_replies(struct guard *g) {
-    if (unlikely(g->state == GUARD_LEADING)) guard_check_lease(g, true);
+    if (unlikely(g->state == MEMBER_LEADING)) guard_check_lease(g, true);
 }
 static inline void guard_turn_end(struct guard *g) {
-    if (unlikely(g->state != GUARD_FREE)) guard_show(g);
+    if (unlikely(g->state != MEMBER_FREE)) guard_publish(g);
 }
 /* Asks the sentinels to give its role to another member, the one at that address if one is named; or no
  * longer. NULL, or why that cannot be. */
-const char *guard_ask_to_leave(void *guard, const char *host, int port);
-const char *guard_ask_to_stay(void *guard);
+const char *guard_request_handover(void *guard, const char *host, int port);
+const char *guard_cancel_handover(void *guard);
 /* It leads, and sentinels watch it. */
-bool guard_can_leave(const struct guard *g);
+bool guard_can_hand_over(const struct guard *g);
 /* The server begins to end: it takes no other role any more. */
-void guard_keep_role(struct guard *g);
+void guard_freeze_role(struct guard *g);
 /* The files of this server are complete, and it ends. */
-void guard_farewell(struct guard *g);
+void guard_mark_clean_shutdown(struct guard *g);
 /* False while the disk has something of it. */
 bool guard_stop(struct guard *g);
 void guard_deinit(struct guard *g);
@@ -117,7 +121,7 @@ void guard_deinit(struct guard *g);
 /* CONFIG SET dir. */
 void guard_follow_dir(struct guard *g);
 
-enum guard_state guard_state(const struct guard *g);
+enum member_state guard_member_state(const struct guard *g);
 /* Replicas that must have a write before it is acknowledged; 0: the configuration alone says so. */
 int guard_acks(const struct guard *g);
 

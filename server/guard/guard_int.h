@@ -7,9 +7,9 @@
 /* --- roles.c --- */
 /* Takes the record that is kept for the one that it acts on, and does what that, and what was refused, say of
  * this server. */
-void guard_act(struct guard *g);
+void guard_apply_record(struct guard *g);
 /* It has a group: its links say so, and it looks after being watched. */
-void guard_be_member(struct guard *g);
+void guard_set_membership(struct guard *g);
 /* No command of clients runs any more under its epoch; the stream goes on to flow. */
 void guard_fence(struct guard *g);
 /* It was fenced as a primary, and still has its stream. */
@@ -17,17 +17,17 @@ bool guard_is_held(const struct guard *g);
 /* Drops the link to an earlier primary, or ends to be one. */
 void guard_detach(struct guard *g, uint64_t epoch);
 /* Whether a replica's word counts for what is promised. */
-bool guard_has_word(const struct guard *g, const struct replica *replica);
+bool guard_replica_counts(const struct guard *g, const struct replica *replica);
 /* --- lease_check.c --- */
 int64_t guard_lease_ms(const struct guard *g); /* that are left; -1: for ever */
 /* It leads no more: what waits for its lease waits for nothing. */
 void guard_end_lease(struct guard *g);
 
 /* As it tells sentinels: whether it is the primary, and of which epoch it is that, or follows it. */
-bool guard_leads(const struct guard *g);
+bool guard_reports_primary(const struct guard *g);
 uint64_t guard_epoch(const struct guard *g);
 /* The epoch below which nobody is followed. */
-uint64_t guard_least_epoch(const struct guard *g);
+uint64_t guard_min_epoch(const struct guard *g);
 
 /* The latest version of the record that this server not only follows: all that it ever acknowledged is where
  * that wants it. */

@@ -7,9 +7,9 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/member_state.h"
 #include "common/resp/resp_parser.h"
 #include "server/guard/lease.h"
-#include "server/guard/state.h"
 #include "server/persist/aof_format.h"
 #include <stdio.h>
 #include <string.h>
@@ -39,8 +39,8 @@ struct sentinel {
 
 /* --- from thread to thread --- */
 
-static void push(struct heartbeat_stack *stack, struct heartbeat_call *call) {
-    struct heartbeat_call *top = __atomic_load_n(&stack->top, __ATOMIC_RELAXED);
+static void push(struct heartbeat_stack *stack, struct heartbeat_message *call) {
+    struct heartbeat_message *top = __atomic_load_n(&stack->top, __ATOMIC_RELAXED);
     do {
         call->next = top;
     } while (!__atomic_compare_exchange_n(&stack->top, &top, call, true, __ATOMIC_SEQ_CST, __ATOMIC_RELAXED));
@@ -48,10 +48,11 @@ static void push(struct heartbeat_stack *stack, struct heartbeat_call *call) {
 }
 
 /* In the order in which they were pushed. */
-static struct heartbeat_call *take_all(struct heartbeat_stack *stack) {
-    struct heartbeat_call *top = __atomic_exchange_n(&stack->top, NULL, __ATOMIC_SEQ_CST), *in_order = NULL;
+static struct heartbeat_message *take_all(struct heartbeat_stack *stack) {
+    struct heartbeat_message *top = __atomic_exchange_n(&stack->top, NULL, __ATOMIC_SEQ_CST),
+                             *in_order = NULL;
     while (top) {
-        struct heartbeat_call *next = top->next;
+        struct heartbeat_message *next = top->next;
         top->next = in_order;
         in_order = top;
         top = next;
@@ -70,11 +71,11 @@ static void count_lease(struct heartbeat *w) {
     int64_t asked_us[RECORD_SENTINELS_MAX] = {0};
     LIST_FOR(it, tmp, &w->sentinels) {
         const struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
-        for (unsigned i = 0; i < w->terms.count; i++)
-            if (s->renewed_us > asked_us[i] && strcmp(s->id, w->terms.sentinels[i]) == 0)
+        for (unsigned i = 0; i < w->voters.count; i++)
+            if (s->renewed_us > asked_us[i] && strcmp(s->id, w->voters.sentinels[i]) == 0)
                 asked_us[i] = s->renewed_us;
     }
-    int64_t until_us = lease_of_majority(asked_us, w->terms.count);
+    int64_t until_us = lease_of_majority(asked_us, w->voters.count);
     BOARD_PUT(w->board.lease_until_us, until_us);
     if (BOARD_GET(w->board.waits) && until_us > io_elapsed_us(w->io)) io_waker_fire(&w->lease_waker);
 }
@@ -115,7 +116,7 @@ static void beat(struct sentinel *s, int64_t now_us) {
     if (leads && s->owed_us == 0) s->owed_us = now_us;
     char seq[24], epoch[24], version[24], offset[24], turn_ms[24];
     int64_t since_us = BOARD_GET(b->turn_since_us);
-    enum guard_state state = (enum guard_state)BOARD_GET(b->state);
+    enum member_state state = (enum member_state)BOARD_GET(b->state);
     s->sent_us[++s->seq % BEATS_KEPT] = now_us;
     snprintf(seq, sizeof(seq), "%llu", (unsigned long long)s->seq);
     snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)BOARD_GET(b->epoch));
@@ -130,7 +131,7 @@ static void beat(struct sentinel *s, int64_t now_us) {
                                  version,
                                  offset,
                                  turn_ms,
-                                 guard_state_name(state),
+                                 member_state_name(state),
                                  s->heartbeat->run_id};
     say(s, words, 9);
 }
@@ -176,7 +177,7 @@ static bool hear(struct sentinel *s, const struct resp_command *command) {
     if (slice_is(word, "seen") || slice_is(word, "refused")) return true;
     if (!slice_is(word, "renewed") || !take_number(command, 2, &configuration)) return false;
     if (number > s->seq || s->seq - number >= BEATS_KEPT) return number <= s->seq; /* too late to count */
-    if (!lease_counts(configuration, s->heartbeat->terms.configuration)) return true;
+    if (!lease_counts(configuration, s->heartbeat->voters.configuration)) return true;
     int64_t asked_us = s->sent_us[number % BEATS_KEPT];
     if (asked_us > s->renewed_us) s->renewed_us = asked_us;
     count_lease(s->heartbeat);
@@ -239,7 +240,7 @@ static void on_closed(struct io_stream *stream) {
 static const struct io_stream_ops stream_ops = {
     .on_recv = on_recv, .on_eof = on_eof, .on_sent = on_sent, .on_closed = on_closed};
 
-static void add(struct heartbeat *w, const struct heartbeat_call *call) {
+static void add(struct heartbeat *w, const struct heartbeat_message *call) {
     struct sentinel *s = mem_zalloc(sizeof(*s));
     s->magic = MAGIC;
     s->heartbeat = w;
@@ -257,7 +258,7 @@ static void add(struct heartbeat *w, const struct heartbeat_call *call) {
 
 /* --- calls --- */
 
-static void say_all(struct heartbeat *w, const struct heartbeat_call *call) {
+static void say_all(struct heartbeat *w, const struct heartbeat_message *call) {
     const char *const words[] = {call->word, call->id};
     LIST_FOR(it, tmp, &w->sentinels) {
         struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
@@ -273,22 +274,22 @@ static void stop(struct heartbeat *w) {
     }
 }
 
-static void do_call(struct heartbeat *w, const struct heartbeat_call *call) {
+static void do_call(struct heartbeat *w, const struct heartbeat_message *call) {
     switch (call->what) {
     case HEARTBEAT_SOCKET: add(w, call); break;
-    case HEARTBEAT_TERMS:
-        w->terms = call->terms;
+    case HEARTBEAT_VOTERS:
+        w->voters = call->voters;
         count_lease(w);
         break;
     case HEARTBEAT_BEAT: beat_all(w); break;
-    case HEARTBEAT_SAY: say_all(w, call); break;
+    case HEARTBEAT_BROADCAST: say_all(w, call); break;
     case HEARTBEAT_STOP: stop(w); break;
     }
 }
 
 static void on_calls(struct io_waker *waker) {
     struct heartbeat *w = LIST_OWNER(waker, struct heartbeat, in.waker);
-    for (struct heartbeat_call *call = take_all(&w->in), *next; call; call = next) {
+    for (struct heartbeat_message *call = take_all(&w->in), *next; call; call = next) {
         next = call->next;
         do_call(w, call);
         push(&w->out, call);
@@ -325,7 +326,7 @@ static void run(void *owner) {
 
 static void on_done(struct io_waker *waker) {
     struct heartbeat *w = LIST_OWNER(waker, struct heartbeat, out.waker);
-    for (struct heartbeat_call *call = take_all(&w->out), *next; call; call = next) {
+    for (struct heartbeat_message *call = take_all(&w->out), *next; call; call = next) {
         next = call->next;
         mem_free_sized(call, sizeof(*call));
     }
@@ -339,6 +340,7 @@ static void on_lease(struct io_waker *waker) {
 void heartbeat_init(struct heartbeat *w, struct io *io, struct logger *log) {
     w->data_io = io;
     w->log = log;
+    w->board.state = MEMBER_FREE;
     open_stack(&w->out, io, on_done);
     io_waker_init(io, &w->lease_waker, on_lease);
 }
@@ -355,37 +357,37 @@ static void start(struct heartbeat *w) {
     if (error) panic("Sentinels cannot watch this server: no thread: %s", strerror(error));
 }
 
-static struct heartbeat_call *call_of(enum heartbeat_what what) {
-    struct heartbeat_call *call = mem_zalloc(sizeof(*call));
+static struct heartbeat_message *call_of(enum heartbeat_kind what) {
+    struct heartbeat_message *call = mem_zalloc(sizeof(*call));
     call->what = what;
     return call;
 }
 
 void heartbeat_add(struct heartbeat *w, struct io_socket socket, const char *id) {
-    struct heartbeat_call *call = call_of(HEARTBEAT_SOCKET);
+    struct heartbeat_message *call = call_of(HEARTBEAT_SOCKET);
     if (!w->started) start(w);
     call->socket = socket;
     snprintf(call->id, sizeof(call->id), "%s", id);
     push(&w->in, call);
 }
 
-void heartbeat_set_terms(struct heartbeat *w, const struct heartbeat_terms *terms) {
+void heartbeat_set_voters(struct heartbeat *w, const struct heartbeat_voters *voters) {
     if (!w->started) {
-        w->terms = *terms;
+        w->voters = *voters;
         return;
     }
-    struct heartbeat_call *call = call_of(HEARTBEAT_TERMS);
-    call->terms = *terms;
+    struct heartbeat_message *call = call_of(HEARTBEAT_VOTERS);
+    call->voters = *voters;
     push(&w->in, call);
 }
 
-void heartbeat_hurry(struct heartbeat *w) {
+void heartbeat_send_now(struct heartbeat *w) {
     if (w->started) push(&w->in, call_of(HEARTBEAT_BEAT));
 }
 
-bool heartbeat_say(struct heartbeat *w, const char *word, const char *id) {
+bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *id) {
     if (BOARD_GET(w->board.watchers) == 0) return false;
-    struct heartbeat_call *call = call_of(HEARTBEAT_SAY);
+    struct heartbeat_message *call = call_of(HEARTBEAT_BROADCAST);
     call->word = word;
     snprintf(call->id, sizeof(call->id), "%s", id);
     push(&w->in, call);
@@ -393,7 +395,7 @@ bool heartbeat_say(struct heartbeat *w, const char *word, const char *id) {
 }
 
 static void free_calls(struct heartbeat_stack *stack) {
-    for (struct heartbeat_call *call = take_all(stack), *next; call; call = next) {
+    for (struct heartbeat_message *call = take_all(stack), *next; call; call = next) {
         next = call->next;
         mem_free_sized(call, sizeof(*call));
     }

@@ -2,7 +2,7 @@
  * long command is no death.
  *
  *      data thread                                    watchers' thread
- *      GUARD WATCH ─► socket, terms ─ heartbeat_call ─►   BEAT each 100 ms ─► sentinel
+ *      GUARD WATCH ─► socket, terms ─ heartbeat_message ─►   BEAT each 100 ms ─► sentinel
  *      the board: epoch, offset, turn   ─ atomic ─►     └─ RENEWED ◄───────┘
  *      replies leave until  ◄─ atomic ─ the lease ◄───────┘
  *
@@ -18,7 +18,7 @@
 #include "common/record/record.h"
 
 /* Who counts, from the record. */
-struct heartbeat_terms {
+struct heartbeat_voters {
     uint64_t configuration;
     unsigned count;
     char sentinels[RECORD_SENTINELS_MAX][RECORD_ID_LEN + 1];
@@ -28,7 +28,7 @@ struct heartbeat_terms {
 struct heartbeat_board {
     /* the data thread's */
     uint64_t epoch, version, offset;
-    uint32_t state;        /* enum guard_state */
+    uint32_t state;        /* enum member_state */
     bool leads;            /* it writes the stream */
     int64_t turn_since_us; /* when the turn under way began; 0: it sleeps */
     bool waits;            /* replies wait for the lease */
@@ -40,20 +40,26 @@ struct heartbeat_board {
 #define BOARD_PUT(field, value) __atomic_store_n(&(field), (value), __ATOMIC_RELAXED)
 #define BOARD_GET(field)        __atomic_load_n(&(field), __ATOMIC_RELAXED)
 
-enum heartbeat_what { HEARTBEAT_SOCKET, HEARTBEAT_TERMS, HEARTBEAT_BEAT, HEARTBEAT_SAY, HEARTBEAT_STOP };
+enum heartbeat_kind {
+    HEARTBEAT_SOCKET,
+    HEARTBEAT_VOTERS,
+    HEARTBEAT_BEAT,
+    HEARTBEAT_BROADCAST,
+    HEARTBEAT_STOP
+};
 
 /* In one hand at a time: made by the data thread, done by the watchers', given back and freed. */
-struct heartbeat_call {
-    struct heartbeat_call *next;
-    enum heartbeat_what what;
+struct heartbeat_message {
+    struct heartbeat_message *next;
+    enum heartbeat_kind what;
     struct io_socket socket;
     char id[RECORD_ID_LEN + 1]; /* of the sentinel; of a member, or "-" */
     const char *word;           /* BYE, STAY */
-    struct heartbeat_terms terms;
+    struct heartbeat_voters voters;
 };
 
 struct heartbeat_stack {
-    struct heartbeat_call *top; /* atomic */
+    struct heartbeat_message *top; /* atomic */
     struct io_waker waker;
     bool open; /* atomic: the waker can be fired */
 };
@@ -76,17 +82,17 @@ struct heartbeat {
     struct mem_account account;
     struct io_timer beat;
     struct link sentinels;
-    struct heartbeat_terms terms;
+    struct heartbeat_voters voters;
 };
 
 void heartbeat_init(struct heartbeat *w, struct io *io, struct logger *log);
 /* All by the data thread. A socket of a sentinel: it is watched by it from now on. */
 void heartbeat_add(struct heartbeat *w, struct io_socket socket, const char *id);
-void heartbeat_set_terms(struct heartbeat *w, const struct heartbeat_terms *terms);
+void heartbeat_set_voters(struct heartbeat *w, const struct heartbeat_voters *voters);
 /* Something has changed that sentinels want to know at once. */
-void heartbeat_hurry(struct heartbeat *w);
+void heartbeat_send_now(struct heartbeat *w);
 /* Says a word to all of them, with a member's id; false: nobody listens. */
-bool heartbeat_say(struct heartbeat *w, const char *word, const char *id);
+bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *id);
 /* True when nothing is left of it. */
 bool heartbeat_stop(struct heartbeat *w);
 

@@ -6,10 +6,9 @@
 #ifndef TORC_GUARD_LEASE_H
 #define TORC_GUARD_LEASE_H
 
+#include "common/record/lease.h"
 #include <stdbool.h>
 #include <stdint.h>
-
-#define LEASE_US 400000
 
 /* Of a renewal, the configuration of the sentinels that it was given under, and the one that this server
  * knows: majorities of two of them need not meet. */

@@ -35,7 +35,7 @@ static void count_replicas(struct guard *g, int64_t now_us) {
     g->replicas_until_us = lease_of_all(asked_us, count);
     if (count == 0 || now_us - g->replicas_asked_us < ASK_AGAIN_US) return;
     g->replicas_asked_us = now_us;
-    replicas_ask_anew(&g->parts.repl->replicas);
+    replicas_force_acks(&g->parts.repl->replicas);
 }
 
 /* While it is over no command runs that would tell of data: so only the replies of the turn in which it ended
@@ -62,7 +62,7 @@ void guard_check_lease(struct guard *g, bool ran) {
 
 int64_t guard_lease_ms(const struct guard *g) {
     int64_t now_us = io_elapsed_us(g->parts.io), until_us = BOARD_GET(g->heartbeat.board.lease_until_us);
-    if (g->state != GUARD_LEADING) return 0;
+    if (g->state != MEMBER_LEADING) return 0;
     if (g->replicas_until_us == INT64_MAX) return -1;
     if (g->replicas_until_us > until_us) until_us = g->replicas_until_us;
     return until_us > now_us ? (until_us - now_us) / 1000 : 0;
@@ -75,12 +75,12 @@ void guard_end_lease(struct guard *g) {
 
 /* --- what watchers see --- */
 
-void guard_show(struct guard *g) {
+void guard_publish(struct guard *g) {
     struct heartbeat_board *b = &g->heartbeat.board;
-    BOARD_PUT(b->leads, guard_leads(g));
+    BOARD_PUT(b->leads, guard_reports_primary(g));
     BOARD_PUT(b->epoch, guard_epoch(g));
     BOARD_PUT(b->version, guard_satisfied_version(g));
-    BOARD_PUT(b->offset, g->parts.repl->feed.applied);
-    BOARD_PUT(b->state, (uint32_t)guard_state(g));
+    BOARD_PUT(b->offset, g->parts.repl->stream.applied);
+    BOARD_PUT(b->state, (uint32_t)guard_member_state(g));
     BOARD_PUT(b->turn_since_us, 0);
 }

@@ -14,12 +14,12 @@
 #define DISMISSAL_US 50000 /* what was held back is answered first */
 
 static bool is_primary(const struct guard *g) {
-    return strcmp(g->group->primary, g->keeper.now.member) == 0;
+    return strcmp(g->group->primary, g->store.now.member) == 0;
 }
 
-uint64_t guard_least_epoch(const struct guard *g) {
-    uint64_t refused = g->keeper.now.refused;
-    return g->group && g->group->epoch > refused ? g->group->epoch : refused;
+uint64_t guard_min_epoch(const struct guard *g) {
+    uint64_t fence_epoch = g->store.now.fence_epoch;
+    return g->group && g->group->epoch > fence_epoch ? g->group->epoch : fence_epoch;
 }
 
 /* --- who may hear what --- */
@@ -30,14 +30,14 @@ uint64_t guard_least_epoch(const struct guard *g) {
 static void hold_still(struct guard *g, bool still) {
     struct replicas *replicas = &g->parts.repl->replicas;
     exec_keep_still(g->parts.exec, still);
-    if (still) replicas_ask_anew(replicas);
+    if (still) replicas_force_acks(replicas);
     replicas->silent = still;
 }
 
 void guard_fence(struct guard *g) {
-    if (g->state == GUARD_FENCED) return;
-    bool led = g->state == GUARD_LEADING;
-    g->state = GUARD_FENCED;
+    if (g->state == MEMBER_FENCED) return;
+    bool led = g->state == MEMBER_LEADING;
+    g->state = MEMBER_FENCED;
     if (led) {
         hold_still(g, true);
         log_notice(g->parts.log, "Epoch %llu is over for this primary: clients wait for the next one",
@@ -49,20 +49,20 @@ void guard_fence(struct guard *g) {
 
 /* A primary that was fenced, and still has its stream. */
 bool guard_is_held(const struct guard *g) {
-    return g->state == GUARD_FENCED && !repl_follows(g->parts.repl);
+    return g->state == MEMBER_FENCED && !repl_is_replica(g->parts.repl);
 }
 
 static void lead(struct guard *g) {
     struct repl *r = g->parts.repl;
     uint64_t epoch = g->group->epoch;
-    if (g->state == GUARD_LEADING && epoch == g->epoch) return;
+    if (g->state == MEMBER_LEADING && epoch == g->epoch) return;
     if (guard_is_held(g)) hold_still(g, false);
     g->epoch = epoch;
-    g->state = GUARD_LEADING;
-    g->whole = true; /* what it has is what there is */
+    g->state = MEMBER_LEADING;
+    g->data_complete = true; /* what it has is what there is */
     if (epoch)
-        repl_lead(r, epoch);
-    else if (repl_follows(r))
+        repl_promote(r, epoch);
+    else if (repl_is_replica(r))
         repl_set_primary(r, NULL, 0, true);
     log_notice(g->parts.log, "MASTER MODE enabled (sentinels made it the primary of '%s', epoch %llu)",
                g->group->name, (unsigned long long)epoch);
@@ -77,11 +77,11 @@ static bool is_linked(const struct guard *g, const struct record_member *primary
 
 static void follow(struct guard *g, const struct record_member *primary) {
     struct repl *r = g->parts.repl;
-    bool led = !repl_follows(r), held = guard_is_held(g);
+    bool led = !repl_is_replica(r), held = guard_is_held(g);
     if (!led && is_linked(g, primary)) return;
-    bool joins = g->state == GUARD_FREE; /* somebody wants it to have this group's data */
-    if (joins) g->whole = false;
-    if (g->state != GUARD_FENCED || held) g->state = GUARD_JOINING; /* else the link lifts the fence */
+    bool joins = g->state == MEMBER_FREE; /* somebody wants it to have this group's data */
+    if (joins) g->data_complete = false;
+    if (g->state != MEMBER_FENCED || held) g->state = MEMBER_JOINING; /* else the link lifts the fence */
     repl_set_primary(r, primary->host, primary->port, joins || r->uplink.ordered);
     if (held) hold_still(g, false);
     if (led) guard_end_lease(g);
@@ -94,68 +94,68 @@ static void follow(struct guard *g, const struct record_member *primary) {
 /* A primary that was taken out while another one has its place must not take writes beside it. */
 static void be_free(struct guard *g, const struct record_group *was) {
     struct repl *r = g->parts.repl;
-    if (g->state == GUARD_FREE) return;
-    bool leads_alone = g->group == NULL && g->epoch && !repl_follows(r);
+    if (g->state == MEMBER_FREE) return;
+    bool leads_alone = g->group == NULL && g->epoch && !repl_is_replica(r);
     const struct record_group *left = leads_alone ? record_group(&g->record, slice_of(was->name)) : NULL;
     const struct record_member *heir = left ? record_primary(left) : NULL;
     bool held = guard_is_held(g);
-    repl_be_free(r);
+    repl_clear_membership(r);
     if (heir) repl_set_primary(r, heir->host, heir->port, false);
     if (held) hold_still(g, false);
     guard_end_lease(g);
     log_notice(g->parts.log, "No sentinels manage this server any more");
-    g->state = GUARD_FREE;
+    g->state = MEMBER_FREE;
     g->epoch = g->leaving = g->satisfied = 0;
     g->joined = false;
 }
 
 static bool may_lead(const struct guard *g) {
-    bool goes_on = (g->state == GUARD_LEADING || guard_is_held(g)) && g->epoch == g->group->epoch;
-    return goes_on || record_may_lead(g->group, g->parts.run_id, g->state != GUARD_FREE);
+    bool goes_on = (g->state == MEMBER_LEADING || guard_is_held(g)) && g->epoch == g->group->epoch;
+    return goes_on || record_may_lead(g->group, g->parts.run_id, g->state != MEMBER_FREE);
 }
 
-void guard_be_member(struct guard *g) {
-    struct repl_terms *terms = &g->parts.repl->terms;
-    memcpy(terms->member, g->keeper.now.member, sizeof(terms->member));
-    memcpy(terms->group, g->group->name, sizeof(terms->group));
-    terms->epoch = guard_least_epoch(g);
-    beacon_begin(&g->beacon);
+void guard_set_membership(struct guard *g) {
+    struct repl_membership *membership = &g->parts.repl->membership;
+    memcpy(membership->member, g->store.now.member, sizeof(membership->member));
+    memcpy(membership->group, g->group->name, sizeof(membership->group));
+    membership->epoch = guard_min_epoch(g);
+    announcer_begin(&g->announcer);
 }
 
 /* `was`: name and epoch of its group until now. It may have left that and joined another meanwhile. */
 static void take_role(struct guard *g, const struct record_group *was) {
     struct repl *r = g->parts.repl;
-    bool same_id = strcmp(r->terms.member, g->keeper.now.member) == 0;
+    bool same_id = strcmp(r->membership.member, g->store.now.member) == 0;
     if (g->group == NULL || !same_id || !record_continues(was, g->group)) be_free(g, was);
     if (g->group == NULL) return;
-    guard_be_member(g);
-    r->terms.acks = record_acks(g->group);
-    uplink_hurry(&r->uplink);
+    guard_set_membership(g);
+    r->membership.acks = record_acks(g->group);
+    uplink_retry_now(&r->uplink);
     if (!is_primary(g)) {
         follow(g, record_primary(g->group));
         return;
     }
-    bool may = may_lead(g), stopped = g->group->epoch < g->keeper.now.refused;
+    bool may = may_lead(g), stopped = g->group->epoch < g->store.now.fence_epoch;
     if (may && !stopped) {
         lead(g);
         return;
     }
-    if (g->state == GUARD_FREE) g->whole = false; /* another run led: this one lost its disk */
+    if (g->state == MEMBER_FREE) g->data_complete = false; /* another run led: this one lost its disk */
     guard_fence(g);
     if (may) g->epoch = g->group->epoch;
 }
 
 static void tell_watchers(struct guard *g) {
-    struct heartbeat_terms terms = {.configuration = g->record.configuration,
-                                    .count = g->record.sentinel_count};
-    for (unsigned i = 0; i < terms.count; i++)
-        memcpy(terms.sentinels[i], g->record.sentinels[i].id, sizeof(terms.sentinels[i]));
-    heartbeat_set_terms(&g->heartbeat, &terms);
+    struct heartbeat_voters voters = {.configuration = g->record.configuration,
+                                      .count = g->record.sentinel_count};
+    for (unsigned i = 0; i < voters.count; i++)
+        memcpy(voters.sentinels[i], g->record.sentinels[i].id, sizeof(voters.sentinels[i]));
+    heartbeat_set_voters(&g->heartbeat, &voters);
 }
 
 /* Between units only: a script may have one open. */
-void guard_act(struct guard *g) {
-    struct slice text = buf_slice(&g->keeper.now.record);
+void guard_apply_record(struct guard *g) {
+    struct slice text = buf_slice(&g->store.now.record);
     bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
     g->postponed = exec_has_yielded(g->parts.exec);
     if (g->postponed || g->asleep || g->ends) return;
@@ -165,33 +165,33 @@ void guard_act(struct guard *g) {
         if (!record_parse(&g->record, text, &error)) /* it was read before it was kept */
             log_warning(g->parts.log, "The record of the sentinels cannot be read: %s", buf_cstr(&error));
         buf_deinit(&error);
-        g->owed = g->parts.repl->feed.applied;
+        g->owed = g->parts.repl->stream.applied;
         tell_watchers(g);
     }
-    g->group = record_group_of(&g->record, slice_of(g->keeper.now.member));
+    g->group = record_group_of(&g->record, slice_of(g->store.now.member));
     take_role(g, &was);
     int acks = guard_acks(g);
     if (acks != g->acks) g->parts.acks_changed(g->parts.owner);
     g->acks = acks;
-    guard_show(g);
-    heartbeat_hurry(&g->heartbeat);
+    guard_publish(g);
+    heartbeat_send_now(&g->heartbeat);
     if (g->group && (fresh || !cluster_is_recorded(g->parts.cluster)))
-        cluster_take_record(g->parts.cluster, &g->record, g->group, g->keeper.now.member);
+        cluster_take_record(g->parts.cluster, &g->record, g->group, g->store.now.member);
 }
 
 void guard_detach(struct guard *g, uint64_t epoch) {
     struct repl *r = g->parts.repl;
     if (g->group && g->group->epoch >= epoch) return; /* who asks comes late: there is that primary already */
-    bool leads = !repl_follows(r);
+    bool leads = !repl_is_replica(r);
     if (leads && g->group)
         guard_fence(g);
     else if (!leads && (r->uplink.epoch < epoch || r->uplink.state < UPLINK_LOADING))
-        repl_rest(r);
+        repl_wait_for_primary(r);
 }
 
 /* --- what replicas have --- */
 
-bool guard_has_word(const struct guard *g, const struct replica *replica) {
+bool guard_replica_counts(const struct guard *g, const struct replica *replica) {
     if (g->group == NULL) return true;
     if (replica->member == NULL) return false;
     const struct record_member *m = record_member(g->group, slice_of(replica->member));
@@ -200,10 +200,10 @@ bool guard_has_word(const struct guard *g, const struct replica *replica) {
 
 uint64_t guard_satisfied_version(struct guard *g) {
     struct replicas *replicas = &g->parts.repl->replicas;
-    unsigned acks = g->state == GUARD_LEADING ? record_acks(g->group) : 0;
+    unsigned acks = g->state == MEMBER_LEADING ? record_acks(g->group) : 0;
     if (likely(g->satisfied == g->record.version) || g->group == NULL) return g->satisfied;
-    if (acks && replicas_safe(replicas, acks) < g->owed)
-        replicas_ask(replicas);
+    if (acks && replicas_quorum_offset(replicas, acks) < g->owed)
+        replicas_request_acks(replicas);
     else
         g->satisfied = g->record.version;
     return g->satisfied;
@@ -211,7 +211,7 @@ uint64_t guard_satisfied_version(struct guard *g) {
 
 /* One that was fenced still owes them for what it has not answered. */
 int guard_acks(const struct guard *g) {
-    if (g->asleep || (g->state != GUARD_LEADING && !guard_is_held(g))) return 0;
+    if (g->asleep || (g->state != MEMBER_LEADING && !guard_is_held(g))) return 0;
     unsigned acks = record_acks(g->group);
     return acks > PROMISE_REPLICAS_MAX ? PROMISE_REPLICAS_MAX : (int)acks;
 }

@@ -25,7 +25,7 @@ void shutdown_drain_deinit(struct shutdown_drain *f) {
 }
 
 static bool lacks_something(const struct shutdown_drain *f, const struct replica *replica) {
-    return replica->state != REPLICA_GREETING && replica->acked != f->replicas->parts.feed->applied;
+    return replica->state != REPLICA_HANDSHAKE && replica->acked != f->replicas->parts.stream->applied;
 }
 
 static unsigned count_lagging(const struct shutdown_drain *f) {
@@ -44,14 +44,14 @@ static bool has_left(struct shutdown_drain *f) {
 
 bool shutdown_drain_begin(struct shutdown_drain *f, unsigned actions) {
     if (f->keyspace->follows || *f->timeout_s == 0) return false;
-    f->leaves = guard_can_leave(f->guard) && guard_ask_to_leave(f->guard, NULL, 0) == NULL;
+    f->leaves = guard_can_hand_over(f->guard) && guard_request_handover(f->guard, NULL, 0) == NULL;
     f->left_us = 0;
     if (!f->leaves && count_lagging(f) == 0) return false;
     f->until_us = io_now_us(f->io) + (int64_t)*f->timeout_s * 1000000;
     f->actions = actions;
     if (f->leaves) return true;
     exec_pause(f->exec, false, INT64_MAX);
-    replicas_ask(f->replicas);
+    replicas_request_acks(f->replicas);
     log_notice(f->log, "Waiting for replicas before shutting down.");
     return true;
 }
@@ -71,7 +71,7 @@ void shutdown_drain_end(struct shutdown_drain *f, const char *error) {
     f->until_us = 0;
     if (error == NULL) return;
     if (f->leaves)
-        (void)guard_ask_to_stay(f->guard);
+        (void)guard_cancel_handover(f->guard);
     else
         exec_unpause(f->exec);
     f->leaves = false;
@@ -85,7 +85,7 @@ void shutdown_drain_end(struct shutdown_drain *f, const char *error) {
 
 void shutdown_drain_log(const struct shutdown_drain *f) {
     unsigned lagging = count_lagging(f);
-    uint64_t end = f->replicas->parts.feed->applied;
+    uint64_t end = f->replicas->parts.stream->applied;
     if (f->keyspace->follows || f->replicas->count == 0) return;
     LIST_FOR(at, next, &f->replicas->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);

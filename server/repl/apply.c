@@ -49,9 +49,9 @@ void apply_deinit(struct apply *a) {
 
 void apply_begin(struct apply *a) {
     forget(a);
-    struct feed *feed = a->parts.feed;
-    int db = feed->db < 0 ? 0 : feed->db;
-    a->taken = feed->applied;
+    struct repl_stream *stream = a->parts.stream;
+    int db = stream->db < 0 ? 0 : stream->db;
+    a->taken = stream->applied;
     a->broken = false;
     a->session.db = keyspace_database(a->parts.keyspace, db);
     if (a->session.db == NULL) a->session.db = keyspace_database(a->parts.keyspace, 0);
@@ -60,15 +60,15 @@ void apply_begin(struct apply *a) {
 
 void apply_end(struct apply *a) {
     forget(a);
-    backlog_cut(&a->parts.feed->backlog, a->parts.feed->applied);
-    a->taken = a->parts.feed->applied;
+    backlog_cut(&a->parts.stream->backlog, a->parts.stream->applied);
+    a->taken = a->parts.stream->applied;
 }
 
 /* --- cutting --- */
 
 /* The next piece of the backlog, behind what is left of the one before. False: there is none. */
 static bool take_more(struct apply *a) {
-    const struct backlog *b = &a->parts.feed->backlog;
+    const struct backlog *b = &a->parts.stream->backlog;
     if (a->taken == b->end) return false;
     if (a->at) {
         memmove(a->input.ptr, a->input.ptr + a->at, a->input.len - a->at);
@@ -229,7 +229,7 @@ static size_t whole_end(const struct batch *batch, size_t done, bool in_multi) {
 
 static void run(struct apply *a, struct batch *batch, uint64_t until) {
     struct keyspace *ks = a->parts.keyspace;
-    struct feed *feed = a->parts.feed;
+    struct repl_stream *stream = a->parts.stream;
     uint32_t errors = a->session.reply.error_count;
     bool in_multi = a->session.flags & SESSION_MULTI;
     uint64_t base = a->taken - a->input.len; /* of the stream: where the input begins */
@@ -242,15 +242,15 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
         done--;
     size_t end = whole_end(batch, done, in_multi);
     if (end) {
-        feed->applied = base + end;
-        feed->db = a->session.db_index;
-        ks->unit.stream_position = feed->applied;
+        stream->applied = base + end;
+        stream->db = a->session.db_index;
+        ks->unit.stream_position = stream->applied;
     }
     size_t begin = done > 1 ? batch->ends[done - 2] : a->at;
     if (done) a->at = batch->ends[done - 1];
     if (done == batch->count) {
-        if (likely(batch->name[0] == 0) || strcmp(batch->name, feed->id) == 0) return;
-        feed_enter(feed, batch->name, base + begin);
+        if (likely(batch->name[0] == 0) || strcmp(batch->name, stream->id) == 0) return;
+        repl_stream_set_id_at(stream, batch->name, base + begin);
         a->renamed = true;
         return;
     }

@@ -9,14 +9,14 @@
 #include "common/resp/resp_parser.h"
 #include "server/exec/exec.h"
 #include "server/persist/persist.h"
-#include "server/repl/feed.h"
+#include "server/repl/repl_stream.h"
 
 struct apply_parts {
     struct logger *log;
     struct exec *exec;
     struct keyspace *keyspace;
     struct persist *persist;
-    struct feed *feed;
+    struct repl_stream *stream;
     struct resp_pool *pool;
     const int *error_behavior; /* enum repl_error_behavior, of a replica that nobody else writes to */
     const bool *read_only;
@@ -47,7 +47,7 @@ void apply_end(struct apply *a);
 void apply_run(struct apply *a, int64_t budget_us);
 static inline bool apply_has_work(const struct apply *a) {
     bool waits = a->broken || exec_is_paused(a->parts.exec);
-    return !waits && (!a->starved || a->taken != a->parts.feed->backlog.end);
+    return !waits && (!a->starved || a->taken != a->parts.stream->backlog.end);
 }
 
 #endif

@@ -73,12 +73,12 @@ static void add_block(struct backlog *b, size_t least) {
     b->last = block;
 }
 
-char *backlog_room(struct backlog *b, size_t len) {
+char *backlog_reserve(struct backlog *b, size_t len) {
     if (b->last == NULL || b->last->cap - b->last->len < len) add_block(b, len);
     return b->last->bytes + b->last->len;
 }
 
-void backlog_wrote(struct backlog *b, size_t len) {
+void backlog_commit(struct backlog *b, size_t len) {
     must(b->last->cap - b->last->len >= len);
     b->last->len += len;
     b->end += len;
@@ -87,11 +87,11 @@ void backlog_wrote(struct backlog *b, size_t len) {
 void backlog_append(struct backlog *b, const void *bytes, size_t len) {
     const char *at = bytes;
     while (len) {
-        char *room = backlog_room(b, 1);
+        char *room = backlog_reserve(b, 1);
         size_t part = b->last->cap - b->last->len;
         if (part > len) part = len;
         memcpy(room, at, part);
-        backlog_wrote(b, part);
+        backlog_commit(b, part);
         at += part;
         len -= part;
     }

@@ -29,9 +29,9 @@ void backlog_clear(struct backlog *b);
 void backlog_begin(struct backlog *b, uint64_t offset);
 
 void backlog_append(struct backlog *b, const void *bytes, size_t len);
-/* At least `len` bytes of room at the end, in one piece, of which backlog_wrote tells how many were used. */
-char *backlog_room(struct backlog *b, size_t len);
-void backlog_wrote(struct backlog *b, size_t len);
+/* At least `len` bytes of room at the end, in one piece, of which backlog_commit tells how many were used. */
+char *backlog_reserve(struct backlog *b, size_t len);
+void backlog_commit(struct backlog *b, size_t len);
 /* Forgets what lies behind `offset`, which nobody was sent. */
 void backlog_cut(struct backlog *b, uint64_t offset);
 

@@ -41,7 +41,7 @@ static bool is_at(const struct failover *f, const struct replica *replica, const
 static struct replica *find(struct failover *f, const char *host, int port) {
     LIST_FOR(at, next, &f->parts.replicas->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_GREETING && is_at(f, replica, host, port)) return replica;
+        if (replica->state != REPLICA_HANDSHAKE && is_at(f, replica, host, port)) return replica;
     }
     return NULL;
 }
@@ -67,13 +67,13 @@ static void wait_for_target(struct failover *f) {
     }
     LIST_FOR(at, next, &f->parts.replicas->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_ONLINE || replica->acked != f->parts.feed->applied) continue;
+        if (replica->state != REPLICA_ONLINE || replica->acked != f->parts.stream->applied) continue;
         if (f->host && !is_at(f, replica, f->host, f->port)) continue;
         replica_host(f->parts.replicas, replica, host);
         hand_over(f, host, replica->port);
         return;
     }
-    replicas_ask(f->parts.replicas);
+    replicas_request_acks(f->parts.replicas);
 }
 
 void failover_turn(struct failover *f) {
@@ -137,9 +137,9 @@ static const char *refusal(struct failover *f, const struct request *q, const ch
 
 /* Where sentinels say who is primary, they are asked; they wait for the replica, whatever the timeout. */
 static void pass_on(struct call *call, const struct request *q, const char *host) {
-    const struct repl_terms *terms = ((struct failover *)call->module)->parts.terms;
-    const char *error = q->abort ? terms->stay(terms->owner)
-                                 : terms->leave(terms->owner, q->host ? host : NULL, (int)q->port);
+    const struct repl_membership *membership = ((struct failover *)call->module)->parts.membership;
+    const char *error = q->abort ? membership->stay(membership->owner)
+                                 : membership->leave(membership->owner, q->host ? host : NULL, (int)q->port);
     if (error)
         resp_error(call->reply, error);
     else
@@ -150,7 +150,7 @@ static void cmd_failover(struct call *call) {
     struct failover *f = call->module;
     struct request q = {0};
     char host[IO_ADDR_TEXT_MAX] = "";
-    if (repl_terms_exist(f->parts.terms)) {
+    if (repl_is_managed(f->parts.membership)) {
         if (!parse(call, &q)) return;
         if (q.host) snprintf(host, sizeof(host), "%.*s", (int)q.host->len, q.host->ptr);
         pass_on(call, &q, host);

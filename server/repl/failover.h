@@ -6,7 +6,7 @@
 #ifndef TORC_REPL_FAILOVER_H
 #define TORC_REPL_FAILOVER_H
 
-#include "server/repl/terms.h"
+#include "server/repl/membership.h"
 #include "server/repl/uplink.h"
 
 enum failover_state { FAILOVER_NONE, FAILOVER_WAITS, FAILOVER_HANDS_OVER };
@@ -15,10 +15,10 @@ struct failover_parts {
     struct logger *log;
     struct exec *exec;
     struct keyspace *keyspace;
-    const struct feed *feed;
+    const struct repl_stream *stream;
     struct replicas *replicas;
     struct uplink *uplink;
-    const struct repl_terms *terms;
+    const struct repl_membership *membership;
     bool clustered;
     /* Follows that server, or nobody. */
     void (*follow)(void *owner, const char *host, int port);

@@ -3,7 +3,7 @@
 #include "common/base/panic.h"
 #include "common/io/io_stream.h"
 #include "server/keyspace/walk.h"
-#include "server/repl/piece.h"
+#include "server/repl/shared_chunk.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -41,20 +41,20 @@ static void write_to(const struct replica *replica, const char *bytes, size_t le
 /* --- pieces --- */
 
 static void send_piece(struct full_sync *f, struct replica *replica, void *arg) {
-    struct piece *piece = arg;
+    struct shared_chunk *piece = arg;
     char head[32];
     if (replica->knows_frames && f->spool == NULL)
-        write_to(replica, head, (size_t)snprintf(head, sizeof(head), "S%zu\r\n", piece_len(piece)));
-    piece_lend(piece, &replica->session->reply);
-    replica->unsent += piece_len(piece); /* a buffer that is refilled as it drains has made progress */
+        write_to(replica, head, (size_t)snprintf(head, sizeof(head), "S%zu\r\n", shared_chunk_len(piece)));
+    shared_chunk_lend(piece, &replica->session->reply);
+    replica->unsent += shared_chunk_len(piece); /* a buffer that is refilled as it drains has made progress */
     session_output_pending(replica->session);
 }
 
 static void take(void *owner, struct buf *bytes) {
     struct full_sync *f = owner;
-    struct piece *piece = piece_create(bytes, &f->parts.persist->buffers, &f->unsent);
+    struct shared_chunk *piece = shared_chunk_create(bytes, &f->parts.persist->buffers, &f->unsent);
     each(f, REPLICA_SYNCING, send_piece, piece);
-    piece_release(piece);
+    shared_chunk_release(piece);
 }
 
 static bool ready(void *owner) {
@@ -119,7 +119,7 @@ static void snapshot_done(void *owner, const char *error) {
 /* --- writes are slowed down for who can take them only behind the snapshot --- */
 
 static void note_behind(struct full_sync *f, struct replica *replica, void *arg) {
-    uint64_t *behind = arg, missing = f->parts.feed->applied - replica->sent;
+    uint64_t *behind = arg, missing = f->parts.stream->applied - replica->sent;
     if (!replica->knows_frames && missing > *behind) *behind = missing;
 }
 
@@ -175,16 +175,16 @@ static void length_known(void *owner, int64_t bytes) {
 /* Everybody who can take part now has the same place in the stream. */
 static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
     bool streamed = *(const bool *)arg;
-    const struct feed *feed = f->parts.feed;
+    const struct repl_stream *stream = f->parts.stream;
     char line[128];
     int len = 0;
     if (streams(replica) != streamed) return;
     replica->state = REPLICA_SYNCING;
-    replica->sent = feed->applied;
+    replica->sent = stream->applied;
     replica->moved_us = io_now_us(f->parts.io);
     if (replica->knows_psync)
-        len = snprintf(line, sizeof(line), "+FULLRESYNC %s %llu\r\n", feed->id,
-                       (unsigned long long)feed->applied);
+        len = snprintf(line, sizeof(line), "+FULLRESYNC %s %llu\r\n", stream->id,
+                       (unsigned long long)stream->applied);
     if (streamed && replica->knows_frames)
         len += snprintf(line + len, sizeof(line) - (size_t)len, "$FRAMES\r\n");
     else if (streamed)
@@ -198,13 +198,13 @@ static void begin(struct full_sync *f) {
     bool streamed = false;
     LIST_FOR(at, next, &parts->replicas->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        streamed |= replica->state == REPLICA_WAITS && streams(replica);
+        streamed |= replica->state == REPLICA_WAITING && streams(replica);
     }
-    if (!parts->feed->follows) parts->feed->db = -1; /* the replicas begin with database 0 */
+    if (!parts->stream->follows) parts->stream->db = -1; /* the replicas begin with database 0 */
     rng_hex(&parts->keyspace->rng, f->mark, 40);
     log_notice(parts->log, "Starting BGSAVE for SYNC with target: %s",
                streamed ? "replicas sockets" : "disk");
-    each(f, REPLICA_WAITS, enrol, &streamed);
+    each(f, REPLICA_WAITING, enrol, &streamed);
     struct snapshot_conf conf;
     persist_snapshot_conf(parts->persist, &conf);
     conf.folder = *parts->persist->folder;
@@ -255,7 +255,7 @@ void full_sync_turn(struct full_sync *f) {
         f->since_us = 0;
         return;
     }
-    unsigned waiting = count_in(f, REPLICA_WAITS);
+    unsigned waiting = count_in(f, REPLICA_WAITING);
     if (waiting == 0) {
         f->since_us = 0;
         return;
@@ -276,7 +276,7 @@ static void look_at_progress(struct full_sync *f, struct replica *replica, void 
     size_t unsent = f->parts.replicas->parts.unsent(replica->session);
     if (unsent < replica->unsent || unsent == 0) replica->moved_us = now_us;
     replica->unsent = unsent;
-    replica->owed = replica->knows_frames ? 0 : f->parts.feed->applied - replica->sent;
+    replica->owed = replica->knows_frames ? 0 : f->parts.stream->applied - replica->sent;
     session_output_pending(replica->session); /* its limit is looked at */
     if (now_us - replica->moved_us <= (int64_t)*f->parts.timeout_s * 1000000) return;
     char name[IO_ADDR_TEXT_MAX + 16];
@@ -286,7 +286,7 @@ static void look_at_progress(struct full_sync *f, struct replica *replica, void 
 }
 
 void full_sync_cron(struct full_sync *f) {
-    each(f, REPLICA_WAITS, keep_alive, NULL);
+    each(f, REPLICA_WAITING, keep_alive, NULL);
     each(f, REPLICA_SYNCING, look_at_progress, NULL);
 }
 

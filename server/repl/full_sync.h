@@ -27,7 +27,7 @@ struct full_sync_parts {
     struct logger *log;
     struct keyspace *keyspace;
     struct persist *persist;
-    struct feed *feed;
+    struct repl_stream *stream;
     struct replicas *replicas;
     const int *delay_s, *replicas_max; /* how long more replicas are waited for, unless so many are there */
     const bool *delays;

@@ -25,8 +25,8 @@ static void write_uplink(const struct repl *r, struct buf *out) {
          up ? "up" : "down");
     LINE("master_last_io_seconds_ago:%lld\r\nmaster_sync_in_progress:%d\r\n",
          up ? seconds_since(r, u->heard_us) : -1, u->state == UPLINK_LOADING);
-    LINE("slave_read_repl_offset:%llu\r\nslave_repl_offset:%llu\r\n", (unsigned long long)r->feed.backlog.end,
-         (unsigned long long)r->feed.applied);
+    LINE("slave_read_repl_offset:%llu\r\nslave_repl_offset:%llu\r\n",
+         (unsigned long long)r->stream.backlog.end, (unsigned long long)r->stream.applied);
     if (u->state == UPLINK_LOADING) write_sync_progress(r, out);
     if (!up) LINE("master_link_down_since_seconds:%lld\r\n", seconds_since(r, u->down_since_us));
     LINE("slave_priority:%d\r\nslave_read_only:%d\r\nreplica_announced:%d\r\n", r->conf.priority,
@@ -45,22 +45,22 @@ static void write_replica(const struct repl *r, const struct replica *replica, u
 
 static void write_replication(struct buf *out, void *module) {
     const struct repl *r = module;
-    const struct feed *s = &r->feed;
+    const struct repl_stream *s = &r->stream;
     unsigned number = 0;
-    LINE("role:%s\r\n", repl_follows(r) ? "slave" : "master");
-    if (repl_follows(r)) write_uplink(r, out);
+    LINE("role:%s\r\n", repl_is_replica(r) ? "slave" : "master");
+    if (repl_is_replica(r)) write_uplink(r, out);
     LINE("connected_slaves:%u\r\n", r->replicas.count);
     if (r->conf.min_to_write && r->conf.max_lag_s)
         LINE("min_slaves_good_slaves:%u\r\n", replicas_good(&r->replicas, r->conf.max_lag_s));
     LIST_FOR(at, next, &r->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_GREETING) write_replica(r, replica, number++, out);
+        if (replica->state != REPLICA_HANDSHAKE) write_replica(r, replica, number++, out);
     }
     LINE("master_failover_state:%s\r\nmaster_replid:%s\r\n", failover_state_name(r->failover.state), s->id);
     LINE("master_replid2:%s\r\nmaster_repl_offset:%llu\r\n",
-         s->past_id[0] ? s->past_id : "0000000000000000000000000000000000000000",
+         s->previous_id[0] ? s->previous_id : "0000000000000000000000000000000000000000",
          (unsigned long long)s->applied);
-    LINE("second_repl_offset:%lld\r\n", s->past_id[0] ? (long long)s->past_end + 1 : -1);
+    LINE("second_repl_offset:%lld\r\n", s->previous_id[0] ? (long long)s->previous_end + 1 : -1);
     uint64_t start = backlog_start(&s->backlog);
     LINE("repl_backlog_active:%d\r\nrepl_backlog_size:%zu\r\n", s->active, s->backlog.size);
     LINE("repl_backlog_first_byte_offset:%llu\r\nrepl_backlog_histlen:%llu\r\n",
@@ -78,10 +78,10 @@ static void write_stats(struct buf *out, void *module) {
 
 static void write_memory(struct buf *out, void *module) {
     const struct repl *r = module;
-    uint64_t kept = r->feed.backlog.end - backlog_start(&r->feed.backlog);
-    if (kept > r->feed.backlog.size) kept = r->feed.backlog.size;
+    uint64_t kept = r->stream.backlog.end - backlog_start(&r->stream.backlog);
+    if (kept > r->stream.backlog.size) kept = r->stream.backlog.size;
     LINE("mem_replication_backlog:%llu\r\nmem_total_replication_buffers:%zu\r\n", (unsigned long long)kept,
-         r->feed.memory);
+         r->stream.memory);
 }
 
 void repl_register_info(struct repl *r, struct info_registry *registry) {
@@ -123,10 +123,10 @@ static void write_replicas(const struct repl *r, struct resp_writer *w) {
 void repl_cmd_role(struct call *call) {
     const struct repl *r = call->module;
     struct resp_writer *w = call->reply;
-    if (!repl_follows(r)) {
+    if (!repl_is_replica(r)) {
         resp_array(w, 3);
         resp_bulk_cstr(w, "master");
-        resp_int(w, (int64_t)r->feed.applied);
+        resp_int(w, (int64_t)r->stream.applied);
         write_replicas(r, w);
         return;
     }
@@ -135,5 +135,5 @@ void repl_cmd_role(struct call *call) {
     resp_bulk_cstr(w, r->uplink.host);
     resp_int(w, r->uplink.port);
     resp_bulk_cstr(w, uplink_state_name(r->uplink.state));
-    resp_int(w, r->uplink.state == UPLINK_UP ? (int64_t)r->feed.applied : -1);
+    resp_int(w, r->uplink.state == UPLINK_UP ? (int64_t)r->stream.applied : -1);
 }

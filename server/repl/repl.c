@@ -9,11 +9,11 @@
 
 /* --- roles --- */
 
-void repl_look_at_role(struct repl *r) {
+void repl_update_role(struct repl *r) {
     struct keyspace *ks = r->parts.keyspace;
     if (ks == NULL) return; /* it is the file that sets an option */
-    ks->follows = repl_follows(r);
-    own_keys_watch(&r->own_keys, ks->follows && !r->conf.read_only);
+    ks->follows = repl_is_replica(r);
+    local_keys_watch(&r->local_keys, ks->follows && !r->conf.read_only);
     log_set_role(r->parts.log, ks->follows ? 'S' : 'M');
     ks->unlimited = ks->follows && r->conf.ignores_maxmemory;
 }
@@ -31,60 +31,60 @@ static const char *why_unblocked(void *owner, const struct call *call) {
 /* What clients wait for, a replica cannot give. */
 static void let_clients_go(struct repl *r) {
     exec_refuse_waiting(r->parts.exec, why_unblocked, r);
-    waits_refuse(&r->waits, unblocked_text);
+    waits_fail_all(&r->waits, unblocked_text);
     durability_fail_replica_waits(exec_durability(r->parts.exec), gone_text);
 }
 
 void repl_set_primary(struct repl *r, const char *host, int port, bool ordered) {
-    bool followed = repl_follows(r);
+    bool followed = repl_is_replica(r);
     conf_string_set(&r->conf.primary.host, host);
     r->conf.primary.port = host ? port : 0;
     if (host) {
-        if (!followed) feed_follow(&r->feed);
+        if (!followed) repl_stream_become_replica(&r->stream);
         uplink_follow(&r->uplink, host, port, ordered);
         if (!followed) let_clients_go(r);
     } else if (followed) {
         uplink_leave(&r->uplink);
-        feed_lead(&r->feed);
+        repl_stream_become_primary(&r->stream);
         repl_promises_changed(r);
         replicas_disconnect(&r->replicas); /* they come again, and hear the new name */
     }
-    repl_look_at_role(r);
+    repl_update_role(r);
 }
 
-void repl_lead(struct repl *r, uint64_t epoch) {
-    struct feed *feed = &r->feed;
-    feed->epoch = epoch;
-    if (repl_follows(r)) {
+void repl_promote(struct repl *r, uint64_t epoch) {
+    struct repl_stream *stream = &r->stream;
+    stream->epoch = epoch;
+    if (repl_is_replica(r)) {
         conf_string_set(&r->conf.primary.host, NULL);
         r->conf.primary.port = 0;
         uplink_leave(&r->uplink);
-        feed_lead(feed);
-    } else if (feed->active) {
-        feed_part(feed);
+        repl_stream_become_primary(stream);
+    } else if (stream->active) {
+        repl_stream_shift_id(stream);
     } else {
-        feed_begin(feed);
+        repl_stream_start(stream);
     }
     /* Who has this entry has all that came before (apply.c). */
-    const struct slice words[] = {SLICE("PING"), slice_of(feed->id)};
-    feed_tell(feed, words, 2);
+    const struct slice words[] = {SLICE("PING"), slice_of(stream->id)};
+    repl_stream_append_control(stream, words, 2);
     aof_note_point(r->parts.aof);
     replicas_disconnect(&r->replicas);
-    repl_look_at_role(r);
+    repl_update_role(r);
 }
 
-void repl_rest(struct repl *r) {
-    bool followed = repl_follows(r);
-    if (!followed) feed_follow(&r->feed);
-    uplink_rest(&r->uplink);
+void repl_wait_for_primary(struct repl *r) {
+    bool followed = repl_is_replica(r);
+    if (!followed) repl_stream_become_replica(&r->stream);
+    uplink_suspend(&r->uplink);
     if (!followed) let_clients_go(r);
-    repl_look_at_role(r);
+    repl_update_role(r);
 }
 
-void repl_be_free(struct repl *r) {
-    r->terms.member[0] = 0;
-    r->terms.epoch = r->terms.acks = 0;
-    r->feed.epoch = r->uplink.epoch = r->uplink.met_epoch = 0; /* the next group counts its own */
+void repl_clear_membership(struct repl *r) {
+    r->membership.member[0] = 0;
+    r->membership.epoch = r->membership.acks = 0;
+    r->stream.epoch = r->uplink.epoch = r->uplink.met_epoch = 0; /* the next group counts its own */
     r->uplink.named = false;
 }
 
@@ -94,8 +94,8 @@ static void follow(void *owner, const char *host, int port) {
 
 static void options_changed(void *owner) {
     struct repl *r = owner;
-    r->feed.backlog.size = r->conf.backlog_size;
-    repl_look_at_role(r);
+    r->stream.backlog.size = r->conf.backlog_size;
+    repl_update_role(r);
 }
 
 /* --- REPLICAOF --- */
@@ -105,7 +105,7 @@ static void cmd_replicaof(struct call *call) {
     const struct slice *host = &call->argv[1];
     struct buf client = {0};
     int64_t port;
-    if (repl_terms_exist(&r->terms)) {
+    if (repl_is_managed(&r->membership)) {
         resp_error(call->reply,
                    "ERR REPLICAOF not allowed: the sentinels of this server say whom it follows. "
                    "SENTINEL FAILOVER changes the primary.");
@@ -121,7 +121,7 @@ static void cmd_replicaof(struct call *call) {
     }
     r->parts.describe(call->session, &client);
     if (slice_is(*host, "no") && slice_is(call->argv[2], "one")) {
-        if (repl_follows(r)) {
+        if (repl_is_replica(r)) {
             repl_set_primary(r, NULL, 0, true);
             log_notice(r->parts.log, "MASTER MODE enabled (user request from '%s')", buf_cstr(&client));
         }
@@ -130,7 +130,7 @@ static void cmd_replicaof(struct call *call) {
         resp_error(call->reply, "ERR Command is not valid when client is a replica.");
     } else if (call_int64_range(call, 2, 0, 65535, &port, "ERR Invalid master port")) {
         char *name = mem_strndup(host->ptr, host->len);
-        bool same = repl_follows(r) && strcasecmp(r->uplink.host, name) == 0 && r->uplink.port == port;
+        bool same = repl_is_replica(r) && strcasecmp(r->uplink.host, name) == 0 && r->uplink.port == port;
         if (same && r->uplink.state != UPLINK_REFUSED) {
             log_notice(r->parts.log,
                        "REPLICAOF would result into synchronization with the master we are already connected "
@@ -175,7 +175,7 @@ static const char *check_replica(void *owner, const struct call *call) {
 
 static bool is_read_only(void *owner) {
     const struct repl *r = owner;
-    return repl_follows(r) && r->conf.read_only;
+    return repl_is_replica(r) && r->conf.read_only;
 }
 
 static const char *check_read_only(void *owner, const struct call *call) {
@@ -185,7 +185,7 @@ static const char *check_read_only(void *owner, const struct call *call) {
 
 static bool is_stale(void *owner) {
     const struct repl *r = owner;
-    return repl_follows(r) && !r->conf.serves_stale && r->uplink.state != UPLINK_UP;
+    return repl_is_replica(r) && !r->conf.serves_stale && r->uplink.state != UPLINK_UP;
 }
 
 static const char *check_stale(void *owner, const struct call *call) {
@@ -195,7 +195,7 @@ static const char *check_stale(void *owner, const struct call *call) {
 
 static bool is_alone(void *owner) {
     const struct repl *r = owner;
-    if (repl_follows(r) || r->conf.min_to_write == 0 || r->conf.max_lag_s == 0) return false;
+    if (repl_is_replica(r) || r->conf.min_to_write == 0 || r->conf.max_lag_s == 0) return false;
     return replicas_good(&r->replicas, r->conf.max_lag_s) < (unsigned)r->conf.min_to_write;
 }
 
@@ -236,7 +236,7 @@ static bool durable(void *owner, uint64_t *offset) {
     if (a->journal.synced >= r->marked_position) {
         r->durable_offset = r->marked_offset;
         r->marked_position = a->journal.appended;
-        r->marked_offset = r->feed.applied;
+        r->marked_offset = r->stream.applied;
         if (a->journal.synced >= r->marked_position) r->durable_offset = r->marked_offset;
     }
     *offset = r->durable_offset;
@@ -244,16 +244,16 @@ static bool durable(void *owner, uint64_t *offset) {
 }
 
 static void tell_point(void *owner, struct stream_point *point) {
-    feed_point(owner, point);
+    repl_stream_point(owner, point);
 }
 
 /* At the start of a primary: its replicas still have the key, and must hear that it is gone. */
 static void key_expired(void *owner, const struct stream_point *point, int db_index, struct slice key) {
-    struct repl *r = LIST_OWNER(owner, struct repl, feed);
-    if (point->id[0] == 0 || r->conf.primary.host || repl_terms_exist(&r->terms)) return;
-    if (!r->feed.active) feed_restore(&r->feed, point);
+    struct repl *r = LIST_OWNER(owner, struct repl, stream);
+    if (point->id[0] == 0 || r->conf.primary.host || repl_is_managed(&r->membership)) return;
+    if (!r->stream.active) repl_stream_restore(&r->stream, point);
     const struct slice words[] = {SLICE("DEL"), key};
-    r->feed.sink.append(&r->feed, db_index, words, 2);
+    r->stream.sink.append(&r->stream, db_index, words, 2);
 }
 
 /* --- promises of replicas --- */
@@ -269,33 +269,33 @@ static bool promises_replicas(const struct repl *r) {
 static void advance_durability(struct repl *r) {
     struct durability *durability = durability_of(r);
     bool wanted = false;
-    if (likely(!promises_replicas(r)) || r->feed.follows) return;
+    if (likely(!promises_replicas(r)) || r->stream.follows) return;
     for (int n = 1; n <= PROMISE_REPLICAS_MAX; n++) {
         unsigned line = promise_replicas(n);
         if (!durability_awaited(durability, line)) continue;
         unsigned count =
-            n == PROMISE_REPLICAS_MAX && r->terms.acks > (unsigned)n ? r->terms.acks : (unsigned)n;
-        durability_advance(durability, line, replicas_safe(&r->replicas, count));
+            n == PROMISE_REPLICAS_MAX && r->membership.acks > (unsigned)n ? r->membership.acks : (unsigned)n;
+        durability_advance(durability, line, replicas_quorum_offset(&r->replicas, count));
         wanted |= durability_awaited(durability, line) > 0;
     }
-    if (wanted) replicas_ask(&r->replicas);
+    if (wanted) replicas_request_acks(&r->replicas);
 }
 
 void repl_promises_changed(struct repl *r) {
     /* What nobody counts, nobody can have. Before the data is there, its files tell where the stream stands.
      */
-    if (r->ready && promises_replicas(r) && !r->feed.follows) feed_begin(&r->feed);
+    if (r->ready && promises_replicas(r) && !r->stream.follows) repl_stream_start(&r->stream);
 }
 
 /* --- time --- */
 
 static void ping_replicas(struct repl *r, int64_t now_us) {
     if (r->replicas.count == 0) r->pinged_us = now_us; /* the first one has just heard from us */
-    if (r->replicas.count == 0 || r->feed.follows || r->failover.state != FAILOVER_NONE) return;
+    if (r->replicas.count == 0 || r->stream.follows || r->failover.state != FAILOVER_NONE) return;
     if (r->parts.keyspace->paused || now_us - r->pinged_us < (int64_t)r->conf.ping_period_s * SECOND_US)
         return;
     r->pinged_us = now_us;
-    feed_tell(&r->feed, &SLICE("PING"), 1);
+    repl_stream_append_control(&r->stream, &SLICE("PING"), 1);
     aof_note_point(r->parts.aof);
 }
 
@@ -313,10 +313,10 @@ static void drop_silent(struct repl *r, int64_t now_us) {
 
 /* Nobody has replicated for so long that nobody will go on from where it stopped. */
 static void forget_stream(struct repl *r, int64_t now_us) {
-    if (!r->feed.active || r->feed.follows || r->replicas.count || r->conf.backlog_ttl_s == 0) return;
-    if (promises_replicas(r) || repl_terms_exist(&r->terms)) return;
+    if (!r->stream.active || r->stream.follows || r->replicas.count || r->conf.backlog_ttl_s == 0) return;
+    if (promises_replicas(r) || repl_is_managed(&r->membership)) return;
     if (now_us - r->replicas.alone_since_us <= r->conf.backlog_ttl_s * SECOND_US) return;
-    feed_end(&r->feed);
+    repl_stream_stop(&r->stream);
     log_notice(r->parts.log, "Replication backlog freed after %lld seconds without connected replicas.",
                (long long)r->conf.backlog_ttl_s);
 }
@@ -325,7 +325,7 @@ static void on_second(struct io_timer *timer) {
     struct repl *r = LIST_OWNER(timer, struct repl, second);
     int64_t now_us = io_now_us(r->parts.io);
     uplink_cron(&r->uplink);
-    if (!r->parts.keyspace->paused && r->parts.keyspace->active_expire) own_keys_expire(&r->own_keys);
+    if (!r->parts.keyspace->paused && r->parts.keyspace->active_expire) local_keys_expire(&r->local_keys);
     full_sync_cron(&r->full_sync);
     ping_replicas(r, now_us);
     drop_silent(r, now_us);
@@ -339,7 +339,7 @@ void repl_run(struct repl *r, int64_t budget_us) {
     uplink_turn(&r->uplink, budget_us);
 }
 
-bool repl_tells_scripts(const void *owner) {
+bool repl_replicates_scripts(const void *owner) {
     const struct repl *r = owner;
     LIST_FOR(it, tmp, &r->replicas.all) {
         if (LIST_OWNER(it, const struct replica, link)->knows_frames) return true;
@@ -351,14 +351,14 @@ bool repl_has_work(const struct repl *r) {
     return uplink_has_work(&r->uplink);
 }
 
-void repl_feed(struct repl *r) {
+void repl_propagate(struct repl *r) {
     waits_turn(&r->waits);
-    if (likely(!r->feed.active)) return;
+    if (likely(!r->stream.active)) return;
     advance_durability(r);
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);
     full_sync_turn(&r->full_sync);
-    replicas_feed(&r->replicas);
-    backlog_trim(&r->feed.backlog, replicas_need(&r->replicas));
+    replicas_send_stream(&r->replicas);
+    backlog_trim(&r->stream.backlog, replicas_oldest_needed(&r->replicas));
 }
 
 /* --- life --- */
@@ -371,13 +371,13 @@ void repl_register_options(struct repl *r, struct conf *conf) {
 
 void repl_start(struct repl *r, const struct repl_parts *parts) {
     r->parts = *parts;
-    feed_init(&r->feed, parts->keyspace, r->conf.backlog_size);
+    repl_stream_init(&r->stream, parts->keyspace, r->conf.backlog_size);
     r->replicas.changed = replicas_changed;
     r->replicas.owner = r;
     replicas_init(&r->replicas, &(struct replicas_parts){.io = parts->io,
                                                          .log = parts->log,
                                                          .exec = parts->exec,
-                                                         .feed = &r->feed,
+                                                         .stream = &r->stream,
                                                          .address = parts->address,
                                                          .unsent = parts->unsent,
                                                          .describe = parts->describe});
@@ -386,7 +386,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                              .log = parts->log,
                                              .keyspace = parts->keyspace,
                                              .persist = parts->persist,
-                                             .feed = &r->feed,
+                                             .stream = &r->stream,
                                              .replicas = &r->replicas,
                                              .delay_s = &r->conf.sync_delay_s,
                                              .replicas_max = &r->conf.sync_replicas_max,
@@ -399,7 +399,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                 .exec = parts->exec,
                                                 .keyspace = parts->keyspace,
                                                 .persist = parts->persist,
-                                                .feed = &r->feed,
+                                                .stream = &r->stream,
                                                 .pool = parts->pool,
                                                 .error_behavior = &r->conf.error_behavior,
                                                 .read_only = &r->conf.read_only});
@@ -407,11 +407,11 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                    .log = parts->log,
                                                    .keyspace = parts->keyspace,
                                                    .persist = parts->persist,
-                                                   .feed = &r->feed,
+                                                   .stream = &r->stream,
                                                    .replicas = &r->replicas,
                                                    .apply = &r->apply,
                                                    .conf = &r->conf,
-                                                   .terms = &r->terms,
+                                                   .membership = &r->membership,
                                                    .tls = parts->tls,
                                                    .port = parts->port,
                                                    .port_owner = parts->net,
@@ -422,20 +422,20 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
     r->failover.parts = (struct failover_parts){.log = parts->log,
                                                 .exec = parts->exec,
                                                 .keyspace = parts->keyspace,
-                                                .feed = &r->feed,
+                                                .stream = &r->stream,
                                                 .replicas = &r->replicas,
                                                 .uplink = &r->uplink,
-                                                .terms = &r->terms,
+                                                .membership = &r->membership,
                                                 .clustered = parts->clustered,
                                                 .follow = follow,
                                                 .owner = r};
-    own_keys_init(&r->own_keys, parts->keyspace);
+    local_keys_init(&r->local_keys, parts->keyspace);
     add_gates(r);
     parts->persist->tell_point = tell_point;
     parts->persist->key_expired = key_expired;
-    parts->persist->stream = &r->feed;
+    parts->persist->stream = &r->stream;
     /* Also while the files are loaded. */
-    if (r->conf.primary.host || repl_terms_exist(&r->terms)) parts->keyspace->follows = true;
+    if (r->conf.primary.host || repl_is_managed(&r->membership)) parts->keyspace->follows = true;
     r->pinged_us = io_now_us(parts->io);
     io_timer_init(&r->second, on_second);
 }
@@ -443,12 +443,12 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
 void repl_ready(struct repl *r) {
     r->ready = true;
     const struct stream_point *point = &r->parts.persist->loaded;
-    bool managed = repl_terms_exist(&r->terms);
+    bool managed = repl_is_managed(&r->membership);
     char *host = r->conf.primary.host ? mem_strdup(r->conf.primary.host) : NULL;
-    if (host || managed) r->feed.follows = true;
-    if (point->id[0] && !r->feed.active) feed_restore(&r->feed, point);
+    if (host || managed) r->stream.follows = true;
+    if (point->id[0] && !r->stream.active) repl_stream_restore(&r->stream, point);
     if (managed)
-        repl_rest(r); /* as it stands: sentinels say what it is */
+        repl_wait_for_primary(r); /* as it stands: sentinels say what it is */
     else if (host)
         repl_set_primary(r, host, r->conf.primary.port, false);
     repl_promises_changed(r);
@@ -469,8 +469,8 @@ void repl_deinit(struct repl *r) {
     apply_deinit(&r->apply);
     uplink_deinit(&r->uplink);
     waits_deinit(&r->waits);
-    own_keys_deinit(&r->own_keys);
-    feed_deinit(&r->feed);
+    local_keys_deinit(&r->local_keys);
+    repl_stream_deinit(&r->stream);
     failover_deinit(&r->failover);
 }
 

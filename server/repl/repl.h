@@ -12,8 +12,8 @@
 #include "server/persist/aof.h"
 #include "server/repl/failover.h"
 #include "server/repl/full_sync.h"
+#include "server/repl/local_keys.h"
 #include "server/repl/options.h"
-#include "server/repl/own_keys.h"
 #include "server/repl/uplink.h"
 #include "server/repl/wait.h"
 
@@ -42,15 +42,15 @@ struct repl_stats {
 
 struct repl {
     struct repl_conf conf;
-    struct repl_terms terms; /* set by who manages it, before it leads or follows */
+    struct repl_membership membership; /* set by who manages it, before it leads or follows */
     struct repl_parts parts;
-    struct feed feed;
+    struct repl_stream stream;
     struct replicas replicas;
     struct full_sync full_sync;
     struct apply apply;
     struct uplink uplink;
     struct waits waits;
-    struct own_keys own_keys;
+    struct local_keys local_keys;
     struct failover failover;
     struct exec_gate guard, read_only, stale, alone; /* who may not run what */
     struct repl_stats stats;
@@ -72,13 +72,13 @@ void repl_run(struct repl *r, int64_t budget_us);
 bool repl_has_work(const struct repl *r);
 /* Whether a replica follows that takes scripts from the stream (persist/script_store.h). `owner`: the repl.
  */
-bool repl_tells_scripts(const void *owner);
+bool repl_replicates_scripts(const void *owner);
 /* Each turn, behind the requests and before replies are sent. */
-void repl_feed(struct repl *r);
+void repl_propagate(struct repl *r);
 bool repl_stop(struct repl *r); /* until it returns true */
 void repl_deinit(struct repl *r);
 
-static inline bool repl_follows(const struct repl *r) {
+static inline bool repl_is_replica(const struct repl *r) {
     return r->uplink.state != UPLINK_NONE;
 }
 /* Follows a primary, or nobody (host NULL), as REPLICAOF does. */
@@ -86,14 +86,14 @@ void repl_set_primary(struct repl *r, const char *host, int port, bool ordered);
 
 /* The same by the word of sentinels, under whose epoch its stream gets a new name with a first entry. It may
  * lead already. */
-void repl_lead(struct repl *r, uint64_t epoch);
+void repl_promote(struct repl *r, uint64_t epoch);
 /* Is a replica that follows nobody until it is told whom. */
-void repl_rest(struct repl *r);
+void repl_wait_for_primary(struct repl *r);
 /* Gone from the hands of sentinels, it stays what it is. */
-void repl_be_free(struct repl *r);
+void repl_clear_membership(struct repl *r);
 
 /* After an option that goes with it changed. */
-void repl_look_at_role(struct repl *r);
+void repl_update_role(struct repl *r);
 void repl_cmd_role(struct call *call);
 
 void repl_register_info(struct repl *r, struct info_registry *registry);

@@ -47,7 +47,7 @@ static void gone(void *owner, struct session *s) {
     if (replica == NULL) return;
     s->replica = NULL;
     list_remove(&replica->link);
-    if (replica->state != REPLICA_GREETING) {
+    if (replica->state != REPLICA_HANDSHAKE) {
         char name[IO_ADDR_TEXT_MAX + 16];
         log_notice(r->parts.log, "Connection with replica %s lost.", replica_name(r, replica, name));
         if (--r->count == 0) r->alone_since_us = io_now_us(r->parts.io);
@@ -76,7 +76,7 @@ struct replica *replicas_of(struct replicas *r, struct session *s) {
 }
 
 void replicas_add(struct replicas *r, struct replica *replica, enum replica_state state, uint64_t sent) {
-    must(replica->state == REPLICA_GREETING);
+    must(replica->state == REPLICA_HANDSHAKE);
     replica->state = state;
     replica->sent = sent;
     replica->acked_us = replica->moved_us = io_now_us(r->parts.io);
@@ -95,7 +95,8 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
         replica->state = REPLICA_ONLINE;
         log_notice(r->parts.log, "Synchronization with replica %s succeeded", replica_name(r, replica, name));
     }
-    if (offset > r->parts.feed->applied) offset = r->parts.feed->applied; /* nobody has more than there is */
+    if (offset > r->parts.stream->applied)
+        offset = r->parts.stream->applied; /* nobody has more than there is */
     if (offset > replica->acked) replica->acked = offset;
     if (replica->asked && offset >= replica->asked) {
         replica->renewed_us = replica->asked_us;
@@ -109,9 +110,9 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
 /* --- the stream --- */
 
 static void hand_out(struct replicas *r, struct replica *replica) {
-    struct feed *feed = r->parts.feed;
+    struct repl_stream *stream = r->parts.stream;
     struct resp_writer *w = &replica->session->reply;
-    uint64_t end = feed->applied;
+    uint64_t end = stream->applied;
     if (replica->sent == end) return;
     if (replica->state == REPLICA_SYNCING && replica->knows_frames) {
         char head[32];
@@ -122,13 +123,13 @@ static void hand_out(struct replicas *r, struct replica *replica) {
         return;
     }
     replica->owed = 0;
-    backlog_lend(&feed->backlog, replica->sent, end, w);
+    backlog_lend(&stream->backlog, replica->sent, end, w);
     r->bytes_out += end - replica->sent;
     replica->sent = end;
     session_output_pending(replica->session);
 }
 
-void replicas_feed(struct replicas *r) {
+void replicas_send_stream(struct replicas *r) {
     if (r->count == 0) return;
     LIST_FOR(at, next, &r->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
@@ -137,35 +138,35 @@ void replicas_feed(struct replicas *r) {
     }
 }
 
-void replicas_ask_anew(struct replicas *r) {
-    struct feed *feed = r->parts.feed;
+void replicas_force_acks(struct replicas *r) {
+    struct repl_stream *stream = r->parts.stream;
     const struct slice words[] = {SLICE("REPLCONF"), SLICE("GETACK"), SLICE("*")};
-    if (r->count == 0 || feed->follows || r->silent) return;
-    feed_tell(feed, words, 3);
-    r->told = feed->applied;
+    if (r->count == 0 || stream->follows || r->silent) return;
+    repl_stream_append_control(stream, words, 3);
+    r->told = stream->applied;
     LIST_FOR(at, next, &r->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->asked)
             continue; /* the earlier question is still open, and its answer counts from then */
-        replica->asked = feed->applied;
+        replica->asked = stream->applied;
         replica->asked_us = io_elapsed_us(r->parts.io);
     }
 }
 
-void replicas_ask(struct replicas *r) {
-    if (r->told != r->parts.feed->applied) replicas_ask_anew(r);
+void replicas_request_acks(struct replicas *r) {
+    if (r->told != r->parts.stream->applied) replicas_force_acks(r);
 }
 
 void replicas_disconnect(struct replicas *r) {
     LIST_FOR(at, next, &r->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_GREETING) session_close(replica->session, false);
+        if (replica->state != REPLICA_HANDSHAKE) session_close(replica->session, false);
     }
 }
 
 /* --- asking --- */
 
-unsigned replicas_with(const struct replicas *r, uint64_t offset, bool durable) {
+unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable) {
     unsigned count = 0;
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
@@ -189,7 +190,7 @@ static unsigned count_with(const struct replicas *r, uint64_t offset) {
     return count;
 }
 
-uint64_t replicas_safe(const struct replicas *r, unsigned count) {
+uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count) {
     uint64_t best = 0;
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
@@ -209,8 +210,8 @@ unsigned replicas_good(const struct replicas *r, int max_lag_s) {
     return count;
 }
 
-uint64_t replicas_need(const struct replicas *r) {
-    uint64_t least = r->parts.feed->applied;
+uint64_t replicas_oldest_needed(const struct replicas *r) {
+    uint64_t least = r->parts.stream->applied;
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->state >= REPLICA_SYNCING && replica->sent < least) least = replica->sent;
@@ -220,8 +221,8 @@ uint64_t replicas_need(const struct replicas *r) {
 
 const char *replica_state_name(enum replica_state state) {
     switch (state) {
-    case REPLICA_GREETING:
-    case REPLICA_WAITS:
+    case REPLICA_HANDSHAKE:
+    case REPLICA_WAITING:
     case REPLICA_SYNCING: return "wait_bgsave";
     case REPLICA_LOADING: return "send_bulk";
     case REPLICA_ONLINE: return "online";

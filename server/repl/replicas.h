@@ -11,11 +11,11 @@
 
 #include "common/base/log.h"
 #include "server/exec/exec.h"
-#include "server/repl/feed.h"
+#include "server/repl/repl_stream.h"
 
 enum replica_state {
-    REPLICA_GREETING, /* it has said something by REPLCONF */
-    REPLICA_WAITS,    /* for a full sync */
+    REPLICA_HANDSHAKE, /* it has said something by REPLCONF */
+    REPLICA_WAITING,   /* for a full sync */
     REPLICA_SYNCING,
     REPLICA_LOADING, /* it has all of the snapshot: the stream waits for its word */
     REPLICA_ONLINE,
@@ -46,7 +46,7 @@ struct replicas_parts {
     struct io *io;
     struct logger *log;
     struct exec *exec;
-    struct feed *feed;
+    struct repl_stream *stream;
     /* About the connection of a session: its address, the bytes that wait to be sent, its line in CLIENT
      * LIST. */
     char *(*address)(const struct session *s, char *out);
@@ -80,22 +80,22 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
                   uint64_t durable);
 
 /* At the end of a turn: hands out what is new in the stream. */
-void replicas_feed(struct replicas *r);
+void replicas_send_stream(struct replicas *r);
 /* Asks all of them how far they are, if one may not have told. */
-void replicas_ask(struct replicas *r);
+void replicas_request_acks(struct replicas *r);
 /* … in any case: that they answer at all is what matters. */
-void replicas_ask_anew(struct replicas *r);
+void replicas_force_acks(struct replicas *r);
 /* Closes all connections: they come again and hear what has changed. */
 void replicas_disconnect(struct replicas *r);
 
 /* How many online replicas have all up to there; on their disks, too. */
-unsigned replicas_with(const struct replicas *r, uint64_t offset, bool durable);
+unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable);
 /* Up to where at least `count` online ones have everything; 0: so many are not there. */
-uint64_t replicas_safe(const struct replicas *r, unsigned count);
+uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count);
 /* How many online ones have said something within so many seconds. */
 unsigned replicas_good(const struct replicas *r, int max_lag_s);
 /* The lowest offset that somebody may still have to be sent from the backlog. */
-uint64_t replicas_need(const struct replicas *r);
+uint64_t replicas_oldest_needed(const struct replicas *r);
 const char *replica_state_name(enum replica_state state);
 /* "127.0.0.1:6380": where it listens. */
 char *replica_name(const struct replicas *r, const struct replica *replica, char *out);

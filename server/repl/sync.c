@@ -67,12 +67,12 @@ static bool take_member(struct call *call, struct replica *replica, struct slice
 /* This server may have the address that the primary of another group had. Or the name of its stream may tell
  * an epoch of a group that it has left: the replica would refuse all earlier ones of its own for good. */
 static bool take_group(struct call *call, const struct repl *r, struct slice group) {
-    const struct repl_terms *terms = &r->terms;
-    if (repl_terms_exist(terms) && !slice_eq(group, slice_of(terms->group))) {
-        resp_errorf(call->reply, "OTHER This server is a member of '%s'", terms->group);
+    const struct repl_membership *membership = &r->membership;
+    if (repl_is_managed(membership) && !slice_eq(group, slice_of(membership->group))) {
+        resp_errorf(call->reply, "OTHER This server is a member of '%s'", membership->group);
         return false;
     }
-    if (stream_epoch_of(slice_of(r->feed.id)) <= terms->epoch) return true;
+    if (stream_epoch_of(slice_of(r->stream.id)) <= membership->epoch) return true;
     resp_error(call->reply, "TRYAGAIN Sentinels have not made this server a primary yet");
     return false;
 }
@@ -141,15 +141,15 @@ static bool takes_over(struct call *call) {
     if (call->spec->id != CMD_PSYNC || call->argc < 4 || !slice_is(call->argv[3], "failover")) return true;
     log_warning(r->parts.log, "Failover request received for replid %.*s.", (int)call->argv[1].len,
                 call->argv[1].ptr);
-    if (repl_terms_exist(&r->terms)) {
+    if (repl_is_managed(&r->membership)) {
         resp_error(call->reply, "ERR PSYNC FAILOVER can't be sent to a server that sentinels manage.");
         return false;
     }
-    if (!repl_follows(r)) {
+    if (!repl_is_replica(r)) {
         resp_error(call->reply, "ERR PSYNC FAILOVER can't be sent to a master.");
         return false;
     }
-    if (!slice_is(call->argv[1], r->feed.id)) {
+    if (!slice_is(call->argv[1], r->stream.id)) {
         resp_error(call->reply, "ERR PSYNC FAILOVER replid must match my replid.");
         return false;
     }
@@ -161,21 +161,21 @@ static bool takes_over(struct call *call) {
 
 static bool try_to_continue(struct call *call, struct replica *replica, int64_t wanted) {
     struct repl *r = call->module;
-    struct feed *feed = &r->feed;
+    struct repl_stream *stream = &r->stream;
     char name[IO_ADDR_TEXT_MAX + 16];
-    if (wanted < 1 || !feed_can_continue(feed, call->argv[1], (uint64_t)wanted - 1)) return false;
+    if (wanted < 1 || !repl_stream_can_continue(stream, call->argv[1], (uint64_t)wanted - 1)) return false;
     uint64_t offset = (uint64_t)wanted - 1;
     char line[96];
-    int len = replica->member         ? snprintf(line, sizeof(line), "+CONTINUE %s %llu\r\n", feed->id,
-                                                 (unsigned long long)feed->applied)
-              : replica->knows_psync2 ? snprintf(line, sizeof(line), "+CONTINUE %s\r\n", feed->id)
+    int len = replica->member         ? snprintf(line, sizeof(line), "+CONTINUE %s %llu\r\n", stream->id,
+                                                 (unsigned long long)stream->applied)
+              : replica->knows_psync2 ? snprintf(line, sizeof(line), "+CONTINUE %s\r\n", stream->id)
                                       : snprintf(line, sizeof(line), "+CONTINUE\r\n");
     resp_raw(call->reply, line, (size_t)len);
     replicas_add(&r->replicas, replica, REPLICA_ONLINE, offset);
     log_notice(r->parts.log,
                "Partial resynchronization request from %s accepted. Sending %llu bytes of backlog starting "
                "from offset %lld.",
-               name_of(r, call->session, name), (unsigned long long)(feed->applied - offset),
+               name_of(r, call->session, name), (unsigned long long)(stream->applied - offset),
                (long long)wanted);
     return true;
 }
@@ -189,7 +189,7 @@ static void refuse_to_continue(struct call *call, int64_t wanted) {
         return;
     }
     r->stats.partial_refused++;
-    if (slice_is(id, r->feed.id) || slice_is(id, r->feed.past_id))
+    if (slice_is(id, r->stream.id) || slice_is(id, r->stream.previous_id))
         log_notice(
             r->parts.log,
             "Unable to partial resync with replica %s for lack of backlog (Replica request was: %lld).",
@@ -199,13 +199,13 @@ static void refuse_to_continue(struct call *call, int64_t wanted) {
             r->parts.log,
             "Partial resynchronization not accepted: Replication ID mismatch (Replica asked for '%.*s', "
             "my replication IDs are '%s' and '%s')",
-            id.len < 64 ? (int)id.len : 64, id.ptr, r->feed.id,
-            r->feed.past_id[0] ? r->feed.past_id : "0000000000000000000000000000000000000000");
+            id.len < 64 ? (int)id.len : 64, id.ptr, r->stream.id,
+            r->stream.previous_id[0] ? r->stream.previous_id : "0000000000000000000000000000000000000000");
 }
 
 static const char *refusal(const struct repl *r) {
     if (r->failover.state != FAILOVER_NONE) return "NOMASTERLINK Can't SYNC while failing over";
-    if (repl_follows(r) && r->uplink.state != UPLINK_UP)
+    if (repl_is_replica(r) && r->uplink.state != UPLINK_UP)
         return "NOMASTERLINK Can't SYNC while not connected with my master";
     return NULL;
 }
@@ -216,7 +216,7 @@ static void send_functions(struct call *call) {
     struct buf rdb = {0};
     char line[96];
     int len = call->spec->id == CMD_PSYNC ? snprintf(line, sizeof(line), "+FULLRESYNC %s %llu\r\n",
-                                                     r->feed.id, (unsigned long long)r->feed.applied)
+                                                     r->stream.id, (unsigned long long)r->stream.applied)
                                           : 0;
     libraries_put_rdb(&r->parts.persist->functions, &rdb);
     len += snprintf(line + len, sizeof(line) - (size_t)len, "$%zu\r\n", rdb.len);
@@ -257,14 +257,14 @@ static void cmd_sync(struct call *call) {
         refuse_to_continue(call, wanted);
     }
     r->stats.full++;
-    if (!r->feed.active) {
-        feed_begin(&r->feed);
+    if (!r->stream.active) {
+        repl_stream_start(&r->stream);
         log_notice(r->parts.log,
                    "Replication backlog created, my new replication IDs are '%s' and "
                    "'0000000000000000000000000000000000000000'",
-                   r->feed.id);
+                   r->stream.id);
     }
-    replicas_add(&r->replicas, replica, REPLICA_WAITS, r->feed.applied);
+    replicas_add(&r->replicas, replica, REPLICA_WAITING, r->stream.applied);
 }
 
 const struct command_binding sync_bindings[] = {

@@ -11,7 +11,7 @@
 #include "common/record/stream_epoch.h"
 #include "server/keyspace/keys.h"
 #include "server/persist/aof_format.h"
-#include "server/repl/room.h"
+#include "server/repl/memory_limit.h"
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -136,7 +136,7 @@ static void go_down(struct uplink *u) {
 
 /* Sentinels tell a replica of its primary before or after that hears of it itself. */
 static int64_t first_patience_us(const struct uplink *u) {
-    return repl_terms_exist(u->parts.terms) ? HURRY_US : SECOND_US;
+    return repl_is_managed(u->parts.membership) ? HURRY_US : SECOND_US;
 }
 
 void uplink_drop(struct uplink *u, const char *why) {
@@ -153,7 +153,7 @@ static void greet(struct connection *c) {
     const struct repl_conf *conf = u->parts.conf;
     char port[16];
     log_notice(u->parts.log, "Non blocking connect for SYNC fired the event.");
-    set_state(u, UPLINK_GREETING);
+    set_state(u, UPLINK_HANDSHAKE);
     say(c, 1, "PING");
     ask(c, ASK_PING);
     if (conf->auth_password.bytes) {
@@ -174,13 +174,13 @@ static void greet(struct connection *c) {
     }
     say(c, 7, "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "frames");
     ask(c, ASK_ABILITIES);
-    u->named = repl_terms_exist(u->parts.terms);
+    u->named = repl_is_managed(u->parts.membership);
     if (u->named) {
         char epoch[24];
-        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.terms->epoch);
-        say(c, 5, "REPLCONF", "member", u->parts.terms->member, "epoch", epoch);
+        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
+        say(c, 5, "REPLCONF", "member", u->parts.membership->member, "epoch", epoch);
         ask(c, ASK_MEMBER);
-        say(c, 3, "REPLCONF", "group", u->parts.terms->group);
+        say(c, 3, "REPLCONF", "group", u->parts.membership->group);
         ask(c, ASK_GROUP);
     }
     flush(c);
@@ -188,15 +188,15 @@ static void greet(struct connection *c) {
 
 static void ask_for_stream(struct connection *c) {
     struct uplink *u = c->uplink;
-    const struct feed *feed = u->parts.feed;
+    const struct repl_stream *stream = u->parts.stream;
     char offset[24];
-    set_state(u, UPLINK_ASKING);
-    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)feed->applied + 1);
-    log_notice(u->parts.log, "Trying a partial resynchronization (request %s:%s).", feed->id, offset);
+    set_state(u, UPLINK_PSYNC);
+    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)stream->applied + 1);
+    log_notice(u->parts.log, "Trying a partial resynchronization (request %s:%s).", stream->id, offset);
     if (u->hands_over)
-        say(c, 4, "PSYNC", feed->id, offset, "FAILOVER");
+        say(c, 4, "PSYNC", stream->id, offset, "FAILOVER");
     else
-        say(c, 3, "PSYNC", feed->id, offset);
+        say(c, 3, "PSYNC", stream->id, offset);
     ask(c, ASK_PSYNC);
     flush(c);
 }
@@ -224,8 +224,8 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     set_state(u, UPLINK_LOADING);
     u->loads_on = u->weighed = false;
     persist_forget_arrived(parts->persist);
-    transfer_begin(&u->transfer, &conf, offset, parts->feed->backlog.size, &parts->feed->memory);
-    u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->feed->id);
+    transfer_begin(&u->transfer, &conf, offset, parts->stream->backlog.size, &parts->stream->memory);
+    u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
     parts->persist->loading_shadow = true;
     parts->persist->loading_async = u->async;
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
@@ -233,21 +233,21 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
 
 /* A name that tells a later epoch holds from its first entry on, which is still to come (apply.c): what
  * stands before it was written by the primary before. */
-static bool is_to_come(const struct feed *feed, struct slice id) {
-    return stream_epoch_of(id) > stream_epoch_of(slice_of(feed->id));
+static bool is_to_come(const struct repl_stream *stream, struct slice id) {
+    return stream_epoch_of(id) > stream_epoch_of(slice_of(stream->id));
 }
 
 static void go_on(struct uplink *u, struct slice id, uint64_t goal) {
-    struct feed *feed = u->parts.feed;
+    struct repl_stream *stream = u->parts.stream;
     log_notice(u->parts.log, "Successful partial resynchronization with master.");
     u->goal = goal;
     u->patience_us = first_patience_us(u);
-    if (id.len == STREAM_ID_LEN && !slice_is(id, feed->id) && !is_to_come(feed, id)) {
+    if (id.len == STREAM_ID_LEN && !slice_is(id, stream->id) && !is_to_come(stream, id)) {
         char text[STREAM_ID_LEN + 1];
         memcpy(text, id.ptr, STREAM_ID_LEN);
         text[STREAM_ID_LEN] = 0;
         log_notice(u->parts.log, "Master replication ID changed to %s", text);
-        feed_rename(feed, text);
+        repl_stream_set_id(stream, text);
         replicas_disconnect(u->parts.replicas); /* they come again, and hear the new name */
     }
     set_state(u, UPLINK_UP);
@@ -258,15 +258,15 @@ static void go_on(struct uplink *u, struct slice id, uint64_t goal) {
 /* Whether it is the primary that sentinels have agreed on. One of an earlier epoch is none any more; one of a
  * later epoch is followed once that has been kept, so that the earlier ones are refused for good. */
 static bool is_agreed(struct uplink *u, struct slice id) {
-    const struct repl_terms *terms = u->parts.terms;
-    if (!repl_terms_exist(terms)) return true;
-    uint64_t epoch = stream_epoch_of(id.len ? id : slice_of(u->parts.feed->id));
-    if (epoch == 0 && u->connection->foreign) epoch = terms->epoch;
+    const struct repl_membership *membership = u->parts.membership;
+    if (!repl_is_managed(membership)) return true;
+    uint64_t epoch = stream_epoch_of(id.len ? id : slice_of(u->parts.stream->id));
+    if (epoch == 0 && u->connection->foreign) epoch = membership->epoch;
     u->epoch = epoch;
-    if (epoch == terms->epoch) return true;
-    if (epoch > terms->epoch) u->met_epoch = epoch;
+    if (epoch == membership->epoch) return true;
+    if (epoch > membership->epoch) u->met_epoch = epoch;
     log_notice(u->parts.log, "The master is of epoch %llu, and this replica follows epoch %llu: trying again",
-               (unsigned long long)epoch, (unsigned long long)terms->epoch);
+               (unsigned long long)epoch, (unsigned long long)membership->epoch);
     go_down(u);
     return false;
 }
@@ -275,7 +275,7 @@ static bool is_agreed(struct uplink *u, struct slice id) {
 static bool answered_psync(struct uplink *u, struct slice line) {
     struct slice id = {line.ptr, 0};
     if (begins(line, "+CONTINUE")) {
-        uint64_t goal = u->parts.feed->applied;
+        uint64_t goal = u->parts.stream->applied;
         if (line.len > 10) id = (struct slice){line.ptr + 10, line.len - 10};
         if (id.len > STREAM_ID_LEN + 1 && id.ptr[STREAM_ID_LEN] == ' ') { /* to a member of its group */
             (void)num_parse_uint64(id.ptr + STREAM_ID_LEN + 1, id.len - STREAM_ID_LEN - 1, &goal);
@@ -359,9 +359,9 @@ static bool answered(struct connection *c, struct slice line) {
 static void take(struct uplink *u, struct connection *c, const char *at, size_t len) {
     while (len && u->connection == c) {
         if (u->state == UPLINK_UP) {
-            struct feed *feed = u->parts.feed;
-            backlog_append(&feed->backlog, at, len);
-            if (feed->backlog.end - u->parts.apply->taken > AHEAD_MAX) io_stream_recv_pause(&c->stream);
+            struct repl_stream *stream = u->parts.stream;
+            backlog_append(&stream->backlog, at, len);
+            if (stream->backlog.end - u->parts.apply->taken > AHEAD_MAX) io_stream_recv_pause(&c->stream);
             return;
         }
         if (u->state == UPLINK_LOADING) {
@@ -541,14 +541,14 @@ void uplink_leave(struct uplink *u) {
     set_state(u, UPLINK_NONE);
 }
 
-void uplink_rest(struct uplink *u) {
+void uplink_suspend(struct uplink *u) {
     cut_off(u);
     if (u->host == NULL) u->host = mem_strdup("");
     u->hands_over = false;
     set_state(u, UPLINK_DOWN);
 }
 
-void uplink_hurry(struct uplink *u) {
+void uplink_retry_now(struct uplink *u) {
     if (u->state == UPLINK_DOWN && io_timer_is_set(&u->retry))
         io_timer_set(u->parts.io, &u->retry, io_now_us(u->parts.io));
 }
@@ -569,13 +569,13 @@ static bool comes_empty(const struct uplink *u) {
     const struct keyspace *ks = u->parts.keyspace;
     if (u->ordered || u->parts.conf->empties_with_primary || rdb_receiver_keys(u->transfer.receiver))
         return false;
-    if (slice_is(slice_of(u->id), u->parts.feed->id)) return false; /* a FLUSHALL that we missed */
+    if (slice_is(slice_of(u->id), u->parts.stream->id)) return false; /* a FLUSHALL that we missed */
     return keyspace_count(ks) > 0;
 }
 
 static void refuse_emptiness(struct uplink *u) {
     struct buf orders = {0};
-    if (repl_terms_exist(u->parts.terms))
+    if (repl_is_managed(u->parts.membership))
         buf_append_str(&orders, "'torc-ctl remove' sets it free with its data; 'torc-ctl add' then");
     else
         buf_printf(&orders, "REPLICAOF NO ONE makes it the primary; REPLICAOF %s %d", u->host, u->port);
@@ -594,11 +594,11 @@ static void send_ack(struct uplink *u) {
     struct connection *c = u->connection;
     uint64_t durable;
     char offset[24], on_disk[24], epoch[24];
-    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)u->parts.feed->applied);
+    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)u->parts.stream->applied);
     if (!u->parts.durable(u->parts.owner, &durable)) durable = 0;
     snprintf(on_disk, sizeof(on_disk), "%llu", (unsigned long long)durable);
-    if (repl_terms_exist(u->parts.terms) && !c->foreign) {
-        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.terms->epoch);
+    if (repl_is_managed(u->parts.membership) && !c->foreign) {
+        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
         say(c, 7, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch);
     } else if (durable) {
         say(c, 5, "REPLCONF", "ACK", offset, "FACK", on_disk);
@@ -618,8 +618,8 @@ static void serve_what_came(struct uplink *u) {
     u->keys_loaded = rdb_receiver_keys(t->receiver);
     persist_take_arrived(parts->persist);
     shadow_serve(&shadow);
-    feed_replace(parts->feed, u->id, &t->stream, u->offset);
-    parts->feed->db = db;
+    repl_stream_replace(parts->stream, u->id, &t->stream, u->offset);
+    parts->stream->db = db;
     replicas_disconnect(parts->replicas);
     parts->keyspace->dirty++;
     end_loading(u);
@@ -641,7 +641,7 @@ static void weigh(struct uplink *u) {
              here = (uint64_t)parts->keyspace->account->used;
     if (u->weighed || rdb_receiver_keys(u->transfer.receiver) == 0) return;
     u->weighed = true;
-    uint64_t total = room_total(parts->io);
+    uint64_t total = memory_limit_bytes(parts->io);
     if (keyspace_count(parts->keyspace) == 0 || coming + here <= total - total / 16) return;
     log_warning(
         parts->log,
@@ -650,7 +650,7 @@ static void weigh(struct uplink *u) {
         (unsigned long long)(coming >> 20), (unsigned long long)(here >> 20));
     u->bare = parts->persist->loading = true;
     key_flush_all(parts->keyspace);
-    feed_forget(parts->feed);
+    repl_stream_reset_id(parts->stream);
     replicas_disconnect(parts->replicas);
 }
 
@@ -685,21 +685,21 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
     } else if (u->state == UPLINK_UP) {
         struct apply *a = u->parts.apply;
         apply_run(a, budget_us);
-        const struct feed *feed = u->parts.feed;
+        const struct repl_stream *stream = u->parts.stream;
         if (a->ack_wanted) {
             u->asked_us = io_now_us(u->parts.io);
             send_ack(u);
         }
         a->ack_wanted = false;
         if (unlikely(a->renamed)) {
-            log_notice(u->parts.log, "Master replication ID changed to %s", u->parts.feed->id);
+            log_notice(u->parts.log, "Master replication ID changed to %s", u->parts.stream->id);
             replicas_disconnect(u->parts.replicas); /* they come again, and hear the new name */
         }
         a->renamed = false;
-        if (io_stream_recv_paused(&u->connection->stream) && feed->backlog.end - a->taken <= AHEAD_MAX / 2)
+        if (io_stream_recv_paused(&u->connection->stream) && stream->backlog.end - a->taken <= AHEAD_MAX / 2)
             io_stream_recv_resume(&u->connection->stream);
         if (a->broken) {
-            feed_forget(u->parts.feed); /* all of it has to come again */
+            repl_stream_reset_id(u->parts.stream); /* all of it has to come again */
             uplink_drop(u, "Protocol error from master: its stream is not made of commands");
         }
     }
@@ -733,8 +733,8 @@ const char *uplink_state_name(enum uplink_state state) {
     case UPLINK_REFUSED: return "connect";
     case UPLINK_LOOKING_UP:
     case UPLINK_CONNECTING: return "connecting";
-    case UPLINK_GREETING:
-    case UPLINK_ASKING: return "handshake";
+    case UPLINK_HANDSHAKE:
+    case UPLINK_PSYNC: return "handshake";
     case UPLINK_LOADING: return "sync";
     case UPLINK_UP: return "connected";
     }

@@ -12,9 +12,9 @@
 #include "common/io/io_stream.h"
 #include "common/net/tls.h"
 #include "server/repl/apply.h"
+#include "server/repl/membership.h"
 #include "server/repl/options.h"
 #include "server/repl/replicas.h"
-#include "server/repl/terms.h"
 #include "server/repl/transfer.h"
 
 struct connection;
@@ -24,8 +24,8 @@ enum uplink_state {
     UPLINK_DOWN,
     UPLINK_LOOKING_UP,
     UPLINK_CONNECTING,
-    UPLINK_GREETING,
-    UPLINK_ASKING,
+    UPLINK_HANDSHAKE,
+    UPLINK_PSYNC,
     UPLINK_LOADING,
     UPLINK_UP,
     UPLINK_REFUSED, /* the primary came back empty: somebody has to say what to do */
@@ -36,11 +36,11 @@ struct uplink_parts {
     struct logger *log;
     struct keyspace *keyspace;
     struct persist *persist;
-    struct feed *feed;
+    struct repl_stream *stream;
     struct replicas *replicas;
     struct apply *apply;
     const struct repl_conf *conf;
-    const struct repl_terms *terms;
+    const struct repl_membership *membership;
     struct tls_options *tls;
     int (*port)(void *owner); /* where clients reach this server */
     void *port_owner;
@@ -86,14 +86,14 @@ void uplink_deinit(struct uplink *u);
 void uplink_follow(struct uplink *u, const char *host, int port, bool ordered);
 void uplink_leave(struct uplink *u); /* follows nobody */
 /* Stays a replica, without a link, until it is told whom to follow. */
-void uplink_rest(struct uplink *u);
+void uplink_suspend(struct uplink *u);
 /* Tries again at once, if it waits for that. */
-void uplink_hurry(struct uplink *u);
+void uplink_retry_now(struct uplink *u);
 /* Ends the connection; it comes again at once. */
 void uplink_drop(struct uplink *u, const char *why);
 /* Whether the link has brought all that its primary had when it came up. */
 static inline bool uplink_caught_up(const struct uplink *u) {
-    return u->state == UPLINK_UP && u->parts.feed->applied >= u->goal;
+    return u->state == UPLINK_UP && u->parts.stream->applied >= u->goal;
 }
 /* Reads and runs what came, for at most about so long. */
 void uplink_turn(struct uplink *u, int64_t budget_us);

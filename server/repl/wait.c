@@ -42,7 +42,7 @@ static void park(struct call *call, int64_t until_ms, void (*answer)(void *owner
 
 static void answer_wait(void *owner, struct session *s) {
     const struct waits *w = owner;
-    resp_int(&s->reply, (int64_t)replicas_with(w->parts.replicas, s->stream_position, false));
+    resp_int(&s->reply, (int64_t)replicas_count_acked(w->parts.replicas, s->stream_position, false));
 }
 
 static void cmd_wait(struct call *call) {
@@ -53,7 +53,7 @@ static void cmd_wait(struct call *call) {
         return;
     }
     if (!call_int64(call, 1, &replicas) || !call_block_milliseconds(call, 2, &until_ms)) return;
-    if ((int64_t)replicas_with(w->parts.replicas, call->session->stream_position, false) >= replicas)
+    if ((int64_t)replicas_count_acked(w->parts.replicas, call->session->stream_position, false) >= replicas)
         answer_wait(w, call->session);
     else
         park(call, until_ms, answer_wait);
@@ -70,7 +70,7 @@ static void answer_waitaof(void *owner, struct session *s) {
     const struct waits *w = owner;
     resp_array(&s->reply, 2);
     resp_int(&s->reply, is_synced(w, s));
-    resp_int(&s->reply, (int64_t)replicas_with(w->parts.replicas, s->stream_position, true));
+    resp_int(&s->reply, (int64_t)replicas_count_acked(w->parts.replicas, s->stream_position, true));
 }
 
 static void cmd_waitaof(struct call *call) {
@@ -90,7 +90,7 @@ static void cmd_waitaof(struct call *call) {
                    "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.");
         return;
     }
-    bool there = (int64_t)replicas_with(w->parts.replicas, s->stream_position, true) >= replicas;
+    bool there = (int64_t)replicas_count_acked(w->parts.replicas, s->stream_position, true) >= replicas;
     if (there && (!local || is_synced(w, s)))
         answer_waitaof(w, call->session);
     else
@@ -115,7 +115,7 @@ static bool has_changed(struct waits *w) {
 void waits_turn(struct waits *w) {
     if (likely(w->count == 0)) return;
     if (w->asks && !w->parts.keyspace->paused) {
-        replicas_ask(w->parts.replicas);
+        replicas_request_acks(w->parts.replicas);
         w->asks = false;
     }
     if (!has_changed(w)) return;
@@ -128,7 +128,7 @@ void waits_turn(struct waits *w) {
     }
 }
 
-void waits_refuse(struct waits *w, const char *error) {
+void waits_fail_all(struct waits *w, const char *error) {
     while (w->count) {
         struct session *s = w->sessions[0];
         forget(w, 0);

@@ -32,7 +32,7 @@ void waits_deinit(struct waits *w);
 void waits_turn(struct waits *w);
 
 /* Answers all of them by an error. */
-void waits_refuse(struct waits *w, const char *error);
+void waits_fail_all(struct waits *w, const char *error);
 
 /* WAIT WAITAOF; module: the waits. */
 extern const struct command_binding wait_bindings[];

@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/io/io_stream.h"
 #include "common/net/outlet.h"
+#include "common/record/member_state.h"
 #include "common/record/record.h"
 #include "common/resp/resp_parser.h"
 
@@ -161,7 +162,9 @@ static void beat(struct connection *c) {
     resp_bulk_int(w, (int64_t)h->version);
     resp_bulk_int(w, 1);
     resp_bulk_int(w, 0);
-    resp_bulk_cstr(w, !h->managed ? "free" : h->leads ? "leading" : "following");
+    resp_bulk_cstr(w, member_state_name(!h->managed ? MEMBER_FREE
+                                        : h->leads  ? MEMBER_LEADING
+                                                    : MEMBER_FOLLOWING));
     resp_bulk_cstr(w, h->run);
     flush(c);
 }

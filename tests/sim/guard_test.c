@@ -170,11 +170,11 @@ static void a_replica_that_ends_while_its_promotion_is_written_does_not_lead(voi
     say(&orders, "REPLICAOF 127.0.0.1 2\r\n");
     run(&w, 10000);
     adopt(&orders);
-    while (!w.server->guard.keeper.busy)
+    while (!w.server->guard.store.busy)
         sim_step(w.sim);
     shut_down(&w);
-    assert_string_equal(w.server->guard.keeper.now.member, MEMBER);
-    assert_int_not_equal(w.server->guard.state, GUARD_LEADING);
+    assert_string_equal(w.server->guard.store.now.member, MEMBER);
+    assert_false(guard_is_primary(&w.server->guard));
     end(&w, (struct talk *[]){&orders}, 1);
 }
 

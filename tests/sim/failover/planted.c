@@ -45,10 +45,10 @@ bool __wrap_lease_counts(uint64_t told, uint64_t known) {
     return planted == PLANT_ANY_NUMBER || __real_lease_counts(told, known);
 }
 
-void __real_guard_look(struct guard *g);
-void __wrap_guard_look(struct guard *g);
-void __wrap_guard_look(struct guard *g) {
-    __real_guard_look(g);
+void __real_guard_poll(struct guard *g);
+void __wrap_guard_poll(struct guard *g);
+void __wrap_guard_poll(struct guard *g) {
+    __real_guard_poll(g);
     const struct server *s = LIST_OWNER(g, struct server, guard);
     if (planted_pause && !list_empty(&s->net->input)) planted_pause(g);
 }
@@ -61,37 +61,37 @@ void __wrap_guard_check_lease(struct guard *g, bool ran) {
 
 /* --- refusals --- */
 
-bool __real_keeper_open(struct keeper *k, const char *dir, struct buf *error);
-bool __wrap_keeper_open(struct keeper *k, const char *dir, struct buf *error);
-bool __wrap_keeper_open(struct keeper *k, const char *dir, struct buf *error) {
-    bool ok = __real_keeper_open(k, dir, error);
-    if (planted == PLANT_FORGOTTEN_REFUSAL) k->now.refused = k->next.refused = 0;
+bool __real_guard_store_open(struct guard_store *k, const char *dir, struct buf *error);
+bool __wrap_guard_store_open(struct guard_store *k, const char *dir, struct buf *error);
+bool __wrap_guard_store_open(struct guard_store *k, const char *dir, struct buf *error) {
+    bool ok = __real_guard_store_open(k, dir, error);
+    if (planted == PLANT_FORGOTTEN_REFUSAL) k->now.fence_epoch = k->next.fence_epoch = 0;
     return ok;
 }
 
-uint64_t __real_guard_least_epoch(const struct guard *g);
-uint64_t __wrap_guard_least_epoch(const struct guard *g);
-uint64_t __wrap_guard_least_epoch(const struct guard *g) {
+uint64_t __real_guard_min_epoch(const struct guard *g);
+uint64_t __wrap_guard_min_epoch(const struct guard *g);
+uint64_t __wrap_guard_min_epoch(const struct guard *g) {
     if (planted == PLANT_REFUSED_LINK) return g->group ? g->group->epoch : 0;
-    return __real_guard_least_epoch(g);
+    return __real_guard_min_epoch(g);
 }
 
 /* --- what primaries write, and know --- */
 
-void __real_repl_lead(struct repl *r, uint64_t epoch);
-void __wrap_repl_lead(struct repl *r, uint64_t epoch);
-void __wrap_repl_lead(struct repl *r, uint64_t epoch) {
-    if (planted == PLANT_NO_FIRST_ENTRY && repl_follows(r))
+void __real_repl_promote(struct repl *r, uint64_t epoch);
+void __wrap_repl_promote(struct repl *r, uint64_t epoch);
+void __wrap_repl_promote(struct repl *r, uint64_t epoch) {
+    if (planted == PLANT_NO_FIRST_ENTRY && repl_is_replica(r))
         repl_set_primary(r, NULL, 0, true);
     else
-        __real_repl_lead(r, epoch);
+        __real_repl_promote(r, epoch);
 }
 
 void __real_guard_ready(struct guard *g);
 void __wrap_guard_ready(struct guard *g);
 void __wrap_guard_ready(struct guard *g) {
     __real_guard_ready(g);
-    if (planted == PLANT_WHOLE) g->whole = true;
+    if (planted == PLANT_WHOLE) g->data_complete = true;
 }
 
 unsigned __real_record_acks(const struct record_group *g);
@@ -100,10 +100,10 @@ unsigned __wrap_record_acks(const struct record_group *g) {
     return planted == PLANT_NO_ACKS ? 0 : __real_record_acks(g);
 }
 
-bool __real_guard_has_word(const struct guard *g, const struct replica *replica);
-bool __wrap_guard_has_word(const struct guard *g, const struct replica *replica);
-bool __wrap_guard_has_word(const struct guard *g, const struct replica *replica) {
-    return planted == PLANT_ANY_REPLICA || __real_guard_has_word(g, replica);
+bool __real_guard_replica_counts(const struct guard *g, const struct replica *replica);
+bool __wrap_guard_replica_counts(const struct guard *g, const struct replica *replica);
+bool __wrap_guard_replica_counts(const struct guard *g, const struct replica *replica) {
+    return planted == PLANT_ANY_REPLICA || __real_guard_replica_counts(g, replica);
 }
 
 uint64_t __real_guard_satisfied_version(struct guard *g);

@@ -35,7 +35,7 @@ static void cut(const struct cast *c, unsigned a, unsigned b) {
 
 static bool is_detached(const struct cast *c, int server) {
     const struct server *s = c->w->machines[server].server;
-    return s->guard.keeper.now.refused > s->guard.group->epoch && s->repl.uplink.state < UPLINK_LOADING;
+    return s->guard.store.now.fence_epoch > s->guard.group->epoch && s->repl.uplink.state < UPLINK_LOADING;
 }
 
 void story_restart_between(uint64_t seed, int promise, struct story *story) {

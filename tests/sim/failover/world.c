@@ -46,7 +46,7 @@ int world_primary(const struct world *w) {
     int best = -1;
     for (int i = 0; i < SERVERS; i++) {
         const struct server *s = w->machines[i].server;
-        if (s && s->guard.state == GUARD_LEADING &&
+        if (s && guard_is_primary(&s->guard) &&
             (best < 0 || s->guard.epoch > w->machines[best].server->guard.epoch))
             best = i;
     }
@@ -292,16 +292,16 @@ static void describe(const struct world *w) {
         const struct server *s = w->machines[i].server;
         fprintf(stderr,
                 "    %d: %s, epoch %llu, record %llu, led %llu, synced %d, whole %d, stream %.16s at %llu\n",
-                w->machines[i].port, guard_state_name(guard_state(&s->guard)),
+                w->machines[i].port, member_state_name(guard_member_state(&s->guard)),
                 (unsigned long long)guard_epoch(&s->guard), (unsigned long long)s->guard.record.version,
-                (unsigned long long)s->guard.keeper.now.led, s->guard.keeper.now.synced, s->guard.whole,
-                s->repl.feed.id, (unsigned long long)s->repl.feed.applied);
+                (unsigned long long)s->guard.store.now.primary_epoch, s->guard.store.now.synced,
+                s->guard.data_complete, s->repl.stream.id, (unsigned long long)s->repl.stream.applied);
     }
 }
 
 static bool all_follow(const struct world *w) {
     for (int i = 0; i < SERVERS; i++)
-        if (i != world_primary(w) && guard_state(&w->machines[i].server->guard) != GUARD_FOLLOWING)
+        if (i != world_primary(w) && guard_member_state(&w->machines[i].server->guard) != MEMBER_FOLLOWING)
             return false;
     return true;
 }

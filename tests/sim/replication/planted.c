@@ -7,17 +7,17 @@
 enum plant planted;
 int planted_middle;
 
-void __real_feed_restore(struct feed *s, const struct stream_point *point);
-void __wrap_feed_restore(struct feed *s, const struct stream_point *point);
-void __wrap_feed_restore(struct feed *s, const struct stream_point *point) {
-    __real_feed_restore(s, point);
+void __real_repl_stream_restore(struct repl_stream *s, const struct stream_point *point);
+void __wrap_repl_stream_restore(struct repl_stream *s, const struct stream_point *point);
+void __wrap_repl_stream_restore(struct repl_stream *s, const struct stream_point *point) {
+    __real_repl_stream_restore(s, point);
     if (planted == PLANT_REUSED_OFFSET) memcpy(s->id, point->id, sizeof(s->id));
 }
 
 void __real_apply_end(struct apply *a);
 void __wrap_apply_end(struct apply *a);
 void __wrap_apply_end(struct apply *a) {
-    if (planted == PLANT_HALF_TRANSACTION) a->parts.feed->applied = a->taken - (a->input.len - a->at);
+    if (planted == PLANT_HALF_TRANSACTION) a->parts.stream->applied = a->taken - (a->input.len - a->at);
     __real_apply_end(a);
 }
 
@@ -50,9 +50,9 @@ static uint64_t safe_with_all(const struct replicas *r, unsigned count) {
     return best;
 }
 
-uint64_t __real_replicas_safe(const struct replicas *r, unsigned count);
-uint64_t __wrap_replicas_safe(const struct replicas *r, unsigned count);
-uint64_t __wrap_replicas_safe(const struct replicas *r, unsigned count) {
+uint64_t __real_replicas_quorum_offset(const struct replicas *r, unsigned count);
+uint64_t __wrap_replicas_quorum_offset(const struct replicas *r, unsigned count);
+uint64_t __wrap_replicas_quorum_offset(const struct replicas *r, unsigned count) {
     if (planted == PLANT_SUB_REPLICA) return safe_with_all(r, count);
-    return planted == PLANT_EARLY_ACK ? r->parts.feed->applied : __real_replicas_safe(r, count);
+    return planted == PLANT_EARLY_ACK ? r->parts.stream->applied : __real_replicas_quorum_offset(r, count);
 }

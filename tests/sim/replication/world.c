@@ -136,7 +136,7 @@ static void writers_turn(void *owner) {
 
 /* Its data is all there, and has a place in a stream. */
 static bool is_settled(const struct repl *r) {
-    return r->feed.active && !r->parts.persist->loading;
+    return r->stream.active && !r->parts.persist->loading;
 }
 
 struct picture {
@@ -156,15 +156,15 @@ static void compare(struct world *w) {
         for (int b = a + 1; b < NODES; b++) {
             if (w->nodes[a].server == NULL || w->nodes[b].server == NULL) continue;
             struct repl *x = world_repl(w, a), *y = world_repl(w, b);
-            if (!is_settled(x) || !is_settled(y) || x->feed.applied != y->feed.applied ||
-                strcmp(x->feed.id, y->feed.id) != 0)
+            if (!is_settled(x) || !is_settled(y) || x->stream.applied != y->stream.applied ||
+                strcmp(x->stream.id, y->stream.id) != 0)
                 continue;
             w->compared++;
             if (memcmp(picture_of(w, a, &pictures[a]), picture_of(w, b, &pictures[b]), DIGEST_BYTES) != 0 &&
                 w->trouble[0] == 0)
                 snprintf(w->trouble, sizeof(w->trouble), "%d and %d differ at offset %llu of %s",
                          x->parts.port(x->parts.net), y->parts.port(y->parts.net),
-                         (unsigned long long)x->feed.applied, x->feed.id);
+                         (unsigned long long)x->stream.applied, x->stream.id);
         }
     }
 }
@@ -181,7 +181,7 @@ static bool all_follow(struct world *w) {
     for (int i = 0; i < NODES; i++) {
         const struct repl *r = world_repl(w, i);
         if (i == w->leader) continue;
-        if (r->uplink.state != UPLINK_UP || r->feed.applied != leader->feed.applied) return false;
+        if (r->uplink.state != UPLINK_UP || r->stream.applied != leader->stream.applied) return false;
     }
     return leader->parts.persist->loading == false;
 }
@@ -238,7 +238,7 @@ static int heir_of(struct world *w) {
     int best = -1;
     for (int i = 0; i < NODES; i++) {
         if (i == w->leader || i == w->tail || w->nodes[i].server == NULL) continue;
-        if (best < 0 || world_repl(w, i)->feed.applied > world_repl(w, best)->feed.applied) best = i;
+        if (best < 0 || world_repl(w, i)->stream.applied > world_repl(w, best)->stream.applied) best = i;
     }
     return best;
 }

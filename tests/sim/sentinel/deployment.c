@@ -1,12 +1,12 @@
 /* See deployment.h. Nodes are numbered: sentinels, then servers. */
 #include "tests/sim/sentinel/deployment.h"
 #include "common/base/mem.h"
+#include "common/record/lease.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-#define GROUP    "group"
-#define LEASE_US 400000
+#define GROUP "group"
 
 /* --- events --- */
 

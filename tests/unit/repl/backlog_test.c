@@ -32,8 +32,8 @@ static void append(struct model *m, struct rng *rng) {
     if (rng_below(rng, 2)) {
         backlog_append(&m->backlog, text, len);
     } else {
-        memcpy(backlog_room(&m->backlog, len), text, len);
-        backlog_wrote(&m->backlog, len);
+        memcpy(backlog_reserve(&m->backlog, len), text, len);
+        backlog_commit(&m->backlog, len);
     }
 }
 

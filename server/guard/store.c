@@ -8,7 +8,7 @@
  *      founding "<text>"
  *      record "<text>"
  */
-#include "server/guard/kept.h"
+#include "server/guard/store.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/conf/conf_words.h"
@@ -18,18 +18,18 @@
     "# What this server has agreed with its sentinels. It keeps this file by itself. To use it without\n"    \
     "# sentinels, take it out of their hands (torc-ctl remove), or stop it and remove this file.\n"
 
-void kept_deinit(struct kept *k) {
+void durable_state_deinit(struct durable_state *k) {
     buf_deinit(&k->record);
-    buf_deinit(&k->founding);
-    *k = (struct kept){0};
+    buf_deinit(&k->bootstrap);
+    *k = (struct durable_state){0};
 }
 
-void kept_copy(struct kept *to, const struct kept *from) {
-    kept_deinit(to);
+void durable_state_copy(struct durable_state *to, const struct durable_state *from) {
+    durable_state_deinit(to);
     *to = *from;
-    to->record = to->founding = (struct buf){0};
+    to->record = to->bootstrap = (struct buf){0};
     buf_append_slice(&to->record, buf_slice(&from->record));
-    buf_append_slice(&to->founding, buf_slice(&from->founding));
+    buf_append_slice(&to->bootstrap, buf_slice(&from->bootstrap));
 }
 
 /* --- the text --- */
@@ -42,22 +42,22 @@ static void put_text(struct buf *out, const char *name, const struct buf *text) 
     buf_append_char(out, '\n');
 }
 
-void kept_print(const struct kept *k, struct buf *out) {
+void durable_state_print(const struct durable_state *k, struct buf *out) {
     buf_append_str(out, HEAD);
     if (k->member[0]) buf_printf(out, "member %s\n", k->member);
-    if (k->refused) buf_printf(out, "refused %llu\n", (unsigned long long)k->refused);
-    if (k->led) buf_printf(out, "led %llu\n", (unsigned long long)k->led);
+    if (k->fence_epoch) buf_printf(out, "refused %llu\n", (unsigned long long)k->fence_epoch);
+    if (k->primary_epoch) buf_printf(out, "led %llu\n", (unsigned long long)k->primary_epoch);
     if (k->synced) buf_append_str(out, "synced yes\n");
     if (k->clean) buf_printf(out, "clean %llu\n", (unsigned long long)k->clean_offset);
-    put_text(out, "founding", &k->founding);
+    put_text(out, "founding", &k->bootstrap);
     put_text(out, "record", &k->record);
 }
 
-static bool take_line(struct kept *k, const struct conf_line *line) {
+static bool take_line(struct durable_state *k, const struct conf_line *line) {
     if (line->count != 2) return false;
     struct slice name = line->word[0], value = line->word[1];
-    if (slice_is(name, "refused")) return num_parse_uint64(value.ptr, value.len, &k->refused);
-    if (slice_is(name, "led")) return num_parse_uint64(value.ptr, value.len, &k->led);
+    if (slice_is(name, "refused")) return num_parse_uint64(value.ptr, value.len, &k->fence_epoch);
+    if (slice_is(name, "led")) return num_parse_uint64(value.ptr, value.len, &k->primary_epoch);
     if (slice_is(name, "synced")) return k->synced = slice_is(value, "yes");
     if (slice_is(name, "clean")) {
         k->clean = true;
@@ -68,13 +68,13 @@ static bool take_line(struct kept *k, const struct conf_line *line) {
         return true;
     }
     struct buf *text = slice_is(name, "record")     ? &k->record
-                       : slice_is(name, "founding") ? &k->founding
+                       : slice_is(name, "founding") ? &k->bootstrap
                                                     : NULL;
     if (text) buf_append_slice(text, value);
     return text != NULL;
 }
 
-bool kept_parse(struct kept *k, struct slice text, struct buf *error) {
+bool durable_state_parse(struct durable_state *k, struct slice text, struct buf *error) {
     for (unsigned number = 1; text.len; number++) {
         const char *end = memchr(text.ptr, '\n', text.len);
         size_t len = end ? (size_t)(end - text.ptr) : text.len;
@@ -98,7 +98,7 @@ static void path_in(const struct buf *folder, struct buf *out) {
     buf_printf(out, "%.*s/" FILE_NAME, (int)folder->len, folder->ptr);
 }
 
-bool keeper_open(struct keeper *k, const char *dir, struct buf *error) {
+bool guard_store_open(struct guard_store *k, const char *dir, struct buf *error) {
     struct buf path = {0}, text = {0};
     struct conf_error err;
     bool absent = false;
@@ -106,19 +106,19 @@ bool keeper_open(struct keeper *k, const char *dir, struct buf *error) {
     path_in(&k->folders[0], &path);
     bool ok = conf_file_read(k->files, buf_cstr(&path), &text, &absent, &err);
     if (ok)
-        ok = kept_parse(&k->now, buf_slice(&text), error);
+        ok = durable_state_parse(&k->now, buf_slice(&text), error);
     else if (!(ok = absent))
         buf_append_str(error, err.text);
-    kept_copy(&k->next, &k->now);
+    durable_state_copy(&k->next, &k->now);
     buf_deinit(&path);
     buf_deinit(&text);
     return ok;
 }
 
-void keeper_deinit(struct keeper *k) {
-    kept_deinit(&k->now);
-    kept_deinit(&k->next);
-    kept_deinit(&k->taken);
+void guard_store_deinit(struct guard_store *k) {
+    durable_state_deinit(&k->now);
+    durable_state_deinit(&k->next);
+    durable_state_deinit(&k->taken);
     buf_deinit(&k->text);
     for (int i = 0; i < 2; i++) {
         buf_deinit(&k->folders[i]);
@@ -127,7 +127,7 @@ void keeper_deinit(struct keeper *k) {
 }
 
 /* The folder of now counts; that of the start may be gone. */
-static bool write_file(struct keeper *k) {
+static bool write_file(struct guard_store *k) {
     struct conf_error ignored;
     if (!conf_file_replace(k->files, buf_cstr(&k->paths[0]), buf_slice(&k->text), &k->error)) return false;
     if (k->paths[1].len)
@@ -135,58 +135,58 @@ static bool write_file(struct keeper *k) {
     return true;
 }
 
-static void prepare(struct keeper *k) {
+static void prepare(struct guard_store *k) {
     bool moved = k->folders[1].len > 0;
     path_in(&k->folders[moved], &k->paths[0]);
     buf_clear(&k->paths[1]);
     if (moved) path_in(&k->folders[0], &k->paths[1]);
-    kept_copy(&k->taken, &k->next);
+    durable_state_copy(&k->taken, &k->next);
     buf_clear(&k->text);
-    kept_print(&k->taken, &k->text);
+    durable_state_print(&k->taken, &k->text);
 }
 
 static void work(struct io_job *job) {
-    struct keeper *k = LIST_OWNER(job, struct keeper, job);
+    struct guard_store *k = LIST_OWNER(job, struct guard_store, job);
     k->ok = write_file(k);
 }
 
-static void begin(struct keeper *k);
+static void begin(struct guard_store *k);
 
 static void finished(struct io_job *job) {
-    struct keeper *k = LIST_OWNER(job, struct keeper, job);
+    struct guard_store *k = LIST_OWNER(job, struct guard_store, job);
     k->busy = false;
     if (k->ok) {
         k->written = k->writing;
-        kept_copy(&k->now, &k->taken);
+        durable_state_copy(&k->now, &k->taken);
     } else { /* what came meanwhile was built on what is not there */
         k->written = k->wanted;
-        kept_copy(&k->next, &k->now);
+        durable_state_copy(&k->next, &k->now);
     }
     if (k->wanted != k->written) begin(k);
     k->done(k->owner, k->ok ? NULL : k->error.text);
 }
 
-static void begin(struct keeper *k) {
+static void begin(struct guard_store *k) {
     k->busy = true;
     k->writing = k->wanted;
     prepare(k);
     io_job_submit(k->io, &k->job, IO_LANE_DISK, work, finished);
 }
 
-uint64_t keeper_write(struct keeper *k) {
+uint64_t guard_store_write(struct guard_store *k) {
     k->wanted++;
     if (!k->busy) begin(k);
     return k->wanted;
 }
 
-void keeper_write_now(struct keeper *k) {
+void guard_store_write_now(struct guard_store *k) {
     if (k->busy) return;
     prepare(k);
     (void)write_file(k);
 }
 
-void keeper_move(struct keeper *k, const char *dir) {
+void guard_store_move(struct guard_store *k, const char *dir) {
     buf_clear(&k->folders[1]);
     buf_append_str(&k->folders[1], dir);
-    if (k->next.member[0]) keeper_write(k);
+    if (k->next.member[0]) guard_store_write(k);
 }

@@ -1,5 +1,5 @@
 /* See room.h. */
-#include "server/repl/room.h"
+#include "server/repl/memory_limit.h"
 #include "common/base/num.h"
 #include "common/io/io_file.h"
 #include <fcntl.h>
@@ -22,7 +22,7 @@ static uint64_t read_limit(struct io *io, const char *path) {
     return len > 0 && num_parse_int64(text, (size_t)len, &limit) && limit > 0 ? (uint64_t)limit : UINT64_MAX;
 }
 
-uint64_t room_total(struct io *io) {
+uint64_t memory_limit_bytes(struct io *io) {
     uint64_t total = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     for (size_t i = 0; i < sizeof(limits) / sizeof(*limits); i++) {
         uint64_t limit = read_limit(io, limits[i]);

@@ -1,5 +1,5 @@
 /* See beacon.h. */
-#include "server/guard/beacon.h"
+#include "server/guard/announcer.h"
 #include <stdio.h>
 
 #define LOOK_US       250000
@@ -8,7 +8,7 @@
 #define WARN_AGAIN_US 60000000
 
 static void on_answer(void *owner, struct slice reply) {
-    struct beacon *b = owner;
+    struct announcer *b = owner;
     int64_t now_us = io_now_us(b->caller.io);
     resp_client_close(&b->caller);
     if (reply.ptr == NULL || reply.ptr[0] != '-') return;
@@ -23,7 +23,7 @@ static void on_answer(void *owner, struct slice reply) {
 }
 
 static void on_up(void *owner) {
-    struct beacon *b = owner;
+    struct announcer *b = owner;
     const struct uplink_parts *link = b->parts.link;
     const struct repl_conf *conf = link->conf;
     const char *host = conf->announce_host ? conf->announce_host : conf->source_address;
@@ -33,30 +33,30 @@ static void on_up(void *owner) {
     if (host == NULL) return; /* the connection is gone already */
     snprintf(port, sizeof(port), "%d",
              conf->announce_port ? conf->announce_port : link->port(link->port_owner));
-    resp_client_send(&b->caller, on_answer, b, "SENTINEL", "ANNOUNCE", link->terms->group,
-                     link->terms->member, host, port, NULL);
+    resp_client_send(&b->caller, on_answer, b, "SENTINEL", "ANNOUNCE", link->membership->group,
+                     link->membership->member, host, port, NULL);
 }
 
 static void on_down(void *owner, const char *why, int error) {
-    const struct beacon *b = owner;
+    const struct announcer *b = owner;
     log_verbose(b->parts.link->log, "A sentinel cannot be told where this server is: %s", why);
 }
 
 static const struct resp_client_ops resp_client_ops = {.up = on_up, .down = on_down};
 
-static bool is_watched(const struct beacon *b) {
+static bool is_watched(const struct announcer *b) {
     int64_t heard_us = BOARD_GET(b->parts.heartbeat->board.heard_us);
     return heard_us && io_elapsed_us(b->caller.io) - heard_us < UNWATCHED_US;
 }
 
 static void on_look(struct io_timer *timer) {
-    struct beacon *b = LIST_OWNER(timer, struct beacon, timer);
+    struct announcer *b = LIST_OWNER(timer, struct announcer, timer);
     const struct uplink_parts *link = b->parts.link;
     const struct record *r = b->parts.record;
-    bool managed = repl_terms_exist(link->terms);
+    bool managed = repl_is_managed(link->membership);
     if (!managed || io_now_us(link->io) - b->caller.began_us >= PATIENCE_US) resp_client_close(&b->caller);
     if (!managed) return;
-    beacon_begin(b);
+    announcer_begin(b);
     if (is_watched(b) || !resp_client_is_idle(&b->caller) || r->sentinel_count == 0) return;
     const struct record_sentinel *s = &r->sentinels[b->calls++ % r->sentinel_count];
     resp_client_open(&b->caller, s->host, s->port, true, &b->login, link->conf->encrypted ? link->tls : NULL);
@@ -64,27 +64,27 @@ static void on_look(struct io_timer *timer) {
 
 /* --- life --- */
 
-void beacon_register_options(struct beacon *b, struct conf *conf) {
+void announcer_register_options(struct announcer *b, struct conf *conf) {
     static const struct conf_option options[] = {
-        CONF_OPT_STRING("sentinel-user", struct beacon, login.user, NULL),
-        CONF_OPT_STRING("sentinel-password", struct beacon, login.password, NULL, .flags = CONF_SENSITIVE),
+        CONF_OPT_STRING("sentinel-user", struct announcer, login.user, NULL),
+        CONF_OPT_STRING("sentinel-password", struct announcer, login.password, NULL, .flags = CONF_SENSITIVE),
     };
     conf_register(conf, options, CONF_COUNT(options), b, b);
 }
 
-void beacon_init(struct beacon *b, const struct beacon_parts *parts) {
+void announcer_init(struct announcer *b, const struct announcer_parts *parts) {
     b->parts = *parts;
     resp_pool_init(&b->pool);
     resp_client_init(&b->caller, parts->link->io, &b->pool, &resp_client_ops, b);
     io_timer_init(&b->timer, on_look);
 }
 
-void beacon_begin(struct beacon *b) {
+void announcer_begin(struct announcer *b) {
     struct io *io = b->caller.io;
     if (!b->stopped && !io_timer_is_set(&b->timer)) io_timer_set(io, &b->timer, io_now_us(io) + LOOK_US);
 }
 
-bool beacon_stop(struct beacon *b) {
+bool announcer_stop(struct announcer *b) {
     if (b->parts.link == NULL) return true;
     b->stopped = true;
     io_timer_cancel(b->caller.io, &b->timer);
@@ -92,7 +92,7 @@ bool beacon_stop(struct beacon *b) {
     return resp_client_is_drained(&b->caller);
 }
 
-void beacon_deinit(struct beacon *b) {
+void announcer_deinit(struct announcer *b) {
     if (b->parts.link == NULL) return;
     resp_client_deinit(&b->caller);
     resp_pool_deinit(&b->pool);

@@ -5,34 +5,34 @@
 static bool has_heir(const struct guard *g) {
     LIST_FOR(at, next, &g->parts.repl->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state == REPLICA_ONLINE && guard_has_word(g, replica)) return true;
+        if (replica->state == REPLICA_ONLINE && guard_replica_counts(g, replica)) return true;
     }
     return false;
 }
 
-bool guard_can_leave(const struct guard *g) {
-    return g->state == GUARD_LEADING && BOARD_GET(g->heartbeat.board.watchers) && has_heir(g);
+bool guard_can_hand_over(const struct guard *g) {
+    return g->state == MEMBER_LEADING && BOARD_GET(g->heartbeat.board.watchers) && has_heir(g);
 }
 
-const char *guard_ask_to_leave(void *guard, const char *host, int port) {
+const char *guard_request_handover(void *guard, const char *host, int port) {
     struct guard *g = guard;
     const struct record_member *heir = NULL;
-    if (g->state != GUARD_LEADING) return "ERR FAILOVER is not valid when server is a replica.";
+    if (g->state != MEMBER_LEADING) return "ERR FAILOVER is not valid when server is a replica.";
     if (host && port > 0 && port <= UINT16_MAX) heir = record_member_at(g->group, host, (uint16_t)port);
     if (host && (heir == NULL || heir == record_primary(g->group)))
         return "ERR FAILOVER target HOST and PORT is not a replica.";
     if (BOARD_GET(g->heartbeat.board.watchers) && !has_heir(g))
         return "ERR FAILOVER requires connected replicas.";
-    if (!heartbeat_say(&g->heartbeat, "BYE", heir ? heir->id : "-"))
+    if (!heartbeat_broadcast(&g->heartbeat, "BYE", heir ? heir->id : "-"))
         return "ERR No sentinel watches this server now, and only they can change the primary";
     g->leaving = g->epoch;
     log_notice(g->parts.log, "The sentinels are asked to hand the role of this primary over");
     return NULL;
 }
 
-const char *guard_ask_to_stay(void *guard) {
+const char *guard_cancel_handover(void *guard) {
     struct guard *g = guard;
-    bool leaves = g->leaving == g->epoch && guard_state(g) == GUARD_LEADING;
+    bool leaves = g->leaving == g->epoch && guard_member_state(g) == MEMBER_LEADING;
     g->leaving = 0;
-    return leaves && heartbeat_say(&g->heartbeat, "STAY", "-") ? NULL : "ERR No failover in progress.";
+    return leaves && heartbeat_broadcast(&g->heartbeat, "STAY", "-") ? NULL : "ERR No failover in progress.";
 }

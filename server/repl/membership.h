@@ -1,11 +1,11 @@
 /* What sentinels have agreed about this server, as far as its links are concerned. Zero: it has none, and
  * follows whom it is told to, as Redis does. */
-#ifndef TORC_REPL_TERMS_H
-#define TORC_REPL_TERMS_H
+#ifndef TORC_REPL_MEMBERSHIP_H
+#define TORC_REPL_MEMBERSHIP_H
 
 #include "common/record/record.h"
 
-struct repl_terms {
+struct repl_membership {
     char member[RECORD_ID_LEN + 1]; /* who it is among the members of its group; "": nobody manages it */
     char group[RECORD_NAME_MAX + 1];
     uint64_t epoch; /* of the only primary that it links to */
@@ -17,8 +17,8 @@ struct repl_terms {
     void *owner;
 };
 
-static inline bool repl_terms_exist(const struct repl_terms *terms) {
-    return terms->member[0] != 0;
+static inline bool repl_is_managed(const struct repl_membership *membership) {
+    return membership->member[0] != 0;
 }
 
 #endif

@@ -1,21 +1,22 @@
 /* What a managed server keeps, as text and back. */
-#include "server/guard/kept.h"
+#include "server/guard/store.h"
 #include "tests/unit/support/test.h"
 #include <string.h>
 
 static void it_reads_what_it_writes(void **state) {
-    struct kept k = {.refused = 7, .synced = true, .clean = true, .clean_offset = 99}, same = {0};
+    struct durable_state k = {.fence_epoch = 7, .synced = true, .clean = true, .clean_offset = 99},
+                         same = {0};
     struct buf text = {0}, again = {0}, error = {0};
     memset(k.member, 'a', RECORD_ID_LEN);
     buf_append_str(&k.record, "version 1\nsetting g name \"a b\"\n");
-    buf_append_str(&k.founding, "version 1\n");
-    kept_print(&k, &text);
-    assert_true(kept_parse(&same, buf_slice(&text), &error));
+    buf_append_str(&k.bootstrap, "version 1\n");
+    durable_state_print(&k, &text);
+    assert_true(durable_state_parse(&same, buf_slice(&text), &error));
     assert_true(slice_eq(buf_slice(&same.record), buf_slice(&k.record)));
-    kept_print(&same, &again);
+    durable_state_print(&same, &again);
     assert_true(slice_eq(buf_slice(&again), buf_slice(&text)));
-    kept_deinit(&k);
-    kept_deinit(&same);
+    durable_state_deinit(&k);
+    durable_state_deinit(&same);
     buf_deinit(&text);
     buf_deinit(&again);
 }
@@ -24,11 +25,11 @@ static void what_it_did_not_write_is_refused(void **state) {
     static const char *const texts[] = {"member abc\n", "refused x\n",     "refused\n",
                                         "nonsense 1\n", "record \"open\n", "refused 1 2\n"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++) {
-        struct kept k = {0};
+        struct durable_state k = {0};
         struct buf error = {0};
-        assert_false(kept_parse(&k, slice_of(texts[i]), &error));
+        assert_false(durable_state_parse(&k, slice_of(texts[i]), &error));
         assert_true(strstr(buf_cstr(&error), "line 1") != NULL);
-        kept_deinit(&k);
+        durable_state_deinit(&k);
         buf_deinit(&error);
     }
 }

@@ -1,5 +1,5 @@
 /* See own_keys.h. */
-#include "server/repl/own_keys.h"
+#include "server/repl/local_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/keys.h"
 #include "server/types/hash_deadlines.h"
@@ -10,7 +10,7 @@ static struct slice name_of(struct slice known) {
 
 /* What the primary's stream changes is its own: then nothing expires on access. */
 static void changed(void *owner, const struct change *change) {
-    struct own_keys *o = owner;
+    struct local_keys *o = owner;
     struct keyspace *ks = o->keyspace;
     if (!ks->expire_on_access) return;
     const struct entry *e =
@@ -23,25 +23,25 @@ static void changed(void *owner, const struct change *change) {
     buf_deinit(&known);
 }
 
-void own_keys_init(struct own_keys *o, struct keyspace *ks) {
+void local_keys_init(struct local_keys *o, struct keyspace *ks) {
     o->keyspace = ks;
     o->observer = (struct unit_observer){.owner = o, .changed = changed};
     map_init(&o->keys, rng_next(&ks->rng));
     unit_observe(ks, &o->observer);
 }
 
-void own_keys_deinit(struct own_keys *o) {
+void local_keys_deinit(struct local_keys *o) {
     map_deinit(&o->keys);
 }
 
-void own_keys_watch(struct own_keys *o, bool on) {
+void local_keys_watch(struct local_keys *o, bool on) {
     uint32_t wanted = on ? NOTIFY_ANY_CHANGE : 0;
     if (wanted == o->observer.wanted) return;
     o->observer.wanted = wanted;
     unit_observers_changed(o->keyspace);
 }
 
-void own_keys_expire(struct own_keys *o) {
+void local_keys_expire(struct local_keys *o) {
     struct keyspace *ks = o->keyspace;
     size_t cursor = 0;
     struct slice known;

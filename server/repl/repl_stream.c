@@ -1,5 +1,5 @@
 /* See feed.h. */
-#include "server/repl/feed.h"
+#include "server/repl/repl_stream.h"
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
 #include "server/persist/aof_format.h"
@@ -26,11 +26,11 @@ static void put(struct backlog *b, const struct slice *argv, int argc) {
         put_pieces(b, argv, argc);
         return;
     }
-    char *at = backlog_room(b, room);
-    backlog_wrote(b, (size_t)(aof_write_command(at, argv, argc) - at));
+    char *at = backlog_reserve(b, room);
+    backlog_commit(b, (size_t)(aof_write_command(at, argv, argc) - at));
 }
 
-static void put_select(struct feed *s, int db) {
+static void put_select(struct repl_stream *s, int db) {
     char digits[16];
     struct slice words[2] = {SLICE("SELECT"), {digits, (size_t)snprintf(digits, sizeof(digits), "%d", db)}};
     put(&s->backlog, words, 2);
@@ -38,18 +38,18 @@ static void put_select(struct feed *s, int db) {
 }
 
 static uint64_t append(void *owner, int db_index, const struct slice *argv, int argc) {
-    struct feed *s = owner;
+    struct repl_stream *s = owner;
     if (unlikely(db_index >= 0 && db_index != s->db)) put_select(s, db_index);
     put(&s->backlog, argv, argc);
     return s->applied = s->backlog.end;
 }
 
-void feed_tell(struct feed *s, const struct slice *argv, int argc) {
+void repl_stream_append_control(struct repl_stream *s, const struct slice *argv, int argc) {
     must(s->active && !s->follows);
     append(s, -1, argv, argc);
 }
 
-static void listen(struct feed *s) {
+static void listen(struct repl_stream *s) {
     bool leads = s->active && !s->follows;
     unit_set_stream(s->keyspace, leads ? &s->sink : NULL);
     s->keyspace->unit.stream_position = s->applied;
@@ -59,7 +59,7 @@ static void listen(struct feed *s) {
 
 _Static_assert(STREAM_ID_LEN == STREAM_EPOCH_ID_LEN, "ids with and without an epoch look alike");
 
-static void new_id(struct feed *s) {
+static void new_id(struct repl_stream *s) {
     if (s->epoch) {
         stream_epoch_id(s->id, s->epoch, &s->keyspace->rng);
         return;
@@ -68,46 +68,46 @@ static void new_id(struct feed *s) {
     s->id[STREAM_ID_LEN] = 0;
 }
 
-static void keep_past(struct feed *s) {
-    memcpy(s->past_id, s->id, sizeof(s->past_id));
-    s->past_end = s->applied;
+static void keep_past(struct repl_stream *s) {
+    memcpy(s->previous_id, s->id, sizeof(s->previous_id));
+    s->previous_end = s->applied;
 }
 
-void feed_part(struct feed *s) {
+void repl_stream_shift_id(struct repl_stream *s) {
     keep_past(s);
     new_id(s);
 }
 
-void feed_enter(struct feed *s, const char *id, uint64_t begin) {
+void repl_stream_set_id_at(struct repl_stream *s, const char *id, uint64_t begin) {
     if (strcmp(s->id, id) == 0) return;
     keep_past(s);
-    s->past_end = begin;
+    s->previous_end = begin;
     memcpy(s->id, id, sizeof(s->id));
 }
 
-void feed_rename(struct feed *s, const char *id) {
-    feed_enter(s, id, s->applied);
+void repl_stream_set_id(struct repl_stream *s, const char *id) {
+    repl_stream_set_id_at(s, id, s->applied);
 }
 
-void feed_forget(struct feed *s) {
+void repl_stream_reset_id(struct repl_stream *s) {
     new_id(s);
-    s->past_id[0] = 0;
+    s->previous_id[0] = 0;
 }
 
 /* --- life --- */
 
-void feed_init(struct feed *s, struct keyspace *ks, size_t size) {
-    *s = (struct feed){.keyspace = ks, .db = -1};
+void repl_stream_init(struct repl_stream *s, struct keyspace *ks, size_t size) {
+    *s = (struct repl_stream){.keyspace = ks, .db = -1};
     s->sink = (struct journal_sink){s, append};
     backlog_init(&s->backlog, size, &s->memory);
     new_id(s);
 }
 
-void feed_deinit(struct feed *s) {
+void repl_stream_deinit(struct repl_stream *s) {
     backlog_clear(&s->backlog);
 }
 
-static void activate(struct feed *s, uint64_t offset) {
+static void activate(struct repl_stream *s, uint64_t offset) {
     s->active = true;
     s->applied = offset;
     s->db = -1;
@@ -115,51 +115,51 @@ static void activate(struct feed *s, uint64_t offset) {
     listen(s);
 }
 
-void feed_begin(struct feed *s) {
+void repl_stream_start(struct repl_stream *s) {
     if (s->active) return;
     new_id(s);
-    s->past_id[0] = 0;
+    s->previous_id[0] = 0;
     activate(s, s->applied);
 }
 
-void feed_end(struct feed *s) {
+void repl_stream_stop(struct repl_stream *s) {
     s->active = false;
     new_id(s);
-    s->past_id[0] = 0;
+    s->previous_id[0] = 0;
     backlog_begin(&s->backlog, s->applied);
     listen(s);
 }
 
-void feed_restore(struct feed *s, const struct stream_point *point) {
+void repl_stream_restore(struct repl_stream *s, const struct stream_point *point) {
     memcpy(s->id, point->id, sizeof(s->id));
     activate(s, point->offset);
     if (s->follows)
         s->db = point->db;
     else
-        feed_part(s);
+        repl_stream_shift_id(s);
 }
 
-void feed_follow(struct feed *s) {
+void repl_stream_become_replica(struct repl_stream *s) {
     if (!s->active) activate(s, s->applied); /* under the name that it has: nobody else knows it */
     s->follows = true;
     s->epoch = 0;
     listen(s);
 }
 
-void feed_lead(struct feed *s) {
+void repl_stream_become_primary(struct repl_stream *s) {
     s->follows = false;
     backlog_cut(&s->backlog, s->applied);
     s->db = -1;
-    feed_part(s);
+    repl_stream_shift_id(s);
     listen(s);
 }
 
-void feed_replace(struct feed *s, const char *id, struct backlog *fresh, uint64_t offset) {
+void repl_stream_replace(struct repl_stream *s, const char *id, struct backlog *fresh, uint64_t offset) {
     backlog_clear(&s->backlog);
     s->backlog = *fresh;
     *fresh = (struct backlog){.memory = s->backlog.memory, .size = s->backlog.size};
     memcpy(s->id, id, sizeof(s->id));
-    s->past_id[0] = 0;
+    s->previous_id[0] = 0;
     s->applied = offset;
     s->active = true;
     s->db = -1;
@@ -167,13 +167,13 @@ void feed_replace(struct feed *s, const char *id, struct backlog *fresh, uint64_
 
 /* --- asking --- */
 
-bool feed_can_continue(const struct feed *s, struct slice id, uint64_t offset) {
+bool repl_stream_can_continue(const struct repl_stream *s, struct slice id, uint64_t offset) {
     if (!s->active || offset > s->applied || !backlog_has(&s->backlog, offset)) return false;
     if (slice_is(id, s->id)) return true;
-    return s->past_id[0] && slice_is(id, s->past_id) && offset <= s->past_end;
+    return s->previous_id[0] && slice_is(id, s->previous_id) && offset <= s->previous_end;
 }
 
-void feed_point(const struct feed *s, struct stream_point *out) {
+void repl_stream_point(const struct repl_stream *s, struct stream_point *out) {
     *out = (struct stream_point){.db = s->db};
     if (!s->active) return;
     memcpy(out->id, s->id, sizeof(out->id));

@@ -4,22 +4,22 @@
  *      nobody watches ─► the next sentinel of the record ─► SENTINEL ANNOUNCE <group> <member> <host> <port>
  *
  * That decides nothing. The sentinel connects, asks who is there, and only then changes the record. */
-#ifndef TORC_GUARD_BEACON_H
-#define TORC_GUARD_BEACON_H
+#ifndef TORC_GUARD_ANNOUNCER_H
+#define TORC_GUARD_ANNOUNCER_H
 
 #include "common/net/resp_client.h"
 #include "server/guard/heartbeat.h"
 #include "server/repl/uplink.h"
 
 /* All borrowed. */
-struct beacon_parts {
+struct announcer_parts {
     const struct record *record;
     const struct heartbeat *heartbeat;
     const struct uplink_parts *link; /* it connects, and names itself, as it does to a primary */
 };
 
-struct beacon {
-    struct beacon_parts parts;
+struct announcer {
+    struct announcer_parts parts;
     struct resp_credentials login; /* options */
     struct resp_pool pool;
     struct resp_client caller;
@@ -30,12 +30,12 @@ struct beacon {
 };
 
 /* Before loading; `b` is zero-initialised and outlives the conf. */
-void beacon_register_options(struct beacon *b, struct conf *conf);
-void beacon_init(struct beacon *b, const struct beacon_parts *parts);
+void announcer_register_options(struct announcer *b, struct conf *conf);
+void announcer_init(struct announcer *b, const struct announcer_parts *parts);
 /* The server is managed: it looks now and then, for as long as that lasts. */
-void beacon_begin(struct beacon *b);
+void announcer_begin(struct announcer *b);
 /* False while a connection is closing. */
-bool beacon_stop(struct beacon *b);
-void beacon_deinit(struct beacon *b);
+bool announcer_stop(struct announcer *b);
+void announcer_deinit(struct announcer *b);
 
 #endif
