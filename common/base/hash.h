@@ -5,7 +5,10 @@
 #include "common/base/rng.h"
 #include "common/base/slice.h"
 #include <stdint.h>
+#ifndef TORC_DEBUG /* most files include this header, and parsing the inline code doubles their lint time */
 #define XXH_INLINE_ALL
+#endif
+#define XXH_STATIC_LINKING_ONLY
 #include <xxhash.h>
 
 struct hash_secret {
