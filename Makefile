@@ -13,7 +13,7 @@ ifeq ($(origin CC),default)
 CC := $(or $(if $(filter fuzz,$(BUILD)),clang),$(if $(filter arm64,$(BUILD)),aarch64-linux-gnu-gcc),gcc)
 endif
 # What the programs will run on, e.g. x86_64-linux-gnu.
-TARGET := $(shell $(CC) -dumpmachine)
+TARGET := $(shell $(CC) -dumpmachine 2>/dev/null)
 PYTHON ?= python3
 PREFIX ?= /usr/local
 PORT ?= 6379
@@ -117,6 +117,12 @@ programs: $(addprefix $(OUT)/,$(PROGRAMS)) $(if $(filter release,$(BUILD)),$(add
 FLAGS_FILE := $(OUT)/flags
 $(shell mkdir -p $(OUT); echo '$(CC) $(CFLAGS_ALL)' | cmp -s - $(FLAGS_FILE) || echo '$(CC) $(CFLAGS_ALL)' > $(FLAGS_FILE))
 
+# Missing packages are named before anything is generated or compiled.
+DEPS_CHECKED := $(OUT)/deps-checked
+$(DEPS_CHECKED): deps/packages
+	@CC='$(CC)' CFLAGS='$(ARCH_CFLAGS) $(CFLAGS)' deps/install --check
+	@touch $@
+
 $(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED)
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
@@ -128,7 +134,7 @@ $(OUT)/obj/gen/%.o: $(GEN)/%.c $(FLAGS_FILE)
 	@$(CC) $(CFLAGS_ALL) -c $< -o $@
 
 ifneq ($(SPEC),)
-$(GENERATED) &: $(SPEC_DEPS)
+$(GENERATED) &: $(SPEC_DEPS) | $(DEPS_CHECKED)
 	@echo "  GEN   $(GEN)/commands"
 	@$(PYTHON) $(SPEC) $(GEN)/commands
 	@touch $(GENERATED)
@@ -233,7 +239,7 @@ run: ## install what is missing, build, and serve on port 6379 in the foreground
 
 .PHONY: cluster
 cluster: ## groups of servers, three sentinels and a proxy, on loopback (SHARDS=3 REPLICAS=1 PORT=6379)
-	@deps/install build test
+	@deps/install build cluster
 	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=release programs
 	@utils/cluster up
 
