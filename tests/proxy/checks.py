@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import os
+import shlex
 import sys
 import tempfile
 import traceback
@@ -69,6 +70,7 @@ def run(world, only):
             failed += 1
             print("FAILED  %s: %s: %s" % (name, type(e).__name__, e), flush=True)
             traceback.print_tb(e.__traceback__.tb_next, limit=3, file=sys.stdout)
+            print("        repeat with: %s" % shlex.join(sys.argv + ["--only", name]))
     return passed, failed
 
 

@@ -290,6 +290,14 @@ proc runner::watch {} {
 
 # ---- the end
 
+proc runner::repeating_command {unit} {
+    set words [list $::argv0]
+    if {$::external} { lappend words --host $::host --port $::port } else { lappend words --server $::server_binary }
+    if {$::engine ne ""} { lappend words --engine $::engine }
+    if {$::suite_mode} { lappend words --suite $::suite_folder }
+    return [join [lappend words --seed $::seed $unit]]
+}
+
 proc runner::report {} {
     variable passed
     variable failed
@@ -308,6 +316,10 @@ proc runner::report {} {
     if {[llength $failures]} {
         puts "failed (seed $::seed):"
         foreach failure $failures { puts "  [lindex $failure 0]: [lindex $failure 1]" }
+        # Whole units, since a test may build on those before it.
+        foreach unit [lsort -unique [lmap failure $failures { lindex $failure 0 }]] {
+            puts "repeat with: [repeating_command $unit]"
+        }
     }
     puts "$passed passed, $failed failed, $skipped skipped"
     return [expr {$failed > 0 || ($passed == 0 && $skipped == 0)}]
