@@ -188,6 +188,7 @@ $(BENCH_PROGRAMS): $(OUT)/%: $(OUT)/obj/tests/bench/%.o $$(call obj,$$(wildcard 
 	$(call link)
 $(UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(UNIT_HELPERS)) $(SERVER_LIB) $(PROXY_LIB) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link,-lcmocka $(PROXY_LIBS))
+$(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/support/filter.c)
 $(SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SIM_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link,$(PLANT) -lcmocka)
 # What a server reads of its process, and a simulated one must not (tests/sim/outside.h).
@@ -254,9 +255,14 @@ TEST_BUILD := $(if $(filter command line environment,$(origin BUILD)),$(BUILD),d
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: test
-test: ## everything, after installing what tests need; ends in "N passed, N failed" (STEPS="unit tcl" for a part)
+test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N passed, N failed" (STEPS="unit tcl" for a part)
 	@deps/install build test
 	@utils/test-all $(STEPS)
+
+.PHONY: test-full
+test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers
+	@deps/install build test
+	@utils/test-all --full $(STEPS)
 
 .PHONY: unit
 unit: ## unit tests (ONLY=word for those whose name contains it)
@@ -266,13 +272,18 @@ unit: ## unit tests (ONLY=word for those whose name contains it)
 .PHONY: sim
 sim: ## whole servers and clients in a simulated world (ONLY=word)
 	@$(SUBMAKE) -s -j2 BUILD=$(TEST_BUILD) sim-programs
-	@if [ -x tests/sim/run ]; then tests/sim/run --build $(TEST_BUILD) $(ARGS); \
-	else utils/run-cmocka --only "$(ONLY)" build/$(TEST_BUILD)/tests/sim; fi
+	@utils/run-cmocka --only "$(ONLY)" build/$(TEST_BUILD)/tests/sim
 
 .PHONY: tcl
 tcl: ## behaviour tests against build/<type>/torc-server (ARGS="--single unit/type/string")
 	@$(SUBMAKE) -s -j2 BUILD=$(BUILD) programs
 	@tests/tcl/run --server $(OUT)/torc-server $(ARGS)
+
+.PHONY: redis-suite
+redis-suite: ## Redis's own Tcl tests, compared with the declared differences (SUITE=<a checkout of Redis 7.2>, ARGS="unit/expire")
+	@deps/install build test
+	@$(SUBMAKE) -s -j2 BUILD=$(BUILD) programs
+	@tests/redis_suite/run --suite "$(SUITE)" --build $(OUT) $(ARGS)
 
 .PHONY: asan ubsan
 asan: ## unit and Tcl tests in a build with AddressSanitizer and UBSan

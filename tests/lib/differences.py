@@ -1,33 +1,35 @@
-"""The lines of tests/differences.tsv that begin with `proxy`: what a test sees of the proxy, and why.
+"""Compares the failures of a Tcl run with the declared differences.
 
-proxy, reason, unit, and the test's name as a glob pattern in which only * means something. A reason that begins
-with `Sometimes:` stands for what does not happen every time; one that begins with `Left out:` for a test that is not run.
-"""
+A declaration is a line of four fields between tabs: its kind (`proxy` or `suite`), the reason, the unit, and the test's name as
+a pattern in which only * is special. A reason that begins with `Sometimes:` marks a test that does not fail in every run. One
+that begins with `Left out:` marks a test that is not run."""
 
 import collections
 import fnmatch
-import os
 import re
 import sys
-
-from world import ROOT
 
 Declared = collections.namedtuple("Declared", "reason unit pattern")
 
 
-def declared_read(units):
-    """The lines about these units."""
+def declared_read(path, kind, units):
+    """The declarations of this kind about these units."""
     lines = []
-    with open(os.path.join(ROOT, "tests", "differences.tsv")) as f:
+    with open(path, encoding="utf-8") as f:
         for number, line in enumerate(f, 1):
             fields = line.rstrip("\n").split("\t")
-            if fields[0] != "proxy":
+            if fields[0] != kind:
                 continue
             if len(fields) != 4 or not all(fields):
-                sys.exit("differences.tsv:%d: proxy, reason, unit, test" % number)
+                sys.exit("%s:%d: expected four fields: %s, reason, unit, test" % (path, number, kind))
             if fields[2] in units:
                 lines.append(Declared(*fields[1:]))
     return lines
+
+
+def left_out(declared, unit):
+    """The names of the unit's tests that must not be run."""
+    return [d.pattern for d in declared if d.unit == unit and d.reason.startswith("Left out:")]
 
 
 def matches(name, pattern):
@@ -39,7 +41,7 @@ def always(line):
 
 
 class Judge:
-    """Holds what failed against what is declared."""
+    """Counts failures as declared (`known`) or not (`failed`)."""
 
     def __init__(self, declared):
         self.declared, self.seen = declared, set()
@@ -58,7 +60,7 @@ class Judge:
             print("FAILED  %s: %s: %s" % (unit, name, text), flush=True)
 
     def end(self):
-        """Complains of declarations that nothing answered to; the number of what is wrong."""
+        """Also counts each declaration that matched no failure. Returns the number of problems."""
         for line in self.declared:
             if line not in self.seen and always(line):
                 self.failed += 1
