@@ -1,7 +1,9 @@
-/* See record.h. Reading is in record_parse.c. */
+/* Printing a record, looking things up in it, and the quorum sizes and slot map that derive from it.
+ * record.h shows the text format, and record_parse.c reads it. Lookups scan the arrays linearly. */
 #include "common/record/record.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include <string.h>
 
 void record_deinit(struct record *r) {
@@ -25,7 +27,7 @@ void record_group_deinit(struct record_group *g) {
     *g = (struct record_group){0};
 }
 
-/* --- text --- */
+/* --- printing --- */
 
 static void print_address(struct buf *out, const char *host, uint16_t port) {
     buf_printf(out, strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
@@ -47,24 +49,25 @@ static void print_group(const struct record_group *g, struct buf *out) {
         buf_printf(out, "setting %s %s %s\n", g->name, g->settings[i].name, g->settings[i].value);
 }
 
-/* Appends a run of slots, with a comma before it if it is not the first of its owner. */
-static void add_run(struct buf *out, unsigned first, unsigned last) {
+/* Appends a slot range to a comma-separated list. */
+static void append_range(struct buf *out, unsigned first, unsigned last) {
     buf_printf(out, first == last ? "%s%u" : "%s%u-%u", out->len ? "," : "", first, last);
 }
 
 static void print_slots(const struct record *r, struct buf *out) {
     if (r->owner == NULL) return;
-    struct buf *of = mem_zalloc((r->group_count + 1) * sizeof(*of)); /* each group's slots, from one walk */
+    /* Per group, filled in one pass. */
+    struct buf *ranges = mem_zalloc((r->group_count + 1) * sizeof(*ranges));
     for (unsigned slot = 0, first; slot < SLOTS_COUNT; slot++) {
         for (first = slot; slot + 1 < SLOTS_COUNT && r->owner[slot + 1] == r->owner[first];)
             slot++;
-        if (r->owner[first] != SLOT_MAP_NONE) add_run(&of[r->owner[first]], first, slot);
+        if (r->owner[first] != SLOT_MAP_NONE) append_range(&ranges[r->owner[first]], first, slot);
     }
     for (unsigned i = 0; i < r->group_count; i++) {
-        if (of[i].len) buf_printf(out, "slots %s %s\n", r->groups[i].name, buf_cstr(&of[i]));
-        buf_deinit(&of[i]);
+        if (ranges[i].len) buf_printf(out, "slots %s %s\n", r->groups[i].name, buf_cstr(&ranges[i]));
+        buf_deinit(&ranges[i]);
     }
-    mem_free(of);
+    mem_free(ranges);
 }
 
 static void print_head(const struct record *r, struct buf *out) {
@@ -95,7 +98,7 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
     buf_append_slice(out, buf_slice(&r->others));
 }
 
-/* --- looking things up --- */
+/* --- lookups --- */
 
 struct record_group *record_group(const struct record *r, struct slice name) {
     for (unsigned i = 0; i < r->group_count; i++)
@@ -137,13 +140,13 @@ const char *record_setting(const struct record_group *g, const char *name) {
     return NULL;
 }
 
-int64_t record_setting_number(const struct record_group *g, const char *name, int64_t otherwise) {
+int64_t record_setting_number(const struct record_group *g, const char *name, int64_t fallback) {
     const char *value = record_setting(g, name);
     int64_t number;
-    return value && num_parse_int64(value, strlen(value), &number) ? number : otherwise;
+    return value && num_parse_int64(value, strlen(value), &number) ? number : fallback;
 }
 
-/* --- what it means --- */
+/* --- derived facts --- */
 
 bool record_same_deployment(const struct record *a, const struct record *b) {
     for (unsigned i = 0; i < a->sentinel_count; i++)
@@ -151,8 +154,8 @@ bool record_same_deployment(const struct record *a, const struct record *b) {
     return false;
 }
 
-bool record_continues(const struct record_group *was, const struct record_group *now) {
-    return strcmp(was->name, now->name) == 0 && now->epoch >= was->epoch;
+bool record_continues(const struct record_group *before, const struct record_group *after) {
+    return strcmp(before->name, after->name) == 0 && after->epoch >= before->epoch;
 }
 
 bool record_may_lead(const struct record_group *g, const char *run, bool managed) {
@@ -167,12 +170,14 @@ bool record_ack_counts(const struct record_group *g, const struct record_member 
     return !m->away && !m->leaving && strcmp(m->id, g->primary) != 0;
 }
 
-/* Those that are away are counted among the replicas, though they can neither acknowledge nor refuse: with N
- * of the R and F of the R, one at least is in both. */
+/* With R replicas, any N that acknowledged a write and any F that fence overlap if N + F > R. Replicas
+ * that are away still count in R, although they can do neither. */
 unsigned record_fence_quorum(const struct record_group *g) {
     unsigned replicas = g->member_count - 1;
     if (g->acks == 0) return 0;
-    return replicas > g->acks ? replicas - g->acks + 1 : 1;
+    unsigned quorum = replicas > g->acks ? replicas - g->acks + 1 : 1;
+    must(g->acks + quorum > replicas);
+    return quorum;
 }
 
 bool record_slot_map(const struct record *r, const struct record_group *self, struct slot_map *map,
@@ -187,7 +192,7 @@ bool record_slot_map(const struct record *r, const struct record_group *self, st
         const struct record_member *primary = record_primary(g);
         buf_printf(&text, "shard %s ", g->name);
         print_address(&text, primary->host, primary->port);
-        if (g->slots) { /* the lines of slots are in the order of groups: "slots <name> <slots>" */
+        if (g->slots) { /* `slots` has one "slots <name> <ranges>" line per group, in group order */
             at += strlen("slots ") + strlen(g->name);
             size_t len = strcspn(at, "\n");
             buf_append(&text, at, len);

@@ -1,5 +1,6 @@
-/* The record: what sentinels agree on, and tell servers and proxies. Which groups there are, their members
- * and primaries, who owns which slots, and the sentinels themselves. It is one text with one version number:
+/* The record: the deployment's configuration, which sentinels agree on and push to servers and proxies. It
+ * lists the sentinels, the groups with their members and primaries, and the owner of each slot. It is a
+ * single text with a single version number:
  *
  *      version 12
  *      configuration 3
@@ -9,14 +10,17 @@
  *      slots <group> 0-5460,9000
  *      setting <group> <name> <value…>
  *
- * Ids are 40 hex digits, words are quoted as in redis.conf. The lines of a group stand behind its first one.
- * Lines that begin with another word are kept and printed again, so that a newer sentinel can add some.
+ * Ids are 40 hex digits, and setting values are quoted as in redis.conf. A `group` line precedes all other
+ * lines about that group. Lines with an unknown first word are preserved, so that newer sentinels can add
+ * their own.
  *
- * A run is a server from its start to its end, by the run_id of INFO. It may lead an epoch only as the run
- * that the record names (record_may_lead): one that started later may lack what this one had.
+ * A run is one lifetime of a server process, identified by the run_id of INFO. Only the run that the
+ * record names may be the primary of an epoch (record_may_lead), because a restarted process may have lost
+ * writes.
  *
- * A primary acknowledges a write when record_acks() of the replicas that count (record_ack_counts) have it.
- * So both what is and what is coming are satisfied, and a change can be taken back at any time. */
+ * A primary acknowledges a write once record_acks() eligible replicas (record_ack_counts) have it. This
+ * satisfies both the current and the pending requirement, so a pending change can be cancelled at any
+ * time. */
 #ifndef TORC_RECORD_H
 #define TORC_RECORD_H
 
@@ -31,11 +35,11 @@
 #define RECORD_HOST_MAX      SLOT_MAP_HOST_MAX
 #define RECORD_SENTINELS_MAX 15
 #define RECORD_GROUPS_MAX    8192
-#define RECORD_MEMBERS_MAX   64 /* of a group */
+#define RECORD_MEMBERS_MAX   64 /* per group */
 
 struct record_sentinel {
     char id[RECORD_ID_LEN + 1];
-    char host[RECORD_HOST_MAX + 1]; /* an IP address, without the brackets of IPv6, or a name */
+    char host[RECORD_HOST_MAX + 1]; /* a host name or an IP address (IPv6 without brackets) */
     uint16_t port;
 };
 
@@ -43,95 +47,98 @@ struct record_member {
     char id[RECORD_ID_LEN + 1];
     char *host; /* owned */
     uint16_t port;
-    bool away;    /* it came back without anything: counts for nothing until it is resynced */
-    bool leaving; /* is to be removed, once what was acknowledged does not need it */
+    bool away;    /* returned without its data; counts in no quorum until it has resynced */
+    bool leaving; /* will be removed once no acknowledged write depends on it */
 };
 
 struct record_setting {
     char *name;  /* owned */
-    char *value; /* owned: the rest of the line, in the words of redis.conf */
+    char *value; /* owned; the rest of the line, in redis.conf syntax */
 };
 
 struct record_group {
     char name[RECORD_NAME_MAX + 1];
-    uint64_t epoch;                  /* of its primary; 0: one that was found, and never confirmed */
-    uint64_t changed;                /* the record's version when epoch, acks or members last changed */
-    char primary[RECORD_ID_LEN + 1]; /* a member */
-    char run[RECORD_ID_LEN + 1];     /* of the primary; "": any, if it was managed by nobody before */
-    unsigned acks;                   /* replicas that must have a write before it is acknowledged; 0: none */
-    unsigned coming;                 /* acks that are to be; 0: no change is under way */
+    uint64_t epoch;                  /* raised by every failover; 0 if the primary was never confirmed */
+    uint64_t changed;                /* record version of the last change to epoch, run, acks or members */
+    char primary[RECORD_ID_LEN + 1]; /* invariant: the id of one of `members` */
+    char run[RECORD_ID_LEN + 1];     /* the primary's run id; "" allows any run that was not managed before */
+    unsigned acks;                   /* replicas that must have a write before it is acknowledged */
+    unsigned coming;                 /* a pending higher value of `acks`, or 0 */
     struct record_member *members;   /* owned */
     struct record_setting *settings; /* owned */
     unsigned member_count, setting_count;
-    unsigned slots; /* how many it owns */
+    unsigned slots; /* number of slots that the group owns */
 };
 
 struct record {
-    uint64_t version;       /* 0: there is no record */
-    uint64_t configuration; /* the number of the register's set of members */
+    uint64_t version;       /* raised by every change; 0 means that there is no record */
+    uint64_t configuration; /* the register's configuration number (its member set) */
     struct record_sentinel sentinels[RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
     struct record_group *groups; /* owned */
     unsigned group_count;
-    uint16_t *owner;   /* owned: of each slot the index of a group, or SLOT_MAP_NONE; NULL: no slot has one */
-    struct buf others; /* lines that are not known here */
+    /* Owned; maps each slot to a group index or SLOT_MAP_NONE; may be NULL if no slot is assigned. */
+    uint16_t *owner;
+    struct buf others; /* unknown lines, preserved verbatim */
 };
 
-/* Zero-initialised is an empty one. */
+/* Frees the contents and leaves an empty record. A zero-initialised record is empty too. */
 void record_deinit(struct record *r);
 void record_group_deinit(struct record_group *g);
-/* Reads a text into `r`, which is initialised; what it held is gone. False: the reason is appended to *error,
- * with the number of the line, and r is empty. */
+/* Parses `text` into the initialised record `r`, replacing its contents. On failure, appends the reason
+ * and line number to *error, leaves `r` empty and returns false. */
 bool record_parse(struct record *r, struct slice text, struct buf *error);
-/* Appends the text; equal records have equal ones. */
+/* Appends the record as text. Equal records print identically. */
 void record_print(const struct record *r, struct buf *out);
-/* What a member of `g` needs of it, as a record of the same version: the sentinels, its own group and, if
- * that owns slots, all others that do. `g` NULL: its group is gone. */
+/* Appends the subset that a member of `g` needs, as a record with the same version: the sentinels, its own
+ * group and, if that group owns slots, every other group that does. Pass NULL if the member's group was
+ * removed. */
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out);
-/* Only the version that a text begins with; 0: it is none. */
+/* Reads just the version from the first line. Returns 0 if the text does not start like a record. */
 uint64_t record_version(struct slice text);
 
-/* --- looking things up; NULL: not there. Borrowed until the record changes --- */
+/* --- lookups: they return NULL if not found, and results are borrowed until the record changes --- */
 
 struct record_group *record_group(const struct record *r, struct slice name);
 struct record_member *record_member(const struct record_group *g, struct slice id);
 struct record_member *record_member_at(const struct record_group *g, const char *host, uint16_t port);
 struct record_member *record_primary(const struct record_group *g);
 const struct record_sentinel *record_sentinel(const struct record *r, struct slice id);
-/* The group that has this member. */
+/* The group that contains this member. */
 struct record_group *record_group_of(const struct record *r, struct slice member_id);
-/* A setting's value in the words of redis.conf; NULL: it has the default. */
+/* A setting's value in redis.conf syntax, or NULL if it has its default. */
 const char *record_setting(const struct record_group *g, const char *name);
-int64_t record_setting_number(const struct record_group *g, const char *name, int64_t otherwise);
+int64_t record_setting_number(const struct record_group *g, const char *name, int64_t fallback);
 
 bool record_is_id(struct slice text);
-/* Names are printable, without blanks, commas, quotes and backslashes: they stand in lines of words. */
+/* A name is printable and has no spaces, commas, quotes or backslashes, so it never needs quoting. */
 bool record_is_name(struct slice text);
 
-/* --- what it means --- */
+/* --- derived facts --- */
 
-/* Whether both are of one deployment: they have a sentinel in common. */
+/* Whether two records belong to the same deployment, judged by their having a sentinel in common. */
 bool record_same_deployment(const struct record *a, const struct record *b);
 
-/* Whether `now` is the group `was` at a later time, not another one or one that was made anew in its place.
- * Only their names and epochs are read. */
-bool record_continues(const struct record_group *was, const struct record_group *now);
+/* Whether `after` is a later state of the group `before`, rather than a different group or one that was
+ * re-created under the same name. Reads only names and epochs. */
+bool record_continues(const struct record_group *before, const struct record_group *after);
 
-/* Whether the primary may lead its epoch. `managed`: it had a record before this one. */
+/* Whether this run of the recorded primary may act as primary in the group's epoch. `managed` says that
+ * the server had a record before this one. */
 bool record_may_lead(const struct record_group *g, const char *run, bool managed);
 
-/* How many of the replicas that count must have a write before it is acknowledged. */
+/* How many eligible replicas must have a write before it is acknowledged. */
 unsigned record_acks(const struct record_group *g);
-/* Whether a replica's acknowledgement counts among those. */
+/* Whether this member is eligible, so that its acknowledgement counts towards record_acks. */
 bool record_ack_counts(const struct record_group *g, const struct record_member *m);
-/* How many replicas must refuse the old primary, and tell what they have, before one of them takes its place:
- * any so many have, together, everything that was ever acknowledged. 0: acks is 0, and nothing is promised.
- */
+/* How many replicas must fence the old primary and report their position before one of them is promoted.
+ * Any set of that size includes a replica with every acknowledged write. Returns 0 if `acks` is 0, where
+ * writes have no such guarantee. */
 unsigned record_fence_quorum(const struct record_group *g);
 
-/* The slot map that follows from it: the groups that own slots, and `self`, which may own none (NULL: nobody
- * more). Its epoch is the record's version. False: it does not fit into one, for the reason appended to
- * *error. */
+/* Builds the slot map from the groups that own slots, plus `self` (may be NULL) even if it owns none. The
+ * map's epoch is the record's version. If the record does not fit in a slot map, appends the reason to
+ * *error and returns false. */
 bool record_slot_map(const struct record *r, const struct record_group *self, struct slot_map *map,
                      struct buf *error);
 

@@ -1,9 +1,10 @@
-/* Text to record.
+/* Parses the text of a record (record.h shows the format).
  *
- *      line ─► words ─► version | configuration | sentinel | group | member | slots | setting | kept as it is
+ *      line ─► first word ─► version | configuration | sentinel | group | member | slots | setting
+ *                        └─► unknown: preserved verbatim
  *
- * Everything is checked here, so that whoever holds a record can trust it: ids, names and addresses are
- * unique, each group has a primary, each slot at most one owner. */
+ * All validation happens here, so code that holds a struct record can rely on it: ids, names and addresses
+ * are unique, every group's primary is one of its members, and every slot has at most one owner. */
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -15,8 +16,8 @@ struct reader {
     struct record *record;
     struct buf *error;
     unsigned line;
-    struct map names, ids, addresses; /* of groups, members; a group's value is its index + 1 */
-    unsigned recent;                  /* the group of the line before */
+    struct map names, ids, addresses; /* detect duplicates; `names` maps to the group's index + 1 */
+    unsigned recent;                  /* index of the group named last, which saves most lookups */
 };
 
 static bool fail(struct reader *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -31,7 +32,7 @@ static bool fail(struct reader *r, const char *fmt, ...) {
 
 /* --- words --- */
 
-/* Takes the next word and the blanks behind it off `rest`; empty at the end. */
+/* Consumes the next word and the spaces after it. Returns an empty slice at the end of the line. */
 static struct slice next_word(struct slice *rest) {
     size_t len = 0;
     while (len < rest->len && rest->ptr[len] != ' ')
@@ -43,7 +44,7 @@ static struct slice next_word(struct slice *rest) {
     return word;
 }
 
-static int shown(struct slice word) { /* what an error shows of a word */
+static int shown_len(struct slice word) { /* limits how much of a word an error message quotes */
     return word.len < 64 ? (int)word.len : 64;
 }
 
@@ -71,29 +72,29 @@ bool record_is_name(struct slice text) {
 static bool take_id(struct reader *r, struct slice *rest, char *out) {
     struct slice word = next_word(rest);
     if (!record_is_id(word))
-        return fail(r, "'%.*s' is not an id of %d hex digits", shown(word), word.ptr, RECORD_ID_LEN);
+        return fail(r, "'%.*s' is not an id of %d hex digits", shown_len(word), word.ptr, RECORD_ID_LEN);
     memcpy(out, word.ptr, word.len);
     out[word.len] = '\0';
     return true;
 }
 
-/* An address that nobody has yet. */
+/* Consumes an address, which must not have appeared before. */
 static bool take_address(struct reader *r, struct slice *rest, char *host, uint16_t *port) {
     struct slice word = next_word(rest);
     if (!slot_map_parse_address(word, host, port))
-        return fail(r, "'%.*s' is not host:port", shown(word), word.ptr);
-    if (map_put(&r->addresses, word, r)) return fail(r, "%.*s is there twice", shown(word), word.ptr);
+        return fail(r, "'%.*s' is not host:port", shown_len(word), word.ptr);
+    if (map_put(&r->addresses, word, r)) return fail(r, "duplicate address %.*s", shown_len(word), word.ptr);
     return true;
 }
 
-/* The group that a line is about, which stands before it. */
+/* Consumes a group name, which an earlier line must have declared. */
 static struct record_group *take_group(struct reader *r, struct slice *rest) {
     struct slice name = next_word(rest);
     struct record *record = r->record;
     if (record->group_count == 0 || !slice_eq(name, slice_of(record->groups[r->recent].name))) {
         uintptr_t index = (uintptr_t)map_get(&r->names, name);
         if (index == 0) {
-            fail(r, "there is no group '%.*s' before this line", shown(name), name.ptr);
+            fail(r, "there is no group '%.*s' before this line", shown_len(name), name.ptr);
             return NULL;
         }
         r->recent = (unsigned)index - 1;
@@ -102,7 +103,7 @@ static struct record_group *take_group(struct reader *r, struct slice *rest) {
 }
 
 static bool at_end(struct reader *r, struct slice rest) {
-    return rest.len == 0 || fail(r, "'%.*s' is not expected there", shown(rest), rest.ptr);
+    return rest.len == 0 || fail(r, "unexpected '%.*s' at the end of the line", shown_len(rest), rest.ptr);
 }
 
 /* --- lines --- */
@@ -115,7 +116,7 @@ static bool take_sentinel(struct reader *r, struct slice rest) {
         return fail(r, "more than %d sentinels", RECORD_SENTINELS_MAX);
     if (!take_id(r, &rest, s.id) || !take_address(r, &rest, s.host, &s.port) || !at_end(r, rest))
         return false;
-    if (map_put(&r->ids, slice_of(s.id), r)) return fail(r, "%s is there twice", s.id);
+    if (map_put(&r->ids, slice_of(s.id), r)) return fail(r, "duplicate id %s", s.id);
     record->sentinels[record->sentinel_count++] = s;
     return true;
 }
@@ -126,7 +127,7 @@ static bool take_group_line(struct reader *r, struct slice rest) {
     struct record_group g = {0};
     struct slice name = next_word(&rest);
     if (!record_is_name(name))
-        return fail(r, "a group's name has up to %d printable characters, no blanks, commas, quotes",
+        return fail(r, "a group name must be 1 to %d printable characters without spaces, commas or quotes",
                     RECORD_NAME_MAX);
     if (record->group_count == RECORD_GROUPS_MAX) return fail(r, "more than %d groups", RECORD_GROUPS_MAX);
     memcpy(g.name, name.ptr, name.len);
@@ -139,7 +140,7 @@ static bool take_group_line(struct reader *r, struct slice rest) {
             continue;
         }
         if (!take_number(&rest, &number))
-            return fail(r, "a number is missing behind '%.*s'", shown(key), key.ptr);
+            return fail(r, "expected a number after '%.*s'", shown_len(key), key.ptr);
         if (slice_eq(key, SLICE("epoch")))
             g.epoch = number;
         else if (slice_eq(key, SLICE("changed")))
@@ -149,12 +150,12 @@ static bool take_group_line(struct reader *r, struct slice rest) {
         else if (slice_eq(key, SLICE("coming")) && number < RECORD_MEMBERS_MAX)
             g.coming = (unsigned)number;
         else
-            return fail(r, "'%.*s %llu' is no part of a group", shown(key), key.ptr,
+            return fail(r, "invalid group field '%.*s %llu'", shown_len(key), key.ptr,
                         (unsigned long long)number);
     }
     if (g.primary[0] == '\0') return fail(r, "a group needs a primary");
     if (map_put(&r->names, name, (void *)(uintptr_t)(record->group_count + 1)))
-        return fail(r, "group '%s' is there twice", g.name);
+        return fail(r, "duplicate group '%s'", g.name);
     record->groups = mem_realloc(record->groups, (record->group_count + 1) * sizeof(g));
     r->recent = record->group_count;
     record->groups[record->group_count++] = g;
@@ -176,9 +177,9 @@ static bool take_member(struct reader *r, struct slice rest) {
         else if (slice_eq(flag, SLICE("leaving")))
             m.leaving = true;
         else
-            return fail(r, "'%.*s' is neither 'away' nor 'leaving'", shown(flag), flag.ptr);
+            return fail(r, "'%.*s' is neither 'away' nor 'leaving'", shown_len(flag), flag.ptr);
     }
-    if (map_put(&r->ids, slice_of(m.id), r)) return fail(r, "%s is there twice", m.id);
+    if (map_put(&r->ids, slice_of(m.id), r)) return fail(r, "duplicate id %s", m.id);
     m.host = mem_strdup(host);
     g->members = mem_realloc(g->members, (g->member_count + 1) * sizeof(m));
     g->members[g->member_count++] = m;
@@ -199,7 +200,7 @@ static bool take_slots(struct reader *r, struct slice rest) {
     for (struct slice more = slots; more.len;) {
         unsigned first, last;
         if (!slots_next_range(&more, &first, &last))
-            return fail(r, "'%.*s' are not slots such as 0-5460,9000", shown(slots), slots.ptr);
+            return fail(r, "'%.*s' is not a list of slots such as 0-5460,9000", shown_len(slots), slots.ptr);
         for (unsigned slot = first; slot <= last; slot++) {
             if (record->owner[slot] != SLOT_MAP_NONE)
                 return fail(r, "slot %u belongs to group '%s' already", slot,
@@ -216,10 +217,10 @@ static bool take_setting(struct reader *r, struct slice rest) {
     struct record_group *g = take_group(r, &rest);
     if (g == NULL) return false;
     struct slice name = next_word(&rest);
-    if (!record_is_name(name) || rest.len == 0) return fail(r, "a setting has a name and a value");
+    if (!record_is_name(name) || rest.len == 0) return fail(r, "a setting needs a name and a value");
     char text[RECORD_NAME_MAX + 1] = {0};
     memcpy(text, name.ptr, name.len);
-    if (record_setting(g, text)) return fail(r, "'%s' of group '%s' is there twice", text, g->name);
+    if (record_setting(g, text)) return fail(r, "duplicate setting '%s' in group '%s'", text, g->name);
     g->settings = mem_realloc(g->settings, (g->setting_count + 1) * sizeof(*g->settings));
     g->settings[g->setting_count++] =
         (struct record_setting){mem_strdup(text), mem_strndup(rest.ptr, rest.len)};
@@ -230,11 +231,11 @@ static bool take_line(struct reader *r, struct slice line) {
     struct slice rest = line, word = next_word(&rest);
     if (slice_eq(word, SLICE("version")))
         return (take_number(&rest, &r->record->version) && r->record->version && at_end(r, rest)) ||
-               fail(r, "a version is a number above 0");
-    if (r->record->version == 0) return fail(r, "a record begins with its version");
+               fail(r, "the version must be a number above 0");
+    if (r->record->version == 0) return fail(r, "a record must begin with its version");
     if (slice_eq(word, SLICE("configuration")))
         return (take_number(&rest, &r->record->configuration) && at_end(r, rest)) ||
-               fail(r, "a configuration is a number");
+               fail(r, "the configuration must be a number");
     if (slice_eq(word, SLICE("sentinel"))) return take_sentinel(r, rest);
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
@@ -245,14 +246,15 @@ static bool take_line(struct reader *r, struct slice line) {
     return true;
 }
 
-/* --- the whole --- */
+/* --- the whole text --- */
 
-static bool groups_are_whole(struct reader *r) {
+static bool check_groups(struct reader *r) {
     r->line = 0;
     if (r->record->version == 0) return fail(r, "the record is empty");
     for (unsigned i = 0; i < r->record->group_count; i++) {
         const struct record_group *g = &r->record->groups[i];
-        if (record_primary(g) == NULL) return fail(r, "the primary of group '%s' is no member", g->name);
+        if (record_primary(g) == NULL)
+            return fail(r, "the primary of group '%s' is not one of its members", g->name);
     }
     return true;
 }
@@ -264,12 +266,12 @@ static bool take_lines(struct reader *r, struct slice text) {
         struct slice line = {text.ptr, len};
         r->line++;
         if (memchr(line.ptr, '\0', len) || (len && line.ptr[len - 1] == '\r'))
-            return fail(r, "it is no line of text");
+            return fail(r, "the line contains a NUL byte or ends in a carriage return");
         if (len && line.ptr[0] != '#' && !take_line(r, line)) return false;
         len += end != NULL;
         text = (struct slice){text.ptr + len, text.len - len};
     }
-    return groups_are_whole(r);
+    return check_groups(r);
 }
 
 bool record_parse(struct record *r, struct slice text, struct buf *error) {

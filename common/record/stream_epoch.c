@@ -1,13 +1,14 @@
-/* See stream_epoch.h. */
+/* Builds and recognises replication ids that encode an epoch (stream_epoch.h shows the layout). The prefix
+ * and the checksum keep an ordinary random id from being mistaken for one. */
 #include "common/record/stream_epoch.h"
 #include "common/base/panic.h"
 #include <stdio.h>
 
-#define CHECKED 32 /* digits before the checksum */
-#define EPOCH   3  /* where the epoch stands */
-#define RANDOM  16
+#define CHECKED 32 /* number of digits that the checksum covers */
+#define EPOCH   3  /* offset of the epoch */
+#define RANDOM  16 /* offset of the random digits */
 
-/* CRC-32 as in zip and Ethernet, bit by bit: it is asked for once in a connection. */
+/* The CRC-32 of zip and Ethernet. Computing it bit by bit is fast enough for once per connection. */
 static uint32_t crc32_of(const char *text, size_t len) {
     uint32_t crc = UINT32_MAX;
     for (size_t i = 0; i < len; i++) {

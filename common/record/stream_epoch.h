@@ -1,10 +1,11 @@
-/* Replication ids that tell under which epoch a stream was written. A server that leads epoch 5 of its group
- * names its stream
+/* Replication ids that encode the epoch in which a replication stream was written. The primary of epoch 5
+ * uses this id (without the spaces):
  *
- *      70c 0000000000005 <16 random digits> <CRC-32 of the 32 before, 8 digits>       (without the blanks)
+ *      70c 0000000000005 <16 random digits> <CRC-32 of the first 32 digits, 8 digits>
  *
- * So how new the last entry of a server is can be read from the id that it has anyway, which survives
- * restarts by RDB and AOF and passes through chains, real Redis among them. */
+ * The epoch of a server's last write can therefore be read from its replication id. That id already
+ * survives restarts from RDB and AOF, and propagates through chains of replicas, including real Redis
+ * servers. */
 #ifndef TORC_RECORD_STREAM_EPOCH_H
 #define TORC_RECORD_STREAM_EPOCH_H
 
@@ -14,9 +15,9 @@
 #define STREAM_EPOCH_ID_LEN 40
 #define STREAM_EPOCH_MAX    (((uint64_t)1 << 52) - 1)
 
-/* Writes a new id and its terminator; `epoch` is above 0. */
+/* Writes a new NUL-terminated id. `epoch` must be in 1..STREAM_EPOCH_MAX. */
 void stream_epoch_id(char out[STREAM_EPOCH_ID_LEN + 1], uint64_t epoch, struct rng *rng);
-/* 0: the id is not of this form. */
+/* Returns the epoch encoded in `id`, or 0 if the id does not have this form. */
 uint64_t stream_epoch_of(struct slice id);
 
 #endif

@@ -1,4 +1,5 @@
-/* What a member remembers, for ever: all of it is stored. */
+/* The durable state of a Paxos acceptor. Every field is written to disk before a reply that depends on it
+ * is sent. */
 #ifndef TORC_REGISTER_ACCEPTOR_H
 #define TORC_REGISTER_ACCEPTOR_H
 
@@ -7,11 +8,12 @@
 
 struct acceptor {
     char id[REGISTER_ID_LEN + 1];
-    uint64_t deployment;             /* 0: it is empty, and belongs to none */
-    uint64_t configuration;          /* number of the set of members, from 1 on */
-    struct register_members members; /* of it; this one may be none of them (any more) */
+    uint64_t deployment;             /* random id of the deployment; 0 until this node joins one */
+    uint64_t configuration;          /* number of the member set; starts at 1 and only grows */
+    struct register_members members; /* members of that configuration, which need not include this node */
+    /* Invariants: promised >= accepted, and within one configuration neither ever decreases. */
     struct ballot promised, accepted;
-    struct register_value *value; /* of `accepted` */
+    struct register_value *value; /* the value accepted under ballot `accepted` */
 };
 
 static inline bool acceptor_is_member(const struct acceptor *a) {

@@ -1,6 +1,8 @@
-/* The order in which proposals count: a counter, then who proposes, then a random number, which is fresh each
- * time, so that a ballot is one proposal and carries one value, ever: a proposer that forgot what it began
- * cannot make the same again. */
+/* A Paxos ballot number. Ballots are ordered by counter, then by proposer id, then by a random nonce.
+ *
+ * A ballot must never carry two different values. The nonce, drawn anew for each attempt, guarantees this
+ * without a disk write: a proposer that crashed and forgot its last ballot cannot produce that ballot
+ * again. */
 #ifndef TORC_REGISTER_BALLOT_H
 #define TORC_REGISTER_BALLOT_H
 
@@ -8,18 +10,18 @@
 #include <stdint.h>
 #include <string.h>
 
-#define BALLOT_MAX ((uint64_t)1 << 62) /* a counter beyond was never reached by counting */
+#define BALLOT_MAX ((uint64_t)1 << 62) /* counting never gets this far, so a larger counter is corrupt */
 
 struct ballot {
-    uint64_t counter; /* 0: the value that the configuration began with */
-    uint64_t fresh;
+    uint64_t counter; /* 0 stands for the initial value of a configuration */
+    uint64_t nonce;
     char id[REGISTER_ID_LEN + 1];
 };
 
 static inline int ballot_cmp(const struct ballot *a, const struct ballot *b) {
     if (a->counter != b->counter) return a->counter < b->counter ? -1 : 1;
     int order = strcmp(a->id, b->id);
-    return order ? order : (a->fresh > b->fresh) - (a->fresh < b->fresh);
+    return order ? order : (a->nonce > b->nonce) - (a->nonce < b->nonce);
 }
 
 #endif

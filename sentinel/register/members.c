@@ -1,4 +1,5 @@
-/* See members.h. */
+/* A member set is a small array without duplicates, searched linearly. The proposer uses the array indices
+ * as bit positions when it counts replies. */
 #include "sentinel/register/members.h"
 #include <string.h>
 

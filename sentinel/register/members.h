@@ -1,4 +1,4 @@
-/* Who takes part in the register, by ids that are opaque to it. */
+/* The set of sentinels that form one configuration of the register. Their ids are opaque here. */
 #ifndef TORC_REGISTER_MEMBERS_H
 #define TORC_REGISTER_MEMBERS_H
 
@@ -12,10 +12,10 @@ struct register_members {
     char id[REGISTER_MEMBERS_MAX][REGISTER_ID_LEN + 1];
 };
 
-/* Index of a member; -1: it is none. */
+/* Returns the index of `id`, or -1 if it is not a member. */
 int members_find(const struct register_members *m, const char *id);
-bool members_same(const struct register_members *a, const struct register_members *b); /* in any order */
-/* False: there is no room, or it is one already. */
+bool members_same(const struct register_members *a, const struct register_members *b); /* ignores order */
+/* Returns false if the set is full or already contains `id`. */
 bool members_add(struct register_members *m, const char *id);
 static inline unsigned members_majority(const struct register_members *m) {
     return m->count / 2 + 1;

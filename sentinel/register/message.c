@@ -1,4 +1,13 @@
-/* See message.h. What arrives is hostile: every length is held against what is there. */
+/* Encoding and decoding of register messages (message.h lists them). The same field codecs write the state
+ * file.
+ *
+ *      number   8 bytes, little-endian
+ *      id       length byte (0 or 40), hex digits
+ *      ballot   counter, nonce, id
+ *      members  count byte, ids
+ *      value    kind byte; unless NO_VALUE: members, a change id per member, length, bytes
+ *
+ * Input is untrusted, so every length is checked against the bytes that remain. */
 #include "sentinel/register/message.h"
 #include "common/base/mem.h"
 #include <ctype.h>
@@ -6,7 +15,7 @@
 #define FORMAT 1
 static const char magic[4] = "TREG";
 
-/* --- parts --- */
+/* --- fields --- */
 
 void encode_number(struct buf *out, uint64_t number) {
     for (int i = 0; i < 8; i++)
@@ -42,13 +51,13 @@ bool decode_id(struct slice *from, char id[REGISTER_ID_LEN + 1]) {
 
 void encode_ballot(struct buf *out, const struct ballot *b) {
     encode_number(out, b->counter);
-    encode_number(out, b->fresh);
+    encode_number(out, b->nonce);
     encode_id(out, b->id);
 }
 
 bool decode_ballot(struct slice *from, struct ballot *b) {
     memset(b, 0, sizeof(*b));
-    return decode_number(from, &b->counter) && b->counter <= BALLOT_MAX && decode_number(from, &b->fresh) &&
+    return decode_number(from, &b->counter) && b->counter <= BALLOT_MAX && decode_number(from, &b->nonce) &&
            decode_id(from, b->id);
 }
 
@@ -77,14 +86,14 @@ void encode_value(struct buf *out, const struct register_value *v) {
     if (v == NULL) return;
     encode_members(out, &v->members);
     for (unsigned i = 0; i < v->members.count; i++)
-        encode_number(out, v->marks[i]);
+        encode_number(out, v->change_ids[i]);
     encode_number(out, v->len);
     buf_append(out, v->bytes, v->len);
 }
 
 bool decode_value(struct slice *from, struct register_value **v) {
     struct register_members members;
-    uint64_t marks[REGISTER_MEMBERS_MAX], len;
+    uint64_t change_ids[REGISTER_MEMBERS_MAX], len;
     *v = NULL;
     if (from->len == 0 || (unsigned char)from->ptr[0] > SEAL) return false;
     char kind = from->ptr[0];
@@ -92,15 +101,15 @@ bool decode_value(struct slice *from, struct register_value **v) {
     if (kind == NO_VALUE) return true;
     if (!decode_members(from, &members) || members.count == 0) return false;
     for (unsigned i = 0; i < members.count; i++)
-        if (!decode_number(from, &marks[i])) return false;
+        if (!decode_number(from, &change_ids[i])) return false;
     if (!decode_number(from, &len) || len > from->len || len > REGISTER_VALUE_MAX) return false;
     *v = value_create((struct slice){from->ptr, len}, &members, kind == SEAL);
-    memcpy((*v)->marks, marks, members.count * sizeof(*marks));
+    memcpy((*v)->change_ids, change_ids, members.count * sizeof(*change_ids));
     *from = (struct slice){from->ptr + len, from->len - len};
     return true;
 }
 
-/* --- the whole --- */
+/* --- messages --- */
 
 void message_encode(const struct message *m, struct buf *out) {
     buf_append(out, magic, sizeof(magic));
@@ -120,11 +129,11 @@ static bool needs_value(enum message_kind kind) {
 bool message_decode(struct message *m, struct slice bytes, struct buf *error) {
     *m = (struct message){0};
     if (bytes.len < sizeof(magic) + 2 || memcmp(bytes.ptr, magic, sizeof(magic)) != 0) {
-        buf_append_str(error, "it is no message about the register");
+        buf_append_str(error, "not a register message");
         return false;
     }
     if (bytes.ptr[sizeof(magic)] != FORMAT || (unsigned char)bytes.ptr[sizeof(magic) + 1] >= MESSAGE_KINDS) {
-        buf_append_str(error, "it is of another release, whose messages are not known here");
+        buf_append_str(error, "unknown message format or kind; the sender may run another release");
         return false;
     }
     m->kind = (enum message_kind)bytes.ptr[sizeof(magic) + 1];
@@ -133,7 +142,7 @@ bool message_decode(struct message *m, struct slice bytes, struct buf *error) {
         decode_ballot(&rest, &m->ballot) && decode_ballot(&rest, &m->other) &&
         decode_value(&rest, &m->value) && rest.len == 0 && (m->value != NULL || !needs_value(m->kind)))
         return true;
-    value_drop(&m->value);
-    buf_append_str(error, "it is damaged");
+    value_unref(&m->value);
+    buf_append_str(error, "malformed register message");
     return false;
 }

@@ -1,28 +1,31 @@
-/* One replicated register: a value that sentinels agree on, changed by compare-and-swap. No log, no leader.
+/* A replicated register: one value that the sentinels agree on by single-value Paxos and update by
+ * compare-and-swap. There is no log and no leader.
  *
- *      change ─► prepare ─► promises of a majority, with the newest value ─► computed anew from that value
- *                                                                               │
- *      chosen ◄─ accepted by a majority ◄─ accept ◄─────────────────────────────┘
+ *      change ─► PREPARE ─► a majority promises and reports its newest value ─► compute the next value
+ *                                                                                       │
+ *      chosen ◄─ a majority accepts ◄─ ACCEPT ◄─────────────────────────────────────────┘
  *
- * This is one sentinel's part of it: it answers others, and makes changes of its own. It does no io, reads no
- * clock and knows no addresses. Time, randomness and messages are handed in; what is to be stored and sent
- * comes out. After each call here, and when a store is done:
+ * A register_node is one sentinel's acceptor, proposer and learner. It does no I/O, reads no clock and
+ * knows no addresses. The caller passes in time, randomness and messages. After every call, and whenever a
+ * write completes, the caller does this:
  *
- *      if (register_to_store(r, &state)) … write it into the place of the old one, durably;
- * register_stored(r) while (register_next(r, &out)) … send it, or look at the result of a change … call
- * register_tick() at register_wakes_at()
+ *      if (register_to_store(r, &state)) replace the state file durably, then call register_stored;
+ *      while (register_next(r, &out))    send the message, or handle the result of a change;
+ *      arrange to call register_tick at register_wakes_at(r);
  *
- * What promises something waits in here until the state behind it is stored; the rest leaves at once.
+ * PROMISE and ACCEPTED replies are held until the state that they report is stored. All other messages are
+ * released at once.
  *
- * Messages may be lost, doubled, late and out of order. They carry the number of the deployment, so that
- * those of another one are refused; the transport says truly who sent them.
+ * Messages may be lost, duplicated, delayed and reordered. They carry a deployment id, so that messages
+ * from another deployment are rejected. The transport must identify the sender correctly.
  *
- * Members change by a seal: the last value of a configuration holds the members of the next. A deployment
- * begins with one sentinel that is told to (register_bootstrap); others create an empty part, ask a member to
- * add them, and become members when the seal reaches them. An id is born with the state and lost with it: who
- * comes back without its disk is a new one, which replaces the old.
+ * Membership changes through a seal: the last value of a configuration, which names the members of the
+ * next one. One sentinel starts a deployment with register_bootstrap. Every other sentinel creates an
+ * empty node, asks a member to add it, and becomes a member when it learns a chosen value that names it. A
+ * node's id exists only in its stored state, so a sentinel that loses its disk returns under a new id and
+ * replaces the old one.
  *
- * Which rules keep it safe, and why, stands in rules.h. */
+ * rules.h lists the safety rules and the reason for each. */
 #ifndef TORC_REGISTER_H
 #define TORC_REGISTER_H
 
@@ -34,83 +37,91 @@
 
 struct register_node;
 
-/* --- life --- */
+/* --- lifecycle --- */
 
-/* An empty part with a new id. `seed` is truly random, and never the same again: ballots are made of it. */
+/* Creates an empty node with a new id. `seed` must be truly random and never reused, because ballot nonces
+ * derive from it. */
 struct register_node *register_create(uint64_t seed, int64_t now_us);
-/* One that was stored. NULL: it is damaged, for the reason appended to *error; its id must not be used again.
- */
+/* Restores a node from its stored state. If the state is corrupt, appends the reason to *error and returns
+ * NULL; the node's id must then never be used again. */
 struct register_node *register_restore(struct slice state, uint64_t seed, int64_t now_us, struct buf *error);
 void register_destroy(struct register_node **r);
 
-/* Begins a deployment, whose only member this one is. False: it belongs to one already. */
+/* Starts a new deployment with this node as its only member. Returns false if the node already belongs to
+ * one. */
 bool register_bootstrap(struct register_node *r, struct slice value, int64_t now_us);
 
 /* --- changes --- */
 
 #define REGISTER_RUNS_MAX 64
 
-/* Makes of the value that was found the next one. Runs again for each attempt, on what is found then; which
- * of them counts is told at the end. `members` are those of now; others make a seal, for which all of them
- * must answer. False: nothing is to be changed (a read, or a comparison that failed). */
+/* Computes the next value from the current one, `found`. Every attempt calls it again on the value that
+ * the attempt found, and the result (register_out.run) says which call took effect.
+ *
+ * `members` holds the current members. Modifying it turns the change into a seal, which proceeds only if
+ * all of the new members respond. Return false to leave the value unchanged, as for a read or a failed
+ * comparison. */
 typedef bool register_change_fn(void *owner, struct slice found, struct buf *value,
                                 struct register_members *members);
 
-/* Begins a change, which ends in a REGISTER_OUT_DONE. False: one is under way. */
+/* Starts a change, whose result arrives as REGISTER_OUT_DONE. Returns false if another is in progress. */
 bool register_change(struct register_node *r, register_change_fn *change, void *owner, int64_t deadline_us,
                      int64_t now_us);
 
 enum register_result {
-    REGISTER_CHANGED,   /* as asked */
-    REGISTER_UNCHANGED, /* `change` wanted nothing; what it was given is the value */
-    REGISTER_UNKNOWN,   /* no majority answered in time. It may have been made, or may yet be: the next change
-                         * settles that, and its `change` sees what came of it */
-    REGISTER_NOT_READY, /* a new member did not answer, or belongs to another deployment; nothing changed */
-    REGISTER_NO_MEMBER, /* this sentinel is none (any more) */
+    REGISTER_CHANGED,   /* the new value was chosen */
+    REGISTER_UNCHANGED, /* `change` returned false; the value that it saw is the chosen one */
+    /* No majority replied in time. The change may have taken effect or may still do so. This node's next
+     * change resolves the doubt, and its callback sees the outcome. */
+    REGISTER_UNKNOWN,
+    REGISTER_NOT_READY, /* a new member is silent or belongs to another deployment; nothing changed */
+    REGISTER_NO_MEMBER, /* this sentinel is not a member */
 };
 
-/* --- in and out --- */
+/* --- input and output --- */
 
-/* A message of the sentinel `from`. False: it is none, or of another deployment; the reason is in *error. */
+/* Handles a message from sentinel `from`. If it is malformed or from another deployment, appends the
+ * reason to *error and returns false. */
 bool register_receive(struct register_node *r, const char *from, struct slice message, int64_t now_us,
                       struct buf *error);
 void register_tick(struct register_node *r, int64_t now_us);
-int64_t register_wakes_at(const struct register_node *r); /* INT64_MAX: never */
+int64_t register_wakes_at(const struct register_node *r); /* time of the next tick; INT64_MAX for none */
 
-/* True: *state (appended) is to be stored. Not again before register_stored, so that one write serves all
- * that happened meanwhile. */
+/* If there is state to store, appends it to *state and returns true. It then returns false until
+ * register_stored is called, so that the next write covers everything that changed in between. */
 bool register_to_store(struct register_node *r, struct buf *state);
-/* `ok` false: it could not be written; it is to be tried again, and nothing that needs it leaves. */
+/* Reports that the write has finished. After a failure (`ok` false) the state is offered again, and
+ * messages that depend on it stay held. */
 void register_stored(struct register_node *r, bool ok, int64_t now_us);
 
 struct register_out {
     enum { REGISTER_OUT_SEND, REGISTER_OUT_DONE } kind;
-    char to[REGISTER_ID_LEN + 1]; /* SEND: a sentinel, which may not be in the value yet */
+    char to[REGISTER_ID_LEN + 1]; /* SEND: the recipient, which may not be a member yet */
     struct slice message;         /* SEND: borrowed until the next call */
     enum register_result result;  /* DONE */
-    unsigned run;                 /* DONE, CHANGED: which run of `change` made it, counted from 0 */
+    unsigned run;                 /* DONE with CHANGED: which call of `change` took effect, from 0 */
 };
 bool register_next(struct register_node *r, struct register_out *out);
 
-/* --- what it knows --- */
+/* --- queries --- */
 
 const char *register_id(const struct register_node *r);
-/* The newest chosen value that it heard of; borrowed until the next call. Empty: none yet. */
+/* The newest chosen value that this node has learned, or empty if none. Borrowed until the next call. */
 struct slice register_value(const struct register_node *r);
-/* The sentinel under whose ballot that was chosen; "": a configuration began with it. */
+/* The id of the sentinel whose ballot chose that value, or "" for a configuration's initial value. */
 const char *register_proposer(const struct register_node *r);
-/* Goes up whenever that is another one. */
+/* A counter that increases whenever the bytes of register_value change. */
 uint64_t register_generation(const struct register_node *r);
-/* Number of the configuration that it knows, 0: none; its members; whether this sentinel is one. */
+/* The number of the newest configuration that this node knows, or 0 if none. */
 uint64_t register_configuration(const struct register_node *r);
 const struct register_members *register_members(const struct register_node *r);
 bool register_is_member(const struct register_node *r);
 
-/* The number that renewals of primaries may bear now. 0: none may be given, since a seal was accepted here.
- */
+/* The configuration number to put on lease renewals for primaries. Returns 0 if this node must not renew
+ * leases, because it has accepted a seal or is not a member. */
 uint64_t register_lease_configuration(const struct register_node *r);
-/* Since when the configuration is known here to be in force: leases that an earlier one gave may last for
- * their full time from then on. After a start, the time of the start. */
+/* The time at which this node learned of the current configuration, or its start time if that is later. A
+ * lease granted by an earlier configuration may last for one full lease period from then. */
 int64_t register_configuration_since(const struct register_node *r);
 
 #endif

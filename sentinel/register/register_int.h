@@ -1,8 +1,8 @@
-/* The inside of one sentinel's part, for the files of this module and its tests.
+/* Internals of a register node, shared by this module's files and its tests.
  *
- *      register.c   what comes in and goes out, and the acceptor's answers
- *      proposer.c   one change after the other, attempt by attempt
- *      learner.c      the newest chosen value, and the way into the next configuration */
+ *      register.c   input and output, the state file, the acceptor
+ *      proposer.c   runs one change at a time, attempt by attempt
+ *      learner.c    the newest chosen value, and the move into the next configuration */
 #ifndef TORC_REGISTER_INT_H
 #define TORC_REGISTER_INT_H
 
@@ -11,65 +11,76 @@
 #include "sentinel/register/outbox.h"
 #include "sentinel/register/register.h"
 
-/*      register_change ─► RESTING ─► PREPARING ─► (PROBING) ─► ACCEPTING ─► IDLE
- *                            ▲           │            │             │
- *                            └───────────┴── refused, or no answer ─┘ */
+/* The proposer's phases. A rejection by enough acceptors, or a timeout, leads to BACKOFF.
+ *
+ *      register_change ─► PREPARING ─► (PROBING) ─► ACCEPTING ─► IDLE
+ *                          ▲     │         │            │
+ *                       BACKOFF ◄┴─────────┴────────────┘ */
 struct proposer {
-    enum { PROPOSER_IDLE, PROPOSER_RESTING, PROPOSER_PREPARING, PROPOSER_PROBING, PROPOSER_ACCEPTING } phase;
-    register_change_fn *change; /* NULL: only to settle what is open */
+    enum { PROPOSER_IDLE, PROPOSER_BACKOFF, PROPOSER_PREPARING, PROPOSER_PROBING, PROPOSER_ACCEPTING } phase;
+    register_change_fn *change; /* NULL during recovery, which only resolves values in doubt */
     void *owner;
-    uint64_t mark; /* of this change; the lowest bits count the runs of `change` */
-    unsigned run;  /* the one whose value is in the ballot */
-    bool open;     /* an own value may lie at some acceptor, and nobody knows whether it is chosen */
-    enum register_result result; /* once the value of this ballot is chosen */
+    uint64_t change_id; /* identifies this change; the low bits count the calls of `change` */
+    unsigned run;       /* the call of `change` that produced `proposed` */
+    bool in_doubt;      /* an acceptor may hold a value of ours, and it is unknown whether that was chosen */
+    enum register_result result; /* the result to report once `proposed` is chosen */
     unsigned attempts;
-    int64_t deadline_us, due_us; /* of the change; of the phase */
+    int64_t deadline_us, due_us; /* timeouts of the whole change and of the current phase */
 
+    /* The current attempt. Invariant: its counter exceeds every counter seen before the attempt began. */
     struct ballot ballot;
-    unsigned answered, refused, ready; /* bits of members: this ballot's answers; PROBING: of the next ones */
-    unsigned same;                     /* how many have accepted `best` */
-    struct ballot best;
-    struct register_value *found, *proposed; /* a reference each, or NULL */
+    /* Bitmaps of replies to this ballot, by member index. `ready` is indexed by the next member set.
+     * Invariant: PREPARING and ACCEPTING succeed only when `answered` holds a majority. */
+    unsigned answered, rejected, ready;
+    unsigned best_count; /* number of promises that reported `best` */
+    struct ballot best;  /* the highest accepted ballot in any promise; `found` is its value */
+    struct register_value *found, *proposed; /* counted references, or NULL */
 };
 
 struct register_node {
     struct acceptor acceptor;
-    struct { /* the newest chosen value, in the acceptor's configuration */
+    /* The newest value known to be chosen, in the acceptor's configuration. Invariants: it is never a
+     * seal, and only a later configuration or a higher ballot replaces it. */
+    struct {
         struct ballot ballot;
-        struct register_value *value; /* NULL: this part is empty */
-    } known;
-    uint64_t news;
+        struct register_value *value; /* NULL until this node joins a deployment */
+    } learned;
+    uint64_t generation;
     struct proposer proposer;
     struct outbox outbox;
 
-    uint64_t changed, storing, stored; /* numbers of states; storing 0: no write is under way */
-    bool unsaved;                      /* `known` is newer than on the disk, which nobody waits for */
+    /* Sequence numbers of the durable state: the one in memory, the one being written (0 if none), and the
+     * one on disk. Invariant: stored_seq <= state_seq, and during a write stored_seq < storing_seq <=
+     * state_seq. */
+    uint64_t state_seq, storing_seq, stored_seq;
+    bool unsaved; /* `learned` is newer than its copy on disk; no message waits for that write */
 
     struct rng rng;
-    uint64_t seen;  /* the highest counter of a ballot */
-    int64_t now_us; /* as it was told last */
-    int64_t in_force_since_us, ask_us, settle_us;
-    bool done; /* a result waits to be told */
+    uint64_t highest_counter; /* the highest ballot counter seen so far */
+    int64_t now_us;           /* the latest time passed in */
+    int64_t configuration_since_us, poll_us, recover_us;
+    bool done; /* register_next has yet to report `result` and `run` */
     enum register_result result;
     unsigned run;
-    struct buf message; /* lent to who sends it */
+    struct buf message; /* the encoded message that register_next lends to its caller */
 };
 
-/* Sends `m`, whose deployment and configuration are filled in, once state `needs` is stored (0: at once). */
-void part_send(struct register_node *r, const char *to, uint64_t needs, struct message *m);
-void part_send_members(struct register_node *r, const struct register_members *to, struct message *m);
+/* Fills in the deployment and configuration of `m` and queues it. It is sent once state `required_seq` is
+ * stored, or at once if that is 0. */
+void node_send(struct register_node *r, const char *to, uint64_t required_seq, struct message *m);
+void node_broadcast(struct register_node *r, const struct register_members *to, struct message *m);
 
-/* A chosen value, which is no seal. Moves into its configuration, if that is a later one. */
-void part_learn(struct register_node *r, uint64_t configuration, const struct ballot *b,
-                struct register_value *value, int64_t now_us);
-/* Sends what is known to who asked, or is behind. */
-void part_tell_known(struct register_node *r, const char *to);
+/* Records a chosen value, which must not be a seal. Enters its configuration if that is a later one. */
+void learner_learn(struct register_node *r, uint64_t configuration, const struct ballot *b,
+                   struct register_value *value, int64_t now_us);
+/* Sends the newest chosen value to a sentinel that polled for it or is behind. */
+void learner_send_chosen(struct register_node *r, const char *to);
 
-void proposer_take(struct register_node *r, const char *from, const struct message *m, int64_t now_us);
+void proposer_receive(struct register_node *r, const char *from, const struct message *m, int64_t now_us);
 void proposer_tick(struct register_node *r, int64_t now_us);
-/* Begins anew, since the configuration is another one. */
-void proposer_moved(struct register_node *r, int64_t now_us);
-/* Begins without a change of its own, so that what lies about is chosen or gone. */
-void proposer_settle(struct register_node *r, int64_t now_us);
+/* Restarts the current change, if any, in the new configuration. */
+void proposer_reconfigured(struct register_node *r, int64_t now_us);
+/* Runs a Paxos round without a change, so that a value in doubt is either chosen or superseded. */
+void proposer_recover(struct register_node *r, int64_t now_us);
 
 #endif

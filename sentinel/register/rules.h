@@ -1,41 +1,59 @@
-/* What the safety of the register rests on, one function for each rule. None can be left out: tests take each
- * away and look for what breaks (tests/sim/register).
+/* The safety rules of the register, one function each. All are necessary: tests/sim/sentinel disables each
+ * in turn and must find a violation.
  *
- * An acceptor is a member that remembers. A majority of acceptors that accepted one ballot has chosen its
- * value; since any two majorities share a member, whoever asks a majority hears of it. */
+ * A value is chosen once a majority of acceptors has accepted it under one ballot. Any two majorities
+ * share a member, so a proposer that hears from a majority sees every chosen value. */
 #ifndef TORC_REGISTER_RULES_H
 #define TORC_REGISTER_RULES_H
 
 #include "sentinel/register/acceptor.h"
 
-/* A promise is of higher ballots only. */
+/* An acceptor promises only ballots higher than its current promise. */
 bool rule_promises(const struct acceptor *a, const struct ballot *b);
-/* What was promised to a higher ballot is kept: nothing lower is accepted. */
+/* An acceptor keeps its promise: it accepts no ballot lower than the promised one. */
 bool rule_accepts(const struct acceptor *a, const struct ballot *b);
-/* Who accepts a ballot has promised it as well, else it would promise, and accept, lower ones again. */
+/* Accepting a ballot also promises it. Otherwise the acceptor could later promise and accept a lower one. */
 void rule_accepted(struct acceptor *a, const struct ballot *b);
-/* An answer leaves when the state behind it is stored: otherwise a crash takes a promise back. */
-bool rule_may_send(uint64_t needs, uint64_t stored);
+/* A reply is sent only after the state that it reports is on disk. Otherwise a crash could undo a promise. */
+bool rule_may_send(uint64_t required_seq, uint64_t stored_seq);
 
-/* Each attempt has a ballot of its own, above all that were seen. `fresh` is random. */
-struct ballot rule_next_ballot(const char *id, uint64_t seen, uint64_t fresh);
-/* Whether one answer of an acceptor is newer than another: the value of the highest accepted ballot is the
- * one that may have been chosen, so it is what a change begins from. */
+/* Every attempt uses a new ballot, higher than any seen so far. `nonce` must be random. */
+struct ballot rule_next_ballot(const char *id, uint64_t highest_counter, uint64_t nonce);
+/* Whether a promise reports a newer value than the best one so far. Only the value with the highest
+ * accepted ballot can be the latest chosen one, so a change must start from it. */
 bool rule_is_newer(const struct ballot *accepted, const struct ballot *best);
-/* Whether a value that was found, and is not to be changed, has to be written under the new ballot. Not if a
- * majority of all members has accepted the same ballot: then it is chosen. Always if an own change is open:
- * it may lie at one acceptor, and would come to life after it was given up. */
-bool rule_writes_back(unsigned same, const struct register_members *members, bool open);
+/* Whether a read must write the value that it found back under its own ballot. It need not if a majority
+ * of all members reported the same accepted ballot, since the value is then chosen. It always must if an
+ * earlier change of ours is in doubt: that change may sit at a single acceptor and could otherwise take
+ * effect after we reported that it had not. */
+bool rule_writes_back(unsigned best_count, const struct register_members *members, bool in_doubt);
 
-/* A seal is the last value of its configuration. Who finds one finishes it, and goes on in the next. */
+/* A seal is the last value of its configuration. A proposer that finds one must get it chosen and then
+ * continue in the next configuration. */
 bool rule_ends_configuration(const struct register_value *found);
-/* All members that are to be answered: a configuration without a majority could never be left again. */
+/* A seal is proposed only after all of the next members have responded. A configuration that lacks a live
+ * majority could never be changed again. */
 bool rule_may_seal(unsigned ready, const struct register_members *next);
-/* Who accepted a seal renews no primary under the old number. So once it is chosen no majority does. */
+/* An acceptor that has accepted a seal renews no lease under the old configuration number (returns 0). So
+ * once the seal is chosen, no majority of the old configuration renews leases. */
 uint64_t rule_lease_configuration(const struct acceptor *a);
 
-/* A chosen value takes the place of an older one only. */
-bool rule_supersedes(uint64_t known_configuration, const struct ballot *known, uint64_t configuration,
+/* A learned value is replaced only by one from a later configuration or with a higher ballot. */
+bool rule_supersedes(uint64_t learned_configuration, const struct ballot *learned, uint64_t configuration,
                      const struct ballot *b);
+
+/* --- assertions that check the effect of these rules at the point of use ---
+ *
+ * The simulation skips them while a rule is disabled, so that its own checkers must find the violation. */
+
+/* After a promise or an accept: promised >= accepted, and neither is below its earlier value. */
+void rule_assert_ballots(const struct acceptor *a, const struct ballot *promised_before,
+                         const struct ballot *accepted_before);
+/* Before a message is sent: the state that it depends on is on disk. */
+void rule_assert_stored(uint64_t required_seq, uint64_t stored_seq);
+/* Before a value is learned: it is not a seal, and it is newer than the one that it replaces. */
+void rule_assert_learnable(uint64_t learned_configuration, const struct ballot *learned,
+                           uint64_t configuration, const struct ballot *b,
+                           const struct register_value *value);
 
 #endif

@@ -1,6 +1,8 @@
-/* See value.h. */
+/* A register value is a single allocation, a header followed by the user's bytes. It is freed with its
+ * last reference. */
 #include "sentinel/register/value.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include <string.h>
 
 struct register_value *value_create(struct slice bytes, const struct register_members *members, bool seal) {
@@ -13,26 +15,27 @@ struct register_value *value_create(struct slice bytes, const struct register_me
     return v;
 }
 
-struct register_value *value_follow(const struct register_value *from, struct slice bytes,
+struct register_value *value_derive(const struct register_value *from, struct slice bytes,
                                     const struct register_members *members, bool seal) {
     struct register_value *v = value_create(bytes, members, seal);
     for (unsigned i = 0; i < members->count; i++)
-        v->marks[i] = value_mark_of(from, members->id[i]);
+        v->change_ids[i] = value_change_id_of(from, members->id[i]);
     return v;
 }
 
-void value_drop(struct register_value **v) {
+void value_unref(struct register_value **v) {
+    must(*v == NULL || (*v)->refs > 0);
     if (*v && --(*v)->refs == 0) mem_free(*v);
     *v = NULL;
 }
 
 void value_set(struct register_value **to, struct register_value *v) {
-    value_keep(v);
-    value_drop(to);
+    value_ref(v);
+    value_unref(to);
     *to = v;
 }
 
-uint64_t value_mark_of(const struct register_value *v, const char *id) {
+uint64_t value_change_id_of(const struct register_value *v, const char *id) {
     int i = members_find(&v->members, id);
-    return i < 0 ? 0 : v->marks[i];
+    return i < 0 ? 0 : v->change_ids[i];
 }

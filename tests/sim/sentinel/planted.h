@@ -1,35 +1,44 @@
-/* Bugs that the tests here must find: each takes one rule away (the linker puts these functions around those
- * of rules.h). */
+/* Bugs that the simulations must find. Each disables one safety rule: the linker (--wrap) puts the
+ * functions of planted.c and planted_failover.c around those declared in the rules.h files. */
 #ifndef TORC_TESTS_SIM_SENTINEL_PLANTED_H
 #define TORC_TESTS_SIM_SENTINEL_PLANTED_H
 
 enum plant {
     PLANT_NONE,
-    PLANT_PROMISES_LOWER,  /* an acceptor promises whatever it is asked for */
-    PLANT_ACCEPTS_LOWER,   /* it accepts in spite of its promise */
-    PLANT_FORGETS_PROMISE, /* who accepts a ballot that it did not promise before does not keep to it */
-    PLANT_EARLY_ANSWER,    /* answers leave before the state behind them is stored */
-    PLANT_SAME_BALLOT,     /* a proposer that begins again does so under the ballot it had */
-    PLANT_ANY_VALUE,       /* a change begins from the value that was told first */
-    PLANT_OPEN_CHANGE,     /* a read does not write back what its own lost change may have left */
-    PLANT_LONE_ANSWER,     /* a read believes the newest value that anybody tells */
-    PLANT_SEAL_IS_CHANGED, /* a seal is a value like others */
-    PLANT_EARLY_SEAL,      /* the next configuration begins without all of its members */
-    PLANT_RENEWS_SEALED,   /* who accepted a seal goes on to renew primaries under the old number */
-    PLANT_OLD_NEWS,        /* an older value takes the place of a newer one */
-    PLANT_RENEWS_REFUSED,  /* a sentinel renews a primary that it refused */
-    PLANT_FEW_SENTINELS,   /* a failover needs no majority that refused */
-    PLANT_SHORT_LEASE,     /* replicas drop their links while the old primary may still answer */
-    PLANT_NEW_RULERS,      /* sentinels that have just taken over forget what their predecessors renewed */
-    PLANT_FEW_REPLICAS,    /* whoever told first succeeds */
-    PLANT_OFFSET_FIRST,    /* the longest stream wins, of whatever epoch */
-    PLANT_BROKEN_PRIMARY,  /* one that came back is confirmed as if it had never been away */
-    PLANT_ANY_END,         /* a primary that came back during a hand-over tells where its stream ends */
-    PLANT_OTHER_GROUP,     /* a promotion is made though the group changed since refusals were asked for */
-    PLANT_EARLY_RULES,     /* what is coming counts before the primary satisfies it */
+    PLANT_PROMISES_LOWER,  /* an acceptor promises every ballot */
+    PLANT_ACCEPTS_LOWER,   /* an acceptor accepts a ballot below its promise */
+    PLANT_FORGETS_PROMISE, /* accepting a ballot does not raise the promise */
+    PLANT_EARLY_ANSWER,    /* replies are sent before their state is stored */
+    PLANT_SAME_BALLOT,     /* a restarted proposer reuses its ballot */
+    PLANT_ANY_VALUE,       /* a change starts from the first value reported */
+    PLANT_OPEN_CHANGE,     /* a read skips the write-back while a change is in doubt */
+    PLANT_LONE_ANSWER,     /* a read trusts a value that no majority has accepted */
+    PLANT_SEAL_IS_CHANGED, /* a seal can be overwritten like any other value */
+    PLANT_EARLY_SEAL,      /* a seal is proposed before all new members respond */
+    PLANT_RENEWS_SEALED,   /* leases are still renewed after a seal was accepted */
+    PLANT_OLD_NEWS,        /* an older chosen value replaces a newer one */
+    PLANT_RENEWS_REFUSED,  /* a sentinel renews the lease of a primary that it fenced */
+    PLANT_FEW_SENTINELS,   /* a failover proceeds without a majority of fences */
+    PLANT_SHORT_LEASE,     /* replicas detach before the old lease has expired */
+    PLANT_NEW_RULERS,      /* leases from the previous configuration are ignored */
+    PLANT_FEW_REPLICAS,    /* the first replica to report is promoted */
+    PLANT_OFFSET_FIRST,    /* the highest offset wins, regardless of epoch */
+    PLANT_BROKEN_PRIMARY,  /* a restarted primary is confirmed as if it had kept running */
+    PLANT_ANY_END,         /* a primary that restarted in a handover is trusted for its stream's end */
+    PLANT_OTHER_GROUP,     /* a promotion applies although the group changed after fencing */
+    PLANT_EARLY_RULES,     /* a pending change is committed before the primary satisfies it */
     PLANTS
 };
 
 extern enum plant planted;
+
+/* Wraps one of the product's assertions so that it is skipped while a bug is planted. The simulation's own
+ * checkers must then find the bug, which shows that they work. */
+#define SKIP_WHEN_PLANTED(name, parameters, arguments)                                                       \
+    void __real_##name parameters;                                                                           \
+    void __wrap_##name parameters;                                                                           \
+    void __wrap_##name parameters {                                                                          \
+        if (planted == PLANT_NONE) __real_##name arguments;                                                  \
+    }
 
 #endif

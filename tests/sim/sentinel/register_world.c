@@ -17,7 +17,7 @@ struct disk { /* a stored state, shared by all nodes that have the same */
 
 struct node {
     unsigned refs;
-    struct register_node *part;
+    struct register_node *reg;
     struct disk *disk; /* NULL: nobody crashes here */
     uint64_t hash;
     char letter;      /* of the change under way; 0: none, '-': a read */
@@ -25,7 +25,7 @@ struct node {
     uint32_t unknown; /* letters of own changes that nobody knows the end of */
     char given[8];    /* what the change under way was given last */
     unsigned given_len;
-    unsigned starts, known; /* known: length of the value */
+    unsigned starts, learned; /* known: length of the value */
 };
 
 /* --- messages that were ever sent, in any world, by number --- */
@@ -49,7 +49,7 @@ static unsigned message_number(unsigned from, unsigned to, struct slice bytes) {
             struct sent *m = &messages[message_count];
             struct message content;
             must(message_decode(&content, bytes, &m->bytes));
-            value_drop(&content.value);
+            value_unref(&content.value);
             *m = (struct sent){.from = from,
                                .to = to,
                                .kind = content.kind,
@@ -73,17 +73,17 @@ void world_forget_messages(void) {
 
 /* --- nodes --- */
 
-static struct register_node *part_copy(const struct register_node *from) {
+static struct register_node *register_copy(const struct register_node *from) {
     struct register_node *to = mem_alloc(sizeof(*to));
     *to = *from;
-    value_keep(to->acceptor.value);
-    value_keep(to->known.value);
-    value_keep(to->proposer.found);
-    value_keep(to->proposer.proposed);
+    value_ref(to->acceptor.value);
+    value_ref(to->learned.value);
+    value_ref(to->proposer.found);
+    value_ref(to->proposer.proposed);
     to->message = (struct buf){0};
     to->outbox = (struct outbox){0};
     for (unsigned i = 0; i < from->outbox.count; i++)
-        outbox_add(&to->outbox, from->outbox.entries[i].to, from->outbox.entries[i].needs,
+        outbox_add(&to->outbox, from->outbox.entries[i].to, from->outbox.entries[i].required_seq,
                    &from->outbox.entries[i].message);
     return to;
 }
@@ -99,7 +99,7 @@ static void disk_drop(struct disk **disk) {
 static void node_drop(struct node *n) {
     if (--n->refs) return;
     disk_drop(&n->disk);
-    register_destroy(&n->part);
+    register_destroy(&n->reg);
     mem_free(n);
 }
 
@@ -110,7 +110,7 @@ static struct node *node_own(struct world *w, unsigned i) {
     struct node *own = mem_alloc(sizeof(*own));
     *own = *n;
     own->refs = 1;
-    own->part = part_copy(n->part);
+    own->reg = register_copy(n->reg);
     if (own->disk) own->disk->refs++;
     n->refs--;
     return w->nodes[i] = own;
@@ -122,37 +122,38 @@ static uint64_t mix(uint64_t h, uint64_t x) {
 }
 
 static uint64_t mix_ballot(uint64_t h, const struct ballot *b) {
-    return mix(mix(mix(h, b->counter), b->fresh), (uint64_t)b->id[0]);
+    return mix(mix(mix(h, b->counter), b->nonce), (uint64_t)b->id[0]);
 }
 
 static uint64_t mix_value(uint64_t h, const struct register_value *v) {
     if (v == NULL) return mix(h, 1);
     h = mix(h, 2 + v->seal + 4 * v->members.count);
     for (unsigned i = 0; i < v->members.count; i++)
-        h = mix(mix(h, (uint64_t)v->members.id[i][0]), v->marks[i]);
+        h = mix(mix(h, (uint64_t)v->members.id[i][0]), v->change_ids[i]);
     return mix(h, XXH3_64bits(v->bytes, v->len));
 }
 
 /* All that decides what it will do, without times and random numbers to come. */
 static uint64_t node_hash(const struct node *n) {
-    const struct register_node *r = n->part;
+    const struct register_node *r = n->reg;
     const struct acceptor *a = &r->acceptor;
     const struct proposer *p = &r->proposer;
     uint64_t h = mix(mix(a->configuration, (uint64_t)n->letter), n->floor);
-    h = mix(mix(mix(h, n->unknown), r->seen), n->starts);
+    h = mix(mix(mix(h, n->unknown), r->highest_counter), n->starts);
     if (n->letter) h = mix(h, XXH3_64bits(n->given, n->given_len));
     h = mix_value(mix_ballot(mix_ballot(h, &a->promised), &a->accepted), a->value);
-    h = mix_value(mix_ballot(h, &r->known.ballot), r->known.value);
+    h = mix_value(mix_ballot(h, &r->learned.ballot), r->learned.value);
     if (n->disk) h = mix(h, XXH3_64bits(n->disk->state.ptr, n->disk->state.len));
     for (unsigned i = 0; i < r->outbox.count; i++) {
         const struct outgoing *o = &r->outbox.entries[i];
-        h = mix_ballot(mix(h, o->message.kind + 16 * (uint64_t)o->to[0] + 4096 * (r->changed - o->needs)),
-                       &o->message.ballot);
+        h = mix_ballot(
+            mix(h, o->message.kind + 16 * (uint64_t)o->to[0] + 4096 * (r->state_seq - o->required_seq)),
+            &o->message.ballot);
     }
-    h = mix(mix(h, p->phase), p->open + 2 * (p->change != NULL));
-    if (p->phase <= PROPOSER_RESTING) return h;
-    h = mix(mix_ballot(mix(h, p->mark), &p->ballot),
-            p->answered | p->refused << 8 | p->ready << 16 | p->same << 24);
+    h = mix(mix(h, p->phase), p->in_doubt + 2 * (p->change != NULL));
+    if (p->phase <= PROPOSER_BACKOFF) return h;
+    h = mix(mix_ballot(mix(h, p->change_id), &p->ballot),
+            p->answered | p->rejected << 8 | p->ready << 16 | p->best_count << 24);
     return mix(mix_value(mix_value(mix_ballot(h, &p->best), p->found), p->proposed), p->result);
 }
 
@@ -177,7 +178,7 @@ static void note_value(struct world *w, struct slice value) {
 }
 
 static void note_result(struct world *w, struct node *n, enum register_result result) {
-    struct slice value = register_value(n->part), given = {n->given, n->given_len};
+    struct slice value = register_value(n->reg), given = {n->given, n->given_len};
     if (result == REGISTER_UNCHANGED) value = given;
     char letter = n->letter;
     n->letter = 0;
@@ -199,11 +200,11 @@ static void note_result(struct world *w, struct node *n, enum register_result re
 static void check_renewals(struct world *w) {
     uint64_t newest = 0;
     for (unsigned i = 0; i < WORLD_NODES; i++)
-        if (w->nodes[i]->part->acceptor.configuration > newest)
-            newest = w->nodes[i]->part->acceptor.configuration;
+        if (w->nodes[i]->reg->acceptor.configuration > newest)
+            newest = w->nodes[i]->reg->acceptor.configuration;
     unsigned old = 0;
     for (unsigned i = 0; i < world_bounds.members; i++)
-        old += register_lease_configuration(w->nodes[i]->part) + 1 == newest;
+        old += register_lease_configuration(w->nodes[i]->reg) + 1 == newest;
     if (newest > FIRST_CONFIGURATION && old > world_bounds.members / 2)
         blame(w, "a majority of the old members still renews");
     if (newest > FIRST_CONFIGURATION && world_bounds.absent)
@@ -227,7 +228,7 @@ static void note_given(struct node *n) {
 static void drain(struct world *w, unsigned i) {
     struct node *n = w->nodes[i];
     struct register_out out;
-    while (register_next(n->part, &out)) {
+    while (register_next(n->reg, &out)) {
         note_given(n);
         if (out.kind == REGISTER_OUT_DONE) {
             note_result(w, n, out.result);
@@ -241,15 +242,15 @@ static void drain(struct world *w, unsigned i) {
 }
 
 static void store(struct node *n) {
-    struct register_node *r = n->part;
+    struct register_node *r = n->reg;
     if (world_bounds.crashes == 0) { /* nobody will read it */
-        r->stored = r->changed;
+        r->stored_seq = r->state_seq;
         return;
     }
     disk_drop(&n->disk);
     n->disk = mem_zalloc(sizeof(*n->disk));
     n->disk->refs = 1;
-    r->changed += r->changed == r->stored;
+    r->state_seq += r->state_seq == r->stored_seq;
     must(register_to_store(r, &n->disk->state));
     register_stored(r, true, 0);
 }
@@ -268,8 +269,8 @@ static bool is_void(const struct register_node *r, const struct sent *m) {
     case MESSAGE_PROMISE: return ballot_cmp(&m->ballot, &p->ballot) != 0 || p->phase != PROPOSER_PREPARING;
     case MESSAGE_ACCEPTED: return ballot_cmp(&m->ballot, &p->ballot) != 0 || p->phase != PROPOSER_ACCEPTING;
     case MESSAGE_CHOSEN:
-        return m->configuration < a->configuration || ballot_cmp(&m->ballot, &r->known.ballot) <= 0;
-    default: return m->kind == MESSAGE_REFUSED;
+        return m->configuration < a->configuration || ballot_cmp(&m->ballot, &r->learned.ballot) <= 0;
+    default: return m->kind == MESSAGE_REJECTED;
     }
 }
 
@@ -277,7 +278,7 @@ static void forget_void(struct world *w, unsigned i) {
     for (unsigned block = 0; block * 64 < message_count; block++) {
         for (uint64_t left = w->sent[block]; left; left &= left - 1) {
             unsigned m = block * 64 + (unsigned)__builtin_ctzll(left);
-            if (messages[m].to == i && is_void(w->nodes[i]->part, &messages[m]))
+            if (messages[m].to == i && is_void(w->nodes[i]->reg, &messages[m]))
                 w->sent[block] &= ~((uint64_t)1 << m % 64);
         }
     }
@@ -287,13 +288,13 @@ static void forget_void(struct world *w, unsigned i) {
 static void settle(struct world *w, unsigned i) {
     struct node *n = w->nodes[i];
     drain(w, i);
-    while (!(world_bounds.slow && i < world_bounds.writers) && n->part->stored != n->part->changed) {
+    while (!(world_bounds.slow && i < world_bounds.writers) && n->reg->stored_seq != n->reg->state_seq) {
         store(n);
         drain(w, i);
     }
-    note_value(w, register_value(n->part));
-    if (register_value(n->part).len < n->known) blame(w, "a sentinel goes back to an older value");
-    n->known = (unsigned)register_value(n->part).len;
+    note_value(w, register_value(n->reg));
+    if (register_value(n->reg).len < n->learned) blame(w, "a sentinel goes back to an older value");
+    n->learned = (unsigned)register_value(n->reg).len;
     if (world_bounds.seal >= 0) check_renewals(w);
     n->hash = node_hash(n);
     if (world_bounds.lean)
@@ -303,18 +304,18 @@ static void settle(struct world *w, unsigned i) {
 
 /* The same random numbers for the same attempt, however it came about. */
 static void reseed(struct node *n, unsigned i) {
-    rng_seed(&n->part->rng,
-             1000000ull * n->starts + 10000ull * i + n->part->seen * 100 + (uint64_t)n->letter);
+    rng_seed(&n->reg->rng,
+             1000000ull * n->starts + 10000ull * i + n->reg->highest_counter * 100 + (uint64_t)n->letter);
 }
 
 static void crash(struct world *w, unsigned i) {
     struct buf error = {0};
     struct node *n = node_own(w, i);
-    register_destroy(&n->part);
-    n->part = register_restore(buf_slice(&n->disk->state), 0, 0, &error);
-    must(n->part != NULL);
+    register_destroy(&n->reg);
+    n->reg = register_restore(buf_slice(&n->disk->state), 0, 0, &error);
+    must(n->reg != NULL);
     n->starts++;
-    n->known = 0; /* what was heard last may not have been stored */
+    n->learned = 0; /* what was heard last may not have been stored */
     if (n->letter >= 'a') n->unknown |= 1u << (n->letter - 'a');
     n->letter = 0;
     w->crashes++;
@@ -345,7 +346,7 @@ static void begin_change(struct world *w, unsigned i) {
     w->changes++;
     w->ballots++;
     reseed(n, i);
-    must(register_change(n->part, append_letter, reads ? &letters[26] : &letters[n->letter - 'a'], INT64_MAX,
+    must(register_change(n->reg, append_letter, reads ? &letters[26] : &letters[n->letter - 'a'], INT64_MAX,
                          0));
     settle(w, i);
 }
@@ -360,10 +361,10 @@ static bool is_possible(const struct world *w, unsigned number) {
     case BEGIN:
         if (b->plan && b->plan[w->changes] != (char)('0' + number / EVENTS)) return false;
         return n->letter == 0 && w->changes < b->changes && w->ballots < b->ballots;
-    case AGAIN: return n->part->proposer.phase != PROPOSER_IDLE && w->ballots < b->ballots;
+    case AGAIN: return n->reg->proposer.phase != PROPOSER_IDLE && w->ballots < b->ballots;
     case GIVE_UP: return n->letter && w->give_ups < b->give_ups;
     case CRASH: return w->crashes < b->crashes;
-    case STORE: return n->part->stored != n->part->changed;
+    case STORE: return n->reg->stored_seq != n->reg->state_seq;
     case EVENTS: break;
     }
     return false;
@@ -394,7 +395,7 @@ static void receive(struct world *w, unsigned number) {
     char from[REGISTER_ID_LEN + 1] = {0};
     memset(from, '0' + (int)m->from, REGISTER_ID_LEN);
     reseed(n, m->to);
-    register_receive(n->part, from, buf_slice(&m->bytes), 0, &error);
+    register_receive(n->reg, from, buf_slice(&m->bytes), 0, &error);
     if (number % 2) {
         drain(w, m->to); /* what waits for nothing */
         crash(w, m->to);
@@ -416,12 +417,12 @@ static void move(void *state, unsigned number) {
     case AGAIN:
         w->ballots++;
         reseed(n, i);
-        if (n->part->proposer.phase != PROPOSER_RESTING) proposer_tick(n->part, n->part->proposer.due_us);
-        proposer_tick(n->part, n->part->proposer.due_us);
+        if (n->reg->proposer.phase != PROPOSER_BACKOFF) proposer_tick(n->reg, n->reg->proposer.due_us);
+        proposer_tick(n->reg, n->reg->proposer.due_us);
         break;
     case GIVE_UP:
         w->give_ups++;
-        proposer_tick(n->part, INT64_MAX);
+        proposer_tick(n->reg, INT64_MAX);
         break;
     case CRASH: crash(w, i); break;
     case STORE: store(n); break;
@@ -475,7 +476,7 @@ static void print(const void *state, unsigned number) {
             (unsigned long long)content.other.counter, content.other.id[0],
             content.value ? (int)content.value->len : 0, content.value ? content.value->bytes : "",
             number % 2 ? ", and crashes before it stores" : "");
-    value_drop(&content.value);
+    value_unref(&content.value);
 }
 
 const struct explore_model world_model = {.size = sizeof(struct world),
@@ -505,22 +506,22 @@ void world_begin(struct world *w) {
     for (unsigned i = 0; i < WORLD_NODES; i++) {
         struct node *n = w->nodes[i] = mem_zalloc(sizeof(*n));
         n->refs = 1;
-        n->part = register_create(i, 0);
-        memset(n->part->acceptor.id, '0' + (int)i, REGISTER_ID_LEN);
+        n->reg = register_create(i, 0);
+        memset(n->reg->acceptor.id, '0' + (int)i, REGISTER_ID_LEN);
     }
     bool slow = world_bounds.slow;
     world_bounds.slow = false;
-    must(register_bootstrap(w->nodes[0]->part, (struct slice){0}, 0));
-    must(register_change(w->nodes[0]->part, add_members, NULL, INT64_MAX, 0));
+    must(register_bootstrap(w->nodes[0]->reg, (struct slice){0}, 0));
+    must(register_change(w->nodes[0]->reg, add_members, NULL, INT64_MAX, 0));
     settle(w, 0);
     for (unsigned m = 0; m < message_count; m++)
         receive(w, 2 * m);
     for (unsigned i = 0; i < WORLD_NODES; i++) {
-        w->nodes[i]->part->proposer.open = false;
-        w->nodes[i]->part->seen = 0; /* as after a start */
+        w->nodes[i]->reg->proposer.in_doubt = false;
+        w->nodes[i]->reg->highest_counter = 0; /* as after a start */
         store(w->nodes[i]);
         w->nodes[i]->hash = node_hash(w->nodes[i]);
-        must(register_is_member(w->nodes[i]->part) == (i < world_bounds.members));
+        must(register_is_member(w->nodes[i]->reg) == (i < world_bounds.members));
     }
     world_bounds.slow = slow;
     memset(w->sent, 0, sizeof(w->sent));
