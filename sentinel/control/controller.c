@@ -1,39 +1,47 @@
-/* What goes in and out, and the state that is stored.
+/* The controller's lifecycle, its state file, and the messages between sentinels.
  *
- * Sentinels say to each other, beside the register's own messages, lines of words:
+ * Besides the register's binary messages, sentinels exchange these text messages:
  *
- *      join <host:port>              add me
- *      unwelcome <why>
- *      refuse <group> <epoch>        renew no primary below that epoch
- *      refused <group> <epoch> <µs>  the highest epoch refused, and the time since the last renewal
- *      down <group> <epoch>          I find the primary of that epoch down; 0: it is up */
+ *      join <host:port>              add the sender to the deployment
+ *      unwelcome <why>               the join failed
+ *      refuse <group> <epoch>        fence: renew no lease of a primary below this epoch
+ *      refused <group> <epoch> <µs>  the sender's fence epoch, and the time since its last renewal
+ *      down <group> <epoch>          the sender sees this epoch's primary down; 0 means up again
+ *
+ * The state file holds the fences and the register's state:
+ *
+ *      torc-sentinel 1
+ *      refused <group> <epoch>       one line for each group that has a fence
+ *      register <length> <CRC-64 of the lines above>
+ *      <the register's state> */
 #include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
-#define JOIN_AGAIN_US  1000000
-#define JOIN_PAUSE_US  100000  /* at least: each refusal is an occasion to ask again */
-#define HEARD_US       3000000 /* the register's parts ask each other every second */
-#define LOST_US        2000000 /* a sentinel that was silent for so long may have lost its place */
+#define JOIN_RETRY_US  1000000
+#define JOIN_PAUSE_US  100000  /* minimum interval, since each rejection can trigger another request */
+#define HEARD_US       3000000 /* generous, as register nodes poll each other every second */
+#define LOST_US        2000000 /* a sentinel silent for this long may be replaced at its address */
 #define HELD_MAX       4096
-#define STORE_AGAIN_US 200000 /* after the disk refused */
+#define STORE_RETRY_US 200000 /* delay after a failed write */
 
-/* --- the stored state: lines of refusals, and the register's part behind a line with its length and a
- * checksum --- */
+/* --- the state file --- */
 
 static const char state_head[] = "torc-sentinel 1\n";
 
 static void print_state(struct controller *c, struct buf *out) {
     buf_append_str(out, state_head);
     for (unsigned i = 0; i < c->group_count; i++)
-        if (c->groups[i].refused)
-            buf_printf(out, "refused %s %llu\n", c->groups[i].name, (unsigned long long)c->groups[i].refused);
+        if (c->groups[i].fence_epoch)
+            buf_printf(out, "refused %s %llu\n", c->groups[i].name,
+                       (unsigned long long)c->groups[i].fence_epoch);
     uint64_t checksum = crc64(0, out->ptr, out->len);
-    buf_printf(out, "register %zu %llu\n", c->part_state.len, (unsigned long long)checksum);
-    buf_append_slice(out, buf_slice(&c->part_state));
+    buf_printf(out, "register %zu %llu\n", c->register_state.len, (unsigned long long)checksum);
+    buf_append_slice(out, buf_slice(&c->register_state));
 }
 
 static struct slice next_line(struct slice *rest) {
@@ -61,7 +69,8 @@ static uint64_t next_number(struct slice *rest) {
     return number;
 }
 
-/* Reads refusals, once the record is known, and returns what is stored of the register; empty: damaged. */
+/* Restores the fences of the groups that are known, and returns the register's state. Returns an empty
+ * slice if the file is corrupt. */
 static struct slice read_state(struct controller *c, struct slice state) {
     struct slice rest = state, none = {0};
     if (!slice_eq(next_line(&rest), (struct slice){state_head, sizeof(state_head) - 2})) return none;
@@ -74,11 +83,11 @@ static struct slice read_state(struct controller *c, struct slice state) {
             if (group.len > RECORD_NAME_MAX) return none;
             memcpy(name, group.ptr, group.len);
             struct watched_group *w = watch_group(c, name);
-            if (w) w->refused = next_number(&line);
+            if (w) w->fence_epoch = next_number(&line);
         } else if (slice_eq(word, SLICE("register"))) {
             uint64_t len = next_number(&line), checksum = next_number(&line);
-            bool sound = len == rest.len && checksum == crc64(0, state.ptr, (size_t)(begin - state.ptr));
-            return sound ? rest : none;
+            bool valid = len == rest.len && checksum == crc64(0, state.ptr, (size_t)(begin - state.ptr));
+            return valid ? rest : none;
         } else {
             return none;
         }
@@ -87,29 +96,30 @@ static struct slice read_state(struct controller *c, struct slice state) {
 
 static void store(struct controller *c) {
     if (c->is_storing || c->now_us < c->store_us) return;
-    struct buf part = {0};
-    c->part_storing = register_to_store(c->part, &part);
-    if (c->part_storing) {
-        buf_deinit(&c->part_state);
-        c->part_state = part;
+    struct buf reg = {0};
+    c->register_storing = register_to_store(c->reg, &reg);
+    if (c->register_storing) {
+        buf_deinit(&c->register_state);
+        c->register_state = reg;
     }
-    if (!c->part_storing && c->stored == c->changed) return;
+    if (!c->register_storing && c->stored_seq == c->state_seq) return;
     struct buf state = {0};
     print_state(c, &state);
     c->is_storing = true;
-    c->storing = c->changed;
+    c->storing_seq = c->state_seq;
     c->ops->store(c->owner, buf_slice(&state));
     buf_deinit(&state);
 }
 
 void controller_stored(struct controller *c, bool ok, int64_t now_us) {
     must(c->is_storing);
+    must(c->stored_seq <= c->storing_seq && c->storing_seq <= c->state_seq);
     controller_enter(c, now_us);
     c->is_storing = false;
-    if (ok) c->stored = c->storing;
-    if (c->part_storing) register_stored(c->part, ok, now_us);
-    c->part_storing = false;
-    if (!ok) c->store_us = now_us + STORE_AGAIN_US;
+    if (ok) c->stored_seq = c->storing_seq;
+    if (c->register_storing) register_stored(c->reg, ok, now_us);
+    c->register_storing = false;
+    if (!ok) c->store_us = now_us + STORE_RETRY_US;
     controller_leave(c);
 }
 
@@ -121,12 +131,12 @@ static void address_of(const struct controller *c, const char *id, const char **
     *port = s ? s->port : 0;
 }
 
-static void take_line(struct controller *c, const char *from, struct slice line);
+static void handle_line(struct controller *c, const char *from, struct slice line);
 
-static void tell(struct controller *c, const char *to, struct slice message) {
-    if (c->ending) return;
+static void send_to(struct controller *c, const char *to, struct slice message) {
+    if (c->destroying) return;
     if (strcmp(to, controller_id(c)) == 0) {
-        take_line(c, to, message);
+        handle_line(c, to, message);
         return;
     }
     const char *host;
@@ -135,29 +145,31 @@ static void tell(struct controller *c, const char *to, struct slice message) {
     c->ops->send(c->owner, to, host, port, message);
 }
 
-/* One by one, since one to this sentinel itself may bring others. */
+/* Sends the held messages whose state is now stored. Each is removed first, because a message to this
+ * sentinel itself may add more. */
 static void release_held(struct controller *c) {
     for (unsigned i = 0; i < c->held_count;) {
         struct held_message h = c->held[i];
-        if (h.needs > c->stored) {
+        if (h.required_seq > c->stored_seq) {
             i++;
             continue;
         }
         memmove(c->held + i, c->held + i + 1, (--c->held_count - i) * sizeof(h));
-        tell(c, h.to, buf_slice(&h.text));
+        send_to(c, h.to, buf_slice(&h.text));
         buf_deinit(&h.text);
     }
 }
 
-void controller_send_line(struct controller *c, const char *to, uint64_t needs, const char *fmt, ...) {
-    struct held_message h = {.needs = needs};
+void controller_send_line(struct controller *c, const char *to, uint64_t required_seq, const char *fmt, ...) {
+    must(required_seq <= c->state_seq);
+    struct held_message h = {.required_seq = required_seq};
     va_list args;
     va_start(args, fmt);
     buf_vprintf(&h.text, fmt, args);
     va_end(args);
     memcpy(h.to, to, strlen(to) + 1);
-    if (needs <= c->stored || c->held_count == HELD_MAX) {
-        if (needs <= c->stored) tell(c, to, buf_slice(&h.text));
+    if (required_seq <= c->stored_seq || c->held_count == HELD_MAX) {
+        if (required_seq <= c->stored_seq) send_to(c, to, buf_slice(&h.text));
         buf_deinit(&h.text);
         return;
     }
@@ -168,7 +180,7 @@ void controller_send_line(struct controller *c, const char *to, uint64_t needs, 
 void controller_broadcast_line(struct controller *c, const char *line) {
     for (unsigned i = 0; i < c->record.sentinel_count; i++)
         if (strcmp(c->record.sentinels[i].id, controller_id(c)) != 0)
-            tell(c, c->record.sentinels[i].id, slice_of(line));
+            send_to(c, c->record.sentinels[i].id, slice_of(line));
 }
 
 int controller_own_index(const struct controller *c) {
@@ -178,93 +190,93 @@ int controller_own_index(const struct controller *c) {
 
 /* --- new sentinels --- */
 
-struct joining {
+struct join_request {
     struct controller *controller;
     char id[RECORD_ID_LEN + 1], host[RECORD_HOST_MAX + 1];
     uint16_t port;
-    char lost[RECORD_ID_LEN + 1]; /* the sentinel whose place it takes; "": nobody's */
+    char replaces[RECORD_ID_LEN + 1]; /* id of the sentinel that it replaces, or "" */
 };
 
-static bool add_joining(void *arg, struct record *r, struct buf *why) {
-    const struct joining *j = arg;
-    if (j->lost[0]) return record_replace_sentinel(r, j->lost, j->id, j->host, j->port, why);
+static bool apply_join(void *arg, struct record *r, struct buf *why) {
+    const struct join_request *j = arg;
+    if (j->replaces[0]) return record_replace_sentinel(r, j->replaces, j->id, j->host, j->port, why);
     return record_add_sentinel(r, j->id, j->host, j->port, why);
 }
 
-static void joined(void *arg, const char *why_not) {
-    struct joining *j = arg;
+static void join_done(void *arg, const char *why_not) {
+    struct join_request *j = arg;
     if (why_not) controller_send_line(j->controller, j->id, 0, "unwelcome %s", why_not);
     mem_free(j);
 }
 
-/* Who lost its disk comes back as another sentinel at the same address. The old one has not been heard since.
- */
-static void find_lost(const struct controller *c, struct joining *j) {
+/* A sentinel that lost its disk returns at the same address with a new id. Finds its old entry, which must
+ * have been silent for LOST_US. */
+static void find_replaced(const struct controller *c, struct join_request *j) {
     for (unsigned i = 0; i < c->record.sentinel_count; i++) {
         const struct record_sentinel *s = &c->record.sentinels[i];
-        int64_t heard_us = c->sentinels_heard_us[i], since_us = register_configuration_since(c->part);
+        int64_t heard_us = c->sentinels_heard_us[i], since_us = register_configuration_since(c->reg);
         if (heard_us < since_us) heard_us = since_us;
         if (s->port == j->port && strcasecmp(s->host, j->host) == 0 && strcmp(s->id, j->id) != 0 &&
             c->now_us > heard_us + LOST_US)
-            memcpy(j->lost, s->id, sizeof(s->id));
+            memcpy(j->replaces, s->id, sizeof(s->id));
     }
 }
 
-static void take_join(struct controller *c, const char *from, struct slice address) {
-    struct joining *j = mem_zalloc(sizeof(*j));
+static void handle_join(struct controller *c, const char *from, struct slice address) {
+    struct join_request *j = mem_zalloc(sizeof(*j));
     j->controller = c;
     memcpy(j->id, from, strlen(from) + 1);
     const struct record_sentinel *known = record_sentinel(&c->record, slice_of(from));
-    bool sound = slot_map_parse_address(address, j->host, &j->port);
-    if (!sound || !register_is_member(c->part) ||
+    bool valid = slot_map_parse_address(address, j->host, &j->port);
+    if (!valid || !register_is_member(c->reg) ||
         (known && known->port == j->port && strcasecmp(known->host, j->host) == 0)) {
         mem_free(j);
         return;
     }
-    if (known == NULL) find_lost(c, j);
-    ledger_add(c, add_joining, joined, j, JOIN_AGAIN_US);
+    if (known == NULL) find_replaced(c, j);
+    change_queue_add(c, apply_join, join_done, j, JOIN_RETRY_US);
 }
 
-/* Addresses may change while an id stays. */
-static void move(struct controller *c) {
+/* Updates this sentinel's address in the record if it has changed. The id stays the same. */
+static void update_own_address(struct controller *c) {
     int own = controller_own_index(c);
-    if (own < 0 || c->now_us < c->join_us || !register_is_member(c->part)) return;
+    if (own < 0 || c->now_us < c->join_us || !register_is_member(c->reg)) return;
     const struct record_sentinel *s = &c->record.sentinels[own];
     if (s->port == c->port && strcasecmp(s->host, c->host) == 0) return;
-    struct joining *j = mem_zalloc(sizeof(*j));
-    *j = (struct joining){.controller = c, .port = c->port};
+    struct join_request *j = mem_zalloc(sizeof(*j));
+    *j = (struct join_request){.controller = c, .port = c->port};
     memcpy(j->id, s->id, sizeof(j->id));
     memcpy(j->host, c->host, sizeof(j->host));
-    c->join_us = c->now_us + JOIN_AGAIN_US;
-    ledger_add(c, add_joining, joined, j, JOIN_AGAIN_US);
+    c->join_us = c->now_us + JOIN_RETRY_US;
+    change_queue_add(c, apply_join, join_done, j, JOIN_RETRY_US);
 }
 
-static void join(struct controller *c) {
+static void request_join(struct controller *c) {
     if (c->join_port == 0 || c->now_us < c->join_us) return;
-    if (register_is_member(c->part)) {
+    if (register_is_member(c->reg)) {
         c->join_port = 0;
-        buf_clear(&c->trouble);
+        buf_clear(&c->join_error);
         return;
     }
     struct buf text = {0};
-    c->join_us = c->now_us + JOIN_AGAIN_US;
+    c->join_us = c->now_us + JOIN_RETRY_US;
     buf_printf(&text, strchr(c->host, ':') ? "join [%s]:%u" : "join %s:%u", c->host, c->port);
     c->ops->send(c->owner, "", c->join_host, c->join_port, buf_slice(&text));
     buf_deinit(&text);
 }
 
-/* --- lines of others --- */
+/* --- incoming messages --- */
 
-static void take_line(struct controller *c, const char *from, struct slice line) {
+static void handle_line(struct controller *c, const char *from, struct slice line) {
     struct slice rest = line, word = next_word(&rest);
     if (slice_eq(word, SLICE("join"))) {
-        take_join(c, from, rest);
+        handle_join(c, from, rest);
         return;
     }
     if (slice_eq(word, SLICE("unwelcome"))) {
         if (c->join_port == 0) return;
-        buf_clear(&c->trouble);
-        buf_append_slice(&c->trouble, rest);
+        buf_clear(&c->join_error);
+        buf_append_slice(&c->join_error, rest);
         return;
     }
     char name[RECORD_NAME_MAX + 1] = {0};
@@ -275,12 +287,12 @@ static void take_line(struct controller *c, const char *from, struct slice line)
     if (w == NULL) return;
     uint64_t epoch = next_number(&rest);
     if (slice_eq(word, SLICE("refuse"))) {
-        conduct_refuse(c, w, from, epoch);
+        coordinator_fence(c, w, from, epoch);
     } else if (slice_eq(word, SLICE("refused")) && w->failover) {
         int64_t age_us = (int64_t)(next_number(&rest) & INT64_MAX);
         failover_sentinel_fenced(w->failover, from, epoch, age_us < c->now_us ? age_us : c->now_us,
                                  c->now_us);
-        conduct(c, w);
+        coordinator_run(c, w);
     } else if (slice_eq(word, SLICE("down"))) {
         watch_vote(c, w, from, epoch);
     }
@@ -291,81 +303,84 @@ void controller_receive(struct controller *c, const char *id, struct slice messa
     const struct record_sentinel *s = record_sentinel(&c->record, slice_of(id));
     if (s) c->sentinels_heard_us[s - c->record.sentinels] = now_us;
     if (!record_is_id(slice_of(id))) {
-        c->ops->event(c->owner, "-message", NULL, NULL, "it is of nobody");
+        c->ops->event(c->owner, "-message", NULL, NULL, "the sender has no valid sentinel id");
     } else if (message.len >= 4 && memcmp(message.ptr, "TREG", 4) == 0) {
         struct buf error = {0};
-        if (!register_receive(c->part, id, message, now_us, &error))
+        if (!register_receive(c->reg, id, message, now_us, &error))
             c->ops->event(c->owner, "-message", NULL, NULL, buf_cstr(&error));
         buf_deinit(&error);
     } else {
-        take_line(c, id, message);
+        handle_line(c, id, message);
     }
     controller_leave(c);
 }
 
-/* --- the end of each call --- */
+/* --- work done when the outermost call returns --- */
 
 static void read_record(struct controller *c) {
-    struct record fresh = {0}, before;
+    struct record parsed = {0}, before;
     struct buf error = {0};
-    c->news = register_generation(c->part);
-    if (!record_parse(&fresh, register_value(c->part), &error)) {
+    c->generation = register_generation(c->reg);
+    if (!record_parse(&parsed, register_value(c->reg), &error)) {
         c->ops->event(c->owner, "-record", NULL, NULL, buf_cstr(&error));
         buf_deinit(&error);
         return;
     }
+    must(c->depth <= 1); /* nested calls hold pointers into the record */
     before = c->record;
-    c->record = fresh;
+    c->record = parsed;
     buf_clear(&c->text);
-    buf_append_slice(&c->text, register_value(c->part));
+    buf_append_slice(&c->text, register_value(c->reg));
     watch_record(c, &before);
-    if (c->began) c->ops->record(c->owner, &before, &c->record);
+    if (c->announced) c->ops->record(c->owner, &before, &c->record);
     record_deinit(&before);
 }
 
-/* The record that was stored is told at the first occasion, not while the controller is made. */
+/* Passes the restored record to the owner on the first call after creation, so that controller_create need
+ * not do it. */
 static void begin(struct controller *c) {
     struct record none = {0};
-    if (!c->began && c->record.version) c->ops->record(c->owner, &none, &c->record);
-    c->began = true;
+    if (!c->announced && c->record.version) c->ops->record(c->owner, &none, &c->record);
+    c->announced = true;
 }
 
-static void settle(struct controller *c) {
+static void flush(struct controller *c) {
     struct register_out out;
-    bool more, news;
+    bool more, generation;
     begin(c);
     do {
         store(c);
         release_held(c);
-        more = register_next(c->part, &out);
-        news = c->news != register_generation(c->part);
-        if (news) read_record(c); /* before anybody is told that it has his change */
-        if (more && out.kind == REGISTER_OUT_DONE) ledger_done(c, out.result, out.run);
-        if (more && out.kind == REGISTER_OUT_SEND) tell(c, out.to, out.message);
-    } while (more || news);
+        more = register_next(c->reg, &out);
+        generation = c->generation != register_generation(c->reg);
+        if (generation) read_record(c); /* so that `done` callbacks see their change in the record */
+        if (more && out.kind == REGISTER_OUT_DONE) change_queue_done(c, out.result, out.run);
+        if (more && out.kind == REGISTER_OUT_SEND) send_to(c, out.to, out.message);
+    } while (more || generation);
 }
 
 void controller_enter(struct controller *c, int64_t now_us) {
     c->now_us = now_us;
-    c->inside++;
+    c->depth++;
 }
 
 void controller_leave(struct controller *c) {
-    if (c->inside == 1) settle(c);
-    c->inside--;
+    must(c->depth > 0);
+    if (c->depth == 1) flush(c);
+    c->depth--;
 }
 
 void controller_tick(struct controller *c, int64_t now_us) {
     controller_enter(c, now_us);
-    register_tick(c->part, now_us);
-    join(c);
-    move(c);
-    ledger_tick(c);
+    register_tick(c->reg, now_us);
+    request_join(c);
+    update_own_address(c);
+    change_queue_tick(c);
     watch_tick(c);
     controller_leave(c);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 struct controller *controller_create(const struct controller_ops *ops, void *owner, struct slice state,
                                      const char *host, uint16_t port, uint64_t seed, int64_t now_us,
@@ -378,47 +393,48 @@ struct controller *controller_create(const struct controller_ops *ops, void *own
     rng_seed(&c->rng, seed);
     map_init(&c->members, rng_next(&c->rng));
     if (state.len == 0) {
-        c->part = register_create(rng_next(&c->rng), now_us);
+        c->reg = register_create(rng_next(&c->rng), now_us);
         return c;
     }
-    /* Refusals are of groups, so the record has to be there first: the state is read twice. */
-    struct slice part = read_state(c, state);
-    if (part.len) c->part = register_restore(part, rng_next(&c->rng), now_us, error);
-    if (c->part == NULL) {
-        if (part.len == 0) buf_append_str(error, "the stored state is damaged");
+    /* Fences belong to groups, which are known only from the record in the register. So the file is read
+     * twice: first for the register, then for the fences. */
+    struct slice reg = read_state(c, state);
+    if (reg.len) c->reg = register_restore(reg, rng_next(&c->rng), now_us, error);
+    if (c->reg == NULL) {
+        if (reg.len == 0) buf_append_str(error, "the stored state is damaged");
         controller_destroy(&c);
         return NULL;
     }
-    buf_append_slice(&c->part_state, part);
-    if (register_generation(c->part)) read_record(c);
+    buf_append_slice(&c->register_state, reg);
+    if (register_generation(c->reg)) read_record(c);
     read_state(c, state);
     return c;
 }
 
 void controller_destroy(struct controller **c) {
-    struct controller *gone = *c;
+    struct controller *dying = *c;
     *c = NULL;
-    gone->ending = true;
-    watch_deinit(gone);
-    map_deinit(&gone->members);
-    for (unsigned i = 0; i < gone->pending_count; i++) {
-        gone->pending[i].done(gone->pending[i].arg, "this sentinel ends");
-        buf_deinit(&gone->pending[i].why);
+    dying->destroying = true;
+    watch_deinit(dying);
+    map_deinit(&dying->members);
+    for (unsigned i = 0; i < dying->pending_count; i++) {
+        dying->pending[i].done(dying->pending[i].arg, "this sentinel is shutting down");
+        buf_deinit(&dying->pending[i].why);
     }
-    for (unsigned i = 0; i < gone->held_count; i++)
-        buf_deinit(&gone->held[i].text);
-    if (gone->part) register_destroy(&gone->part);
-    record_deinit(&gone->record);
-    buf_deinit(&gone->text);
-    buf_deinit(&gone->part_state);
-    buf_deinit(&gone->trouble);
-    mem_free(gone->pending);
-    mem_free(gone->held);
-    mem_free(gone);
+    for (unsigned i = 0; i < dying->held_count; i++)
+        buf_deinit(&dying->held[i].text);
+    if (dying->reg) register_destroy(&dying->reg);
+    record_deinit(&dying->record);
+    buf_deinit(&dying->text);
+    buf_deinit(&dying->register_state);
+    buf_deinit(&dying->join_error);
+    mem_free(dying->pending);
+    mem_free(dying->held);
+    mem_free(dying);
 }
 
 const char *controller_id(const struct controller *c) {
-    return register_id(c->part);
+    return register_id(c->reg);
 }
 
 void controller_set_address(struct controller *c, const char *host, uint16_t port) {
@@ -438,9 +454,9 @@ bool controller_bootstrap(struct controller *c, struct slice text, int64_t now_u
     if (!record_parse(&r, text, error)) return false;
     bool own = r.sentinel_count == 1 && strcmp(r.sentinels[0].id, controller_id(c)) == 0;
     record_deinit(&r);
-    if (!own || !register_bootstrap(c->part, text, now_us)) {
+    if (!own || !register_bootstrap(c->reg, text, now_us)) {
         buf_append_str(error, own ? "this sentinel belongs to a deployment already"
-                                  : "the founding text is of another sentinel");
+                                  : "the bootstrap record names another sentinel");
         return false;
     }
     controller_enter(c, now_us);
@@ -450,23 +466,23 @@ bool controller_bootstrap(struct controller *c, struct slice text, int64_t now_u
 }
 
 void controller_join(struct controller *c, const char *host, uint16_t port, int64_t now_us) {
-    if (register_is_member(c->part)) return;
+    if (register_is_member(c->reg)) return;
     controller_enter(c, now_us);
     snprintf(c->join_host, sizeof(c->join_host), "%s", host);
     c->join_port = port;
-    if (c->join_us - now_us <= JOIN_AGAIN_US - JOIN_PAUSE_US) c->join_us = now_us;
-    join(c);
+    if (c->join_us - now_us <= JOIN_RETRY_US - JOIN_PAUSE_US) c->join_us = now_us;
+    request_join(c);
     controller_leave(c);
 }
 
 const char *controller_membership_problem(const struct controller *c) {
-    if (register_is_member(c->part)) return "";
-    if (c->trouble.len) return buf_cstr((struct buf *)&c->trouble);
-    if (register_configuration(c->part)) return "this sentinel was removed from its deployment";
+    if (register_is_member(c->reg)) return "";
+    if (c->join_error.len) return buf_cstr((struct buf *)&c->join_error);
+    if (register_configuration(c->reg)) return "this sentinel was removed from its deployment";
     return "this sentinel belongs to no deployment yet";
 }
 
-/* --- what it knows --- */
+/* --- queries --- */
 
 const struct record *controller_record(const struct controller *c) {
     return &c->record;

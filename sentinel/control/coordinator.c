@@ -1,39 +1,41 @@
-/* When a failover begins here, and what becomes of its steps.
+/* Decides when this sentinel starts a failover, carries out the failover's actions, and answers fence
+ * requests.
  *
- * A group needs one when the quorum finds its primary down, when that came back without its epoch, or when
- * one was left half done: who refused a primary renews it no more, so somebody has to bring it to an end. All
- * sentinels see that at about the same time; the first in the record's order begins, the next one if nothing
- * happens. */
+ * A group needs a failover in three cases: a quorum sees its primary down, the primary restarted and
+ * cannot resume its epoch, or an earlier failover was left unfinished. Fences are never lifted, so an
+ * unfinished failover must be completed. All sentinels notice the need at about the same time. The first
+ * in the record's order starts, and the next takes over if nothing happens. */
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
-#define REST_US   10000 /* doubled with each one more */
-#define STREAK_US 10000000
-#define OTHERS_US 1000000 /* who asked for a refusal is given so long */
+#define BACKOFF_US   10000 /* doubles with each failover of a streak */
+#define STREAK_US    10000000
+#define PEER_WAIT_US 1000000 /* time that a sentinel gets to finish after requesting a fence */
 
-void conduct_end(struct watched_group *w) {
+void coordinator_end(struct watched_group *w) {
     if (w->failover) failover_destroy(&w->failover);
-    w->ordered = false;
+    w->manual = false;
 }
 
-/* Failovers that leave the same primary in its place become rarer. The first ones follow each other at once.
- */
-static void rest(const struct controller *c, struct watched_group *w) {
-    bool soon = w->rests_us && c->now_us < w->rests_us + STREAK_US;
+/* Backs off when failovers keep confirming the same primary. The first few follow each other without
+ * delay. */
+static void back_off(const struct controller *c, struct watched_group *w) {
+    bool soon = w->backoff_until_us && c->now_us < w->backoff_until_us + STREAK_US;
     w->streak = soon ? w->streak + 1 : 0;
     unsigned times = w->streak > 8 ? 8 : w->streak;
-    w->rests_us = c->now_us + (times < 3 ? 0 : REST_US << times);
+    w->backoff_until_us = c->now_us + (times < 3 ? 0 : BACKOFF_US << times);
 }
 
-void conduct_next_epoch(struct watched_group *w, const struct record_group *before,
-                        const struct record_group *now) {
-    w->down_since_us = w->others_us = 0;
-    if (strcmp(before->primary, now->primary) != 0) w->rests_us = 0;
+void coordinator_next_epoch(struct watched_group *w, const struct record_group *before,
+                            const struct record_group *now) {
+    w->down_since_us = w->peer_wait_until_us = 0;
+    if (strcmp(before->primary, now->primary) != 0) w->backoff_until_us = 0;
 }
 
-/* --- beginning --- */
+/* --- starting --- */
 
 static void begin(struct controller *c, struct watched_group *w, enum failover_kind kind,
                   const char *target) {
@@ -43,17 +45,19 @@ static void begin(struct controller *c, struct watched_group *w, enum failover_k
         observed[i] = w->members[i]->observed;
         if (w->members[i]->down) observed[i].state = MEMBER_SILENT;
     }
+    must(w->failover == NULL && register_is_member(c->reg));
+    must(w->member_count == g->member_count);
     report_begin(c, w);
-    w->failover = failover_create(kind, &c->record, g, observed, target,
-                                  register_configuration_since(c->part), c->now_us);
+    w->failover = failover_create(kind, &c->record, g, observed, target, register_configuration_since(c->reg),
+                                  c->now_us);
     mem_free(observed);
 }
 
-/* Since when there is a reason to begin; 0: there is none. */
-static int64_t reason_us(const struct controller *c, const struct watched_group *w) {
+/* Since when the group has needed a failover, or 0 if it needs none. */
+static int64_t needed_since_us(const struct controller *c, const struct watched_group *w) {
     const struct watched_member *p = watch_primary(c, w);
     if (w->down_since_us) return w->down_since_us;
-    if (w->refused > watch_record_group(c, w)->epoch) return w->refused_us + OTHERS_US;
+    if (w->fence_epoch > watch_record_group(c, w)->epoch) return w->fenced_us + PEER_WAIT_US;
     return p->heard && !p->down && p->observed.guarded && p->observed.state == MEMBER_FENCED ? p->fenced_us
                                                                                              : 0;
 }
@@ -64,11 +68,11 @@ static bool promote(void *arg, struct record *r, struct buf *why) {
     return record_promote(r, arg, why);
 }
 
-static void proposed(void *arg, const char *why_not) { /* the record tells how it went */
+static void proposed(void *arg, const char *why_not) { /* the next record shows the outcome */
     mem_free(arg);
 }
 
-/* --- steps --- */
+/* --- actions --- */
 
 static void step(struct controller *c, struct watched_group *w, const struct failover_out *out) {
     const struct record_group *g = watch_record_group(c, w);
@@ -86,48 +90,51 @@ static void step(struct controller *c, struct watched_group *w, const struct fai
     case FAILOVER_OUT_PROPOSE: {
         struct record_promotion *p = mem_alloc(sizeof(*p));
         *p = out->promotion;
-        ledger_add(c, promote, proposed, p, OTHERS_US);
+        change_queue_add(c, promote, proposed, p, PEER_WAIT_US);
         break;
     }
     case FAILOVER_OUT_END:
         if (out->why) c->ops->event(c->owner, "-failover-abort", g, record_primary(g), out->why);
-        conduct_end(w);
-        rest(c, w);
+        coordinator_end(w);
+        back_off(c, w);
         break;
     }
 }
 
-void conduct(struct controller *c, struct watched_group *w) {
+void coordinator_run(struct controller *c, struct watched_group *w) {
     struct failover_out out;
     if (w->failover == NULL) {
-        int64_t since_us = reason_us(c, w);
-        if (since_us == 0 || c->now_us < since_us + watch_turn_us(c) || c->now_us < w->others_us ||
-            c->now_us < w->rests_us || !register_is_member(c->part))
+        int64_t since_us = needed_since_us(c, w);
+        if (since_us == 0 || c->now_us < since_us + watch_stagger_us(c) ||
+            c->now_us < w->peer_wait_until_us || c->now_us < w->backoff_until_us ||
+            !register_is_member(c->reg))
             return;
         begin(c, w, FAILOVER_UNPLANNED, NULL);
     }
     if (c->now_us >= failover_wakes_at(w->failover)) failover_tick(w->failover, c->now_us);
-    if (w->down_since_us == 0 && !w->ordered) failover_confirm(w->failover, c->now_us);
+    if (w->down_since_us == 0 && !w->manual) failover_confirm(w->failover, c->now_us);
     report_steps(c, w);
     while (w->failover && failover_next(w->failover, &out))
         step(c, w, &out);
 }
 
-/* --- refusing --- */
+/* --- fencing --- */
 
-void conduct_refuse(struct controller *c, struct watched_group *w, const char *from, uint64_t epoch) {
-    if (epoch > w->refused) {
-        w->refused = epoch;
-        w->refused_us = c->now_us;
-        c->changed++;
+void coordinator_fence(struct controller *c, struct watched_group *w, const char *from, uint64_t epoch) {
+    if (epoch > w->fence_epoch) {
+        w->fence_epoch = epoch;
+        w->fenced_us = c->now_us;
+        c->state_seq++;
         char vote[RECORD_ID_LEN + 24];
         snprintf(vote, sizeof(vote), "%s %llu", from, (unsigned long long)epoch);
         c->ops->event(c->owner, "+vote-for-leader", NULL, NULL, vote);
     }
-    bool is_open = epoch > watch_record_group(c, w)->epoch;
-    if (is_open && strcmp(from, controller_id(c)) != 0) w->others_us = c->now_us + OTHERS_US;
-    controller_send_line(c, from, c->changed, "refused %s %llu %lld", w->name, (unsigned long long)w->refused,
-                         (long long)(c->now_us - w->renewed_us));
+    bool is_pending = epoch > watch_record_group(c, w)->epoch;
+    if (is_pending && strcmp(from, controller_id(c)) != 0) w->peer_wait_until_us = c->now_us + PEER_WAIT_US;
+    /* The reply waits for the disk even if the fence is not new, since its write may still be in progress. */
+    must(w->fence_epoch >= epoch);
+    controller_send_line(c, from, c->state_seq, "refused %s %llu %lld", w->name,
+                         (unsigned long long)w->fence_epoch, (long long)(c->now_us - w->renewed_us));
 }
 
 void controller_member_fenced(struct controller *c, const char *member_id, uint64_t epoch, int64_t age_us,
@@ -137,7 +144,7 @@ void controller_member_fenced(struct controller *c, const char *member_id, uint6
     if (w == NULL || w->failover == NULL) return;
     controller_enter(c, now_us);
     failover_member_fenced(w->failover, member_id, epoch, age_us, now_us);
-    conduct(c, w);
+    coordinator_run(c, w);
     controller_leave(c);
 }
 
@@ -148,14 +155,14 @@ void controller_member_detached(struct controller *c, const char *member_id,
     if (w == NULL || w->failover == NULL) return;
     controller_enter(c, now_us);
     failover_member_detached(w->failover, member_id, data, now_us);
-    conduct(c, w);
+    coordinator_run(c, w);
     controller_leave(c);
 }
 
-/* --- orders --- */
+/* --- operator requests --- */
 
-/* A replica that could take over at once, or `target`. */
-static bool has_successor(const struct controller *c, const struct watched_group *w, const char *target) {
+/* Whether a caught-up replica could take over now. If `target` is given, only that one counts. */
+static bool has_candidate(const struct controller *c, const struct watched_group *w, const char *target) {
     const struct watched_member *p = watch_primary(c, w);
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *m = w->members[i];
@@ -171,22 +178,22 @@ bool controller_failover(struct controller *c, const char *group, enum failover_
     const char *reason = NULL;
     if (w == NULL)
         reason = "there is no such group";
-    else if (!register_is_member(c->part))
+    else if (!register_is_member(c->reg))
         reason = "this sentinel belongs to no deployment";
-    else if (w->failover && kind != FAILOVER_FORCED) /* which is for one that cannot end */
+    else if (w->failover && kind != FAILOVER_FORCED) /* FORCED replaces a stuck one */
         reason = "a failover of this group is in progress";
-    else if (kind == FAILOVER_PLANNED && !has_successor(c, w, target))
-        reason = target ? "that member has not all data, or is down" : "no replica has all data";
+    else if (kind == FAILOVER_PLANNED && !has_candidate(c, w, target))
+        reason = target ? "that member is down or does not have all data" : "no replica has all data";
     if (reason) {
         buf_append_str(why, reason);
         return false;
     }
     controller_enter(c, now_us);
     const struct watched_member *p = watch_primary(c, w);
-    conduct_end(w);
-    w->ordered = true;
+    coordinator_end(w);
+    w->manual = true;
     begin(c, w, kind == FAILOVER_PLANNED && p->down ? FAILOVER_UNPLANNED : kind, target);
-    conduct(c, w);
+    coordinator_run(c, w);
     controller_leave(c);
     return true;
 }
@@ -195,7 +202,7 @@ void controller_abort_failover(struct controller *c, const char *group, int64_t 
     struct watched_group *w = watch_group(c, group);
     if (w == NULL) return;
     controller_enter(c, now_us);
-    w->ordered = false;
-    conduct(c, w);
+    w->manual = false;
+    coordinator_run(c, w);
     controller_leave(c);
 }

@@ -1,80 +1,82 @@
-/* A failover, told by the events of Redis Sentinel. Nothing is decided here.
+/* Translates a failover's progress into Redis Sentinel's events. Nothing is decided here.
  *
- *      who conducts it   +try-failover ─► +elected-leader ─► +selected-slave
- *      whose proposal    +promoted-slave ─► +slave-reconf-sent, -inprog, -done for each replica ─► +failover-end
- *      was chosen
+ *      every sentinel that runs it   +try-failover ─► +elected-leader ─► +selected-slave
+ *      the one whose proposal won    +promoted-slave ─► +slave-reconf-sent, -inprog, -done (per replica)
+ *                                    ─► +failover-end
  *
- * All of them name the old primary as the master, also once the record has the new one. */
+ * All of these events name the old primary as the master, even after the record has the new one. */
 #include "sentinel/control/controller_int.h"
 
-#define STUCK_US 2000000 /* a failover that takes longer lacks somebody */
+#define STUCK_US 2000000 /* a failover that takes longer is missing a required reply */
 
 /* --- until the record has a new primary --- */
 
-static void tell(struct controller *c, const struct record_group *g, const char *name, const char *member) {
+static void emit(struct controller *c, const struct record_group *g, const char *name, const char *member) {
     c->ops->event(c->owner, name, g, record_member(g, slice_of(member)), "");
 }
 
 void report_begin(struct controller *c, struct watched_group *w) {
     const struct record_group *g = watch_record_group(c, w);
     w->report.stage = FAILOVER_FENCING;
-    w->report.awaits = AWAITS_NOBODY;
+    w->report.awaits = AWAITS_NOTHING;
     w->report.stuck_us = c->now_us + (w->timeout_us < STUCK_US ? w->timeout_us : STUCK_US);
-    tell(c, g, "+try-failover", g->primary);
+    emit(c, g, "+try-failover", g->primary);
 }
 
-static void tell_stage(struct controller *c, const struct record_group *g, enum failover_stage stage,
-                       const char *successor) {
+static void emit_stage(struct controller *c, const struct record_group *g, enum failover_stage stage,
+                       const char *candidate) {
     if (stage == FAILOVER_SELECTING) {
-        tell(c, g, "+elected-leader", g->primary);
-        tell(c, g, "+failover-state-select-slave", g->primary);
+        emit(c, g, "+elected-leader", g->primary);
+        emit(c, g, "+failover-state-select-slave", g->primary);
     } else {
-        tell(c, g, "+selected-slave", successor);
-        tell(c, g, "+failover-state-send-slaveof-noone", successor);
-        tell(c, g, "+failover-state-wait-promotion", successor);
+        emit(c, g, "+selected-slave", candidate);
+        emit(c, g, "+failover-state-send-slaveof-noone", candidate);
+        emit(c, g, "+failover-state-wait-promotion", candidate);
     }
 }
 
-/* One that is stuck says so once in each failover-timeout, and goes on: refusals cannot be taken back. */
+/* A stuck failover emits an abort event once per failover-timeout but keeps running, because fences cannot
+ * be lifted. */
 void report_steps(struct controller *c, struct watched_group *w) {
     const struct record_group *g = watch_record_group(c, w);
-    const char *successor = failover_candidate(w->failover);
+    const char *candidate = failover_candidate(w->failover);
     enum failover_stage stage = failover_stage(w->failover);
-    if (stage == FAILOVER_ENDED || strcmp(successor, g->primary) == 0) return;
+    if (stage == FAILOVER_ENDED || strcmp(candidate, g->primary) == 0) return;
     while (w->report.stage < stage)
-        tell_stage(c, g, ++w->report.stage, successor);
+        emit_stage(c, g, ++w->report.stage, candidate);
     if (c->now_us < w->report.stuck_us) return;
     w->report.stuck_us = c->now_us + w->timeout_us;
-    tell(c, g, stage == FAILOVER_SELECTING ? "-failover-abort-no-good-slave" : "-failover-abort-not-elected",
+    emit(c, g, stage == FAILOVER_SELECTING ? "-failover-abort-no-good-slave" : "-failover-abort-not-elected",
          g->primary);
 }
 
-/* --- until all follow it --- */
+/* --- until all replicas follow the new primary --- */
 
 void report_promotion(struct controller *c, struct watched_group *w, const char *former) {
     struct report *r = &w->report;
-    memcpy(r->promoter, register_proposer(c->part), sizeof(r->promoter));
-    r->awaits = strcmp(r->promoter, controller_id(c)) == 0 ? AWAITS_PRIMARY : AWAITS_NOBODY;
+    memcpy(r->promoter, register_proposer(c->reg), sizeof(r->promoter));
+    r->awaits = strcmp(r->promoter, controller_id(c)) == 0 ? AWAITS_PRIMARY : AWAITS_NOTHING;
     memcpy(r->former, former, sizeof(r->former));
     for (unsigned i = 0; i < w->member_count; i++)
         w->members[i]->reconf = RECONF_DUE;
 }
 
-static bool leads(const struct record_group *g, const struct observed_state *s) {
+static bool acts_as_primary(const struct record_group *g, const struct observed_state *s) {
     return s->guarded ? s->state == MEMBER_LEADING && s->epoch == g->epoch : !s->is_replica;
 }
 
 static enum reconf reconf_of(const struct controller *c, const struct watched_group *w,
                              const struct watched_member *m) {
     const struct observed_state *s = &m->observed;
-    bool turned = s->guarded ? s->epoch == watch_record_group(c, w)->epoch : !watch_is_astray(c, w, m);
-    if (!turned) return m->pushed_us >= w->promoted_us ? RECONF_SENT : RECONF_DUE;
+    bool switched =
+        s->guarded ? s->epoch == watch_record_group(c, w)->epoch : !watch_is_misconfigured(c, w, m);
+    if (!switched) return m->pushed_us >= w->promoted_us ? RECONF_SENT : RECONF_DUE;
     return s->state == MEMBER_FOLLOWING && !s->link_down ? RECONF_DONE : RECONF_IN_PROGRESS;
 }
 
-/* True: all that live follow the new primary. */
-static bool tell_replicas(struct controller *c, struct watched_group *w,
-                          const struct record_group *as_before) {
+/* Returns true once every live replica follows the new primary. */
+static bool emit_replica_progress(struct controller *c, struct watched_group *w,
+                                  const struct record_group *as_before) {
     static const char *const names[] = {[RECONF_SENT] = "+slave-reconf-sent",
                                         [RECONF_IN_PROGRESS] = "+slave-reconf-inprog",
                                         [RECONF_DONE] = "+slave-reconf-done"};
@@ -83,32 +85,32 @@ static bool tell_replicas(struct controller *c, struct watched_group *w,
         struct watched_member *m = w->members[i];
         if (m->down || m == watch_primary(c, w) || strcmp(m->id, w->report.former) == 0) continue;
         while (m->reconf < reconf_of(c, w, m))
-            tell(c, as_before, names[++m->reconf], m->id);
+            emit(c, as_before, names[++m->reconf], m->id);
         all &= m->reconf == RECONF_DONE;
     }
     return all;
 }
 
-void report_aftermath(struct controller *c, struct watched_group *w) {
+void report_reconfiguration(struct controller *c, struct watched_group *w) {
     struct report *r = &w->report;
-    if (r->awaits == AWAITS_NOBODY) return;
+    if (r->awaits == AWAITS_NOTHING) return;
     const struct record_group *g = watch_record_group(c, w);
     struct record_group as_before = *g;
     if (record_member(g, slice_of(r->former))) memcpy(as_before.primary, r->former, sizeof(r->former));
-    if (r->awaits == AWAITS_PRIMARY && leads(g, &watch_primary(c, w)->observed)) {
+    if (r->awaits == AWAITS_PRIMARY && acts_as_primary(g, &watch_primary(c, w)->observed)) {
         r->awaits = AWAITS_REPLICAS;
-        if (strcmp(g->primary, r->former) != 0) tell(c, &as_before, "+promoted-slave", g->primary);
-        tell(c, &as_before, "+failover-state-reconf-slaves", as_before.primary);
+        if (strcmp(g->primary, r->former) != 0) emit(c, &as_before, "+promoted-slave", g->primary);
+        emit(c, &as_before, "+failover-state-reconf-slaves", as_before.primary);
     }
-    bool done = r->awaits == AWAITS_REPLICAS && tell_replicas(c, w, &as_before);
+    bool done = r->awaits == AWAITS_REPLICAS && emit_replica_progress(c, w, &as_before);
     if (!done && c->now_us - w->promoted_us < w->timeout_us) return;
     if (r->awaits == AWAITS_PRIMARY) {
-        tell(c, &as_before, "-failover-abort-slave-timeout", as_before.primary);
+        emit(c, &as_before, "-failover-abort-slave-timeout", as_before.primary);
     } else {
-        if (!done) tell(c, &as_before, "+failover-end-for-timeout", as_before.primary);
-        tell(c, &as_before, "+failover-end", as_before.primary);
+        if (!done) emit(c, &as_before, "+failover-end-for-timeout", as_before.primary);
+        emit(c, &as_before, "+failover-end", as_before.primary);
     }
-    r->awaits = AWAITS_NOBODY;
+    r->awaits = AWAITS_NOTHING;
 }
 
 /* --- at any time --- */
@@ -117,7 +119,7 @@ void report_observed_state(struct controller *c, struct watched_group *w, const 
                            const struct observed_state *next) {
     const struct record_group *g = watch_record_group(c, w);
     if (!m->heard) return;
-    if (strcmp(m->observed.run, next->run) != 0) tell(c, g, "+reboot", m->id);
+    if (strcmp(m->observed.run, next->run) != 0) emit(c, g, "+reboot", m->id);
     if (m->observed.is_replica == next->is_replica) return;
     bool as_recorded = next->is_replica != (m == watch_primary(c, w));
     c->ops->event(c->owner, as_recorded ? "+role-change" : "-role-change", g, &g->members[m->index],

@@ -1,23 +1,25 @@
-/* What is seen of members, and what follows as long as no failover does: who is down, who has to be told the
- * record or whom to follow, and small changes that the record needs.
+/* Tracks the observed state of every member and acts on it, except for failovers. It detects failures,
+ * renews the primary's lease, pushes the record to members, sends REPLICAOF to real Redis servers, and
+ * makes small repairs to the record.
  *
- *      heard, lost, silence ─► down ─► told to the other sentinels ─► the quorum agrees ─► coordinator.c */
+ *      silence or lost connection ─► sdown ─► vote sent to all sentinels ─► quorum: odown ─► coordinator.c */
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/rules.h"
 
-#define SWEEP_US      25000
-#define DOWN_AFTER_MS 300
-#define BEAT_US       100000 /* between two heartbeats of a Torc */
-#define TIMEOUT_MS    180000
-#define PUSH_AGAIN_US 1000000
-#define TELL_AGAIN_US 1000000
-#define BEHIND_US     3000000 /* for a primary to begin its epoch */
-#define TURN_US       100000
+#define SWEEP_US       25000
+#define DOWN_AFTER_MS  300
+#define BEAT_US        100000 /* interval between a Torc server's heartbeats */
+#define TIMEOUT_MS     180000
+#define PUSH_RETRY_US  1000000
+#define VOTE_REPEAT_US 1000000
+#define BEHIND_US      3000000 /* time that a new primary gets to start its epoch */
+#define STAGGER_US     100000
 
-/* --- groups and members, as the record has them --- */
+/* --- mirroring the record's groups and members --- */
 
 struct watched_group *watch_group(const struct controller *c, const char *name) {
     const struct record_group *g = record_group(&c->record, slice_of(name));
@@ -25,6 +27,7 @@ struct watched_group *watch_group(const struct controller *c, const char *name) 
 }
 
 const struct record_group *watch_record_group(const struct controller *c, const struct watched_group *w) {
+    must(w >= c->groups && w < c->groups + c->record.group_count);
     return &c->record.groups[w - c->groups];
 }
 
@@ -34,7 +37,7 @@ struct watched_member *watch_primary(const struct controller *c, const struct wa
 }
 
 static void forget_group(struct watched_group *w) {
-    conduct_end(w);
+    coordinator_end(w);
     mem_free(w->members);
 }
 
@@ -49,8 +52,8 @@ void watch_deinit(struct controller *c) {
         mem_free(member);
 }
 
-static struct watched_member *take_member(struct controller *c, const struct record_member *m, unsigned group,
-                                          unsigned index) {
+static struct watched_member *track_member(struct controller *c, const struct record_member *m,
+                                           unsigned group, unsigned index) {
     struct watched_member *found = map_get(&c->members, slice_of(m->id));
     if (found == NULL) {
         found = mem_zalloc(sizeof(*found));
@@ -68,7 +71,7 @@ static bool same_text(const char *a, const char *b) {
     return a && b ? strcmp(a, b) == 0 : a == b;
 }
 
-/* Whether members of a group have to hear of the difference. */
+/* Whether a group is unchanged in everything that its members need to know. */
 static bool is_same(const struct record_group *a, const struct record_group *b) {
     if (a->changed != b->changed || a->epoch != b->epoch || a->member_count != b->member_count ||
         a->setting_count != b->setting_count || a->slots != b->slots)
@@ -92,9 +95,9 @@ static bool same_sentinels(const struct record *a, const struct record *b) {
     return true;
 }
 
-/* Whether it lost all that it had, promises among it, where those count. */
-static bool is_reborn(const struct controller *c, const struct watched_group *w,
-                      const struct watched_member *m) {
+/* Whether a member has lost its data and its fences. This matters only in groups with acks. */
+static bool lost_its_disk(const struct controller *c, const struct watched_group *w,
+                          const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct observed_state *s = &m->observed;
     return g->acks && s->guarded && s->state == MEMBER_FREE && s->version == 0 &&
@@ -102,12 +105,12 @@ static bool is_reborn(const struct controller *c, const struct watched_group *w,
            (m != watch_primary(c, w) || (g->run[0] && strcmp(g->run, s->run) != 0));
 }
 
-/* Gives a member the record, if it has an older one; again after a while, if it did not take it. */
-static void push(struct controller *c, struct watched_group *w, struct watched_member *m) {
+/* Sends the record to a member that has an outdated one, at most once per PUSH_RETRY_US. */
+static void push_record(struct controller *c, struct watched_group *w, struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     bool silent = m->down && m->heard_us != c->now_us;
-    if (!m->observed.guarded || silent || m->observed.version >= w->needs || is_reborn(c, w, m) ||
-        c->now_us < m->pushed_us + PUSH_AGAIN_US)
+    if (!m->observed.guarded || silent || m->observed.version >= w->required_version ||
+        lost_its_disk(c, w, m) || c->now_us < m->pushed_us + PUSH_RETRY_US)
         return;
     struct buf text = {0};
     record_print_for(&c->record, g, &text);
@@ -116,18 +119,20 @@ static void push(struct controller *c, struct watched_group *w, struct watched_m
     buf_deinit(&text);
 }
 
-/* No longer than can be added to a time. */
-static int64_t setting_us(const struct record_group *g, const char *name, int64_t otherwise_ms) {
-    int64_t ms = record_setting_number(g, name, otherwise_ms);
+/* Reads a setting in milliseconds, capped so that adding it to a time cannot overflow. */
+static int64_t setting_us(const struct record_group *g, const char *name, int64_t default_ms) {
+    int64_t ms = record_setting_number(g, name, default_ms);
     return ms < INT64_MAX / 2000 ? ms * 1000 : INT64_MAX / 2;
 }
 
 static void next_epoch(struct controller *c, struct watched_group *w, const struct record_group *before) {
     w->promoted_us = c->now_us;
-    conduct_next_epoch(w, before, watch_record_group(c, w));
+    coordinator_next_epoch(w, before, watch_record_group(c, w));
     report_promotion(c, w, before->primary);
 }
 
+/* Rebuilds c->groups for the new record. Groups are matched by name and members by id, so that they keep
+ * their fences, failovers and observed state. */
 void watch_record(struct controller *c, const struct record *before) {
     struct watched_group *old = c->groups;
     unsigned old_count = c->group_count;
@@ -140,34 +145,34 @@ void watch_record(struct controller *c, const struct record *before) {
         map_put(&names, slice_of(old[i].name), &old[i]);
     for (unsigned i = 0; i < c->group_count; i++) {
         const struct record_group *g = &c->record.groups[i];
-        struct watched_group *w = &c->groups[i], *was = map_remove(&names, slice_of(g->name));
-        const struct record_group *was_group = was ? &before->groups[was - old] : NULL;
-        bool same = was && is_same(was_group, g);
-        if (was) {
-            *w = *was;
-            was->members = NULL;
-            was->failover = NULL;
+        struct watched_group *w = &c->groups[i], *previous = map_remove(&names, slice_of(g->name));
+        const struct record_group *previous_group = previous ? &before->groups[previous - old] : NULL;
+        bool same = previous && is_same(previous_group, g);
+        if (previous) {
+            *w = *previous;
+            previous->members = NULL;
+            previous->failover = NULL;
         }
         memcpy(w->name, g->name, sizeof(g->name));
-        if (!same || !sentinels) w->needs = c->record.version;
-        if (!same && g->slots + (was ? was_group->slots : 0) > 0) map = true;
+        if (!same || !sentinels) w->required_version = c->record.version;
+        if (!same && g->slots + (previous ? previous_group->slots : 0) > 0) map = true;
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
-        if (w->renewed_us == 0) w->renewed_us = c->started_us; /* nobody remembers what was before */
+        if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
         w->down_after_us = setting_us(g, "down-after-milliseconds", DOWN_AFTER_MS);
         w->timeout_us = setting_us(g, "failover-timeout", TIMEOUT_MS);
         w->quorum = (unsigned)record_setting_number(g, "quorum", c->record.sentinel_count / 2 + 1);
         w->member_count = g->member_count;
         w->members = mem_realloc(w->members, g->member_count * sizeof(struct watched_member *));
         for (unsigned m = 0; m < g->member_count; m++)
-            w->members[m] = take_member(c, &g->members[m], i, m);
-        if (was_group && was_group->epoch != g->epoch) next_epoch(c, w, was_group);
+            w->members[m] = track_member(c, &g->members[m], i, m);
+        if (previous_group && previous_group->epoch != g->epoch) next_epoch(c, w, previous_group);
     }
     for (unsigned i = 0; i < old_count; i++)
         forget_group(&old[i]);
     mem_free(old);
     map_deinit(&names);
     if (!sentinels) memset(c->sentinels_heard_us, 0, sizeof(c->sentinels_heard_us));
-    /* Members that are in no group any more. */
+    /* Drop members that are no longer in any group. */
     size_t cursor = 0;
     struct slice id;
     void *value;
@@ -181,62 +186,63 @@ void watch_record(struct controller *c, const struct record *before) {
     }
     for (unsigned i = 0; i < c->group_count; i++) {
         struct watched_group *w = &c->groups[i];
-        if (map && c->record.groups[i].slots) w->needs = c->record.version;
+        if (map && c->record.groups[i].slots) w->required_version = c->record.version;
         if (w->failover) failover_record(w->failover, &c->record, c->now_us);
-        if (w->needs == c->record.version)
+        if (w->required_version == c->record.version)
             for (unsigned m = 0; m < w->member_count; m++) {
                 w->members[m]->pushed_us = 0;
-                push(c, w, w->members[m]);
+                push_record(c, w, w->members[m]);
             }
-        conduct(c, w);
+        coordinator_run(c, w);
     }
 }
 
-int64_t watch_turn_us(const struct controller *c) {
+int64_t watch_stagger_us(const struct controller *c) {
     int own = controller_own_index(c), before = 0;
     for (int i = 0; i < own; i++)
-        before += c->sentinels_heard_us[i] && c->now_us - c->sentinels_heard_us[i] < 2 * TELL_AGAIN_US;
-    return before * TURN_US;
+        before += c->sentinels_heard_us[i] && c->now_us - c->sentinels_heard_us[i] < 2 * VOTE_REPEAT_US;
+    return before * STAGGER_US;
 }
 
-/* --- who is down --- */
+/* --- failure detection --- */
 
-/* Whether the quorum finds the primary down, whose epoch is the record's. */
-static void agree(struct controller *c, struct watched_group *w) {
+/* The primary is objectively down if this sentinel and a quorum see it down in the record's epoch. */
+static void update_odown(struct controller *c, struct watched_group *w) {
     const struct record_group *g = watch_record_group(c, w);
     unsigned votes = 0;
     for (unsigned i = 0; i < c->record.sentinel_count; i++)
         votes += w->votes[i] == g->epoch;
-    bool down = watch_primary(c, w)->down && votes >= w->quorum; /* who finds it up does not replace it */
+    bool down = watch_primary(c, w)->down && votes >= w->quorum;
     if (down == (w->down_since_us != 0)) return;
     struct buf more = {0};
     if (down) buf_printf(&more, "#quorum %u/%u", votes, w->quorum);
     w->down_since_us = down ? c->now_us : 0;
     c->ops->event(c->owner, down ? "+odown" : "-odown", g, record_primary(g), buf_cstr(&more));
     buf_deinit(&more);
-    conduct(c, w);
+    coordinator_run(c, w);
 }
 
 void watch_vote(struct controller *c, struct watched_group *w, const char *from, uint64_t epoch) {
     const struct record_sentinel *s = record_sentinel(&c->record, slice_of(from));
     if (s == NULL) return;
     w->votes[s - c->record.sentinels] = epoch ? epoch : UINT64_MAX;
-    agree(c, w);
+    update_odown(c, w);
 }
 
-/* Tells all sentinels what this one finds; again from time to time, since messages may be lost. */
+/* Broadcasts this sentinel's opinion of the primary when it changes. A "down" is repeated, since messages
+ * may be lost. */
 static void vote(struct controller *c, struct watched_group *w) {
     int own = controller_own_index(c);
     const struct watched_member *p = watch_primary(c, w);
     uint64_t epoch = p->down ? watch_record_group(c, w)->epoch : UINT64_MAX;
-    if (own < 0 || (w->votes[own] == epoch && (!p->down || c->now_us < w->told_us + TELL_AGAIN_US))) return;
+    if (own < 0 || (w->votes[own] == epoch && (!p->down || c->now_us < w->voted_us + VOTE_REPEAT_US))) return;
     struct buf line = {0};
     w->votes[own] = epoch;
-    w->told_us = c->now_us;
+    w->voted_us = c->now_us;
     buf_printf(&line, "down %s %llu", w->name, p->down ? (unsigned long long)epoch : 0);
     controller_broadcast_line(c, buf_cstr(&line));
     buf_deinit(&line);
-    agree(c, w);
+    update_odown(c, w);
 }
 
 static void set_down(struct controller *c, struct watched_member *m, bool down) {
@@ -253,15 +259,15 @@ static void set_down(struct controller *c, struct watched_member *m, bool down) 
     vote(c, w);
 }
 
-/* --- small changes of the record, and orders to members --- */
+/* --- repairs of the record, and commands to members --- */
 
-enum repair_kind { REPAIR_NONE, REPAIR_RUN, REPAIR_SETTLE, REPAIR_RENEW, REPAIR_RETURN };
+enum repair_kind { REPAIR_NONE, REPAIR_RUN, REPAIR_COMMIT_PENDING, REPAIR_REPLACE, REPAIR_READMIT };
 
 struct repair {
     struct controller *controller;
     enum repair_kind kind;
     char group[RECORD_NAME_MAX + 1], member[RECORD_ID_LEN + 1];
-    char id[RECORD_ID_LEN + 1]; /* of the run, or of the member that takes its place */
+    char id[RECORD_ID_LEN + 1]; /* the run id to record, or the replacement member's id */
     uint64_t epoch, version;
 };
 
@@ -269,9 +275,9 @@ static bool apply_repair(void *arg, struct record *r, struct buf *why) {
     const struct repair *x = arg;
     switch (x->kind) {
     case REPAIR_RUN: return record_set_run(r, x->group, x->epoch, x->id, why);
-    case REPAIR_SETTLE: return record_commit_pending(r, x->group, x->epoch, x->version, why);
-    case REPAIR_RENEW: return record_replace_member(r, x->group, x->member, x->id, why);
-    case REPAIR_RETURN: return record_readmit_member(r, x->group, x->member, x->epoch, why);
+    case REPAIR_COMMIT_PENDING: return record_commit_pending(r, x->group, x->epoch, x->version, why);
+    case REPAIR_REPLACE: return record_replace_member(r, x->group, x->member, x->id, why);
+    case REPAIR_READMIT: return record_readmit_member(r, x->group, x->member, x->epoch, why);
     case REPAIR_NONE: break;
     }
     return false;
@@ -280,7 +286,7 @@ static bool apply_repair(void *arg, struct record *r, struct buf *why) {
 static void repaired(void *arg, const char *why_not) {
     struct repair *x = arg;
     struct watched_group *w = watch_group(x->controller, x->group);
-    if (w) w->settling = false;
+    if (w) w->repairing = false;
     mem_free(x);
 }
 
@@ -297,30 +303,30 @@ static void repair(struct controller *c, struct watched_group *w, const struct w
         memcpy(x->id, m->observed.run, sizeof(x->id));
     else
         rng_hex(&c->rng, x->id, RECORD_ID_LEN);
-    w->settling = true;
-    ledger_add(c, apply_repair, repaired, x, PUSH_AGAIN_US);
+    w->repairing = true;
+    change_queue_add(c, apply_repair, repaired, x, PUSH_RETRY_US);
 }
 
-/* How the record is to follow what this member says. */
+/* The change that the record needs in order to reflect this member's report. */
 static enum repair_kind needs_repair(const struct controller *c, const struct watched_group *w,
                                      const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct observed_state *s = &m->observed;
     if (m != watch_primary(c, w)) {
-        bool whole = s->state == MEMBER_FOLLOWING && (!s->guarded || s->epoch == g->epoch);
-        if (is_reborn(c, w, m)) return REPAIR_RENEW;
-        return g->members[m->index].away && whole ? REPAIR_RETURN : REPAIR_NONE;
+        bool caught_up = s->state == MEMBER_FOLLOWING && (!s->guarded || s->epoch == g->epoch);
+        if (lost_its_disk(c, w, m)) return REPAIR_REPLACE;
+        return g->members[m->index].away && caught_up ? REPAIR_READMIT : REPAIR_NONE;
     }
     if (!s->guarded || s->state != MEMBER_LEADING || s->epoch != g->epoch) return REPAIR_NONE;
     if (g->run[0] == '\0') return REPAIR_RUN;
     bool coming = g->coming > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         coming |= g->members[i].leaving;
-    return coming && rule_may_commit_pending(g, s->epoch, s->version) ? REPAIR_SETTLE : REPAIR_NONE;
+    return coming && rule_may_commit_pending(g, s->epoch, s->version) ? REPAIR_COMMIT_PENDING : REPAIR_NONE;
 }
 
-bool watch_is_astray(const struct controller *c, const struct watched_group *w,
-                     const struct watched_member *m) {
+bool watch_is_misconfigured(const struct controller *c, const struct watched_group *w,
+                            const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *p = record_primary(g);
     const struct observed_state *s = &m->observed;
@@ -329,70 +335,77 @@ bool watch_is_astray(const struct controller *c, const struct watched_group *w,
     return !s->is_replica || s->primary_port != p->port || strcasecmp(s->primary_host, p->host) != 0;
 }
 
-/* Only parallel-syncs replicas are on their way to a new primary at a time, in the record's order, so that
- * all sentinels choose the same. None waits longer than failover-timeout. */
+/* At most parallel-syncs replicas switch to a new primary at a time. They go in the record's order, so
+ * that all sentinels pick the same ones. None waits longer than failover-timeout. */
 static bool may_sync(const struct controller *c, const struct watched_group *w,
                      const struct watched_member *m) {
     int64_t ahead = 0;
     for (unsigned i = 0; i < w->member_count; i++) {
         const struct watched_member *other = w->members[i];
         if (other->down || !other->observed.is_replica || other == watch_primary(c, w)) continue;
-        ahead += watch_is_astray(c, w, other) ? i < m->index : other->observed.link_down;
+        ahead += watch_is_misconfigured(c, w, other) ? i < m->index : other->observed.link_down;
     }
     return ahead < record_setting_number(watch_record_group(c, w), "parallel-syncs", 1) ||
-           c->now_us - m->wrong_us > w->timeout_us;
+           c->now_us - m->mismatch_us > w->timeout_us;
 }
 
-static void lead_back(struct controller *c, struct watched_group *w, struct watched_member *m) {
+static void fix_replication(struct controller *c, struct watched_group *w, struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *p = record_primary(g), *member = &g->members[m->index];
     if (member != p && m->observed.is_replica && !may_sync(c, w, m)) return;
-    if (member != p && (!m->observed.is_replica || w->report.awaits == AWAITS_NOBODY))
+    if (member != p && (!m->observed.is_replica || w->report.awaits == AWAITS_NOTHING))
         c->ops->event(c->owner, m->observed.is_replica ? "+fix-slave-config" : "+convert-to-slave", g, member,
                       "");
     m->pushed_us = c->now_us;
     c->ops->replicaof(c->owner, g, member, member == p ? NULL : p->host, p->port);
 }
 
-static void keep_up(struct controller *c, struct watched_group *w, struct watched_member *m) {
-    if (!is_reborn(c, w, m)) push(c, w, m);
-    bool astray = watch_is_astray(c, w, m);
+static void reconcile(struct controller *c, struct watched_group *w, struct watched_member *m) {
+    if (!lost_its_disk(c, w, m)) push_record(c, w, m);
+    bool misconfigured = watch_is_misconfigured(c, w, m);
     enum repair_kind kind = needs_repair(c, w, m);
-    if (!astray && kind == REPAIR_NONE) {
-        m->wrong_us = 0;
+    if (!misconfigured && kind == REPAIR_NONE) {
+        m->mismatch_us = 0;
         return;
     }
-    if (m->wrong_us == 0) m->wrong_us = c->now_us;
-    if (w->failover || c->now_us < m->wrong_us + watch_turn_us(c) || !controller_has_majority(c)) return;
-    if (kind != REPAIR_NONE && !w->settling) repair(c, w, m, kind);
-    /* Each order disconnects its clients, and another sentinel may have given it since. */
-    if (astray && !m->observed.info_is_stale && c->now_us >= m->pushed_us + PUSH_AGAIN_US) lead_back(c, w, m);
+    if (m->mismatch_us == 0) m->mismatch_us = c->now_us;
+    if (w->failover || c->now_us < m->mismatch_us + watch_stagger_us(c) || !controller_has_majority(c))
+        return;
+    if (kind != REPAIR_NONE && !w->repairing) repair(c, w, m, kind);
+    /* REPLICAOF disconnects the server's clients, so send it only on a fresh INFO: another sentinel may
+     * have sent it already. */
+    if (misconfigured && !m->observed.info_is_stale && c->now_us >= m->pushed_us + PUSH_RETRY_US)
+        fix_replication(c, w, m);
 }
 
-/* --- what comes in --- */
+/* --- inputs --- */
 
+/* The reply to a heartbeat. This is the only place where a sentinel renews a lease. */
 static struct controller_answer answer(struct controller *c, struct watched_group *w,
                                        const struct observed_state *s) {
-    uint64_t epoch = watch_record_group(c, w)->epoch, lowest = w->refused > epoch ? w->refused : epoch;
-    uint64_t configuration = register_lease_configuration(c->part);
+    uint64_t epoch = watch_record_group(c, w)->epoch,
+             lowest = w->fence_epoch > epoch ? w->fence_epoch : epoch;
+    uint64_t configuration = register_lease_configuration(c->reg);
     if (s->state != MEMBER_LEADING) return (struct controller_answer){ANSWER_SEEN, 0};
     if (!rule_renews(lowest, s->epoch)) return (struct controller_answer){ANSWER_FENCED, lowest};
     if (configuration == 0) return (struct controller_answer){ANSWER_SEEN, 0};
+    rule_assert_renewable(s->epoch, w->fence_epoch, epoch);
     w->renewed_us = c->now_us;
     return (struct controller_answer){ANSWER_RENEWED, configuration};
 }
 
-/* It does not act on the record, though no long command keeps it from that: it cannot store it. */
+/* Whether a member lags behind the record's epoch although it is not busy, which suggests that it cannot
+ * store the record. */
 static bool is_behind(const struct record_group *g, const struct observed_state *s) {
     return s->guarded && !s->busy && s->state != MEMBER_FREE && s->state != MEMBER_FENCED &&
            s->epoch < g->epoch;
 }
 
-/* A primary that is heard, and takes no writes. Where only its disk is to blame, it stays for reads unless
- * another could do better. */
-static bool is_as_good_as_dead(const struct controller *c, const struct watched_group *w,
-                               const struct watched_member *p) {
-    if (is_reborn(c, w, p)) return true;
+/* Whether a primary that still sends heartbeats must be treated as down because it takes no writes. If
+ * only its disk is at fault, it keeps serving reads unless enough replicas are able to take over. */
+static bool is_unusable(const struct controller *c, const struct watched_group *w,
+                        const struct watched_member *p) {
+    if (lost_its_disk(c, w, p)) return true;
     if (!p->observed.disk_fails && (p->behind_us == 0 || c->now_us - p->behind_us < BEHIND_US)) return false;
     unsigned able = 0;
     for (unsigned i = 0; i < w->member_count; i++) {
@@ -422,12 +435,12 @@ struct controller_answer controller_member_observed(struct controller *c, const 
         m->behind_us = 0;
     else if (m->behind_us == 0)
         m->behind_us = now_us;
-    bool lost = observed->unhealthy || (m == watch_primary(c, w) && is_as_good_as_dead(c, w, m));
+    bool lost = observed->unhealthy || (m == watch_primary(c, w) && is_unusable(c, w, m));
     set_down(c, m, lost);
     if (w->failover && !lost) failover_member_observed(w->failover, m->id, observed, now_us);
-    keep_up(c, w, m);
+    reconcile(c, w, m);
     struct controller_answer result = answer(c, w, observed);
-    if (w->failover || m == watch_primary(c, w)) conduct(c, w);
+    if (w->failover || m == watch_primary(c, w)) coordinator_run(c, w);
     controller_leave(c);
     return result;
 }
@@ -447,7 +460,7 @@ void controller_member_lost(struct controller *c, const char *member_id, int64_t
 
 static void sweep(struct controller *c, int64_t gap_us) {
     c->swept_us = c->now_us;
-    /* Who was stopped itself knows nothing of that time. */
+    /* If this process was suspended it could not hear heartbeats, so that time does not count as silence. */
     int64_t slept_us = gap_us > 4 * SWEEP_US ? gap_us : 0;
     for (unsigned i = 0; i < c->group_count; i++) {
         struct watched_group *w = &c->groups[i];
@@ -458,7 +471,7 @@ static void sweep(struct controller *c, int64_t gap_us) {
             if (!m->down && c->now_us > due_us + w->down_after_us) set_down(c, m, true);
         }
         vote(c, w);
-        report_aftermath(c, w);
+        report_reconfiguration(c, w);
     }
 }
 
@@ -467,11 +480,11 @@ void watch_tick(struct controller *c) {
     bool sweeps = gap_us >= SWEEP_US;
     if (sweeps) sweep(c, gap_us);
     for (unsigned i = 0; i < c->group_count; i++)
-        if (sweeps || c->groups[i].failover) conduct(c, &c->groups[i]);
+        if (sweeps || c->groups[i].failover) coordinator_run(c, &c->groups[i]);
 }
 
 int64_t controller_wakes_at(const struct controller *c) {
-    int64_t at_us = register_wakes_at(c->part);
+    int64_t at_us = register_wakes_at(c->reg);
     if (c->group_count && c->swept_us + SWEEP_US < at_us) at_us = c->swept_us + SWEEP_US;
     if (c->join_port && c->join_us < at_us) at_us = c->join_us;
     for (unsigned i = 0; i < c->group_count; i++)
@@ -480,7 +493,7 @@ int64_t controller_wakes_at(const struct controller *c) {
     return at_us;
 }
 
-/* --- what it knows --- */
+/* --- queries --- */
 
 static const struct watched_member *member_named(const struct controller *c, const char *id) {
     return map_get(&c->members, slice_of(id));

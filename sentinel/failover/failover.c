@@ -1,16 +1,24 @@
-/* The steps of a failover. Each input changes what is known of a sentinel or a member; then `advance` looks
- * whether the phase is over. Who did not answer is asked again, so no message is precious. */
+/* The failover state machine (failover.h describes the protocol).
+ *
+ *      planned:    ANNOUNCE ─► STOP_PRIMARY ─► CATCH_UP ──────────────┐
+ *                                   │ primary dies │                  ▼
+ *      unplanned:                   └──────────────┴► FENCE ─► DETACH ─► PROPOSE ─► END
+ *
+ * Every input updates what is known about one sentinel or member and then calls `advance`, which runs the
+ * current phase's step function. A step function enters the next phase if it can, and returns the time at
+ * which it wants to run again. Unanswered requests are repeated, so any message may be lost. */
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "sentinel/failover/failover_int.h"
 #include "sentinel/failover/rules.h"
 #include <string.h>
 
-#define AGAIN_US    100000  /* so often who did not answer is asked again */
-#define PATIENCE_US 200000  /* for so long more is waited for than is needed */
-#define LONE_US     5000000 /* the same, before an old primary goes on that may lack what others have */
-#define FOLLOW_US   2000000 /* for a replica to get what it lacks of a primary that stopped */
+#define RETRY_US            100000 /* interval for repeating unanswered requests */
+#define STRAGGLER_WAIT_US   200000 /* extra wait for further reports once there are enough */
+#define LONG_WAIT_US        5000000 /* the same wait, before keeping an old primary that may have lost writes */
+#define HANDOVER_TIMEOUT_US 2000000 /* limit on each wait of a planned handover */
 
-/* --- what is known --- */
+/* --- member state --- */
 
 static struct failover_member *member_of(struct failover *f, const char *id) {
     for (unsigned i = 0; i < f->member_count; i++)
@@ -22,17 +30,18 @@ static bool is_primary(const struct failover *f, const struct failover_member *m
     return m == &f->members[f->primary];
 }
 
-/* A primary that refused its own epoch answers nobody any more, whatever lease it had. */
+/* A primary that has fenced its own epoch serves no more clients, even if its lease is still valid. */
 static bool has_stopped(const struct failover *f) {
-    return f->members[f->primary].refused;
+    return f->members[f->primary].fenced;
 }
 
-static void see(struct failover_member *m, const struct observed_state *s) {
-    if (m->told && s->state != MEMBER_SILENT && strcmp(m->data.run, s->run) != 0)
-        m->told = false; /* it may have less */
-    if (!m->told && s->state != MEMBER_SILENT && strcmp(m->run, s->run) != 0)
-        m->refused = false; /* without its disk it tells nothing before it has refused again */
+static void observe(struct failover_member *m, const struct observed_state *s) {
+    if (m->reported && s->state != MEMBER_SILENT && strcmp(m->data.run, s->run) != 0)
+        m->reported = false; /* it restarted, and may have lost data since its report */
+    if (!m->reported && s->state != MEMBER_SILENT && strcmp(m->run, s->run) != 0)
+        m->fenced = false; /* it may have lost the fence with its disk, so fence it again */
     memcpy(m->run, s->run, sizeof(m->run));
+    must(m->fenced || !m->reported);
     m->state = s->state;
     m->guarded = s->guarded;
     m->epoch = s->epoch;
@@ -40,17 +49,18 @@ static void see(struct failover_member *m, const struct observed_state *s) {
     m->priority = s->priority;
 }
 
-/* As far as it was heard at all: it renews nobody, waits for no renewal, and cannot be asked. */
+/* Whether the member is known to be a real Redis, which neither holds nor renews leases and cannot be
+ * fenced. */
 static bool is_real_redis(const struct failover_member *m) {
     return m->run[0] && !m->guarded;
 }
 
-/* What a member has. A real Redis cannot be asked: it has what it said last. */
-static bool told(const struct failover_member *m, struct member_position *data) {
-    if (m->state == MEMBER_SILENT) return false; /* it may come back with less, and cannot lead */
+/* Gets a member's position, or returns false if it is unknown. For a real Redis this is its latest INFO. */
+static bool position_of(const struct failover_member *m, struct member_position *data) {
+    if (m->state == MEMBER_SILENT) return false; /* it cannot be promoted, and may return with less data */
     if (!is_real_redis(m)) {
         *data = m->data;
-        return m->told;
+        return m->reported;
     }
     *data = (struct member_position){.epoch = m->epoch, .offset = m->offset};
     data->completeness = m->state == MEMBER_FOLLOWING ? DATA_COMPLETE : DATA_NONE;
@@ -59,14 +69,15 @@ static bool told(const struct failover_member *m, struct member_position *data) 
 
 /* --- the lease --- */
 
-/* The last moment at which a majority of sentinels can have renewed the old primary: so many may have done so
- * later as are no majority together with those who did not refuse. */
+/* The latest time at which a majority of sentinels can have renewed the old primary's lease. Sentinels
+ * that have not fenced are assumed to be renewing still. A majority needs k fenced sentinels in addition
+ * to those, so the answer is the k-th latest renewal among the fenced ones. */
 static int64_t renewed_by_sentinels_us(const struct failover *f) {
     int64_t times_us[RECORD_SENTINELS_MAX];
     unsigned count = 0;
     for (unsigned i = 0; i < f->sentinel_count; i++) {
-        if (!f->sentinels[i].refused) continue;
-        unsigned at = count++; /* latest first */
+        if (!f->sentinels[i].fenced) continue;
+        unsigned at = count++; /* insertion sort, latest first */
         for (; at > 0 && times_us[at - 1] < f->sentinels[i].renewed_us; at--)
             times_us[at] = times_us[at - 1];
         times_us[at] = f->sentinels[i].renewed_us;
@@ -76,9 +87,10 @@ static int64_t renewed_by_sentinels_us(const struct failover *f) {
     return times_us[others < majority ? majority - 1 - others : 0];
 }
 
-/* All replicas that it knows of renew it, too: the first of them that stopped ended that. One that was added
- * just now may not be among them, so then all have to stop, or time has to show that nobody answers any more.
- */
+/* The latest time at which the replicas can have renewed the lease, or INT64_MAX if that is still unknown.
+ * Such a renewal needs every replica that the primary knows, so the first one to fence ends it. But the
+ * primary may not know a newly added replica yet. In that case either all replicas must fence, or
+ * LONG_WAIT_US must pass. */
 static int64_t renewed_by_replicas_us(const struct failover *f) {
     int64_t first_us = INT64_MAX;
     bool all = true;
@@ -86,50 +98,53 @@ static int64_t renewed_by_replicas_us(const struct failover *f) {
         const struct failover_member *m = &f->members[i];
         if (is_primary(f, m)) continue;
         if (is_real_redis(m)) return 0;
-        all &= m->refused;
-        if (m->refused && m->renewed_us < first_us) first_us = m->renewed_us;
+        all &= m->fenced;
+        if (m->fenced && m->renewed_us < first_us) first_us = m->renewed_us;
     }
-    if (all || !f->unsure || first_us == INT64_MAX) return first_us;
-    return f->phase_us + LONE_US - LEASE_US - LEASE_DRIFT_US;
+    if (all || !f->members_unconfirmed || first_us == INT64_MAX) return first_us;
+    return f->phase_us + LONG_WAIT_US - LEASE_US - LEASE_DRIFT_US;
 }
 
-/* INT64_MAX: not known yet. */
+/* The time by which the old primary's lease has certainly expired, or INT64_MAX if that is still unknown. */
 static int64_t lease_ends_us(const struct failover *f) {
     if (has_stopped(f)) return f->began_us;
     if (is_real_redis(&f->members[f->primary])) return f->began_us;
     int64_t last_us = renewed_by_sentinels_us(f), replicas_us = renewed_by_replicas_us(f);
     if (replicas_us == INT64_MAX) return INT64_MAX;
     if (replicas_us > last_us) last_us = replicas_us;
-    last_us = rule_last_renewal(last_us, f->in_force_since_us);
+    last_us = rule_last_renewal(last_us, f->configuration_since_us);
     return last_us + LEASE_US + LEASE_DRIFT_US;
 }
 
-/* --- who succeeds --- */
+/* --- choosing the candidate --- */
 
-/* Whether `a` is the better one. A priority of 0 is obeyed where nothing was promised. A real Redis writes on
- * while it hands over, so offsets mostly tell who was asked last: there the priority comes first. */
+/* Whether `a` is a better candidate than `b`: by position, then priority, then id. Priority 0 outweighs
+ * the position only if acks is 0. A real Redis primary keeps writing during a handover, so its replicas'
+ * offsets mostly show which was polled last; there the priority comes first. */
 static bool is_better(const struct failover *f, const struct failover_member *a,
                       const struct member_position *a_data, const struct failover_member *b,
                       const struct member_position *b_data) {
-    bool a_never = a->priority == 0 && f->refusals == 0, b_never = b->priority == 0 && f->refusals == 0;
+    bool a_never = a->priority == 0 && f->fence_quorum == 0,
+         b_never = b->priority == 0 && f->fence_quorum == 0;
     if (a_never != b_never) return b_never;
     int order = rule_compare(a_data, b_data);
-    bool writes_on = f->kind == FAILOVER_PLANNED && is_real_redis(&f->members[f->primary]);
-    bool by_priority = writes_on && f->refusals == 0 && a->priority != b->priority;
+    bool still_writing = f->kind == FAILOVER_PLANNED && is_real_redis(&f->members[f->primary]);
+    bool by_priority = still_writing && f->fence_quorum == 0 && a->priority != b->priority;
     if (order && !by_priority) return order > 0;
     if (a->priority != b->priority) return b->priority == 0 || (a->priority && a->priority < b->priority);
     return strcmp(a->id, b->id) < 0;
 }
 
-static const struct failover_member *best(const struct failover *f, struct member_position *best_data) {
+static const struct failover_member *best_candidate(const struct failover *f,
+                                                    struct member_position *best_data) {
     const struct failover_member *chosen = NULL;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
         struct member_position data;
-        if (!told(m, &data) || data.completeness == DATA_NONE) continue;
-        if (data.epoch > f->promotion.epoch) continue; /* of a group that it was in before */
-        if (f->refusals && f->kind != FAILOVER_FORCED && data.completeness != DATA_COMPLETE) continue;
-        if (m->priority == 0 && f->refusals == 0 && !is_primary(f, m)) continue;
+        if (!position_of(m, &data) || data.completeness == DATA_NONE) continue;
+        if (data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
+        if (f->fence_quorum && f->kind != FAILOVER_FORCED && data.completeness != DATA_COMPLETE) continue;
+        if (m->priority == 0 && f->fence_quorum == 0 && !is_primary(f, m)) continue;
         if (chosen && !is_better(f, m, &data, chosen, best_data)) continue;
         chosen = m;
         *best_data = data;
@@ -137,64 +152,72 @@ static const struct failover_member *best(const struct failover *f, struct membe
     return chosen;
 }
 
-/* Whether what was told is enough to choose; all that could still come is not waited for here. */
-static bool is_enough(const struct failover *f) {
-    if (f->refusals == 0 || f->kind == FAILOVER_FORCED) return true;
+/* Whether enough members have reported to choose safely. selection_deadline_us decides how long to wait
+ * for the rest. */
+static bool has_report_quorum(const struct failover *f) {
+    if (f->fence_quorum == 0 || f->kind == FAILOVER_FORCED) return true;
     unsigned count = 0;
     struct member_position data;
-    if (told(&f->members[f->primary], &data) && data.completeness == DATA_COMPLETE) return true;
+    if (position_of(&f->members[f->primary], &data) && data.completeness == DATA_COMPLETE) return true;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        count += !is_primary(f, m) && !m->away && told(m, &data) && data.completeness == DATA_COMPLETE;
+        count += !is_primary(f, m) && !m->away && position_of(m, &data) && data.completeness == DATA_COMPLETE;
     }
-    return rule_enough_reported(count, f->refusals);
+    return rule_enough_reported(count, f->fence_quorum);
 }
 
-/* It lost its data, or never got this group's. A stream tells no epoch where it is a real Redis's, or from
- * before the sentinels came: then it may also be that nothing was ever written. */
-static bool has_nothing(const struct failover *f, const struct member_position *data) {
+/* Whether a candidate has lost its data or never received this group's. A stream without an epoch does not
+ * prove that: it may come from a real Redis or predate the sentinels, or the group may never have been
+ * written to. */
+static bool is_empty(const struct failover *f, const struct member_position *data) {
     const struct failover_member *p = &f->members[f->primary];
     if (data->completeness == DATA_COMPLETE || data->epoch || is_real_redis(p)) return false;
     bool died_unwritten = p->state == MEMBER_SILENT && p->run[0] && p->offset == 0;
     return f->promotion.epoch > 1 || (data->offset == 0 && !died_unwritten);
 }
 
-/* Until when others are waited for, who may have more than `chosen`. They will lose that to it. */
-static int64_t patience_us(const struct failover *f, const struct failover_member *chosen,
-                           const struct member_position *data) {
-    bool missing = false, forced = f->kind == FAILOVER_FORCED, empty = !forced && has_nothing(f, data);
+/* How long to wait for members that have not reported. They may have more data than `chosen`, and would
+ * lose it by syncing from it. */
+static int64_t selection_deadline_us(const struct failover *f, const struct failover_member *chosen,
+                                     const struct member_position *data) {
+    bool missing = false, forced = f->kind == FAILOVER_FORCED, empty = !forced && is_empty(f, data);
     struct member_position ignored;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        bool may_tell =
+        bool may_report =
             !is_primary(f, m) || m->state == MEMBER_FENCED || (empty && m->state == MEMBER_SILENT);
-        if (may_tell && !told(m, &ignored)) missing = true;
+        if (may_report && !position_of(m, &ignored)) missing = true;
     }
     if (!missing) return f->phase_us;
     if (empty) return INT64_MAX;
     if (!is_primary(f, chosen) || data->completeness == DATA_COMPLETE || forced)
-        return f->phase_us + PATIENCE_US;
-    /* It came back without what its epoch brought: replicas must not lose theirs to it. */
-    return data->epoch < f->promotion.epoch ? INT64_MAX : f->phase_us + LONE_US;
+        return f->phase_us + STRAGGLER_WAIT_US;
+    /* The old primary restarted and may lack writes. If it has nothing from its own epoch, wait
+     * indefinitely rather than let the replicas lose their data to it. */
+    return data->epoch < f->promotion.epoch ? INT64_MAX : f->phase_us + LONG_WAIT_US;
 }
 
 /* --- phases --- */
 
-static void enter(struct failover *f, enum failover_phase phase, int64_t now_us) {
+static void enter_phase(struct failover *f, enum failover_phase phase, int64_t now_us) {
+    must(phase >= f->phase);
+    /* Replicas may catch up to the primary's final offset only once the primary has stopped. */
+    if (phase == PHASE_CATCH_UP) must(has_stopped(f) && f->members[f->primary].reported);
     f->phase = phase;
-    f->phase_us = f->again_us = now_us;
+    f->phase_us = f->retry_us = now_us;
 }
 
-/* `run`: the one that has what the choice rests on. */
+/* `run` identifies the process whose data the choice is based on. */
 static void propose(struct failover *f, const struct failover_member *m, const char *run, int64_t now_us) {
+    must(f->phase < PHASE_PROPOSE && f->promotion.primary[0] == '\0'); /* a failover proposes only once */
     memcpy(f->promotion.primary, m->id, sizeof(f->promotion.primary));
     memcpy(f->promotion.run, run, sizeof(f->promotion.run));
-    enter(f, PHASE_PROPOSE, now_us);
+    enter_phase(f, PHASE_PROPOSE, now_us);
 }
 
 static void end(struct failover *f, const char *why) {
     f->phase = PHASE_END;
-    f->tell_end = true;
+    f->end_due = true;
     f->why = why;
 }
 
@@ -208,117 +231,122 @@ bool failover_confirm(struct failover *f, int64_t now_us) {
     return true;
 }
 
-static unsigned refused_by(const struct failover *f) {
+static unsigned fenced_sentinels(const struct failover *f) {
     unsigned count = 0;
     for (unsigned i = 0; i < f->sentinel_count; i++)
-        count += f->sentinels[i].refused;
+        count += f->sentinels[i].fenced;
     return count;
 }
 
-/* A primary that stopped itself waits for ever, should this sentinel die over it: so others know first. */
-static int64_t tell(struct failover *f, int64_t now_us) {
-    if (rule_majority_fenced(refused_by(f), f->sentinel_count))
-        enter(f, PHASE_STOP, now_us);
-    else if (now_us >= f->began_us + FOLLOW_US)
+/* A primary that has stopped itself would wait forever if this sentinel died. So a majority of sentinels
+ * must fence first, which obliges them to finish the failover. */
+static int64_t step_announce(struct failover *f, int64_t now_us) {
+    if (rule_majority_fenced(fenced_sentinels(f), f->sentinel_count))
+        enter_phase(f, PHASE_STOP_PRIMARY, now_us);
+    else if (now_us >= f->began_us + HANDOVER_TIMEOUT_US)
         failover_confirm(f, now_us);
-    return f->began_us + FOLLOW_US;
+    return f->began_us + HANDOVER_TIMEOUT_US;
 }
 
-static int64_t stop(struct failover *f, int64_t now_us) {
+static int64_t step_stop_primary(struct failover *f, int64_t now_us) {
     struct failover_member *p = &f->members[f->primary];
     if (p->state != MEMBER_LEADING ||
-        (p->told && !rule_knows_stream_end(&p->data, f->led_by))) { /* it died over it */
+        (p->reported && !rule_knows_stream_end(&p->data, f->primary_run))) { /* it died or restarted */
         f->kind = FAILOVER_UNPLANNED;
-        enter(f, PHASE_REFUSE, now_us);
-    } else if (p->told) {
-        enter(f, PHASE_FOLLOW, now_us);
-    } else if (now_us >= f->began_us + FOLLOW_US) {
+        enter_phase(f, PHASE_FENCE, now_us);
+    } else if (p->reported) {
+        enter_phase(f, PHASE_CATCH_UP, now_us);
+    } else if (now_us >= f->began_us + HANDOVER_TIMEOUT_US) {
         failover_confirm(f, now_us);
     }
-    return f->began_us + FOLLOW_US;
+    return f->began_us + HANDOVER_TIMEOUT_US;
 }
 
-/* Whether a hand-over is meant for this replica: the one that was named, or one of the best priority. */
-static bool is_heir(const struct failover *f, const struct failover_member *m) {
+/* Whether a handover may pick this replica: it is the named target, or it has the best priority. */
+static bool is_handover_candidate(const struct failover *f, const struct failover_member *m) {
     if (f->target[0]) return strcmp(f->target, m->id) == 0;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *other = &f->members[i];
         bool can = !is_primary(f, other) && other->guarded && other->state == MEMBER_FOLLOWING;
-        if (can && other->priority && other->priority < m->priority && !f->any_heir) return false;
+        if (can && other->priority && other->priority < m->priority && !f->any_priority) return false;
     }
     return m->priority > 0;
 }
 
-static int64_t follow(struct failover *f, int64_t now_us) {
+static int64_t step_catch_up(struct failover *f, int64_t now_us) {
     const struct failover_member *p = &f->members[f->primary], *chosen = NULL;
     if (p->state != MEMBER_LEADING) {
         f->kind = FAILOVER_UNPLANNED;
-        enter(f, PHASE_REFUSE, now_us);
+        enter_phase(f, PHASE_FENCE, now_us);
         return now_us;
     }
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        if (m == p || !m->told || m->data.completeness != DATA_COMPLETE ||
+        if (m == p || !m->reported || m->data.completeness != DATA_COMPLETE ||
             rule_compare(&m->data, &p->data) < 0)
             continue;
         if (chosen == NULL || is_better(f, m, &m->data, chosen, &chosen->data)) chosen = m;
     }
-    f->any_heir = now_us >= f->phase_us + FOLLOW_US / 2;
+    f->any_priority = now_us >= f->phase_us + HANDOVER_TIMEOUT_US / 2;
     if (chosen)
         propose(f, chosen, chosen->data.run, now_us);
-    else if (now_us >= f->phase_us + FOLLOW_US)
+    else if (now_us >= f->phase_us + HANDOVER_TIMEOUT_US)
         failover_confirm(f, now_us);
-    return f->phase_us + FOLLOW_US;
+    return f->phase_us + HANDOVER_TIMEOUT_US;
 }
 
-static int64_t refuse(struct failover *f, int64_t now_us) {
-    unsigned refused = refused_by(f), members = 0;
+static int64_t step_fence(struct failover *f, int64_t now_us) {
+    unsigned fenced = fenced_sentinels(f), members = 0;
     for (unsigned i = 0; i < f->member_count; i++)
         members +=
-            f->members[i].refused || (!f->members[i].guarded && f->members[i].state == MEMBER_FOLLOWING);
-    if (members == 0 || (!has_stopped(f) && !rule_majority_fenced(refused, f->sentinel_count)))
+            f->members[i].fenced || (!f->members[i].guarded && f->members[i].state == MEMBER_FOLLOWING);
+    if (members == 0 || (!has_stopped(f) && !rule_majority_fenced(fenced, f->sentinel_count)))
         return INT64_MAX;
     int64_t ends_us = lease_ends_us(f);
-    if (rule_lease_is_over(ends_us, now_us)) enter(f, PHASE_DETACH, now_us);
+    if (!rule_lease_is_over(ends_us, now_us)) return ends_us;
+    rule_assert_detachable(f, ends_us, now_us);
+    enter_phase(f, PHASE_DETACH, now_us);
     return ends_us;
 }
 
-static int64_t detach(struct failover *f, int64_t now_us) {
+static int64_t step_detach(struct failover *f, int64_t now_us) {
     struct member_position data;
-    const struct failover_member *chosen = best(f, &data);
-    if (chosen == NULL || !is_enough(f)) {
-        f->phase_us = now_us; /* after an outage all come back together: patience begins with the first */
+    const struct failover_member *chosen = best_candidate(f, &data);
+    if (chosen == NULL || !has_report_quorum(f)) {
+        f->phase_us = now_us; /* after an outage members return together; time the wait from the first */
         return INT64_MAX;
     }
-    int64_t until_us = patience_us(f, chosen, &data);
-    if (now_us >= until_us) propose(f, chosen, data.run, now_us);
+    int64_t until_us = selection_deadline_us(f, chosen, &data);
+    if (now_us < until_us) return until_us;
+    if (f->fence_quorum && f->kind != FAILOVER_FORCED) rule_assert_promotable(f, &data);
+    propose(f, chosen, data.run, now_us);
     return until_us;
 }
 
 static int64_t advance_phase(struct failover *f, int64_t now_us) {
     switch (f->phase) {
-    case PHASE_TELL: return tell(f, now_us);
-    case PHASE_STOP: return stop(f, now_us);
-    case PHASE_FOLLOW: return follow(f, now_us);
-    case PHASE_REFUSE: return refuse(f, now_us);
-    case PHASE_DETACH: return detach(f, now_us);
+    case PHASE_ANNOUNCE: return step_announce(f, now_us);
+    case PHASE_STOP_PRIMARY: return step_stop_primary(f, now_us);
+    case PHASE_CATCH_UP: return step_catch_up(f, now_us);
+    case PHASE_FENCE: return step_fence(f, now_us);
+    case PHASE_DETACH: return step_detach(f, now_us);
     case PHASE_PROPOSE:
     case PHASE_END: break;
     }
     return INT64_MAX;
 }
 
-/* Who has something to do in this phase, and did not do it yet. */
+/* Whether the current phase still needs a reply from this member. */
 static bool is_awaited(const struct failover *f, const struct failover_member *m) {
     const struct failover_member *p = &f->members[f->primary];
-    if (!m->guarded || m->told) return false;
+    if (!m->guarded || m->reported) return false;
     switch (f->phase) {
-    case PHASE_TELL: return false;
-    case PHASE_STOP: return m == p;
-    case PHASE_FOLLOW: /* only who has all: the others need their link */
+    case PHASE_ANNOUNCE: return false;
+    case PHASE_STOP_PRIMARY: return m == p;
+    case PHASE_CATCH_UP: /* detach only replicas that have caught up; the others need their link */
         return m != p && m->state == MEMBER_FOLLOWING && m->epoch == p->data.epoch &&
-               m->offset >= p->data.offset && is_heir(f, m);
-    case PHASE_REFUSE: return !m->refused && (m != p || m->state == MEMBER_FENCED);
+               m->offset >= p->data.offset && is_handover_candidate(f, m);
+    case PHASE_FENCE: return !m->fenced && (m != p || m->state == MEMBER_FENCED);
     case PHASE_DETACH: return m != p || m->state == MEMBER_FENCED;
     case PHASE_PROPOSE:
     case PHASE_END: break;
@@ -326,11 +354,11 @@ static bool is_awaited(const struct failover *f, const struct failover_member *m
     return false;
 }
 
-static void ask(struct failover *f) {
+static void schedule_requests(struct failover *f) {
     for (unsigned i = 0; i < f->sentinel_count; i++)
-        f->sentinels[i].ask = f->phase <= PHASE_REFUSE && !f->sentinels[i].refused;
+        f->sentinels[i].request_due = f->phase <= PHASE_FENCE && !f->sentinels[i].fenced;
     for (unsigned i = 0; i < f->member_count; i++)
-        f->members[i].ask = is_awaited(f, &f->members[i]);
+        f->members[i].request_due = is_awaited(f, &f->members[i]);
     f->propose = f->phase == PHASE_PROPOSE;
 }
 
@@ -340,27 +368,27 @@ static void advance(struct failover *f, int64_t now_us) {
         before = f->phase;
         f->due_us = advance_phase(f, now_us);
     } while (f->phase != before);
-    if (now_us >= f->again_us) {
-        f->again_us = now_us + (f->phase == PHASE_PROPOSE ? 10 * AGAIN_US : AGAIN_US);
-        ask(f);
+    if (now_us >= f->retry_us) {
+        f->retry_us = now_us + (f->phase == PHASE_PROPOSE ? 10 * RETRY_US : RETRY_US);
+        schedule_requests(f);
     }
-    if (f->again_us < f->due_us) f->due_us = f->again_us;
+    if (f->retry_us < f->due_us) f->due_us = f->retry_us;
     if (f->phase == PHASE_END) f->due_us = INT64_MAX;
 }
 
-/* --- in and out --- */
+/* --- inputs and outputs --- */
 
 struct failover *failover_create(enum failover_kind kind, const struct record *r,
                                  const struct record_group *g, const struct observed_state *observed,
-                                 const char *target, int64_t in_force_since_us, int64_t now_us) {
+                                 const char *target, int64_t configuration_since_us, int64_t now_us) {
     struct failover *f = mem_zalloc(sizeof(*f) + g->member_count * sizeof(f->members[0]));
     f->kind = kind;
     f->promotion = (struct record_promotion){
         .epoch = g->epoch, .changed = g->changed, .configuration = r->configuration};
     memcpy(f->promotion.group, g->name, sizeof(g->name));
     if (target) memcpy(f->target, target, strlen(target) + 1);
-    f->refusals = record_fence_quorum(g);
-    f->in_force_since_us = in_force_since_us;
+    f->fence_quorum = record_fence_quorum(g);
+    f->configuration_since_us = configuration_since_us;
     f->began_us = now_us;
     for (; f->sentinel_count < r->sentinel_count; f->sentinel_count++)
         memcpy(f->sentinels[f->sentinel_count].id, r->sentinels[f->sentinel_count].id,
@@ -369,14 +397,15 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         struct failover_member *m = &f->members[f->member_count];
         memcpy(m->id, g->members[f->member_count].id, sizeof(m->id));
         m->away = g->members[f->member_count].away;
-        see(m, &observed[f->member_count]);
+        observe(m, &observed[f->member_count]);
         if (strcmp(m->id, g->primary) != 0) continue;
         f->primary = f->member_count;
-        f->unsure = m->guarded && observed[f->member_count].version < g->changed;
-        memcpy(f->led_by, m->run, sizeof(f->led_by));
+        f->members_unconfirmed = m->guarded && observed[f->member_count].version < g->changed;
+        memcpy(f->primary_run, m->run, sizeof(f->primary_run));
     }
+    must(strcmp(f->members[f->primary].id, g->primary) == 0);
     bool planned = kind == FAILOVER_PLANNED && f->members[f->primary].guarded;
-    enter(f, planned ? PHASE_TELL : PHASE_REFUSE, now_us);
+    enter_phase(f, planned ? PHASE_ANNOUNCE : PHASE_FENCE, now_us);
     advance(f, now_us);
     return f;
 }
@@ -390,9 +419,9 @@ void failover_sentinel_fenced(struct failover *f, const char *id, uint64_t epoch
                               int64_t now_us) {
     for (unsigned i = 0; i < f->sentinel_count; i++) {
         struct failover_sentinel *s = &f->sentinels[i];
-        if (strcmp(s->id, id) != 0 || epoch <= f->promotion.epoch || s->refused) continue;
-        s->refused = true;
-        s->ask = false;
+        if (strcmp(s->id, id) != 0 || epoch <= f->promotion.epoch || s->fenced) continue;
+        s->fenced = true;
+        s->request_due = false;
         s->renewed_us = now_us - age_us;
         advance(f, now_us);
     }
@@ -401,19 +430,19 @@ void failover_sentinel_fenced(struct failover *f, const char *id, uint64_t epoch
 void failover_member_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
                             int64_t now_us) {
     struct failover_member *m = member_of(f, id);
-    if (m == NULL || epoch <= f->promotion.epoch || m->refused) return;
-    m->refused = true;
+    if (m == NULL || epoch <= f->promotion.epoch || m->fenced) return;
+    m->fenced = true;
     m->renewed_us = now_us - age_us;
-    m->ask = f->phase != PHASE_REFUSE && is_awaited(f, m);
+    m->request_due = f->phase != PHASE_FENCE && is_awaited(f, m);
     advance(f, now_us);
 }
 
 void failover_member_detached(struct failover *f, const char *id, const struct member_position *data,
                               int64_t now_us) {
     struct failover_member *m = member_of(f, id);
-    if (m == NULL || !m->refused || m->told) return;
-    m->told = true;
-    m->ask = false;
+    if (m == NULL || !m->fenced || m->reported) return;
+    m->reported = true;
+    m->request_due = false;
     m->data = *data;
     advance(f, now_us);
 }
@@ -423,8 +452,8 @@ void failover_member_observed(struct failover *f, const char *id, const struct o
     struct failover_member *m = member_of(f, id);
     if (m == NULL) return;
     bool awaited = is_awaited(f, m);
-    see(m, observed);
-    if (is_awaited(f, m) && !awaited) m->ask = true;
+    observe(m, observed);
+    if (is_awaited(f, m) && !awaited) m->request_due = true;
     advance(f, now_us);
 }
 
@@ -451,16 +480,18 @@ int64_t failover_wakes_at(const struct failover *f) {
 bool failover_next(struct failover *f, struct failover_out *out) {
     *out = (struct failover_out){.epoch = f->promotion.epoch + 1, .why = f->why};
     for (unsigned i = 0; i < f->sentinel_count; i++) {
-        if (!f->sentinels[i].ask) continue;
-        f->sentinels[i].ask = false;
+        if (!f->sentinels[i].request_due) continue;
+        f->sentinels[i].request_due = false;
         out->kind = FAILOVER_OUT_FENCE_SENTINEL;
         memcpy(out->to, f->sentinels[i].id, sizeof(out->to));
         return true;
     }
     for (unsigned i = 0; i < f->member_count; i++) {
-        if (!f->members[i].ask) continue;
-        f->members[i].ask = false;
-        out->kind = f->members[i].refused ? FAILOVER_OUT_DETACH : FAILOVER_OUT_FENCE_MEMBER;
+        if (!f->members[i].request_due) continue;
+        f->members[i].request_due = false;
+        /* No link is dropped while the old primary may still hold its lease. */
+        if (f->members[i].fenced) must(f->phase != PHASE_ANNOUNCE && f->phase != PHASE_FENCE);
+        out->kind = f->members[i].fenced ? FAILOVER_OUT_DETACH : FAILOVER_OUT_FENCE_MEMBER;
         memcpy(out->to, f->members[i].id, sizeof(out->to));
         return true;
     }
@@ -470,15 +501,15 @@ bool failover_next(struct failover *f, struct failover_out *out) {
         out->promotion = f->promotion;
         return true;
     }
-    if (!f->tell_end) return false;
-    f->tell_end = false;
+    if (!f->end_due) return false;
+    f->end_due = false;
     out->kind = FAILOVER_OUT_END;
     return true;
 }
 
 enum failover_stage failover_stage(const struct failover *f) {
     if (f->phase >= PHASE_PROPOSE) return f->phase == PHASE_END ? FAILOVER_ENDED : FAILOVER_PROPOSING;
-    return refused_by(f) > f->sentinel_count / 2 ? FAILOVER_SELECTING : FAILOVER_FENCING;
+    return fenced_sentinels(f) > f->sentinel_count / 2 ? FAILOVER_SELECTING : FAILOVER_FENCING;
 }
 
 const char *failover_candidate(const struct failover *f) {

@@ -1,20 +1,21 @@
-/* One group's failover, as one sentinel conducts it: a step function without io and clock.
+/* One group's failover, as run by one sentinel. It is a state machine without I/O or a clock.
  *
- *      begin ─► refusals ──────────► the lease's end ─► detach ──────► propose ─► a record of the next epoch
- *               of a majority of      400 ms after the   replicas drop  the one that has most
- *               sentinels and of F    last renewal       their links,
- *               replicas                                 tell what they have
+ *      fence ────────────► wait for the lease ─► detach ────────────► propose ─► record with epoch e + 1
+ *      a majority of       until one lease has   replicas drop their  the member with
+ *      sentinels, and the  passed since the      links and report     the most data
+ *      replicas            last renewal          their positions
  *
- * A refusal is a promise of "no renewal of, and no new link to, a primary below epoch e + 1". It is durable
- * and nothing lifts it but a record of that epoch. So a failover that began ends in one: with a replica as
- * primary, or with the old one confirmed, if that is alive and unbroken after all. Several sentinels may
- * conduct one at the same time: the register lets one of them win.
+ * A fence is the promise never to renew the lease of, or open a new link to, a primary of an epoch below e
+ * + 1. Fences are durable and are never lifted, so a failover that has begun must end in a record with
+ * epoch e + 1. That record either promotes a replica or confirms the old primary, if it has been running
+ * all along. Several sentinels may run a failover at once; the register lets only one proposal win.
  *
- * A planned hand-over, once a majority of sentinels knows of it, asks the primary itself to refuse its epoch.
- * That stops it for good, without any lease that has to run out, and a replica that has all of its stream
- * follows it.
+ * A planned handover first informs a majority of sentinels and then asks the primary to fence its own
+ * epoch. That stops the primary for good, so there is no lease to wait for. A replica that has its entire
+ * replication stream is then promoted.
  *
- * Real Redis servers cannot refuse. They are promoted by what they said last, with Redis's promises. */
+ * Real Redis servers cannot be fenced. They are chosen by their latest INFO, with only the guarantees of
+ * Redis Sentinel. */
 #ifndef TORC_SENTINEL_FAILOVER_H
 #define TORC_SENTINEL_FAILOVER_H
 
@@ -24,60 +25,61 @@
 #include "sentinel/record/promotion.h"
 
 enum failover_kind {
-    FAILOVER_UNPLANNED, /* the primary is down, or came back without its epoch */
-    FAILOVER_PLANNED,   /* the primary is alive and hands over */
-    FAILOVER_FORCED, /* as by DEATH, but whoever is there will do: an operator says that data may be lost */
+    FAILOVER_UNPLANNED, /* the primary is down, or restarted and cannot resume its epoch */
+    FAILOVER_PLANNED,   /* the primary is up and hands over its role */
+    FAILOVER_FORCED,    /* like UNPLANNED but needs no replica quorum: an operator accepts data loss */
 };
 
 struct failover;
 
 struct failover_out {
     enum {
-        FAILOVER_OUT_FENCE_SENTINEL, /* sentinel `to`: refuse `epoch` of this group, and say when you renewed
-                                        it last */
-        FAILOVER_OUT_FENCE_MEMBER,   /* member `to`: GUARD REFUSE <group> <epoch> */
-        FAILOVER_OUT_DETACH,         /* member `to`: GUARD DETACH <group> <epoch> */
-        FAILOVER_OUT_PROPOSE,        /* change the record by record_promote(promotion) */
-        FAILOVER_OUT_END,            /* it is over; `why` if without a new primary */
+        /* Ask sentinel `to` to fence below `epoch` and to report its last renewal. */
+        FAILOVER_OUT_FENCE_SENTINEL,
+        FAILOVER_OUT_FENCE_MEMBER, /* send GUARD REFUSE <group> <epoch> to member `to` */
+        FAILOVER_OUT_DETACH,       /* send GUARD DETACH <group> <epoch> to member `to` */
+        FAILOVER_OUT_PROPOSE,      /* submit record_promote(promotion) to the register */
+        FAILOVER_OUT_END,          /* the failover has ended; see `why` */
     } kind;
     char to[RECORD_ID_LEN + 1];
     uint64_t epoch;
     struct record_promotion promotion;
-    const char *why; /* a few words; NULL: the record has the next epoch */
+    const char *why; /* END: why it was aborted, or NULL if the record has a later epoch */
 };
 
-/* `in_force_since_us`: of the register's configuration. `sights` are those of the group's members, in the
- * record's order. `target`: the member that a planned one should promote; NULL: the best. All are borrowed
- * for the call only. */
+/* Starts a failover. `configuration_since_us` comes from register_configuration_since. `observed` has one
+ * entry per member, in the record's order. `target` names the member that a planned handover should
+ * promote, or is NULL for the best one. All pointers are borrowed for the call only. */
 struct failover *failover_create(enum failover_kind kind, const struct record *r,
                                  const struct record_group *g, const struct observed_state *observed,
-                                 const char *target, int64_t in_force_since_us, int64_t now_us);
+                                 const char *target, int64_t configuration_since_us, int64_t now_us);
 void failover_destroy(struct failover **f);
 
-/* Answers. `age_us`: how long before its answer it renewed a primary for the last time. Refusals of a higher
- * epoch count, too. */
+/* Replies to the requests of failover_next. `age_us` is the time from the sender's last lease renewal to
+ * its reply. A fence at a higher epoch than requested counts too. */
 void failover_sentinel_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
                               int64_t now_us);
 void failover_member_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
                             int64_t now_us);
 void failover_member_detached(struct failover *f, const char *id, const struct member_position *data,
                               int64_t now_us);
-/* Whenever a member is heard. */
+/* Call whenever a member's state is observed. */
 void failover_member_observed(struct failover *f, const char *id, const struct observed_state *observed,
                               int64_t now_us);
-/* The proposal did not make it, or nobody knows: the record that is there now decides. */
+/* Call with each new record. The record, not the result of the proposal, decides whether the failover has
+ * ended. */
 void failover_record(struct failover *f, const struct record *r, int64_t now_us);
-/* The primary is there after all: it is confirmed under the next epoch, which is the only way to give up.
- * False: it broke off, or a successor is proposed already. */
+/* Proposes to confirm the current primary in the next epoch, which is the only way to abandon a failover.
+ * Returns false if that primary is down or has restarted, or if a proposal has already been made. */
 bool failover_confirm(struct failover *f, int64_t now_us);
 void failover_tick(struct failover *f, int64_t now_us);
 int64_t failover_wakes_at(const struct failover *f);
-/* What is to be done now; false: nothing more. */
+/* Returns the next action in *out, or false if there is none. */
 bool failover_next(struct failover *f, struct failover_out *out);
 
-/* How far it is, for who tells of it: the sentinels' refusals are gathered, then the replicas' words. */
+/* Progress, for event reporting. FENCING lasts until a majority of sentinels has fenced. */
 enum failover_stage { FAILOVER_FENCING, FAILOVER_SELECTING, FAILOVER_PROPOSING, FAILOVER_ENDED };
 enum failover_stage failover_stage(const struct failover *f);
-const char *failover_candidate(const struct failover *f); /* the member that is proposed; "": none yet */
+const char *failover_candidate(const struct failover *f); /* the proposed member's id, or "" if none yet */
 
 #endif

@@ -1,4 +1,5 @@
-/* The inside of a failover, for its files and its tests. One block of memory without pointers. */
+/* Internals of a failover, shared with its tests. The state is a single allocation that owns no other
+ * memory, so the model checker can copy it. */
 #ifndef TORC_SENTINEL_FAILOVER_INT_H
 #define TORC_SENTINEL_FAILOVER_INT_H
 
@@ -6,48 +7,52 @@
 
 struct failover_sentinel {
     char id[RECORD_ID_LEN + 1];
-    bool ask; /* is to be asked (again) */
-    bool refused;
-    int64_t renewed_us; /* it renewed the primary at this time or before */
+    bool request_due; /* a fence request is waiting in failover_next */
+    bool fenced;
+    int64_t renewed_us; /* if fenced: its last lease renewal was no later than this */
 };
 
 struct failover_member {
     char id[RECORD_ID_LEN + 1];
     bool away;
-    bool ask; /* is to be asked (again) for what its part is now */
-    bool refused, told;
-    int64_t renewed_us;          /* as above */
-    struct member_position data; /* if it told */
-    enum member_state state;     /* as it was seen last, and the rest */
+    bool request_due; /* a fence or detach request is waiting in failover_next */
+    /* Whether it has acknowledged the fence, and whether it has reported its position since. Invariant:
+     * reported implies fenced. A restart of the member clears both. */
+    bool fenced, reported;
+    int64_t renewed_us;          /* if fenced: its last lease renewal was no later than this */
+    struct member_position data; /* valid if `reported` */
+    enum member_state state;     /* this and the following fields are the latest observed state */
     char run[RECORD_ID_LEN + 1];
     bool guarded;
     uint64_t epoch, offset;
     unsigned priority;
 };
 
+/* Invariant: the phase only moves forward in this order. An unplanned failover starts at PHASE_FENCE, and
+ * a planned one falls back to it if the primary dies. */
 enum failover_phase {
-    PHASE_TELL,    /* planned: until a majority of sentinels knows of it, and would bring it to an end */
-    PHASE_STOP,    /* planned: the primary is to refuse its own epoch, and to tell where its stream ends */
-    PHASE_FOLLOW,  /* planned: until a replica has all of it */
-    PHASE_REFUSE,  /* until nobody can renew the primary, and its lease is over */
-    PHASE_DETACH,  /* until those who may succeed it have told what they have */
-    PHASE_PROPOSE, /* until there is a record of the next epoch */
+    PHASE_ANNOUNCE,     /* planned: until a majority of sentinels has fenced, and so would finish the job */
+    PHASE_STOP_PRIMARY, /* planned: until the primary has fenced itself and reported its final offset */
+    PHASE_CATCH_UP,     /* planned: until a replica has reached that offset */
+    PHASE_FENCE,        /* until the primary's lease cannot be renewed and has expired */
+    PHASE_DETACH,       /* until enough candidates have reported their positions */
+    PHASE_PROPOSE,      /* until the record has the next epoch */
     PHASE_END
 };
 
 struct failover {
     enum failover_kind kind;
     enum failover_phase phase;
-    struct record_promotion promotion; /* .epoch: the one that ends */
-    char led_by[RECORD_ID_LEN + 1];    /* the run that leads the epoch that ends */
-    char target[RECORD_ID_LEN + 1];    /* "": the best */
-    unsigned refusals;                 /* of replicas that are needed; 0: nothing was promised */
-    int64_t in_force_since_us, began_us, phase_us, again_us, due_us;
-    bool propose, tell_end;
-    bool unsure;   /* the primary may not know all its replicas yet */
-    bool any_heir; /* planned: replicas of the best priority were waited for in vain */
+    struct record_promotion promotion;   /* its `epoch` is the one being ended */
+    char primary_run[RECORD_ID_LEN + 1]; /* run id of that epoch's primary */
+    char target[RECORD_ID_LEN + 1];      /* the member to promote, or "" for the best one */
+    unsigned fence_quorum;               /* replicas that must report (record_fence_quorum); 0 if acks is 0 */
+    int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
+    bool propose, end_due;
+    bool members_unconfirmed; /* the primary may not know all of its recorded replicas yet */
+    bool any_priority;        /* planned: the replicas with the best priority did not catch up in time */
     const char *why;
-    unsigned sentinel_count, member_count, primary; /* index */
+    unsigned sentinel_count, member_count, primary; /* `primary` is an index into `members` */
     struct failover_sentinel sentinels[RECORD_SENTINELS_MAX];
     struct failover_member members[];
 };

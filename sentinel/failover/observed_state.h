@@ -1,34 +1,36 @@
-/* What is known of the members of a group. */
+/* What a sentinel knows about a member of a group. */
 #ifndef TORC_SENTINEL_OBSERVED_STATE_H
 #define TORC_SENTINEL_OBSERVED_STATE_H
 
 #include "common/record/member_state.h"
 #include "common/record/record.h"
 
-/* What was last heard from a member, by a BEAT of its guard or, of a real Redis, by INFO: that is FREE as a
- * primary, JOINING in a full sync, and FOLLOWING otherwise, whether its link is up or not. */
+/* A member's latest report: a Torc server's BEAT, or a real Redis's INFO. A real Redis is MEMBER_FREE as a
+ * primary, MEMBER_JOINING during a full sync, and otherwise MEMBER_FOLLOWING, even if its link is down. */
 struct observed_state {
     enum member_state state;
     char run[RECORD_ID_LEN + 1]; /* its run_id */
-    bool guarded;                /* it knows GUARD */
-    bool is_replica;             /* by its own words */
-    bool busy;                   /* with a long command */
-    bool disk_fails;             /* so it takes no writes */
-    bool unhealthy;              /* a real Redis that answers, and counts as down all the same */
-    bool info_is_stale;          /* a real Redis answered PING, and all else is of an earlier INFO */
-    bool link_down;              /* a real Redis whose link to its primary is not up */
-    uint64_t epoch;              /* under which it leads or follows */
-    uint64_t version;            /* of the record that it satisfies */
+    bool guarded;                /* it supports the GUARD command, so it is a Torc server */
+    bool is_replica;             /* the role that it reports, whatever the record says */
+    bool busy;                   /* it is running a long command */
+    bool disk_fails;             /* it rejects writes because of disk errors */
+    bool unhealthy;              /* a real Redis that replies but must be treated as down */
+    bool info_is_stale;          /* a real Redis answered PING; the other fields are from an earlier INFO */
+    bool link_down;              /* a real Redis whose link to its primary is down */
+    uint64_t epoch;              /* the epoch in which it is primary or replica */
+    uint64_t version;            /* the record version that its acknowledged writes satisfy */
     uint64_t offset;
-    unsigned priority;                      /* replica-priority; 0: never a primary */
-    char primary_host[RECORD_HOST_MAX + 1]; /* whom a real Redis follows; "": nobody */
+    unsigned priority;                      /* replica-priority; 0 asks never to be promoted */
+    char primary_host[RECORD_HOST_MAX + 1]; /* the primary of a real Redis replica, or "" */
     uint16_t primary_port;
 };
 
-/* What a member has, by its own word after GUARD DETACH. */
+/* A member's replication position, from its reply to GUARD DETACH. */
 struct member_position {
     char run[RECORD_ID_LEN + 1];
-    uint64_t epoch, offset; /* of its last entry */
+    uint64_t epoch, offset; /* of the last entry in its replication stream */
+    /* NONE: it has no usable data set, as in the middle of a full sync. COMPLETE: it has every write that
+     * it ever acknowledged. UNCERTAIN: it may have lost some, for example in a restart. */
     enum { DATA_NONE, DATA_COMPLETE, DATA_UNCERTAIN } completeness;
 };
 

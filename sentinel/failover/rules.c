@@ -1,25 +1,28 @@
-/* See rules.h. In a file of its own, so that tests can put others in their place. */
+/* The safety rules that rules.h explains, in their own file so that the simulation can wrap them at link
+ * time. */
 #include "sentinel/failover/rules.h"
+#include "common/base/panic.h"
+#include "sentinel/failover/failover_int.h"
 #include <string.h>
 
-bool rule_renews(uint64_t refused, uint64_t epoch) {
-    return epoch >= refused;
+bool rule_renews(uint64_t fence_epoch, uint64_t epoch) {
+    return epoch >= fence_epoch;
 }
 
-bool rule_majority_fenced(unsigned refused, unsigned sentinels) {
-    return refused > sentinels / 2;
+bool rule_majority_fenced(unsigned fenced, unsigned sentinels) {
+    return fenced > sentinels / 2;
 }
 
-int64_t rule_last_renewal(int64_t told_us, int64_t in_force_since_us) {
-    return told_us > in_force_since_us ? told_us : in_force_since_us;
+int64_t rule_last_renewal(int64_t reported_us, int64_t configuration_since_us) {
+    return reported_us > configuration_since_us ? reported_us : configuration_since_us;
 }
 
 bool rule_lease_is_over(int64_t ends_us, int64_t now_us) {
     return now_us >= ends_us;
 }
 
-bool rule_enough_reported(unsigned told, unsigned needed) {
-    return told >= needed;
+bool rule_enough_reported(unsigned reported, unsigned needed) {
+    return reported >= needed;
 }
 
 int rule_compare(const struct member_position *a, const struct member_position *b) {
@@ -27,10 +30,41 @@ int rule_compare(const struct member_position *a, const struct member_position *
     return (a->offset > b->offset) - (a->offset < b->offset);
 }
 
-bool rule_knows_stream_end(const struct member_position *primary, const char *led_by) {
-    return strcmp(primary->run, led_by) == 0;
+bool rule_knows_stream_end(const struct member_position *primary, const char *primary_run) {
+    return strcmp(primary->run, primary_run) == 0;
 }
 
 bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch) {
     return primary->state == MEMBER_LEADING && primary->epoch == epoch;
+}
+
+void rule_assert_renewable(uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch) {
+    must(epoch >= fence_epoch);
+    must(epoch >= record_epoch);
+}
+
+void rule_assert_detachable(const struct failover *f, int64_t lease_ends_us, int64_t now_us) {
+    unsigned fenced = 0;
+    for (unsigned i = 0; i < f->sentinel_count; i++)
+        fenced += f->sentinels[i].fenced;
+    must(f->members[f->primary].fenced || 2 * fenced > f->sentinel_count);
+    must(now_us >= lease_ends_us);
+}
+
+void rule_assert_promotable(const struct failover *f, const struct member_position *chosen) {
+    unsigned complete = 0;
+    bool primary_is_complete = false;
+    for (unsigned i = 0; i < f->member_count; i++) {
+        const struct failover_member *m = &f->members[i];
+        if (m->run[0] && !m->guarded) return; /* a real Redis reports no position, so there is no guarantee */
+        if (!m->reported || m->state == MEMBER_SILENT || m->data.completeness != DATA_COMPLETE) continue;
+        if (i == f->primary)
+            primary_is_complete = true;
+        else
+            complete += !m->away;
+        if (m->data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
+        must(m->data.epoch <= chosen->epoch);
+        must(m->data.epoch < chosen->epoch || m->data.offset <= chosen->offset);
+    }
+    must(primary_is_complete || complete >= f->fence_quorum);
 }

@@ -1,26 +1,43 @@
-/* What the safety of a failover rests on, one function for each rule. None can be left out: tests take each
- * away and look for what breaks (tests/sim/sentinel). */
+/* The safety rules of a failover, one function each. All are necessary: tests/sim/sentinel disables each
+ * in turn and must find a violation. */
 #ifndef TORC_SENTINEL_FAILOVER_RULES_H
 #define TORC_SENTINEL_FAILOVER_RULES_H
 
 #include "sentinel/failover/observed_state.h"
 
-/* A sentinel renews no primary below what it refused, ever again. */
-bool rule_renews(uint64_t refused, uint64_t epoch);
-/* Any majority that would renew the old primary has one among those that refused it. */
-bool rule_majority_fenced(unsigned refused, unsigned sentinels);
-/* Replicas go on to follow until the old primary cannot acknowledge any more. */
-/* Sentinels that are none any more may have renewed it until their successors took over. */
-int64_t rule_last_renewal(int64_t told_us, int64_t in_force_since_us);
+/* A sentinel never again renews the lease of a primary whose epoch is below its fence. */
+bool rule_renews(uint64_t fence_epoch, uint64_t epoch);
+/* A majority of sentinels must fence, so that every majority that could renew the lease includes a fenced
+ * one. */
+bool rule_majority_fenced(unsigned fenced, unsigned sentinels);
+/* Sentinels of an earlier configuration may have renewed the lease until the current configuration began. */
+int64_t rule_last_renewal(int64_t reported_us, int64_t configuration_since_us);
+/* Replicas keep their links until the old primary's lease has expired, so that they receive what it
+ * acknowledges in the meantime. */
 bool rule_lease_is_over(int64_t ends_us, int64_t now_us);
-/* So many replicas that have all they ever acknowledged have, together, all that was ever acknowledged. */
-bool rule_enough_reported(unsigned told, unsigned needed);
-/* Who has more: the epoch of the last entry counts before the offset, since a later primary may have had
- * less. */
+/* A fence quorum of replicas with complete data includes at least one that has every acknowledged write. */
+bool rule_enough_reported(unsigned reported, unsigned needed);
+/* Orders positions by the epoch of the last entry, then by offset. The epoch comes first because a later
+ * primary may have started from a shorter stream. */
 int rule_compare(const struct member_position *a, const struct member_position *b);
-/* Where a primary's stream ends only the run that wrote it can tell: a later one may have lost the end. */
-bool rule_knows_stream_end(const struct member_position *primary, const char *led_by);
-/* The old primary may go on under the next epoch if it never stopped since its own began. */
+/* Only the run that wrote a replication stream knows where it ends. A later run may have lost the tail. */
+bool rule_knows_stream_end(const struct member_position *primary, const char *primary_run);
+/* The old primary may be confirmed in the next epoch only if it has run without a restart since its epoch
+ * began. */
 bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch);
+
+/* --- assertions that check the effect of these rules at the point of use ---
+ *
+ * The simulation skips them while a rule is disabled, so that its own checkers must find the violation. */
+
+struct failover;
+/* Before a lease is renewed: the primary's epoch is below neither the fence nor the record's epoch. */
+void rule_assert_renewable(uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch);
+/* Before replicas detach: the primary has stopped itself, or a majority has fenced and the lease has expired.
+ */
+void rule_assert_detachable(const struct failover *f, int64_t lease_ends_us, int64_t now_us);
+/* Before an unplanned failover with acks proposes `chosen`: a quorum has reported, and none of it has more.
+ */
+void rule_assert_promotable(const struct failover *f, const struct member_position *chosen);
 
 #endif

@@ -1,6 +1,8 @@
-/* See changes.h. Each function checks first and changes then; what it makes is what record_parse accepts. */
+/* The operations on the record that changes.h declares. Each one checks all of its preconditions, then
+ * modifies the record, then calls bump_version. The result must be a record that record_parse accepts. */
 #include "sentinel/record/changes.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "sentinel/record/rules.h"
 #include <stdio.h>
 
@@ -13,7 +15,10 @@ static bool fail(struct buf *why, const char *fmt, ...) {
     return false;
 }
 
-static bool changed(struct record *r, struct record_group *g) {
+/* Completes a change. Pass `g` if the change affects the group's quorums or its primary: that invalidates
+ * any failover that began before it. */
+static bool bump_version(struct record *r, struct record_group *g) {
+    must_slow(g == NULL || record_primary(g) != NULL);
     r->version++;
     if (g) g->changed = r->version;
     return true;
@@ -31,18 +36,18 @@ static struct record_member *member_of(const struct record_group *g, const char 
     return m;
 }
 
-/* Whether it can stand in the record. */
+/* Whether the address would parse again from the printed record. */
 static bool is_address(const char *host, uint16_t port, struct buf *why) {
     struct buf text = {0};
     char read[RECORD_HOST_MAX + 1];
     uint16_t number;
     buf_printf(&text, strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
-    bool sound = slot_map_parse_address(buf_slice(&text), read, &number);
+    bool valid = slot_map_parse_address(buf_slice(&text), read, &number);
     buf_deinit(&text);
-    return sound || fail(why, "'%s' port %u is no address", host, port);
+    return valid || fail(why, "'%s' port %u is not a valid address", host, port);
 }
 
-/* An address that nobody has but, perhaps, `id`. */
+/* Whether the address is valid and unused, except possibly by `id` itself. */
 static bool is_free(const struct record *r, const char *id, const char *host, uint16_t port,
                     struct buf *why) {
     if (!is_address(host, port, why)) return false;
@@ -64,10 +69,10 @@ static void set_text(char **to, const char *text) {
     *to = mem_strdup(text);
 }
 
-/* Somebody has moved to host:port. Who had that address is given the one that became free, until it is found.
- */
-static void displace(struct record *r, const char *host, uint16_t port, const char *free_host,
-                     uint16_t free_port) {
+/* A node is moving to host:port. Addresses must stay unique, so the previous holder gets the vacated
+ * address until its real one is discovered. */
+static void swap_address(struct record *r, const char *host, uint16_t port, const char *free_host,
+                         uint16_t free_port) {
     for (unsigned i = 0; i < r->sentinel_count; i++) {
         struct record_sentinel *s = &r->sentinels[i];
         if (s->port != port || strcasecmp(s->host, host) != 0) continue;
@@ -117,15 +122,15 @@ bool record_add_sentinel(struct record *r, const char *id, const char *host, uin
     if (known) {
         if (known->port == port && strcasecmp(known->host, host) == 0)
             return fail(why, "sentinel %s is at %s port %u already", id, host, port);
-        displace(r, host, port, known->host, known->port);
+        swap_address(r, host, port, known->host, known->port);
         r->sentinels[known - r->sentinels] = sentinel_of(id, host, port);
-        return changed(r, NULL);
+        return bump_version(r, NULL);
     }
     if (!is_new_id(r, id, why) || !is_free(r, id, host, port, why)) return false;
     if (r->sentinel_count == RECORD_SENTINELS_MAX)
-        return fail(why, "there are %d sentinels, which is the most", RECORD_SENTINELS_MAX);
+        return fail(why, "the limit of %d sentinels is reached", RECORD_SENTINELS_MAX);
     r->sentinels[r->sentinel_count++] = sentinel_of(id, host, port);
-    return changed(r, NULL);
+    return bump_version(r, NULL);
 }
 
 bool record_remove_sentinel(struct record *r, const char *id, struct buf *why) {
@@ -134,15 +139,15 @@ bool record_remove_sentinel(struct record *r, const char *id, struct buf *why) {
     if (r->sentinel_count == 1) return fail(why, "it is the last sentinel");
     memmove(r->sentinels + at, r->sentinels + at + 1,
             (--r->sentinel_count - (unsigned)at) * sizeof(*r->sentinels));
-    return changed(r, NULL);
+    return bump_version(r, NULL);
 }
 
-bool record_replace_sentinel(struct record *r, const char *lost, const char *fresh, const char *host,
+bool record_replace_sentinel(struct record *r, const char *old_id, const char *new_id, const char *host,
                              uint16_t port, struct buf *why) {
-    int at = sentinel_index(r, lost, why);
-    if (at < 0 || !is_new_id(r, fresh, why) || !is_free(r, lost, host, port, why)) return false;
-    r->sentinels[at] = sentinel_of(fresh, host, port);
-    return changed(r, NULL);
+    int at = sentinel_index(r, old_id, why);
+    if (at < 0 || !is_new_id(r, new_id, why) || !is_free(r, old_id, host, port, why)) return false;
+    r->sentinels[at] = sentinel_of(new_id, host, port);
+    return bump_version(r, NULL);
 }
 
 /* --- groups --- */
@@ -157,11 +162,11 @@ static void append_member(struct record_group *g, const char *id, const char *ho
 bool record_add_group(struct record *r, const char *name, const char *member_id, const char *host,
                       uint16_t port, struct buf *why) {
     if (!record_is_name(slice_of(name)))
-        return fail(why, "a group's name has up to %d printable characters, no blanks, commas, quotes",
+        return fail(why, "a group name must be 1 to %d printable characters without spaces, commas or quotes",
                     RECORD_NAME_MAX);
     if (record_group(r, slice_of(name))) return fail(why, "there is a group '%s' already", name);
     if (r->group_count == RECORD_GROUPS_MAX)
-        return fail(why, "there are %d groups, which is the most", RECORD_GROUPS_MAX);
+        return fail(why, "the limit of %d groups is reached", RECORD_GROUPS_MAX);
     if (!is_new_id(r, member_id, why) || !is_free(r, member_id, host, port, why)) return false;
     struct record_group g = {.epoch = 1};
     memcpy(g.name, name, strlen(name));
@@ -169,7 +174,7 @@ bool record_add_group(struct record *r, const char *name, const char *member_id,
     append_member(&g, member_id, host, port);
     r->groups = mem_realloc(r->groups, (r->group_count + 1) * sizeof(g));
     r->groups[r->group_count] = g;
-    return changed(r, &r->groups[r->group_count++]);
+    return bump_version(r, &r->groups[r->group_count++]);
 }
 
 bool record_remove_group(struct record *r, const char *name, struct buf *why) {
@@ -181,7 +186,7 @@ bool record_remove_group(struct record *r, const char *name, struct buf *why) {
     memmove(g, g + 1, (--r->group_count - at) * sizeof(*g));
     for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
         r->owner[slot] -= r->owner[slot] != SLOT_MAP_NONE && r->owner[slot] > at;
-    return changed(r, NULL);
+    return bump_version(r, NULL);
 }
 
 bool record_set(struct record *r, const char *group, const char *name, const char *value, struct buf *why) {
@@ -189,7 +194,7 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
     if (g == NULL) return false;
     if (!record_is_name(slice_of(name)) ||
         (value && (value[0] == '\0' || value[0] == ' ' || strpbrk(value, "\r\n"))))
-        return fail(why, "a setting has a name and a value, in one line");
+        return fail(why, "a setting needs a name and a single-line value");
     unsigned at = 0;
     while (at < g->setting_count && strcmp(g->settings[at].name, name) != 0)
         at++;
@@ -203,7 +208,7 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
         mem_free(g->settings[at].value);
         memmove(g->settings + at, g->settings + at + 1, (--g->setting_count - at) * sizeof(*g->settings));
     }
-    return changed(r, NULL);
+    return bump_version(r, NULL);
 }
 
 bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why) {
@@ -212,7 +217,7 @@ bool record_assign_slots(struct record *r, const char *group, const char *slots,
     unsigned first, last;
     for (struct slice rest = slice_of(slots); rest.len;)
         if (!slots_next_range(&rest, &first, &last))
-            return fail(why, "'%.64s' are not slots such as 0-5460,9000", slots);
+            return fail(why, "'%.64s' is not a list of slots such as 0-5460,9000", slots);
     if (r->owner == NULL) {
         r->owner = mem_alloc(SLOTS_COUNT * sizeof(*r->owner));
         memset(r->owner, 0xff, SLOTS_COUNT * sizeof(*r->owner)); /* SLOT_MAP_NONE */
@@ -229,7 +234,7 @@ bool record_assign_slots(struct record *r, const char *group, const char *slots,
             g->slots++;
         }
     }
-    return changed(r, NULL);
+    return bump_version(r, NULL);
 }
 
 /* --- members --- */
@@ -239,9 +244,9 @@ bool record_add_member(struct record *r, const char *group, const char *member_i
     struct record_group *g = group_named(r, group, why);
     if (g == NULL || !is_new_id(r, member_id, why) || !is_free(r, member_id, host, port, why)) return false;
     if (g->member_count == RECORD_MEMBERS_MAX)
-        return fail(why, "group '%s' has %d members, which is the most", group, RECORD_MEMBERS_MAX);
+        return fail(why, "group '%s' has reached the limit of %d members", group, RECORD_MEMBERS_MAX);
     append_member(g, member_id, host, port);
-    return changed(r, g);
+    return bump_version(r, g);
 }
 
 bool record_move_member(struct record *r, const char *group, const char *member_id, const char *host,
@@ -249,20 +254,21 @@ bool record_move_member(struct record *r, const char *group, const char *member_
     struct record_group *g = group_named(r, group, why);
     struct record_member *m = g ? member_of(g, member_id, why) : NULL;
     if (m == NULL || !is_address(host, port, why)) return false;
-    if (m->port == port && strcasecmp(m->host, host) == 0) return fail(why, "%s is there already", member_id);
-    displace(r, host, port, m->host, m->port);
+    if (m->port == port && strcasecmp(m->host, host) == 0)
+        return fail(why, "%s already has that address", member_id);
+    swap_address(r, host, port, m->host, m->port);
     set_text(&m->host, host);
     m->port = port;
-    return changed(r, NULL);
+    return bump_version(r, NULL);
 }
 
-static void cut_member(struct record_group *g, struct record_member *m) {
+static void delete_member(struct record_group *g, struct record_member *m) {
     mem_free(m->host);
     memmove(m, m + 1, (--g->member_count - (unsigned)(m - g->members)) * sizeof(*m));
 }
 
-/* Replicas that will be left to acknowledge. */
-static unsigned staying(const struct record_group *g) {
+/* The number of replicas that remain after pending removals. */
+static unsigned remaining_replicas(const struct record_group *g) {
     unsigned count = 0;
     for (unsigned i = 0; i < g->member_count; i++)
         count += !g->members[i].leaving;
@@ -277,23 +283,25 @@ bool record_remove_member(struct record *r, const char *group, const char *membe
         return fail(why, "%s:%u is the primary of group '%s'; let another take over first", m->host, m->port,
                     group);
     if (m->leaving) return fail(why, "%s:%u is leaving already", m->host, m->port);
-    if (g->acks && staying(g) - 1 < record_acks(g))
+    if (g->acks && remaining_replicas(g) - 1 < record_acks(g))
         return fail(why, "writes of group '%s' need %u replicas", group, record_acks(g));
     if (g->acks || g->coming)
         m->leaving = true;
     else
-        cut_member(g, m);
-    return changed(r, g);
+        delete_member(g, m);
+    return bump_version(r, g);
 }
 
 bool record_set_acks(struct record *r, const char *group, unsigned acks, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
-    if (acks > staying(g)) return fail(why, "group '%s' has %u replicas", group, staying(g));
-    if (acks == g->acks && g->coming == 0) return fail(why, "it is so already");
+    if (acks > remaining_replicas(g))
+        return fail(why, "group '%s' has %u replicas", group, remaining_replicas(g));
+    if (acks == g->acks && g->coming == 0)
+        return fail(why, "the group already requires that many acknowledgements");
     g->coming = acks > g->acks ? acks : 0;
     if (acks < g->acks) g->acks = acks;
-    return changed(r, g);
+    return bump_version(r, g);
 }
 
 bool record_commit_pending(struct record *r, const char *group, uint64_t epoch, uint64_t version,
@@ -305,9 +313,9 @@ bool record_commit_pending(struct record *r, const char *group, uint64_t epoch, 
     if (coming) g->acks = coming;
     g->coming = 0;
     for (unsigned i = members; i-- > 0;)
-        if (g->members[i].leaving) cut_member(g, &g->members[i]);
-    if (coming == 0 && members == g->member_count) return fail(why, "nothing was coming");
-    return changed(r, g);
+        if (g->members[i].leaving) delete_member(g, &g->members[i]);
+    if (coming == 0 && members == g->member_count) return fail(why, "no change is pending");
+    return bump_version(r, g);
 }
 
 bool record_readmit_member(struct record *r, const char *group, const char *member_id, uint64_t epoch,
@@ -316,29 +324,30 @@ bool record_readmit_member(struct record *r, const char *group, const char *memb
     struct record_member *m = g ? member_of(g, member_id, why) : NULL;
     if (m == NULL) return false;
     if (!m->away || g->epoch != epoch)
-        return fail(why, "%s is not away, or the epoch is another one", member_id);
+        return fail(why, "%s is not away, or the epoch has changed", member_id);
     m->away = false;
-    return changed(r, g);
+    return bump_version(r, g);
 }
 
-bool record_replace_member(struct record *r, const char *group, const char *member_id, const char *fresh,
+bool record_replace_member(struct record *r, const char *group, const char *member_id, const char *new_id,
                            struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     struct record_member *m = g ? member_of(g, member_id, why) : NULL;
-    if (m == NULL || !is_new_id(r, fresh, why)) return false;
+    if (m == NULL || !is_new_id(r, new_id, why)) return false;
     if (strcmp(m->id, g->primary) == 0) return fail(why, "%s is the primary", member_id);
-    memcpy(m->id, fresh, sizeof(m->id));
+    memcpy(m->id, new_id, sizeof(m->id));
     m->away = true;
-    return changed(r, g);
+    return bump_version(r, g);
 }
 
 bool record_set_run(struct record *r, const char *group, uint64_t epoch, const char *run, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
-    if (g->epoch != epoch || g->run[0]) return fail(why, "the run of group '%s' is known", group);
-    if (!record_is_id(slice_of(run))) return fail(why, "'%s' is no run", run);
+    if (g->epoch != epoch || g->run[0])
+        return fail(why, "the run id of the primary of group '%s' is already recorded", group);
+    if (!record_is_id(slice_of(run))) return fail(why, "'%s' is not a run id", run);
     memcpy(g->run, run, sizeof(g->run));
-    return changed(r, g);
+    return bump_version(r, g);
 }
 
 /* --- the end of a failover --- */
@@ -348,6 +357,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     struct record_member *next = g ? member_of(g, p->primary, why) : NULL;
     if (next == NULL) return false;
     if (!rule_still_applies(r, g, p)) return fail(why, "group '%s' changed meanwhile", p->group);
+    rule_assert_next_epoch(g, p->epoch + 1);
     next->away = false;
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));
@@ -355,5 +365,5 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     g->coming = 0;
     for (unsigned i = 0; i < g->member_count; i++)
         g->members[i].leaving = false;
-    return changed(r, g);
+    return bump_version(r, g);
 }

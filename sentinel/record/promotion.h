@@ -1,4 +1,4 @@
-/* How a failover ends: what it found, and who is to be primary. */
+/* The outcome of a failover: the state that its decision was based on, and the member to promote. */
 #ifndef TORC_SENTINEL_PROMOTION_H
 #define TORC_SENTINEL_PROMOTION_H
 
@@ -6,9 +6,9 @@
 
 struct record_promotion {
     char group[RECORD_NAME_MAX + 1];
-    uint64_t epoch, changed, configuration; /* as they were when refusals were asked for */
-    char run[RECORD_ID_LEN + 1];     /* of the next primary, that told what it has; "": of a real Redis */
-    char primary[RECORD_ID_LEN + 1]; /* of the next epoch; the one before: it is confirmed */
+    uint64_t epoch, changed, configuration; /* the values when the failover began; all must still hold */
+    char run[RECORD_ID_LEN + 1];            /* the run that reported its position; "" for a real Redis */
+    char primary[RECORD_ID_LEN + 1];        /* the next primary; naming the current one confirms it */
 };
 
 #endif

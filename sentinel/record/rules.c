@@ -1,5 +1,7 @@
-/* See rules.h. In a file of its own, so that tests can put others in their place. */
+/* The safety rules that rules.h explains, in their own file so that the simulation can wrap them at link
+ * time. */
 #include "sentinel/record/rules.h"
+#include "common/base/panic.h"
 
 bool rule_still_applies(const struct record *r, const struct record_group *g,
                         const struct record_promotion *p) {
@@ -8,4 +10,8 @@ bool rule_still_applies(const struct record *r, const struct record_group *g,
 
 bool rule_may_commit_pending(const struct record_group *g, uint64_t epoch, uint64_t version) {
     return g->epoch == epoch && version >= g->changed;
+}
+
+void rule_assert_next_epoch(const struct record_group *g, uint64_t epoch) {
+    must(epoch == g->epoch + 1);
 }

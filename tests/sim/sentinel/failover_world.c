@@ -372,7 +372,7 @@ static void move(void *state, unsigned number) {
     } else if (number >= WAITED) {
         c = number - WAITED;
         failover_tick(w->conductors[c], INT64_MAX / 2);
-        w->conductors[c]->phase_us = w->conductors[c]->again_us = 0;
+        w->conductors[c]->phase_us = w->conductors[c]->retry_us = 0;
     } else if (number >= BEGIN) {
         c = (number - BEGIN) / 2;
         begin(w, c, (number - BEGIN) % 2 ? FAILOVER_PLANNED : FAILOVER_UNPLANNED);
@@ -420,12 +420,12 @@ static uint64_t conductor_hash(const struct failover *f) {
     uint64_t h = mix(f->kind | f->phase << 8 | f->promotion.epoch << 16, f->promotion.changed);
     h = mix(h, (uint64_t)f->promotion.primary[0]);
     for (unsigned i = 0; i < f->sentinel_count; i++)
-        h = mix(h, f->sentinels[i].refused);
+        h = mix(h, f->sentinels[i].fenced);
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        h = mix(h, m->refused | m->told << 1 | (uint64_t)m->run[0] << 48 | m->state << 8 | m->epoch << 16 |
+        h = mix(h, m->fenced | m->reported << 1 | (uint64_t)m->run[0] << 48 | m->state << 8 | m->epoch << 16 |
                        m->offset << 32);
-        if (m->told)
+        if (m->reported)
             h = mix(h, m->data.epoch | m->data.offset << 16 | (uint64_t)m->data.completeness << 32 |
                            (uint64_t)m->data.run[0] << 40);
     }

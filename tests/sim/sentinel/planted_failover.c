@@ -1,24 +1,26 @@
-/* See planted.h: the rules of failovers, and of the record that they end in. */
+/* Planted bugs in the rules of failovers and of the record (see planted.h). Each wrapper calls the real
+ * rule unless its bug is selected. */
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/rules.h"
 #include "tests/sim/sentinel/planted.h"
 
-bool __real_rule_renews(uint64_t refused, uint64_t epoch);
-bool __wrap_rule_renews(uint64_t refused, uint64_t epoch);
-bool __wrap_rule_renews(uint64_t refused, uint64_t epoch) {
-    return planted == PLANT_RENEWS_REFUSED || __real_rule_renews(refused, epoch);
+bool __real_rule_renews(uint64_t fence_epoch, uint64_t epoch);
+bool __wrap_rule_renews(uint64_t fence_epoch, uint64_t epoch);
+bool __wrap_rule_renews(uint64_t fence_epoch, uint64_t epoch) {
+    return planted == PLANT_RENEWS_REFUSED || __real_rule_renews(fence_epoch, epoch);
 }
 
-bool __real_rule_majority_fenced(unsigned refused, unsigned sentinels);
-bool __wrap_rule_majority_fenced(unsigned refused, unsigned sentinels);
-bool __wrap_rule_majority_fenced(unsigned refused, unsigned sentinels) {
-    return (planted == PLANT_FEW_SENTINELS && refused) || __real_rule_majority_fenced(refused, sentinels);
+bool __real_rule_majority_fenced(unsigned fenced, unsigned sentinels);
+bool __wrap_rule_majority_fenced(unsigned fenced, unsigned sentinels);
+bool __wrap_rule_majority_fenced(unsigned fenced, unsigned sentinels) {
+    return (planted == PLANT_FEW_SENTINELS && fenced) || __real_rule_majority_fenced(fenced, sentinels);
 }
 
-int64_t __real_rule_last_renewal(int64_t told_us, int64_t in_force_since_us);
-int64_t __wrap_rule_last_renewal(int64_t told_us, int64_t in_force_since_us);
-int64_t __wrap_rule_last_renewal(int64_t told_us, int64_t in_force_since_us) {
-    return planted == PLANT_NEW_RULERS ? told_us : __real_rule_last_renewal(told_us, in_force_since_us);
+int64_t __real_rule_last_renewal(int64_t reported_us, int64_t configuration_since_us);
+int64_t __wrap_rule_last_renewal(int64_t reported_us, int64_t configuration_since_us);
+int64_t __wrap_rule_last_renewal(int64_t reported_us, int64_t configuration_since_us) {
+    return planted == PLANT_NEW_RULERS ? reported_us
+                                       : __real_rule_last_renewal(reported_us, configuration_since_us);
 }
 
 bool __real_rule_lease_is_over(int64_t ends_us, int64_t now_us);
@@ -27,10 +29,10 @@ bool __wrap_rule_lease_is_over(int64_t ends_us, int64_t now_us) {
     return planted == PLANT_SHORT_LEASE || __real_rule_lease_is_over(ends_us, now_us);
 }
 
-bool __real_rule_enough_reported(unsigned told, unsigned needed);
-bool __wrap_rule_enough_reported(unsigned told, unsigned needed);
-bool __wrap_rule_enough_reported(unsigned told, unsigned needed) {
-    return (planted == PLANT_FEW_REPLICAS && told) || __real_rule_enough_reported(told, needed);
+bool __real_rule_enough_reported(unsigned reported, unsigned needed);
+bool __wrap_rule_enough_reported(unsigned reported, unsigned needed);
+bool __wrap_rule_enough_reported(unsigned reported, unsigned needed) {
+    return (planted == PLANT_FEW_REPLICAS && reported) || __real_rule_enough_reported(reported, needed);
 }
 
 int __real_rule_compare(const struct member_position *a, const struct member_position *b);
@@ -62,8 +64,16 @@ bool __wrap_rule_may_commit_pending(const struct record_group *g, uint64_t epoch
     return planted == PLANT_EARLY_RULES || __real_rule_may_commit_pending(g, epoch, version);
 }
 
-bool __real_rule_knows_stream_end(const struct member_position *primary, const char *led_by);
-bool __wrap_rule_knows_stream_end(const struct member_position *primary, const char *led_by);
-bool __wrap_rule_knows_stream_end(const struct member_position *primary, const char *led_by) {
-    return planted == PLANT_ANY_END || __real_rule_knows_stream_end(primary, led_by);
+bool __real_rule_knows_stream_end(const struct member_position *primary, const char *primary_run);
+bool __wrap_rule_knows_stream_end(const struct member_position *primary, const char *primary_run);
+bool __wrap_rule_knows_stream_end(const struct member_position *primary, const char *primary_run) {
+    return planted == PLANT_ANY_END || __real_rule_knows_stream_end(primary, primary_run);
 }
+
+SKIP_WHEN_PLANTED(rule_assert_renewable, (uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch),
+                  (epoch, fence_epoch, record_epoch))
+SKIP_WHEN_PLANTED(rule_assert_detachable, (const struct failover *f, int64_t lease_ends_us, int64_t now_us),
+                  (f, lease_ends_us, now_us))
+SKIP_WHEN_PLANTED(rule_assert_promotable, (const struct failover *f, const struct member_position *chosen),
+                  (f, chosen))
+SKIP_WHEN_PLANTED(rule_assert_next_epoch, (const struct record_group *g, uint64_t epoch), (g, epoch))
