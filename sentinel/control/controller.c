@@ -415,12 +415,13 @@ void controller_destroy(struct controller **c) {
     struct controller *dying = *c;
     *c = NULL;
     dying->destroying = true;
-    watch_deinit(dying);
-    map_deinit(&dying->members);
+    /* Cancel pending changes first: their callbacks use the watched groups. */
     for (unsigned i = 0; i < dying->pending_count; i++) {
         dying->pending[i].done(dying->pending[i].arg, "this sentinel is shutting down");
         buf_deinit(&dying->pending[i].why);
     }
+    watch_deinit(dying);
+    map_deinit(&dying->members);
     for (unsigned i = 0; i < dying->held_count; i++)
         buf_deinit(&dying->held[i].text);
     if (dying->reg) register_destroy(&dying->reg);
