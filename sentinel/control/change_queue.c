@@ -37,7 +37,7 @@ static bool change(void *owner, struct slice found, struct buf *value, struct re
     struct controller *c = owner;
     struct record r = {0};
     struct buf error = {0};
-    unsigned applied = 0, run = c->run++;
+    unsigned applied = 0, run = c->run;
     must(run < REGISTER_RUNS_MAX); /* each run has a bit in pending_change.applied */
     bool valid = record_parse(&r, found, &error);
     for (unsigned i = 0; i < c->in_flight; i++) {
@@ -51,6 +51,7 @@ static bool change(void *owner, struct slice found, struct buf *value, struct re
         }
     }
     if (applied) {
+        c->run++; /* the register counts only the calls that produce a value */
         update_members(c, &r, members);
         record_print(&r, value);
     }

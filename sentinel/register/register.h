@@ -99,7 +99,8 @@ struct register_out {
     char to[REGISTER_ID_LEN + 1]; /* SEND: the recipient, which may not be a member yet */
     struct slice message;         /* SEND: borrowed until the next call */
     enum register_result result;  /* DONE */
-    unsigned run;                 /* DONE with CHANGED: which call of `change` took effect, from 0 */
+    /* DONE with CHANGED: which call of `change` took effect. Calls that returned true are numbered from 0. */
+    unsigned run;
 };
 bool register_next(struct register_node *r, struct register_out *out);
 
