@@ -191,16 +191,16 @@ $(UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(UNIT_HELPERS)) $(SERVER_LIB
 $(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/support/filter.c)
 $(SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SIM_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link,$(PLANT) -lcmocka)
-# What a server reads of its process, and a simulated one must not (tests/sim/outside.h).
-OUTSIDE := clock_cycles_per_us clock_monotonic_us clock_thread_cpu_us getpid getrusage memory_report
+# What a server reads of its process, and a simulated one must not (tests/sim/fake_process.h).
+FAKE_PROCESS := clock_cycles_per_us clock_monotonic_us clock_thread_cpu_us getpid getrusage memory_report
 # Functions of replication that its simulation puts faults around (tests/sim/replication/planted.h).
 REPLICATION_SIM := $(OUT)/tests/sim/replication/replication_test
-$(REPLICATION_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(OUTSIDE) apply_begin apply_end repl_stream_restore replicas_quorum_offset)
+$(REPLICATION_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) apply_begin apply_end repl_stream_restore replicas_quorum_offset)
 $(REPLICATION_SIM): $(call obj,$(addprefix tests/sim/replication/,planted.c world.c))
 # Servers, sentinels and a proxy in one program: they have names in common, so all but the servers show only what the test
 # asks of them.
 FAILOVER_SIM := $(OUT)/tests/sim/failover/failover_test
-$(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(OUTSIDE) guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
+$(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
 	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority record_acks record_may_lead record_version repl_promote) $(PROXY_LIBS)
 $(FAILOVER_SIM): $(call obj,$(addprefix tests/sim/failover/,clients.c planted.c stories.c world.c)) \
 	$(addprefix $(OUT)/tests/sim/failover/,sentinel-whole.o proxy-whole.o)

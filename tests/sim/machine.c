@@ -1,7 +1,7 @@
 /* See machine.h. */
 #include "tests/sim/machine.h"
 #include "common/base/panic.h"
-#include "tests/sim/outside.h"
+#include "tests/sim/fake_process.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,14 +12,14 @@ void machine_init(struct machine *m, struct sim_world *sim, unsigned place, int 
     struct io_config config = {.engine = IO_ENGINE_SIM, .world = sim};
     char error[160];
     *m = (struct machine){.sim = sim, .outside = mem_account_current(), .place = place, .port = port};
-    outside_is(sim);
+    fake_process_use_clock(sim);
     sim_place(sim, place);
     m->disk = io_create(&config, error);
 }
 
 void machine_deinit(struct machine *m) {
     must(m->server == NULL);
-    outside_is(NULL);
+    fake_process_use_clock(NULL);
     io_destroy(&m->disk);
 }
 

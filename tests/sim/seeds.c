@@ -29,15 +29,15 @@ static void be_quiet(void) {
 
 struct run {
     uint64_t seed;
-    pid_t child;         /* 0: there is none */
-    struct story *story; /* what both processes see */
+    pid_t child;                 /* 0: there is none */
+    struct world_result *result; /* what both processes see */
 };
 
 static void start(struct run *r, seeds_world world, int how, uint64_t seed, bool quiet) {
-    if (r->story == NULL)
-        r->story = mmap(NULL, sizeof(*r->story), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    assert_true(r->story != MAP_FAILED);
-    memset(r->story, 0, sizeof(*r->story));
+    if (r->result == NULL)
+        r->result = mmap(NULL, sizeof(*r->result), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    assert_true(r->result != MAP_FAILED);
+    memset(r->result, 0, sizeof(*r->result));
     r->seed = seed;
     fflush(NULL);
     r->child = fork();
@@ -47,7 +47,7 @@ static void start(struct run *r, seeds_world world, int how, uint64_t seed, bool
         signal(signo, SIG_DFL); /* cmocka's would report it as its own */
     alarm(PATIENCE_S);
     if (quiet) be_quiet();
-    world(seed, how, r->story);
+    world(seed, how, r->result);
     fflush(NULL);
     exit(0); /* what was not freed is told by a sanitizer */
 }
@@ -62,18 +62,18 @@ static struct run *finish(struct run *runs, unsigned count) {
         r++;
     assert_true(r < runs + count);
     r->child = 0;
-    if (status == 0 || r->story->trouble[0]) return r;
+    if (status == 0 || r->result->failure[0]) return r;
     if (WIFSIGNALED(status))
-        snprintf(r->story->trouble, TROUBLE, "it ends by signal %d, %s", WTERMSIG(status),
+        snprintf(r->result->failure, FAILURE_MAX, "it ends by signal %d, %s", WTERMSIG(status),
                  strsignal(WTERMSIG(status)));
     else
-        snprintf(r->story->trouble, TROUBLE, "it ends with status %d", WEXITSTATUS(status));
+        snprintf(r->result->failure, FAILURE_MAX, "it ends with status %d", WEXITSTATUS(status));
     return r;
 }
 
 static void forget(struct run *runs, unsigned count) {
     for (unsigned i = 0; i < count; i++)
-        if (runs[i].story) munmap(runs[i].story, sizeof(*runs[i].story));
+        if (runs[i].result) munmap(runs[i].result, sizeof(*runs[i].result));
 }
 
 /* --- many --- */
@@ -90,9 +90,9 @@ static unsigned jobs_wanted(void) {
 }
 
 static void hold_one(seeds_world world, int how, uint64_t seed) {
-    struct story story = {0};
-    world(seed, how, &story);
-    if (story.trouble[0]) fail_msg("TORC_SIM_SEED=%llu: %s", (unsigned long long)seed, story.trouble);
+    struct world_result result = {0};
+    world(seed, how, &result);
+    if (result.failure[0]) fail_msg("TORC_SIM_SEED=%llu: %s", (unsigned long long)seed, result.failure);
 }
 
 static uint64_t hold(seeds_world world, int how, uint64_t many, uint64_t *count) {
@@ -115,26 +115,26 @@ static uint64_t hold(seeds_world world, int how, uint64_t many, uint64_t *count)
         }
         const struct run *r = finish(runs, jobs);
         running--;
-        noted += r->story->noted;
+        noted += r->result->noted;
         if (++done % TOLD == 0) print_message("%llu worlds\n", (unsigned long long)done);
-        if (r->story->trouble[0] == 0) continue;
+        if (r->result->failure[0] == 0) continue;
         failed++;
-        print_message("TORC_SIM_SEED=%llu: %s\n", (unsigned long long)r->seed, r->story->trouble);
+        print_message("TORC_SIM_SEED=%llu: %s\n", (unsigned long long)r->seed, r->result->failure);
     }
     forget(runs, jobs);
     if (failed) fail_msg("%llu worlds end in trouble", (unsigned long long)failed);
     return noted;
 }
 
-uint64_t seeds_hold(seeds_world world, int how, unsigned usual, uint64_t *count) {
+uint64_t seeds_run(seeds_world world, int how, unsigned usual, uint64_t *count) {
     return hold(world, how, number_of("TORC_SIM_SEEDS", usual), count);
 }
 
-void seeds_hold_few(seeds_world world, int how) {
+void seeds_run_scenario(seeds_world world, int how) {
     hold(world, how, 2 + number_of("TORC_SIM_SEEDS", 0) / 20, NULL);
 }
 
-uint64_t seeds_find(seeds_world world, int how, unsigned within) {
+uint64_t seeds_find_failure(seeds_world world, int how, unsigned within) {
     struct run runs[JOBS_MAX] = {0};
     unsigned jobs = jobs_wanted(), running = 0;
     uint64_t found = 0, next = 1;
@@ -147,9 +147,9 @@ uint64_t seeds_find(seeds_world world, int how, unsigned within) {
         }
         const struct run *r = finish(runs, jobs);
         running--;
-        if (r->story->trouble[0] == 0 || found) continue;
+        if (r->result->failure[0] == 0 || found) continue;
         found = r->seed;
-        print_message("found by seed %llu: %s\n", (unsigned long long)found, r->story->trouble);
+        print_message("found by seed %llu: %s\n", (unsigned long long)found, r->result->failure);
     }
     forget(runs, jobs);
     return found;

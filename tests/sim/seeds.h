@@ -11,22 +11,22 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define TROUBLE 300
+#define FAILURE_MAX 300
 
-struct story {
-    char trouble[TROUBLE]; /* what was wrong; "": nothing */
-    uint32_t noted;        /* what else the test wants to know, added up over all worlds */
+struct world_result {
+    char failure[FAILURE_MAX]; /* what was wrong; "": nothing */
+    uint32_t noted;            /* what else the test wants to know, added up over all worlds */
 };
 
 /* `how`: of the test that runs it. */
-typedef void (*seeds_world)(uint64_t seed, int how, struct story *story);
+typedef void (*seeds_world)(uint64_t seed, int how, struct world_result *result);
 
 /* Fails the test if one ends in trouble. Returns what was noted; *count, unless NULL, gets the number of
  * worlds. */
-uint64_t seeds_hold(seeds_world world, int how, unsigned usual, uint64_t *count);
+uint64_t seeds_run(seeds_world world, int how, unsigned usual, uint64_t *count);
 /* The same with a twentieth of them, for worlds that follow a script and leave little to chance. */
-void seeds_hold_few(seeds_world world, int how);
+void seeds_run_scenario(seeds_world world, int how);
 /* For planted bugs: the first seed, of so many, whose world ends in trouble; 0: none does. */
-uint64_t seeds_find(seeds_world world, int how, unsigned within);
+uint64_t seeds_find_failure(seeds_world world, int how, unsigned within);
 
 #endif

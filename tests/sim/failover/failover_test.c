@@ -15,51 +15,51 @@
 #define PLANTED_SEEDS 60 /* within so many worlds a bug must show */
 
 static void a_dead_primary_is_replaced(void **state) {
-    char trouble[TROUBLE];
+    char failure[FAILURE_MAX];
     struct world *w = world_begin(1, PROMISE_ONE_PRIMARY);
     int primary = world_primary(w);
-    if (w->trouble[0] == 0) {
+    if (w->failure[0] == 0) {
         world_stop(w, primary, END_KILLED);
         world_run(w, 2000000);
         assert_int_not_equal(world_primary(w), primary);
         print_message("nobody was answered for %lld ms\n", (long long)w->longest_gap_us / 1000);
         assert_true(w->longest_gap_us < 1000000);
     }
-    world_end(w, trouble);
-    assert_string_equal(trouble, "");
+    world_end(w, failure);
+    assert_string_equal(failure, "");
 }
 
 /* It is heard at first, and hears nobody but its clients. */
 static void a_deaf_primary_is_replaced(void **state) {
-    char trouble[TROUBLE];
+    char failure[FAILURE_MAX];
     struct world *w = world_begin(1, PROMISE_ONE_PRIMARY);
     int primary = world_primary(w);
-    for (unsigned place = 1; place <= PLACES && w->trouble[0] == 0; place++)
+    for (unsigned place = 1; place <= PLACES && w->failure[0] == 0; place++)
         if (place != PLACE_CLIENTS && place != w->machines[primary].place)
             sim_link_cut(w->sim, place, w->machines[primary].place, true);
     world_run(w, 5000000);
     print_message("nobody was answered for %lld ms\n", (long long)w->longest_gap_us / 1000);
     assert_int_not_equal(world_primary(w), primary);
     assert_true(w->longest_gap_us < 1500000);
-    world_end(w, trouble);
-    assert_string_equal(trouble, "");
+    world_end(w, failure);
+    assert_string_equal(failure, "");
 }
 
 /* What is noted: an operator was needed though servers sync first. Else two that crash together can prove
  * nothing. */
-static void live(uint64_t seed, int promise, struct story *story) {
+static void live(uint64_t seed, int promise, struct world_result *result) {
     struct world *w = world_begin(seed, (enum world_promise)promise);
     world_suffer(w, 12);
-    story->noted = w->forced && w->synced;
-    world_end(w, story->trouble);
+    result->noted = w->forced && w->synced;
+    world_end(w, result->failure);
 }
 
 static uint64_t trace_of(uint64_t seed) {
-    char trouble[TROUBLE];
+    char failure[FAILURE_MAX];
     struct world *w = world_begin(seed, PROMISE_ALL);
     world_suffer(w, 6);
     uint64_t trace = sim_trace(w->sim);
-    world_end(w, trouble);
+    world_end(w, failure);
     return trace;
 }
 
@@ -73,7 +73,7 @@ static void a_seed_replays_to_the_byte(void **state) {
 }
 
 static void nothing_is_lost(void **state) {
-    uint64_t count, forced = seeds_hold(live, PROMISE_ALL, SEEDS, &count);
+    uint64_t count, forced = seeds_run(live, PROMISE_ALL, SEEDS, &count);
     if (forced)
         print_message("an operator was needed in %llu of %llu worlds\n", (unsigned long long)forced,
                       (unsigned long long)count);
@@ -81,26 +81,26 @@ static void nothing_is_lost(void **state) {
 }
 
 static void one_answers_at_a_time(void **state) {
-    seeds_hold(live, PROMISE_ONE_PRIMARY, SEEDS, NULL);
+    seeds_run(live, PROMISE_ONE_PRIMARY, SEEDS, NULL);
 }
 
 static void clocks_keep_no_write(void **state) {
-    seeds_hold(live, PROMISE_WRITES, SEEDS, NULL);
+    seeds_run(live, PROMISE_WRITES, SEEDS, NULL);
 }
 
 static void stories_end_well(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
-    seeds_hold_few(story_restart_between, PROMISE_WRITES);
-    seeds_hold_few(story_crash_together, PROMISE_ALL);
-    seeds_hold_few(story_minority, PROMISE_ALL);
-    seeds_hold_few(story_late_renewals, PROMISE_ALL);
-    seeds_hold_few(story_stranger, PROMISE_ALL);
-    seeds_hold_few(story_ask_for_more, PROMISE_ALL);
-    seeds_hold_few(story_late_record, PROMISE_WRITES);
-    seeds_hold_few(story_new_sentinels, PROMISE_ONE_PRIMARY);
-    seeds_hold_few(story_long_turn, PROMISE_ONE_PRIMARY);
+    seeds_run_scenario(story_restart_between, PROMISE_WRITES);
+    seeds_run_scenario(story_crash_together, PROMISE_ALL);
+    seeds_run_scenario(story_minority, PROMISE_ALL);
+    seeds_run_scenario(story_late_renewals, PROMISE_ALL);
+    seeds_run_scenario(story_stranger, PROMISE_ALL);
+    seeds_run_scenario(story_ask_for_more, PROMISE_ALL);
+    seeds_run_scenario(story_late_record, PROMISE_WRITES);
+    seeds_run_scenario(story_new_sentinels, PROMISE_ONE_PRIMARY);
+    seeds_run_scenario(story_long_turn, PROMISE_ONE_PRIMARY);
 }
 
 static void planted_bugs_are_found(void **state) {
@@ -131,7 +131,7 @@ static void planted_bugs_are_found(void **state) {
     for (size_t i = 0; i < sizeof(bugs) / sizeof(*bugs); i++) {
         if (only && atoi(only) != (int)bugs[i].plant) continue;
         planted = bugs[i].plant;
-        if (seeds_find(bugs[i].world, bugs[i].promise, PLANTED_SEEDS) == 0)
+        if (seeds_find_failure(bugs[i].world, bugs[i].promise, PLANTED_SEEDS) == 0)
             fail_msg("plant %d is not found", planted);
     }
     planted = PLANT_NONE;

@@ -19,9 +19,9 @@ static struct cast begin(uint64_t seed, int promise) {
 }
 
 /* All is well again, and must be right. */
-static void end(struct cast *c, struct story *story) {
+static void end(struct cast *c, struct world_result *result) {
     world_suffer(c->w, 0);
-    world_end(c->w, story->trouble);
+    world_end(c->w, result->failure);
 }
 
 static unsigned place_of(const struct cast *c, int server) {
@@ -38,9 +38,9 @@ static bool is_detached(const struct cast *c, int server) {
     return s->guard.store.now.fence_epoch > s->guard.group->epoch && s->repl.uplink.state < UPLINK_LOADING;
 }
 
-void story_restart_between(uint64_t seed, int promise, struct story *story) {
+void story_restart_between(uint64_t seed, int promise, struct world_result *result) {
     struct cast c = begin(seed, promise);
-    for (int i = 0; i < SENTINELS && c.w->trouble[0] == 0; i++) {
+    for (int i = 0; i < SENTINELS && c.w->failure[0] == 0; i++) {
         unsigned place = c.w->guardians[i].place;
         cut(&c, place, place_of(&c, c.primary));
         sim_link_delay(c.w->sim, place, place_of(&c, c.one), 100000);
@@ -52,10 +52,10 @@ void story_restart_between(uint64_t seed, int promise, struct story *story) {
     world_stop(c.w, c.one, END_KILLED);
     world_start(c.w, c.one);
     world_run(c.w, 2000000);
-    end(&c, story);
+    end(&c, result);
 }
 
-void story_crash_together(uint64_t seed, int promise, struct story *story) {
+void story_crash_together(uint64_t seed, int promise, struct world_result *result) {
     struct cast c = begin(seed - seed % 2, promise); /* whose servers sync each second */
     cut(&c, place_of(&c, c.primary), place_of(&c, c.other));
     world_run(c.w, 500000);
@@ -63,10 +63,10 @@ void story_crash_together(uint64_t seed, int promise, struct story *story) {
     world_stop(c.w, c.one, END_POWER);
     world_start(c.w, c.one);
     world_run(c.w, 3000000);
-    end(&c, story);
+    end(&c, result);
 }
 
-void story_minority(uint64_t seed, int promise, struct story *story) {
+void story_minority(uint64_t seed, int promise, struct world_result *result) {
     struct cast c = begin(seed, promise);
     unsigned near[] = {place_of(&c, c.primary), c.w->guardians[0].place};
     unsigned far[] = {place_of(&c, c.one), place_of(&c, c.other), c.w->guardians[1].place,
@@ -75,10 +75,10 @@ void story_minority(uint64_t seed, int promise, struct story *story) {
         for (int k = 0; k < 4; k++)
             cut(&c, near[i], far[k]);
     world_run(c.w, 3000000);
-    end(&c, story);
+    end(&c, result);
 }
 
-void story_late_renewals(uint64_t seed, int promise, struct story *story) {
+void story_late_renewals(uint64_t seed, int promise, struct world_result *result) {
     struct cast c = begin(seed, promise);
     unsigned primary = place_of(&c, c.primary);
     for (int i = 0; i < SENTINELS; i++)
@@ -87,10 +87,10 @@ void story_late_renewals(uint64_t seed, int promise, struct story *story) {
     for (unsigned place = 1; place <= PLACES; place++)
         if (place != primary && place != PLACE_CLIENTS) cut(&c, place, primary);
     world_run(c.w, 3000000);
-    end(&c, story);
+    end(&c, result);
 }
 
-void story_stranger(uint64_t seed, int promise, struct story *story) {
+void story_stranger(uint64_t seed, int promise, struct world_result *result) {
     static const char *const options[] = {"--appendfsync", "everysec", NULL};
     struct cast c = begin(seed, promise);
     struct machine stranger;
@@ -106,10 +106,10 @@ void story_stranger(uint64_t seed, int promise, struct story *story) {
     machine_deinit(&stranger);
     world_stop(c.w, c.primary, END_KILLED);
     world_run(c.w, 3000000);
-    end(&c, story);
+    end(&c, result);
 }
 
-void story_ask_for_more(uint64_t seed, int promise, struct story *story) {
+void story_ask_for_more(uint64_t seed, int promise, struct world_result *result) {
     struct cast c = begin(seed, promise);
     cut(&c, place_of(&c, c.primary), place_of(&c, c.other));
     world_run(c.w, 300000);
@@ -118,10 +118,10 @@ void story_ask_for_more(uint64_t seed, int promise, struct story *story) {
     world_stop(c.w, c.primary, END_KILLED);
     world_stop(c.w, c.one, END_KILLED);
     world_run(c.w, 3000000);
-    end(&c, story);
+    end(&c, result);
 }
 
-void story_late_record(uint64_t seed, int promise, struct story *story) {
+void story_late_record(uint64_t seed, int promise, struct world_result *result) {
     struct cast c = begin(seed, promise);
     const struct guardian *late = &c.w->guardians[0];
     unsigned primary = place_of(&c, c.primary);
@@ -137,12 +137,12 @@ void story_late_record(uint64_t seed, int promise, struct story *story) {
     sim_link_cut(c.w->sim, late->place, primary, false);
     sim_link_cut(c.w->sim, primary, late->place, false);
     world_run(c.w, 3000000);
-    end(&c, story);
+    end(&c, result);
 }
 
 /* A fourth sentinel joins; of the first three, only two hear the primary. Once `near` is removed and `last`
  * has heard of that, these two hear nobody else. */
-void story_new_sentinels(uint64_t seed, int promise, struct story *story) {
+void story_new_sentinels(uint64_t seed, int promise, struct world_result *result) {
     struct cast c =
         begin(seed - seed % 2, promise); /* a primary that need not sync goes on without its disk */
     struct world *w = c.w;
@@ -177,7 +177,7 @@ void story_new_sentinels(uint64_t seed, int promise, struct story *story) {
     }
     world_suffer(w, 0);
     sim_sentinel_stop(&fourth, w->sim);
-    world_end(w, story->trouble);
+    world_end(w, result->failure);
     buf_deinit(&disk);
 }
 
@@ -204,7 +204,7 @@ static void fall_asleep(struct guard *g) {
     mem_account_enter(own);
 }
 
-void story_long_turn(uint64_t seed, int promise, struct story *story) {
+void story_long_turn(uint64_t seed, int promise, struct world_result *result) {
     sleeper = begin(seed, promise);
     sleeper.w->careful = true;
     sleeper.w->patience_us = 5000000;
@@ -212,5 +212,5 @@ void story_long_turn(uint64_t seed, int promise, struct story *story) {
     world_run(sleeper.w, 4000000);
     if (planted_pause) world_blame(sleeper.w, "nobody fell asleep");
     planted_pause = NULL;
-    end(&sleeper, story);
+    end(&sleeper, result);
 }

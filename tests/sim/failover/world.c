@@ -11,9 +11,9 @@
 
 void world_blame(struct world *w, const char *fmt, ...) {
     va_list args;
-    if (w->trouble[0]) return;
+    if (w->failure[0]) return;
     va_start(args, fmt);
-    vsnprintf(w->trouble, sizeof(w->trouble), fmt, args);
+    vsnprintf(w->failure, sizeof(w->failure), fmt, args);
     va_end(args);
 }
 
@@ -332,14 +332,14 @@ static void peace(struct world *w) {
 }
 
 void world_suffer(struct world *w, int events) {
-    for (; events && w->trouble[0] == 0; events--) {
+    for (; events && w->failure[0] == 0; events--) {
         world_run(w, 20000 + (int64_t)rng_below(&w->rng, rng_below(&w->rng, 2) ? 200000 : 3000000));
         something_happens(w);
     }
-    if (w->trouble[0] == 0) peace(w);
+    if (w->failure[0] == 0) peace(w);
 }
 
-void world_end(struct world *w, char *trouble) {
+void world_end(struct world *w, char *failure) {
     w->quiet = true;
     clients_close(w);
     sim_proxy_stop(&w->proxy);
@@ -353,6 +353,6 @@ void world_end(struct world *w, char *trouble) {
     }
     io_destroy(&w->io);
     sim_destroy(&w->sim);
-    memcpy(trouble, w->trouble, sizeof(w->trouble));
+    memcpy(failure, w->failure, sizeof(w->failure));
     mem_free(w);
 }

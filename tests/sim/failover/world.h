@@ -58,7 +58,7 @@ struct world {
     bool quiet;
     bool forced; /* in the end an operator had to choose, since all had crashed and none could prove its data
                   */
-    char trouble[TROUBLE];
+    char failure[FAILURE_MAX];
 };
 
 /* All is recorded, and clients are answered. */
@@ -69,8 +69,8 @@ void world_stop(struct world *w, int server, enum machine_end how);
 void world_start(struct world *w, int server);
 /* Something happens to somebody, again and again, and then nothing any more. */
 void world_suffer(struct world *w, int events);
-/* What was wrong, if something was, goes to `trouble` (of TROUBLE bytes). */
-void world_end(struct world *w, char *trouble);
+/* What was wrong, if something was, goes to `failure` (of FAILURE_MAX bytes). */
+void world_end(struct world *w, char *failure);
 
 /* Only the first trouble is told. */
 void world_blame(struct world *w, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

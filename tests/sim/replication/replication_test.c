@@ -14,18 +14,18 @@
 #define SEEDS 4
 #endif
 
-static void live(uint64_t seed, int acks, struct story *story) {
+static void live(uint64_t seed, int acks, struct world_result *result) {
     struct world *w = world_begin(seed, (unsigned)acks);
     world_suffer(w);
-    world_end(w, story->trouble);
+    world_end(w, result->failure);
 }
 
 static uint64_t trace_of(uint64_t seed) {
-    char trouble[TROUBLE];
+    char failure[FAILURE_MAX];
     struct world *w = world_begin(seed, 1);
     world_suffer(w);
     uint64_t trace = sim_trace(w->sim);
-    world_end(w, trouble);
+    world_end(w, failure);
     return trace;
 }
 
@@ -39,15 +39,15 @@ static void a_seed_replays_to_the_byte(void **state) {
 }
 
 static void what_is_synced_survives(void **state) {
-    seeds_hold(live, 0, SEEDS, NULL);
+    seeds_run(live, 0, SEEDS, NULL);
 }
 
 static void what_a_replica_has_survives(void **state) {
-    seeds_hold(live, 1, SEEDS, NULL);
+    seeds_run(live, 1, SEEDS, NULL);
 }
 
 static void what_two_replicas_have_survives_two_losses(void **state) {
-    seeds_hold(live, 2, SEEDS, NULL);
+    seeds_run(live, 2, SEEDS, NULL);
 }
 
 /* A replica whose old data and new data do not fit into memory together serves nothing until the new is
@@ -69,9 +69,9 @@ static void old_data_goes_where_both_do_not_fit(void **state) {
         dropped = w->nodes[1].server->persist.loading;
     assert_true(dropped);
     assert_int_equal(keyspace_count(&w->nodes[1].server->keyspace), 0);
-    char trouble[TROUBLE];
-    world_end(w, trouble);
-    assert_string_equal(trouble, "");
+    char failure[FAILURE_MAX];
+    world_end(w, failure);
+    assert_string_equal(failure, "");
 }
 
 static void planted_bugs_are_found(void **state) {
@@ -89,7 +89,7 @@ static void planted_bugs_are_found(void **state) {
     if (getenv("TORC_SIM_SEED")) skip();
     for (size_t i = 0; i < sizeof(bugs) / sizeof(*bugs); i++) {
         planted = bugs[i].plant;
-        uint64_t seed = seeds_find(live, bugs[i].acks, PLANTED_SEEDS);
+        uint64_t seed = seeds_find_failure(live, bugs[i].acks, PLANTED_SEEDS);
         planted = PLANT_NONE;
         if (seed == 0) fail_msg("plant %d is not found", bugs[i].plant);
     }

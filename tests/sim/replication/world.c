@@ -161,8 +161,8 @@ static void compare(struct world *w) {
                 continue;
             w->compared++;
             if (memcmp(picture_of(w, a, &pictures[a]), picture_of(w, b, &pictures[b]), DIGEST_BYTES) != 0 &&
-                w->trouble[0] == 0)
-                snprintf(w->trouble, sizeof(w->trouble), "%d and %d differ at offset %llu of %s",
+                w->failure[0] == 0)
+                snprintf(w->failure, sizeof(w->failure), "%d and %d differ at offset %llu of %s",
                          x->parts.port(x->parts.net), y->parts.port(y->parts.net),
                          (unsigned long long)x->stream.applied, x->stream.id);
         }
@@ -191,8 +191,8 @@ static void settle(struct world *w) {
     w->quiet = true;
     for (int i = 0; i < 6000 && !all_follow(w); i++)
         world_run(w, 10000);
-    if (!all_follow(w) && w->trouble[0] == 0)
-        snprintf(w->trouble, sizeof(w->trouble), "they do not come together");
+    if (!all_follow(w) && w->failure[0] == 0)
+        snprintf(w->failure, sizeof(w->failure), "they do not come together");
     w->quiet = false;
 }
 
@@ -211,9 +211,9 @@ static void look_for(struct world *w, const struct writer *wr) {
     char name[16];
     snprintf(name, sizeof(name), "w%d", wr->number);
     int there = value_of(w, wr->number, name);
-    if (w->trouble[0]) return;
+    if (w->failure[0]) return;
     if (there < wr->acked)
-        snprintf(w->trouble, sizeof(w->trouble), "writer %d was told that %d is kept, and %d is there",
+        snprintf(w->failure, sizeof(w->failure), "writer %d was told that %d is kept, and %d is there",
                  wr->number, wr->acked, there);
 }
 
@@ -345,13 +345,13 @@ struct world *world_begin(uint64_t seed, unsigned acks) {
 }
 
 void world_suffer(struct world *w) {
-    for (int i = 0; i < EVENTS && w->trouble[0] == 0; i++) {
+    for (int i = 0; i < EVENTS && w->failure[0] == 0; i++) {
         world_run(w, 50000 + (int64_t)rng_below(&w->rng, 800000));
         something_happens(w);
     }
 }
 
-void world_end(struct world *w, char *trouble) {
+void world_end(struct world *w, char *failure) {
     mend_links(w);
     settle(w);
     world_run(w, 500000); /* writers write again, and stop for good */
@@ -376,8 +376,8 @@ void world_end(struct world *w, char *trouble) {
         machine_deinit(&w->nodes[i]);
     io_destroy(&w->io);
     sim_destroy(&w->sim);
-    if (w->compared == 0 && w->trouble[0] == 0)
-        snprintf(w->trouble, sizeof(w->trouble), "nothing was compared");
-    memcpy(trouble, w->trouble, sizeof(w->trouble));
+    if (w->compared == 0 && w->failure[0] == 0)
+        snprintf(w->failure, sizeof(w->failure), "nothing was compared");
+    memcpy(failure, w->failure, sizeof(w->failure));
     mem_free(w);
 }

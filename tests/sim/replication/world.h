@@ -38,16 +38,17 @@ struct world {
     unsigned acks;            /* writes are told once so many replicas have them */
     bool quiet;               /* no more load */
     int compared;
-    char trouble[TROUBLE];
+    char failure[FAILURE_MAX];
 };
 
 /* All is well, and writers write. A seed is a world, its servers' chances included. */
 struct world *world_begin(uint64_t seed, unsigned acks);
 /* Something happens to somebody, again and again. */
 void world_suffer(struct world *w);
-/* All come to rest, and are compared. What was wrong, if something was, goes to `trouble` (of TROUBLE bytes).
+/* All come to rest, and are compared. What was wrong, if something was, goes to `failure` (of FAILURE_MAX
+ * bytes).
  */
-void world_end(struct world *w, char *trouble);
+void world_end(struct world *w, char *failure);
 
 void world_run(struct world *w, int64_t us);
 struct repl *world_repl(struct world *w, int node);

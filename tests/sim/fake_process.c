@@ -1,12 +1,12 @@
-/* See outside.h. */
-#include "tests/sim/outside.h"
+/* See fake_process.h. */
+#include "tests/sim/fake_process.h"
 #include "server/observe/memory_report.h"
 #include <sys/resource.h>
 #include <sys/types.h>
 
 static const struct sim_world *inside;
 
-void outside_is(const struct sim_world *world) {
+void fake_process_use_clock(const struct sim_world *world) {
     inside = world;
 }
 
