@@ -1,28 +1,29 @@
-/* libyaml reads the file, event by event; what a key means is in one table. Everything that would serve other
- * data, or serve it to others than the file says, is refused: what makes no difference is passed over. */
+/* Translates a nutcracker.yml, read event by event with libyaml, into the proxy's configuration. One table
+ * says what each key means. Settings that the proxy cannot honour are rejected if they affect which data
+ * is served or which clients may connect, and ignored otherwise. */
 #include "proxy/nutcracker.h"
 #include "common/base/num.h"
 #include "common/conf/conf_posix.h"
 #include <yaml.h>
 
-/* Where twemproxy leaves the port out of a server's name. */
+/* twemproxy omits this port from a server's default name. */
 #define PORT_UNNAMED 11211
 
 struct reader {
     yaml_parser_t parser;
     struct buf *out;
-    struct buf later; /* lines that stand for no line of the file alone */
-    unsigned line;    /* that `out` has come to */
+    struct buf later; /* extra output lines, appended after the pool's own */
+    unsigned line;    /* the current line number of `out` */
     struct conf_error *err;
-    unsigned seen; /* keys of the pool, by their place in the table */
-    bool wanted;   /* it is the pool that was asked for */
+    unsigned seen; /* bit i: the pool has set keys[i] */
+    bool wanted;   /* the current pool is the one being translated */
 };
 
 static bool fail_at(struct reader *r, size_t line, const char *what, const char *why) {
     return conf_fail(r->err, "line %zu: '%.100s' %s", line + 1, what, why);
 }
 
-/* Begins a line where `line` of the file is, if that is still to come. */
+/* Pads the output up to the YAML's line number, so that later errors name the right line. */
 static struct buf *begin(struct reader *r, size_t line) {
     while (r->line < line + 1) {
         buf_append_char(r->out, '\n');
@@ -45,7 +46,7 @@ static void put_later(struct reader *r, const char *name, struct slice value) {
     buf_append_char(&r->later, '\n');
 }
 
-/* --- what the keys mean --- */
+/* --- the meaning of keys --- */
 
 enum kind {
     WORD,
@@ -65,7 +66,7 @@ static const struct key {
     const char *name;
     enum kind kind;
     const char *option;
-    const char *otherwise; /* a line of ours for what the file does not say; NULL: the default is the same */
+    const char *otherwise; /* our line for twemproxy's default; NULL: the defaults agree */
 } keys[] = {
     {"listen", LISTEN, NULL, NULL},
     {"client_connections", WORD, "maxclients", NULL},
@@ -88,7 +89,7 @@ static const struct key {
 };
 enum { KEYS = sizeof(keys) / sizeof(keys[0]) };
 
-/* For every pool: who may come is said by its `listen` there. */
+/* Added to every pool. twemproxy has no protected mode: `listen` alone limits access. */
 static const char always[] = "pool-distribution ketama\nprotected-mode no\n";
 
 static bool is_true(struct slice value) {
@@ -99,7 +100,7 @@ static bool take_listen(struct reader *r, size_t line, struct slice value) {
     const char *colon = value.len ? memrchr(value.ptr, ':', value.len) : NULL;
     int64_t port;
     if (value.len && value.ptr[0] == '/')
-        return fail_at(r, line, value.ptr, "is a Unix socket, which is not served");
+        return fail_at(r, line, value.ptr, "is a Unix socket, which is not supported for listening");
     if (colon == NULL || !num_parse_int64(colon + 1, (size_t)(value.ptr + value.len - colon - 1), &port))
         return fail_at(r, line, value.ptr, "is not host:port");
     struct slice host = {value.ptr, (size_t)(colon - value.ptr)};
@@ -115,7 +116,7 @@ static bool take_server(struct reader *r, size_t line, struct slice value) {
     const char *weight = at.len ? memrchr(at.ptr, ':', at.len) : NULL;
     const char *port = weight ? memrchr(at.ptr, ':', (size_t)(weight - at.ptr)) : NULL;
     if (value.len && value.ptr[0] == '/')
-        return fail_at(r, line, value.ptr, "is a Unix socket, which is not asked");
+        return fail_at(r, line, value.ptr, "is a Unix socket, which is not supported for servers");
     if (port == NULL) return fail_at(r, line, value.ptr, "is not host:port:weight and a name");
     while (space && space < end && *space == ' ')
         space++;
@@ -153,33 +154,33 @@ static bool take_value(struct reader *r, const struct key *key, size_t line, str
     case DATABASE:
         return slice_is(value, "0") ||
                fail_at(r, line, value.ptr, "is for clients to say, with SELECT; leave redis_db out");
-    case PASSWORD: /* what clients say, and what is said to servers */
+    case PASSWORD: /* used both by clients and towards servers */
         put(r, line, key->option, value);
         put_later(r, "server-password", value);
         return true;
     case SWITCH: put(r, line, key->option, is_true(value) ? SLICE("yes") : SLICE("no")); return true;
     case SECONDS: put(r, line, key->option, is_true(value) ? SLICE("300") : SLICE("0")); return true;
     case WORD: put(r, line, key->option, value); return true;
-    case SERVERS: return fail_at(r, line, value.ptr, "is no list of servers");
+    case SERVERS: return fail_at(r, line, value.ptr, "is not a list of servers");
     case NOTHING: return true;
     }
     return true;
 }
 
-/* --- the file's form --- */
+/* --- the file's structure --- */
 
-/* The next event; it is the caller's to yaml_event_delete. */
+/* Reads the next event. The caller frees it with yaml_event_delete. */
 static bool next(struct reader *r, yaml_event_t *event) {
     if (yaml_parser_parse(&r->parser, event)) return true;
     return conf_fail(r->err, "line %zu: %s", r->parser.problem_mark.line + 1,
-                     r->parser.problem ? r->parser.problem : "this is no YAML");
+                     r->parser.problem ? r->parser.problem : "invalid YAML");
 }
 
 static struct slice text_of(const yaml_event_t *event) {
     return (struct slice){(const char *)event->data.scalar.value, event->data.scalar.length};
 }
 
-/* A list of servers, from its begin to its end. */
+/* Reads a list of servers up to its end. */
 static bool take_servers(struct reader *r) {
     for (;;) {
         yaml_event_t event;
@@ -188,7 +189,7 @@ static bool take_servers(struct reader *r) {
         if (event.type == YAML_SCALAR_EVENT)
             ok = take_server(r, event.start_mark.line, text_of(&event));
         else if (!over)
-            fail_at(r, event.start_mark.line, "servers", "has something else than servers in it");
+            fail_at(r, event.start_mark.line, "servers", "has an entry that is not a server");
         yaml_event_delete(&event);
         if (over || !ok) return ok;
     }
@@ -206,7 +207,7 @@ static bool take_key(struct reader *r, const yaml_event_t *name) {
     if (value.type == YAML_SEQUENCE_START_EVENT && keys[i].kind == SERVERS)
         ok = take_servers(r);
     else if (value.type != YAML_SCALAR_EVENT)
-        ok = fail_at(r, line, keys[i].name, "has a value of another form");
+        ok = fail_at(r, line, keys[i].name, "has a value of the wrong type");
     else
         ok = !r->wanted || take_value(r, &keys[i], line, text_of(&value));
     yaml_event_delete(&value);
@@ -219,7 +220,7 @@ static bool was_seen(const struct reader *r, enum kind kind) {
     return false;
 }
 
-/* A pool's keys, up to its end. */
+/* Reads a pool's keys up to the end of its mapping. */
 static bool take_pool(struct reader *r, const char *name, size_t line) {
     yaml_event_t event;
     r->seen = 0;
@@ -244,7 +245,7 @@ static bool take_pool(struct reader *r, const char *name, size_t line) {
     return true;
 }
 
-/* `names` (NULL: they are not wanted) gets those of all pools, each with its terminator. */
+/* Reads the whole file. Unless `names` is NULL, it receives the NUL-terminated name of each pool. */
 static bool take_file(struct reader *r, const char *wanted, struct buf *names) {
     int depth = 0;
     bool found = false;
@@ -279,7 +280,7 @@ static bool take_file(struct reader *r, const char *wanted, struct buf *names) {
 static bool read_yaml(struct slice yaml, const char *wanted, struct buf *out, struct buf *names,
                       struct conf_error *err) {
     struct reader r = {.out = out, .line = 1, .err = err};
-    if (!yaml_parser_initialize(&r.parser)) return conf_fail(err, "libyaml does not start");
+    if (!yaml_parser_initialize(&r.parser)) return conf_fail(err, "libyaml could not be initialised");
     yaml_parser_set_input_string(&r.parser, (const unsigned char *)yaml.ptr, yaml.len);
     bool ok = take_file(&r, wanted, names);
     yaml_parser_delete(&r.parser);
@@ -288,7 +289,7 @@ static bool read_yaml(struct slice yaml, const char *wanted, struct buf *out, st
 }
 
 bool nutcracker_pools(struct slice yaml, struct buf *names, struct conf_error *err) {
-    struct buf unused = {0}; /* all of it is understood, or nothing is served */
+    struct buf unused = {0}; /* all pools are translated, so that any error stops the start */
     bool ok = read_yaml(yaml, NULL, &unused, names, err);
     buf_deinit(&unused);
     return ok;
@@ -298,7 +299,7 @@ bool nutcracker_translate(struct slice yaml, const char *pool, struct buf *out, 
     return read_yaml(yaml, pool, out, NULL, err);
 }
 
-/* --- as a file --- */
+/* --- as a configuration file --- */
 
 bool nutcracker_is(const char *path) {
     const char *end = strrchr(path, '.');

@@ -1,24 +1,25 @@
-/* twemproxy's configuration, as it is: torc-proxy nutcracker.yml serves the pools of that file.
+/* Reads twemproxy's configuration unchanged: `torc-proxy nutcracker.yml` serves the pools of that file.
  *
  *      alpha:                          ─┐   bind 127.0.0.1
- *        listen: 127.0.0.1:22121        ├─►  port 22121            one text for each pool, in which each line
- *        servers:                       │                          stands where it came from: errors name it
+ *        listen: 127.0.0.1:22121        ├─►  port 22121
+ *        servers:                       │
  *         - 127.0.0.1:6379:1 one       ─┘   pool one 127.0.0.1:6379 1
- */
+ *
+ * Each pool becomes one configuration text. Lines keep their numbers, so that errors point into the YAML. */
 #ifndef TORC_PROXY_NUTCRACKER_H
 #define TORC_PROXY_NUTCRACKER_H
 
 #include "common/conf/conf.h"
 
-bool nutcracker_is(const char *path); /* by its ending */
+bool nutcracker_is(const char *path); /* decides by the file's extension */
 
-/* The names of all pools, each with its terminator. False: `err` names the line that cannot be taken. */
+/* Appends the NUL-terminated name of each pool. On failure `err` names the offending line. */
 bool nutcracker_pools(struct slice yaml, struct buf *names, struct conf_error *err);
-/* The text of one pool. */
+/* Appends the configuration text of one pool. */
 bool nutcracker_translate(struct slice yaml, const char *pool, struct buf *out, struct conf_error *err);
 
-/* A door to files through which conf reads such a file as the text of one pool. `owner` of `files` is this.
- */
+/* A conf_files that presents a YAML file as the configuration text of one pool. files.owner points to this
+ * struct. */
 struct nutcracker {
     struct conf_files files;
     const char *pool; /* borrowed */

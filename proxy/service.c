@@ -1,3 +1,6 @@
+/* Starts and joins a service's threads, each of which runs one worker. Stop, retire and reload may be
+ * requested from any thread: they set an atomic flag and wake all threads, which act on it in their own
+ * loops. */
 #include "proxy/service.h"
 #include "common/base/mem.h"
 #include "common/base/rng.h"
@@ -5,7 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
-/* --- what all threads are told --- */
+/* --- signalling all threads --- */
 
 static bool is_set(const bool *flag) {
     return __atomic_load_n(flag, __ATOMIC_SEQ_CST);
@@ -23,7 +26,7 @@ static void on_flags_changed(struct io_waker *waker) {
         config_reload(&st->worker.commands);
 }
 
-/* A thread that is still starting sees the flag when it has started. */
+/* A thread that is still starting checks the flags once it has started. */
 static void set_flag(struct service *s, bool *flag) {
     __atomic_store_n(flag, true, __ATOMIC_SEQ_CST);
     for (int i = 0; s->service_threads && i < s->options.threads; i++)
@@ -63,7 +66,7 @@ static void work(struct service_thread *st) {
     if (!w->retiring) s->owner->ends(s);
 }
 
-/* From its first moment to its last. */
+/* Runs one thread's whole life in its own memory account. */
 static void thread_main(void *owner) {
     struct mem_account account = {0}, *before = mem_account_enter(&account);
     struct service_thread *st = owner;
@@ -72,7 +75,7 @@ static void thread_main(void *owner) {
     mem_account_enter(before);
 }
 
-/* --- the start --- */
+/* --- startup --- */
 
 bool service_load(struct service *s, struct logger *log, const struct conf_files *files, int argc,
                   char **argv, struct buf *message) {
@@ -85,7 +88,7 @@ bool service_load(struct service *s, struct logger *log, const struct conf_files
     if (!conf_load(s->conf, files, argc, argv, message)) return false;
     s->options.tls.log = log;
     if (proxy_options_check(&s->options, &err) && proxy_options_encrypt(&s->options, &err)) return true;
-    buf_printf(message, "The configuration is of no use: %s\n", err.text);
+    buf_printf(message, "Invalid configuration: %s\n", err.text);
     return false;
 }
 
@@ -97,7 +100,7 @@ void service_deinit(struct service *s) {
     conf_destroy(&s->conf);
 }
 
-/* With more clients than that there would be no descriptor left for a connection to a server. */
+/* Lowers maxclients so that file descriptors remain for connections to servers. */
 static void limit_clients(struct service *s) {
     int64_t wanted = s->options.maxclients;
     s->options.maxclients = proxy_options_clients(wanted);
@@ -115,8 +118,8 @@ static bool is_taken(const struct service *s, const char *word, int port) {
     return true;
 }
 
-/* The sockets of several threads share the port, and would share it with another proxy as well, without a
- * word. So does that for metrics, which the next process opens before this one ends. */
+/* With several threads the listeners use SO_REUSEPORT, so they would silently share the port with another
+ * proxy. The same holds for the metrics port, which a restarted process opens before the old one exits. */
 static bool ports_are_free(const struct service *s) {
     const struct proxy_options *o = &s->options;
     if (s->inherited->count) return true;
@@ -163,7 +166,7 @@ bool service_start(struct service *s, const struct service_owner *owner, struct 
         s->threads[i] = &s->service_threads[i].worker.thread;
         worker_inherit(&s->service_threads[i].worker, inherited);
     }
-    s->running = 1; /* the first, which is to come */
+    s->running = 1; /* counts the first thread, which service_run starts later */
     for (s->joinable = 1; s->joinable < threads && !failed; s->joinable++) {
         __atomic_add_fetch(&s->running, 1, __ATOMIC_SEQ_CST);
         failed = io_thread_start(&s->service_threads[s->joinable].thread, thread_main,
@@ -191,7 +194,7 @@ void service_run_in_thread(struct service *s) {
     s->owner->ends(s);
 }
 
-/* --- the end --- */
+/* --- shutdown --- */
 
 bool service_is_over(const struct service *s) {
     return __atomic_load_n(&s->running, __ATOMIC_SEQ_CST) == 0;

@@ -1,5 +1,5 @@
-/* What listens on one port: its options, its map, its threads. A process has one, or one for each pool of a
- * nutcracker.yml; they share nothing but the process. */
+/* A service is what listens on one port: its options, map and threads. A process has one service, or one
+ * for each pool of a nutcracker.yml. Services share no state. */
 #ifndef TORC_PROXY_SERVICE_H
 #define TORC_PROXY_SERVICE_H
 
@@ -10,23 +10,23 @@
 
 struct service;
 
-struct service_thread { /* of one thread */
+struct service_thread {
     struct io_thread thread;
     struct worker worker;
-    struct io_waker flags_changed; /* that the service stops, retires, or loads its configuration again */
+    struct io_waker flags_changed; /* fired when the service should stop, retire or reload */
     struct service *service;
     unsigned index;
     bool started; /* atomic: its loop can be woken */
     bool failed;
 };
 
-/* By any thread of the service. */
+/* Callbacks to the process. Any thread of the service may call them. */
 struct service_owner {
-    void (*listens)(struct service *s); /* all its threads do */
-    void (*ends)(struct service *s);    /* a thread could not go on, or was closed */
-    /* The first thread of the first service runs its loop, which takes the signals. */
+    void (*listens)(struct service *s); /* all its threads are listening */
+    void (*ends)(struct service *s);    /* a thread has failed or was stopped */
+    /* The first thread has created its event loop. That of the first service handles signals. */
     void (*has_loop)(struct service *s, struct io *io);
-    const char *program; /* where it lies; borrowed */
+    const char *program; /* borrowed; the path of the executable */
 };
 
 struct service {
@@ -38,33 +38,33 @@ struct service {
     struct proxy_options options;
     struct config_context config_ctx;
     struct crew crew;
-    struct proxy_settings *settings; /* as loaded */
+    struct proxy_settings *settings; /* as loaded at startup */
     struct service_thread *service_threads;
     struct thread **threads;
-    int listening, running, joinable;   /* atomic, but for the last: threads that accept clients; that run */
+    int listening, running, joinable;   /* thread counts; `listening` and `running` are atomic */
     bool retiring, stopping, reloading; /* atomic */
 };
 
-/* Reads "[file] [--option value …]". False: `message` says why. service_deinit in any case. */
+/* Parses "[file] [--option value …]". On failure `message` has the reason. Call service_deinit either way. */
 bool service_load(struct service *s, struct logger *log, const struct conf_files *files, int argc,
                   char **argv, struct buf *message);
 void service_deinit(struct service *s);
 
-/* Starts all threads but the first, which is for service_run. False: the log says why. */
+/* Starts all threads but the first, which service_run runs. On failure it logs the reason. */
 bool service_start(struct service *s, const struct service_owner *owner, struct inheritance *inherited);
-void service_run(struct service *s);           /* the first thread: until the service has ended */
-void service_run_in_thread(struct service *s); /* the same, in a thread of its own */
-bool service_is_over(const struct service *s); /* no thread runs any more */
-/* Waits for its threads. False: one of them had failed. */
+void service_run(struct service *s);           /* runs the first thread until the service ends */
+void service_run_in_thread(struct service *s); /* the same, in a new thread */
+bool service_is_over(const struct service *s); /* all threads have stopped */
+/* Waits for the threads. Returns false if one of them failed. */
 bool service_join(struct service *s);
 
-/* By any thread. */
-void service_stop(struct service *s);   /* at once */
-void service_retire(struct service *s); /* accepts no more clients, and ends with the last one */
-void service_reload(struct service *s); /* its configuration */
+/* These may be called from any thread. */
+void service_stop(struct service *s);   /* closes all clients at once */
+void service_retire(struct service *s); /* stops accepting, and ends with the last client */
+void service_reload(struct service *s); /* reloads the configuration */
 
 unsigned service_listeners(const struct service *s,
-                           const struct io_listener **out); /* of PROXY_LISTENERS_MAX */
+                           const struct io_listener **out); /* `out` has PROXY_LISTENERS_MAX entries */
 #define PROXY_LISTENERS_MAX (PROXY_THREADS_MAX * PROXY_BINDS_MAX)
 
 #endif

@@ -1,13 +1,13 @@
-/* A client of the proxy: its input cut into commands, its queue of requests, its output.
+/* A client of the proxy: its input parsed into commands, its queue of requests, and its output.
  *
  *      on_recv ─► parse in place ─► dispatch ─► queue ─► (replies, in order) ─► outlet ─► stream
  *                    │ incomplete, or must wait
  *                    ▼
- *                  tail (owned copy; parsed again when the client may go on)
+ *                  tail (owned copy; parsed again when the client resumes)
  *
- * A command waits (client_hold) when what is before it must be answered first: it changes the connection's
- * state, the slot map changed meanwhile, or the client has too much under way. Then its bytes stay in the
- * tail, receiving is paused, and the client goes on once its queue is empty. */
+ * A command is held (client_hold) if earlier commands must be answered first: because it changes the
+ * connection's state, the slot map has changed, or the client has too much in flight. Its bytes then stay
+ * in the tail and receiving is paused until the queue is empty. */
 #ifndef TORC_PROXY_CLIENT_H
 #define TORC_PROXY_CLIENT_H
 
@@ -19,31 +19,30 @@
 #include "proxy/servers/servers.h"
 
 enum client_flags {
-    CLIENT_NEEDS_AUTH = 1 << 0, /* unless everybody may come in: client_needs_auth */
+    CLIENT_NEEDS_AUTH = 1 << 0, /* ignored while no password is required: see client_needs_auth */
     CLIENT_CLOSE_WHEN_SENT = 1 << 1,
-    CLIENT_EOF = 1 << 2,      /* sends nothing more; its requests are still answered */
+    CLIENT_EOF = 1 << 2,      /* has closed its sending side; its requests are still answered */
     CLIENT_HELD = 1 << 3,     /* waits for its queue to empty */
-    CLIENT_FULL = 1 << 4,     /* has too much under way */
+    CLIENT_FULL = 1 << 4,     /* has reached a limit on requests or bytes in flight */
     CLIENT_READONLY = 1 << 5, /* may be served by replicas */
     CLIENT_CLOSED = 1 << 6,
-    CLIENT_MID_REPLY = 1 << 7, /* half a reply is in its output: nothing may come between */
-    CLIENT_PAUSED = 1 << 8, /* waits for the end of CLIENT PAUSE, or for the first roster (users/access.h) */
-    CLIENT_MONITORS = 1 << 9,  /* sees all commands */
+    CLIENT_MID_REPLY = 1 << 7, /* its output ends with a partial reply, so pushes must wait */
+    CLIENT_PAUSED = 1 << 8,    /* waits for the end of CLIENT PAUSE, or for the first user table */
+    CLIENT_MONITORS = 1 << 9,  /* has sent MONITOR */
     CLIENT_MUTE = 1 << 10,     /* CLIENT REPLY OFF */
-    CLIENT_SKIPS = 1 << 11,    /* CLIENT REPLY SKIP: the next command is not replied to */
-    CLIENT_SKIPPING = 1 << 12, /* and this is the one */
-    CLIENT_NO_EVICT = 1 << 13, /* shown by CLIENT LIST, and no more */
+    CLIENT_SKIPS = 1 << 11,    /* CLIENT REPLY SKIP: the next command gets no reply */
+    CLIENT_SKIPPING = 1 << 12, /* the current command is the one that gets no reply */
+    CLIENT_NO_EVICT = 1 << 13, /* only shown by CLIENT LIST; has no other effect */
     CLIENT_NO_TOUCH = 1 << 14,
-    CLIENT_READWRITE = 1 << 15,       /* is served by primaries */
-    CLIENT_WAITS = 1 << 16,           /* for replicas: WAIT, WAITAOF */
-    CLIENT_GOT_PUSHES = 1 << 17,      /* was sent messages, which come without being asked for */
-    CLIENT_LOST = 1 << 18,            /* the connection went on which it watched keys */
-    CLIENT_READS_LARGE_ARG = 1 << 19, /* the latest cargo is being received */
-    CLIENT_TARGET = 1 << 20,          /* gets invalidations of others: CLIENT TRACKING … REDIRECT */
-    CLIENT_RESTRICTED = 1 << 21,      /* its user may not do everything: each command is judged (access.h) */
-    CLIENT_ACL_PENDING = 1 << 22,     /* its user is in question: the next command waits for the answer */
-    CLIENT_OWN_CREDENTIALS =
-        1 << 23, /* what is under way is judged by servers, too, as its user's (dispatch.c) */
+    CLIENT_READWRITE = 1 << 15,       /* is served by primaries only */
+    CLIENT_WAITS = 1 << 16,           /* is blocked in WAIT or WAITAOF */
+    CLIENT_GOT_PUSHES = 1 << 17,      /* has been sent pushes, which the in-flight limits do not bound */
+    CLIENT_LOST = 1 << 18,            /* the connection on which it watched keys has broken */
+    CLIENT_READS_LARGE_ARG = 1 << 19, /* the newest large argument is still being received */
+    CLIENT_TARGET = 1 << 20,          /* is the target of another client's TRACKING REDIRECT */
+    CLIENT_RESTRICTED = 1 << 21,      /* its commands need an ACL check (users/access.h) */
+    CLIENT_ACL_PENDING = 1 << 22,     /* its next command waits for a refresh of the user table */
+    CLIENT_OWN_CREDENTIALS = 1 << 23, /* its requests in flight run as its own user (dispatch.c) */
 };
 
 struct access;
@@ -60,50 +59,50 @@ struct tracker;
 struct tracking;
 struct transaction;
 
-/* What the modules above do for a client; the thread's composition names them. */
+/* Callbacks into the modules above this one. The worker fills them in. */
 struct client_hooks {
-    void (*comes)(struct client *c); /* it is new */
-    /* Begins a command, whose bytes are `text`. False: it must wait, and was not begun. */
+    void (*comes)(struct client *c); /* the client has connected */
+    /* Dispatches a command whose raw bytes are `text`. Returns false if it must wait and was not started. */
     bool (*run)(struct client *c, const struct resp_command *command, struct slice text);
-    void (*idle)(struct client *c); /* its queue is empty, and it has a connection of its own */
-    /* A request of REQUEST_TELLS or REQUEST_MARKS leaves the queue: all replies up to it are in the output.
-     */
+    void (*idle)(struct client *c); /* its queue is empty and it holds a private connection */
+    /* A request with REQUEST_TELLS or REQUEST_MARKS leaves the queue: all replies up to it are in the
+     * output. */
     void (*told)(struct client *c, const struct request *r);
-    void (*leaves)(struct client *c); /* it closes: what it has elsewhere is let go */
+    void (*leaves)(struct client *c); /* it closes: other modules release their state for it */
 };
 
-/* Of one command. */
+/* Statistics of one command. */
 struct command_stat {
     uint64_t calls, failed, usec;
     struct histogram took; /* from arrival to the reply's last byte */
 };
 
-/* Those of one thread. */
+/* All clients of one thread. */
 struct clients {
     struct thread *thread;
     struct servers *servers;
     const struct client_hooks *hooks;
-    const struct request_ops *ops; /* of their requests: redirect.h */
+    const struct request_ops *ops; /* given to each of their requests: see redirect.h */
     struct link all;
     size_t count;
     uint64_t next_id;
-    int64_t tended_us;             /* when they were looked at last */
-    struct link ready;             /* with input that may go on */
-    struct link dirty;             /* with something to send */
-    struct command_stat *commands; /* owned; by command id */
+    int64_t tended_us;             /* time of the last timeout check */
+    struct link ready;             /* clients with buffered input that may resume */
+    struct link dirty;             /* clients with output to send */
+    struct command_stat *commands; /* owned; indexed by command id */
     struct io_timer pause_end;
-    int64_t paused_until_us; /* CLIENT PAUSE; 0: clients are served */
-    bool pauses_all;         /* and not writes alone */
-    struct link orphans;     /* requeue.c: connections whose clients have left */
-    struct map *probes;      /* probe.c: slots whose owner is in question */
+    int64_t paused_until_us; /* end of CLIENT PAUSE; 0: not paused */
+    bool pauses_all;         /* the pause covers all commands, not only writes */
+    struct link orphans;     /* requeue.c: blocked connections whose clients have left */
+    struct map *probes;      /* probe.c: slots whose owner is being looked for */
     struct subscriptions *subscriptions;
     struct subscriber_counts *subscriber_counts;
     struct monitor *monitor;
     struct tracking *tracking;
     struct access *access;         /* users/access.h */
-    struct acl_poller *acl_poller; /* of the first thread */
-    bool is_open;                  /* whoever comes is the default user, without a password */
-    void *above;                   /* what the hooks' owner needs: the commands' struct */
+    struct acl_poller *acl_poller; /* first thread only, else NULL */
+    bool is_open;                  /* new clients are the default user and need no password */
+    void *above;                   /* the thread's struct commands, for the hooks */
 };
 
 struct client {
@@ -117,74 +116,78 @@ struct client {
     uint64_t id;
     uint64_t address_hash;
     int db;
-    uint64_t conns_id; /* whose connections to the servers it shares (tracking_conns.h); 0: with all */
-    uint64_t epoch;    /* of the servers' map when its requests under way were routed */
-    uint64_t wrote;    /* the `bit` of each shard that it wrote to */
+    uint64_t conns_id; /* its tracking connections (tracking_conns.h); 0: the common ones */
+    uint64_t epoch;    /* servers.epoch at which its requests in flight were routed */
+    uint64_t wrote;    /* union of upstream.bit of the shards that it wrote to */
+    /* Requests in the order of their replies. All have REQUEST_QUEUED, `queued` counts them, and only the
+     * first may write to `out`. */
     struct request *first, *last;
     unsigned queued;
-    size_t queued_bytes; /* of these requests */
+    size_t queued_bytes; /* sum of the costs of the queued requests */
     struct outlet out;
     struct resp_parser parser;
-    struct large_arg *large_arg; /* held: large arguments of the command under way, the latest first */
-    char *tail;                  /* owned */
+    struct large_arg *large_arg; /* held; large arguments of the current command, newest first */
+    char *tail;                  /* owned; input that is not dispatched yet */
     size_t tail_pos, tail_len, tail_cap;
     int64_t created_us, active_us;
-    int64_t unread_us; /* since when more waits for it than the soft limit; 0: less does */
+    int64_t unread_us; /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
-    const struct user_entry *user;   /* of the thread's roster; NULL: the proxy's default user */
+    const struct user_entry *user;   /* in the thread's user table; NULL: the proxy's default user */
     const char *user_name;           /* borrowed */
-    struct credentials *credentials; /* held; NULL: of that one, who has none */
+    struct credentials *credentials; /* held; NULL for the proxy's default user */
     char *name, *lib_name, *lib_ver; /* owned; NULL: none */
-    struct backend *own;             /* a connection of its own, while it blocks or watches; owned */
-    struct transaction *transaction; /* owned; NULL: outside MULTI and without watched keys */
+    struct backend *own;             /* owned; its private connection while it blocks or watches */
+    struct transaction *transaction; /* owned; NULL outside MULTI when no keys are watched */
     struct subscriber *subscriber;   /* owned by subscriptions.c; NULL: none */
-    struct tracker *tracker;         /* owned by tracking.c; NULL: it does not cache */
-    unsigned listens;                /* how many subscriptions it has */
-    size_t early_bytes;              /* of messages that wait for the reply to their SUBSCRIBE */
-    struct buf pushes;               /* messages that wait for the end of a reply */
+    struct tracker *tracker;         /* owned by tracking.c; NULL: tracking is off */
+    unsigned listens;                /* number of subscriptions */
+    size_t early_bytes;              /* bytes of messages that wait for the reply to their SUBSCRIBE */
+    struct buf pushes;               /* pushes that wait for the end of a partial reply */
 };
 
 void client_open(struct clients *clients, int socket, bool encrypted);
-/* Once its replies are sent, or at once. */
+/* Closes the client, either after its pending replies are sent or at once. */
 void client_close(struct client *c, bool after_replies);
 
-/* A request whose reply is the client's, as it comes. */
+/* Creates a request whose reply is streamed to the client as it arrives. */
 struct request *client_request(struct client *c, const struct command_spec *spec);
-/* Appends a request of this client; it is answered in the order in which it was appended. `cost` bytes count
- * towards what the client may have under way. */
+/* Appends a request to the client's queue. Replies leave in queue order. `cost` bytes count towards the
+ * client's in-flight limit. */
 void client_queue(struct client *c, struct request *r, size_t cost);
-/* Moves what is answered from the queue's front into the output. */
+/* Moves answered requests from the front of the queue into the output. */
 void client_advance(struct client *c);
 /* The command that is being dispatched must wait until the queue is empty. */
 void client_hold(struct client *c);
-/* Where a reply of the proxy's own goes: to the output if nothing is under way, else into a request that
- * waits its turn. client_reply_end ends what client_reply_begin began. */
+/* Returns the writer for a reply that the proxy makes itself: the client's output if nothing is in flight,
+ * otherwise a buffer that client_reply_end queues behind the other requests. */
 struct resp_writer *client_reply_begin(struct client *c);
 void client_reply_end(struct client *c);
 
-/* Writes a message that answers no request, between two replies. */
+/* Writes an out-of-band message. It is placed between two replies, never inside one. */
 void client_push(struct client *c, const char *bytes, size_t len);
-/* Once a second: closes it if it is idle, or does not read. */
+/* Called once a second. Closes the client if it has timed out or exceeds its output buffer limit. */
 void client_tend(struct client *c, int64_t now_us);
 
-/* What was held back by CLIENT_PAUSED goes on. */
+/* Resumes a client that has CLIENT_PAUSED. */
 void client_unpause(struct client *c);
 
-/* "127.0.0.1:50000", the peer's address or our own; `out` has IO_ADDR_TEXT_MAX bytes. Returns `out`. */
+/* Formats the peer's address or ours ("127.0.0.1:50000") into `out`, which has IO_ADDR_TEXT_MAX bytes.
+ * Returns `out`. */
 char *client_addr(const struct client *c, bool peer, char *out);
-/* It has to log in first. */
+/* True if the client must authenticate before it may run commands. */
 bool client_needs_auth(const struct client *c);
-/* How the connection logs in over which the command goes that is being dispatched. NULL: as the proxy. */
+/* Returns the credentials with which the current command must reach the server, or NULL for the proxy's
+ * own. */
 static inline struct credentials *client_credentials(const struct client *c) {
     return unlikely(c->flags & CLIENT_OWN_CREDENTIALS) ? c->credentials : NULL;
 }
-/* It waits for a server to answer a command that blocks. */
+/* True while the client waits for the reply to a blocking command. */
 bool client_blocks(const struct client *c);
-size_t client_bytes(const struct client *c); /* memory that it takes */
+size_t client_bytes(const struct client *c); /* its memory use */
 
-void client_touch_output(struct client *c); /* there is something to send at the end of the turn */
+void client_touch_output(struct client *c); /* schedules a flush at the end of the turn */
 void client_flush(struct client *c);
-/* Parses what it kept back. */
+/* Resumes parsing the input buffered in the tail. */
 void client_go_on(struct client *c);
 
 #endif

@@ -1,3 +1,5 @@
+/* Operations on all clients of a thread. Clients with work to do link themselves into `ready` or `dirty`,
+ * so the end of a turn visits only those. Pauses, timeouts and option changes walk the whole list. */
 #include "proxy/clients/clients.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -20,7 +22,7 @@ static void on_pause_end(struct io_timer *timer) {
     unpause(LIST_OWNER(timer, struct clients, pause_end));
 }
 
-/* The stricter of two pauses, and the longer one, holds. */
+/* Overlapping pauses combine to the stricter mode and the later end. */
 void clients_pause(struct clients *c, int64_t until_us, bool all) {
     if (until_us == 0) {
         unpause(c);
@@ -55,7 +57,7 @@ void clients_flush(struct clients *c) {
     }
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 void clients_init(struct clients *c, struct thread *t, struct servers *servers,
                   const struct client_hooks *hooks, const struct request_ops *ops) {

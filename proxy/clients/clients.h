@@ -1,22 +1,22 @@
-/* All clients of a thread: what happens to them at the end of a turn, each second, and together. */
+/* Operations on all clients of a thread: end-of-turn work, periodic checks, CLIENT PAUSE and shutdown. */
 #ifndef TORC_PROXY_CLIENTS_H
 #define TORC_PROXY_CLIENTS_H
 
 #include "proxy/clients/client.h"
 
-/* `hooks` and `way` are borrowed. */
+/* `hooks` and `ops` are borrowed. */
 void clients_init(struct clients *c, struct thread *t, struct servers *servers,
                   const struct client_hooks *hooks, const struct request_ops *ops);
 void clients_deinit(struct clients *c);
-/* The options changed. */
+/* Applies changed options to the connected clients. */
 void clients_set(struct clients *c);
 
-/* CLIENT PAUSE and UNPAUSE. until_us 0: they go on. */
+/* CLIENT PAUSE, or CLIENT UNPAUSE if until_us is 0. */
 void clients_pause(struct clients *c, int64_t until_us, bool all);
-void clients_tend(struct clients *c, int64_t now_us); /* now and then */
+void clients_tend(struct clients *c, int64_t now_us); /* called from the thread's timer */
 
-/* At the end of a turn: who was held back parses on, which may complete others; then each gets what waits for
- * it. */
+/* Called at the end of a turn, in this order: held clients resume parsing, which may complete the requests
+ * of others, then all output is flushed. */
 void clients_go_on(struct clients *c);
 void clients_flush(struct clients *c);
 

@@ -1,3 +1,5 @@
+/* A deferred reply is an ordinary request that is never sent to a server. REQUEST_PARTS keeps it alive for
+ * its owner even if the client disconnects. */
 #include "proxy/clients/deferred.h"
 
 struct request *deferred_create(struct client *c, const struct command_spec *spec) {

@@ -1,14 +1,17 @@
+/* clients.probes maps each slot whose owner is in doubt to its probe and the requests that wait for it. A
+ * successful probe proposes the new owner to the publisher, and the waiting requests resume once all
+ * threads have the new map. */
 #include "proxy/clients/probe.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "proxy/servers/publisher.h"
 
-/* A slot whose owner is in question. */
+/* The search for the owner of one slot. */
 struct probe {
-    struct link waiting;            /* the oldest first */
-    uint64_t serial_of_probe;       /* 0: the owner is found, and the threads are being told */
-    char at[TOPOLOGY_TEXT_MAX + 1]; /* where who leads was sent last */
+    struct link waiting;            /* of struct retry, sorted by serial so that they resume in order */
+    uint64_t serial_of_probe;       /* 0: the owner was found and the new map is being published */
+    char at[TOPOLOGY_TEXT_MAX + 1]; /* where the probe was last sent */
 };
 
 static struct slice key_of(const uint32_t *place) {
@@ -52,6 +55,7 @@ void probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char 
         list_init(&probe->waiting);
         map_put(c->probes, key_of(&place), probe);
     }
+    must(serial != 0 && strlen(at) < sizeof(probe->at));
     probe->serial_of_probe = serial;
     memcpy(probe->at, at, strlen(at) + 1);
 }
@@ -59,6 +63,7 @@ void probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char 
 void probe_wait(struct clients *c, uint32_t place, struct retry *wait,
                 void (*run)(struct thread *t, struct retry *wait)) {
     struct probe *probe = probe_of(c, place);
+    must(probe != NULL); /* or nothing would resume the request */
     struct link *before = probe->waiting.prev;
     while (before != &probe->waiting && LIST_OWNER(before, struct retry, link)->serial > wait->serial)
         before = before->prev;
@@ -76,13 +81,13 @@ static void resume_waiting(struct clients *c, uint32_t place) {
     mem_free(probe);
 }
 
-/* --- what was found out goes into the map --- */
+/* --- publishing the new owner --- */
 
 struct move {
     struct proposal proposal;
     struct clients *clients;
     uint16_t slot;
-    bool is_awaited; /* others follow */
+    bool is_awaited; /* requests wait for the new map */
     char at[TOPOLOGY_TEXT_MAX + 1];
 };
 

@@ -1,18 +1,18 @@
-/* Who finds the new owner of a slot, for all others that want it.
+/* The redirect probe: after a MOVED, one request finds the slot's new owner while the others wait.
  *
- *      1, 2, 3 ─► old owner ─► MOVED, MOVED, MOVED ─► 1 ─► new owner ─► its reply ─► the map is changed (publisher.h)
- *                                                     2, 3 wait ─────────────────────────────┴─► 2, 3 ─► new owner
+ *      1, 2, 3 ─► old owner ─► MOVED, MOVED, MOVED ─► 1 ─► new owner ─► reply ─► the map changes (publisher.h)
+ *                                                     2, 3 wait ───────────────────┴─► 2, 3 ─► new owner
  *
- * Servers learn of a new map one after the other, so the one that MOVED names may not know yet that it owns
- * the slot, and learn it between two requests. Were they sent together, the first would be refused and the
- * second done. So one request leads, and the slot is unsettled until it is answered and all threads know the
- * owner; who has sent something and goes on with a key of that slot waits for its replies (dispatch.c). The
- * address that MOVED names is believed for the request that leads, and for nobody else before it was answered
- * there.
+ * Servers learn a new slot map one after another. The server that MOVED names may not know yet that it
+ * owns the slot, and may learn it between two pipelined requests: it would reject the first and execute
+ * the second, which reorders them. So only one request, the probe, follows the redirect, and the address
+ * is trusted for other requests only after it has answered. Until all threads know the owner, a client
+ * with requests in flight waits for their replies before it sends another command for that slot
+ * (dispatch.c).
  *
- * The oldest leads. A slot may go on while those who followed are on their way: then the old server's last
- * refusal, that of 4, makes 4 lead before the new one has refused 2 and 3. These take over, and 4 follows.
- * `serial` is that of the request (request.h). */
+ * The oldest request is the probe. This matters when a slot moves again while requests are being resent:
+ * the old server's last MOVED, for request 4, can make 4 the probe before the new server has rejected 2
+ * and 3. Then 2 takes over, and 4 waits. Age is request.serial. */
 #ifndef TORC_PROXY_PROBE_H
 #define TORC_PROXY_PROBE_H
 
@@ -22,20 +22,21 @@
 void probe_init(struct clients *c);
 void probe_deinit(struct clients *c);
 
-/* Somebody is on the way to the place's owner, whoever that is. */
+/* True while the owner of `place` is being looked for. */
 bool probe_pending(const struct clients *c, uint32_t place);
-bool probe_is(const struct clients *c, uint32_t place, uint64_t serial); /* this one */
-/* An older one, so this one waits. */
+bool probe_is(const struct clients *c, uint32_t place, uint64_t serial); /* this request is the probe */
+/* True if the request must wait: an older one is the probe, or the probe's result is being published. */
 bool probe_is_older(const struct clients *c, uint32_t place, uint64_t serial);
-/* The caller, for whom nobody leads before, does until probe_end, and is sent to `at` now: once more with
- * each MOVED. "": to the owner that the map names. */
+/* Makes the request the probe until probe_end; there must be no older probe. Called again for each MOVED.
+ * `at` is where it is sent now, or "" for the owner in the map. */
 void probe_begin(struct clients *c, uint32_t place, uint64_t serial, const char *at);
-/* `wait`, whose serial is set, runs when who leads is through. */
+/* Calls `run` when the probe has ended. wait->serial must be set. */
 void probe_wait(struct clients *c, uint32_t place, struct retry *wait,
                 void (*run)(struct thread *t, struct retry *wait));
-/* It is answered, by the place's owner or with an error. Nothing happens if it leads no more. */
+/* The probe was answered, by the owner (`found`) or with an error. Does nothing if another request has
+ * taken over. */
 void probe_end(struct clients *c, uint32_t place, uint64_t serial, bool found);
-/* The server at `at` has answered for the place, to somebody for whom nobody waited. */
+/* Proposes `at` as the owner because it answered a request that was not a probe. */
 void probe_report_owner(struct clients *c, uint32_t place, const char *at);
 
 #endif

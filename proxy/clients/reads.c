@@ -1,10 +1,11 @@
-/* Choosing costs a walk over the few replicas of one shard, and only where there are any. */
+/* Chooses the server for a read according to read-policy, and retries a failed read elsewhere. The choice
+ * walks the few replicas of one shard, and is skipped for shards without replicas. */
 #include "proxy/clients/reads.h"
 #include "common/base/panic.h"
 
-#define OTHERS_MAX 5 /* whom a read is asked of */
+#define OTHERS_MAX 5 /* limit on the retries of one read */
 
-/* --- choosing --- */
+/* --- choosing a server --- */
 
 static bool is_fit(const struct upstream *u) {
     return !u->ejected && u->down_until_us <= io_now_us(u->thread->io);
@@ -31,7 +32,7 @@ static struct upstream *by_weight(const struct choice *choice) {
     return choice->of[i];
 }
 
-/* Who is equally good is taken in turn. */
+/* Returns the server with the lowest cost. Ties are broken round-robin. */
 static struct upstream *least(const struct choice *choice, unsigned turn,
                               uint64_t (*cost)(const struct upstream *u)) {
     struct upstream *best = NULL;
@@ -49,8 +50,7 @@ static uint64_t distance(const struct upstream *u) {
     return u->latency_us ? u->latency_us : UINT64_MAX;
 }
 
-/* Each server draws a number from the address, the greatest wins: so only the clients of one that goes move.
- */
+/* Rendezvous hashing on the client's address: when a server goes away, only its own clients move. */
 static struct upstream *by_address(const struct choice *choice, const struct client *c) {
     struct upstream *best = NULL;
     uint64_t most = 0;
@@ -68,7 +68,7 @@ struct upstream *reads_choose(struct upstream *owner, const struct client *c) {
     enum read_policy policy = (enum read_policy)owner->thread->conf->read_policy;
     struct choice choice = {.count = 0};
     if (c->flags & CLIENT_READWRITE || c->tracker)
-        return owner; /* a replica may tell of a change too early */
+        return owner; /* a lagging replica may serve the old value after the invalidation */
     if (policy == READ_PRIMARY) {
         if (!(c->flags & CLIENT_READONLY)) return owner;
         policy = READ_REPLICAS_FIRST;
@@ -87,7 +87,7 @@ struct upstream *reads_choose(struct upstream *owner, const struct client *c) {
     }
 }
 
-/* The first holder is not there: the next one that is. */
+/* The first server of the place is unavailable: returns a connection to the next one with a copy. */
 static struct backend *next_holder(const struct client *c, uint32_t place, struct credentials *as,
                                    struct upstream **asked) {
     uint16_t shards[ROUTER_COPIES_MAX];
@@ -111,10 +111,10 @@ struct backend *reads_backend(const struct client *c, const struct command_spec 
                                                                          : next_holder(c, place, as, asked);
 }
 
-/* --- asking again --- */
+/* --- retrying on another server --- */
 
-/* A replica's primary, or the next server with a copy. If this one was left out since it was asked, that is
- * the first of those that hold the place now. */
+/* Returns a replica's primary, or the next server with a copy. If `was` has been ejected since the request
+ * was sent, that is the first server that holds the place now. */
 static struct upstream *other_holder(struct servers *s, const struct upstream *was, const struct request *r) {
     uint16_t shards[ROUTER_COPIES_MAX];
     if (was->primary) return was->primary;

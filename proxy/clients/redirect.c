@@ -1,5 +1,7 @@
-/* Who leads (probe.h) is sent on at once, a few times, and then with pauses (retry.c). A connection of one
- * client alone has no part in it: nothing of that client is behind, and it may block for ever. */
+/* Handles MOVED, ASK, READONLY and lost connections for clients' requests. The probe (probe.h) is resent
+ * at once for the first few redirects, then with backoff (retry.c). A request that has to wait is parked
+ * with a copy of its bytes. Requests on private connections take no part in probing: their client has
+ * nothing queued behind them, and they may block forever. */
 #include "proxy/clients/redirect.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -9,21 +11,22 @@
 #include "proxy/servers/tracking_conns.h"
 #include <stdio.h>
 
-#define HOPS_MAX 5 /* without a pause between them */
+#define HOPS_MAX 5 /* redirects that are followed without a pause */
 
-/* A request that is in no backend's queue for a while. */
+/* A request that waits to be resent. It is in no backend's queue, but keeps REQUEST_SENT so that it is not
+ * freed. */
 struct parked {
     struct retry retry;
     struct request *request;
     uint16_t slot;
     int db;
     uint64_t conns_id;
-    unsigned tries; /* to find a primary */
+    unsigned tries; /* attempts to reach a primary */
     uint8_t proto;
     bool is_private;
-    bool waits;                     /* for another primary, and not for who owns the slot */
-    struct credentials *as;         /* held; whose connection it goes over */
-    char at[TOPOLOGY_TEXT_MAX + 1]; /* where it goes on; "": to the slot's owner */
+    bool waits;                     /* waits for a failover, not for the slot's new owner */
+    struct credentials *as;         /* held; the user that its connection logs in as */
+    char at[TOPOLOGY_TEXT_MAX + 1]; /* its destination; "": the slot's owner */
     struct buf text;
 };
 
@@ -31,9 +34,9 @@ static struct clients *clients_of(const struct thread *t) {
     return t->members[CREW_CLIENTS];
 }
 
-/* --- what servers say --- */
+/* --- parsing redirects --- */
 
-/* "-MOVED 3999 127.0.0.1:6381\r\n" → the two words. */
+/* Extracts the slot and the address from "-MOVED 3999 127.0.0.1:6381\r\n". */
 static bool parse(struct slice line, uint16_t *slot, struct slice *address) {
     const char *space = memchr(line.ptr, ' ', line.len);
     if (space == NULL || line.len < 4) return false;
@@ -51,7 +54,7 @@ static bool begins_with(const struct buf *reply, const char *word) {
     return reply->len > len && memcmp(reply->ptr, word, len) == 0;
 }
 
-/* "host:port"; without a host it is that of the server which said so. */
+/* Writes "host:port" to `at`. A missing or unknown ("?") host means the host of the server that replied. */
 static bool read_redirect(const struct backend *b, const struct buf *reply, uint16_t *slot,
                           char at[TOPOLOGY_TEXT_MAX + 1]) {
     struct slice address;
@@ -74,7 +77,7 @@ bool redirect_read(const struct backend *b, const struct buf *reply, char at[TOP
     return read_redirect(b, reply, &slot, at);
 }
 
-/* --- sending on --- */
+/* --- resending --- */
 
 static void give_up(struct thread *t, struct request *r, uint16_t slot) {
     request_fail(t, r, "TRYAGAIN slot %d has had no owner for %lld ms: its servers point at each other", slot,
@@ -88,18 +91,21 @@ static void fail_down(struct thread *t, struct request *r, uint16_t slot, const 
         request_fail(t, r, "CLUSTERDOWN Hash slot not served");
 }
 
-/* The connection on which a request goes on; NULL: the server is down, or its client has gone. */
+/* Returns the connection for the resend, or NULL if the server is down or a private request's client has
+ * left. */
 static struct backend *next_backend(const struct request *r, struct upstream *to, bool is_private, int db,
                                     uint8_t proto, uint64_t conns_id, struct credentials *as) {
     if (!is_private) return backend_for_client(to, db, proto, conns_id, as);
     return r->client ? private_follow(r->client, to) : NULL;
 }
 
-/* Who leads and is not wanted any more ends here as well. */
+/* Resends a parked request, or fails it. A probe whose client has left is failed too, which resumes the
+ * requests that wait for it. */
 static void resend(struct thread *t, struct retry *retry) {
     struct parked *p = LIST_OWNER(retry, struct parked, retry);
     struct servers *s = t->members[CREW_SERVERS];
     struct request *r = p->request;
+    must(r->flags & REQUEST_SENT);
     bool late = !t->closing && retry_is_over(t, r->moved_us);
     struct upstream *to = NULL;
     if (r->done && !t->closing && !late) to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, p->slot);
@@ -122,7 +128,7 @@ static void resend(struct thread *t, struct retry *retry) {
     mem_free_sized(p, sizeof(*p));
 }
 
-/* `at` NULL: it goes on to whoever owns the slot then. */
+/* Takes a request off `b` for a later resend. If `at` is NULL it will go to the slot's owner at that time. */
 static struct retry *park(struct backend *b, struct request *r, uint16_t slot, const char *at) {
     struct parked *p = mem_zalloc(sizeof(*p));
     p->request = r;
@@ -139,7 +145,7 @@ static struct retry *park(struct backend *b, struct request *r, uint16_t slot, c
     return &p->retry;
 }
 
-/* --- who leads, and who follows --- */
+/* --- probing --- */
 
 void redirect_probe_done(struct thread *t, struct request *r) {
     struct clients *c = clients_of(t);
@@ -150,7 +156,7 @@ void redirect_probe_done(struct thread *t, struct request *r) {
         probe_report_owner(c, r->place, r->client->own->upstream->at);
 }
 
-/* True: `r` waits for the one that leads. Else it may lead itself. */
+/* Returns true if `r` was parked behind an older probe. Otherwise a MOVED makes `r` the probe. */
 static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, const char *at, bool moved) {
     struct clients *c = clients_of(b->upstream->thread);
     if (r->place == REQUEST_NO_PLACE) return false;
@@ -162,7 +168,7 @@ static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, 
         probe_wait(c, r->place, park(b, r, slot, NULL), resend);
         return true;
     }
-    if (!moved) return false; /* the slot stays where it is, key by key */
+    if (!moved) return false; /* ASK redirects one request; the slot keeps its owner */
     r->flags |= REQUEST_PROBES;
     probe_begin(c, r->place, r->serial, at);
     return false;
@@ -176,13 +182,13 @@ bool redirect_refused(struct backend *b, struct request *r) {
     char at[TOPOLOGY_TEXT_MAX + 1];
     uint16_t slot;
     if (begins_with(&r->reply, "-READONLY "))
-        return waits_for_primary(b, r); /* it was primary a moment ago */
-    if (s->map->is_pool) return false;  /* the ring says where keys lie */
+        return waits_for_primary(b, r); /* the server was just demoted */
+    if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
     if (!read_redirect(b, &r->reply, &slot, at)) return false;
     bool moved = begins_with(&r->reply, "-MOVED ");
     struct upstream *to = servers_at(s, at);
     if (to == NULL) return false;
-    memcpy(at, to->at, sizeof(at)); /* as the map names it */
+    memcpy(at, to->at, sizeof(at)); /* use the map's spelling of the address */
     t->stats.moved++;
     tracking_conns_note_redirect(s, b->conns_id);
     if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
@@ -206,14 +212,14 @@ bool redirect_refused(struct backend *b, struct request *r) {
     return true;
 }
 
-/* --- another primary --- */
+/* --- waiting for a failover --- */
 
 bool redirect_may_wait(const struct servers *s, uint32_t place) {
     uint16_t shard = place == REQUEST_NO_PLACE ? TOPOLOGY_NONE : router_owner(&s->router, place);
     return shard != TOPOLOGY_NONE && s->map->shards[shard].group;
 }
 
-/* One tries, and the others follow when it was answered. */
+/* One request retries as the probe, and the others resume when it has been answered. */
 static void hold(struct thread *t, struct parked *p) {
     struct clients *c = clients_of(t);
     struct request *r = p->request;
@@ -239,7 +245,7 @@ void redirect_hold(const struct client *c, struct request *r, struct slice text)
     p->conns_id = c->conns_id;
     p->as = credentials_hold(client_credentials(c));
     buf_append_slice(&p->text, text);
-    r->flags |= REQUEST_SENT; /* as if it were in a backend's queue */
+    r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
     hold(t, p);
 }
 
@@ -265,7 +271,7 @@ void redirect_resume(struct thread *t, struct retry *detained) {
     resend(t, detained);
 }
 
-/* What was never sent may be sent to another one, whatever it is. */
+/* A read can be retried elsewhere. Any other request is retried only if none of its bytes were sent. */
 bool redirect_lost(struct backend *b, struct request *r) {
     return reads_ask_other(b, r) || (r->text_at >= b->out.given && waits_for_primary(b, r));
 }
@@ -276,7 +282,7 @@ static void writes(struct request *r, uint64_t bit) {
 
 const struct request_ops redirect_ops = {redirect_refused, redirect_lost, writes, redirect_probe_done};
 
-/* --- scouts --- */
+/* --- finding a slot's owner without a client --- */
 
 static void writes_nothing(struct request *r, uint64_t bit) {}
 

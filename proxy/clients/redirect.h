@@ -1,31 +1,31 @@
-/* MOVED and ASK: whom to ask next. In which order, probe.h says. */
+/* Follows MOVED and ASK, and holds requests during a failover. probe.h explains how their order is kept. */
 #ifndef TORC_PROXY_REDIRECT_H
 #define TORC_PROXY_REDIRECT_H
 
 #include "proxy/clients/client.h"
 #include "proxy/servers/backend.h"
 
-/* Of clients' requests: they follow MOVED and ASK, and reads are asked of others. */
+/* The request_ops of clients' requests: follow MOVED and ASK, and retry reads on other servers. */
 extern const struct request_ops redirect_ops;
-/* Its functions, for other ways. */
+/* Its callbacks, for use in other request_ops. */
 bool redirect_refused(struct backend *b, struct request *r);
 bool redirect_lost(struct backend *b, struct request *r);
 void redirect_probe_done(struct thread *t, struct request *r);
 
-/* The address that a MOVED or ASK of `b` names. False: `reply` is neither. */
+/* Extracts the address from a MOVED or ASK that `b` sent. Returns false if `reply` is neither. */
 bool redirect_read(const struct backend *b, const struct buf *reply, char at[TOPOLOGY_TEXT_MAX + 1]);
-/* A shard that follows Sentinel has another primary soon. So what could not be sent to it waits for that one,
- * for request-timeout at most. */
+/* True if the place's shard is managed by Sentinel and so will get a new primary soon. Requests that could
+ * not be sent to it wait for that primary, for at most request-timeout. */
 bool redirect_may_wait(const struct servers *s, uint32_t place);
-/* `r`, which has a place and asks for `c`, waits. `text` is what it says (copied). */
+/* Parks `r`, a request of `c` with a place, until its shard has a primary. `text`, its bytes, is copied. */
 void redirect_hold(const struct client *c, struct request *r, struct slice text);
 
-/* `r` was refused by `b`, and goes on later, by redirect_resume; what its client says about the same place
- * waits behind it. NULL: something else is settled there first. */
+/* Parks `r`, which `b` has rejected, until redirect_resume. Its client's later commands for the same place
+ * wait behind it. Returns NULL if the connection is private or the place has a probe already. */
 struct retry *redirect_detain(struct backend *b, struct request *r);
 void redirect_resume(struct thread *t, struct retry *detained);
 
-/* Finds the owner of a name's slot, for who cannot follow a MOVED. */
+/* Sends EXISTS to find the owner of a name's slot, for callers that cannot follow a MOVED themselves. */
 void redirect_find_owner(struct clients *c, struct slice name);
 
 #endif

@@ -1,5 +1,6 @@
-/* CLIENT UNBLOCK goes over another connection than the command, and may come before it: then it is said
- * again, with pauses (retry.c), until the command is answered. */
+/* The blocked connection is taken over as an orphan, and CLIENT UNBLOCK is sent for it. UNBLOCK travels on
+ * another connection and may overtake the blocking command, so it is repeated with backoff (retry.c) until
+ * that command is answered. */
 #include "proxy/clients/requeue.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -8,19 +9,19 @@
 #include "proxy/core/retry.h"
 #include "proxy/servers/backend.h"
 
-#define TRIES_MAX 100 /* some six seconds */
+#define TRIES_MAX 100 /* about six seconds */
 
-/* A connection whose client left. The next client gets it when nothing points to it any more: an UNBLOCK that
- * is late would be for that one. */
+/* A blocked connection whose client has left. It is reused only when `refs` is 0, because a late UNBLOCK
+ * would otherwise hit the next client's command. */
 struct orphan {
     struct retry retry;
     struct link link; /* in clients.orphans */
     struct thread *thread;
-    struct backend *backend; /* NULL: it broke */
+    struct backend *backend; /* NULL: the connection broke */
     uint16_t command;
     bool from_left, answered;
     unsigned tries;
-    unsigned refs; /* requests and pauses that come back here */
+    unsigned refs; /* pending requests and retries that point to the orphan */
 };
 
 bool requeue_applies(const struct command_spec *spec) {
@@ -44,6 +45,7 @@ static void broken(struct backend *b) {
 }
 
 static void orphan_release(struct orphan *o) {
+    must(o->refs > 0);
     if (--o->refs) return;
     struct backend *b = o->backend;
     list_remove(&o->link);
@@ -51,10 +53,11 @@ static void orphan_release(struct orphan *o) {
     if (b) backend_give_back(b);
 }
 
-/* --- what came goes back --- */
+/* --- putting popped elements back --- */
 
-/* Appends the words of the command that puts it back: the last one popped first, so that all lie as they lay.
- * A member that somebody added again meanwhile keeps its new score. False: nothing came. */
+/* Builds the command that undoes the pop whose reply starts at `at`. Elements are pushed in reverse, which
+ * restores their order. NX lets a member that was added again meanwhile keep its new score. Returns false
+ * if nothing was popped. */
 static bool build_requeue(const struct orphan *o, const char *at, const char *end, struct slice *words,
                           int max, int *count) {
     struct resp_token head, key, one, score;
@@ -89,21 +92,23 @@ static void on_requeued(struct request *r) {
     struct orphan *o = r->owner;
     bool failed = r->reply.len == 0 || r->reply.ptr[0] == '-';
     if (failed)
-        log_warning(o->thread->log, "What was popped for a client that had left could not be put back: %.*s",
+        log_warning(o->thread->log, "Failed to requeue elements popped for a disconnected client: %.*s",
                     (int)(r->reply.len < 200 ? r->reply.len : 200), r->reply.ptr ? r->reply.ptr : "");
     o->thread->stats.given_back += !failed;
     orphan_release(o);
 }
 
-/* The command is answered: by an element, by nothing, or by an error. */
+/* The blocking command was answered with elements, a null or an error. */
 static void on_pop_reply(struct request *r) {
     struct orphan *o = r->owner;
-    int capacity = (int)(r->reply.len / 4) + 8, count = 0; /* no word is shorter than its header */
+    int capacity = (int)(r->reply.len / 4) + 8, count = 0; /* each word takes at least 4 reply bytes */
     struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
+    must(!o->answered); /* or the elements would be put back twice */
     o->answered = true;
     if (o->backend && build_requeue(o, r->reply.ptr, r->reply.ptr + r->reply.len, words, capacity, &count)) {
         struct backend *b = o->backend;
-        if (b->credentials) b = backend_shared(b->upstream, b->db, 2); /* its user may not push */
+        /* The client's user may lack permission to push. */
+        if (b->credentials) b = backend_shared(b->upstream, b->db, 2);
         struct request *requeue = request_new(o->thread, NULL, on_requeued, o);
         o->refs++;
         if (b) {
@@ -117,7 +122,7 @@ static void on_pop_reply(struct request *r) {
     orphan_release(o);
 }
 
-/* --- asking the server to let it go --- */
+/* --- unblocking the connection --- */
 
 static void unblock(struct thread *t, struct retry *retry);
 
@@ -126,7 +131,8 @@ static void ask_again(struct orphan *o) {
     retry_after(o->thread, &o->retry, o->tries++, unblock);
 }
 
-/* Whatever it said: as long as the command is not answered, it may have come before it. */
+/* If the command is still unanswered, UNBLOCK may have overtaken it and is repeated. If the server refuses
+ * UNBLOCK, the connection is closed instead. */
 static void unblocked(struct request *r) {
     struct orphan *o = r->owner;
     bool unknown = r->reply.len && r->reply.ptr[0] == '-';
@@ -147,16 +153,16 @@ static void unblock(struct thread *t, struct retry *retry) {
         o->refs++;
         backend_send_words(shared, request_new(t, NULL, unblocked, o), words, 3);
     } else if (b && !t->closing && o->tries < TRIES_MAX) {
-        ask_again(o); /* the connection's number is not known yet */
+        ask_again(o); /* the connection's CLIENT ID is not known yet */
     } else if (b) {
         backend_close(b, "its client went away");
     }
     orphan_release(o);
 }
 
-/* --- taking it over --- */
+/* --- taking over the connection --- */
 
-/* BLMPOP timeout numkeys key … LEFT|RIGHT … */
+/* True if the command pops from the left. The syntax of BLMPOP is: timeout numkeys key … LEFT|RIGHT … */
 static bool pops_left(struct backend *b, const struct request *r) {
     struct buf text = {0};
     struct resp_token head, word = {0};
@@ -190,7 +196,7 @@ bool requeue_take_over(struct client *c) {
     o->backend = b;
     o->command = r->spec->id;
     o->from_left = pops_left(b, r);
-    o->refs = 2; /* the command, and unblock */
+    o->refs = 2; /* one for the command's reply, one for the call of unblock below */
     list_append(&c->clients->orphans, &o->link);
     c->own = NULL;
     b->holder = NULL;

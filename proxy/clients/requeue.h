@@ -1,20 +1,21 @@
-/* What a client that left was to get goes back.
+/* Puts back the elements that a blocking pop took for a client that has disconnected.
  *
- *      BLPOP jobs 0 ─► server: waits        the client leaves: CLIENT UNBLOCK ─► server ─┬─ nothing came: all is well
- *                                                                                        └─ "jobs", "x" ─► LPUSH jobs x
+ *      BLPOP jobs 0 ─► server blocks     client leaves: CLIENT UNBLOCK ─► server ─┬─ null: nothing to do
+ *                                                                                 └─ "jobs", "x" ─► LPUSH jobs x
  *
- * A server learns from the end of a connection that nobody waits there any more, and may give it an element
- * just before. So the connection stays until the server has said which of both it was. Elements that a
- * command moves (BLMOVE), and entries of a group (XREADGROUP) are not lost: they are where the client would
- * have had them. */
+ * If the proxy simply closed the connection, the server could pop an element just before it notices, and
+ * the element would be lost. So the connection stays open until the server has replied. BLMOVE and
+ * XREADGROUP need none of this: their elements stay on the server, in the destination or the pending
+ * entries list. */
 #ifndef TORC_PROXY_REQUEUE_H
 #define TORC_PROXY_REQUEUE_H
 
 #include "proxy/clients/client.h"
 
-/* The command pops something, so its reply must not leave in pieces. */
+/* True for the blocking pops. Their replies must be buffered whole instead of streamed. */
 bool requeue_applies(const struct command_spec *spec);
-/* The client leaves. True: it blocked on such a command, and its connection is not the client's any more. */
+/* Called when a client closes. Returns true if it was blocked in such a command; its connection then
+ * belongs to this module. */
 bool requeue_take_over(struct client *c);
 
 #endif

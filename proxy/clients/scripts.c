@@ -1,3 +1,5 @@
+/* A search starts when EVALSHA gets NOSCRIPT, at most once per request. It collects the replies to SCRIPT
+ * SHOW, loads the first body found, and resumes the parked request whether or not that succeeded. */
 #include "proxy/clients/scripts.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -5,10 +7,10 @@
 
 struct search {
     struct thread *thread;
-    struct retry *parked; /* EVALSHA, on its way again when this ends; NULL: its client was told */
+    struct retry *parked; /* the EVALSHA to resend afterwards; NULL: its client got NOSCRIPT */
     uint32_t place;
-    unsigned left;   /* shards that were asked */
-    struct buf text; /* the first one's answer that has it */
+    unsigned left;   /* replies to SCRIPT SHOW that are outstanding */
+    struct buf text; /* the first reply that has the script's body */
 };
 
 static void end_search(struct search *s) {
@@ -21,7 +23,7 @@ static void on_script_loaded(struct request *r) {
     end_search(r->owner);
 }
 
-/* A place has an owner other than before, if the map changed meanwhile: that one gets it. */
+/* Loads the script on the place's current owner, which may have changed during the search. */
 static void load(struct search *s) {
     struct upstream *u = servers_owner(s->thread->members[CREW_SERVERS], s->place);
     struct backend *b = u && !s->thread->closing ? backend_shared(u, 0, 2) : NULL;
@@ -37,6 +39,7 @@ static void load(struct search *s) {
 
 static void on_script_shown(struct request *r) {
     struct search *s = r->owner;
+    must(s->left > 0);
     if (s->text.len == 0 && r->reply.len && r->reply.ptr[0] == '$') {
         s->text = r->reply;
         r->reply = (struct buf){0};
@@ -44,7 +47,7 @@ static void on_script_shown(struct request *r) {
     if (--s->left == 0) load(s);
 }
 
-/* The digest is the second word of what was sent. */
+/* The SHA1 digest is the second word of the request. */
 static bool read_digest(struct backend *b, const struct request *r, struct buf *text, struct slice *digest) {
     struct resp_token head, word;
     backend_read_back(b, r, text);
@@ -64,7 +67,7 @@ static void ask(struct search *s, struct upstream *u, struct slice digest) {
                        (struct slice[]){SLICE("SCRIPT"), SLICE("SHOW"), digest}, 3);
 }
 
-/* True: it is looked for, and the reply is still to come. */
+/* Starts a search if the reply is NOSCRIPT. Returns true if `r` was parked and will be resent. */
 static bool begin_search(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct servers *servers = t->members[CREW_SERVERS];
@@ -79,7 +82,7 @@ static bool begin_search(struct backend *b, struct request *r) {
     struct search *s = mem_zalloc(sizeof(*s));
     s->thread = t;
     s->place = r->place;
-    s->left = 1; /* until all are asked */
+    s->left = 1; /* keeps the search alive until all shards have been asked */
     r->flags |= REQUEST_SCRIPT_SEARCHED;
     if (read_digest(b, r, &text, &digest))
         for (unsigned i = 0; i < servers->count; i++)

@@ -1,16 +1,16 @@
-/* Scripts that a server lacks, since it joined later or forgot them: EVALSHA finds them all the same.
+/* Makes EVALSHA work on a server that lacks the script because it joined later or lost its script cache.
  *
- *      EVALSHA ─► NOSCRIPT ─► SCRIPT SHOW, to all other shards ─► SCRIPT LOAD ─► EVALSHA once more
+ *      EVALSHA ─► NOSCRIPT ─► SCRIPT SHOW to all other shards ─► SCRIPT LOAD ─► EVALSHA again
  *
- * Behind it in its client's queue there may be more, which the server has run by now. Then the client is told
- * NOSCRIPT, and the script is there for the next time. */
+ * If the client has pipelined more commands behind the EVALSHA, the server may have run them already, so a
+ * resend would reorder them. The client then gets NOSCRIPT, and the script is loaded for the next call. */
 #ifndef TORC_PROXY_SCRIPTS_H
 #define TORC_PROXY_SCRIPTS_H
 
 #include "proxy/servers/backend.h"
 
 bool scripts_applies(const struct command_spec *spec);
-/* Of requests that these commands make. */
+/* The request_ops of EVALSHA and EVALSHA_RO. */
 extern const struct request_ops scripts_ops;
 
 #endif

@@ -1,8 +1,9 @@
-/* Sums are kept in two maps, since a PUBLISH looks at one channel and at all patterns:
+/* The sums are kept in two maps, because a PUBLISH looks up one channel but has to walk all patterns:
  *
- *      heard:    "cnews" ─► {clients 12, threads 3}, "sorders" ─► …
+ *      channels: "cnews" ─► {clients 12, threads 3}, "sorders" ─► …
  *      patterns: "pn*"   ─► …
- */
+ *
+ * Changes are buffered, then applied to every thread's copy by one cross-thread call. */
 #include "proxy/clients/subscriber_counts.h"
 #include "common/base/glob.h"
 #include "common/base/map.h"
@@ -11,9 +12,9 @@
 struct subscriber_counts {
     struct clients *clients;
     struct map channels, patterns;
-    size_t sharded;     /* of those that are heard */
-    struct buf changes; /* to be told: struct change, key */
-    struct buf key;     /* room */
+    size_t sharded;     /* how many entries of `channels` are sharded channels */
+    struct buf changes; /* not yet published: pairs of struct change and key */
+    struct buf key;     /* scratch buffer for lookups */
 };
 
 struct change {
@@ -49,9 +50,10 @@ void subscriber_counts_destroy(struct subscriber_counts **subscriber_counts) {
     mem_free_sized(a, sizeof(*a));
 }
 
-/* --- telling --- */
+/* --- publishing changes to all threads --- */
 
 void subscriber_counts_note(struct subscriber_counts *a, struct slice key, int clients, int threads) {
+    must(key.len > 0); /* the first byte is the mark */
     struct change change = {clients, threads, key.len};
     buf_append(&a->changes, &change, sizeof(change));
     buf_append_slice(&a->changes, key);

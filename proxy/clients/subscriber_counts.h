@@ -1,11 +1,11 @@
-/* Who listens, on all threads: so that PUBLISH and PUBSUB count clients.
+/* Subscriber counts over all threads, so that PUBLISH and PUBSUB report clients rather than connections. A
+ * server sees one subscription per proxy thread, however many clients it stands for:
  *
- *      a server sees one subscription of a thread, however many clients it stands for
+ *      PUBLISH reply = the server's count − our subscribed threads + our subscribed clients
  *
- *      PUBLISH: what the server counted − the threads that it counted + their clients
- *
- * Each thread knows the sums of all: who subscribes, or gives up, tells the others before its client gets the
- * reply. Clients of another proxy are counted as its threads, since that is what servers see of them. */
+ * Every thread has the sums of all threads. A thread whose client subscribes or unsubscribes updates the
+ * others before the client gets its reply. Another proxy still counts once per thread, because that is all
+ * that servers see of it. */
 #ifndef TORC_PROXY_SUBSCRIBER_COUNTS_H
 #define TORC_PROXY_SUBSCRIBER_COUNTS_H
 
@@ -14,22 +14,25 @@
 struct subscriber_counts *subscriber_counts_create(struct clients *clients);
 void subscriber_counts_destroy(struct subscriber_counts **a);
 
-/* A key is a mark ('c' channel, 'p' pattern, 's' sharded channel) and a name. Changes are told together. */
+/* Buffers a change until subscriber_counts_publish. `key` is a mark ('c' channel, 'p' pattern, 's' sharded
+ * channel) followed by the name. */
 void subscriber_counts_note(struct subscriber_counts *a, struct slice key, int clients, int threads);
-/* `told` (NULL: nobody waits) is called when all threads know, at once if there is nothing to tell. */
-void subscriber_counts_publish(struct subscriber_counts *a, void (*told)(void *owner), void *owner);
+/* Sends the buffered changes to all threads. `published` (may be NULL) is called when all have applied
+ * them, or at once if there are none. */
+void subscriber_counts_publish(struct subscriber_counts *a, void (*published)(void *owner), void *owner);
 
 struct subscriber_sum {
     int64_t clients, threads;
 };
-/* Of a channel. */
+/* Returns the sums of one channel. */
 struct subscriber_sum subscriber_counts_get(struct subscriber_counts *a, char mark, struct slice name);
-/* The clients of this proxy that get a message, less the threads that its server sees. */
+/* Returns what the server's count misses: our clients that receive the message, minus our threads that the
+ * server counts. */
 int64_t subscriber_counts_hidden(struct subscriber_counts *a, bool sharded, struct slice channel);
-/* How many of a mark have clients of this proxy. */
+/* Returns how many names with this mark have subscribers on this proxy. */
 size_t subscriber_counts_names(const struct subscriber_counts *a, char mark);
 
-/* Events of keys come from all servers. */
+/* True for keyspace notification channels, whose messages come from every server. */
 bool subscriber_counts_is_event(struct slice channel);
 
 #endif

@@ -1,4 +1,5 @@
-/* See tracking.h. The table is cut into parts by slot, so that a slot which moved concerns a small one. */
+/* Keeps the table from keys to the clients that read them, and each client's tracking state (see
+ * tracking.h). The table is partitioned by slot, so that a moved slot needs a scan of only one small part. */
 #include "proxy/clients/tracking.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -8,15 +9,15 @@
 #include "proxy/clients/tracking_int.h"
 #include <stdio.h>
 
-#define ITEMS_MAX 1000000             /* readers of all keys that a thread remembers, */
-#define BYTES_MAX (128 * 1024 * 1024) /* and the names of these keys */
-#define NAMED_MAX 4096                /* keys that are told by name when slots are lost; more mean all */
+#define ITEMS_MAX 1000000             /* limit on (key, reader) pairs per thread */
+#define BYTES_MAX (128 * 1024 * 1024) /* limit on the bytes of their key names */
+#define NAMED_MAX 4096 /* lost slots invalidate this many keys by name; beyond that, all keys */
 
 static struct tracker *tracker_by(const struct tracking *t, uint64_t id) {
     return map_get(&t->by_id, tracking_id(&id));
 }
 
-/* --- who read a key --- */
+/* --- the table of readers --- */
 
 static bool still_tracks(void *owner, uint64_t id) {
     return tracker_by(owner, id) != NULL;
@@ -40,7 +41,7 @@ static void invalidate(struct tracking *t, struct slice key) {
     readers_free(r);
 }
 
-/* Beyond the limit somebody has to read some key again. */
+/* Evicts keys while the table is over a limit. Their readers get an invalidation. */
 static void keep_limit(struct tracking *t) {
     while (t->readers.items > ITEMS_MAX || t->readers.bytes > BYTES_MAX) {
         struct readers_table *part = &t->keys[t->hand++ % TRACKING_PARTS];
@@ -62,19 +63,19 @@ static void forget_all(struct tracking *t) {
         readers_clear(&t->keys[i]);
     LIST_FOR(at, next, &t->trackers) {
         struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
-        if (!tracker->mode.broadcast && !tracker->conns) tracking_invalidate_all(tracker);
+        if (!tracker->mode.broadcast && !tracker->conns) tracking_send_all(tracker);
     }
 }
 
-/* --- slots that were lost --- */
+/* --- invalidating whole slots --- */
 
 struct loss {
     struct tracking *tracking;
     const struct slot_set *slots;
-    size_t left; /* messages that may still name a key */
+    size_t left; /* how many more invalidations may name a key */
 };
 
-/* False: there are too many. */
+/* Returns false when too many keys are affected to name them all. */
 static bool invalidate_if_lost(void *arg, struct slice key, const struct readers *r) {
     struct loss *loss = arg;
     if (!slot_set_has(loss->slots, slots_of_key(key))) return true;
@@ -86,7 +87,7 @@ static bool invalidate_if_lost(void *arg, struct slice key, const struct readers
 
 static void forget_slots(struct tracking *t, const struct slot_set *set) {
     struct loss loss = {t, set, NAMED_MAX};
-    uint64_t parts = 0; /* of which some are meant */
+    uint64_t parts = 0; /* bit i: part i holds some of the slots */
     for (unsigned i = 0; i < SLOTS_COUNT / 64; i++)
         parts |= set->bits[i];
     for (unsigned i = 0; i < TRACKING_PARTS; i++) {
@@ -96,20 +97,21 @@ static void forget_slots(struct tracking *t, const struct slot_set *set) {
     }
 }
 
-/* --- lanes --- */
+/* --- callbacks of the tracking connections --- */
 
 static void invalidated(struct tracking_conns *tc, struct slice push) {
     struct tracking *t = tc->owner;
     const char *at = push.ptr, *end = push.ptr + push.len;
     struct resp_token token;
-    for (int i = 0; i < 3; i++) /* > invalidate, and how many keys */
+    for (int i = 0; i < 3; i++) /* skip the push header, "invalidate" and the array header */
         if (!resp_token_next(&at, end, &token)) return;
     if (token.null) forget_all(t);
     while (resp_token_next(&at, end, &token))
         invalidate(t, token.text);
 }
 
-/* What was read there is in the slots that the map gives it, unless a request strayed. */
+/* Keys read from `u` lie in the slots that the map gives it, unless a request was redirected. If that is
+ * not certain, all keys are invalidated. */
 static void invalidations_lost(struct tracking_conns *tc, const struct upstream *u) {
     struct tracking *t = tc->owner;
     const struct topology *map = t->servers->map;
@@ -135,7 +137,7 @@ static void settled(struct tracking_conns *tc) {
 
 static const struct tracking_conns_ops reads_ops = {invalidated, invalidations_lost, moved, settled};
 
-/* Of a lane with one client there is nothing to look up. */
+/* A NOLOOP client has its connections to itself, so every invalidation goes to it without a lookup. */
 static void own_invalidated(struct tracking_conns *tc, struct slice push) {
     struct tracker *to = tc->owner;
     const char *at = push.ptr, *end = push.ptr + push.len;
@@ -143,7 +145,7 @@ static void own_invalidated(struct tracking_conns *tc, struct slice push) {
     size_t count = 0;
     for (int i = 0; i < 3; i++)
         if (!resp_token_next(&at, end, &token)) return;
-    size_t most = (size_t)(end - at) / 3 + 1; /* whatever the server says that there are */
+    size_t most = (size_t)(end - at) / 3 + 1; /* bounded by the bytes, not by the server's count */
     struct slice *keys = token.null ? NULL : mem_alloc(most * sizeof(*keys));
     while (keys && resp_token_next(&at, end, &token))
         keys[count++] = token.text;
@@ -154,9 +156,9 @@ static void own_invalidated(struct tracking_conns *tc, struct slice push) {
 static void own_invalidations_lost(struct tracking_conns *tc, const struct upstream *u) {
     struct tracker *to = tc->owner;
     if (to->mode.broadcast)
-        tracking_send(to, NULL, 0, false); /* it may have read by others */
+        tracking_send(to, NULL, 0, false); /* it may have cached reads made on other connections */
     else
-        tracking_invalidate_all(to);
+        tracking_send_all(to);
 }
 
 static void own_moved(struct tracking_conns *tc, const struct slot_set *slots) {
@@ -225,6 +227,7 @@ void tracking_drop(struct client *c) {
     mem_free_sized(tracker, sizeof(*tracker));
     c->tracker = NULL;
     c->conns_id = 0;
+    must(t->count > 0);
     if (--t->count) return;
     tracking_conns_release(&t->reads);
     forget_all(t);
@@ -250,7 +253,7 @@ static void answer(struct tracker *t, const char *error) {
     deferred_finish(c->thread, whole);
 }
 
-/* All servers have been told, or cannot be. */
+/* Answers CLIENT TRACKING ON once all reachable servers track for the client, or one has refused. */
 static void settle(struct tracker *t) {
     const char *refusal = NULL;
     struct tracking_conns *tc = t->conns ? t->conns : t->client->clients->tracking->reads;
@@ -278,12 +281,13 @@ void trackers_settle(struct tracking *t) {
     }
 }
 
-/* What was read on other connections is remembered no longer. */
+/* Moves the client to the connections that its new mode needs. Servers forget what it read on the old
+ * ones, so its cache is invalidated. */
 static void change_conns(struct tracker *t) {
     struct client *c = t->client;
     struct tracking *all = c->clients->tracking;
     bool alone = t->pending.no_loop;
-    if (t->is_on && (alone || t->conns)) tracking_invalidate_all(t);
+    if (t->is_on && (alone || t->conns)) tracking_send_all(t);
     tracking_conns_release(&t->conns);
     if (alone) {
         t->conns = own_conns(t);
@@ -303,14 +307,14 @@ static void on_target_found(struct tracker *t, bool is_there) {
         answer(t, "ERR The client ID you want redirect to does not exist");
         return;
     }
-    if (t->conns || t->pending.no_loop) prefixes_leave(t); /* the wish has them all */
+    if (t->conns || t->pending.no_loop) prefixes_leave(t); /* t->prefixes lists them all again */
     change_conns(t);
     tracking_mode_set(&t->mode, &t->pending);
     prefixes_join(t, t->prefixes, t->pending.prefix_count);
     settle(t);
 }
 
-/* The wish's prefixes, and those that the client has, if they all go to another lane. */
+/* Copies the requested prefixes. The client's existing ones are added if it moves to other connections. */
 static void take_prefixes(struct tracker *t, const struct tracking_request *pending) {
     size_t cursor = 0, known = t->mode.prefixes.count;
     struct slice *all = mem_alloc(((size_t)pending->prefix_count + known + 1) * sizeof(*all));
@@ -329,6 +333,7 @@ static void take_prefixes(struct tracker *t, const struct tracking_request *pend
 void tracking_begin(struct client *c, const struct command_spec *spec,
                     const struct tracking_request *pending) {
     struct tracker *t = c->tracker ? c->tracker : tracker_new(c);
+    must(t->whole == NULL); /* tracking_waits holds a second CLIENT TRACKING back */
     t->pending = *pending;
     t->pending.prefixes = NULL;
     take_prefixes(t, pending);
@@ -344,10 +349,11 @@ struct tracking_mode *tracking_mode_of(const struct client *c) {
     return c->tracker && c->tracker->is_on ? &c->tracker->mode : NULL;
 }
 
-/* --- commands of those who track --- */
+/* --- commands of tracking clients --- */
 
-/* What need not be remembered goes over the connections of all. Who has something under way stays where that
- * is, since its commands are done in their order. */
+/* With OPTIN and OPTOUT, reads that need no tracking use the common connections. A client switches
+ * connections only when it has nothing in flight, to keep its commands in order: a tracked command waits
+ * for that, an untracked one just stays on the tracking connections. */
 bool tracking_waits(struct client *c) {
     const struct tracker *t = c->tracker;
     if (t->whole) return true;
@@ -359,7 +365,8 @@ bool tracking_waits(struct client *c) {
     return false;
 }
 
-/* On a connection of the client's own (WATCH, XREAD BLOCK) the server remembers nothing. */
+/* Servers do not track reads on private connections (WATCH, XREAD BLOCK), so those keys are invalidated
+ * right behind the reply. */
 void tracking_read(const struct client *c, const struct command_spec *spec, const struct slice *argv,
                    int argc) {
     struct tracker *tracker = c->tracker;
@@ -392,7 +399,7 @@ void tracking_refused(struct client *c) {
     c->tracker->mode.caching = false;
 }
 
-/* --- another map --- */
+/* --- map changes --- */
 
 static bool is_same(const struct topology *old, const struct topology *now, uint16_t was, uint16_t is) {
     if (was == TOPOLOGY_NONE || is == TOPOLOGY_NONE) return was == is;
@@ -416,16 +423,16 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
         forget_all(t);
     else
         forget_slots(t, &set);
-    LIST_FOR(at, next, &t->trackers) { /* whose keys are not known here */
+    LIST_FOR(at, next, &t->trackers) { /* clients whose keys are not in the table */
         struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
         if (tracker->mode.broadcast)
             tracking_send(tracker, NULL, 0, false);
         else if (tracker->conns)
-            tracking_invalidate_all(tracker);
+            tracking_send_all(tracker);
     }
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 struct tracking *tracking_create(struct clients *clients) {
     struct tracking *t = mem_zalloc(sizeof(*t));
@@ -460,7 +467,7 @@ void tracking_destroy(struct tracking **tracking) {
     *tracking = NULL;
 }
 
-/* --- in words --- */
+/* --- CLIENT LIST and INFO --- */
 
 void tracking_describe(const struct client *c, struct buf *out) {
     const struct tracking_mode *m = tracking_mode_of(c);

@@ -1,13 +1,13 @@
-/* Clients that keep what they read are told when it changes.
+/* Client-side caching (CLIENT TRACKING): clients get an invalidation when a key that they read changes.
  *
- *      GET k by a client that tracks ─► the lane's connection ─► its server remembers k for the lane
- *                                   └─► table: k → clients
- *      k changes, whoever did it ─► the lane's ear ─► table ─► each of them gets "invalidate [k]"
+ *      GET k from a tracking client ─► tracking connection ─► the server remembers k for that connection
+ *                                  └─► our table: k → clients
+ *      any client changes k ─► invalidation connection ─► our table ─► "invalidate [k]" to each reader
  *
- * A message waits for the replies that its client is still owed, so it never overtakes the one that it
- * concerns. Where changes may have gone unheard (a link broke, slots moved, a server was replaced), whoever
- * read there is told to forget. Lanes are in servers/tracking_conns.h; a client with NOLOOP has one for
- * itself, since only the server knows who changed a key. */
+ * An invalidation is queued behind the client's pending replies, so it never overtakes the reply that it
+ * invalidates. Whenever changes may have been missed (a connection broke, slots moved, a server was
+ * replaced), the affected keys are invalidated too. The connections are in servers/tracking_conns.h. A
+ * NOLOOP client gets its own set, because only the server knows which connection changed a key. */
 #ifndef TORC_PROXY_TRACKING_H
 #define TORC_PROXY_TRACKING_H
 
@@ -17,43 +17,43 @@
 struct tracking *tracking_create(struct clients *clients);
 void tracking_destroy(struct tracking **t);
 
-/* What the client asked for; NULL: it does not track. */
+/* Returns the client's tracking options, or NULL if tracking is off. */
 struct tracking_mode *tracking_mode_of(const struct client *c);
-/* CLIENT TRACKING ON, which is answered when all servers have been told. */
+/* Starts CLIENT TRACKING ON. The reply is deferred until all servers have been set up. */
 void tracking_begin(struct client *c, const struct command_spec *spec,
                     const struct tracking_request *pending);
-/* It tracks nothing any more: OFF, RESET. */
+/* Turns tracking off: CLIENT TRACKING OFF and RESET. */
 void tracking_drop(struct client *c);
-/* It closes. */
+/* Called when the client closes. */
 void tracking_leave(struct client *c);
 
 /* --- for a client with a tracker (dispatch.c) --- */
 
-/* The command must wait for those before it. */
+/* True if the next command must wait for the earlier ones. May switch the client's connections. */
 bool tracking_waits(struct client *c);
-/* It ran: its request, if it needs one, is queued. */
+/* Called after a command was dispatched and its request, if any, was queued. */
 void tracking_ran(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
-/* It was refused, outside of a transaction: that uses up CLIENT CACHING as well. */
+/* Called when a command outside MULTI was rejected. That consumes CLIENT CACHING too. */
 void tracking_refused(struct client *c);
-/* A command within a transaction, at its EXEC. */
+/* Records the keys that a command reads. Called at EXEC for each command of a transaction. */
 void tracking_read(const struct client *c, const struct command_spec *spec, const struct slice *argv,
                    int argc);
 
-/* --- the thread's --- */
+/* --- for the worker --- */
 
-void tracking_told(struct client *c, const struct request *r); /* client_hooks.told, of REQUEST_MARKS */
-void tracking_turn_end(struct tracking *t);       /* when all clients were sent what was theirs */
-bool tracking_has_work(const struct tracking *t); /* for the next turn: the loop must not sleep */
+void tracking_told(struct client *c, const struct request *r); /* client_hooks.told for REQUEST_MARKS */
+void tracking_turn_end(struct tracking *t);                    /* called after all clients were flushed */
+bool tracking_has_work(const struct tracking *t);              /* true: the event loop must not sleep */
 
-/* --- in words --- */
+/* --- CLIENT LIST and INFO --- */
 
-void tracking_describe(const struct client *c, struct buf *out); /* CLIENT LIST's flags: t, R, B */
-int64_t tracking_redirect(const struct client *c);               /* -1: it does not track */
+void tracking_describe(const struct client *c, struct buf *out); /* appends the flags t, R and B */
+int64_t tracking_redirect(const struct client *c);               /* -1: tracking is off */
 
 struct tracking_totals {
-    size_t clients, keys, items, prefixes; /* items: readers of all keys */
+    size_t clients, keys, items, prefixes; /* items: (key, reader) pairs */
 };
-/* Adds this thread's. */
+/* Adds this thread's counts to `sum`. */
 void tracking_count(const struct tracking *t, struct tracking_totals *sum);
 
 #endif

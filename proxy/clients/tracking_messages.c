@@ -1,19 +1,21 @@
-/* Where a message goes, and when. To the client itself: a push of RESP3, behind the replies that it is owed.
- * To another connection (REDIRECT), which may be another thread's: when those replies have been sent, since
- * nothing else keeps the two in order. */
+/* Delivers invalidations in the right order. Without REDIRECT, an invalidation is a RESP3 push queued
+ * behind the client's pending replies. With REDIRECT it goes to another connection, possibly on another
+ * thread, and is passed on only after those replies have been sent, because nothing else orders the two
+ * connections. */
 #include "common/base/mem.h"
 #include "proxy/clients/clients.h"
 #include "proxy/clients/tracking_int.h"
 
-#define FREED_MAX 1000 /* entries of a cleared table that a turn frees */
+#define FREED_MAX 1000 /* entries of a cleared table that are freed per turn */
 
 struct slice tracking_id(const uint64_t *id) {
     return (struct slice){(const char *)id, sizeof(*id)};
 }
 
-/* --- to a client --- */
+/* --- to the client itself --- */
 
-/* The message as its protocol has it; `keys` as tracking_write_keys wrote them, empty: all. */
+/* Queues the message in the client's protocol. `keys` is the output of tracking_write_keys, or empty for
+ * all keys. */
 static void push(struct client *c, struct slice keys, bool behind) {
     struct resp_writer w;
     struct buf text = {0};
@@ -36,19 +38,19 @@ static void push(struct client *c, struct slice keys, bool behind) {
     buf_deinit(&r->reply);
     r->reply = text;
     client_queue(c, r, text.len);
-    r->flags &= (uint16_t)~REQUEST_MUTE; /* CLIENT REPLY concerns replies alone */
+    r->flags &= (uint16_t)~REQUEST_MUTE; /* CLIENT REPLY OFF does not suppress pushes */
     c->flags |= CLIENT_GOT_PUSHES;
 }
 
-/* --- to another one --- */
+/* --- to a REDIRECT target --- */
 
 struct delivery {
     struct crew_call call;
     struct link link;      /* in tracking.redirected */
-    uint64_t from, target; /* clients */
-    bool missed;           /* nobody is there any more */
+    uint64_t from, target; /* client ids */
+    bool missed;           /* the target does not exist */
     struct buf keys;
-    void (*found)(struct tracker *t, bool is_there); /* of a search, which brings nothing */
+    void (*found)(struct tracker *t, bool is_there); /* set if this only looks the target up */
 };
 
 static void delivery_free(struct delivery *p) {
@@ -77,7 +79,7 @@ static struct client *find(struct tracking *t, uint64_t id, bool marks) {
     return NULL;
 }
 
-/* In RESP2 only who is subscribed to something understands it. */
+/* A RESP2 client can receive the message only while it is subscribed. */
 static bool visit(void *member, struct crew_call *call) {
     struct delivery *p = LIST_OWNER(call, struct delivery, call);
     struct client *to = find(tracking_of(member), p->target, p->found != NULL);
@@ -157,7 +159,7 @@ void tracking_turn_end(struct tracking *t) {
     clients_flush(t->clients);
 }
 
-/* --- to whoever gets it --- */
+/* --- choosing the recipient --- */
 
 void tracking_send(struct tracker *to, const struct slice *keys, size_t count, bool behind) {
     struct client *c = to->client;
@@ -182,7 +184,7 @@ void tracking_send(struct tracker *to, const struct slice *keys, size_t count, b
     buf_deinit(&text);
 }
 
-void tracking_invalidate_all(struct tracker *to) {
+void tracking_send_all(struct tracker *to) {
     if (to->cache_is_empty) return;
     to->cache_is_empty = true;
     tracking_send(to, NULL, 0, false);

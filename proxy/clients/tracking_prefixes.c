@@ -1,22 +1,23 @@
-/* BCAST: servers tell of every key that begins with a prefix. A connection cannot have two prefixes of which
- * one begins with the other, so they lie on as many lanes as it takes, one for nearly everybody:
+/* BCAST mode: servers report every changed key that starts with a prefix. One connection cannot have two
+ * overlapping prefixes, so they are spread over as many sets of tracking connections as needed, usually
+ * one:
  *
- *      lane 1: "user:" ─► clients 3, 8     "cart:" ─► client 8
- *      lane 2: "user:7:" ─► client 5
+ *      set 1: "user:" ─► clients 3, 8     "cart:" ─► client 8
+ *      set 2: "user:7:" ─► client 5
  *
- * A prefix that nobody wants any more stays until its lane ends; a lane that has said many takes no more. */
+ * A prefix without clients stays registered until its set ends. A set that has PREFIXES_MAX takes no more. */
 #include "common/base/mem.h"
 #include "proxy/clients/tracking_int.h"
 
-#define PREFIXES_MAX 1000 /* prefixes of a lane */
+#define PREFIXES_MAX 1000 /* per set of connections */
 
 struct broadcast {
     struct link link; /* in tracking.broadcasts */
     struct tracking *tracking;
     struct tracking_conns *conns;
-    struct map prefixes; /* → struct prefix */
+    struct map prefixes; /* prefix → struct prefix; no two overlap */
     size_t members, prefix_len_max;
-    struct link due; /* prefixes with keys of the message under way */
+    struct link due; /* prefixes that match keys of the current message */
 };
 
 struct prefix {
@@ -24,11 +25,11 @@ struct prefix {
     struct tracker **trackers; /* owned; the trackers are borrowed */
     size_t count;
     struct link due;
-    struct slice *keys; /* owned; into the message under way */
+    struct slice *keys; /* owned; the slices point into the current message */
     size_t key_count, key_cap;
 };
 
-/* --- what is heard --- */
+/* --- invalidations from servers --- */
 
 static bool listens(const struct tracker *t, const struct broadcast *b) {
     size_t cursor = 0;
@@ -56,7 +57,7 @@ static void match_key(struct broadcast *b, struct slice key) {
         }
         p->keys[p->key_count++] = key;
         if (!list_linked(&p->due)) list_append(&b->due, &p->due);
-        return; /* no other one of this lane can match */
+        return; /* prefixes of one set do not overlap, so no other can match */
     }
 }
 
@@ -64,7 +65,7 @@ static void invalidated(struct tracking_conns *tc, struct slice push) {
     struct broadcast *b = tc->owner;
     const char *at = push.ptr, *end = push.ptr + push.len;
     struct resp_token token;
-    for (int i = 0; i < 3; i++) /* > invalidate, and how many keys */
+    for (int i = 0; i < 3; i++) /* skip the push header, "invalidate" and the array header */
         if (!resp_token_next(&at, end, &token)) return;
     if (token.null) {
         invalidate_members(b);
@@ -95,7 +96,7 @@ static void settled(struct tracking_conns *tc) {
 
 static const struct tracking_conns_ops ops = {invalidated, invalidations_lost, moved, settled};
 
-/* --- who listens --- */
+/* --- joining and leaving prefixes --- */
 
 static bool overlap(struct slice a, struct slice b) {
     size_t shared = a.len < b.len ? a.len : b.len;
@@ -112,7 +113,7 @@ static bool accepts_prefix(const struct broadcast *b, struct slice bytes) {
     return true;
 }
 
-/* BCAST PREFIX one PREFIX two …, and then the new one. */
+/* Returns the arguments BCAST PREFIX one PREFIX two …, with the new prefix last. The caller frees them. */
 static struct slice *words_with(const struct broadcast *b, struct slice bytes, int *count) {
     struct slice *words = mem_alloc((2 * b->prefixes.count + 3) * sizeof(*words)), known;
     size_t cursor = 0;
@@ -166,7 +167,7 @@ void prefixes_join(struct tracker *t, const struct slice *prefixes, int count) {
     struct tracking *all = t->client->clients->tracking;
     for (int i = 0; i < count; i++) {
         if (map_get(&t->mode.prefixes, prefixes[i])) continue;
-        if (t->conns) { /* its own, which knows them */
+        if (t->conns) { /* NOLOOP: its own connections have the prefixes already */
             map_put(&t->mode.prefixes, prefixes[i], t);
             continue;
         }
@@ -201,10 +202,11 @@ void prefixes_leave(struct tracker *t) {
     void *value;
     while (map_next(&t->mode.prefixes, &cursor, &name, &value)) {
         struct prefix *p = value;
-        if (p == (void *)t) continue; /* of a lane of its own */
+        if (p == (void *)t) continue; /* NOLOOP: there is no shared struct prefix */
         size_t i = 0;
-        while (p->trackers[i] != t)
+        while (i < p->count && p->trackers[i] != t)
             i++;
+        must(i < p->count && p->broadcast->members > 0);
         p->trackers[i] = p->trackers[--p->count];
         if (--p->broadcast->members == 0) broadcast_end(p->broadcast);
     }

@@ -1,3 +1,5 @@
+/* Subcommands that read or change users first refresh the user table (users/acl_poller.h), so their
+ * replies are deferred. ACL LOG visits all threads and merges their logs. */
 #include "proxy/commands/acl_command.h"
 #include "common/acl/queries.h"
 #include "common/base/mem.h"
@@ -8,15 +10,15 @@
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
 
-#define LOG_COUNT 10 /* without a number */
+#define LOG_COUNT 10 /* entries that ACL LOG returns by default */
 
 void acl_command_whoami(struct local_call *call) {
     resp_bulk_cstr(call->reply, call->client->user_name);
 }
 
-/* --- about users --- */
+/* --- queries about users --- */
 
-/* Servers that do not tell have the default user alone, as far as clients of the proxy can see. */
+/* If the servers do not list their users, clients of the proxy see only the default user. */
 static void answer(const struct clients *clients, const struct command_spec *spec, const struct slice *argv,
                    int argc, struct resp_writer *w) {
     const struct users *users = access_users(clients);
@@ -39,7 +41,7 @@ struct pending_query {
     struct acl_poller_wait wait;
     struct clients *clients;
     struct request *whole;
-    struct slice *argv; /* owned, with their bytes; NULL: the reply is there already */
+    struct slice *argv; /* owned, bytes included; NULL: the reply is already written */
     int argc;
 };
 
@@ -74,7 +76,7 @@ void acl_command_ask(struct local_call *call) {
 
 /* --- changes --- */
 
-/* The shards have answered: what came of it is known everywhere before the client is told. */
+/* All shards have replied. The client's reply waits until every thread has the resulting user table. */
 static bool changed(struct gather *g) {
     struct buf *reply = &g->whole->reply;
     unsigned refused = 0;

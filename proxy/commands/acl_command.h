@@ -1,5 +1,6 @@
-/* ACL: the users are the servers', so what changes them goes to all shards, and is answered when all threads
- * know; what asks about them is answered here. The log is that of the proxy's own refusals. */
+/* The ACL command. Users belong to the servers: a change goes to all shards and is answered once all
+ * threads know the result, while queries are answered from the user table. ACL LOG shows the proxy's own
+ * denials. */
 #ifndef TORC_PROXY_ACL_COMMAND_H
 #define TORC_PROXY_ACL_COMMAND_H
 
@@ -10,7 +11,7 @@ void acl_command_ask(struct local_call *call);    /* DRYRUN, GETUSER, LIST, USER
 void acl_command_log(struct local_call *call);
 void acl_command_whoami(struct local_call *call);
 
-/* SETUSER, DELUSER, LOAD and SAVE. `text` is the request as it came. */
+/* SETUSER, DELUSER, LOAD and SAVE. `text` is the raw request. */
 void acl_command_change(struct client *c, const struct command_spec *spec, struct slice text);
 
 #endif

@@ -1,3 +1,4 @@
+/* Compares each primary's share of the ring, the keys or the requests with its share of the total weight. */
 #include "proxy/commands/balance.h"
 
 static double measured(const struct server_total *s, enum balance_measure measure) {

@@ -1,5 +1,5 @@
-/* How unevenly something lies on a pool's servers: the most that a server has of it, over its fair share by
- * weight; 1 is even, 0: there is none of it. */
+/* Measures how unevenly a pool is loaded: the highest ratio of a server's actual share to its fair share
+ * by weight. 1 means even, and 0 means that there is nothing to measure. */
 #ifndef TORC_PROXY_BALANCE_H
 #define TORC_PROXY_BALANCE_H
 

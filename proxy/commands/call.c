@@ -1,3 +1,4 @@
+/* Error replies for local commands, with or without a reply writer (see call.h). */
 #include "proxy/commands/call.h"
 
 void local_fail(struct local_call *call, const char *text) {

@@ -1,4 +1,5 @@
-/* A command that the proxy answers by itself, on its way to who answers it (local.h has the list). */
+/* The arguments of a handler for a command that the proxy answers itself. local.c has the table of
+ * handlers. */
 #ifndef TORC_PROXY_CALL_H
 #define TORC_PROXY_CALL_H
 
@@ -10,10 +11,10 @@ struct local_call {
     const struct command_spec *spec;
     const struct slice *argv; /* borrowed */
     int argc;
-    struct resp_writer *reply; /* NULL: the handler replies by a request of its own */
+    struct resp_writer *reply; /* NULL: the handler queues its own reply */
 };
 
-/* Replies with an error, also from a handler that has no `reply`. */
+/* Replies with an error. Works also for handlers whose `reply` is NULL. */
 void local_fail(struct local_call *call, const char *text);
 
 #endif

@@ -1,8 +1,9 @@
+/* Sets up the per-thread state of the command modules, and samples rates and peak memory for INFO. */
 #include "proxy/commands/commands.h"
 #include "common/base/mem.h"
 
 #define SAMPLE_US 100000
-#define MEMORY_US 1000000 /* asking the allocator costs some fifty microseconds */
+#define MEMORY_US 1000000 /* reading the allocator's statistics is too slow for every sample */
 
 void commands_init(struct commands *c, struct clients *clients, struct config_context *config_ctx) {
     *c = (struct commands){.thread = clients->thread,
@@ -20,7 +21,7 @@ void commands_deinit(struct commands *c) {
     hot_keys_deinit(&c->hot_keys);
 }
 
-/* All threads share one heap: the first looks for all. */
+/* All threads share one heap, so only the first thread samples it. */
 static void look_at_memory(struct commands *c, int64_t now_us) {
     struct mem_allocator_stats heap;
     if (now_us - c->memory_us < MEMORY_US && c->memory_startup) return;

@@ -1,4 +1,4 @@
-/* What the commands' modules of a thread share. */
+/* Per-thread state that the command modules share. */
 #ifndef TORC_PROXY_COMMANDS_H
 #define TORC_PROXY_COMMANDS_H
 
@@ -13,22 +13,22 @@ struct commands {
     struct thread *thread;
     struct servers *servers;
     struct clients *clients;
-    struct key_refs keys; /* room for the keys of one command */
+    struct key_refs keys; /* scratch space for the keys of one command */
     struct hot_keys hot_keys;
-    unsigned until_sample; /* commands until the next one is sampled (heat.h) */
+    unsigned until_sample; /* commands until the next hot-key sample (heat.h) */
     struct {
         struct rate commands, bytes_in, bytes_out;
     } rates;
-    int64_t rates_us, memory_us, files_us; /* when they were looked at */
-    size_t memory_startup, memory_peak;    /* of the process; of the first thread, else 0 */
+    int64_t rates_us, memory_us, files_us; /* when each was last sampled or checked */
+    size_t memory_startup, memory_peak;    /* of the process; 0 except on the first thread */
     struct config_context
-        *config_ctx; /* config.h; of the first thread, and NULL where nothing can be changed (tests) */
+        *config_ctx; /* see config.h; NULL on other threads, and in tests with fixed options */
 };
 
-/* `desk` is borrowed. */
+/* `config_ctx` is borrowed. */
 void commands_init(struct commands *c, struct clients *clients, struct config_context *config_ctx);
 void commands_deinit(struct commands *c);
-/* From the thread's timer: what is known by looking at it from time to time. */
+/* Called from the thread's timer to sample rates and memory. */
 void commands_tend(struct commands *c, int64_t now_us);
 
 static inline struct commands *commands_of(const struct client *c) {

@@ -1,17 +1,17 @@
-/* A page is UTF-8. What is none, and control characters, become \xHH; a backslash becomes two, so that no
- * name looks like another one. Then the format wants its own backslash before each of these, and before
- * quotes. */
+/* A metrics page must be UTF-8, so names are escaped in two steps. First, invalid bytes and control
+ * characters become \xHH and a backslash is doubled, which keeps distinct names distinct. Then
+ * Prometheus's own escaping puts a backslash before each backslash and quote. */
 #include "proxy/commands/label.h"
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#define SHOWN_MAX 128 /* bytes of a name */
+#define SHOWN_MAX 128 /* longer names are truncated */
 
 void label_head(struct buf *out, const char *name, const char *type, const char *help) {
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-/* Bytes of the character at `at`; 0: there is none. Overlong forms and surrogates are none. */
+/* Returns the length of the UTF-8 character at `at`, or 0 if it is invalid, overlong or a surrogate. */
 static size_t character(const unsigned char *at, size_t len) {
     size_t want = at[0] < 0x80   ? 1
                   : at[0] < 0xc2 ? 0

@@ -4,8 +4,8 @@
 
 #include "proxy/clients/client.h"
 
-/* True: what is before the command is answered first, since it changes how the client's later commands are
- * treated, or tells the time. */
+/* True if the command must wait until earlier commands are answered, because it changes how the client's
+ * later commands are handled or reports the time. */
 bool local_waits(const struct command_spec *spec);
 void local_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
 

@@ -1,3 +1,5 @@
+/* A login is attempted at most twice: first against the current user table and, if that fails, again after
+ * the table has been refreshed. Only the last attempt replies with an error and is logged. */
 #include "proxy/commands/login.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -8,15 +10,15 @@
 
 #define WRONG_PASSWORD "WRONGPASS invalid username-password pair or user is disabled."
 
-/* One AUTH or HELLO. */
+/* One attempt at AUTH or HELLO. */
 struct login {
     struct client *client;
     const struct slice *argv;
     int argc;
-    bool is_last; /* the servers were asked */
+    bool is_last; /* the user table has just been refreshed */
 };
 
-/* Replies, and returns true; false: the servers are to be asked first, and nothing happened yet. */
+/* Replies and returns true, or returns false without any effect if the user table must be refreshed first. */
 typedef bool attempt(const struct login *l, struct resp_writer *w);
 
 static bool refuse(struct resp_writer *w, const char *error) {
@@ -24,7 +26,8 @@ static bool refuse(struct resp_writer *w, const char *error) {
     return true;
 }
 
-/* False: it was refused, unless `undecided` says that only the servers can. */
+/* Returns false if the login failed. *undecided is then set if a refreshed user table could still accept
+ * it. */
 static bool log_in(const struct login *l, struct slice name, struct slice password, bool *undecided) {
     if (access_login(l->client, name, password)) return true;
     *undecided = !l->is_last && access_asks_servers(l->client, name);
@@ -50,7 +53,7 @@ static bool auth(const struct login *l, struct resp_writer *w) {
 
 struct hello_args {
     int64_t proto;
-    const struct slice *name, *password, *client_name; /* NULL: not said */
+    const struct slice *name, *password, *client_name; /* NULL: not given */
 };
 
 static bool reply_hello(const struct client *c, struct resp_writer *w) {
@@ -72,7 +75,7 @@ static bool reply_hello(const struct client *c, struct resp_writer *w) {
     return true;
 }
 
-/* False: it was refused. */
+/* Returns false after replying with an error. */
 static bool parse_hello(const struct login *l, struct hello_args *g, struct resp_writer *w) {
     const struct slice *argv = l->argv;
     if (l->argc > 1 && !num_parse_int64(argv[1].ptr, argv[1].len, &g->proto))
@@ -112,12 +115,12 @@ static bool hello(const struct login *l, struct resp_writer *w) {
     return reply_hello(c, w);
 }
 
-/* --- asking the servers --- */
+/* --- retrying after a refresh of the user table --- */
 
 struct pending {
     struct acl_poller_wait wait;
     struct request *whole;
-    struct slice *argv; /* owned, with their bytes */
+    struct slice *argv; /* owned, bytes included; wiped before it is freed */
     int argc;
     size_t bytes;
     attempt *run;
@@ -169,7 +172,7 @@ void login_hello(struct local_call *call) {
     run_login(call, hello);
 }
 
-/* --- names --- */
+/* --- client names --- */
 
 bool login_name_ok(struct slice name) {
     for (size_t i = 0; i < name.len; i++)

@@ -1,4 +1,4 @@
-/* Several replies become one. */
+/* Merges the replies of several shards into one. */
 #ifndef TORC_PROXY_MERGE_H
 #define TORC_PROXY_MERGE_H
 
@@ -7,22 +7,22 @@
 
 struct merge_part {
     struct buf reply;      /* complete RESP in the client's protocol */
-    unsigned first, count; /* its positions: merge.positions[first ..]; of SCAN, `first` is the shard */
-    uint8_t rank, failed;  /* of a place's copies: whose reply it is; how many answered with an error */
+    unsigned first, count; /* its range in merge.positions; for SCAN, `first` is the shard */
+    uint8_t rank, failed;  /* with copies: which copy's reply this is, and how many copies failed */
     bool answered;
 };
 
 struct merge {
-    const struct command_spec *spec; /* its routing kind says how */
+    const struct command_spec *spec; /* its routing kind selects the merge */
     const struct merge_part *parts;
     unsigned part_count;
-    const uint32_t *positions; /* where the elements of the parts stand in the whole reply; NULL: nowhere */
-    unsigned begin;            /* where one reply is enough: with whose it begins */
+    const uint32_t *positions; /* index in the merged reply of each element of the parts, or NULL */
+    unsigned begin;            /* if one reply is enough: the part to try first */
 };
 
-/* Appends one reply for those of all parts. */
+/* Appends the merged reply to `out`. */
 void merge_replies(const struct merge *m, struct buf *out);
-/* Of DEBUG DIGEST: what all digests are together. */
+/* Combines the shards' replies to DEBUG DIGEST into one digest. */
 void merge_digests(const struct merge *m, struct buf *out);
 bool merge_is_error(const struct buf *reply);
 

@@ -1,3 +1,5 @@
+/* Formats totals that metrics_collect has summed over all threads. Only memory and CPU figures are read
+ * here, from the allocator and the kernel. */
 #include "proxy/commands/process_info.h"
 #include "common/base/num.h"
 #include "common/base/version.h"
@@ -96,7 +98,7 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
          (double)pace->bytes_in / 1024, (double)pace->bytes_out / 1024);
 }
 
-/* To clients it is a primary without replicas, as ROLE says. */
+/* The proxy presents itself as a primary without replicas, as it does in ROLE. */
 void process_info_replication(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
     LINE(out, "role:master\r\nconnected_slaves:0\r\nmaster_failover_state:no-failover\r\n");
     LINE(out, "master_replid:%s\r\nmaster_replid2:%040d\r\n", t->crew->run_id, 0);
@@ -104,9 +106,9 @@ void process_info_replication(const struct thread *t, const struct metrics_total
     LINE(out, "repl_backlog_size:0\r\nrepl_backlog_first_byte_offset:0\r\nrepl_backlog_histlen:0\r\n");
 }
 
-static void put_cpu(struct buf *out, const char *suffix, int who) {
+static void put_cpu(struct buf *out, const char *suffix, int scope) {
     struct rusage use = {0};
-    getrusage(who, &use);
+    getrusage(scope, &use);
     LINE(out, "used_cpu_sys%s:%ld.%06ld\r\nused_cpu_user%s:%ld.%06ld\r\n", suffix, (long)use.ru_stime.tv_sec,
          (long)use.ru_stime.tv_usec, suffix, (long)use.ru_utime.tv_sec, (long)use.ru_utime.tv_usec);
 }
@@ -118,7 +120,8 @@ void process_info_cpu(const struct thread *t, const struct metrics_totals *total
 
 /* --- memory --- */
 
-/* It keeps no data: what is in use and neither the start's nor for clients serves connections to servers. */
+/* The proxy stores no data. Memory beyond startup and clients (`rest`) serves the connections to servers,
+ * and is reported as the dataset. */
 struct memory_use {
     struct mem_allocator_stats heap;
     uint64_t used, peak, startup, clients, overhead, rest, rss;
@@ -186,7 +189,7 @@ static void write_memory_stats(const struct metrics_totals *t, struct resp_write
     const struct {
         const char *name;
         int64_t value;
-        double ratio; /* not 0: it is the value */
+        double ratio; /* reported instead of `value` unless it is 0 */
     } rows[] = {{"peak.allocated", (int64_t)use.peak, 0},
                 {"total.allocated", (int64_t)use.used, 0},
                 {"startup.allocated", (int64_t)use.startup, 0},

@@ -1,4 +1,5 @@
-/* A server that delivered to nobody (its feeds are being opened again) delivered to none of our clients
+/* Adjusts the servers' replies by the proxy's subscriber counts. A PUBLISH count of 0 is left alone: the
+ * server delivered nothing (our subscriptions may be reconnecting), so none of our clients got the message
  * either. */
 #include "proxy/commands/publish.h"
 #include "commands/command_ids.h"
@@ -34,7 +35,7 @@ bool publish_take(struct client *c, const struct command_spec *spec, uint32_t pl
 
 /* --- PUBSUB --- */
 
-/* A channel of events is known to every server: each name once. */
+/* Removes duplicate names: a keyspace notification channel is subscribed on every server. */
 static void merge_names(const struct gather *g, struct buf *out) {
     struct map seen;
     struct buf names = {0};
@@ -58,7 +59,8 @@ static void merge_names(const struct gather *g, struct buf *out) {
     map_deinit(&seen);
 }
 
-/* No server lists patterns: one of them knows all that everybody has, if all ask every server. */
+/* Servers count patterns but do not list them, so no union can be formed. The largest count is exact as
+ * long as all pattern subscribers subscribe on every server. */
 static void merge_patterns(const struct gather *g, struct buf *out) {
     int64_t most = (int64_t)subscriber_counts_names(g->clients->subscriber_counts, 'p'), count;
     for (unsigned i = 0; i < g->part_count; i++)

@@ -1,14 +1,14 @@
-/* PUBLISH and PUBSUB: what servers count is put right (clients/subscriber_counts.h). */
+/* PUBLISH and PUBSUB, with counts corrected to clients (clients/subscriber_counts.h). */
 #ifndef TORC_PROXY_PUBLISH_H
 #define TORC_PROXY_PUBLISH_H
 
 #include "proxy/commands/gather.h"
 
-/* PUBLISH and SPUBLISH to the owner of `place`, with a reply that must be put right. False: it needs not be,
- * and was not sent. */
+/* Sends PUBLISH or SPUBLISH to the owner of `place` and corrects its reply. Returns false, without
+ * sending, if no correction is needed. */
 bool publish_take(struct client *c, const struct command_spec *spec, uint32_t place, const struct slice *argv,
                   int argc);
-/* A gather's `finished` for CHANNELS, NUMSUB, NUMPAT and the sharded ones. */
+/* The gather's `finished` callback for PUBSUB CHANNELS, NUMSUB, NUMPAT and their sharded forms. */
 bool publish_merge(struct gather *g);
 
 #endif

@@ -1,7 +1,9 @@
+/* Parses the tracking subcommands with the code that the server uses too (common/tracking), and passes the
+ * result to clients/tracking.h. */
 #include "proxy/commands/tracking_command.h"
 #include "proxy/clients/tracking.h"
 
-/* Which thread it would be on is known, and whether it is there that thread has to tell (tracking_begin). */
+/* Accepts any REDIRECT id for now. The target may be on another thread, so tracking_begin checks it later. */
 static bool may_be_there(void *owner, uint64_t id) {
     return true;
 }

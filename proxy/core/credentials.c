@@ -1,3 +1,5 @@
+/* One reference-counted allocation holds the struct, the name and the password, so one wipe erases them
+ * all. */
 #include "proxy/core/credentials.h"
 #include "common/base/mem.h"
 
@@ -18,7 +20,9 @@ struct credentials *credentials_hold(struct credentials *c) {
 void credentials_return(struct credentials **credentials) {
     struct credentials *c = *credentials;
     *credentials = NULL;
-    if (c == NULL || --c->holders) return;
+    if (c == NULL) return;
+    must(c->holders > 0);
+    if (--c->holders) return;
     size_t len = sizeof(*c) + c->user.len + c->password.len;
     explicit_bzero(c, len);
     mem_free_sized(c, len);

@@ -1,5 +1,6 @@
-/* The name and password with which a client logged in. What only a server can judge, since it decides while
- * it runs a command, goes over connections that log in with them (access.h). Of one thread. */
+/* The name and password with which a client logged in. Some permissions can be checked only by the server
+ * while it runs the command; such commands use connections that log in with these credentials (access.h).
+ * They never cross threads. */
 #ifndef TORC_PROXY_CREDENTIALS_H
 #define TORC_PROXY_CREDENTIALS_H
 
@@ -7,12 +8,13 @@
 
 struct credentials {
     unsigned holders;
-    struct slice user, password; /* in the same memory */
+    struct slice user, password; /* stored behind the struct */
 };
 
-struct credentials *credentials_create(struct slice user, struct slice password); /* copies, held once */
-struct credentials *credentials_hold(struct credentials *c); /* returns `c`; NULL: nobody's */
-void credentials_return(struct credentials **c);             /* the last one wipes them */
+/* Copies both; one reference. */
+struct credentials *credentials_create(struct slice user, struct slice password);
+struct credentials *credentials_hold(struct credentials *c); /* returns `c`, which may be NULL */
+void credentials_return(struct credentials **c);             /* the last reference wipes the memory */
 bool credentials_same(const struct credentials *a, const struct credentials *b);
 
 #endif

@@ -1,3 +1,5 @@
+/* Large arguments are reference-counted: the client holds one reference while it dispatches the command,
+ * and each outlet that borrows the bytes holds another. They never cross threads. */
 #include "proxy/core/large_arg.h"
 #include "common/base/mem.h"
 

@@ -1,11 +1,11 @@
-/* Requests come and go by the hundred thousand a second, so a thread keeps some that it has had. */
+/* Requests are allocated for every command, so each thread keeps freed ones in a list for reuse. */
 #include "proxy/core/request.h"
 #include "common/base/mem.h"
 
 #define MAGIC            0x7e9ae571u
 #define SPARES_MAX       65536
-#define REPLIES_KEPT     1024 /* spares that keep the buffer of their reply, */
-#define REPLY_KEPT_BYTES 4096 /* if it is no larger */
+#define REPLIES_KEPT     1024 /* this many spare requests keep their reply buffer */
+#define REPLY_KEPT_BYTES 4096 /* larger reply buffers are freed */
 
 struct request *request_new(struct thread *t, const struct command_spec *spec,
                             void (*done)(struct request *r), void *owner) {
@@ -32,6 +32,7 @@ struct request *request_new(struct thread *t, const struct command_spec *spec,
 
 void request_free(struct thread *t, struct request *r) {
     must(r->magic == MAGIC);
+    must(!(r->flags & (REQUEST_QUEUED | REQUEST_SENT | REQUEST_PARTS)));
     r->magic = 0;
     if (r->reply.cap && (r->reply.cap > REPLY_KEPT_BYTES || t->spare_count >= REPLIES_KEPT))
         buf_deinit(&r->reply);

@@ -1,5 +1,5 @@
-/* Pauses double from one millisecond to 64: a change of map takes as long as it takes to tell a few servers,
- * and one that takes longer is asked for a few times a second only. */
+/* Retries wait in one list per thread, sorted by due time, with one timer. The pause doubles from 1 ms to
+ * 64 ms: a slot map usually reaches all servers quickly, and a slow change should not be polled hard. */
 #include "proxy/core/retry.h"
 
 #define PAUSE_US      1000

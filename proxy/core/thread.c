@@ -1,10 +1,13 @@
+/* Creates and destroys a thread's event loop, reply buffers and settings. Cross-thread calls are in
+ * crew.c. */
 #include "proxy/core/thread.h"
 #include "common/base/mem.h"
 
-/* What all connections together may bring in one turn, in buffers of 128 KiB. They are given back at once, so
- * that more would serve nobody but one that sends hundreds of megabytes, while all others wait. */
+/* Limits what all connections together may receive in one turn, in buffers of 128 KiB. Buffers are
+ * returned at once, so a higher limit would only favour a client that sends hundreds of megabytes over all
+ * others. */
 #define RECV_BUFS_MAX 16
-/* Names that are looked up at a time: one that nobody answers for holds up no other. */
+/* Concurrent DNS lookups, so that one name that hangs does not delay the others. */
 #define LOOKUPS_MAX 8
 
 bool thread_init(struct thread *t, unsigned index, struct crew *crew, struct proxy_settings *settings,
@@ -14,7 +17,7 @@ bool thread_init(struct thread *t, unsigned index, struct crew *crew, struct pro
                                .world = world,
                                .recv_bufs_max = RECV_BUFS_MAX,
                                .job_threads_max = LOOKUPS_MAX};
-    const struct crew_call *early = t->inbox.newest; /* others may have called already */
+    const struct crew_call *early = t->inbox.newest; /* other threads may have posted calls already */
     must(early == NULL || crew->count > 1);
     t->index = index;
     t->random_state = index;

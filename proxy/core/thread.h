@@ -1,11 +1,11 @@
-/* What every module of a thread stands on: its loop, its memory for replies, the settings; and how threads
- * ask each other, by messages.
+/* The per-thread base of all proxy modules: event loop, reply buffers and settings. Also the calls by
+ * which threads talk to each other; the "crew" is the set of all threads of a service.
  *
  *      thread 1: CLIENT LIST ─► call ─► thread 0: visit ─► thread 1: visit ─► thread 2: visit ─► thread 1: done
  *
- * No thread reads what another one writes. A call goes from thread to thread and is in one hand at a time, so
- * nothing needs a lock. It visits one kind of member, which gets its own struct; the thread that asked ends
- * it. */
+ * No thread reads data that another thread writes. A call moves from thread to thread and has one owner at
+ * a time, so it needs no lock. On each thread it visits one module (a "member"), and it ends on the thread
+ * that started it. */
 #ifndef TORC_PROXY_THREAD_H
 #define TORC_PROXY_THREAD_H
 
@@ -26,24 +26,24 @@ struct thread;
 struct crew {
     struct thread *const *threads;
     unsigned count;
-    unsigned occupied;                 /* atomic: threads that have clients, or may get some */
-    unsigned clients;                  /* atomic: of all threads, for maxclients */
-    char run_id[41];                   /* of this and the next two INFO tells */
+    unsigned occupied;                 /* atomic: threads that have clients or still accept them */
+    unsigned clients;                  /* atomic: clients of all threads, for maxclients */
+    char run_id[41];                   /* shown by INFO, like the next two fields */
     const char *program, *config_file; /* borrowed; NULL: unknown */
 };
 
-/* Who can be visited: each thread has one of each. */
+/* The modules that a call can visit. Each thread has one of each. */
 enum crew_member { CREW_SERVERS, CREW_CLIENTS, CREW_COMMANDS, CREW_MEMBERS };
 
 struct crew_call {
     struct crew_call *next; /* in an inbox */
     struct thread *origin;  /* runs `done` */
-    unsigned at, end;       /* threads that it has still to visit */
+    unsigned at, end;       /* the range of threads still to visit */
     enum crew_member to;
-    /* `member` is what the visited thread registered. False: not done with yet; crew_go_on will be called
-     * there. */
+    /* Runs on each thread, with the struct that the module registered there. Returns false to suspend the
+     * call until crew_go_on is called on that thread. */
     bool (*visit)(void *member, struct crew_call *call);
-    /* The end: the owner frees it. When the process ends it comes early. */
+    /* Runs at the end and frees the call. At shutdown it may run before all threads were visited. */
     void (*done)(struct crew_call *call);
 };
 
@@ -53,18 +53,18 @@ struct crew_inbox {
     bool open;                /* atomic: the waker can be fired */
 };
 
-/* --- one of them --- */
+/* --- one thread --- */
 
-/* What it counts, besides what its members do. */
+/* Counters of the thread, in addition to those of its modules. */
 struct thread_stats {
     uint64_t connections, rejected, commands, protocol_errors;
-    uint64_t unread; /* clients that were closed because they did not read */
+    uint64_t unread; /* clients closed for exceeding the output buffer limit */
     uint64_t forwarded, split, everywhere, local;
     uint64_t moved, timeouts, refused_down;
-    uint64_t copies_missed;       /* writes that a server with a copy did not take */
-    uint64_t given_back;          /* elements that were popped for a client that had left */
-    uint64_t bytes_in, bytes_out; /* of clients */
-    uint64_t denied_auth, denied_command, denied_key, denied_channel; /* to users (access.h) */
+    uint64_t copies_missed;       /* writes that failed on a server with a copy */
+    uint64_t given_back;          /* pops that were undone for disconnected clients (requeue.h) */
+    uint64_t bytes_in, bytes_out; /* client traffic */
+    uint64_t denied_auth, denied_command, denied_key, denied_channel; /* ACL denials (access.h) */
 };
 
 struct thread {
@@ -74,14 +74,14 @@ struct thread {
     int64_t started_us;               /* on the clock of io_now_us */
     struct logger *log;               /* borrowed */
     struct proxy_settings *settings;  /* held */
-    const struct proxy_options *conf; /* what is in it */
+    const struct proxy_options *conf; /* the options in `settings` */
     struct crew_inbox inbox;
     void *members[CREW_MEMBERS];
 
     struct resp_pool pool;
     struct resp_arena arena;
-    struct large_arg *large_arg;    /* large arguments of the command that is being dispatched; NULL: none */
-    struct resp_writer own_reply;   /* a reply of ours that has to wait its turn, while it is written */
+    struct large_arg *large_arg;    /* large arguments of the command being dispatched, or NULL */
+    struct resp_writer own_reply;   /* scratch writer for a local reply that must be queued */
     struct request *spare_requests; /* request.c */
     unsigned spare_count;
     uint64_t requests_made;
@@ -89,31 +89,31 @@ struct thread {
     struct io_timer retry_timer;
     struct thread_stats stats;
     uint64_t random_state; /* state of thread_random */
-    bool closing;          /* the process ends */
-    bool ended;            /* and so did all threads: calls end where they are */
+    bool closing;          /* the process is shutting down */
+    bool ended;            /* all threads have stopped; calls are no longer passed on */
 };
 
-/* By the thread itself. crew and log are borrowed, settings are held. `world`: of a simulation, else NULL.
- * False: the log says why, and thread_deinit is the only call left. */
+/* Must run on the thread itself. `crew` and `log` are borrowed, and `settings` is held. `world` is NULL
+ * outside simulations. On failure it logs the reason and returns false; only thread_deinit may follow. */
 bool thread_init(struct thread *t, unsigned index, struct crew *crew, struct proxy_settings *settings,
                  struct logger *log, struct sim_world *world);
 void thread_deinit(struct thread *t);
-/* The options changed. `fresh` is held. */
+/* Switches to changed options. `fresh` is held. */
 void thread_set(struct thread *t, struct proxy_settings *fresh);
-/* A number that nobody counts on to be secret. */
+/* Returns a pseudo-random number. Not for secrets. */
 uint32_t thread_random(struct thread *t);
 
 /* --- calls (crew.c) --- */
 
-/* All members are there: from now on it takes calls. */
+/* Starts accepting calls. All members must be registered. */
 void crew_open(struct thread *t);
-/* After all threads have ended: ends what is left in their inboxes. */
+/* Finishes the calls left in the inboxes, after all threads have stopped. */
 void crew_end(struct crew *crew);
 
-/* Sends the call through `count` threads from `first` on; `to`, `visit` and `done` are set. May end before it
- * returns. */
+/* Sends the call through `count` threads, starting at `first`. `to`, `visit` and `done` must be set.
+ * `done` may run before this returns. */
 void crew_start(struct thread *t, struct crew_call *call, unsigned first, unsigned count);
-/* The visit of `t` is over. */
+/* Continues a call that `visit` suspended on `t`. */
 void crew_go_on(struct thread *t, struct crew_call *call);
 
 #endif

@@ -1,9 +1,10 @@
-/* Replies are cut out of the stream as it comes, and leave in pieces: a bulk of 100 MB for the client that is
- * next never lies here as a whole. Errors are the exception, since MOVED must be understood before it is
- * passed on; so are the replies of requests that are not their client's next.
+/* Replies are scanned as they arrive and passed on in pieces, so a 100 MB bulk string is never buffered
+ * whole if its client is ready for it. Two kinds of reply are buffered: errors, because MOVED must be
+ * parsed first, and replies that arrive before their turn in the client's queue.
  *
- *      on_recv ─► resp_scan: a piece of the first request's reply ─► piece | r->reply
- *                     └ its end ─► complete ─► way->refused, or answered */
+ *      on_recv ─► resp_scan: a piece of the first request's reply ─► r->piece, or r->reply
+ *                     └ end of the reply ─► complete ─► ops->refused, or request_answer
+ */
 #include "proxy/servers/backend.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -12,14 +13,14 @@
 #include <stdio.h>
 
 #define MAGIC        0xbac4e4d1u
-#define IDLE_MAX     16   /* private connections of a server that nobody holds */
-#define GATHERED_MAX 1024 /* bytes of requests; more are worth a send of their own */
-/* Timeouts without any reply after which a connection is given up. Not sooner: a server that stands still has
- * its requests, and would do them in no order with those of the next connection. */
+#define IDLE_MAX     16   /* idle private connections kept per server */
+#define GATHERED_MAX 1024 /* fewer request bytes than this may wait for the next turn */
+/* A silent connection is closed after this many request timeouts. Closing it sooner is unsafe: a stalled
+ * server still has its requests, and would run them in any order with those of the next connection. */
 #define SILENT_TIMES 10
-#define LOOKUP_US    1000000  /* for a name that was known before; then its old address is tried */
-#define DEMOTED_US   300000   /* for the replies of a primary that was replaced */
-#define UNUSED_US    60000000 /* after which a user's connection is given up */
+#define LOOKUP_US    1000000  /* after this long, a slow DNS lookup falls back to the last address */
+#define DEMOTED_US   300000   /* how long a replaced primary may take to reply */
+#define UNUSED_US    60000000 /* a connection logged in as a user is closed when idle this long */
 
 /* --- sending --- */
 
@@ -62,6 +63,8 @@ void backend_append_words(struct buf *out, const struct slice *words, int count)
 static void append(struct backend *b, struct request *r, uint64_t text_at) {
     if (r->ops && r->spec && r->spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
         r->ops->writes(r, b->upstream->bit);
+    /* Replies are matched by position, so the queue must be in the order of the bytes. */
+    must_slow(b->last != r && (b->last == NULL || b->last->text_at + b->last->text_len <= text_at));
     r->text_at = text_at;
     r->text_len = (size_t)(outlet_position(&b->out) - text_at);
     r->sent_us = io_now_us(b->upstream->thread->io);
@@ -92,7 +95,7 @@ void backend_send_words(struct backend *b, struct request *r, const struct slice
 }
 
 void backend_read_back(struct backend *from, const struct request *r, struct buf *text) {
-    outlet_collect(&from->out); /* it may have answered before all of the request was there */
+    outlet_collect(&from->out); /* the server may have replied before the whole request was sent */
     outlet_read(&from->out, r->text_at, r->text_len, text);
 }
 
@@ -108,6 +111,7 @@ void backend_send_on(struct backend *to, struct backend *from, struct request *r
 
 static struct request *pop(struct backend *b) {
     struct request *r = b->first;
+    must(r->flags & REQUEST_SENT && b->upstream->outstanding > 0);
     b->first = r->behind;
     if (b->first == NULL) b->last = NULL;
     b->upstream->outstanding--;
@@ -126,7 +130,7 @@ static void complete(struct backend *b) {
     bool again = false;
     if (unlikely(is_error)) {
         b->upstream->errors++;
-        bool wanted = r->done && !(r->flags & REQUEST_ANSWERED); /* else its reply is not whole */
+        bool wanted = r->done && !(r->flags & REQUEST_ANSWERED); /* otherwise `reply` is incomplete */
         again = wanted && r->ops && r->ops->refused(b, r);
     }
     outlet_done(&b->out, text_end);
@@ -143,7 +147,7 @@ void backend_confirm(struct backend *b) {
     request_let_go(b->upstream->thread, r);
 }
 
-/* A piece of the reply of the request that is next. */
+/* Hands a piece of its reply to the first request. */
 static void deliver(struct backend *b, struct request *r, const char *bytes, size_t len) {
     if (r->flags & REQUEST_ANSWERED || r->done == NULL) return;
     if (unlikely(r->flags & REQUEST_MUTE) && b->scan.type != '-') return;
@@ -153,12 +157,12 @@ static void deliver(struct backend *b, struct request *r, const char *bytes, siz
         buf_append(&r->reply, bytes, len);
 }
 
-/* Some of the first request's reply has come. */
+/* True if part of a reply has been scanned. */
 static bool is_mid_reply(const struct backend *b) {
     return b->scan.values_left || b->scan.payload_left || b->scan.line_len || b->scan.is_text;
 }
 
-/* Takes one piece off the bytes: up to the end of a reply, or all. */
+/* Consumes bytes up to the end of one reply, or all of them. Returns how many. */
 static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
     size_t used = 0;
     if (!is_mid_reply(b)) b->unasked = bytes[0] == '>';
@@ -168,7 +172,7 @@ static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
         backend_close(b, "it broke the protocol");
         return len;
     }
-    if (b->unasked) { /* a push: it answers no request */
+    if (b->unasked) { /* a push, which answers no request */
         if (b->pushed) buf_append(&b->message, bytes, used);
         if (result == RESP_OK && b->pushed) {
             b->pushed(b, buf_slice(&b->message));
@@ -177,7 +181,7 @@ static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
         return used;
     }
     if (unlikely(b->first == NULL || b->first->text_at >= b->out.given)) {
-        backend_close(b, "it sent what nobody asked for");
+        backend_close(b, "it sent a reply without a request");
         return used;
     }
     b->reply_bytes += used;
@@ -201,9 +205,10 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     io_buf_return(s->io, buf);
 }
 
-/* --- the end of a connection --- */
+/* --- closing --- */
 
 static void free_backend(struct backend *b) {
+    must(b->state == BACKEND_CLOSING);
     list_remove(&b->all);
     outlet_deinit(&b->out);
     buf_deinit(&b->message);
@@ -212,12 +217,14 @@ static void free_backend(struct backend *b) {
     mem_free_sized(b, sizeof(*b));
 }
 
-/* `refusal`: what the server said to whoever wanted this connection; NULL: it is gone for everybody. */
+/* Closes the connection and fails or reroutes its requests. `refusal` is the error for them if the server
+ * rejected the handshake, and NULL if the connection was lost. */
 static void end(struct backend *b, const char *why, const char *refusal) {
     struct upstream *u = b->upstream;
     must(b->magic == MAGIC);
     if (b->state == BACKEND_CLOSING) return;
     if (b->state == BACKEND_UP && b->first && !b->is_private && !refusal) u->requests_failed++;
+    must(u->idle_count >= b->idle);
     u->idle_count -= b->idle;
     b->idle = false;
     if (b->broken) b->broken(b);
@@ -240,7 +247,7 @@ static void end(struct backend *b, const char *why, const char *refusal) {
             request_fail(u->thread, r, "CLUSTERDOWN shard '%s' at %s is down: %s", u->shard, u->at, why);
         request_let_go(u->thread, r);
     }
-    if (b->opened) io_stream_close(&b->stream); /* else its name is still looked up: found() frees it */
+    if (b->opened) io_stream_close(&b->stream); /* otherwise found() frees it after the DNS lookup */
 }
 
 void backend_close(struct backend *b, const char *why) {
@@ -263,7 +270,7 @@ static void on_connected(struct io_stream *s, int error) {
         return;
     }
     io_stream_keepalive(s,
-                        (unsigned)u->thread->conf->tcp_keepalive_s); /* who blocks there may wait for hours */
+                        (unsigned)u->thread->conf->tcp_keepalive_s); /* clients may block on it for hours */
     upstream_note_up(u);
     b->state = BACKEND_UP;
     touch(b);
@@ -296,11 +303,12 @@ static const struct io_stream_ops backend_ops = {.on_connected = on_connected,
                                                  .on_sent = on_sent,
                                                  .on_closed = on_closed};
 
-/* --- the greeting: sent in one go, and nothing behind it before all of it was accepted --- */
+/* --- the handshake ("greeting"): sent as one batch; requests wait until all of it is accepted --- */
 
 enum greeting { GREETING_AUTH, GREETING_PROTO, GREETING_DB, GREETING_USER };
 
-/* All connections say the same password, so its refusal is the server's. */
+/* A rejected proxy password marks the server as down, because all connections use it. Other rejections
+ * concern only this connection. */
 static void refused(struct backend *b, enum greeting what, const struct buf *reply) {
     struct upstream *u = b->upstream;
     char why[96], text[1024];
@@ -326,7 +334,8 @@ static void refused(struct backend *b, enum greeting what, const struct buf *rep
     end(b, why, text);
 }
 
-/* Who asks for no password needs none. The words are of Redis since 6.0, and before. */
+/* An AUTH error is harmless if the server has no password. The two texts are those of Redis 6.0 and later,
+ * and of earlier versions. */
 static bool needs_no_password(const struct buf *reply) {
     static const char *const words[] = {"without any password configured", "no password is set"};
     for (size_t i = 0; i < 2; i++)
@@ -340,7 +349,10 @@ static void greeted(struct request *r) {
     bool error = r->reply.len > 3 && r->reply.ptr[0] == '-';
     if (error && !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
         refused(b, r->part, &r->reply);
-    } else if (--b->greetings == 0) {
+        return;
+    }
+    must(b->greetings > 0);
+    if (--b->greetings == 0) {
         outlet_open(&b->out);
         touch(b);
     }
@@ -383,7 +395,7 @@ static void on_client_id(struct request *r) {
         num_parse_int64(r->reply.ptr + 1, r->reply.len - 3, &b->server_id);
 }
 
-/* A password alone is the default user's, and the only form that servers before 6.0 know. */
+/* AUTH with a password alone logs in as the default user, and is the only form before Redis 6.0. */
 static void greet_server(struct backend *b) {
     const struct proxy_options *conf = b->upstream->thread->conf;
     bool sentinel = b->upstream->is_sentinel;
@@ -396,15 +408,15 @@ static void greet_server(struct backend *b) {
     if (b->proto == 3) greet_proto(b);
     if (b->db) greet_db(b);
     if (b->upstream->primary)
-        send_own(b, &SLICE("READONLY"), 1, request_ignore); /* of use in cluster mode only */
+        send_own(b, &SLICE("READONLY"), 1, request_ignore); /* matters in cluster mode only */
     if (b->is_private) send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
-    if (b->credentials) /* the last: who they are may not say all of the above */
+    if (b->credentials) /* comes last, because this user may not be allowed the commands above */
         greet(b, GREETING_USER,
               (struct slice[]){SLICE("AUTH"), b->credentials->user, b->credentials->password}, 3);
     if (b->greetings) outlet_hold(&b->out);
 }
 
-/* --- its beginning --- */
+/* --- opening --- */
 
 static void connect_to(struct backend *b) {
     struct upstream *u = b->upstream;
@@ -423,7 +435,7 @@ static void connect_all(struct upstream *u) {
     }
 }
 
-/* A name that nobody knows today may still have the address of yesterday. */
+/* The DNS lookup has ended. If it failed, the last known address is used. */
 static void found(struct lookup *l) {
     struct upstream *u = LIST_OWNER(l, struct upstream, lookup);
     if (l->error == 0) u->addr = l->found;
@@ -507,6 +519,7 @@ struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struc
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
         if (!b->idle || b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
+        must(b->first == NULL && b->holder == NULL); /* or the client would get another's reply */
         b->holder = holder;
         b->broken = broken;
         b->idle = false;
@@ -524,7 +537,7 @@ struct backend *backend_for_pushes(struct upstream *u,
     return b;
 }
 
-/* Idle connections of one user do not keep those of others from being kept. */
+/* Closes an idle connection of another user, so that one user cannot fill the idle pool. */
 static void evict_idle(const struct backend *b) {
     LIST_FOR(at, next, &b->upstream->backends) {
         struct backend *other = LIST_OWNER(at, struct backend, all);
@@ -535,6 +548,7 @@ static void evict_idle(const struct backend *b) {
 }
 
 void backend_give_back(struct backend *b) {
+    must(b->is_private && !b->idle);
     b->holder = NULL;
     b->broken = NULL;
     if (b->upstream->idle_count == IDLE_MAX) evict_idle(b);
@@ -546,7 +560,7 @@ void backend_give_back(struct backend *b) {
     b->upstream->idle_count++;
 }
 
-/* --- all of a server --- */
+/* --- all connections of a server --- */
 
 bool backends_answered(const struct upstream *u) {
     for (unsigned i = 0; i < u->replica_count; i++)
@@ -565,7 +579,7 @@ void backends_close(struct upstream *u) {
     for (unsigned i = 0; i < u->replica_count; i++)
         backends_close(u->replicas[i]);
     LIST_FOR(at, next, &u->backends)
-    backend_close(LIST_OWNER(at, struct backend, all), "the proxy lets go of it");
+    backend_close(LIST_OWNER(at, struct backend, all), "the proxy closed the connection");
 }
 
 void backends_demote(struct upstream *u) {
@@ -575,14 +589,14 @@ void backends_demote(struct upstream *u) {
     }
 }
 
-/* --- time --- */
+/* --- timeouts --- */
 
-/* A command that blocks takes as long as its client wants. */
+/* Blocking commands have their own timeout, so request-timeout does not apply. */
 static bool is_blocking(const struct request *r) {
     return r->spec && r->spec->route == ROUTE_PRIVATE && r->spec->route_kind != ROUTE_KIND_TRANSACTION;
 }
 
-/* A primary that was replaced answers at once what it still may, or never: it stands still, or cut off. */
+/* A replaced primary either replies promptly or is stalled or cut off, so its requests time out early. */
 static bool is_given_up(const struct upstream *u, const struct request *r, int64_t now_us) {
     return u->demoted_us && r->sent_us <= u->demoted_us && now_us - u->demoted_us > DEMOTED_US;
 }
@@ -593,28 +607,28 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     if (b->first == NULL) {
         bool is_held = b->is_private && !b->idle;
         if (unlikely(b->credentials != NULL) && !is_held && now_us - b->used_us > UNUSED_US)
-            backend_close(b, "its user has not needed it for long");
+            backend_close(b, "its user's connection was idle for too long");
         return;
     }
     if ((b->state < BACKEND_UP || b->greetings) && is_given_up(u, b->first, now_us)) {
-        backend_close(b, "it was replaced"); /* what waits there has not left, and goes to the new primary */
+        backend_close(b, "it was replaced"); /* its requests are unsent, and go to the new primary */
         return;
     }
     if (b->state < BACKEND_UP && now_us - b->first->sent_us > timeout_us) {
-        /* nothing was sent, and nothing will be */
+        /* The connection was not established in time, so nothing has been sent. */
         upstream_note_down(u, b->state == BACKEND_RESOLVING ? "its name is not found"
                                                             : "it does not take connections");
         backend_close(b, u->down_why);
         return;
     }
-    if (b->is_private) { /* what is under way there belongs together */
+    if (b->is_private) { /* its requests belong together and fail together */
         if (is_blocking(b->first) || now_us - b->first->sent_us <= timeout_us) return;
         t->stats.timeouts++;
         u->timeouts++;
         backend_close(b, "it did not reply in time");
         return;
     }
-    if (b->greetings && now_us - b->first->sent_us > timeout_us) { /* nothing but the greeting was sent */
+    if (b->greetings && now_us - b->first->sent_us > timeout_us) { /* only the handshake has been sent */
         upstream_note_down(u, "it does not answer");
         backend_close(b, u->down_why);
         return;
@@ -628,7 +642,8 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         bool given_up = is_given_up(u, r, now_us);
         if (!given_up && now_us - r->sent_us <= timeout_us) break;
         next = r->behind;
-        if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue; /* or it comes, slowly */
+        /* Already failed, or its reply is arriving. */
+        if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
         if (given_up) {
             request_fail(t, r, "ERR shard '%s': %s was replaced; if it was a write it may have happened",
                          u->shard, u->at);
@@ -636,7 +651,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         }
         t->stats.timeouts++;
         u->timeouts++;
-        u->requests_failed += first; /* what waited together failed once */
+        u->requests_failed += first; /* requests that time out together count as one failure */
         first = false;
         request_fail(
             t, r, "ERR shard '%s' at %s did not reply within %lld ms; if it was a write it may have happened",

@@ -1,3 +1,6 @@
+/* A record with a higher version than the last is parsed, proposed to the publisher as a whole map, and
+ * saved to the `sentinels-map` file by a background job. One write runs at a time; only the newest text
+ * waits behind it. */
 #include "proxy/servers/deployment.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_posix.h"
@@ -10,11 +13,11 @@
 
 struct deployment {
     struct servers *servers;
-    struct record last; /* of what was proposed last, only its version and sentinels */
+    struct record last; /* version (only grows) and sentinels of the last proposed record */
     struct io_job job;
-    struct buf path, text; /* of the file, and what it gets */
+    struct buf path, text; /* the file and its content; the job owns `text` while `writes` */
     struct conf_error error;
-    bool writes, ok, waits; /* waits: there is a newer text than the one being written */
+    bool writes, ok, waits; /* waits: `next` holds a text that is still to be written */
     struct buf next;
 };
 
@@ -23,7 +26,7 @@ bool deployment_wanted(const struct deployment *d) {
     return o->sentinels && o->map->shard_count == 0;
 }
 
-/* --- the record becomes a map --- */
+/* --- from a record to a map --- */
 
 struct record_proposal {
     struct proposal proposal;
@@ -91,14 +94,14 @@ static bool apply(struct proposal *p, struct topology **next) {
     struct conf_error err;
     struct topology *map = map_of(&record_proposal->record, &err);
     if (map == NULL) {
-        log_warning(record_proposal->log, "The sentinels' record of version %llu makes no map: %s",
+        log_warning(record_proposal->log, "The sentinels' record of version %llu is not a valid map: %s",
                     (unsigned long long)record_proposal->record.version, err.text);
         return false;
     }
     const struct topology *old = *next;
     topology_follow(map, old);
     for (unsigned i = 0; i < record_proposal->record.group_count;
-         i++) /* what it kept of the old one may be older */
+         i++) /* topology_follow may have restored older members */
         set_members(map, &record_proposal->record.groups[i]);
     topology_return(&old);
     *next = map;
@@ -111,7 +114,9 @@ static void known(struct proposal *p) {
     mem_free_sized(record_proposal, sizeof(*record_proposal));
 }
 
-/* `configured`: the options name who told it. Any other address may be that of another deployment by now. */
+/* Proposes the record if it is newer. `configured` means that it comes from a sentinel named in the
+ * options. Any other address may belong to another deployment by now, so its record must be related to the
+ * last one. */
 static bool propose(struct deployment *d, struct slice text, bool configured) {
     struct thread *t = d->servers->thread;
     struct buf why = {0};
@@ -150,6 +155,7 @@ static void write_file(struct io_job *job) {
 
 static void on_written(struct io_job *job) {
     struct deployment *d = LIST_OWNER(job, struct deployment, job);
+    must(d->writes);
     d->writes = false;
     if (!d->ok)
         log_warning(d->servers->thread->log,
@@ -185,7 +191,7 @@ static void load(struct deployment *d) {
     buf_deinit(&text);
 }
 
-/* --- asking --- */
+/* --- querying sentinels --- */
 
 static void on_record(struct request *r) {
     struct deployment *d = r->owner;
@@ -196,8 +202,8 @@ static void on_record(struct request *r) {
     if (text.type == '$' && !text.null && propose(d, text.text, r->part)) save(d, text.text);
     if (text.type == '-' && d->last.version == 0)
         log_verbose(d->servers->thread->log,
-                    "A sentinel tells no record: %.*s. Those of Redis have none: name the "
-                    "shards then",
+                    "A sentinel returned no record: %.*s. Redis Sentinel has none; with it, configure the "
+                    "shards",
                     slice_shown(text.text), text.text.ptr);
 }
 
@@ -215,7 +221,7 @@ void deployment_add_sentinels(const struct deployment *d, struct buf *list) {
     }
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 struct deployment *deployment_create(struct servers *s) {
     struct deployment *d = mem_zalloc(sizeof(*d));

@@ -1,9 +1,10 @@
-/* The whole map from Torc's sentinels: for a proxy whose configuration names them, and no shard.
+/* Gets the whole map from Torc's sentinels, for a proxy that is configured with sentinels but no shards.
  *
- *      SENTINEL RECORD, of each sentinel ─► a newer version? ─► publisher ─► the file, for the next start
+ *      SENTINEL RECORD to each sentinel ─► newer version? ─► publisher, and a file for the next start
  *
- * A record holds only what a majority of the sentinels agreed on, so the newest one that anybody tells is
- * true. Groups become shards by their names. Where no group owns slots, a single one gets all. */
+ * A record holds only what a majority of the sentinels agreed on, so the highest version from any one of
+ * them can be trusted. Each group becomes a shard of the same name. If no slots are assigned and there is
+ * a single group, it gets all slots. */
 #ifndef TORC_PROXY_DEPLOYMENT_H
 #define TORC_PROXY_DEPLOYMENT_H
 
@@ -11,15 +12,15 @@
 
 struct deployment;
 
-/* Of the first thread. Begins with what the file `sentinels-map` has. */
+/* First thread only. Starts from the record saved in the `sentinels-map` file. */
 struct deployment *deployment_create(struct servers *s);
 void deployment_destroy(struct deployment **d);
 bool deployment_drained(const struct deployment *d);
-/* The options of now ask for it. */
+/* True if the current options name sentinels and no shards. */
 bool deployment_wanted(const struct deployment *d);
-/* Asks one sentinel: one that the options name, or one that only the record does. */
+/* Asks one sentinel for its record. `configured` is false if only the record names that sentinel. */
 void deployment_ask(struct deployment *d, struct backend *b, bool configured);
-/* Appends ",host:port" for each sentinel of the record: they move, and are replaced. */
+/* Appends ",host:port" for each sentinel in the record, since sentinels can move or be replaced. */
 void deployment_add_sentinels(const struct deployment *d, struct buf *list);
 
 #endif

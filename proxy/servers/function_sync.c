@@ -1,21 +1,24 @@
+/* A map listener marks each new shard as pending. The timer copies the functions to one pending shard at a
+ * time, round-robin, so that a shard that is down does not hold up the others. */
 #include "proxy/servers/function_sync.h"
 #include "common/base/mem.h"
 #include "proxy/servers/backend.h"
 
-#define DUMP_EMPTY 10 /* bytes of a payload without functions: version and checksum */
+#define DUMP_EMPTY 10 /* bytes of a dump without functions: version and checksum */
 
 struct function_sync {
     struct map_listener listener;
     struct servers *servers;
-    bool pending[TOPOLOGY_SHARDS_MAX]; /* by number: it has yet to get them */
-    unsigned count;                    /* of those */
-    bool busy;                         /* one is being given them */
-    uint16_t shard;                    /* that one */
+    bool pending[TOPOLOGY_SHARDS_MAX]; /* by shard number: it still needs the functions */
+    unsigned count;                    /* number of true entries in `pending` */
+    bool busy;                         /* a dump or restore is in flight */
+    uint16_t shard;                    /* the shard that it is for */
 };
 
 static void clear_pending(struct function_sync *n, uint16_t shard) {
     if (!n->pending[shard]) return;
     n->pending[shard] = false;
+    must(n->count > 0);
     n->count--;
 }
 
@@ -32,7 +35,7 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
     }
 }
 
-/* Errors of ours say that nobody has answered: it is tried again. */
+/* An error made by the proxy means that no server replied, so the copy is tried again later. */
 static bool was_answered(struct function_sync *n, const struct request *r) {
     if (r->reply.len && !(r->flags & REQUEST_FAILED)) return true;
     n->busy = false;
@@ -63,7 +66,7 @@ static void dumped(struct request *r) {
     if (!was_answered(n, r)) return;
     if (r->reply.ptr[0] != '$' || !resp_token_next(&at, at + r->reply.len, &payload) ||
         payload.text.len <= DUMP_EMPTY) {
-        clear_pending(n, n->shard); /* there are none, as on servers before 7.0 */
+        clear_pending(n, n->shard); /* there are no functions, as on servers before 7.0 */
         n->busy = false;
         return;
     }
@@ -77,7 +80,7 @@ static void dumped(struct request *r) {
             (struct slice[]){SLICE("FUNCTION"), SLICE("RESTORE"), payload.text, SLICE("REPLACE")}, 4);
 }
 
-/* A connection to some shard that has been there for longer. */
+/* Returns a connection to any shard that is not itself waiting for the functions. */
 static struct backend *source_backend(struct function_sync *n) {
     TOPOLOGY_FOR(i, n->servers->map) {
         struct backend *b = n->pending[i] ? NULL : backend_shared(servers_upstream(n->servers, i), 0, 2);

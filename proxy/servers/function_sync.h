@@ -1,9 +1,9 @@
-/* A shard that joins is given the functions of the others: whoever loaded them did it once, through the
- * proxy.
+/* Copies the Redis functions to a shard that joins. Applications load them once through the proxy and
+ * expect them on every shard.
  *
- *      the map has a new shard ─► FUNCTION DUMP, to one that was there before ─► FUNCTION RESTORE … REPLACE
+ *      new shard in the map ─► FUNCTION DUMP on an older shard ─► FUNCTION RESTORE … REPLACE
  *
- * The first thread does it, and goes on trying while the new one, or every other, is away. */
+ * The first thread does this, and keeps retrying while the new shard or all older ones are down. */
 #ifndef TORC_PROXY_FUNCTION_SYNC_H
 #define TORC_PROXY_FUNCTION_SYNC_H
 
@@ -12,8 +12,8 @@
 struct function_sync;
 
 struct function_sync *function_sync_create(struct servers *s);
-void function_sync_tend(struct function_sync *n); /* now and then; NULL is fine, as below */
-/* After all that was under way has ended. */
+void function_sync_tend(struct function_sync *n); /* called from the timer; `n` may be NULL */
+/* Call only after all requests have ended. *n may be NULL. */
 void function_sync_destroy(struct function_sync **n);
 
 #endif

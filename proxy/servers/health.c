@@ -1,6 +1,6 @@
-/* A check is passed by any reply, and also by any bytes that came since it was sent: behind a long queue of
- * replies a PING waits without anybody being ill. A replica must be fit to be read from as well: LOADING and
- * MASTERDOWN are answers, but not from somebody to ask. */
+/* A check passes on any reply to its PING. It also passes if any bytes have arrived since it was sent,
+ * because on a healthy server a PING can wait behind a long queue of replies. A replica must also be able
+ * to serve reads, so errors such as LOADING and MASTERDOWN fail its check. */
 #include "proxy/servers/health.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
@@ -31,7 +31,7 @@ static void passed(struct upstream *u) {
         u->checks_passed++;
         return;
     }
-    /* Nobody else answers for a primary's keys, so its first answer ends it. */
+    /* No other server can serve a primary's keys, so one passed check readmits it. */
     unsigned needed = u->primary ? (unsigned)u->thread->conf->health_successes : 1;
     if (!u->ejected || ++u->checks_passed < needed) return;
     u->ejected = false;
@@ -40,7 +40,8 @@ static void passed(struct upstream *u) {
                u->shard, u->at);
 }
 
-/* The proxy's own errors are about a connection, and no answer. */
+/* Errors made by the proxy report a connection failure and do not count. From a replica, MISCONF is the
+ * only error that counts as an answer. */
 static bool is_answer(const struct upstream *u, const struct request *r) {
     if (r->reply.len < 4) return false;
     if (r->reply.ptr[0] != '-') return true;
@@ -55,7 +56,7 @@ static void checked(struct request *r) {
     char why[64];
     u->checking = false;
     if (is_answer(u, r)) {
-        /* the mean of about the last eight; 0 is "not known" */
+        /* A moving average over about eight checks. 0 is reserved for "unknown". */
         u->latency_us = u->latency_us ? (u->latency_us * 7 + (uint64_t)took_us) / 8 : (uint64_t)took_us;
         if (u->latency_us == 0) u->latency_us = 1;
         passed(u);
@@ -76,7 +77,8 @@ static void ping(struct upstream *u, struct backend *b, void (*done)(struct requ
     backend_send_words(b, request_new(u->thread, NULL, done, u), &SLICE("PING"), 1);
 }
 
-/* Asked before a client says HELLO 3, which would be too late: it would have been told that all is well. */
+/* Handles the reply to COMMAND INFO HELLO. RESP3 support must be known in advance, because the proxy
+ * answers a client's HELLO 3 itself and cannot take that back. */
 static void on_resp3_support(struct request *r) {
     struct upstream *u = r->owner;
     const char *at = r->reply.ptr, *end = at + r->reply.len;
@@ -92,7 +94,7 @@ static void ask_for_resp3(struct upstream *u, struct backend *b) {
                        (struct slice[]){SLICE("COMMAND"), SLICE("INFO"), SLICE("HELLO")}, 3);
 }
 
-/* Who is left out is wanted back at once, however rare checks are. */
+/* An ejected server is checked often, whatever the interval, so that it is readmitted quickly. */
 static int64_t interval_us(const struct upstream *u) {
     int64_t us = (int64_t)u->thread->conf->health_interval_ms * 1000;
     return u->ejected && us > EJECTED_INTERVAL_US ? EJECTED_INTERVAL_US : us;
@@ -100,7 +102,7 @@ static int64_t interval_us(const struct upstream *u) {
 
 static void check(struct upstream *u, int64_t now_us, int64_t stalled_us) {
     const struct proxy_options *conf = u->thread->conf;
-    if (u->checking) { /* the one before has no answer yet */
+    if (u->checking) { /* the previous check is still unanswered */
         u->check_us += stalled_us;
         if (now_us - u->check_us < (int64_t)conf->health_timeout_ms * 1000) return;
         if (u->replies_bytes != u->check_bytes)
@@ -114,7 +116,7 @@ static void check(struct upstream *u, int64_t now_us, int64_t stalled_us) {
     if (now_us - u->check_us < interval_us(u) || u->at[0] == '@') return;
     u->check_us = now_us;
     u->check_bytes = u->replies_bytes;
-    /* Who only listens does not notice that a server has gone without a word. */
+    /* A connection that only receives would never notice a server that has vanished. */
     if (u->push_conn && u->push_conn->first == NULL) ping(u, u->push_conn, request_ignore);
     struct backend *b = backend_shared_anyway(u, 0, 2);
     if (b == NULL) {

@@ -1,11 +1,15 @@
-/* *2  *3 :0 :8191 *4 $9 127.0.0.1 :7001 $40 07c3…  *0   from slot, to slot, its primary, replicas
- *     *3 :8192 :16383 … */
+/* Each reply is expanded into an array with a hash of the primary for every slot, and the two arrays are
+ * compared. A reply lists ranges as first slot, last slot, primary, replicas:
+ *
+ *      *2  *3 :0 :8191 *4 $9 127.0.0.1 :7001 $40 07c3… *0
+ *          *3 :8192 :16383 …
+ */
 #include "proxy/servers/owners.h"
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/upstream.h"
 
-/* A number for the primary that begins at *at: a node is its address and its id. */
+/* Returns a non-zero hash of the node entry (address and id) at *at, or 0 if it is malformed. */
 static uint32_t read_owner(const char **at, const char *end) {
     const char *from = *at;
     if (!resp_value_skip(at, end)) return 0;

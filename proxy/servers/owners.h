@@ -1,4 +1,4 @@
-/* Who owns which slot, in the words of a server (CLUSTER SLOTS). */
+/* Compares two replies to CLUSTER SLOTS to find the slots that changed owner. */
 #ifndef TORC_PROXY_OWNERS_H
 #define TORC_PROXY_OWNERS_H
 
@@ -16,7 +16,7 @@ static inline bool slot_set_has(const struct slot_set *set, unsigned slot) {
     return set->bits[slot / 64] >> slot % 64 & 1;
 }
 
-/* The slots that have another owner in the second reply than in the first. False: there are none. */
+/* Sets `out` to the slots whose primary differs between the replies. Returns false if there are none. */
 bool owners_differ(struct slice before, struct slice now, struct slot_set *out);
 
 #endif

@@ -1,18 +1,19 @@
-/* Failures are counted where they happen (backend.c, health.c) and looked at here, from the thread's timer:
- * so the ring never changes in the middle of a command, nor connections while they are walked. When it does
- * change, clients that have requests under way wait for their replies before they go on.
+/* Failures are counted where they happen (backend.c, health.c) but acted on here, from the thread's timer.
+ * So the ring never changes in the middle of a command, and connection lists never change while they are
+ * walked. After a ring change, clients with requests in flight wait for their replies before they
+ * continue.
  *
- * Without pool-auto-eject nobody else takes a server's keys. Its failures are only told at once, and the
- * first sign of life ends that. */
+ * Without pool-auto-eject no other server takes over a failed server's keys. Its requests just fail at
+ * once, until its first passed health check. */
 #include "proxy/servers/pool.h"
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
 #include <stdio.h>
 
-#define KEYS_US 1000000 /* between two DBSIZE of a server */
+#define KEYS_US 1000000 /* interval between DBSIZE queries of a server */
 
-/* --- in and out --- */
+/* --- ejecting and readmitting --- */
 
 static void change(struct servers *s, uint16_t shard, bool out, const char *why) {
     struct upstream *u = servers_upstream(s, shard);
@@ -21,7 +22,7 @@ static void change(struct servers *s, uint16_t shard, bool out, const char *why)
     u->ejected_us = io_now_us(s->thread->io);
     u->checks_failed = u->checks_passed = u->requests_failed = 0;
     if (out) {
-        u->ejections += s->thread->index == 0; /* all threads do it, and it is counted once */
+        u->ejections += s->thread->index == 0; /* every thread ejects, but it counts once */
         snprintf(u->down_why, sizeof(u->down_why), "%s", why);
         backends_end_private(u, "it was left out of the pool");
     } else {
@@ -70,7 +71,8 @@ static void broadcast_ejection(const struct upstream *u, bool out) {
     crew_start(t, &ejection->call, 0, t->crew->count);
 }
 
-/* Without checks it is tried again when its time is over, with the requests of clients. */
+/* True if an ejected server may be readmitted. Without health checks, clients' requests test it once the
+ * retry timeout is over. */
 static bool is_ready(const struct upstream *u, int64_t now_us) {
     const struct proxy_options *conf = u->thread->conf;
     if (!conf->pool_auto_eject) return conf->health_interval_ms == 0 || u->checks_passed;
@@ -84,7 +86,7 @@ static void update_ejection(const struct upstream *u, int64_t now_us) {
         broadcast_ejection(u, !u->ejected);
 }
 
-/* --- what lies where --- */
+/* --- key counts --- */
 
 static void counted(struct request *r) {
     struct upstream *u = r->owner;
@@ -96,7 +98,7 @@ static void counted(struct request *r) {
     u->counted = true;
 }
 
-/* Only the first thread asks. */
+/* Only the first thread sends DBSIZE. */
 static void count_keys(struct upstream *u, int64_t now_us) {
     if (u->thread->index || u->counting || u->ejected || now_us - u->keys_us < KEYS_US) return;
     u->keys_us = now_us;

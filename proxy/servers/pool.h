@@ -1,16 +1,16 @@
-/* The servers of a hashing pool: who is in, and what lies on each.
+/* Ejects and readmits the servers of a hashing pool, and counts their keys.
  *
- *      failures in a row ─► left out (its keys go to the next servers on the ring)
- *      checks passed, and pool-retry-timeout over ─► in again, with what it had
+ *      consecutive failures ─► ejected (its keys go to the next servers on the ring)
+ *      checks pass and pool-retry-timeout is over ─► readmitted, with the data that it had
  *
- * What one thread decides all threads do, by a message: so they route alike but for a moment. */
+ * One thread's decision is sent to all threads, so they route alike except for a moment. */
 #ifndef TORC_PROXY_POOL_H
 #define TORC_PROXY_POOL_H
 
 #include "proxy/servers/servers.h"
 
-/* Now and then: decides who is in, and counts the keys of each server. Nothing else changes the ring of a
- * running pool but the configuration. */
+/* Called from the thread's timer. Apart from the configuration, only this changes the ring of a running
+ * pool. */
 void pool_tend(struct servers *s, int64_t now_us);
 
 #endif

@@ -1,3 +1,6 @@
+/* Proposals are queued on the first thread. A round applies all of them to a copy of the map, gives the
+ * copy the next epoch, passes it to every thread, and then completes the proposals. Only one round runs at
+ * a time, so every thread sees the maps in epoch order. */
 #include "proxy/servers/publisher.h"
 #include "common/base/mem.h"
 
@@ -9,8 +12,8 @@ struct round {
 
 struct publisher {
     struct servers *servers;      /* of the first thread */
-    const struct topology *map;   /* held; the latest */
-    struct link queued, in_round; /* proposals: to be applied; in the round under way */
+    const struct topology *map;   /* held; the latest map */
+    struct link queued, in_round; /* proposals for the next round, and those of the running one */
     bool round_running;
     struct io_waker waker;
 };
@@ -33,10 +36,12 @@ static void answer(struct thread *t, struct link *proposals) {
     }
 }
 
-/* When all threads have ended there is nobody to go on to: publisher_destroy answers. */
+/* After all threads have stopped, calls cannot continue; publisher_destroy completes the proposals
+ * instead. */
 static void taken(struct crew_call *call) {
     struct round *round = LIST_OWNER(call, struct round, call);
     struct publisher *p = round->publisher;
+    must(p->round_running && round->map == p->map);
     topology_return(&round->map);
     mem_free_sized(round, sizeof(*round));
     p->round_running = false;
@@ -46,6 +51,7 @@ static void taken(struct crew_call *call) {
 }
 
 static void publish(struct publisher *p) {
+    must(!p->round_running && list_empty(&p->in_round));
     struct topology *next = topology_copy(p->map);
     bool changed = false;
     while (!list_empty(&p->queued)) {
@@ -100,7 +106,7 @@ void publisher_propose(struct servers *s, struct proposal *p) {
     crew_start(s->thread, &p->call, 0, 1);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 struct publisher *publisher_create(struct servers *s) {
     struct publisher *p = mem_zalloc(sizeof(*p));

@@ -1,9 +1,9 @@
-/* The one writer of the map. Whoever knows better proposes a change: a file that is loaded, CONFIG SET, a
- * server that answered after a MOVED, Sentinel.
+/* The only writer of the map. Changes are proposed to it by a configuration reload, CONFIG SET, a reply
+ * after a MOVED, or Sentinel.
  *
- *      proposals of any thread ─► first thread: a copy is changed ─► all threads take it ─► `known`, where it came from
+ *      proposal from any thread ─► first thread changes a copy ─► all threads take it ─► `known` on the proposer
  *
- * Between two turns of the first thread all that was proposed goes into one map. */
+ * All proposals that arrive between two turns of the first thread go into one map. */
 #ifndef TORC_PROXY_PUBLISHER_H
 #define TORC_PROXY_PUBLISHER_H
 
@@ -11,19 +11,19 @@
 
 struct proposal {
     struct crew_call call;
-    struct link link; /* of those that wait */
-    /* On the first thread: changes *next, or puts another one in its place. False: there is nothing to
-     * change. */
+    struct link link; /* in the publisher's lists */
+    /* Runs on the first thread, and changes or replaces *next. Returns false if nothing changed. */
     bool (*apply)(struct proposal *p, struct topology **next);
-    /* Every thread has the map that came of it, or the process ends (t->closing). Frees it. */
+    /* Runs when every thread has the resulting map, or at shutdown (t->closing). Frees the proposal. */
     void (*known)(struct proposal *p);
 };
 
-/* By the first thread. */
+/* First thread only. */
 struct publisher *publisher_create(struct servers *s);
-void publisher_destroy(struct publisher **p); /* after all threads have ended, before their structs go */
+/* After all threads have stopped, before their structs are freed. */
+void publisher_destroy(struct publisher **p);
 
-/* By any thread; `apply` and `known` are set. `known` never comes before this returns. */
+/* May be called on any thread. `apply` and `known` must be set. `known` never runs before this returns. */
 void publisher_propose(struct servers *s, struct proposal *p);
 
 #endif

@@ -1,4 +1,5 @@
-/* A sentinel is an upstream like any server: looked up, connected and greeted in the same way. */
+/* Polls the sentinels, and subscribes to their events in order to poll again at once. Each sentinel is an
+ * upstream like any server, with the same DNS lookup, connection handling and handshake. */
 #include "proxy/servers/sentinels.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -10,9 +11,9 @@
 
 #define SENTINELS_MAX 16
 #define ASK_US        1000000
-#define REPORT_TTL_US 10000000 /* what was said longer ago counts no more */
+#define REPORT_TTL_US 10000000 /* older reports are ignored */
 
-/* What one sentinel says of one group. */
+/* What one sentinel reports about one group. */
 struct report {
     char group[TOPOLOGY_NAME_MAX + 1];
     uint64_t epoch;
@@ -25,13 +26,13 @@ struct report {
 struct sentinel {
     struct sentinels *all;
     struct upstream *upstream;
-    struct report *reports; /* owned; by the number of a group among those of the map */
+    struct report *reports; /* owned; its latest report of each group */
     unsigned report_count;
 };
 
 struct group {
     char name[TOPOLOGY_NAME_MAX + 1];
-    uint64_t epoch; /* of what was believed last */
+    uint64_t epoch; /* config-epoch of the last accepted report */
 };
 
 struct sentinels {
@@ -46,7 +47,7 @@ struct sentinels {
     struct deployment *deployment;
 };
 
-/* --- what is believed goes into the map --- */
+/* --- accepting reports into the map --- */
 
 struct report_proposal {
     struct proposal proposal;
@@ -67,7 +68,8 @@ static void known(struct proposal *p) {
     mem_free_sized(report_proposal, sizeof(*report_proposal));
 }
 
-/* An older story than was known: more than half of all sentinels tell it, and none a newer one. */
+/* True if more than half of all sentinels agree on this older report, and none reports the known epoch or
+ * a newer one. */
 static bool majority_was_reset(const struct sentinels *all, const struct report *report, uint64_t known,
                                int64_t now_us) {
     unsigned agree = 0;
@@ -86,7 +88,7 @@ static void accept_report(struct sentinels *all, const struct report *report) {
     int64_t now_us = io_now_us(all->servers->thread->io);
     while (group < all->groups + all->group_count && strcmp(group->name, report->group) != 0)
         group++;
-    if (group == all->groups + all->group_count) return; /* the map does not follow it any more */
+    if (group == all->groups + all->group_count) return; /* the group has left the map */
     if (report->epoch < group->epoch && !majority_was_reset(all, report, group->epoch, now_us)) return;
     group->epoch = report->epoch;
     struct report_proposal *report_proposal = mem_zalloc(sizeof(*report_proposal));
@@ -96,17 +98,18 @@ static void accept_report(struct sentinels *all, const struct report *report) {
     publisher_propose(all->servers, &report_proposal->proposal);
 }
 
-/* --- asking --- */
+/* --- polling --- */
 
-/* One sentinel about one group, in three words that it answers in one go. While it fails over, MASTER names
- * the old primary with the new epoch already; GET-MASTER-ADDR-BY-NAME has the new one. */
+/* Three pipelined commands that ask one sentinel about one group. The address needs its own command:
+ * during a failover MASTER shows the new epoch with the old primary, while GET-MASTER-ADDR-BY-NAME has the
+ * new primary. */
 struct query {
     struct sentinel *of;
     struct report report;
     bool has_epoch;
 };
 
-/* The value of a field in a flat list of names and values. */
+/* Returns the value of a field in a flat list of names and values, or "". */
 static struct slice field(const char *at, const char *end, int64_t count, const char *name) {
     struct resp_token key, value;
     for (int64_t i = 0; i + 1 < count; i += 2) {
@@ -116,7 +119,7 @@ static struct slice field(const char *at, const char *end, int64_t count, const 
     return SLICE("");
 }
 
-/* `ip` is a name where announce-hostnames says so. */
+/* `ip` is a host name if the sentinel has announce-hostnames. */
 static bool put_address(struct slice ip, struct slice port, char out[TOPOLOGY_TEXT_MAX + 1]) {
     if (ip.len == 0 || port.len == 0 || ip.len + port.len + 3 > TOPOLOGY_TEXT_MAX) return false;
     bool v6 = memchr(ip.ptr, ':', ip.len) != NULL;
@@ -135,7 +138,7 @@ static void on_epoch(struct request *r) {
     struct query *q = r->owner;
     const char *at, *end;
     struct resp_token head;
-    if (!open_reply(r, &at, &end, &head)) return; /* one that does not know the group says so */
+    if (!open_reply(r, &at, &end, &head)) return; /* an error: the sentinel does not know the group */
     struct slice epoch = field(at, end, head.count, "config-epoch");
     q->has_epoch = num_parse_uint64(epoch.ptr, epoch.len, &q->report.epoch);
 }
@@ -213,7 +216,8 @@ static void ask_for_record(struct sentinel *of) {
     if (b) deployment_ask(of->all->deployment, b, is_named(u->thread->conf->sentinels, u->at));
 }
 
-/* Where there is a record nothing else is believed: a sentinel that is behind would take the map back. */
+/* If the map comes from the record, per-group reports are not used: a lagging sentinel could roll the map
+ * back. */
 static void ask_all(struct sentinels *all) {
     all->asked_us = io_now_us(all->servers->thread->io);
     for (unsigned i = 0; i < all->count; i++)
@@ -224,7 +228,7 @@ static void ask_all(struct sentinels *all) {
                 ask(all->of[i], all->groups[k].name);
 }
 
-/* --- listening --- */
+/* --- events --- */
 
 static void pushed(struct backend *b, struct slice message) {
     struct sentinels *all = ((struct servers *)b->upstream->thread->members[CREW_SERVERS])->sentinels;
@@ -249,7 +253,7 @@ static void listen_to(struct sentinel *of) {
     backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
 }
 
-/* --- which there are --- */
+/* --- the list of sentinels --- */
 
 static bool is_known(const struct sentinels *all, const char *at) {
     for (unsigned i = 0; i < all->count; i++)
@@ -257,9 +261,10 @@ static bool is_known(const struct sentinels *all, const char *at) {
     return false;
 }
 
-/* Questions that are under way point to it: it is kept until they have ended. */
+/* Closes a sentinel's connections. Its upstream stays in `leaving` until they have drained. */
 static void remove_sentinel(struct sentinels *all, unsigned i) {
     struct sentinel *of = all->of[i];
+    must(all->leaving_count < SENTINELS_MAX);
     backends_close(of->upstream);
     all->leaving[all->leaving_count++] = of->upstream;
     mem_free(of->reports);
@@ -330,7 +335,7 @@ void sentinels_tend(struct sentinels *all, int64_t now_us) {
     ask_all(all);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 struct sentinels *sentinels_create(struct servers *s) {
     struct sentinels *all = mem_zalloc(sizeof(*all));

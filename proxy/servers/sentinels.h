@@ -1,10 +1,11 @@
-/* Follows Redis Sentinel: who is primary of the groups that the map names, and who are its replicas.
+/* Follows Redis Sentinel to learn the primary and replicas of each group that the map names.
  *
- *      each second, and whenever one says +switch-master:
- *      each sentinel ─► SENTINEL MASTER, SENTINEL REPLICAS ─► the latest word (config-epoch) ─► publisher
+ *      once a second, and on every +switch-master:
+ *      each sentinel ─► SENTINEL MASTER, SENTINEL REPLICAS ─► report with the highest config-epoch ─► publisher
  *
- * A sentinel that was cut off may tell an old story. So the greatest epoch is believed, and an older one than
- * was known only when more than half of all sentinels tell it: then their memory was wiped. */
+ * A sentinel that was partitioned may report stale state, so the highest epoch wins. A lower epoch than
+ * the known one is accepted only if more than half of all sentinels report it, which means that their
+ * state was reset. */
 #ifndef TORC_PROXY_SENTINELS_H
 #define TORC_PROXY_SENTINELS_H
 
@@ -12,11 +13,11 @@
 
 struct sentinels;
 
-/* Of the first thread. Which ones there are says the option `sentinels`, at any time. */
+/* First thread only. The list of sentinels follows the option `sentinels`, also when that changes. */
 struct sentinels *sentinels_create(struct servers *s);
-void sentinels_tend(struct sentinels *all, int64_t now_us); /* now and then; NULL does nothing */
+void sentinels_tend(struct sentinels *all, int64_t now_us); /* called from the timer; `all` may be NULL */
 void sentinels_close(struct sentinels *all);
-bool sentinels_drained(const struct sentinels *all); /* NULL is */
+bool sentinels_drained(const struct sentinels *all); /* true for NULL */
 void sentinels_destroy(struct sentinels **all);
 
 #endif

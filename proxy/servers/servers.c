@@ -1,5 +1,6 @@
-/* A server is found by its address among all upstreams that are there, so it does not matter whether it was a
- * primary, a replica or a stranger before. */
+/* Keeps the upstreams in step with the map. When a shard changes, its upstreams are set aside and matched
+ * to the new map by address, so a server keeps its connections whether it was a primary, a replica or
+ * unmapped before. */
 #include "proxy/servers/servers.h"
 #include "common/base/mem.h"
 #include "proxy/servers/backend.h"
@@ -7,6 +8,7 @@
 /* --- one shard --- */
 
 static void add_replica(struct upstream *primary, struct upstream *u, unsigned weight) {
+    must(primary->replica_count < TOPOLOGY_REPLICAS_MAX);
     u->primary = primary;
     u->weight = weight;
     u->bit = primary->bit;
@@ -42,7 +44,7 @@ bool servers_refuse_resp3(const struct servers *s) {
     return false;
 }
 
-/* --- strangers --- */
+/* --- servers that the map does not name --- */
 
 static void add_unmapped(struct servers *s, struct upstream *u) {
     s->unmapped = mem_realloc(s->unmapped, (s->unmapped_count + 1) * sizeof(*s->unmapped));
@@ -77,8 +79,8 @@ struct upstream *servers_at(struct servers *s, const char *at) {
     return u;
 }
 
-/* A client that blocks there waits for keys that are somewhere else now: its connection ends with the others.
- */
+/* Closes unmapped servers once they have replied or request-timeout is over. That also ends blocking
+ * commands, whose keys are elsewhere now. */
 static void tend_unmapped(struct servers *s, int64_t now_us) {
     for (unsigned i = 0; i < s->unmapped_count;) {
         struct upstream *u = s->unmapped[i];
@@ -94,10 +96,10 @@ static void tend_unmapped(struct servers *s, int64_t now_us) {
     }
 }
 
-/* --- the next map --- */
+/* --- switching to a new map --- */
 
 struct spares {
-    struct upstream **of; /* owned; NULL: it was taken */
+    struct upstream **of; /* owned; an entry is NULL once it has been reused */
     unsigned count;
 };
 
@@ -128,7 +130,7 @@ static bool is_same(const struct topology *old, const struct topology *now, unsi
     return true;
 }
 
-/* What is known of a server's health was of another part that it played. */
+/* Health checks differ between primaries and replicas, so their results are reset when the role changes. */
 static void forget_checks(struct upstream *u) {
     u->ejected = false;
     u->checks_failed = u->checks_passed = 0;
@@ -146,7 +148,7 @@ static struct upstream *reuse_or_create(struct servers *s, struct spares *spares
     return u;
 }
 
-/* A shard whose servers are others, or play other parts. */
+/* Builds the upstreams of a shard whose servers or roles have changed. */
 static struct upstream *assemble_shard(struct servers *s, struct spares *spares, uint16_t shard) {
     const struct topology_shard *of = &s->map->shards[shard];
     struct upstream *u = reuse_or_create(s, spares, &of->primary, of->name, shard);
@@ -213,7 +215,7 @@ static void sort_upstreams(struct servers *s, const struct topology *old) {
     mem_free(spares.of);
 }
 
-/* Who is left out of the pool is out of its ring. */
+/* Marks ejected servers as out in the ring. */
 static void settle_ring(struct servers *s) {
     for (uint16_t i = 0; s->map->is_pool && i < s->count; i++)
         router_set_out(&s->router, i, s->thread->conf->pool_auto_eject && s->of[i] && s->of[i]->ejected);
@@ -260,7 +262,7 @@ void servers_set(struct servers *s) {
     notify_listeners(s, s->map);
 }
 
-/* --- a pool --- */
+/* --- hashing pools --- */
 
 void servers_leave_out(struct servers *s, uint16_t shard, bool out) {
     router_set_out(&s->router, shard, out);
@@ -278,7 +280,7 @@ uint16_t servers_next(const struct servers *s, unsigned shard) {
     return i;
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 void servers_init(struct servers *s, struct thread *t) {
     struct ring_shape shape = proxy_options_shape(t->conf);
@@ -310,8 +312,8 @@ void servers_tend(struct servers *s, int64_t now_us) {
     slot_heat_tick(&s->traffic.heat, now_us);
 }
 
-/* While replies go out, more requests come in. A few requests for a server therefore wait for the turn behind
- * such a one, which comes at once: two sends become one, and the server is woken less often. */
+/* In a turn that sends replies, more requests usually follow at once. Small batches for a server therefore
+ * wait one turn: two sends become one, and the server wakes up less often. */
 void servers_flush(struct servers *s, bool replies) {
     bool may_gather = !s->gathers && replies;
     s->gathers = false;

@@ -1,11 +1,11 @@
-/* All servers of a thread, and the map that says what they are there for.
+/* All servers of a thread, and the map that assigns their roles.
  *
- *      publisher (first thread) ─► servers_take: the next map ─┬─► upstreams: by address, whatever their part is now
- *                                                              └─► who listens: map_changed(old, now)
+ *      publisher (first thread) ─► servers_take: new map ─┬─► upstreams are matched by address
+ *                                                         └─► listeners: changed(old, now)
  *
- * Servers that both maps name keep their connections, whatever is under way on them: also one that was a
- * replica and is primary now. Those that the map does not name are strangers: they go when they have answered
- * what they were asked. A MOVED makes strangers, too. */
+ * A server that both maps name keeps its connections and requests in flight, even if its role changes.
+ * Servers that the map does not name are "unmapped", and are dropped once they have answered their
+ * requests. A MOVED to an unknown address also creates an unmapped server. */
 #ifndef TORC_PROXY_SERVERS_H
 #define TORC_PROXY_SERVERS_H
 
@@ -16,8 +16,7 @@
 struct publisher;
 struct sentinels;
 
-/* Called when keys may belong elsewhere: with two maps, or twice with the same one when a pool's ring
- * changed. */
+/* Called when keys may have moved. If only a pool's ring changed, `old` and `now` are the same map. */
 struct map_listener {
     struct link link;
     void (*changed)(struct map_listener *l, const struct topology *old, const struct topology *now);
@@ -25,54 +24,56 @@ struct map_listener {
 
 struct servers {
     struct thread *thread;
-    const struct topology *map; /* held */
-    uint64_t epoch;             /* grows whenever keys may belong elsewhere */
+    const struct topology *map; /* held; only ever replaced by a map with a higher epoch */
+    uint64_t epoch;             /* grows whenever keys may have moved */
     struct router router;       /* reads the map */
     struct traffic traffic;
-    struct upstream **of; /* primaries, by shard; NULL: not needed yet */
+    struct upstream **of; /* primaries by shard number; NULL until first used */
     unsigned count;
     struct upstream **unmapped;
     unsigned unmapped_count;
     struct link listeners;
-    struct link tracking_conns;  /* tracking_conns.h */
-    uint64_t last_conns_id;      /* of the latest one */
-    bool gathers;                /* some backends wait for the next turn */
-    struct publisher *publisher; /* of the first thread */
-    struct sentinels *sentinels; /* the same */
+    struct link tracking_conns;  /* all sets of tracking connections */
+    uint64_t last_conns_id;      /* the id of the newest set */
+    bool gathers;                /* some backends hold their output until the next turn */
+    struct publisher *publisher; /* first thread only */
+    struct sentinels *sentinels; /* first thread only */
 };
 
 void servers_init(struct servers *s, struct thread *t);
-void servers_deinit(struct servers *s); /* drained before */
+void servers_deinit(struct servers *s); /* requires servers_drained */
 
-/* The next map. */
+/* Switches to a newer map and notifies the listeners. */
 void servers_take(struct servers *s, const struct topology *map);
 void servers_listen(struct servers *s, struct map_listener *l);
-/* The options changed: those of a pool's ring count. */
+/* Applies changed options to a pool's ring. */
 void servers_set(struct servers *s);
 
-/* The shard's primary. */
+/* Returns the shard's primary, creating its upstream on first use. */
 struct upstream *servers_make(struct servers *s, uint16_t shard);
 static inline struct upstream *servers_upstream(struct servers *s, uint16_t shard) {
     return likely(shard < s->count && s->of[shard] != NULL) ? s->of[shard] : servers_make(s, shard);
 }
-/* The server that is asked first for a place (router.h); NULL: nobody owns it. */
+/* Returns the first server to ask for a place (router.h), or NULL if the place has no owner. */
 static inline struct upstream *servers_owner(struct servers *s, uint32_t place) {
     uint16_t shard = router_owner(&s->router, place);
     return likely(shard != TOPOLOGY_NONE) ? servers_upstream(s, shard) : NULL;
 }
-/* Some server is known to understand RESP2 alone. */
+/* True if some server is known to support only RESP2. */
 bool servers_refuse_resp3(const struct servers *s);
-/* The server at this address, a stranger if need be. NULL: it is no address. */
+/* Returns the server at this address, adding it as unmapped if needed. NULL means that the address is
+ * invalid. */
 struct upstream *servers_at(struct servers *s, const char *at);
 
-/* A pool goes on without the shard, or with it again. */
+/* Takes a shard out of the pool's ring, or puts it back. */
 void servers_leave_out(struct servers *s, uint16_t shard, bool out);
 bool servers_left_out(const struct servers *s, uint16_t shard);
-/* The first shard from this one on that is not left out; the number of shards: there is none. */
+/* Returns the first shard from this number on that is not ejected, or shard_count if there is none. */
 uint16_t servers_next(const struct servers *s, unsigned shard);
 
-void servers_tend(struct servers *s, int64_t now_us); /* now and then: what took too long, and strangers */
-/* At the end of a turn: each server gets what it is to get. `replies`: some go out, too. */
+void servers_tend(struct servers *s, int64_t now_us); /* handles timeouts and unmapped servers */
+/* Sends pending requests at the end of a turn. `replies` is true if this turn also sends replies to
+ * clients. */
 void servers_flush(struct servers *s, bool replies);
 void servers_close(struct servers *s);
 bool servers_drained(const struct servers *s);

@@ -1,29 +1,30 @@
-/* An ear is a RESP3 connection. The lane's other connections tell the server to redirect to it what concerns
- * them, in the order of their requests: what was sent before is not remembered, what comes behind is.
+/* Each set has one RESP3 invalidation connection per server. Its other connections send CLIENT TRACKING ON
+ * REDIRECT with that connection's id, in line with their requests: reads before that command are not
+ * tracked, and reads after it are.
  *
- * Once a second an ear asks for the server's slots, or says PING where there are none: a link that died
- * silently is noticed, and so is a slot that went without a key (nobody tells who read that there is none).
- */
+ * Once a second the invalidation connection sends CLUSTER SLOTS, or PING outside cluster mode. This
+ * detects a connection that died silently. It also detects a slot that moved without any key, which sends
+ * no invalidation although clients may have cached that a key does not exist. */
 #include "proxy/servers/tracking_conns.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include <stdio.h>
 
 #define POLL_US 1000000
-#define OPEN_US 100000 /* between attempts to open ears */
+#define OPEN_US 100000 /* between attempts to open invalidation connections */
 
 struct inval_conn {
-    struct link in_set, at; /* in lane.ears; in upstream.ears */
+    struct link in_set, at; /* in tracking_conns.inval_conns; in upstream.inval_conns */
     struct tracking_conns *conns;
     struct upstream *upstream;
-    struct backend *backend; /* NULL: it broke, and what it was asked is still to be answered */
+    struct backend *backend; /* NULL: it broke; the struct lives until `asked` is 0 */
     unsigned asked;
     bool ready, fresh, slotless;
-    bool untracked_reads; /* something was read while it was not ready */
-    struct buf slots;     /* what the server said last of their owners */
+    bool untracked_reads; /* a read was sent before it was ready */
+    struct buf slots;     /* the server's last reply to CLUSTER SLOTS */
 };
 
-/* --- ears --- */
+/* --- invalidation connections --- */
 
 static struct inval_conn *inval_conn_at(const struct tracking_conns *tc, const struct upstream *u) {
     LIST_FOR(at, next, &u->inval_conns) {
@@ -34,6 +35,7 @@ static struct inval_conn *inval_conn_at(const struct tracking_conns *tc, const s
 }
 
 static void inval_conn_free(struct inval_conn *inval_conn) {
+    must(inval_conn->asked == 0 && inval_conn->backend == NULL);
     buf_deinit(&inval_conn->slots);
     mem_free_sized(inval_conn, sizeof(*inval_conn));
 }
@@ -65,7 +67,8 @@ static void broken(struct backend *b) {
     if (inval_conn->asked == 0) inval_conn_free(inval_conn);
 }
 
-/* The server is there, and says that it cannot. Whatever else it says may be over soon. */
+/* Records an error which means that the server cannot track. Other errors may be temporary and are
+ * ignored. */
 static void note_refusal(struct tracking_conns *tc, const struct inval_conn *inval_conn,
                          const struct request *r) {
     const char *at = inval_conn->upstream->at, *says = r->reply.ptr;
@@ -82,6 +85,7 @@ static void answered(struct request *r) {
     struct inval_conn *inval_conn = r->owner;
     struct tracking_conns *tc = inval_conn->conns;
     bool is_error = r->reply.len && r->reply.ptr[0] == '-';
+    must(inval_conn->asked > 0);
     inval_conn->asked--;
     if (is_error) note_refusal(tc, inval_conn, r);
     if (inval_conn->backend == NULL) {
@@ -90,7 +94,7 @@ static void answered(struct request *r) {
         backend_close(inval_conn->backend, "it does not know client tracking");
     } else if (inval_conn->asked == 0 && !inval_conn->ready) {
         inval_conn->ready = true;
-        if (inval_conn->fresh) report_lost(tc, inval_conn->upstream); /* of what was read until now */
+        if (inval_conn->fresh) report_lost(tc, inval_conn->upstream); /* earlier reads were not tracked */
         inval_conn->fresh = false;
     }
     if (tc->ops) tc->ops->settled(tc);
@@ -103,7 +107,8 @@ static void ask(struct inval_conn *inval_conn, const struct slice *words, int co
                        words, count);
 }
 
-/* CLIENT TRACKING ON and the lane's words, with room for two more. */
+/* Returns CLIENT TRACKING ON and the set's arguments, with capacity for two more words. The caller frees
+ * it. */
 static struct slice *tracking_on(const struct tracking_conns *tc, int *count) {
     struct slice *words = mem_alloc(((size_t)tc->word_count + 5) * sizeof(*words));
     words[0] = SLICE("CLIENT");
@@ -128,7 +133,7 @@ static struct inval_conn *inval_conn_open(struct tracking_conns *tc, struct upst
     inval_conn->fresh = true;
     list_append(&tc->inval_conns, &inval_conn->in_set);
     list_append(&u->inval_conns, &inval_conn->at);
-    if (tc->carries_requests) { /* the answer tells whether it knows the command */
+    if (tc->carries_requests) { /* the reply shows whether the server supports tracking */
         ask(inval_conn, (struct slice[]){SLICE("CLIENT"), SLICE("TRACKING"), SLICE("OFF")}, 3, answered);
         return inval_conn;
     }
@@ -139,10 +144,11 @@ static struct inval_conn *inval_conn_open(struct tracking_conns *tc, struct upst
     return inval_conn;
 }
 
-/* --- connections that carry --- */
+/* --- connections that carry requests --- */
 
 static void left(struct backend *b) {
     struct tracking_conns *tc = b->owner;
+    must(tc->connections > 0);
     tc->connections--;
     report_lost(tc, b->upstream);
 }
@@ -150,7 +156,7 @@ static void left(struct backend *b) {
 static void tracked(struct request *r) {
     struct backend *b = r->owner;
     struct tracking_conns *tc = b->owner;
-    if (r->reply.len && r->reply.ptr[0] == '-') { /* the ear has gone meanwhile */
+    if (r->reply.len && r->reply.ptr[0] == '-') { /* the invalidation connection has closed meanwhile */
         b->tracks = false;
         report_lost(tc, b->upstream);
     }
@@ -186,7 +192,7 @@ static struct tracking_conns *find(struct servers *s, uint64_t number) {
     return NULL;
 }
 
-/* What waited longer than its lane lived goes over the connections of all. */
+/* A request that has outlived its set falls back to the common connections. */
 struct backend *tracking_conns_backend(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
                                        struct credentials *as) {
     if (conns_id == 0) return backend_find_or_open(u, db, proto, 0, as);
@@ -204,7 +210,7 @@ void tracking_conns_note_redirect(struct servers *s, uint64_t conns_id) {
     if (tc) tc->redirected = true;
 }
 
-/* --- lanes --- */
+/* --- sets --- */
 
 struct tracking_conns *tracking_conns_create(struct servers *s, const struct tracking_conns_ops *ops,
                                              void *owner, bool carries_requests, const struct slice *words,
@@ -251,8 +257,9 @@ static bool ensure_inval_conn(struct tracking_conns *tc, struct upstream *u, boo
     return inval_conn == NULL || inval_conn->ready;
 }
 
-/* Clients of a lane are served by primaries alone. Who only listens may read on connections of others, and
- * these by replicas: one that is behind tells once more when it has the change. */
+/* Opens missing invalidation connections if `now`, and returns true if all are ready. Clients whose
+ * requests the set carries read from primaries only. BCAST clients use the common connections and may read
+ * from replicas, so those are watched too: a lagging replica invalidates again when it applies the change. */
 static bool ensure_inval_conns(struct tracking_conns *tc, bool now) {
     bool ready = true,
          replicas = !tc->carries_requests && tc->servers->thread->conf->read_policy != READ_PRIMARY;
@@ -269,7 +276,7 @@ static bool ensure_inval_conns(struct tracking_conns *tc, bool now) {
     return ready;
 }
 
-/* Who does not let itself be opened now is as good as down. */
+/* A server that cannot be connected to now is treated as down and does not delay readiness. */
 bool tracking_conns_is_ready(struct tracking_conns *tc) {
     int64_t now_us = io_now_us(tc->servers->thread->io);
     bool opens = now_us - tc->opened_us > OPEN_US;
@@ -278,13 +285,14 @@ bool tracking_conns_is_ready(struct tracking_conns *tc) {
     return ensure_inval_conns(tc, opens);
 }
 
-/* --- now and then --- */
+/* --- periodic work --- */
 
 static void on_slots(struct request *r) {
     struct inval_conn *inval_conn = r->owner;
     struct tracking_conns *tc = inval_conn->conns;
     struct slot_set moved;
     bool is_error = r->reply.len && r->reply.ptr[0] == '-';
+    must(inval_conn->asked > 0);
     inval_conn->asked--;
     if (inval_conn->backend == NULL) {
         if (inval_conn->asked == 0) inval_conn_free(inval_conn);
@@ -299,7 +307,7 @@ static void on_slots(struct request *r) {
     buf_append_slice(&inval_conn->slots, buf_slice(&r->reply));
 }
 
-/* A server whose changes are not heard, though others may reach it, is as good as one that changes all. */
+/* If a server is up but has no invalidation connection yet, any of its keys may have changed unnoticed. */
 static void report_unconnected(struct tracking_conns *tc) {
     TOPOLOGY_FOR(shard, tc->servers->map) {
         const struct upstream *u = servers_upstream(tc->servers, shard);
@@ -320,13 +328,14 @@ static void poll_inval_conns(struct tracking_conns *tc) {
     }
 }
 
-/* Nothing of a client is cut off: it may have left without waiting for its replies. */
+/* Closes only connections without pending requests: a client may have left without waiting for its
+ * replies. */
 static void end_answered(const struct tracking_conns *tc, struct upstream *u) {
     for (unsigned i = 0; i < u->replica_count; i++)
         end_answered(tc, u->replicas[i]);
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        if (b->conns_id == tc->number && b->first == NULL) backend_close(b, "nobody needs it any more");
+        if (b->conns_id == tc->number && b->first == NULL) backend_close(b, "it is not needed any more");
     }
 }
 
@@ -344,12 +353,12 @@ static void end(struct tracking_conns *tc) {
         end_answered(tc, s->unmapped[i]);
     LIST_FOR(at, next, &tc->inval_conns) {
         const struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, in_set);
-        backend_close(inval_conn->backend, "nobody needs it any more");
+        backend_close(inval_conn->backend, "it is not needed any more");
     }
     if (tc->connections == 0) destroy(tc);
 }
 
-/* Whoever read where no ear was yet has to read again. */
+/* Invalidates reads that were sent while their server had no ready invalidation connection. */
 static void report_untracked_reads(struct tracking_conns *tc) {
     LIST_FOR(at, next, &tc->inval_conns) {
         struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, in_set);

@@ -1,3 +1,6 @@
+/* Creates upstreams and tracks whether they are reachable. After a failed connection attempt a server
+ * counts as down for 50 ms, doubling up to one second. An address that starts with '@' stands for a
+ * Sentinel group whose primary is not known yet, and is always down. */
 #include "proxy/servers/upstream.h"
 #include "common/base/mem.h"
 #include <stdio.h>
@@ -25,7 +28,8 @@ struct upstream *upstream_create(struct thread *t, struct traffic *traffic, cons
     list_init(&u->backends);
     list_init(&u->inval_conns);
     if (at[0] == '@')
-        snprintf(u->down_why, sizeof(u->down_why), "no sentinel has told yet who is primary of '%s'", at + 1);
+        snprintf(u->down_why, sizeof(u->down_why), "no sentinel has reported the primary of '%s' yet",
+                 at + 1);
     else if (topology_split_address(slice_of(u->at), u->lookup.host, &u->lookup.port))
         u->is_name = !io_addr_parse(&u->addr, u->lookup.host, u->lookup.port);
     return u;
@@ -69,7 +73,7 @@ void upstream_note_up(struct upstream *u) {
     char title[UPSTREAM_TITLE_MAX];
     if (u->failures) log_notice(u->thread->log, "%s is back", upstream_title(u, title));
     u->failures = 0;
-    u->resp3 = RESP3_UNKNOWN; /* it may be another version now */
+    u->resp3 = RESP3_UNKNOWN; /* the server may have been restarted as another version */
     u->down_until_us = 0;
     u->connects++;
 }

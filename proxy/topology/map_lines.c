@@ -1,10 +1,11 @@
-/* A value is cut into lines by its addresses, the only words with a colon or a @ in front:
+/* A CONFIG value is split into lines by its addresses, the only words that contain a colon or start with
+ * '@':
  *
  *      one a:1 0-99 two b:2 three c:3 100-199
- *      └───┬──────┘ └─┬───┘ └────┬──────────┘   a third word is the line's unless an address follows it
+ *      └───┬──────┘ └─┬───┘ └────┬──────────┘   a third word belongs to the line unless an address follows it
  *
- * Lines are taken in the order in which a file must have them; what is not set keeps the lines that the map
- * in force would be written as. */
+ * Options are applied in the order that a file requires. An option that is not being set keeps its lines,
+ * which are printed from the current map. */
 #include "proxy/topology/map_lines.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -69,7 +70,7 @@ bool map_lines_take(struct topology *t, const char *name, const struct slice *wo
     return lines[i].take(t, words, count, err);
 }
 
-/* --- text --- */
+/* --- printing --- */
 
 static void print_slots(const struct topology *map, uint16_t shard, struct buf *out) {
     char before = ' ';
@@ -101,7 +102,7 @@ void map_lines_print(const struct topology *map, const char *name, const char *b
     }
 }
 
-/* --- values --- */
+/* --- CONFIG values --- */
 
 static int split(struct slice value, struct slice *words, size_t max) {
     size_t count = 0;

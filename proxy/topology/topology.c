@@ -1,5 +1,6 @@
-/* A slot map is 32 KiB of owners and a short array of shards. Finding a shard by name or address is a walk
- * over that array: it happens when a map is made or a server is told of, never for a command. */
+/* A map is a 32 KiB array of slot owners and a short array of shards. Finding a shard by name or address
+ * is a linear search, which happens when a map is built or a redirect names a server, but not for ordinary
+ * commands. */
 #include "proxy/topology/topology.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -7,7 +8,7 @@
 #include "common/slots/slot_map.h"
 #include <stdio.h>
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 struct topology *topology_create(void) {
     struct topology *t = mem_zalloc(sizeof(*t));
@@ -56,7 +57,8 @@ struct topology *topology_copy(const struct topology *from) {
 }
 
 const struct topology *topology_hold(const struct topology *t) {
-    __atomic_add_fetch(&((struct topology *)(uintptr_t)t)->holders, 1, __ATOMIC_RELAXED);
+    unsigned holders = __atomic_add_fetch(&((struct topology *)(uintptr_t)t)->holders, 1, __ATOMIC_RELAXED);
+    must(holders > 1);
     return t;
 }
 
@@ -70,7 +72,7 @@ void topology_return(const struct topology **topology) {
     mem_free_sized(t, sizeof(*t));
 }
 
-/* --- asking it --- */
+/* --- queries --- */
 
 uint16_t topology_shard_named(const struct topology *t, struct slice name) {
     TOPOLOGY_FOR(i, t)
@@ -78,7 +80,7 @@ uint16_t topology_shard_named(const struct topology *t, struct slice name) {
     return TOPOLOGY_NONE;
 }
 
-/* Which replica is it; replica_count: none. */
+/* Returns the index of the replica at this address, or replica_count if there is none. */
 static unsigned replica_at(const struct topology_shard *s, const char *at) {
     unsigned i = 0;
     while (i < s->replica_count && strcmp(s->replica[i].at, at) != 0)
@@ -119,7 +121,7 @@ bool topology_has_groups(const struct topology *t) {
 
 /* --- addresses and slots as text --- */
 
-/* Redis says MOVED to an IPv6 address without brackets: there the last colon is the port's. */
+/* Redis writes IPv6 addresses in MOVED without brackets; the last colon then precedes the port. */
 bool topology_split_address(struct slice text, char *host, uint16_t *port) {
     if (text.len > TOPOLOGY_TEXT_MAX) return false;
     if (slot_map_parse_address(text, host, port)) return true;
@@ -155,9 +157,9 @@ static bool take_slots(struct topology *t, uint16_t shard, struct slice slots, s
     return true;
 }
 
-/* --- adding --- */
+/* --- adding shards and replicas --- */
 
-/* At the end while there is room, so that old numbers are not used again at once. */
+/* Appends while numbers are left, so that the number of a removed shard is not reused soon. */
 static uint16_t free_number(struct topology *t) {
     unsigned i = t->shard_count;
     if (i == TOPOLOGY_SHARDS_MAX)
@@ -228,7 +230,12 @@ bool topology_add_replica(struct topology *t, struct slice name, struct slice ad
 
 /* --- from one map to the next --- */
 
-/* What Sentinel told of a group stays true when the configuration is loaded again. */
+/* Other threads read a published map without locks, so only its sole holder may change a map. */
+static bool is_unshared(const struct topology *t) {
+    return __atomic_load_n(&t->holders, __ATOMIC_RELAXED) == 1;
+}
+
+/* Keeps the members that Sentinel reported for a group when the configuration is reloaded. */
 static void keep_group(struct topology_shard *s, const struct topology_shard *was) {
     if (!s->group || !was->group || strcmp(s->group, was->group) != 0) return;
     unsigned weight = s->primary.weight;
@@ -277,6 +284,7 @@ static void promote(struct topology_shard *s, unsigned replica) {
 }
 
 bool topology_move(struct topology *t, uint16_t slot, const char *at) {
+    must(is_unshared(t) && slot < SLOTS_COUNT);
     uint16_t was = t->owner[slot], to = topology_shard_at(t, at);
     if (to == TOPOLOGY_NONE) {
         to = free_number(t);
@@ -302,6 +310,7 @@ static bool same_members(const struct topology_shard *s, const char *primary, co
 bool topology_set_group(struct topology *t, const char *group, const char *primary,
                         const char *const *replicas, unsigned count) {
     bool changed = false;
+    must(is_unshared(t));
     if (count > TOPOLOGY_REPLICAS_MAX) count = TOPOLOGY_REPLICAS_MAX;
     TOPOLOGY_FOR(i, t) {
         struct topology_shard *s = &t->shards[i];

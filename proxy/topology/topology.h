@@ -1,11 +1,12 @@
-/* The servers, and who owns which slot: the map that the router reads for every command. The servers of a
- * hashing pool are shards without slots.
+/* The map: the shards, their servers and the owner of each slot. The router reads it for every command.
+ * The servers of a hashing pool are shards without slots.
  *
- * A map that was published never changes. The next one is made out of it, by the first thread alone
- * (servers/publisher.h), and all threads hold it as long as they use it.
+ * A published map is immutable. Only the first thread derives the next one from it (servers/publisher.h),
+ * and each thread holds a reference to the map that it uses.
  *
- * What outlives a map knows a shard by its number: SCAN's cursors, slots, what a client wrote to. A shard
- * keeps its number with its name, whatever happens to its addresses; one that leaves leaves a gap. */
+ * State that outlives a map, such as SCAN cursors and the shards that a client wrote to, identifies shards
+ * by number. A shard keeps its number as long as it keeps its name, whatever its addresses. A removed
+ * shard leaves a gap. */
 #ifndef TORC_PROXY_TOPOLOGY_H
 #define TORC_PROXY_TOPOLOGY_H
 
@@ -17,41 +18,39 @@
 
 #define TOPOLOGY_SHARDS_MAX   1024
 #define TOPOLOGY_REPLICAS_MAX 8
-#define TOPOLOGY_NAME_MAX     63 /* of a shard that the configuration names */
-#define TOPOLOGY_TEXT_MAX                                                                                    \
-    263 /* of an address: a host name has up to 253 characters; and so of other names                        \
-         */
-#define TOPOLOGY_NONE UINT16_MAX /* a slot that nobody owns */
+#define TOPOLOGY_NAME_MAX     63  /* length of a configured shard name */
+#define TOPOLOGY_TEXT_MAX     263 /* length of an address or other name; a host name has up to 253 bytes */
+#define TOPOLOGY_NONE         UINT16_MAX /* the owner of an unassigned slot */
 
 struct topology_server {
-    char *at; /* owned; "cache-1.example:7001", as it was told; "@mymaster": Sentinel has not told it yet */
-    unsigned weight; /* of its reads, with read-policy weighted; on a pool's ring */
+    char *at;        /* owned; "cache-1.example:7001", or "@mymaster" until Sentinel reports it */
+    unsigned weight; /* for read-policy weighted, or on a pool's ring */
 };
 
 struct topology_shard {
     char *name;  /* owned; NULL: a gap */
-    char *group; /* owned; by this name Sentinel knows who is primary; NULL: the configuration says it */
+    char *group; /* owned; its name at Sentinel; NULL: its servers are configured */
     struct topology_server primary;
     struct topology_server replica[TOPOLOGY_REPLICAS_MAX];
     unsigned replica_count;
 };
 
 struct topology {
-    unsigned holders;              /* atomic */
-    uint64_t epoch;                /* grows with every map that is published */
-    struct topology_shard *shards; /* owned; by number */
-    unsigned shard_count;          /* numbers, gaps among them */
+    unsigned holders;              /* atomic reference count; the map may change only while it is 1 */
+    uint64_t epoch;                /* grows with every published map */
+    struct topology_shard *shards; /* owned; indexed by shard number */
+    unsigned shard_count;          /* including gaps */
     uint16_t owner[SLOTS_COUNT];   /* number of a shard, or TOPOLOGY_NONE */
-    bool is_pool;                  /* shards are hashed to, nobody owns slots */
+    bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
 };
 
-/* An empty one, held once; and a copy of another one, to be changed. */
+/* Return an empty map, or a copy that may be changed, with one reference. */
 struct topology *topology_create(void);
 struct topology *topology_copy(const struct topology *from);
 const struct topology *topology_hold(const struct topology *t); /* returns `t` */
 void topology_return(const struct topology **t);
 
-/* The first shard from this number on; shard_count: there is none. */
+/* Returns the first shard from this number on, or shard_count if there is none. */
 static inline uint16_t topology_next(const struct topology *t, unsigned shard) {
     while (shard < t->shard_count && t->shards[shard].name == NULL)
         shard++;
@@ -61,38 +60,38 @@ static inline uint16_t topology_next(const struct topology *t, unsigned shard) {
     for (uint16_t i = topology_next(t, 0); i < (t)->shard_count; i = topology_next(t, i + 1u))
 
 uint16_t topology_shard_named(const struct topology *t, struct slice name); /* or TOPOLOGY_NONE */
-/* The shard that has a server of this address; TOPOLOGY_NONE: none has. */
+/* Returns the shard that has a primary or replica at this address, or TOPOLOGY_NONE. */
 uint16_t topology_shard_at(const struct topology *t, const char *at);
-unsigned topology_shards(const struct topology *t); /* without the gaps */
-/* Slots that somebody owns. */
+unsigned topology_shards(const struct topology *t); /* the number of shards, without gaps */
+/* Returns how many slots have an owner. */
 unsigned topology_slots_owned(const struct topology *t);
 unsigned topology_slots_of(const struct topology *t, uint16_t shard);
-/* It follows Sentinel somewhere. */
+/* True if any shard follows Sentinel. */
 bool topology_has_groups(const struct topology *t);
 
-/* "host:port", also with an IPv6 address without brackets, as Redis says MOVED. `host` has TOPOLOGY_TEXT_MAX
- * + 1 bytes. Nothing is looked up. */
+/* Splits "host:port", including an IPv6 address without brackets as in Redis's MOVED. `host` has
+ * TOPOLOGY_TEXT_MAX + 1 bytes. Names are not resolved. */
 bool topology_split_address(struct slice text, char *host, uint16_t *port);
 
-/* --- making a map, before it is published --- */
+/* --- building a map before it is published --- */
 
-/* `address` is host:port, or @name of a group that Sentinel watches. `slots` is "0-5460,9000", or "" for
- * none. Names, addresses and slots that are there already are refused. */
+/* `address` is host:port, or @name for a group that Sentinel monitors. `slots` is like "0-5460,9000", or
+ * "" for none. Duplicate names, addresses and slots are rejected. */
 bool topology_add_shard(struct topology *t, struct slice name, struct slice address, struct slice slots,
                         struct conf_error *err);
-/* A server of a hashing pool. A map has shards with slots or a pool, not both. */
+/* Adds a server of a hashing pool. A map has either shards with slots or a pool. */
 bool topology_add_node(struct topology *t, struct slice name, struct slice address, int64_t weight,
                        struct conf_error *err);
 bool topology_add_replica(struct topology *t, struct slice shard, struct slice address, int64_t weight,
                           struct conf_error *err);
 
-/* Gives shards the numbers that they have in `old`, by their names, and the primaries and replicas that
- * Sentinel has told of their groups. */
+/* Gives each shard the number that its name has in `old`, and the members that Sentinel reported for its
+ * group. */
 void topology_follow(struct topology *fresh, const struct topology *old);
-/* The server at `at` answers for the slot. One that is a replica of the slot's owner has become its primary;
- * one that the map does not know is a new shard, named by its address. False: nothing changed. */
+/* Records that the server at `at` serves the slot. A configured replica is promoted to primary of its
+ * shard, and an unknown server becomes a new shard named by its address. Returns false if nothing changed. */
 bool topology_move(struct topology *t, uint16_t slot, const char *at);
-/* What Sentinel tells of a group. False: nothing changed. */
+/* Sets a group's members as Sentinel reported them. Returns false if nothing changed. */
 bool topology_set_group(struct topology *t, const char *group, const char *primary,
                         const char *const *replicas, unsigned count);
 

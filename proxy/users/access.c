@@ -1,3 +1,6 @@
+/* Each client points to its entry in the thread's user table. CLIENT_RESTRICTED is derived from that
+ * entry, so dispatch tests one flag and unrestricted clients skip all checks. When a new table arrives,
+ * every client is looked up again by name. */
 #include "proxy/users/access.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -7,7 +10,7 @@
 #include "proxy/users/user_table.h"
 
 #define DEFAULT SLICE("default")
-#define LOG_MAX 128 /* refusals that a thread keeps */
+#define LOG_MAX 128 /* ACL LOG entries per thread */
 
 static bool servers_define_default(const struct clients *clients) {
     return clients->thread->conf->default_user == DEFAULT_USER_SERVERS;
@@ -18,9 +21,9 @@ static const struct user_entry *find(const struct clients *clients, struct slice
     return r ? user_table_find(r, name) : NULL;
 }
 
-/* --- who it is --- */
+/* --- logging in --- */
 
-/* `user` NULL: the proxy's default user, or nobody yet. */
+/* `user` is NULL for the proxy's default user, and for a client that is not logged in. */
 static void set_user(struct client *c, const struct user_entry *user) {
     c->user = user;
     c->user_name = user ? user->name : "default";
@@ -51,7 +54,7 @@ void access_reset_client(struct client *c) {
         set_unauthenticated(c);
 }
 
-/* The time that it takes does not tell how much of it was right. */
+/* Compares in a time that does not reveal how much of the password was right. */
 static bool same_secret(struct slice given, const char *secret) {
     size_t len = strlen(secret);
     unsigned differs = given.len != len;
@@ -64,7 +67,8 @@ bool access_asks_servers(const struct client *c, struct slice name) {
     return servers_define_default(c->clients) || !slice_eq(name, DEFAULT);
 }
 
-/* What it has of its own at a server is the old user's, and ends. */
+/* The client's private connection is logged in for the old user, so it is closed if either user is
+ * restricted. */
 static void change_user(struct client *c, const struct user_entry *user, struct credentials *credentials) {
     bool same = credentials_same(c->credentials, credentials), was_restricted = c->flags & CLIENT_RESTRICTED;
     credentials_return(&c->credentials);
@@ -100,11 +104,11 @@ bool access_awaits_users(const struct client *c) {
 
 const char *access_login_error(const struct client *c) {
     return servers_define_default(c->clients) && access_users(c->clients) == NULL
-               ? "CLUSTERDOWN no server has told yet who may log in"
+               ? "CLUSTERDOWN no server has listed its users yet"
                : "NOAUTH Authentication required.";
 }
 
-/* --- changes --- */
+/* --- changes of users and options --- */
 
 static void update_is_open(struct clients *clients) {
     const struct user_entry *user = servers_define_default(clients) ? find(clients, DEFAULT) : NULL;
@@ -120,7 +124,7 @@ static bool may_keep(void *owner, struct slice channel, bool is_pattern) {
     return user_entry_keeps_channel(owner, channel, is_pattern);
 }
 
-/* Who deleted itself still gets the reply. */
+/* A client that deleted its own user still gets the reply to that command. */
 static void disconnect(struct client *c) {
     bool asked = c->first && c->first->spec && c->first->spec->parent == CMD_ACL;
     client_close(c, asked);
@@ -145,7 +149,7 @@ static void update_client(struct client *c) {
         disconnect(c);
 }
 
-/* Clients point into the old roster until they have found themselves in the new one. */
+/* Clients point into the old table, so it is released only after all have been moved to the new one. */
 void access_take(struct clients *clients, const struct user_table *user_table) {
     struct access *a = clients->access;
     const struct user_table *old = a->user_table;
@@ -154,12 +158,12 @@ void access_take(struct clients *clients, const struct user_table *user_table) {
     LIST_FOR(at, next, &clients->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
         update_client(c);
-        if (old == NULL) client_unpause(c); /* access_awaits_users */
+        if (old == NULL) client_unpause(c); /* it may have been paused by access_awaits_users */
     }
     user_table_return(&old);
 }
 
-/* --- refusals --- */
+/* --- denials --- */
 
 static void note(struct client *c, enum denied reason, struct slice object, struct slice user,
                  bool in_multi) {
@@ -191,6 +195,7 @@ const char *access_refusal(struct client *c, const struct command_spec *spec, co
                            int argc, bool in_multi) {
     struct access *a = c->clients->access;
     const struct acl_user *by = NULL;
+    must(c->user != NULL); /* only a client with an entry can be restricted */
     struct verdict v = user_entry_check(c->user, spec, argv, argc, &by);
     if (v.denied == DENIED_NOTHING) {
         bool sorts = spec->id == CMD_SORT || spec->id == CMD_SORT_RO;
@@ -204,7 +209,7 @@ const char *access_refusal(struct client *c, const struct command_spec *spec, co
     return buf_cstr(&a->text);
 }
 
-/* --- asking --- */
+/* --- queries --- */
 
 const struct users *access_users(const struct clients *clients) {
     const struct user_table *r = clients->access->user_table;
@@ -215,7 +220,7 @@ bool access_has_user(const struct clients *clients, struct slice name) {
     return slice_eq(name, DEFAULT) || find(clients, name);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 void access_create(struct clients *clients, void (*describe)(const struct client *c, struct buf *out)) {
     struct access *a = mem_zalloc(sizeof(*a));

@@ -1,11 +1,11 @@
-/* Who a client is, and what it may do: one thread's view of the servers' users.
+/* Authentication and ACL checks of clients, against one thread's view of the servers' users.
  *
- *      new, RESET ─► the default user           AUTH, HELLO ─► access_login
- *      a command of a client with CLIENT_RESTRICTED ─► access_refusal ─► NOPERM, counted and logged
- *      the next roster ─► each client's user as it is now; who was deleted is disconnected
+ *      new client, RESET ─► the default user           AUTH, HELLO ─► access_login
+ *      command of a client with CLIENT_RESTRICTED ─► access_refusal ─► NOPERM, counted and logged
+ *      new user table ─► each client gets its user's new rules; clients of deleted users are disconnected
  *
- * A client that may do everything is never asked about. The default user is the proxy's own (requirepass),
- * and may do everything, unless the option default-user says that the servers' rules hold. */
+ * Clients that may do everything are never checked. The default user is the proxy's own (requirepass) and
+ * may do everything, unless the option default-user selects the servers' rules for it. */
 #ifndef TORC_PROXY_ACCESS_H
 #define TORC_PROXY_ACCESS_H
 
@@ -17,40 +17,42 @@ struct users;
 
 struct access {
     struct clients *clients;
-    void (*describe)(const struct client *c, struct buf *out); /* as CLIENT LIST shows it */
+    void (*describe)(const struct client *c, struct buf *out); /* formats a CLIENT LIST line */
     const struct user_table *user_table;                       /* held; NULL: not known yet */
-    struct acl_log refusals;                                   /* of this thread, for ACL LOG */
-    struct buf text;                                           /* the latest refusal */
+    struct acl_log refusals;                                   /* this thread's part of ACL LOG */
+    struct buf text; /* the error that access_refusal returned last */
 };
 
 void access_create(struct clients *clients, void (*describe)(const struct client *c, struct buf *out));
 void access_destroy(struct clients *clients);
-/* The options have changed. */
+/* Applies changed options. */
 void access_set(struct clients *clients);
-/* The next roster. */
+/* Switches to a new user table, which is held. */
 void access_take(struct clients *clients, const struct user_table *user_table);
 
-/* The client is new, or as good as new. */
+/* Makes a new or RESET client the default user. */
 void access_reset_client(struct client *c);
-/* Makes the client this user's. False: the name or the password is wrong, as far as is known. */
+/* Logs the client in. Returns false if the current user table rejects the name or the password. */
 bool access_login(struct client *c, struct slice name, struct slice password);
-/* Only a fresh look at the servers' users can tell that the name or the password is wrong. */
+/* True if the servers define this user, so that a failed login is final only after a refresh of the user
+ * table. */
 bool access_asks_servers(const struct client *c, struct slice name);
-/* The servers rule, and have not been heard yet: whether the client has to log in is not known. It goes on
- * when it is. */
+/* True if the servers define the default user and no user table has arrived yet. It is then unknown
+ * whether the client must log in, and it waits for the table. */
 bool access_awaits_users(const struct client *c);
-/* Why a client that has to log in is refused. */
+/* Returns the error for a client that has not logged in. */
 const char *access_login_error(const struct client *c);
-/* The default user has no password: whoever reaches the proxy may come in. */
+/* True if the default user has no password. */
 bool access_needs_no_password(const struct client *c);
 
-/* Of a restricted client: why it may not run this; NULL: it may. Borrowed until the next one. */
+/* Returns the error if a restricted client may not run the command, else NULL. The text is valid until the
+ * next call. */
 const char *access_refusal(struct client *c, const struct command_spec *spec, const struct slice *argv,
                            int argc, bool in_multi);
-/* Notes a login that failed. */
+/* Adds a failed login to the ACL log. */
 void access_note_failed_login(struct client *c, struct slice command, struct slice name);
 
-/* What ACL LIST shows. NULL: the servers do not tell. */
+/* Returns the users for ACL LIST, or NULL if the servers do not list them. */
 const struct users *access_users(const struct clients *clients);
 bool access_has_user(const struct clients *clients, struct slice name);
 

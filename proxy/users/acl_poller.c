@@ -1,5 +1,6 @@
-/* Each shard's latest answer is kept. One that is down, or answers late, counts by what it said before; one
- * that does not tell, because it knows no ACL or the proxy may not ask, has no users. */
+/* Keeps each shard's latest reply to ACL LIST, and builds a new user table when a reply or the map has
+ * changed. A shard that is down or late counts with its previous reply. A shard that refuses, because it
+ * has no ACLs or the proxy lacks permission, counts as having no users. */
 #include "proxy/users/acl_poller.h"
 #include "common/base/mem.h"
 #include "proxy/servers/backend.h"
@@ -8,33 +9,33 @@
 #include <stdio.h>
 
 #define ROUND_EVERY_US  1000000
-#define FAILED_EVERY_US 100000  /* for logins that fail */
-#define ROUND_MAX_US    500000  /* a server that stands still holds up nobody's login for longer */
-#define DISPUTE_US      3000000 /* a change reaches the shards one after the other */
+#define FAILED_EVERY_US 100000  /* minimum interval of rounds caused by failed logins */
+#define ROUND_MAX_US    500000  /* a stalled server delays a login for at most this long */
+#define DISPUTE_US      3000000 /* shards may disagree this long unlogged, while a change spreads */
 
-/* What a shard said. */
+/* The latest reply of one shard. */
 struct answer {
     struct buf users; /* its reply to ACL LIST */
     bool received, refused;
-    struct backend *conn; /* a connection for these questions alone, which wait behind nobody; NULL: none */
+    struct backend *conn; /* private, so that ACL LIST never queues behind clients; may be NULL */
 };
 
 struct acl_poller {
     struct clients *clients;
-    struct answer *of; /* by shard */
+    struct answer *of; /* indexed by shard number */
     unsigned count;
-    const struct user_table *user_table; /* held; the latest. NULL: none yet */
-    struct link queued, in_round;        /* who waits: for a round to come; for the one under way */
-    bool polling, publishing;            /* the round: servers are asked; threads are told */
-    bool active; /* somebody has needed the users: from then on they are asked for again and again */
+    const struct user_table *user_table; /* held; the latest table, or NULL before the first */
+    struct link queued, in_round;        /* waiters for the next round, and for the running one */
+    bool polling, publishing;            /* the two phases of a round; at most one is true */
+    bool active; /* set when the users are first needed; polling continues from then on */
     uint16_t round;
-    unsigned left; /* answers that are to come */
+    unsigned left; /* replies outstanding in this round; 0 unless `polling` */
     int64_t began_us;
-    uint64_t epoch;      /* of the map that the latest roster was made by */
-    bool changed;        /* some answer is another one than before */
-    bool refusal_logged; /* the log knows that some server does not tell */
+    uint64_t epoch;      /* of the map for which the latest table was built */
+    bool changed;        /* some shard's reply has changed since then */
+    bool refusal_logged; /* a shard's refusal to list its users has been logged */
     int64_t disputed_us; /* since when shards disagree; 0: they do not */
-    bool dispute_logged; /* by the log */
+    bool dispute_logged; /* the disagreement has been logged */
 };
 
 struct publication {
@@ -71,13 +72,14 @@ static bool take(void *member, struct crew_call *call) {
     return true;
 }
 
-/* When all threads have ended there is nobody to go on to: acl_poller_destroy answers. */
+/* After all threads have stopped, calls cannot continue; acl_poller_destroy completes the waiters instead. */
 static void taken(struct crew_call *call) {
     struct publication *t = LIST_OWNER(call, struct publication, call);
     struct acl_poller *c = t->acl_poller;
     user_table_return(&t->user_table);
     mem_free_sized(t, sizeof(*t));
     if (thread_of(c)->ended) return;
+    must(c->publishing);
     c->publishing = false;
     finish(c);
 }
@@ -106,7 +108,7 @@ static void make_user_table(struct acl_poller *c) {
     mem_free(replies);
 }
 
-/* Said once for as long as it lasts. */
+/* Logs a lasting disagreement between shards, once. */
 static void log_dispute(struct acl_poller *c) {
     bool proxy_rules = thread_of(c)->conf->default_user == DEFAULT_USER_PROXY;
     const struct user_entry *m =
@@ -127,6 +129,7 @@ static void log_dispute(struct acl_poller *c) {
 }
 
 static void end_round(struct acl_poller *c) {
+    must(c->polling && !c->publishing);
     c->polling = false;
     c->left = 0;
     if (thread_of(c)->closing) return;
@@ -140,14 +143,14 @@ static void end_round(struct acl_poller *c) {
         finish(c);
 }
 
-/* --- answers --- */
+/* --- replies --- */
 
 static bool begins_with(const struct buf *reply, const char *word) {
     size_t len = strlen(word);
     return reply->len > len && memcmp(reply->ptr, word, len) == 0;
 }
 
-/* BUSY, say, is no refusal: it will tell later. */
+/* Other errors, such as BUSY, are temporary. */
 static bool is_refusal(const struct buf *reply) {
     return begins_with(reply, "-ERR ") || begins_with(reply, "-NOPERM ") || begins_with(reply, "-NOAUTH ");
 }
@@ -183,7 +186,7 @@ static bool any_refused(const struct acl_poller *c) {
     return false;
 }
 
-/* One that is late is kept as well, for the next round. */
+/* A reply that arrives after its round has ended is kept for the next round. */
 static void on_acl_list(struct request *r) {
     struct acl_poller *c = r->owner;
     unsigned shard = r->part & UINT16_MAX;
@@ -196,7 +199,7 @@ static void on_acl_list(struct request *r) {
     end_round(c);
 }
 
-/* --- the beginning --- */
+/* --- the start of a round --- */
 
 static void grow(struct acl_poller *c) {
     unsigned count = c->clients->servers->map->shard_count;
@@ -212,9 +215,9 @@ static void broken(struct backend *b) {
         if (c->of[i].conn == b) c->of[i].conn = NULL;
 }
 
-/* To the server that is the shard's primary now. */
+/* Returns the connection to the shard's current primary, replacing one to an earlier primary. */
 static struct backend *conn_to(struct answer *a, struct upstream *u) {
-    if (a->conn && a->conn->upstream != u) backend_close(a->conn, "its server is another one now");
+    if (a->conn && a->conn->upstream != u) backend_close(a->conn, "the shard has a new primary");
     if (a->conn == NULL) a->conn = backend_private(u, 0, 2, NULL, NULL, broken);
     return a->conn;
 }
@@ -238,6 +241,7 @@ static void begin(struct acl_poller *c) {
     }
     grow(c);
     c->began_us = io_now_us(thread_of(c)->io);
+    must(!c->polling && !c->publishing);
     c->polling = true;
     c->round++;
     c->left = 1;
@@ -264,7 +268,7 @@ void acl_poller_tend(struct clients *clients, int64_t now_us) {
         begin(c);
 }
 
-/* --- who waits --- */
+/* --- waiters --- */
 
 static bool visit(void *member, struct crew_call *call) {
     struct clients *clients = member;
@@ -289,7 +293,7 @@ void acl_poller_refresh(struct clients *clients, struct acl_poller_wait *w) {
     crew_start(clients->thread, &w->call, 0, 1);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 void acl_poller_create(struct clients *clients) {
     struct acl_poller *c = mem_zalloc(sizeof(*c));

@@ -1,14 +1,14 @@
-/* Asks the servers for their users, and tells all threads. Of the first thread: the only one who makes
- * rosters.
+/* The ACL poller asks the servers for their users and publishes the user table to all threads. It runs on
+ * the first thread, and is the only source of user tables.
  *
- *      every second ─┐
- *      ACL SETUSER … ─┼─► a round: ACL LIST to each shard ─► changed? the next roster, for all threads ─► who waits
- *      a login failed ┘                                        (access.h)
+ *      every second ───┐
+ *      ACL SETUSER … ──┼─► round: ACL LIST to each shard ─► if changed, a new table (access.h) ─► waiters
+ *      a failed login ─┘
  *
- * It sleeps until somebody needs it: a proxy whose clients are all the default user asks nobody.
+ * It is inactive until first needed, so a proxy whose clients all use its own default user never polls.
  *
- * Who comes while a round is under way waits for the next one, which is sure to see what it wants to see.
- * Failed logins begin few rounds a second, however many there are. */
+ * A waiter that arrives during a round waits for the next one, which is sure to see any earlier change.
+ * Failed logins start only a few rounds per second, however many there are. */
 #ifndef TORC_PROXY_ACL_POLLER_H
 #define TORC_PROXY_ACL_POLLER_H
 
@@ -16,22 +16,21 @@
 
 struct acl_poller;
 
-/* Who waits for a round. `why` and `known` are the owner's to set. */
+/* A request to be notified after the next round. The caller sets `why` and `known`. */
 struct acl_poller_wait {
     struct crew_call call;
     struct link link;
     enum acl_poller_reason { ACL_POLLER_CHANGED, ACL_POLLER_LOGIN_FAILED } why;
-    void (*known)(
-        struct acl_poller_wait *w); /* by the thread that asked; frees it. Also when the process ends */
+    void (*known)(struct acl_poller_wait *w); /* runs on the calling thread, also at shutdown; frees `w` */
 };
 
-/* Of the first thread; for others it is NULL. */
+/* First thread only. On other threads clients.acl_poller is NULL. */
 void acl_poller_create(struct clients *clients);
 void acl_poller_destroy(struct clients *clients);
-/* Now and then: begins rounds, and ends one that takes too long. */
+/* Called from the thread's timer. Starts rounds, and ends a round that takes too long. */
 void acl_poller_tend(struct clients *clients, int64_t now_us);
 
-/* From any thread. */
+/* May be called on any thread. */
 void acl_poller_refresh(struct clients *clients, struct acl_poller_wait *w);
 
 #endif

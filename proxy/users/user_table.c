@@ -1,11 +1,12 @@
-/* A shard that does not have a user which others have counts as one where it is off and may do nothing: the
- * user waits there until all have it, or none. */
+/* Parses each distinct ACL LIST reply into a list of users, then builds one entry per name with its
+ * distinct definitions ("views"). A shard that lacks a user counts as having it disabled and without
+ * permissions, so a new user cannot log in until all shards have it. */
 #include "proxy/users/user_table.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 
-/* --- reading --- */
+/* --- building --- */
 
 static void read_list(struct users *users, struct slice reply) {
     const char *at = reply.ptr, *end = at + reply.len;
@@ -29,7 +30,8 @@ static size_t entry_size(unsigned views) {
     return sizeof(struct user_entry) + views * sizeof(struct acl_user *);
 }
 
-/* Puts the views that differ into `views`, which has room for all. Their number. */
+/* Stores the user's distinct definitions in `views`, which has capacity for one per list. Returns their
+ * number. */
 static unsigned find_views(struct user_table *r, struct slice name, const struct acl_user **views) {
     unsigned count = 0;
     for (unsigned i = 0; i < r->list_count; i++) {
@@ -50,6 +52,7 @@ static unsigned find_views(struct user_table *r, struct slice name, const struct
 static struct user_entry *make_entry(struct user_table *r, const struct acl_user *user,
                                      const struct acl_user **views) {
     unsigned count = find_views(r, slice_of(user->name), views);
+    must(count > 0); /* an entry without views would allow everything */
     struct user_entry *m = mem_alloc(entry_size(count));
     *m = (struct user_entry){.name = user->name, .unrestricted = true, .view_count = count};
     for (unsigned i = 0; i < count; i++) {
@@ -59,7 +62,7 @@ static struct user_entry *make_entry(struct user_table *r, const struct acl_user
     return m;
 }
 
-/* All lists get all names, so the first one has them. */
+/* Adds every name to the first list, so that it can be used to enumerate all users. */
 static void add_missing_users(struct user_table *r) {
     for (unsigned i = 1; i < r->list_count; i++)
         for (size_t k = 0; k < r->lists[i].count; k++) {
@@ -107,7 +110,7 @@ void user_table_return(const struct user_table **user_table) {
     mem_free_sized(r, sizeof(*r));
 }
 
-/* --- asking --- */
+/* --- queries --- */
 
 const struct user_entry *user_table_find(const struct user_table *r, struct slice name) {
     size_t low = 0, high = r->count;
@@ -133,7 +136,7 @@ const struct user_entry *user_table_disputed(const struct user_table *r, const c
     return NULL;
 }
 
-/* Every view is asked, so that the time does not tell which one refused. */
+/* Checks every view, so that timing does not reveal which one rejected the password. */
 bool user_entry_may_log_in(const struct user_entry *m, struct slice password) {
     bool accepted = true;
     for (unsigned i = 0; i < m->view_count; i++)

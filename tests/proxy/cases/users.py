@@ -550,6 +550,6 @@ def without_servers_nobody_is_asked_for_a_password_that_may_not_be(world):
                            "--shard", "a", "127.0.0.1:%d" % port, "0-16383"], stdout=subprocess.DEVNULL) as proxy:
         try:
             r = redis.Redis(port=own, socket_timeout=PATIENCE_S)
-            wait_until(lambda: says(r, "no server has told yet", "get", "a"), "the proxy says so")
+            wait_until(lambda: says(r, "no server has listed its users yet", "get", "a"), "the proxy says so")
         finally:
             proxy.terminate()

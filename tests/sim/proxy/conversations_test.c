@@ -212,7 +212,7 @@ static void replies_to_what_was_not_sent(void **state) {
     ask(s, 1, "GET {a}\r\n");
     answer(s, 2, "+OK\r\n-MOVED 1 127.0.0.1:7001\r\n");
     expect(s, 0, "+OK\r\n");
-    expect(s, 1, "-CLUSTERDOWN shard 's2' at 127.0.0.1:7003 is down: it sent what nobody asked for\r\n");
+    expect(s, 1, "-CLUSTERDOWN shard 's2' at 127.0.0.1:7003 is down: it sent a reply without a request\r\n");
 }
 
 /* A request that was sent in part may be answered, and sent to somebody else. */

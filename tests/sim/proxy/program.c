@@ -1,5 +1,5 @@
-/* See program.h. A worker's turn runs in the proxy's account, so what it holds can be bounded and must be
- * nothing at the end. */
+/* See program.h. Each turn of a worker runs in the proxy's memory account, so tests can bound its memory
+ * and check that all is freed at the end. */
 #include "tests/sim/proxy/program.h"
 #include "common/base/panic.h"
 #include "common/conf/conf_posix.h"
@@ -10,7 +10,7 @@
 
 static void show_log(void *owner, enum log_level level, const char *line, size_t len) {
     const struct program *p = owner;
-    const char *text = memchr(line, '.', len); /* behind the date, which is not the simulated one */
+    const char *text = memchr(line, '.', len); /* skips the date, which is not simulated time */
     if (text && getenv("TORC_SIM_LOG"))
         fprintf(stderr, "%lld us%.*s\n", (long long)sim_now_us(p->sim), (int)(line + len - text - 5),
                 text + 4);

@@ -1,4 +1,4 @@
-/* The proxy in a simulated world, put together as main.c does it. TORC_SIM_LOG=1 shows its log. */
+/* The proxy in a simulated world, assembled as in main.c. TORC_SIM_LOG=1 prints its log. */
 #ifndef TORC_TEST_PROXY_PROGRAM_H
 #define TORC_TEST_PROXY_PROGRAM_H
 
@@ -20,14 +20,14 @@ struct program {
     struct worker *workers[PROGRAM_THREADS_MAX];
     struct thread *threads[PROGRAM_THREADS_MAX];
     struct mem_account account; /* all that the proxy has allocated */
-    unsigned ended;             /* threads */
+    unsigned ended;             /* threads that have stopped */
 };
 
-/* The words of its command line are borrowed. */
+/* `argv` is borrowed. */
 void program_start(struct program *p, struct sim_world *sim, int argc, char **argv);
-/* SIGTERM: runs the world until nothing of it is open. */
+/* Like SIGTERM: runs the world until all threads of the proxy have stopped. */
 void program_close(struct program *p);
-/* After that. Complains if it has not given all memory back. */
+/* Call after program_close. Panics if the proxy has leaked memory. */
 void program_deinit(struct program *p);
 
 #endif

@@ -1,4 +1,4 @@
-/* A page of metrics is valid whatever names users chose. */
+/* Prometheus labels are valid and distinct for any names. */
 #include "proxy/commands/label.h"
 #include "tests/unit/support/test.h"
 
@@ -13,7 +13,7 @@ static void test_labels(void **state) {
     expect(SLICE("one"), "one");
     expect(SLICE("caf\xc3\xa9"), "caf\xc3\xa9");
     expect(SLICE("caf\xe9"), "caf\\\\xe9");
-    expect(SLICE("caf\\xe9"), "caf\\\\\\\\xe9"); /* another name */
+    expect(SLICE("caf\\xe9"), "caf\\\\\\\\xe9"); /* must differ from the line above */
     expect(SLICE("a\"b\nc"), "a\\\"b\\\\x0ac");
     expect(SLICE("\xc0\xaf\xed\xa0\x80"), "\\\\xc0\\\\xaf\\\\xed\\\\xa0\\\\x80"); /* overlong, a surrogate */
 }

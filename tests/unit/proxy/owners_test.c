@@ -1,4 +1,4 @@
-/* CLUSTER SLOTS, before and after: which slots went to somebody else. */
+/* Finding the slots that changed owner between two replies to CLUSTER SLOTS. */
 #include "proxy/servers/owners.h"
 #include "tests/unit/support/test.h"
 
@@ -26,8 +26,8 @@ static void test_only_primaries_count(void **state) {
     assert_int_equal(count(&set), SLOTS_COUNT);
 }
 
-/* A server may say anything. */
-static void test_what_is_no_map(void **state) {
+/* Replies come from the network, so malformed ones must be harmless. */
+static void test_malformed_replies(void **state) {
     static const char *const replies[] = {
         "+OK\r\n",
         "*1\r\n:5\r\n",
@@ -49,7 +49,7 @@ static void test_what_is_no_map(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_primaries_count),
-        cmocka_unit_test(test_what_is_no_map),
+        cmocka_unit_test(test_malformed_replies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

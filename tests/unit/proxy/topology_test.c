@@ -1,4 +1,4 @@
-/* From one map to the next: shards keep their numbers, whatever happens to their servers. */
+/* Map changes: shards keep their numbers, whatever happens to their servers. */
 #include "common/base/mem.h"
 #include "proxy/topology/map_lines.h"
 #include "tests/unit/support/test.h"
@@ -26,17 +26,17 @@ static void test_numbers_stay(void **state) {
     assert_int_equal(topology_shard_named(now, SLICE("three")), 2); /* at another address */
     assert_int_equal(topology_shard_named(now, SLICE("two")), TOPOLOGY_NONE);
     uint16_t four = topology_shard_named(now, SLICE("four"));
-    assert_int_equal(four, 3); /* not that of who left: old cursors would take it for two */
+    assert_int_equal(four, 3); /* the removed shard's number is not reused: old cursors refer to it */
     assert_int_equal(now->owner[350], four);
     assert_int_equal(now->owner[250], 2);
     assert_int_equal(now->owner[150], TOPOLOGY_NONE);
     assert_int_equal(topology_shards(now), 3);
-    assert_int_equal(topology_next(now, 1), 2); /* over the gap */
+    assert_int_equal(topology_next(now, 1), 2); /* skips the gap */
     drop(old);
     drop(now);
 }
 
-static void test_move_to_a_stranger(void **state) {
+static void test_move_to_an_unknown_server(void **state) {
     struct topology *map = make("one a:1 0-99 two b:1 100-199", "");
     assert_false(topology_move(map, 5, "a:1"));
     assert_true(topology_move(map, 5, "b:1"));
@@ -46,7 +46,7 @@ static void test_move_to_a_stranger(void **state) {
     drop(map);
 }
 
-/* A MOVED to a replica tells of a failover: all of the shard is there. */
+/* A MOVED to a replica means a failover, so the whole shard follows. */
 static void test_move_to_a_replica(void **state) {
     struct topology *map = make("one a:1 0-99", "one r:1 one r:2");
     assert_true(topology_move(map, 5, "r:2"));
@@ -65,7 +65,7 @@ static void test_groups(void **state) {
     assert_true(topology_set_group(map, "mymaster", "p:1", replicas, 2));
     assert_false(topology_set_group(map, "mymaster", "p:1", (const char *[]){"r:2", "r:1"}, 2));
     assert_false(topology_set_group(map, "other", "p:2", replicas, 2));
-    /* loaded again: what Sentinel told stays */
+    /* A reload keeps the members that Sentinel reported. */
     struct topology *now = make("two b:1 100-199 one @mymaster 0-99", "");
     topology_follow(now, map);
     assert_int_equal(topology_shard_named(now, SLICE("one")), 0);
@@ -78,7 +78,7 @@ static void test_groups(void **state) {
 static void test_addresses(void **state) {
     char host[TOPOLOGY_TEXT_MAX + 1];
     uint16_t port;
-    assert_true(topology_split_address(SLICE("::1:6379"), host, &port)); /* as Redis says MOVED */
+    assert_true(topology_split_address(SLICE("::1:6379"), host, &port)); /* as in Redis's MOVED */
     assert_string_equal(host, "::1");
     assert_true(topology_split_address(
         SLICE("redis-cluster-0.redis-cluster-headless.production.svc.cluster.local.example.org:7000"), host,
@@ -89,8 +89,9 @@ static void test_addresses(void **state) {
     assert_false(topology_split_address(SLICE(":7000"), host, &port));
 }
 
-/* Sentinels tell of a failover: the new map names the members of its groups before it follows the old one. */
-static void test_known_groups_leave_nothing(void **state) {
+/* After a failover the new map has its groups' members before topology_follow replaces them. They must not
+ * leak. */
+static void test_follow_does_not_leak_members(void **state) {
     struct mem_account account = {0}, *before = mem_account_enter(&account);
     const char *replicas[] = {"r:1", "r:2"};
     struct topology *map = make("one @mymaster 0-99", ""), *now = make("one @mymaster 0-99", "");
@@ -107,10 +108,10 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_addresses),
         cmocka_unit_test(test_numbers_stay),
-        cmocka_unit_test(test_move_to_a_stranger),
+        cmocka_unit_test(test_move_to_an_unknown_server),
         cmocka_unit_test(test_move_to_a_replica),
         cmocka_unit_test(test_groups),
-        cmocka_unit_test(test_known_groups_leave_nothing),
+        cmocka_unit_test(test_follow_does_not_leak_members),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

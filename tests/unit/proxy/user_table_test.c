@@ -1,4 +1,4 @@
-/* Users of several shards: who may log in, and do what. */
+/* Logins and permissions when the users of several shards are combined. */
 #include "commands/command_ids.h"
 #include "proxy/users/user_table.h"
 #include <setjmp.h>
@@ -9,7 +9,7 @@
 #define ALICE "user alice on nopass resetchannels ~a* -@all +get\n"
 #define ADMIN "user admin on nopass ~* &* +@all\n"
 
-/* The reply to ACL LIST. */
+/* Builds a reply to ACL LIST from lines of text. */
 static void list(struct buf *reply, const char *lines) {
     unsigned count = 0;
     for (const char *at = lines; *at; at++)
@@ -52,7 +52,7 @@ static void shards_that_agree(void **state) {
     user_table_return(&r);
 }
 
-static void what_all_shards_allow(void **state) {
+static void permissions_are_intersected(void **state) {
     const struct user_table *r = of(ADMIN ALICE, "user alice on nopass resetchannels ~*b -@all +get\n"
                                                  "user admin on nopass ~* &* +@all -@write\n");
     const struct user_entry *alice = user_table_find(r, SLICE("alice"));
@@ -66,7 +66,7 @@ static void what_all_shards_allow(void **state) {
     user_table_return(&r);
 }
 
-static void who_is_missing_somewhere_waits(void **state) {
+static void user_missing_on_a_shard_is_denied(void **state) {
     for (int turn = 0; turn < 2; turn++) {
         const struct user_table *r = turn ? of(ADMIN ALICE, ADMIN) : of(ADMIN, ADMIN ALICE);
         const struct user_entry *alice = user_table_find(r, SLICE("alice"));
@@ -77,7 +77,7 @@ static void who_is_missing_somewhere_waits(void **state) {
     }
 }
 
-static void servers_that_say_nothing(void **state) {
+static void empty_and_truncated_replies(void **state) {
     const struct user_table *r = user_table_create(NULL, 0);
     assert_null(user_table_find(r, SLICE("default")));
     user_table_return(&r);
@@ -88,7 +88,7 @@ static void servers_that_say_nothing(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(shards_that_agree), cmocka_unit_test(what_all_shards_allow),
-        cmocka_unit_test(who_is_missing_somewhere_waits), cmocka_unit_test(servers_that_say_nothing)};
+        cmocka_unit_test(shards_that_agree), cmocka_unit_test(permissions_are_intersected),
+        cmocka_unit_test(user_missing_on_a_shard_is_denied), cmocka_unit_test(empty_and_truncated_replies)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
