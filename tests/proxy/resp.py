@@ -1,4 +1,4 @@
-"""A connection that shows what comes unasked: redis-py hides pushes, or does not know them."""
+"""A RESP connection that exposes pushes, which redis-py hides or does not support."""
 
 import collections
 import socket
@@ -11,11 +11,11 @@ class Error(str):
 
 
 class Push(list):
-    """A push of RESP3."""
+    """A RESP3 push."""
 
 
 class Wire:
-    """Speaks to a server or a proxy, reply by reply. What comes unasked lies in `pushes`."""
+    """Talks to a server or proxy one reply at a time. Pushes are collected in `pushes`."""
 
     def __init__(self, port, proto=3):
         self.socket = socket.create_connection(("127.0.0.1", port))
@@ -51,7 +51,7 @@ class Wire:
         return dict(zip(values[::2], values[1::2])) if kind == b"%" else values
 
     def reply(self):
-        """The next reply; the pushes before it are put aside."""
+        """Returns the next reply, and collects the pushes before it."""
         while isinstance(value := self.value(), Push):
             self.pushes.append(value)
         return value
@@ -61,7 +61,7 @@ class Wire:
         return self.reply()
 
     def push(self):
-        """The next thing that comes unasked."""
+        """Returns the next push."""
         if self.pushes:
             return self.pushes.popleft()
         value = self.value()
@@ -70,7 +70,7 @@ class Wire:
         return value
 
     def unasked(self):
-        """What has come until now: a PING is answered behind it."""
+        """Returns the pushes sent so far, using a PING as a barrier."""
         self("PING")
         seen = list(self.pushes)
         self.pushes.clear()

@@ -1,4 +1,4 @@
-"""Who is to blame: a client for what it asked, a server only when it does not answer."""
+"""A rejected request fails for its own client only. A server counts as down only when it does not reply."""
 
 import signal
 import socket
@@ -13,18 +13,18 @@ QUICK = "--health-check-interval", "20"
 
 
 def state(r):
-    """Of the only server."""
+    """Returns the state of the only server."""
     return r.info("shards")["shard0"]["state"]
 
 
 def checked(seen, times):
-    """The server has had so many more PINGs."""
+    """Waits until the server has received `times` more PINGs."""
     begin = seen.count(b"PING")
     wait_until(lambda: seen.count(b"PING") >= begin + times, "it is checked")
 
 
 @test
-def resp3_before_an_old_server_concerns_who_asks_for_it(world):
+def resp3_on_an_old_server_fails_only_for_resp3_clients(world):
     seen = []
 
     def old_redis(words):
@@ -47,7 +47,7 @@ def resp3_before_an_old_server_concerns_who_asks_for_it(world):
 
 
 @test
-def a_database_that_is_not_there_concerns_who_selects_it(world):
+def a_missing_database_fails_only_for_clients_that_select_it(world):
     with server_of(world, "--databases", "4") as server, \
          proxy_of(world, *QUICK, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383") as proxy:
         r, far = proxy.client(single_connection_client=True), proxy.client(db=9, single_connection_client=True)
@@ -60,8 +60,8 @@ def a_database_that_is_not_there_concerns_who_selects_it(world):
 
 
 @test
-def a_password_is_told_as_the_server_knows_it(world):
-    """Before Redis 6 there were no names of users."""
+def auth_uses_the_form_that_the_server_knows(world):
+    """Before Redis 6, AUTH took no user name."""
     def wants(password):
         def answer(words):
             if words[0].upper() != b"AUTH":
@@ -101,7 +101,7 @@ def an_error_is_a_sign_of_life(world):
 
 @test
 def a_server_that_is_back_serves_at_once(world):
-    """Where nothing is ejected no check has to be waited for."""
+    """If the server was not ejected, requests need not wait for a health check."""
     with server_of(world) as server, \
          proxy_of(world, "--pool", "a", "127.0.0.1:%d" % server.port, "--pool-auto-eject", "no",
                   "--health-check-interval", "600000") as proxy:
@@ -123,8 +123,8 @@ def a_server_that_is_back_serves_at_once(world):
 
 
 @test
-def a_proxy_that_had_no_time_blames_no_server(world):
-    """It stands still for longer than a check, or a request, may take."""
+def a_stalled_proxy_does_not_mark_servers_down(world):
+    """The proxy is stopped for longer than the health check and request timeouts."""
     server = world.servers[0]
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383", "--health-check-interval", "10",
                   "--health-check-timeout", "50", "--health-check-failures", "1", "--request-timeout", "50") as proxy:
@@ -137,7 +137,7 @@ def a_proxy_that_had_no_time_blames_no_server(world):
             with socket.create_connection(("127.0.0.1", proxy.port)) as s:
                 proxy.process.send_signal(signal.SIGSTOP)
                 s.sendall(b"GET k\r\n" * 100)
-                time.sleep(0.2)  # this is what it is about
+                time.sleep(0.2)  # the stall that is being tested
                 proxy.process.send_signal(signal.SIGCONT)
                 equal(read_exactly(s, 700), b"$1\r\nv\r\n" * 100)
         equal((state(r), r.info("shards")["shard0"]["ejections"], r.info("stats")["proxy_timeouts"]), ("up", 0, 0))

@@ -1,4 +1,4 @@
-"""What one client does costs the others nothing: those that leave, send or get much, or wait."""
+"""Clients that disconnect, move large values or block must not harm other clients."""
 
 import signal
 import socket
@@ -11,8 +11,8 @@ from world import PATIENCE_S, proxy_of, wait_until
 
 
 @test
-def what_a_client_that_left_was_to_get_goes_back(world):
-    """The proxy hears of its end and of the element at once."""
+def elements_popped_for_a_disconnected_client_are_requeued(world):
+    """The proxy learns of the disconnect and of the popped element at the same time."""
     server = world.servers[0]
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383") as proxy:
         r, direct = proxy.client(), server.client()
@@ -39,8 +39,8 @@ def what_a_client_that_left_was_to_get_goes_back(world):
 
 
 @test
-def large_values_leave_room_for_others(world):
-    """Both ways: many commands of others are answered while one value passes."""
+def large_values_do_not_stall_other_clients(world):
+    """Other clients get many replies while one large value passes, in either direction."""
     r = world.client(single_connection_client=True)
     keys = ["large:%d" % i for i in range(100)]
     small = keys[0]
@@ -85,14 +85,14 @@ def large_values_leave_room_for_others(world):
 
 
 @test
-def memory_comes_back_when_it_is_quiet(world):
-    """A server stands still, writes pile up, their clients leave: nobody has to come for the memory to go."""
+def memory_is_released_while_idle(world):
+    """Writes pile up for a stalled server and their clients leave. The memory is released without further traffic."""
     def resident(process):
         with open("/proc/%d/statm" % process.pid) as f:
             return int(f.read().split()[1]) * 4096
 
     if "jemalloc" not in world.client().info("memory")["mem_allocator"]:
-        return  # a sanitizer keeps what was freed
+        return  # sanitizers hold on to freed memory
     server = world.servers[0]
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383", "--health-check-interval", "0") as proxy:
         message = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n" + b"x" * 100000 + b"\r\n"
@@ -120,8 +120,8 @@ def memory_comes_back_when_it_is_quiet(world):
 
 
 @test
-def all_clients_may_wait(world):
-    """Each of those has a connection to a server, and maxclients counts with it."""
+def all_clients_may_block_at_once(world):
+    """Each blocked client needs its own server connection, and maxclients allows for that."""
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % world.servers[0].port, "0-16383",
                   under=("prlimit", "--nofile=400:400")) as proxy:
         r = proxy.client(single_connection_client=True)

@@ -1,4 +1,4 @@
-"""Clients that keep what they read: CLIENT TRACKING in every mode, before our servers and before Redis."""
+"""Client-side caching: CLIENT TRACKING in every mode, with Torc and with Redis behind the proxy."""
 
 import contextlib
 import os
@@ -11,7 +11,7 @@ from world import Process, World, answering, free_ports, proxy_of, server_of, wa
 
 
 def both(function):
-    """Lists a test that runs before our servers, and once more before redis-server."""
+    """Registers a test twice: with our servers and with redis-server."""
     def before_redis(world):
         with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
             build = world.proxy.command[0].rpartition("/")[0]
@@ -38,7 +38,7 @@ def tracking(world, *mode, proto=3):
 
 
 def quiet(c, *others):
-    """Everything that was to come has come: a key that `c` reads for this alone changes last on each server."""
+    """Waits for all pending invalidations, by changing a marker key that `c` has read on each server."""
     marks = ["mark:%d" % i for i in range(20)]
     equal(c("MGET", *marks), [None] * len(marks))
     for mark in marks:
@@ -56,7 +56,7 @@ def quiet(c, *others):
 
 
 @both
-def a_key_that_was_read_is_told_once(world):
+def a_key_that_was_read_is_invalidated_once(world):
     r = world.client()
     keys = ["once:%d" % i for i in range(6)]
     with tracking(world) as c:
@@ -67,7 +67,7 @@ def a_key_that_was_read_is_told_once(world):
                 r.set(key, i)
         equal(sorted(quiet(c, r)), [[key] for key in keys])
         equal(c("GET", "once:0"), "1")
-        c("SET", "once:0", 2)  # its own changes count, too
+        c("SET", "once:0", 2)  # the client's own writes invalidate too
         equal(c.push(), ["invalidate", ["once:0"]])
         equal(c("GET", "once:1"), "1")
         r.pexpire("once:1", 1)
@@ -82,7 +82,7 @@ def a_key_that_was_read_is_told_once(world):
 
 
 @both
-def what_scripts_and_transactions_read_counts(world):
+def reads_in_scripts_and_transactions_are_tracked(world):
     r = world.client()
     with tracking(world) as c:
         for words in ["MULTI"], ["GET", "exec:{a}"], ["HGET", "exec:{a}2", "f"], ["EXEC"]:
@@ -97,7 +97,7 @@ def what_scripts_and_transactions_read_counts(world):
         equal(c.push(), ["invalidate", ["exec:{a}"]])
         equal(c("WATCH", "exec:{a}"), "OK")
         equal(c("GET", "exec:{a}"), "2")
-        equal(c.push(), ["invalidate", ["exec:{a}"]])  # its server remembers nothing of such a connection
+        equal(c.push(), ["invalidate", ["exec:{a}"]])  # servers do not track private connections
         equal(c("UNWATCH"), "OK")
     r.delete("exec:{a}", "exec:{a}2")
 
@@ -160,7 +160,7 @@ def noloop_leaves_out_ones_own_changes(world):
 
 @both
 def prefixes(world):
-    """Some begin with others, which a server does not take from one connection."""
+    """Includes overlapping prefixes, which a server rejects on a single connection."""
     r = world.client()
     with tracking(world, "BCAST", "PREFIX", "p:a", "PREFIX", "p:b") as ab, tracking(world, "BCAST", "PREFIX", "p:") as p, \
             tracking(world, "BCAST") as everything:
@@ -180,7 +180,7 @@ def prefixes(world):
 
 @both
 def another_connection_gets_the_messages(world):
-    """RESP2, as libraries do it: one connection is subscribed, on whichever thread it is."""
+    """REDIRECT as RESP2 libraries use it: the subscribed connection may be on any thread."""
     r = world.client()
     listeners = [Wire(world.port, 2) for _ in range(8)]
     for i, listener in enumerate(listeners):
@@ -212,8 +212,8 @@ def another_connection_gets_the_messages(world):
 
 
 @test
-def a_slot_goes_and_nobody_asks(world):
-    """Redis deletes the keys of a slot that it gave away, and says so. Nothing is said of a key that was not there."""
+def a_moved_slot_is_invalidated_without_any_request(world):
+    """Redis invalidates the keys of a slot that it gave away, but not keys that were cached as missing."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         ports, nodes = free_ports(5), []
         try:
@@ -232,7 +232,7 @@ def a_slot_goes_and_nobody_asks(world):
                                                    "--shard", "a", "127.0.0.1:%d" % ports[0], "0-8191",
                                                    "--shard", "b", "127.0.0.1:%d" % ports[1], "8192-16383"], ports[2], folder))
             with tracking(nodes[2]) as c:
-                equal((c("GET", "hello"), c("GET", "foo")), (None, None))  # of slots 866 and 12182
+                equal((c("GET", "hello"), c("GET", "foo")), (None, None))  # in slots 866 and 12182
                 asked = lambda node: node.info("commandstats").get("cmdstat_cluster|slots", {"calls": 0})["calls"]
                 wait_until(lambda: asked(a) > 1 and asked(b) > 1, "the proxy has looked at the slots")
                 equal(c.unasked(), [])
@@ -242,7 +242,7 @@ def a_slot_goes_and_nobody_asks(world):
                 equal(c.push(), ["invalidate", ["hello"]])
                 equal(c("GET", "hello"), "there")
                 b.set("hello", "again")
-                while c("GET", "hello") != "again" or not c.pushes:  # the new map tells once more
+                while c("GET", "hello") != "again" or not c.pushes:  # the new map invalidates again
                     pass
                 equal(c.push(), ["invalidate", ["hello"]])
         finally:
@@ -251,8 +251,8 @@ def a_slot_goes_and_nobody_asks(world):
 
 
 @test
-def one_listens_and_others_read_from_replicas(world):
-    """As libraries with a pool do it. A replica that is behind may answer with the old value after the primary told of the new."""
+def bcast_covers_reads_from_replicas(world):
+    """As in libraries with a connection pool. A lagging replica may return the old value after the primary's invalidation."""
     with server_of(world) as primary, server_of(world, "--replicaof", "127.0.0.1 %d" % primary.port) as replica:
         wait_until(lambda: replica.client().info("replication")["master_link_status"] == "up", "the replica follows")
         shard = ["--shard", "a", "127.0.0.1:%d" % primary.port, "0-16383", "--replica", "a", "127.0.0.1:%d" % replica.port, "1"]

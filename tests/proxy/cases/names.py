@@ -1,4 +1,4 @@
-"""Servers are known by their names, and a name is not an address."""
+"""Servers that are configured by host name instead of by address."""
 
 import os
 import subprocess
@@ -13,13 +13,13 @@ LONG = ".".join(["redis-cluster-headless-of-a-long-name-%020d" % i for i in rang
 
 
 def key_of(r, low):
-    """Of the lower half of the slots, or of the upper one."""
+    """Returns a key in the lower or the upper half of the slots."""
     return next(k for k in map(str, range(1000)) if (r.execute_command("CLUSTER", "KEYSLOT", k) < 8192) == low)
 
 
 @test
-def moved_may_tell_a_name(world):
-    """The servers' map says names, and the proxy's is older: its client never sees MOVED."""
+def moved_may_contain_a_host_name(world):
+    """The servers' map has host names and the proxy's map is stale. The client never sees MOVED."""
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         a, b = free_ports(2)
         path = os.path.join(folder, "slots.map")
@@ -37,8 +37,8 @@ def moved_may_tell_a_name(world):
 
 
 @test
-def a_name_that_nobody_knows_keeps_nobody_from_serving(world):
-    """Nor does one of 253 characters, which is the most that DNS allows."""
+def an_unresolvable_name_does_not_affect_other_shards(world):
+    """That includes a name of 253 characters, the most that DNS allows."""
     name = ("x" * (253 - len(LONG) - 1)) + "." + LONG
     equal(len(name), 253)
     for way in (("--shard", "one", "127.0.0.1:%d" % world.servers[0].port, "0-8191", "--shard", "two", name + ":6379", "8192-16383"),
@@ -55,8 +55,8 @@ def a_name_that_nobody_knows_keeps_nobody_from_serving(world):
 
 
 @test
-def a_server_may_have_another_address_tomorrow(world):
-    """/etc/hosts changes, as DNS does when a pod or container is replaced. Without mount namespaces there is nothing to see."""
+def a_name_may_resolve_to_a_new_address(world):
+    """/etc/hosts changes, as DNS does when a container is replaced. The test needs mount namespaces."""
     if subprocess.run(["unshare", "-m", "true"], stderr=subprocess.DEVNULL, check=False).returncode:
         return
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
@@ -66,9 +66,9 @@ def a_server_may_have_another_address_tomorrow(world):
             with open(hosts, "w") as f:
                 f.write("127.0.0.1 localhost\n%s cache-one\n" % address)
 
-        def who(r):
+        def server_name(r):
             try:
-                return r.get("who")
+                return r.get("name")
             except redis.ResponseError:
                 return None
 
@@ -78,14 +78,14 @@ def a_server_may_have_another_address_tomorrow(world):
         with server_of(world, port=port) as first, \
              proxy_of(world, "--pool", "one", at, "--pool-retry-timeout", "100", under=inside) as pool, \
              proxy_of(world, "--shard", "one", at, "0-16383", under=inside) as map_:
-            first.client().set("who", "first")
+            first.client().set("name", "first")
             clients = [p.client(single_connection_client=True) for p in (pool, map_)]
-            equal([who(r) for r in clients], [b"first"] * 2)
+            equal([server_name(r) for r in clients], [b"first"] * 2)
             first.end()
             lies_at("127.0.0.2")
             with server_of(world, host="127.0.0.2", port=port) as second:
-                second.client().set("who", "second")
-                wait_until(lambda: [who(r) for r in clients] == [b"second"] * 2, "it is found where it lies now")
+                second.client().set("name", "second")
+                wait_until(lambda: [server_name(r) for r in clients] == [b"second"] * 2, "the new address is used")
 
 
 @test

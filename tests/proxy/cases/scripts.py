@@ -1,4 +1,4 @@
-"""Scripts and functions: every shard knows them, also one that joins later or has lost them."""
+"""Every shard has the scripts and functions, even one that joins later or has lost them."""
 
 import redis
 
@@ -26,8 +26,8 @@ def a_shard_that_joins_later_knows_scripts_and_functions(world):
 
 
 @test
-def who_sent_more_behind_a_script_keeps_the_order(world):
-    """The server has run what was behind it, so it cannot be run after that: its client hears so, and has it the next time."""
+def evalsha_is_not_resent_behind_pipelined_commands(world):
+    """The server has already run the later commands, so the client gets NOSCRIPT. The script is loaded for the next call."""
     r = world.client()
     digest = r.script_load("return redis.call('append', KEYS[1], 'script')")
     world.owner(r, "order").client().script_flush()

@@ -1,5 +1,5 @@
-"""Clients that cache while everything changes at once: writes from all sides, links that are cut, servers that die and come
-back empty, slots that go to others. When it is quiet again, no cache may have what is not true."""
+"""Caching clients under concurrent writes, cut connections, servers that restart empty, and moving slots. Once the faults
+stop, no cache may hold a stale value."""
 
 import os
 import random
@@ -18,7 +18,7 @@ PIECES = 32
 
 
 class Cache:
-    """One client's, as a library would keep it."""
+    """One client's cache, kept as a client library would keep it."""
 
     def __init__(self, port, *mode):
         self.mode, self.keeps, self.used = mode, {}, 0
@@ -53,7 +53,7 @@ class Cache:
             return
         if "OPTIN" in self.mode:
             equal(self.wire("CLIENT", "CACHING", "YES"), "OK")
-        asked = self.keeps[key] = object()  # an invalidation that comes before the reply takes it away
+        asked = self.keeps[key] = object()  # removed by an invalidation that precedes the reply
         value = self.wire("GET", key)
         if self.listener:
             self.listen()
@@ -67,7 +67,7 @@ class Cache:
             self.keeps[key] = value
 
     def wrong(self, truth):
-        """What it would answer, and what is true."""
+        """Returns the stale keys, each with its cached and its true value."""
         with self.lock:
             self.wire("PING")
             self.listen()
@@ -75,7 +75,7 @@ class Cache:
 
 
 def change(r, key, write):
-    """Any change to a key; `write` is a number that was never there."""
+    """Changes the key in some way. `write` is a number that has not been used before."""
     random.choice([
         lambda: r.set(key, write), lambda: r.set(key, write), lambda: r.delete(key), lambda: r.append(key, "x"),
         lambda: r.set(key, write, px=random.randrange(1, 50)), lambda: r.getset(key, write),
@@ -117,7 +117,7 @@ def upheaval(world, folder, rounds):
             try:
                 change(random.choice(clients), random.choice(KEYS), me * 10 ** 9 + writes[me])
             except redis.RedisError:
-                pass  # it is down, or the slot is another's
+                pass  # the server is down, or does not own the slot
             writes[me] += 1
 
     def read(cache):
@@ -178,8 +178,8 @@ def upheaval(world, folder, rounds):
             if cache.listener:
                 cache.listener.close()
         for port in ports[3:]:
-            wait_until(lambda: redis.Redis(port=port).info("clients")["tracking_clients"] == 0, "nobody tracks")
-        for port in ports[:3]:  # and the servers are not asked to remember any more
+            wait_until(lambda: redis.Redis(port=port).info("clients")["tracking_clients"] == 0, "no client tracks")
+        for port in ports[:3]:  # the servers stop tracking too
             wait_until(lambda: redis.Redis(port=port).info("clients")["tracking_clients"] == 0, "no connection tracks")
     finally:
         for process in reversed(processes):
@@ -187,6 +187,6 @@ def upheaval(world, folder, rounds):
 
 
 @test
-def no_cache_is_wrong_whatever_happens(world):
+def no_cache_is_stale_after_faults(world):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
         upheaval(world, folder, 8)

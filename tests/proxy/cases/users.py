@@ -1,4 +1,4 @@
-"""The servers' users at the proxy: who a client is, and what it may do."""
+"""ACL users at the proxy: authentication and permissions."""
 
 import contextlib
 import os
@@ -18,7 +18,7 @@ HALVES = "0-8191", "8192-16383"
 
 @contextlib.contextmanager
 def farm(world, program, *options, prepare=lambda server: None, more=()):
-    """Two servers (with `more` options) and a proxy before them. Gives the proxy, and clients of the servers."""
+    """Starts two servers (with `more` options) and a proxy. Yields the proxy and clients of the servers."""
     path = shutil.which(program) or os.path.join(os.path.dirname(world.proxy.command[0]), program)
     with contextlib.ExitStack() as stack:
         servers, shards = [], []
@@ -32,7 +32,7 @@ def farm(world, program, *options, prepare=lambda server: None, more=()):
 
 
 def both_kinds(function):
-    """A test that runs before our servers and before Debian's Redis."""
+    """Registers a test twice: with our servers and with Debian's Redis."""
     def run(world):
         for program in "torc-server", "redis-server":
             try:
@@ -69,7 +69,7 @@ def locked_out(function, *args, **more):
 
 
 def says(r, word, method, *arguments):
-    """Whether the client is told that."""
+    """Returns whether the command fails with an error that contains `word`."""
     try:
         getattr(r, method)(*arguments)
     except redis.RedisError as e:
@@ -78,7 +78,7 @@ def says(r, word, method, *arguments):
 
 
 def closed(client):
-    """The proxy has ended the connection. (redis-py would open another one.)"""
+    """Returns whether the proxy has closed the connection. (redis-py would reconnect.)"""
     try:
         client.connection.send_command("ECHO", "there")
         client.connection.read_response()
@@ -119,7 +119,7 @@ def users_of_the_servers_log_in_and_keep_to_their_rules(world, program):
 
 
 @test
-def a_refusal_has_the_same_words_as_a_servers(world):
+def denials_have_the_same_text_as_on_a_server(world):
     rules = ("~a*", "&c", "+@all", "-@dangerous", "-incr", "+select|0")
     said = (b"GET b", b"INCR a", b"KEYS *", b"SORT a BY w_*", b"SORT a GET #", b"SORT a STORE b", b"SUBSCRIBE d", b"PUBLISH d x", b"RENAME a b",
             b"ACL USERS", b"CONFIG GET x", b"SELECT 1", b"SELECT 0", b"NOSUCH x", b"GET", b"OBJECT ENCODING b", b"MSET a 1 b 2",
@@ -147,11 +147,11 @@ def a_refusal_has_the_same_words_as_a_servers(world):
 
 
 @both_kinds
-def the_log_tells_what_was_refused(world, program):
+def acl_log_lists_denials(world, program):
     with farm(world, program, "--threads", "2") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~a*", "+get", "+multi")
-        clients = [as_user(proxy, "u", "u-pw") for _ in range(8)]  # of both threads, most likely
+        clients = [as_user(proxy, "u", "u-pw") for _ in range(8)]  # most likely spread over both threads
         for u in clients:
             denied(u.get, "b")
             denied(u.set, "a", 1)
@@ -173,19 +173,19 @@ def the_log_tells_what_was_refused(world, program):
 
 
 @both_kinds
-def who_changes_at_the_servers_changes_at_the_proxy(world, program):
+def user_changes_on_the_servers_reach_the_proxy(world, program):
     with farm(world, program, "--threads", "2") as (proxy, servers):
         admin = proxy.client()
         for server in servers:
             make(server, "u", "~a*", "+get", "+subscribe", "&c")
-        clients = [as_user(proxy, "u", "u-pw") for _ in range(4)]  # at once, though the proxy was not told
+        clients = [as_user(proxy, "u", "u-pw") for _ in range(4)]  # works at once, without waiting for a poll
         for u in clients:
             denied(u.set, "a", 1)
         listener = as_user(proxy, "u", "u-pw")
         listener.connection._sock.sendall(b"SUBSCRIBE c\r\n")
         assert listener.connection._sock.recv(100).startswith(b"*3")
         equal(admin.execute_command("ACL", "SETUSER", "u", "+set"), b"OK")
-        for u in clients:  # through the proxy: all threads know before the reply
+        for u in clients:  # a change through the proxy reaches all threads before its reply
             equal(u.set("a", 1), True)
         for server in servers:
             server.execute_command("ACL", "SETUSER", "u", "-set", "resetchannels")
@@ -196,7 +196,7 @@ def who_changes_at_the_servers_changes_at_the_proxy(world, program):
             except redis.ResponseError:
                 return True
         wait_until(lambda: all(map(is_refused, clients)), "the proxy has seen the change")
-        wait_until(lambda: listener.connection._sock.recv(100) == b"", "who hears what it may not is disconnected")
+        wait_until(lambda: listener.connection._sock.recv(100) == b"", "the subscriber of a forbidden channel is disconnected")
         equal(admin.execute_command("ACL", "DELUSER", "u", "nobody"), 1)
         equal([closed(u) for u in clients], [True] * 4)
         refused("WRONGPASS", admin.execute_command, "AUTH", "u", "u-pw")
@@ -204,7 +204,7 @@ def who_changes_at_the_servers_changes_at_the_proxy(world, program):
 
 
 @test
-def who_deletes_itself_hears_the_reply(world):
+def a_client_that_deletes_its_user_gets_the_reply(world):
     with farm(world, "torc-server") as (proxy, _):
         make(proxy.client(), "u", "+@all", "~*")
         with socket.create_connection(("127.0.0.1", proxy.port)) as s:
@@ -235,7 +235,7 @@ def questions_about_users_are_answered_as_by_a_server(world, program):
 
 
 @both_kinds
-def scripts_run_with_the_rights_of_who_calls_them(world, program):
+def scripts_run_with_the_callers_permissions(world, program):
     with farm(world, program, "--threads", "2") as (proxy, servers):
         admin = proxy.client()
         make(admin, "u", "~{a}*", "+eval", "+evalsha", "+get", "+set", "+fcall", "+multi", "+exec", "+watch", "+unwatch")
@@ -244,7 +244,7 @@ def scripts_run_with_the_rights_of_who_calls_them(world, program):
         admin.mset({"{a}1": 1, "secret": 2})
         equal((u.eval(read, 1, "{a}1", "{a}1"), admin.eval(read, 1, "secret", "secret")), (b"1", b"2"))
         slot_key = next("{a}" + str(i) for i in range(1))
-        secret = "x{a}"  # of the same slot, and not the user's
+        secret = "x{a}"  # in the same slot, but forbidden to the user
         admin.set(secret, "hidden")
         for _ in range(2):
             refused("ACL failure in script" if program == "torc-server" else "", u.eval, read, 1, slot_key, secret)
@@ -253,7 +253,7 @@ def scripts_run_with_the_rights_of_who_calls_them(world, program):
                               "#!lua name=l\nredis.register_function('f', function(k, a) return redis.call('GET', a[1]) end)")
         refused("", u.fcall, "f", 1, slot_key, secret)
         equal(u.fcall("f", 1, "{a}1", "{a}1"), b"1")
-        with u.pipeline() as p:  # on connections that are the transaction's
+        with u.pipeline() as p:  # in a transaction too
             p.eval(read, 1, "{a}1", "{a}1")
             p.eval(read, 1, "{a}1", secret)
             seen = p.execute(raise_on_error=False)
@@ -264,7 +264,7 @@ def scripts_run_with_the_rights_of_who_calls_them(world, program):
             assert isinstance(p.execute(raise_on_error=False)[0], redis.ResponseError)
         refused("", u.eval, "return redis.call('FLUSHALL')", 1, slot_key)
         equal(admin.get(secret), b"hidden")
-        # The password changes, and the connections end that had logged in with the old one: who did so may go on, but for this.
+        # The password changes and the old server connections close. Logged-in clients keep working, except for scripts.
         admin.execute_command("ACL", "SETUSER", "u", "resetpass", ">new")
         for server in servers:
             server.execute_command("CLIENT", "KILL", "USER", "u")
@@ -275,7 +275,7 @@ def scripts_run_with_the_rights_of_who_calls_them(world, program):
 
 
 @both_kinds
-def who_blocks_is_served_by_its_own_rights(world, program):
+def blocked_commands_run_with_the_clients_permissions(world, program):
     with farm(world, program, "--threads", "2") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~q*", "+blpop", "+lpush")
@@ -292,7 +292,7 @@ def who_blocks_is_served_by_its_own_rights(world, program):
         wait_until(lambda: admin.info("clients")["blocked_clients"] == 1, "it waits")
         equal(admin.execute_command("ACL", "SETUSER", "u", "resetkeys"), b"OK")
         admin.lpush("q", "element")
-        if program == "redis-server":  # 7.0 does not look again
+        if program == "redis-server":  # 7.0 does not check permissions again
             admin.execute_command("ACL", "DELUSER", "u")
         thread.join()
         if program == "torc-server":
@@ -301,7 +301,7 @@ def who_blocks_is_served_by_its_own_rights(world, program):
 
 
 @test
-def queued_commands_are_judged_again_when_they_run(world):
+def queued_commands_are_checked_again_at_exec(world):
     with farm(world, "torc-server") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~*", "+@all")  # all but channels
@@ -321,7 +321,7 @@ def the_proxys_password_is_the_default_users(world):
     def prepare(server):
         make(server, "proxy", "+@all", "~*", "&*")
         make(server, "u", "+@all", "~*", "&*")
-        server.execute_command("ACL", "SETUSER", "default", "-@all", "+ping")  # who is not who the proxy's clients are
+        server.execute_command("ACL", "SETUSER", "default", "-@all", "+ping")  # the proxy's clients do not run as this user
 
     with farm(world, "torc-server", "--server-user", "proxy", "--server-password", "proxy-pw", prepare=prepare) as (proxy, _):
         proxy.client().config_set("requirepass", "gate")
@@ -338,7 +338,7 @@ def the_proxys_password_is_the_default_users(world):
 
 
 @test
-def the_servers_default_user_may_rule(world):
+def the_default_user_may_come_from_the_servers(world):
     def prepare(server):
         make(server, "proxy", "+@all", "~*", "&*")
         server.execute_command("ACL", "SETUSER", "default", "resetkeys", "~open*", "-@dangerous", "+acl|whoami")
@@ -353,11 +353,11 @@ def the_servers_default_user_may_rule(world):
         admin.execute_command("ACL", "SETUSER", "default", "resetpass", ">door")
         locked_out(proxy.client().get, "open1")
         equal(proxy.client(password="door").get("open1"), None)
-        equal(r.get("open1"), None)  # who is logged in stays
+        equal(r.get("open1"), None)  # a client that is logged in stays logged in
 
 
-def world_says(r, method, *arguments):
-    """Whether the client may do it."""
+def is_allowed(r, method, *arguments):
+    """Returns whether the client may run the command."""
     try:
         getattr(r, method)(*arguments)
         return True
@@ -366,7 +366,7 @@ def world_says(r, method, *arguments):
 
 
 @test
-def servers_without_users_leave_all_as_it_was(world):
+def servers_without_acls_leave_only_the_default_user(world):
     asked = []
 
     def redis_5(words):
@@ -398,9 +398,9 @@ def shards_that_disagree_allow_what_all_of_them_do(world):
         denied(u.delete, "a")
         wait_until(lambda: "do not agree about the user 'u'" in proxy.said(), "the log says so")
         servers[1].execute_command("ACL", "DELUSER", "u")
-        wait_until(lambda: not world_says(u, "get", "a"), "one shard has no such user any more")
+        wait_until(lambda: not is_allowed(u, "get", "a"), "one shard has no such user any more")
         make(servers[1], "u", "~*", "+get", "+set")
-        wait_until(lambda: world_says(u, "set", "a", 1), "all have it again")
+        wait_until(lambda: is_allowed(u, "set", "a", 1), "all have it again")
         equal(closed(u), False)
 
 
@@ -416,7 +416,7 @@ def guessing_passwords_is_no_load_for_servers(world):
 
     with answering(server) as port, proxy_of(world, "--shard", "a", "127.0.0.1:%d" % port, "0-16383") as proxy:
         clients = [proxy.client(single_connection_client=True) for _ in range(20)]
-        assert b"ACL" not in asked  # nobody has needed the users
+        assert b"ACL" not in asked  # the poller is inactive until users are needed
         def guess(r):
             for i in range(10):
                 refused("WRONGPASS", r.execute_command, "AUTH", "root", i)
@@ -430,7 +430,7 @@ def guessing_passwords_is_no_load_for_servers(world):
 
 
 @test
-def clients_are_ended_by_their_user(world):
+def client_kill_filters_by_user(world):
     with farm(world, "torc-server", "--threads", "2", prepare=lambda server: make(server, "absent")) as (proxy, _):
         admin = proxy.client()
         equal(admin.execute_command("CLIENT", "KILL", "USER", "absent"), 0)
@@ -476,7 +476,7 @@ def a_script_keeps_its_place_among_the_other_commands(world):
 
 
 @test
-def what_a_restricted_client_left_behind_goes_back(world):
+def requeue_works_for_a_restricted_client(world):
     with farm(world, "torc-server") as (proxy, _):
         admin = proxy.client()
         make(admin, "u", "~q", "+blpop")
@@ -508,7 +508,7 @@ def users_are_kept_in_the_files_of_all_servers(world, program):
 
 
 @test
-def who_comes_before_the_servers_have_told_waits(world):
+def early_clients_wait_for_the_first_user_table(world):
     told = threading.Event()
 
     def server(words):
@@ -543,8 +543,8 @@ def who_comes_before_the_servers_have_told_waits(world):
 
 
 @test
-def without_servers_nobody_is_asked_for_a_password_that_may_not_be(world):
-    port, = free_ports(1)  # nobody is there
+def without_servers_clients_get_clusterdown_instead_of_noauth(world):
+    port, = free_ports(1)  # nothing listens there
     own, = free_ports(1)
     with subprocess.Popen([world.proxy.command[0], "--port", str(own), "--bind", "127.0.0.1", "--default-user", "servers",
                            "--shard", "a", "127.0.0.1:%d" % port, "0-16383"], stdout=subprocess.DEVNULL) as proxy:
