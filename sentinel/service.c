@@ -1,6 +1,7 @@
 #include "sentinel/service.h"
 #include "common/base/clock.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "sentinel/members/own_address.h"
 #include "sentinel/members/shared_settings.h"
 #include <stdio.h>
@@ -16,23 +17,17 @@ static int64_t now_of(const struct service *s) {
 
 /* --- what the controller asks for --- */
 
-static void write_state(struct service *s) {
-    if (!s->state_pending || s->store.busy) return;
-    s->state_pending = false;
-    store_write(&s->store, buf_slice(&s->state));
-}
-
+/* The controller starts a write only after the previous one has completed. Otherwise a completion could be
+ * taken for that of a newer state, and a promise would be sent before it is durable. */
 static void store_state(void *owner, struct slice state) {
     struct service *s = owner;
-    buf_clear(&s->state);
-    buf_append_slice(&s->state, state);
-    s->state_pending = true;
-    write_state(s);
+    must(!s->store.busy);
+    store_write(&s->store, state);
 }
 
 static void stored(void *owner, bool ok) {
     struct service *s = owner;
-    write_state(s);
+    must(!s->store.busy);
     if (!s->stopping) controller_stored(s->controller, ok, now_of(s));
 }
 
@@ -373,7 +368,6 @@ void service_deinit(struct service *s) {
     peers_deinit(&s->peers);
     monitored_deinit(&s->monitored);
     store_close(&s->store);
-    buf_deinit(&s->state);
     clients_deinit(&s->clients);
     io_destroy(&s->io);
 }

@@ -29,8 +29,6 @@ struct service {
     struct store store;
     struct rng rng;
     struct io_timer tick, decision;
-    struct buf state; /* to be stored next */
-    bool state_pending;
     char run_id[41];
     int64_t started_us, ticked_us;
     bool address_known; /* it knows its own address */
