@@ -1,3 +1,5 @@
+/* A lookup is one io job. It runs in the lane for name resolution, so a slow resolver never delays disk
+ * jobs. */
 #include "common/net/lookup.h"
 #include "common/base/panic.h"
 

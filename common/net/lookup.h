@@ -1,4 +1,4 @@
-/* A host's name becomes an address, beside the loop: who asks the resolver may wait for seconds. */
+/* Resolves a host name on a helper thread, because the resolver can block for seconds. */
 #ifndef TORC_NET_LOOKUP_H
 #define TORC_NET_LOOKUP_H
 
@@ -12,13 +12,14 @@ struct lookup {
     char host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
     struct io_addr found;
-    int error; /* an EAI_ code; 0: it was found */
-    bool busy;
+    int error; /* an EAI_ code; 0 on success */
+    bool busy; /* while set, the helper thread reads `host` and `port` and writes `found` and `error` */
     int64_t since_us;
     void (*done)(struct lookup *l);
 };
 
-/* `host` and `port` are set. `l` stays where it is until `done`, which comes from a later turn. */
+/* Starts a lookup of `l->host` and `l->port`; `l` must not be busy. It must stay in place until `done` is
+ * called in a later turn. */
 void lookup_start(struct io *io, struct lookup *l, void (*done)(struct lookup *l));
 
 #endif

@@ -1,5 +1,10 @@
-/* An answer is given when its last byte has come: whoever answers is small, the largest reply is INFO. One
- * that sends more than that is no server. */
+/* The RESP client's state machine.
+ *
+ *      IDLE ─► RESOLVING (host names only) ─► CONNECTING ─► UP ─► CLOSING ─► IDLE
+ *
+ * Each request appends its callback to a ring, and each complete reply pops the oldest one. Replies are
+ * buffered whole, since the largest expected ones (INFO, the record) are small; a peer that exceeds IN_MAX
+ * is disconnected. A callback may close the client, so the code checks the state again after each one. */
 #include "common/net/resp_client.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -35,15 +40,18 @@ static void reset_buffers(struct resp_client *c) {
 }
 
 void resp_client_deinit(struct resp_client *c) {
+    must(c->magic == MAGIC && c->count == 0);
     must(resp_client_is_drained(c));
     mem_free(c->pending);
     c->magic = 0;
 }
 
-/* --- the end --- */
+/* --- closing --- */
 
-/* The answers may ask again, of somebody else: the ring is left alone by then. */
+/* Calls every pending callback with an empty reply. The ring is detached first, because a callback may use
+ * the client again. */
 static void fail_pending(struct resp_client *c) {
+    must(c->state != RESP_CLIENT_UP); /* no callback can add a request */
     struct request *pending = c->pending;
     unsigned first = c->first, count = c->count, cap = c->cap;
     c->pending = NULL;
@@ -60,7 +68,7 @@ static void disconnect(struct resp_client *c) {
         c->state = RESP_CLIENT_CLOSING;
         io_stream_close(&c->stream);
     } else if (c->state == RESP_CLIENT_RESOLVING) {
-        c->state = RESP_CLIENT_IDLE; /* the job is still busy, and finds nobody */
+        c->state = RESP_CLIENT_IDLE; /* the lookup keeps running; on_resolved will not connect */
     }
     fail_pending(c);
 }
@@ -77,6 +85,7 @@ static void fail(struct resp_client *c, const char *why, int error) {
 
 static void on_closed(struct io_stream *s) {
     struct resp_client *c = client_of(s);
+    must(c->state == RESP_CLIENT_CLOSING);
     reset_buffers(c);
     c->state = RESP_CLIENT_IDLE;
 }
@@ -88,12 +97,13 @@ static void on_eof(struct io_stream *s, int error) {
 /* --- input --- */
 
 static void dispatch_reply(struct resp_client *c, struct slice reply) {
+    must(c->state == RESP_CLIENT_UP && c->count <= c->cap);
     if (c->count == 0 && c->expects_pushes) {
         c->ops->push(c->owner, reply);
         return;
     }
     if (c->count == 0) {
-        fail(c, "it sent what nobody asked for", 0);
+        fail(c, "it sent a reply without a request", 0);
         return;
     }
     struct request q = c->pending[c->first];
@@ -102,7 +112,7 @@ static void dispatch_reply(struct resp_client *c, struct slice reply) {
     if (q.on_reply) q.on_reply(q.owner, reply);
 }
 
-/* Replies are read out of a buffer of their own: an answer may close this connection. */
+/* Parses from a detached buffer, because a callback may close the connection and free `c->in`. */
 static void parse_replies(struct resp_client *c) {
     struct buf in = c->in;
     size_t begin = 0, used;
@@ -119,7 +129,7 @@ static void parse_replies(struct resp_client *c) {
     if (c->state == RESP_CLIENT_UP && begin < in.len) {
         buf_append(&c->in, in.ptr + begin, in.len - begin);
         c->scanned -= begin;
-        if (c->in.len > IN_MAX) fail(c, "its reply has no end", 0);
+        if (c->in.len > IN_MAX) fail(c, "its reply exceeds 64 MiB", 0);
     } else {
         c->scanned = 0;
     }
@@ -155,12 +165,15 @@ static void push_pending(struct resp_client *c, resp_client_reply_fn on_reply, v
         c->cap = cap;
         c->first = 0;
     }
+    must(c->count < c->cap);
     c->pending[(c->first + c->count++) % c->cap] = (struct request){on_reply, owner};
 }
 
 void resp_client_send_argv(struct resp_client *c, const struct slice *argv, unsigned count,
                            resp_client_reply_fn on_reply, void *owner) {
     must(c->state == RESP_CLIENT_UP);
+    must(count > 0);
+    must(!c->expects_pushes || on_reply == NULL); /* it would never be called */
     resp_array(&c->out.writer, count);
     for (unsigned i = 0; i < count; i++)
         resp_bulk_slice(&c->out.writer, argv[i]);
@@ -183,7 +196,7 @@ void resp_client_expect_pushes(struct resp_client *c) {
     c->expects_pushes = true;
 }
 
-/* --- the begin --- */
+/* --- connecting --- */
 
 static void send_auth(struct resp_client *c) {
     const struct resp_credentials *login = c->login;
@@ -226,12 +239,13 @@ static void connect_to(struct resp_client *c) {
     io_stream_connect_tls(c->io, &c->stream, &stream_ops, &c->addr, NULL, context);
 }
 
-/* A name that is not found today may still have the address of yesterday. */
+/* If the lookup fails, the last address that the name resolved to is used. */
 static void on_resolved(struct lookup *l) {
     struct resp_client *c = LIST_OWNER(l, struct resp_client, lookup);
     must(c->magic == MAGIC);
     if (l->error == 0) c->resolved = l->found;
-    if (c->state != RESP_CLIENT_RESOLVING) return; /* it was closed meanwhile, or did not wait */
+    /* Closed meanwhile, or already using the previous address. */
+    if (c->state != RESP_CLIENT_RESOLVING) return;
     c->addr = c->resolved;
     if (c->addr.len)
         connect_to(c);
@@ -239,7 +253,8 @@ static void on_resolved(struct lookup *l) {
         fail(c, io_addr_resolve_error(l->error), EHOSTUNREACH);
 }
 
-/* A lookup that outlasted the attempt before is not waited for again: the DNS may be dead. */
+/* If the previous attempt's lookup is still running, DNS may be down, so the last known address is used
+ * without waiting. */
 static void connect_by_name(struct resp_client *c, const char *host, uint16_t port) {
     struct lookup *l = &c->lookup;
     bool same = l->port == port && strcmp(l->host, host) == 0;
@@ -263,6 +278,7 @@ static void connect_by_name(struct resp_client *c, const char *host, uint16_t po
 void resp_client_open(struct resp_client *c, const char *host, uint16_t port, bool resolve_names,
                       const struct resp_credentials *login, struct tls_options *tls) {
     must(resp_client_is_idle(c));
+    must(c->magic == MAGIC && c->count == 0);
     c->login = login;
     c->tls = tls;
     c->began_us = io_now_us(c->io);
@@ -272,7 +288,7 @@ void resp_client_open(struct resp_client *c, const char *host, uint16_t port, bo
         connect_by_name(c, host, port);
     } else {
         c->state = RESP_CLIENT_RESOLVING;
-        fail(c, "it is a name, and resolve-hostnames is off", EHOSTUNREACH);
+        fail(c, "the address is a host name, but resolve-hostnames is off", EHOSTUNREACH);
     }
 }
 

@@ -1,10 +1,11 @@
-/* A connection for a few questions: from a sentinel to a server or its peers, or to a sentinel.
+/* A small asynchronous RESP client for control traffic: from a sentinel to servers and peers, and from a
+ * server or torc-ctl to a sentinel.
  *
- *      caller_open ─► look the name up ─► connect ─► AUTH ─► up ── caller_ask ─► … ─► answer(reply)
- *                            └───────────────┴─────────┴─────► down: every question is answered by nothing
+ *      resp_client_open ─► resolve ─► connect ─► AUTH ─► up ── resp_client_send ─► … ─► on_reply(reply)
+ *                             └──────────┴────────┴────► down: pending callbacks get an empty reply
  *
- * Questions leave at once and are answered in their order. Who opened it is told when it is up and when it is
- * not, and opens it again when he likes. The memory stays where it is until `caller_is_quiet`. */
+ * Requests are sent at once and answered in order. The owner is told when the connection comes up or goes
+ * down, and decides when to reopen it. The struct must not move or be freed until resp_client_is_drained. */
 #ifndef TORC_NET_RESP_CLIENT_H
 #define TORC_NET_RESP_CLIENT_H
 
@@ -13,16 +14,18 @@
 #include "common/net/tls.h"
 #include "common/resp/resp_reply.h"
 
-/* `reply` is a whole one, borrowed; ptr NULL: it will not come. */
+/* Called exactly once per request, with one complete, borrowed reply. `reply.ptr` is NULL if the
+ * connection ended first. */
 typedef void (*resp_client_reply_fn)(void *owner, struct slice reply);
 
 struct resp_client_ops {
     void (*up)(void *owner);
-    void (*down)(void *owner, const char *why, int error); /* an errno, 0: the other side ended it */
-    void (*push)(void *owner, struct slice message);       /* from subscriptions (caller_listen) */
+    /* `error` is an errno, or 0 if the peer closed the connection or broke the protocol. */
+    void (*down)(void *owner, const char *why, int error);
+    void (*push)(void *owner, struct slice message); /* after resp_client_expect_pushes */
 };
 
-/* Who we are to the other side. What it says to that is not told: later answers are. */
+/* Credentials for AUTH. Its reply is ignored; a failed login shows as errors on later requests. */
 struct resp_credentials {
     char *user, *password; /* NULL: none */
 };
@@ -42,32 +45,35 @@ struct resp_client {
         RESP_CLIENT_UP,
         RESP_CLIENT_CLOSING
     } state;
-    bool expects_pushes;                  /* what comes is no answer */
+    bool expects_pushes;                  /* input beyond the pending replies goes to ops->push */
     const struct resp_credentials *login; /* borrowed */
     struct tls_options *tls;              /* borrowed */
     struct lookup lookup;
-    struct io_addr resolved; /* what that name meant when it was found last; len 0: it never was */
+    struct io_addr resolved; /* last successful result of the lookup; len 0: none */
     struct io_addr addr;
     struct io_stream stream;
     struct outlet out;
     struct buf in;
-    size_t scanned; /* of `in` */
+    size_t scanned; /* bytes of `in` that `scan` has consumed */
     struct resp_scan scan;
-    struct request *pending; /* owned, a ring */
+    /* Owned ring of the requests that await a reply, oldest at `first`. count <= cap, and count is 0
+     * unless the state is RESP_CLIENT_UP, so a reply never meets a request from an earlier connection. */
+    struct request *pending;
     unsigned first, count, cap;
-    int64_t heard_us; /* when bytes came last */
+    int64_t heard_us; /* when data last arrived */
     int64_t began_us; /* when it was opened */
 };
 
 void resp_client_init(struct resp_client *c, struct io *io, struct resp_pool *pool,
                       const struct resp_client_ops *ops, void *owner);
-void resp_client_deinit(struct resp_client *c); /* it is quiet */
+void resp_client_deinit(struct resp_client *c); /* the client must be drained */
 
-/* Only when idle. All is borrowed but `host`. `host` is an address or, where `names` allows that, a name.
- * Without `tls` it speaks in clear text. */
+/* Starts connecting; the client must be idle. `host` is copied, and may be a name only if `resolve_names`
+ * is set. `login` and `tls` are borrowed; `tls` is NULL for a plain connection. */
 void resp_client_open(struct resp_client *c, const char *host, uint16_t port, bool resolve_names,
                       const struct resp_credentials *login, struct tls_options *tls);
-/* Without `down`. Questions are answered by nothing. Harmless when idle. */
+/* Closes the connection without calling ops->down. Pending callbacks get an empty reply. Does nothing if
+ * the client is idle. */
 void resp_client_close(struct resp_client *c);
 static inline bool resp_client_is_idle(const struct resp_client *c) {
     return c->state == RESP_CLIENT_IDLE;
@@ -79,16 +85,16 @@ static inline bool resp_client_is_up(const struct resp_client *c) {
     return c->state == RESP_CLIENT_UP;
 }
 
-/* `answer` may be NULL. Not while it is down. */
+/* Sends a command; the client must be up. `on_reply` may be NULL; in push mode it must be NULL. */
 void resp_client_send_argv(struct resp_client *c, const struct slice *argv, unsigned count,
                            resp_client_reply_fn on_reply, void *owner);
-/* Words of text, ended by NULL. */
+/* The same, with the arguments as C strings (at most 16) ended by NULL. */
 void resp_client_send(struct resp_client *c, resp_client_reply_fn on_reply, void *owner, ...)
     __attribute__((sentinel));
-/* Behind the answers that are due, everything that comes is a message, as after SUBSCRIBE. */
+/* Enters push mode, as for SUBSCRIBE: after the pending replies, all input goes to ops->push. */
 void resp_client_expect_pushes(struct resp_client *c);
 
-/* Where it is connected to, and from where. */
+/* The remote and local address of the connection. They return false unless it is up. */
 bool resp_client_peer_addr(const struct resp_client *c, struct io_addr *out);
 bool resp_client_local_addr(const struct resp_client *c, struct io_addr *out);
 

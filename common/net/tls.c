@@ -1,17 +1,20 @@
-/* See tls.h. */
+/* Builds the TLS context from the options, and rebuilds it in two ways. CONFIG SET rebuilds at once, so
+ * that it can report errors. A change of the files is noticed by polling their metadata, and is loaded on
+ * a thread so that the event loop does not wait. Open connections keep a reference to their old context. */
 #include "common/net/tls.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/io/io_thread.h"
 #include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
 
-/* Changed files, read beside the loop. Until `done` the thread has all of it but `outdated`. */
+/* A background reload. Until `done` is set, the thread owns every field except `outdated`. */
 struct tls_reload {
     struct io_thread thread;
-    struct tls_conf conf; /* with strings of its own */
+    struct tls_conf conf; /* a copy that owns its strings */
     struct mem_account account;
-    struct io_tls_context *context; /* NULL: `error` says why not */
+    struct io_tls_context *context; /* NULL on failure; see `error` */
     char error[IO_TLS_ERROR_MAX];
     bool done;     /* atomic */
     bool outdated; /* CONFIG SET made a newer context meanwhile */
@@ -19,8 +22,8 @@ struct tls_reload {
 
 /* --- files --- */
 
-/* Two files that are not the same look different: by their place, size and time. That of the last change of
- * status also shows permissions that were mended, and a copy that kept its date. */
+/* Mixes the file's inode, size and ctime into `seen`. Unlike mtime, ctime also changes when permissions
+ * are fixed or when a copy preserves its date. */
 static uint64_t hash_file(uint64_t seen, const char *path) {
     struct stat file;
     if (path == NULL) return seen;
@@ -106,7 +109,7 @@ bool tls_end_changes(struct tls_options *tls, struct conf_error *err) {
     return tls->context == NULL || renew(tls, err);
 }
 
-/* --- files that change --- */
+/* --- reloading changed files --- */
 
 static void each_string(struct tls_conf *c, void (*visit)(char **text)) {
     for (size_t i = 0; tls_option_at(i); i++)
@@ -138,28 +141,30 @@ static void reload_destroy(struct tls_reload **reload) {
 }
 
 static void reload_begin(struct tls_options *tls, uint64_t files) {
+    must(tls->reload == NULL);
     struct tls_reload *r = tls->reload = mem_zalloc(sizeof(*r));
     r->conf = tls->conf;
     each_string(&r->conf, copy_string);
     if (io_thread_start(&r->thread, reload_run, r) == 0)
         tls->files = files;
     else
-        reload_destroy(&tls->reload); /* the next look tries again */
+        reload_destroy(&tls->reload); /* the next poll tries again */
 }
 
 static bool reload_end(struct tls_options *tls) {
     struct tls_reload *r = tls->reload;
     io_thread_join(&r->thread);
-    /* The proxy keeps options that it could not apply. */
+    /* The proxy retains option values that it could not apply, so `conf` may lack a certificate that is in
+     * use. */
     if (r->context && loses_certificate(tls, r->context)) r->outdated = true;
     bool renewed = r->context && !r->outdated;
     if (renewed) {
         io_tls_context_release(tls->context);
         tls->context = io_tls_context_hold(r->context);
-        log_notice(tls->log, "The certificates of TLS have changed: new connections use them");
+        log_notice(tls->log, "The TLS certificates have changed; new connections use the new ones");
     } else if (!r->outdated) {
         log_warning(tls->log,
-                    "The files of TLS have changed, and cannot be used: %s. Those from before go on",
+                    "The TLS files have changed but cannot be used: %s. The previous ones stay in use",
                     r->error);
     }
     reload_destroy(&tls->reload);
@@ -194,7 +199,7 @@ static bool apply(void *owner, struct conf_error *err) {
 }
 
 #define FIELD struct tls_conf
-/* Setting the same path again is how a renewed file is loaded at once. */
+/* Setting an option to its current path reloads the file at once. */
 #define READS_FILE .flags = CONF_ALWAYS_APPLY, .apply = apply
 static const struct conf_choice clients[] = {{"no", IO_TLS_CLIENT_CERT_NONE},
                                              {"yes", IO_TLS_CLIENT_CERT_REQUIRED},

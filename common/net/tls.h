@@ -1,7 +1,7 @@
-/* The options of TLS, the same for all programs, and what is made of them: one context for all connections.
+/* The TLS options, which all programs share, and the one TLS context that is built from them.
  *
- * It is made anew by CONFIG SET, and when the files change: certificates are renewed in place. One that
- * cannot be used is refused, and the one before goes on. */
+ * The context is rebuilt by CONFIG SET and when the files change, so certificates can be renewed in place.
+ * If the new one cannot be built, the previous one stays in use. */
 #ifndef TORC_NET_TLS_H
 #define TORC_NET_TLS_H
 
@@ -14,35 +14,37 @@ struct tls_conf {
     char *ca_file, *ca_dir, *dh_file, *protocols, *ciphers, *ciphersuites;
     bool prefer_server_ciphers, session_caching;
     int session_cache_size, session_timeout_s, clients;
-    bool cluster; /* what servers say to each other, but for replication; a server's option */
+    bool cluster; /* tls-cluster: TLS between servers, other than replication; servers only */
 };
 
 struct tls_options {
     struct tls_conf conf;
     struct logger *log;
-    struct io_tls_context *context; /* NULL: nobody asked for one yet */
-    uint64_t files;                 /* what they looked like */
-    struct tls_reload *reload;      /* owned: changed files that are being read; NULL: none */
+    struct io_tls_context *context; /* NULL until first needed */
+    uint64_t files;                 /* fingerprint of the files' metadata at the last load */
+    struct tls_reload *reload;      /* owned; the background reload in progress, or NULL */
     bool batching;                  /* between tls_begin_changes and tls_end_changes */
 };
 
-/* Declares the options (before loading); all are borrowed. */
+/* Declares the options; call it before loading the configuration. All arguments are borrowed. */
 void tls_register_options(struct tls_options *tls, struct conf *conf, struct logger *log);
-void tls_register_cluster_option(struct tls_options *tls, struct conf *conf); /* after those */
-/* As tls_to_connect, or clear text if tls-cluster is off (*context NULL). False: it is on, and cannot be had.
- */
+void tls_register_cluster_option(struct tls_options *tls, struct conf *conf); /* after tls_register_options */
+/* Like tls_to_connect, but sets *context to NULL if tls-cluster is off. Returns false if it is on and no
+ * context can be built. */
 bool tls_to_cluster(struct tls_options *tls, struct io_tls_context **context);
-const struct conf_option *tls_option_at(size_t i); /* one after the other; NULL: there are no more */
-/* What connections are made with. NULL: it cannot be had, and *err says why. Borrowed until the next turn. */
+const struct conf_option *tls_option_at(size_t i); /* iterates over the options; NULL past the end */
+/* The context for outgoing connections, borrowed until the next turn. Returns NULL and sets *err if it
+ * cannot be built. */
 struct io_tls_context *tls_to_connect(struct tls_options *tls, struct conf_error *err);
 struct io_tls_context *tls_to_accept(struct tls_options *tls,
-                                     struct conf_error *err); /* needs a certificate */
-/* Now and then: whether the files have changed. A thread reads them, and a later call takes over what it
- * made. True: there is another context. */
+                                     struct conf_error *err); /* the same, but requires a certificate */
+/* Call periodically. If the files have changed, a thread loads them and a later call installs the result.
+ * Returns true when a new context was installed. */
 bool tls_look_at_files(struct tls_options *tls);
-/* Between these, options that only fit together may change one after the other. */
+/* Options that are valid only together, such as a certificate and its key, can be changed between these
+ * two calls. The context is rebuilt once, at the end. */
 void tls_begin_changes(struct tls_options *tls);
 bool tls_end_changes(struct tls_options *tls, struct conf_error *err);
-void tls_deinit(struct tls_options *tls); /* the conf clears its values */
+void tls_deinit(struct tls_options *tls); /* the option values are freed by the conf */
 
 #endif
