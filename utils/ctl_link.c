@@ -1,3 +1,5 @@
+/* Makes the asynchronous RESP client blocking: each call runs a private event loop until the result
+ * arrives or TIMEOUT_US has passed. */
 #include "utils/ctl_link.h"
 #include "common/slots/slot_map.h"
 #include <stdarg.h>
@@ -57,7 +59,7 @@ bool ctl_link_open(struct ctl_link *l, const char *address) {
     resp_client_open(&l->conn, host, port, true, &l->login, l->use_tls ? &l->tls : NULL);
     while (!l->up && !l->failed && io_now_us(l->io) < until_us)
         io_turn(l->io, 100000);
-    if (!l->up && !l->failed) snprintf(l->why, sizeof(l->why), "it does not answer");
+    if (!l->up && !l->failed) snprintf(l->why, sizeof(l->why), "no reply within 15 seconds");
     return l->up;
 }
 
@@ -76,7 +78,7 @@ const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words
     while (!l->answered && io_now_us(l->io) < until_us)
         io_turn(l->io, 100000);
     if (l->answered && l->reply.len) return &l->reply;
-    if (!l->answered) snprintf(l->why, sizeof(l->why), "it does not answer");
+    if (!l->answered) snprintf(l->why, sizeof(l->why), "no reply within 15 seconds");
     return NULL;
 }
 

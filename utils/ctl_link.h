@@ -1,4 +1,4 @@
-/* Asks one server or sentinel after the other, and waits for each answer. */
+/* A blocking RESP connection for torc-ctl. It talks to one sentinel at a time and waits for each reply. */
 #ifndef TORC_CTL_LINK_H
 #define TORC_CTL_LINK_H
 
@@ -12,19 +12,21 @@ struct ctl_link {
     struct tls_options tls;
     bool use_tls;
     struct buf reply;
-    char why[200]; /* there is no answer */
+    char why[200]; /* the reason for the last failure */
     bool up, answered, failed;
 };
 
-bool ctl_link_init(struct ctl_link *l); /* `login`, `tls` and `encrypts` are set, the rest is zero */
+bool ctl_link_init(struct ctl_link *l); /* set `login`, `tls` and `use_tls` first; zero the rest */
 void ctl_link_deinit(struct ctl_link *l);
-/* Connects to "host:port"; false: l->why. What was open before is closed. */
+/* Closes any previous connection and connects to "host:port". On failure, returns false and sets l->why. */
 bool ctl_link_open(struct ctl_link *l, const char *address);
-/* NULL: l->why. The answer is borrowed until the next question; an error is one, too. */
+/* Sends a command and returns its raw reply, which may be an error and is valid until the next command. If
+ * no reply arrives, returns NULL and sets l->why. */
 const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count);
 const struct buf *ctl_command(struct ctl_link *l, ...)
-    __attribute__((sentinel)); /* words of text, ended by NULL */
-/* A field of an answer that is a list of names and values; "": it has none. Owned by `out`. */
+    __attribute__((sentinel)); /* the same, with C strings ended by NULL */
+/* Returns the value of `name` in a reply of name-value pairs, or "" if it is missing. `out` holds the
+ * text. */
 const char *ctl_field(struct slice reply, const char *name, struct buf *out);
 void ctl_sleep(struct ctl_link *l, int64_t ms);
 

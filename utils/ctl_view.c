@@ -1,3 +1,6 @@
+/* Builds the snapshot from SENTINEL RECORD, MASTER, REPLICAS and SENTINELS, and prints it as text or JSON.
+ * The record says what should exist; the other replies say what the sentinel observes. Each mismatch
+ * becomes a problem line for the operator. */
 #include "utils/ctl_view.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -33,7 +36,7 @@ static bool has_flag(struct slice reply, const char *flag) {
     return has;
 }
 
-/* The element of an array of servers that has this address; an empty slice: none. */
+/* Finds the entry with this address in an array of servers. Returns an empty slice if there is none. */
 static struct slice find_server(struct slice reply, const char *host, uint16_t port) {
     struct resp_token head;
     struct buf ip = {0};
@@ -50,9 +53,9 @@ static struct slice find_server(struct slice reply, const char *host, uint16_t p
     return found;
 }
 
-/* --- looking --- */
+/* --- checks --- */
 
-/* `reply` is SENTINEL MASTER. */
+/* `reply` is the reply to SENTINEL MASTER. */
 static void check_primary(struct view *v, const struct record_group *g, struct slice reply, bool down) {
     const struct record_member *primary = record_primary(g);
     int64_t turn_ms = number_field(reply, "turn-milliseconds");
@@ -69,14 +72,15 @@ static void check_primary(struct view *v, const struct record_group *g, struct s
                 (long long)turn_ms);
     if ((down || fenced) && record_fence_quorum(g))
         problem(v,
-                "%s gets a primary when %u of its replicas are there with all their data. If that cannot be: "
+                "%s gets a new primary once %u of its replicas are reachable with all their data. If that is "
+                "impossible, run "
                 "'torc-ctl failover %s --force', which may lose writes.",
                 g->name, record_fence_quorum(g), g->name);
     else if (down || fenced)
         problem(
             v,
-            "A server of %s that has lost its data takes its place only when all others are back. If they "
-            "are gone for good: 'torc-ctl failover %s --force'.",
+            "A server of %s that has lost its data is promoted only when all the others are back. If they "
+            "are permanently lost, run 'torc-ctl failover %s --force'.",
             g->name, g->name);
 }
 
@@ -110,9 +114,10 @@ static bool check_group(struct view *v, struct ctl_link *l, const struct record_
             buf_deinit(&status);
         }
     }
-    if (replicas == 0) problem(v, "%s has no replica: if its primary dies, nobody takes its place.", g->name);
+    if (replicas == 0)
+        problem(v, "%s has no replica: if its primary fails, no failover is possible.", g->name);
     if (record_acks(g) > replicas)
-        problem(v, "%s takes no writes: %u replicas must have each, and %u are there.", g->name,
+        problem(v, "%s takes no writes: each write needs %u replicas, and %u are reachable.", g->name,
                 record_acks(g), replicas);
     return true;
 }
@@ -126,19 +131,21 @@ static bool check_sentinels(struct view *v, struct ctl_link *l) {
     for (unsigned i = 0; i < r->sentinel_count; i++) {
         const struct record_sentinel *s = &r->sentinels[i];
         struct slice one = find_server(buf_slice(reply), s->host, s->port);
-        v->sentinel_down[i] =
-            one.ptr && (has_flag(one, "s_down") || has_flag(one, "disconnected")); /* else: the asked one */
+        /* A sentinel does not list itself. */
+        v->sentinel_down[i] = one.ptr && (has_flag(one, "s_down") || has_flag(one, "disconnected"));
         up += !v->sentinel_down[i];
         if (v->sentinel_down[i])
             problem(v,
-                    "The sentinel %s:%u does not answer. Gone for good? SENTINEL FORGET %s, and start "
+                    "The sentinel %s:%u does not answer. If it is permanently lost, run SENTINEL FORGET %s "
+                    "and start "
                     "another one.",
                     s->host, s->port, s->id);
     }
     if (up <= r->sentinel_count / 2)
         problem(v, "Only %u of %u sentinels answer: no primary can be replaced.", up, r->sentinel_count);
     else if (r->sentinel_count < 3)
-        problem(v, "There are %u sentinels. With three, one of them may die.", r->sentinel_count);
+        problem(v, "There are %u sentinels. At least three are needed to tolerate the loss of one.",
+                r->sentinel_count);
     return true;
 }
 
@@ -158,8 +165,8 @@ bool view_fetch(struct view *v, struct ctl_link *l) {
     const char *at = reply->ptr;
     if (!resp_token_next(&at, reply->ptr + reply->len, &text) || text.type != '$') {
         snprintf(l->why, sizeof(l->why), "%s: %.*s",
-                 resp_is_error(buf_slice(reply), "NO") ? "the sentinel wants a login (-a, --user)"
-                                                       : "it is no sentinel of Torc",
+                 resp_is_error(buf_slice(reply), "NO") ? "the sentinel requires a login (-a, --user)"
+                                                       : "this is not a Torc sentinel",
                  (int)(reply->len < 120 ? reply->len : 120), reply->ptr);
         return false;
     }
@@ -186,7 +193,7 @@ void view_deinit(struct view *v) {
     mem_free(v->sentinel_down);
 }
 
-/* --- telling --- */
+/* --- output --- */
 
 static void print_slots(const struct record *r, unsigned group, struct buf *out) {
     for (unsigned slot = 0, last, count = 0; r->owner && slot < SLOTS_COUNT; slot = last + 1) {
@@ -206,7 +213,7 @@ static bool has_lag(const struct member_view *m) {
 static void print_member(const struct record_member *member, const struct member_view *m, struct buf *out) {
     buf_printf(out, "  %s  %s:%u", m->primary ? "primary" : "replica", member->host, member->port);
     if (has_lag(m)) buf_printf(out, "  lag %lld bytes", (long long)m->lag_bytes);
-    buf_printf(out, "%s%s\n", m->down ? "  does not answer" : "", m->away ? "  is copying" : "");
+    buf_printf(out, "%s%s\n", m->down ? "  does not answer" : "", m->away ? "  full sync in progress" : "");
 }
 
 void view_print(const struct view *v, struct buf *out) {

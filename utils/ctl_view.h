@@ -1,5 +1,5 @@
-/* What a deployment looks like: the record, what a sentinel sees of its servers, and what is wrong with it.
- */
+/* A snapshot of a deployment for `torc-ctl status`: the record, one sentinel's view of the servers, and a
+ * list of problems. */
 #ifndef TORC_CTL_VIEW_H
 #define TORC_CTL_VIEW_H
 
@@ -8,19 +8,19 @@
 
 struct member_view {
     bool primary, down, away;
-    int64_t lag_bytes; /* of a replica that answers, by what it and its primary said last */
+    int64_t lag_bytes; /* for a reachable replica: the difference of the last reported offsets */
 };
 
 struct view {
     struct record record;
-    struct buf text;             /* of the record */
-    struct member_view *members; /* owned; of all groups, in the record's order */
+    struct buf text;             /* the record as text */
+    struct member_view *members; /* owned; members of all groups, in the record's order */
     bool *sentinel_down;         /* owned; in the record's order */
-    struct buf problems;         /* lines */
+    struct buf problems;         /* one problem per line */
     unsigned problem_count;
 };
 
-/* Asks the sentinel that `l` is connected to. False: l->why. */
+/* Queries the sentinel that `l` is connected to. On failure, returns false and sets l->why. */
 bool view_fetch(struct view *v, struct ctl_link *l);
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);

@@ -1,7 +1,8 @@
-/* torc-ctl: makes a deployment out of running servers, shows it, and changes it.
+/* torc-ctl: creates a deployment from running servers, shows its state, and changes it.
  *
- * It speaks to one of the sentinels, which agree with the others on every change. What it is about to do is
- * shown first. */
+ * It sends SENTINEL commands to the first sentinel that answers, which gets each change agreed with the
+ * others. Only `create` contacts all sentinels. Each change is described before it is made, and those that
+ * discard data or remove a server ask for confirmation. */
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/slots/slot_map.h"
@@ -11,30 +12,31 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define POLL_MS   100 /* so often it looks whether the sentinels are done */
+#define POLL_MS   100 /* interval for polling whether the sentinels are done */
 #define TRIES_MAX 200
 
 static const char usage[] =
     "Usage: torc-ctl [-s sentinel[,sentinel…]] [--user name] [-a password] [--tls …] [--json] [--yes] "
     "command\n"
     "\n"
-    "  status                               who is who, and what is wrong\n"
-    "  check                                the same; the exit code is 1 if something is wrong\n"
-    "  create group=primary[,replica…] …    makes a deployment out of running servers; several groups share "
+    "  status                               show the servers, their roles, and any problems\n"
+    "  check                                like status, but exit with 1 if there is a problem\n"
+    "  create group=primary[,replica…] …    create a deployment from running servers; the groups split "
     "the slots\n"
-    "  add group host:port                  a server becomes a replica of the group: its own data goes\n"
-    "  remove group [host:port]             a replica, or the whole group, is watched no longer; it goes on "
-    "to run\n"
-    "  failover group                       a replica takes the primary's place; no write is lost\n"
-    "  failover group --force               also where too few are left to be sure of that\n"
-    "  acks group number                    so many replicas have a write before it is acknowledged\n"
-    "  slots group ranges                   the slots that the group owns, such as 0-5460,9000\n"
-    "  export                               all that the sentinels agreed on, as text\n"
+    "  add group host:port                  make a server a replica of the group; its data is discarded\n"
+    "  remove group [host:port]             stop managing a replica or the whole group; servers keep "
+    "running\n"
+    "  failover group                       promote a replica without losing writes\n"
+    "  failover group --force               promote even if acknowledged writes may be lost\n"
+    "  acks group number                    set how many replicas must have a write before it is "
+    "acknowledged\n"
+    "  slots group ranges                   set the slots that the group owns, such as 0-5460,9000\n"
+    "  export                               print the record that the sentinels agreed on\n"
     "\n"
-    "Sentinels are host:port, 127.0.0.1:26379 if none is named. --yes asks nothing. Through TLS: --tls, "
+    "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations. For TLS, use --tls "
     "with\n"
-    "--cacert file, --cert file, --key file as redis-cli has them. Where servers have a password, create\n"
-    "takes --server-password and --server-user, and tells them to each sentinel.\n";
+    "--cacert file, --cert file, --key file as in redis-cli. If the servers have a password, create\n"
+    "takes --server-password and --server-user, and passes them to each sentinel.\n";
 
 struct ctl {
     struct ctl_link link;
@@ -48,7 +50,7 @@ static int fail(const char *what, const char *why) {
     return 1;
 }
 
-/* The next of "a,b,c"; false: there is none. */
+/* Copies the next item of a comma-separated list to `out`. Returns false at the end. */
 static bool next_of(const char **rest, char *out, size_t size) {
     size_t len = strcspn(*rest, ",");
     if (len == 0) return false;
@@ -57,7 +59,7 @@ static bool next_of(const char **rest, char *out, size_t size) {
     return true;
 }
 
-/* To whoever of the sentinels answers. */
+/* Connects to the first sentinel that is reachable. */
 static bool connect_to_any(struct ctl *c) {
     const char *rest = c->sentinels;
     char at[SLOT_MAP_HOST_MAX + 16];
@@ -69,12 +71,12 @@ static bool connect_to_any(struct ctl *c) {
 static bool confirm(const struct ctl *c) {
     char answer[8] = "";
     if (c->yes) return true;
-    printf("Go on? [y/N] ");
+    printf("Continue? [y/N] ");
     fflush(stdout);
     return fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y');
 }
 
-/* An answer that is an error ends the command. */
+/* Returns false for a missing reply or an error reply, and leaves the reason in c->link.why. */
 static bool is_ok(struct ctl *c, const struct buf *reply) {
     if (reply && reply->ptr[0] != '-') return true;
     if (reply)
@@ -112,7 +114,7 @@ static int export(struct ctl *c) {
 struct plan {
     char name[RECORD_NAME_MAX + 1];
     const char *members; /* "host:port,host:port": the primary first */
-    char slots[32];      /* "": there is one group */
+    char slots[32];      /* "" if the deployment has only one group */
 };
 
 static bool read_plan(struct plan *p, const char *word) {
@@ -130,10 +132,10 @@ static void show_plan(const struct plan *p) {
     printf("%s%s%s\n", p->name, p->slots[0] ? ": slots " : "", p->slots);
     for (bool first = true; next_of(&rest, at, sizeof(at)); first = false)
         printf("  %s  %s%s\n", first ? "primary" : "replica", at,
-               first ? "" : "  what it holds now is replaced");
+               first ? "" : "  its current data will be replaced");
 }
 
-/* "SENTINEL <word> <group> <host> <port> [<more>]" */
+/* Sends SENTINEL <word> <group> <host> <port> [<more>]. */
 static bool send_with_address(struct ctl *c, const char *word, const char *group, const char *at,
                               const char *more) {
     char host[SLOT_MAP_HOST_MAX + 1], digits[8];
@@ -159,7 +161,7 @@ static bool set_if_given(struct ctl *c, const char *group, const char *option, c
     return value == NULL || is_ok(c, ctl_command(&c->link, "SENTINEL", "SET", group, option, value, NULL));
 }
 
-/* All of them are told, since that is how they find each other. */
+/* Sends SENTINEL MONITOR to every sentinel, because they find each other through the primary. */
 static bool monitor(struct ctl *c, const struct plan *p) {
     const char *rest = c->sentinels, *members = p->members;
     char at[SLOT_MAP_HOST_MAX + 16], primary[SLOT_MAP_HOST_MAX + 16], quorum[12];
@@ -176,7 +178,7 @@ static bool monitor(struct ctl *c, const struct plan *p) {
     return true;
 }
 
-/* The sentinels have found each other, and agreed on the group. */
+/* Whether the record contains the group and at least as many sentinels as were named. */
 static bool is_recorded(struct ctl *c, const char *group) {
     struct view v;
     bool there = view_fetch(&v, &c->link) && record_group(&v.record, slice_of(group)) &&
@@ -192,7 +194,8 @@ static bool make_group(struct ctl *c, const struct plan *p) {
     for (int tries = 0; !is_recorded(c, p->name); tries++) {
         if (tries == TRIES_MAX) {
             snprintf(c->link.why, sizeof(c->link.why),
-                     "the sentinels do not agree on it; their logs say why. Does its primary answer them?");
+                     "the sentinels have not agreed on the group; check their logs, and that they can reach "
+                     "its primary");
             return false;
         }
         ctl_sleep(&c->link, POLL_MS);
@@ -207,7 +210,7 @@ static bool make_group(struct ctl *c, const struct plan *p) {
 static int create(struct ctl *c, int count, char **words) {
     struct plan *plans = mem_zalloc(((size_t)count + 1) * sizeof(*plans));
     int code = 1, made = 0;
-    if (count == 0) fail("create", "name groups: one=10.0.0.1:6379,10.0.0.2:6379");
+    if (count == 0) fail("create", "give at least one group, such as one=10.0.0.1:6379,10.0.0.2:6379");
     for (int i = 0; i < count; i++) {
         if (!read_plan(&plans[i], words[i])) {
             fail(words[i], "a group is name=host:port,host:port, its primary first");
@@ -220,7 +223,7 @@ static int create(struct ctl *c, int count, char **words) {
     }
     if (count == 0 || !confirm(c)) goto end;
     while (made < count && make_group(c, &plans[made])) {
-        printf("%s is made.\n", plans[made].name);
+        printf("Created %s.\n", plans[made].name);
         made++;
     }
     code = made < count ? fail(plans[made].name, c->link.why) : 0;
@@ -238,7 +241,8 @@ static int change(struct ctl *c, const char *what, const struct buf *reply) {
 }
 
 static int add(struct ctl *c, const char *group, const char *at) {
-    printf("%s becomes a replica of %s. What it holds now is replaced by the group's data.\n", at, group);
+    printf("%s will become a replica of %s. Its current data will be replaced by the group's data.\n", at,
+           group);
     if (!confirm(c)) return 1;
     if (!send_with_address(c, "ADD", group, at, NULL)) return fail(at, c->link.why);
     puts("Done.");
@@ -247,9 +251,9 @@ static int add(struct ctl *c, const char *group, const char *at) {
 
 static int remove_one(struct ctl *c, const char *group, const char *at) {
     if (at)
-        printf("%s is no member of %s any more; it goes on to run.\n", at, group);
+        printf("%s will be removed from %s; it keeps running.\n", at, group);
     else
-        printf("%s is watched no longer; its servers go on to run.\n", group);
+        printf("%s will no longer be monitored; its servers keep running.\n", group);
     if (!confirm(c)) return 1;
     if (at == NULL) return change(c, group, ctl_command(&c->link, "SENTINEL", "REMOVE", group, NULL));
     if (!send_with_address(c, "DROP", group, at, NULL)) return fail(at, c->link.why);
@@ -257,7 +261,7 @@ static int remove_one(struct ctl *c, const char *group, const char *at) {
     return 0;
 }
 
-/* Who leads a group. */
+/* A group's epoch and the address of its primary. */
 struct primary_info {
     uint64_t epoch;
     char at[RECORD_HOST_MAX + 8];
@@ -275,23 +279,24 @@ static bool fetch_primary(struct ctl *c, const char *group, struct primary_info 
     return true;
 }
 
-/* It returns when there is a new primary, so that the old one can be ended next. */
+/* Returns only when the new primary is in place, so that a script can stop the old one next. */
 static int fail_over(struct ctl *c, const char *group, bool forced) {
     struct primary_info old, now;
     if (!fetch_primary(c, group, &old)) return fail(group, c->link.why);
     if (forced)
-        printf("The server of %s that has most becomes its primary. Writes that only absent servers have are "
-               "lost for good, though they were acknowledged.\n",
+        printf("The most up-to-date server of %s will become its primary. Writes that only unreachable "
+               "servers have are "
+               "lost for good, even if they were acknowledged.\n",
                group);
     else
-        printf("A replica takes the place of %s, the primary of %s.\n", old.at, group);
+        printf("A replica will replace %s, the primary of %s.\n", old.at, group);
     if (forced && !confirm(c)) return 1;
     if (!is_ok(c, ctl_command(&c->link, "SENTINEL", "FAILOVER", group, forced ? "FORCE" : NULL, NULL)))
         return fail(group, c->link.why);
     now = old;
     for (int tries = 0; now.epoch == old.epoch; tries++) {
         if (tries == TRIES_MAX)
-            return fail(group, "it has no new primary yet; 'status' tells what is missing");
+            return fail(group, "it has no new primary yet; 'torc-ctl status' shows what is missing");
         ctl_sleep(&c->link, POLL_MS);
         if (!fetch_primary(c, group, &now)) return fail(group, c->link.why);
     }
@@ -329,7 +334,7 @@ static int run(struct ctl *c, int count, char **words) {
     return 2;
 }
 
-/* A word and its value; false: it is none of these. */
+/* Applies an option that takes a value. Returns false if `word` is not such an option. */
 static bool take_value(struct ctl *c, const char *word, char *value) {
     struct tls_conf *tls = &c->link.tls.conf;
     if (strcmp(word, "-s") == 0)
@@ -380,8 +385,8 @@ int main(int argc, char **argv) {
         return 2;
     }
     signal(SIGPIPE, SIG_IGN);
-    setvbuf(stdout, NULL, _IOLBF, 0); /* what it will do is out before it waits, also in a pipe */
-    if (!ctl_link_init(&c.link)) return fail("no io", c.link.why);
+    setvbuf(stdout, NULL, _IOLBF, 0); /* show each announcement before waiting, even in a pipe */
+    if (!ctl_link_init(&c.link)) return fail("cannot start the I/O engine", c.link.why);
     int code = run(&c, argc - at, argv + at);
     ctl_link_deinit(&c.link);
     return code;
