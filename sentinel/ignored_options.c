@@ -1,5 +1,5 @@
-/* Redis reads a sentinel.conf as it reads a redis.conf, so files have options in them that no sentinel ever
- * used. They are taken and kept, and change nothing. */
+/* Redis parses a sentinel.conf with the parser for redis.conf, so existing files contain server options
+ * that no sentinel uses. They are accepted, survive a rewrite of the file, and have no effect. */
 #include "common/base/mem.h"
 #include "sentinel/options.h"
 
@@ -162,6 +162,6 @@ void options_register_ignored(struct conf *conf) {
         table[i] = (struct conf_option){.name = names[i],
                                         .kind = CONF_STRING,
                                         .flags = CONF_KEPT | CONF_MULTI_ARG,
-                                        .no_effect = "it is for servers"};
+                                        .no_effect = "it applies only to servers"};
     conf_register(conf, table, NAMES, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* torc-sentinel [config-file] [--option value …] [-]
  *
- * Everything that belongs to the process: arguments, becoming a daemon, the pid file, signals. */
+ * Process-level concerns: arguments, daemonizing, the pid file and signals. The sentinel itself is in
+ * service.c, which the simulation runs without this file. */
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
@@ -19,9 +20,9 @@ static const char usage[] =
     "       torc-sentinel -v or --version\n"
     "       torc-sentinel -h or --help\n"
     "\n"
-    "It watches groups of servers, agrees with other sentinels, and puts a replica in the place of a "
+    "Monitors groups of servers and, in agreement with other sentinels, promotes a replica when a "
     "primary\n"
-    "that dies. A sentinel.conf of Redis is understood; the one that comes with Torc describes each line.\n"
+    "fails. Redis's sentinel.conf is accepted; the one that comes with Torc describes each line.\n"
     "\n"
     "Examples:\n"
     "       torc-sentinel /etc/torc/sentinel.conf\n"
@@ -84,7 +85,7 @@ static void write_pidfile(struct service *s) {
     }
 }
 
-/* systemd, with Type=notify. */
+/* Sends a status line to systemd (Type=notify), if the sentinel is supervised. */
 static void notify_supervisor(const struct service *s, const char *text) {
     const char *path = getenv("NOTIFY_SOCKET");
     if (path && s->options.supervised) io_datagram_send(path, text, strlen(text));

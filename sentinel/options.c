@@ -1,8 +1,10 @@
+/* The table of the sentinel's options. Lines that start with `sentinel` are passed on to
+ * sentinel/watch/settings.c; users and TLS register their own options. */
 #include "sentinel/options.h"
 #include "common/io/io.h"
 #include "sentinel/commands/commands.h"
 
-#define NOTHING_HERE "a sentinel has nothing that it could change"
+#define UNUSED_BY_SENTINEL "a sentinel does not use it"
 
 static const struct conf_choice levels[] = {{"debug", LOG_LEVEL_DEBUG},     {"verbose", LOG_LEVEL_VERBOSE},
                                             {"notice", LOG_LEVEL_NOTICE},   {"warning", LOG_LEVEL_WARNING},
@@ -22,7 +24,7 @@ static bool take_line(void *owner, const struct slice *words, int count, struct 
     return settings_line(&((struct options *)owner)->settings, words, count, err);
 }
 
-/* All lines were read: those that stood before the group that they are about. */
+/* Called after the last line, to apply lines that came before their group's `monitor` line. */
 static bool settled(void *owner, struct conf_error *err) {
     return settings_finish_load(&((struct options *)owner)->settings, err);
 }
@@ -35,7 +37,7 @@ static bool print_lines(void *owner, struct buf *out) {
 #define FIELD     struct options
 #define IMMUTABLE .flags = CONF_IMMUTABLE
 #define IGNORED(n)                                                                                           \
-    { .name = (n), .kind = CONF_STRING, .flags = CONF_KEPT | CONF_MULTI_ARG, .no_effect = NOTHING_HERE }
+    { .name = (n), .kind = CONF_STRING, .flags = CONF_KEPT | CONF_MULTI_ARG, .no_effect = UNUSED_BY_SENTINEL }
 
 static const struct conf_option table[] = {
     CONF_OPT_INT("port", FIELD, clients.port, 0, 65535, "26379", IMMUTABLE),

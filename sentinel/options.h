@@ -1,4 +1,5 @@
-/* The options of torc-sentinel: those of a sentinel.conf, and those that a redis.conf has for any server. */
+/* The options of torc-sentinel: the `sentinel …` lines, and the general options (port, TLS, log, users)
+ * that a sentinel.conf shares with a redis.conf. */
 #ifndef TORC_SENTINEL_OPTIONS_H
 #define TORC_SENTINEL_OPTIONS_H
 
@@ -10,18 +11,20 @@ struct options {
     struct settings settings;
     struct tls_options tls;
     struct acl_registry users;
-    bool use_tls; /* tls-replication: what it says to servers and to other sentinels */
+    bool use_tls; /* tls-replication: use TLS towards servers and other sentinels */
     char *dir, *pidfile, *logfile;
     bool daemonize, syslog;
     char *syslog_ident;
     int syslog_facility, loglevel, io_engine, supervised;
 };
 
-/* `o` is zero-initialised. */
+/* Declares all options to `conf`. `o` must be zero-initialised. */
 void options_register(struct options *o, struct conf *conf);
-void options_register_ignored(struct conf *conf); /* what redis.conf has besides */
-/* Where others find it, and whose files are its own: the port, or the encrypted one. */
+void options_register_ignored(struct conf *conf); /* server options that are accepted and ignored */
+/* The port that other sentinels connect to: announce-port if set, else tls-port if sentinels use TLS among
+ * themselves, else options_port. */
 int options_announced_port(const struct options *o);
+/* `port`, or `tls-port` if `port` is 0. It is also part of the state files' names. */
 int options_port(const struct options *o);
 void options_deinit(struct options *o);
 

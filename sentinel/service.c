@@ -1,3 +1,14 @@
+/* Connects the sentinel's modules and runs the event loop.
+ *
+ * The controller has no io and no clock. This file implements its callbacks (store the state, send to a
+ * peer, send to a server, emit an event) and drives it with two timers: `tick` runs the periodic work of
+ * all modules every 50 ms, and `decision` fires at the controller's next deadline.
+ *
+ * A tick that comes very late shows that the process was stalled. The stalled time is subtracted from the
+ * controller's clock, so that servers are not blamed for silence that the sentinel could not observe.
+ *
+ * Shutdown closes all connections, then keeps the loop turning until they and the last state write are
+ * done. */
 #include "sentinel/service.h"
 #include "common/base/clock.h"
 #include "common/base/mem.h"
@@ -7,15 +18,16 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define TICK_US       50000
-#define EARLY_TICK_US 1000   /* a connection was lost: is its server dead? */
-#define STALL_US      100000 /* a tick that is later than that: this process stood still */
+#define TICK_US 50000
+/* Delay of the next tick after a lost connection, to learn quickly whether the server is dead. */
+#define EARLY_TICK_US 1000
+#define STALL_US      100000 /* a tick that is this late means that the process was stalled */
 
 static int64_t now_of(const struct service *s) {
     return watch_now_us(&s->monitored.watch);
 }
 
-/* --- what the controller asks for --- */
+/* --- controller callbacks --- */
 
 /* The controller starts a write only after the previous one has completed. Otherwise a completion could be
  * taken for that of a newer state, and a promise would be sent before it is durable. */
@@ -31,9 +43,9 @@ static void stored(void *owner, bool ok) {
     if (!s->stopping) controller_stored(s->controller, ok, now_of(s));
 }
 
-static void tell(void *owner, const char *id, const char *host, uint16_t port, struct slice message) {
+static void send_to_peer(void *owner, const char *id, const char *host, uint16_t port, struct slice message) {
     struct service *s = owner;
-    if (s->stopping) return; /* else it would meet others again */
+    if (s->stopping) return; /* sending would recreate peers that were just closed */
     if (host[0] && peers_find(&s->peers, slice_of(id)) == NULL)
         peers_learn(&s->peers, slice_of(id), slice_of(host), port);
     if (id[0])
@@ -48,7 +60,7 @@ static void emit_peer_event(struct service *s, enum log_level level, const char 
                g->name, g->host, g->port);
 }
 
-/* Whether the group's line has a name for the address of this member. */
+/* Whether the host in the group's `monitor` line is a name that resolves to this member's address. */
 static bool is_name_of(const struct service *s, const struct group_settings *g,
                        const struct record_member *m) {
     const struct server *named = monitored_find_at(&s->monitored, g, g->host, g->port);
@@ -56,7 +68,8 @@ static bool is_name_of(const struct service *s, const struct group_settings *g,
     return named && g->port == m->port && strcmp(server_announced_host(named, host), m->host) == 0;
 }
 
-/* A group has another primary. One of Redis leads only once it was told to: clients hear of it then. */
+/* Announces a new primary to clients and updates the group's `monitor` line. A Redis server is announced
+ * only after its INFO shows that it has executed REPLICAOF NO ONE. */
 static void switch_primary(struct service *s, const struct record_group *g) {
     struct group_settings *settings = settings_find(&s->options.settings, slice_of(g->name));
     const struct record_member *to = record_primary(g);
@@ -95,12 +108,12 @@ static void emit_removed_groups(struct service *s, const struct record *before, 
     }
 }
 
-static void recorded(void *owner, const struct record *before, const struct record *now) {
+static void on_record(void *owner, const struct record *before, const struct record *now) {
     struct service *s = owner;
     if (s->stopping) return;
     struct buf version = {0};
     buf_printf(&version, "%llu", (unsigned long long)now->version);
-    clients_publish(&s->clients, SLICE("+record"), buf_slice(&version)); /* proxies ask for it then */
+    clients_publish(&s->clients, SLICE("+record"), buf_slice(&version)); /* proxies then fetch the record */
     buf_deinit(&version);
     peers_apply_record(&s->peers, before, now);
     emit_removed_groups(s, before, now);
@@ -125,14 +138,14 @@ static void adopt(void *owner, const struct record_group *g, const struct record
                   struct slice text) {
     monitored_send_adopt(&((struct service *)owner)->monitored, m, text);
 }
-static void refuse(void *owner, const struct record_group *g, const struct record_member *m, uint64_t epoch) {
+static void fence(void *owner, const struct record_group *g, const struct record_member *m, uint64_t epoch) {
     monitored_send_fence(&((struct service *)owner)->monitored, g, m, epoch);
 }
 static void detach(void *owner, const struct record_group *g, const struct record_member *m, uint64_t epoch) {
     monitored_send_detach(&((struct service *)owner)->monitored, g, m, epoch);
 }
-static void follow(void *owner, const struct record_group *g, const struct record_member *m, const char *host,
-                   uint16_t port) {
+static void replicaof(void *owner, const struct record_group *g, const struct record_member *m,
+                      const char *host, uint16_t port) {
     monitored_send_replicaof(&((struct service *)owner)->monitored, m, host, port);
 }
 static void on_event(void *owner, const char *name, const struct record_group *g,
@@ -144,7 +157,7 @@ static void on_event(void *owner, const char *name, const struct record_group *g
     }
     bool begins = strcmp(name, "+elected-leader") == 0, ends = strcmp(name, "+promoted-slave") == 0;
     if ((begins && s->events.crash_after_election) || (ends && s->events.crash_after_promotion)) {
-        log_warning(&s->log, "Simulated failure: this sentinel ends now");
+        log_warning(&s->log, "Exiting now, as requested by SENTINEL SIMULATE-FAILURE");
         _exit(99);
     }
     event_emit_member(&s->events, name, g, m, more);
@@ -152,17 +165,17 @@ static void on_event(void *owner, const char *name, const struct record_group *g
 }
 
 static const struct controller_ops controller_ops = {.store = store_state,
-                                                     .send = tell,
-                                                     .record = recorded,
+                                                     .send = send_to_peer,
+                                                     .record = on_record,
                                                      .adopt = adopt,
-                                                     .fence = refuse,
+                                                     .fence = fence,
                                                      .detach = detach,
-                                                     .replicaof = follow,
+                                                     .replicaof = replicaof,
                                                      .event = on_event};
 
 /* --- other sentinels --- */
 
-/* Each sentinel watches all groups. */
+/* Redis reports events about a sentinel once per group. Every sentinel monitors every group. */
 static void emit_for_all_groups(struct service *s, enum log_level level, const char *name,
                                 const struct peer *p) {
     LIST_FOR(at, next, &s->options.settings.groups) {
@@ -190,7 +203,7 @@ static void peer_moved(void *owner, struct peer *p) {
 
 static const struct peers_ops peers_ops = {peer_added, peer_down_changed, peer_moved};
 
-/* --- where we are --- */
+/* --- this sentinel's address --- */
 
 static void set_own_address(struct service *s, const char *host) {
     snprintf(s->peers.address, sizeof(s->peers.address), "%s", host);
@@ -222,7 +235,7 @@ static void server_informed(void *owner, struct server *s) {
 }
 static const struct monitored_ops monitored_ops = {server_up, server_heard, server_informed};
 
-/* --- time --- */
+/* --- timers --- */
 
 static void arm_decision_timer(struct service *s) {
     int64_t at_us = controller_wakes_at(s->controller);
@@ -239,7 +252,8 @@ static void on_decision(struct io_timer *timer) {
 
 static void on_tick(struct io_timer *timer) {
     struct service *s = LIST_OWNER(timer, struct service, tick);
-    int64_t now_us = io_now_us(s->io), late_us = now_us - s->ticked_us - TICK_US; /* less, when it hurried */
+    /* Negative for an early tick. */
+    int64_t now_us = io_now_us(s->io), late_us = now_us - s->ticked_us - TICK_US;
     if (late_us > STALL_US) s->monitored.watch.stalled_us += late_us;
     bool second = now_us / 1000000 != s->ticked_us / 1000000;
     s->ticked_us = now_us;
@@ -256,7 +270,7 @@ static void on_tick(struct io_timer *timer) {
     scripts_tick(&s->events.scripts);
 }
 
-/* --- life --- */
+/* --- start and stop --- */
 
 static bool create_controller(struct service *s) {
     struct buf state = {0}, error = {0};
@@ -267,10 +281,11 @@ static bool create_controller(struct service *s) {
         s->controller = controller_create(&controller_ops, s, buf_slice(&state), "127.0.0.1", port,
                                           rng_next(&s->rng), io_now_us(s->io), &error);
         if (s->controller == NULL)
-            log_warning(&s->log,
-                        "%s is damaged: %s. What this sentinel promised is lost with it, so it must not go "
-                        "on under its name: remove the file, and it joins the others as a new one",
-                        s->store.path[0].ptr, buf_cstr(&error));
+            log_warning(
+                &s->log,
+                "%s is damaged: %s. This sentinel's promises are lost, so it must not run under its old id. "
+                "Remove both state files; it then joins the other sentinels with a new id",
+                s->store.path[0].ptr, buf_cstr(&error));
     }
     if (s->controller) {
         memcpy(s->peers.id, controller_id(s->controller), SENTINEL_ID_LEN + 1);
@@ -291,7 +306,7 @@ bool service_start(struct service *s) {
                                .world = s->world};
     s->io = io_create(&config, error);
     if (s->io == NULL) {
-        log_warning(&s->log, "No io: %s", error);
+        log_warning(&s->log, "Cannot start the I/O engine: %s", error);
         return false;
     }
     rng_hex(&s->rng, s->run_id, 40);
@@ -359,6 +374,7 @@ void service_stop(struct service *s) {
 }
 
 void service_deinit(struct service *s) {
+    must(!s->store.busy);
     if (s->io == NULL) return;
     io_timer_cancel(s->io, &s->tick);
     io_timer_cancel(s->io, &s->decision);

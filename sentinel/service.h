@@ -1,8 +1,11 @@
-/* One sentinel, composed: the only struct that knows the whole.
+/* One sentinel process. This is the only struct that holds all modules.
  *
  *      clients, peers ──► commands ─┐
- *      servers ──► roster ──────────┼─► controller (what is agreed, who is down, who takes over) ─► orders, events
- *      time ────────────────────────┘                └─► store */
+ *      servers ──► monitored ───────┼─► controller ─► commands to servers, messages to peers, events
+ *      timers ──────────────────────┘       └─► store
+ *
+ * The controller makes every decision: the agreed record, which servers are down, which replica is
+ * promoted. */
 #ifndef TORC_SENTINEL_SERVICE_H
 #define TORC_SENTINEL_SERVICE_H
 
@@ -14,7 +17,7 @@
 
 struct service {
     const struct conf_files *files; /* borrowed */
-    struct sim_world *world;        /* borrowed; NULL: the real one */
+    struct sim_world *world;        /* borrowed; the simulated world, or NULL for real io */
     struct io *io;
     struct logger log;
     struct conf *conf;
@@ -31,14 +34,14 @@ struct service {
     struct io_timer tick, decision;
     char run_id[41];
     int64_t started_us, ticked_us;
-    bool address_known; /* it knows its own address */
-    bool stopping;
+    bool address_known; /* own_address_find succeeded on the last attempt */
+    bool stopping;      /* never reset; timers and store completions no longer reach the controller */
 };
 
-/* After the configuration was loaded into `s->conf` and `s->options`, and `files` and `rng` were set. False:
- * the log says why. */
+/* Starts the sentinel. The caller has loaded the configuration into `s->conf` and `s->options` and has set
+ * `files` and `rng`. Returns false after logging the reason. */
 bool service_start(struct service *s);
-bool service_turn(struct service *s); /* false: it has ended */
+bool service_turn(struct service *s); /* one turn of the event loop; false once shutdown is complete */
 void service_stop(struct service *s);
 void service_deinit(struct service *s);
 

@@ -1,3 +1,5 @@
+/* Reads and writes the two state files; store.h has their format. Reading happens once, at start, and
+ * blocks. Each write runs as a job on the disk thread. */
 #include "sentinel/store.h"
 #include "common/base/crc.h"
 #include "common/base/panic.h"
@@ -9,7 +11,8 @@
 
 /* --- reading --- */
 
-/* The number of a whole one, whose state is appended; 0: it is none. */
+/* Checks a file's header and checksum. If the file is intact, appends its state and returns its sequence
+ * number; otherwise returns 0. */
 static uint64_t parse_state_file(struct slice text, struct buf *state) {
     unsigned long long number, len, crc;
     int head = 0;
@@ -48,8 +51,8 @@ bool store_open(struct store *s, struct io *io, struct logger *log, const char *
     }
     if (any_exists && s->number == 0)
         log_warning(log,
-                    "%s and its second are damaged. What this sentinel promised is lost with them: remove "
-                    "both, and it joins the others as a new one",
+                    "%s and its .state2 file are damaged, so this sentinel's promises are lost. Remove "
+                    "both files; it then joins the other sentinels with a new id",
                     s->path[0].ptr);
     return !any_exists || s->number;
 }
@@ -66,7 +69,7 @@ static bool write_all(int fd, struct slice text) {
     return fdatasync(fd) == 0;
 }
 
-/* The first two files get their names on the disk as well. */
+/* The first two writes create the files, so their directory entries must be synced too. */
 static bool sync_folder(const char *path) {
     char folder[4096];
     snprintf(folder, sizeof(folder), "%.*s", (int)(strrchr(path, '/') - path), path);
@@ -90,12 +93,14 @@ static void write_job_done(struct io_job *job) {
     must(s->busy);
     s->busy = false;
     if (s->error)
-        log_warning(s->log, "%s cannot be written: %s. Until it can, this sentinel promises nothing",
-                    s->path[s->number % 2].ptr, strerror(s->error));
+        log_warning(
+            s->log,
+            "%s cannot be written: %s. This sentinel cannot vote or fence a primary until the write succeeds",
+            s->path[s->number % 2].ptr, strerror(s->error));
     s->done(s->owner, s->error == 0);
 }
 
-/* After a failure the same file is tried again: the other one holds what was promised. */
+/* A failed write is retried on the same file, because the other one holds the last durable state. */
 void store_write(struct store *s, struct slice state) {
     must(!s->busy);
     s->busy = true;
@@ -104,6 +109,7 @@ void store_write(struct store *s, struct slice state) {
     buf_printf(&s->text, "torc-sentinel %llu %zu %llx\n", (unsigned long long)s->number, state.len,
                (unsigned long long)crc64(0, state.ptr, state.len));
     buf_append_slice(&s->text, state);
+    must(s->number > 0); /* the reader takes 0 for a damaged file */
     io_job_submit(s->io, &s->job, IO_LANE_DISK, write_job, write_job_done);
 }
 

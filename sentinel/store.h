@@ -1,10 +1,13 @@
-/* What this sentinel promised, on its disk. Who loses it is another sentinel from then on.
+/* The sentinel's durable state: its id and the promises that it has made. A sentinel that loses these
+ * files must rejoin with a new id.
  *
- *      sentinel-26379.state     "torc-sentinel <number> <bytes> <crc64>\n" and the state
- *      sentinel-26379.state2    the same: they are written in turn, the higher number counts
+ *      sentinel-26379.state     "torc-sentinel <number> <bytes> <crc64>" and a newline, then the state
+ *      sentinel-26379.state2    the same format
  *
- * A file is written over, with one sync, in a third of the time that replacing it takes; and a failover waits
- * for some of them. One that a crash left half written had told nobody: the other holds what was promised. */
+ * Writes alternate between the two files, and the intact file with the higher number is current.
+ * Overwriting in place needs one sync and takes a third of the time of an atomic replacement; a failover
+ * waits for several such writes. A write torn by a crash is harmless: no reply that depends on it was
+ * sent, and the other file still holds the previous state. */
 #ifndef TORC_SENTINEL_STORE_H
 #define TORC_SENTINEL_STORE_H
 
@@ -17,18 +20,24 @@ struct store {
     struct io *io;
     struct logger *log;
     struct buf path[2], text;
-    uint64_t number; /* of the last one */
+    /* Sequence number of the latest write; it selects the file, path[number % 2]. It advances only after a
+     * successful write, so the last durable state is never overwritten. */
+    uint64_t number;
+    /* A write is in flight; there is at most one. Meanwhile the disk thread reads `path`, `text` and
+     * `number` and sets `error`, and the loop must not change them. */
     bool busy;
-    int error; /* an errno */
+    int error; /* errno of the latest write; 0 if it succeeded */
     void (*done)(void *owner, bool ok);
     void *owner;
 };
 
-/* Appends what is there to *state. False: it cannot be read, or is damaged; the log says why. */
+/* Loads the current state into *state, which stays empty at the first start. Returns false, after logging
+ * the reason, if a file is unreadable or files exist and none is intact. */
 bool store_open(struct store *s, struct io *io, struct logger *log, const char *dir, int port,
                 struct buf *state, void (*done)(void *owner, bool ok), void *owner);
-/* Copies the state. One at a time; `done` comes from a later turn. */
+/* Starts writing a copy of `state`; the store must not be busy. `done` is called in a later turn, and
+ * reports success only after the data is synced. */
 void store_write(struct store *s, struct slice state);
-void store_close(struct store *s); /* not while it is busy */
+void store_close(struct store *s); /* the store must not be busy */
 
 #endif

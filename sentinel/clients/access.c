@@ -1,7 +1,8 @@
-/* Users, and clients that are one of them. */
+/* Authentication and ACL checks for the sentinel's clients. The users live in common/acl; this file binds
+ * clients to them and disconnects clients that lose their rights. */
 #include "sentinel/clients/client.h"
 
-/* --- who it is --- */
+/* --- authentication --- */
 
 void client_reset_user(struct client *c) {
     const struct acl_registry *users = c->clients->users;
@@ -35,7 +36,7 @@ bool client_authenticate(struct client *c, struct slice command, struct slice na
     return true;
 }
 
-/* --- what it may do --- */
+/* --- permissions --- */
 
 const char *client_check_acl(struct client *c, const struct command_spec *spec, const struct slice *argv,
                              int argc) {
@@ -51,7 +52,7 @@ const char *client_check_acl(struct client *c, const struct command_spec *spec, 
     return buf_cstr(text);
 }
 
-/* --- users that change --- */
+/* --- changed and deleted users --- */
 
 static bool may_keep_all(const struct client *c, const struct buf *names, bool patterns) {
     for (const char *at = names->ptr; at && at < names->ptr + names->len; at += strlen(at) + 1)
@@ -59,7 +60,8 @@ static bool may_keep_all(const struct client *c, const struct buf *names, bool p
     return true;
 }
 
-/* Who was subscribed to what it may not see any more is disconnected; `by`: once it has its reply. */
+/* Disconnects the user's clients that are subscribed to a channel that is now forbidden. `by`, the client
+ * that made the change, gets its reply first. */
 static void changed(void *owner, const struct acl_user *user, void *by) {
     struct clients *cs = owner;
     bool is_open = user == cs->users->first && acl_registry_is_open(cs->users);
@@ -77,7 +79,7 @@ static void ended(void *owner, const struct acl_user *user, void *by) {
         struct client *c = LIST_OWNER(at, struct client, all);
         if (c->user != user) continue;
         c->user = cs->users->first;
-        c->flags &= ~(uint32_t)CLIENT_AUTHENTICATED; /* whatever it may still send */
+        c->flags &= ~(uint32_t)CLIENT_AUTHENTICATED; /* reject any commands that are still buffered */
         client_kill(c, by);
     }
 }

@@ -1,3 +1,8 @@
+/* One client connection. Input is buffered, and each complete command runs at once unless the client is
+ * blocked. Replies collect in the outlet and are sent at the end of the turn.
+ *
+ * Closing only starts the release of the stream. The client is freed in on_closed, in a later callback, so
+ * a command may close any client, including its own. */
 #include "sentinel/clients/client.h"
 #include "common/acl/user.h"
 #include "common/base/mem.h"
@@ -5,8 +10,8 @@
 #include <stdio.h>
 
 #define MAGIC      0x5e11c11eu
-#define IN_MAX     (16u * 1024 * 1024) /* no request to a sentinel is larger */
-#define UNSENT_MAX (32u * 1024 * 1024) /* who does not read its messages goes */
+#define IN_MAX     (16u * 1024 * 1024) /* limit of buffered input; no valid request is larger */
+#define UNSENT_MAX (32u * 1024 * 1024) /* a client with more unsent output is closed */
 
 static struct client *client_of(struct io_stream *s) {
     struct client *c = LIST_OWNER(s, struct client, stream);
@@ -39,6 +44,8 @@ void client_kill(struct client *c, const struct client *running) {
 
 static void on_closed(struct io_stream *s) {
     struct client *c = client_of(s);
+    must(c->flags & CLIENT_CLOSED);
+    must(c->clients->count > 0);
     c->magic = 0;
     list_remove(&c->all);
     list_remove(&c->dirty);
@@ -57,6 +64,7 @@ static void on_closed(struct io_stream *s) {
 /* --- input --- */
 
 static void run(struct client *c, const struct resp_command *command) {
+    must(!(c->flags & (CLIENT_BLOCKED | CLIENT_CLOSED))); /* replies keep the order of the commands */
     struct clients *cs = c->clients;
     struct call call = {.client = c,
                         .argv = command->argv,
@@ -89,6 +97,7 @@ static void run_all(struct client *c) {
         resp_errorf(&c->out.writer, "ERR %s", c->parser.error);
         client_close(c, true);
     }
+    must(at <= c->in.len);
     c->in.len -= at;
     if (at && c->in.len) memmove(c->in.ptr, c->in.ptr + at, c->in.len);
     if (c->in.len == 0) buf_recycle(&c->in);
@@ -96,10 +105,13 @@ static void run_all(struct client *c) {
 }
 
 void client_block(struct client *c) {
+    must(!(c->flags & CLIENT_BLOCKED));
     c->flags |= CLIENT_BLOCKED;
 }
 
 void client_unblock(struct client *c) {
+    must(c->magic == MAGIC);
+    must(c->flags & CLIENT_BLOCKED); /* each deferred command gets exactly one reply */
     c->flags &= ~(uint32_t)CLIENT_BLOCKED;
     client_mark_dirty(c);
     run_all(c);
@@ -112,7 +124,8 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     io_buf_return(s->io, buf);
     run_all(c);
     if (c->in.len <= IN_MAX) return;
-    log_warning(c->clients->log, "Closing client %llu, whose request has no end", (unsigned long long)c->id);
+    log_warning(c->clients->log, "Closing client %llu: its unprocessed input exceeds 16 MiB",
+                (unsigned long long)c->id);
     client_close(c, false);
 }
 
@@ -125,7 +138,9 @@ static void on_eof(struct io_stream *s, int error) {
 void client_flush(struct client *c) {
     if (c->flags & CLIENT_CLOSED) return;
     if (outlet_waiting(&c->out) > UNSENT_MAX) {
-        log_warning(c->clients->log, "Closing client %llu, which does not read", (unsigned long long)c->id);
+        log_warning(c->clients->log,
+                    "Closing client %llu: it does not read, and its pending output exceeds 32 MiB",
+                    (unsigned long long)c->id);
         client_close(c, false);
         return;
     }

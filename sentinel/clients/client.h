@@ -1,9 +1,10 @@
-/* Who connects to this sentinel: client libraries that ask for a primary, redis-cli, other sentinels.
+/* Incoming connections: client libraries that ask for a primary's address, redis-cli, and other sentinels.
  *
- *      bytes ─► commands ─► clients->run(call) ─► reply
- *      event ─► clients_publish ─► whoever subscribed
+ *      bytes ─► parser ─► clients->run(call) ─► reply
+ *      event ─► clients_publish ─► subscribers
  *
- * They are few and small: each has a buffer for what it sent and one for what it gets. */
+ * A sentinel has few clients and small requests, so each client simply has one input and one output
+ * buffer. */
 #ifndef TORC_SENTINEL_CLIENT_H
 #define TORC_SENTINEL_CLIENT_H
 
@@ -18,13 +19,13 @@
 struct clients;
 
 enum client_flag {
-    CLIENT_AUTHENTICATED = 1 << 0,     /* it need not log in, or has done so */
-    CLIENT_CLOSE_AFTER_REPLY = 1 << 1, /* as soon as it has what it is owed */
+    CLIENT_AUTHENTICATED = 1 << 0,     /* has logged in, or needs no login */
+    CLIENT_CLOSE_AFTER_REPLY = 1 << 1, /* close once all pending output is sent */
     CLIENT_CLOSED = 1 << 2,
     CLIENT_REPLY_OFF = 1 << 4,  /* CLIENT REPLY OFF */
-    CLIENT_REPLY_SKIP = 1 << 5, /* CLIENT REPLY SKIP: the next reply */
-    CLIENT_IS_PEER = 1 << 6,    /* another sentinel */
-    CLIENT_BLOCKED = 1 << 7,    /* for the reply to its last command */
+    CLIENT_REPLY_SKIP = 1 << 5, /* CLIENT REPLY SKIP: drop the next reply */
+    CLIENT_IS_PEER = 1 << 6,    /* another sentinel; exempt from the idle timeout */
+    CLIENT_BLOCKED = 1 << 7,    /* waits for the reply to one command; no further command runs meanwhile */
 };
 
 struct client {
@@ -36,13 +37,13 @@ struct client {
     struct outlet out;
     struct buf in;
     struct resp_parser parser;
-    uint64_t id;
+    uint64_t id; /* never 0 and never reused, so a pending change can refer to a client that may close */
     const struct acl_user *user;
     char *name, *lib_name, *lib_version; /* owned; NULL: none */
-    struct buf channels, patterns;       /* what it subscribed to: words, each ended by a zero byte */
+    struct buf channels, patterns;       /* subscriptions, each name ended by a zero byte */
     unsigned channel_count, pattern_count;
     int64_t since_us, active_us;
-    char last[40]; /* its last command */
+    char last[40]; /* name of the last command */
 };
 
 struct call {
@@ -61,7 +62,7 @@ struct listener_slot {
 #define LISTENERS_MAX 32
 
 struct clients_conf {
-    int port, tls_port; /* 0: none */
+    int port, tls_port; /* 0: do not listen */
     struct conf_words bind;
     int tcp_backlog, tcp_keepalive_s, timeout_s;
     int64_t maxclients;
@@ -75,65 +76,66 @@ struct clients {
     const struct clients_conf *conf;
     struct tls_options *tls;
     struct acl_registry *users;
-    struct buf acl_error; /* the latest, in words */
+    struct buf acl_error; /* the text that client_check_acl returned last */
     void (*run)(struct call *call);
     void *owner;
     struct resp_pool pool;
     struct resp_arena arena;
     struct link all, dirty;
     struct listener_slot listeners[LISTENERS_MAX];
-    unsigned listener_count, listeners_open;
-    unsigned count;
+    unsigned listener_count, listeners_open; /* listeners_open <= listener_count <= LISTENERS_MAX */
+    unsigned count; /* length of `all`, which includes closed clients until their stream is released */
     uint64_t next_id;
-    uint64_t connections, refused, commands, bytes_in, bytes_out; /* so far */
+    uint64_t connections, refused, commands, bytes_in, bytes_out; /* totals for INFO */
     bool closing;
 };
 
 void clients_init(struct clients *cs, struct io *io, struct logger *log, const struct clients_conf *conf,
                   struct tls_options *tls, struct acl_registry *users, void (*run)(struct call *call),
                   void *owner);
-/* False: a port cannot be had; the log says why. */
+/* Opens the listeners. Returns false after logging the reason. */
 bool clients_listen(struct clients *cs);
-void clients_close(struct clients *cs); /* all of them, and the listeners; until clients_drained */
+/* Starts closing all clients and listeners; clients_drained reports when that is done. */
+void clients_close(struct clients *cs);
 bool clients_drained(const struct clients *cs);
 void clients_deinit(struct clients *cs);
 
-/* At the end of a turn: sends what was written. */
+/* Sends the output of all dirty clients. Called at the end of each turn. */
 void clients_flush(struct clients *cs);
-/* Each second: who is silent for longer than `timeout` goes. */
+/* Closes clients that were idle for longer than `timeout`. Called every second. */
 void clients_tick(struct clients *cs);
 
-/* Takes the socket. `tls` NULL: in clear text. */
+/* Takes ownership of the socket. `tls` is NULL for a plain connection. */
 struct client *client_open(struct clients *cs, int socket, struct io_tls_context *tls);
 void client_close(struct client *c, bool when_sent);
-/* Whose command is under way hears the reply first. */
+/* Closes `c` at once or, if it is the client that runs the current command, after its reply. */
 void client_kill(struct client *c, const struct client *running);
-/* The reply comes later: what the client sent behind the command waits. Who answers finds it by its id,
- * writes the reply, and lets it go on. */
+/* Defers the reply to the current command and holds back the client's later commands. The code that has
+ * the result looks the client up by id, writes the reply and calls client_unblock. */
 void client_block(struct client *c);
-struct client *clients_find(const struct clients *cs, uint64_t id); /* NULL: it is gone */
+struct client *clients_find(const struct clients *cs, uint64_t id); /* NULL if it was closed */
 void client_unblock(struct client *c);
-void client_mark_dirty(struct client *c); /* something was written to it */
+void client_mark_dirty(struct client *c); /* schedules its output for clients_flush */
 void client_flush(struct client *c);
 
-/* --- who it is, and what it may do (access.c) ---
+/* --- authentication and ACL checks (access.c) ---
  *
- *      new, RESET ─► the default user, who may have to log in        AUTH, HELLO ─► client_log_in
- *      a command of somebody who may not do everything ─► client_refusal ─► NOPERM, counted and logged */
+ *      connect, RESET ─► default user, login may be required      AUTH, HELLO ─► client_authenticate
+ *      command of a restricted user ─► client_check_acl ─► NOPERM, counted and added to ACL LOG */
 
-/* What becomes of clients when users change; the owner is the struct clients. */
+/* Updates clients when a user is changed or deleted. The owner is the struct clients. */
 extern const struct acl_registry_ops clients_users_ops;
-/* The client is new, or as good as new. */
+/* Gives a new or reset client the default user. */
 void client_reset_user(struct client *c);
-/* Makes the client this user's. False: the name or the password is wrong, which is noted. */
+/* Logs the client in. Returns false, and adds an ACL LOG entry, if the name or password is wrong. */
 bool client_authenticate(struct client *c, struct slice command, struct slice name, struct slice password);
-/* Why it may not run this; NULL: it may. Borrowed until the next one. */
+/* Returns NULL if the client may run the command, else a NOPERM error that is valid until the next call. */
 const char *client_check_acl(struct client *c, const struct command_spec *spec, const struct slice *argv,
                              int argc);
 
 /* --- subscriptions --- */
 
-/* How many heard it. */
+/* Returns the number of messages delivered. */
 unsigned clients_publish(struct clients *cs, struct slice channel, struct slice message);
 void client_subscribe(struct client *c, struct slice name, bool pattern);
 void client_unsubscribe(struct client *c, struct slice name, bool pattern);
@@ -142,7 +144,7 @@ static inline bool client_is_subscribed(const struct client *c) {
     return c->channel_count + c->pattern_count > 0;
 }
 
-/* "id=3 addr=127.0.0.1:52555 …", a line of CLIENT LIST, without its end. */
+/* Appends the client's line of CLIENT LIST ("id=3 addr=127.0.0.1:52555 …"), without a newline. */
 void client_describe(const struct client *c, struct buf *out);
 
 #endif

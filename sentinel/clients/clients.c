@@ -1,12 +1,16 @@
-/* Doors, and what concerns all clients at once. */
+/* The listeners, and operations on all clients: flushing, idle timeouts, and publishing events.
+ *
+ * Subscriptions are short lists inside each client, and publishing scans all clients. That is enough for a
+ * sentinel's few clients and rare events. */
 #include "common/base/glob.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "sentinel/clients/client.h"
 #include <errno.h>
 
 #define PROTECTED_TEXT                                                                                       \
     "-DENIED This sentinel is in protected mode: without a password it serves this machine only. Set "       \
-    "'requirepass', or, where nobody else can reach its port, 'protected-mode no'.\r\n"
+    "'requirepass', or 'protected-mode no' if only trusted hosts can reach its port.\r\n"
 #define FULL_TEXT "-ERR max number of clients reached\r\n"
 
 void clients_init(struct clients *cs, struct io *io, struct logger *log, const struct clients_conf *conf,
@@ -21,12 +25,13 @@ void clients_init(struct clients *cs, struct io *io, struct logger *log, const s
 }
 
 void clients_deinit(struct clients *cs) {
+    must(cs->count == 0); /* clients borrow the pool */
     buf_deinit(&cs->acl_error);
     resp_arena_deinit(&cs->arena);
     resp_pool_deinit(&cs->pool);
 }
 
-/* --- doors --- */
+/* --- listeners --- */
 
 static const char *why_refused(const struct clients *cs, int socket) {
     struct io_addr peer;
@@ -50,11 +55,14 @@ static void on_accept(struct io_listener *l, int socket) {
 }
 
 static void on_listener_closed(struct io_listener *l) {
-    LIST_OWNER(l, struct listener_slot, listener)->clients->listeners_open--;
+    struct clients *cs = LIST_OWNER(l, struct listener_slot, listener)->clients;
+    must(cs->closing && cs->listeners_open > 0);
+    cs->listeners_open--;
 }
 
-/* An address that begins with - may be missing on this machine. */
+/* Listens on one address of `bind`. A leading "-" marks an address that may be unavailable. */
 static bool open_listener(struct clients *cs, const char *word, int at_port, bool encrypted) {
+    must(cs->listener_count < LISTENERS_MAX);
     struct listener_slot *slot = &cs->listeners[cs->listener_count];
     bool optional = word[0] == '-';
     struct io_listen_options options = {.backlog = cs->conf->tcp_backlog,
@@ -87,12 +95,13 @@ bool clients_listen(struct clients *cs) {
     struct conf_error err;
     if (cs->conf->port == 0 && cs->conf->tls_port == 0) return true;
     if (cs->conf->tls_port && tls_to_accept(cs->tls, &err) == NULL) {
-        log_warning(cs->log, "tls-port cannot be served: %s", err.text);
+        log_warning(cs->log, "Cannot listen on tls-port: %s", err.text);
         return false;
     }
     if (!open_listeners(cs, cs->conf->port, false) || !open_listeners(cs, cs->conf->tls_port, true))
         return false;
-    if (cs->listener_count == 0) log_warning(cs->log, "No address of 'bind' can be listened on");
+    if (cs->listener_count == 0)
+        log_warning(cs->log, "Cannot listen: none of the 'bind' addresses is available");
     return cs->listener_count > 0;
 }
 
@@ -117,7 +126,7 @@ struct client *clients_find(const struct clients *cs, uint64_t id) {
     return NULL;
 }
 
-/* --- each turn, each second --- */
+/* --- periodic work --- */
 
 void clients_flush(struct clients *cs) {
     while (!list_empty(&cs->dirty)) {
@@ -139,7 +148,7 @@ void clients_tick(struct clients *cs) {
     }
 }
 
-/* --- subscriptions: few names, each ended by a zero byte --- */
+/* --- subscriptions: a buffer of names, each ended by a zero byte --- */
 
 static char *find(const struct buf *names, struct slice name) {
     for (char *at = names->ptr; at && at < names->ptr + names->len; at += strlen(at) + 1)
@@ -149,7 +158,8 @@ static char *find(const struct buf *names, struct slice name) {
 
 void client_subscribe(struct client *c, struct slice name, bool pattern) {
     struct buf *names = pattern ? &c->patterns : &c->channels;
-    if (memchr(name.ptr, '\0', name.len) || find(names, name)) return; /* no event has such a name */
+    /* No event name contains a zero byte. */
+    if (memchr(name.ptr, '\0', name.len) || find(names, name)) return;
     buf_append_slice(names, name);
     buf_append_char(names, '\0');
     ++*(pattern ? &c->pattern_count : &c->channel_count);

@@ -1,4 +1,5 @@
-/* CLIENT, as far as a sentinel's clients need it. */
+/* The subcommands of CLIENT that a sentinel supports. Its clients are of type normal or pubsub; the other
+ * types are valid in filters and match nothing. */
 #include "sentinel/clients/client.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -40,7 +41,7 @@ static void cmd_list(struct call *call) {
     buf_deinit(&text);
 }
 
-/* What CLIENT KILL asks for; NULL: any. */
+/* The filters of CLIENT KILL. NULL matches every client. */
 struct filter {
     const struct slice *id, *addr, *laddr, *type, *user;
     bool skip_me;
@@ -177,7 +178,7 @@ void client_command_run(struct call *call, const struct command_spec *sub) {
     case CMD_CLIENT_REPLY: cmd_reply(call); break;
     case CMD_CLIENT_SETINFO: cmd_setinfo(call); break;
     case CMD_CLIENT_SETNAME: set_name(call, &c->name, call->argv[2], "Client names"); break;
-    case CMD_CLIENT_NO_EVICT: resp_ok(call->reply); break; /* nobody is evicted here */
+    case CMD_CLIENT_NO_EVICT: resp_ok(call->reply); break; /* a sentinel never evicts clients */
     default: describe_help(call->reply, call->argv[0], command_by_id(CMD_CLIENT)); break;
     }
 }

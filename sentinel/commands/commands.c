@@ -1,3 +1,8 @@
+/* Command dispatch, the commands that a sentinel shares with a server, and PEER, which carries messages
+ * between sentinels.
+ *
+ * command_run first tries SENTINEL and PEER, which servers do not have, and then the table near the end of
+ * this file. Every other server command is unknown here, as in Redis Sentinel. */
 #include "sentinel/commands/commands.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -212,8 +217,8 @@ static void cmd_punsubscribe(struct call *call) {
     unsubscribe(call, true);
 }
 
-/* Redis's sentinels say hello to each other that way. Ours do not listen to them: they would be counted as
- * voters, and neither side keeps the other's promises. */
+/* Redis sentinels send each other hellos with PUBLISH. Torc acknowledges and ignores them: the two kinds
+ * use different protocols, so they must not count each other as voters. */
 static void cmd_publish(struct call *call) {
     if (slice_eq(call->argv[1], SLICE("__sentinel__:hello")))
         resp_int(call->reply, 1);
@@ -269,7 +274,7 @@ static void run_acl(struct call *call, const struct command_spec *sub) {
         ctx->config_dirty = true;
 }
 
-/* --- messages of other sentinels: PEER <id> <host> <port> <message> --- */
+/* --- messages from other sentinels: PEER <id> <host> <port> <message> --- */
 
 static void cmd_peer(struct call *call) {
     struct command_context *ctx = context_of(call);
@@ -279,13 +284,15 @@ static void cmd_peer(struct call *call) {
                          ? peers_learn(ctx->peers, call->argv[1], call->argv[2], (uint16_t)port)
                          : NULL;
     if (p == NULL) {
-        resp_error(call->reply, "ERR PEER is how sentinels talk: <id> <host> <port> <message>");
+        resp_error(call->reply,
+                   "ERR PEER is for messages between sentinels: PEER <id> <host> <port> <message>");
         return;
     }
     call->client->flags |= CLIENT_IS_PEER;
     p->heard_us = io_now_us(ctx->io);
     resp_ok(call->reply);
-    /* Who lost its disk is still known to others, perhaps to nobody else. */
+    /* A sentinel that lost its state is still contacted by its former peers. That may be its only way to
+     * find them, so it asks the sender to add it. */
     if (controller_record(ctx->controller)->version == 0)
         controller_join(ctx->controller, p->host, p->port, watch_now_us(&ctx->monitored->watch));
     controller_receive(ctx->controller, p->id, call->argv[4], watch_now_us(&ctx->monitored->watch));
@@ -296,7 +303,7 @@ static void cmd_peer(struct call *call) {
 static const struct {
     unsigned id; /* enum command_id */
     void (*run)(struct call *call);
-    bool no_auth; /* also for who gave no password */
+    bool no_auth; /* allowed before login */
 } table[] = {{CMD_PING, cmd_ping, false},
              {CMD_QUIT, cmd_quit, true},
              {CMD_RESET, cmd_reset, true},
@@ -330,7 +337,7 @@ static void reply_wrong_arity(struct call *call, const char *name) {
     resp_errorf(call->reply, "ERR wrong number of arguments for '%s' command", name);
 }
 
-/* The client's user has no right to it, which was replied. */
+/* If the client's user may not run the command, replies with the error and returns true. */
 static bool deny_by_acl(struct call *call, const struct command_spec *spec) {
     const struct command_spec *sub =
         call->argc > 1 ? command_lookup_sub(spec, call->argv[1].ptr, call->argv[1].len) : NULL;
@@ -339,7 +346,7 @@ static bool deny_by_acl(struct call *call, const struct command_spec *spec) {
     return error != NULL;
 }
 
-/* What servers do not have. False: it is neither. */
+/* Runs SENTINEL or PEER. Returns false for any other command. */
 static bool run_sentinel_only(struct call *call) {
     bool sentinel = slice_is(call->argv[0], "sentinel"), peer = slice_is(call->argv[0], "peer");
     if (!sentinel && !peer) return false;
@@ -403,7 +410,7 @@ void command_run(struct call *call) {
     }
 }
 
-/* --- the file --- */
+/* --- the configuration file --- */
 
 bool commands_rewrite_config(struct command_context *ctx) {
     struct resp_writer reply;
@@ -422,7 +429,7 @@ bool commands_rewrite_config(struct command_context *ctx) {
     return ok;
 }
 
-/* --- life --- */
+/* --- start and stop --- */
 
 void commands_init(struct command_context *ctx) {
     for (unsigned id = 0; id < command_count_all(); id++)

@@ -1,9 +1,9 @@
-/* What clients may ask a sentinel.
+/* The commands that a sentinel serves.
  *
- *      call ─► known? password? arguments? ─► a handler of commands.c, sentinel.c, peer messages
+ *      call ─► lookup ─► login, arity and ACL checks ─► handler
  *
- * Commands that servers have too are declared in common/commands; those of SENTINEL in one table of their
- * own, from which HELP is made. */
+ * Commands that servers have too are declared in common/commands. The subcommands of SENTINEL are declared
+ * in two tables, which also produce SENTINEL HELP and the specs for ACL rules. */
 #ifndef TORC_SENTINEL_COMMANDS_H
 #define TORC_SENTINEL_COMMANDS_H
 
@@ -14,7 +14,8 @@
 #include "sentinel/members/monitored.h"
 #include "sentinel/peers/peers.h"
 
-/* What commands may know of the sentinel; all borrowed, but for what they ask of it. */
+/* The parts of the sentinel that commands use. All pointers are borrowed. The two flags at the end are
+ * requests to the service, which acts on them at the end of the turn. */
 struct command_context {
     struct io *io;
     struct logger *log;
@@ -31,36 +32,37 @@ struct command_context {
     const char *run_id;
     int64_t started_us;
     int *loglevel;
-    bool config_dirty;       /* the file is to get the lines of now */
-    bool shutdown_requested; /* the sentinel is to end */
+    bool config_dirty;       /* the configuration file must be rewritten */
+    bool shutdown_requested; /* SHUTDOWN was called */
 };
 
-void commands_declare(void); /* before options are read: users may have rules about them */
-void commands_init(struct command_context *ctx); /* the borrowed parts are set */
+/* Declares SENTINEL and PEER. Call it before loading options, because ACL rules may name them. */
+void commands_declare(void);
+void commands_init(struct command_context *ctx); /* the borrowed pointers must be set */
 void commands_deinit(struct command_context *ctx);
-/* The configuration file gets the lines of now. False: the log says why not. */
+/* Rewrites the configuration file with the current settings. Returns false after logging the reason. */
 bool commands_rewrite_config(struct command_context *ctx);
-void command_run(struct call *call); /* call->owner is the desk */
+void command_run(struct call *call); /* call->owner is the command context */
 
-/* --- within the folder --- */
+/* --- internal to this folder --- */
 
 struct sentinel_command {
     const char *name;
-    int arity; /* with SENTINEL and the name; below 0: at least so many */
+    int arity; /* counts SENTINEL and the name; negative: at least -arity */
     void (*run)(struct call *call);
-    const char *arguments, *summary; /* for HELP; NULL: it is not told */
+    const char *arguments, *summary; /* for HELP; NULL hides the command */
 };
 void sentinel_run(struct call *call); /* SENTINEL … */
-/* Both ended by a NULL name. */
+/* Both tables end with a NULL name. */
 extern const struct sentinel_command sentinel_commands[], deployment_commands[];
-/* Changes of the record that commands of Redis make: the group of argument 2 goes, which is answered then;
- * replicas that are down do. */
+/* SENTINEL REMOVE: removes the group named by argument 2 from the record, and replies when that is agreed. */
 void deployment_remove_group(struct call *call);
+/* SENTINEL RESET: removes the group's replicas that are down from the record. No client waits for it. */
 void deployment_drop_dead(struct command_context *ctx, const char *group);
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */
 void info_register_sections(struct command_context *ctx);
 
-/* The arrays of fields of SENTINEL MASTER, REPLICAS, SENTINELS. */
+/* The replies of SENTINEL MASTER, REPLICAS and SENTINELS. */
 void describe_primary(struct command_context *ctx, struct group_settings *g, struct resp_writer *reply);
 void describe_replicas(struct command_context *ctx, const struct group_settings *g,
                        struct resp_writer *reply);

@@ -1,12 +1,19 @@
-/* SENTINEL commands beyond Redis's: they change what all sentinels agreed on, and are answered when that is
- * done. torc-ctl speaks them. */
+/* The subcommands of SENTINEL that Redis does not have, mostly used by torc-ctl. They read or change the
+ * record.
+ *
+ *      command ─► block the client ─► controller_change(apply) ─► change_done ─► reply, unblock
+ *
+ * The controller may call `apply` several times, each time on the latest record, and an attempt that timed
+ * out may still have taken effect. An `apply` function therefore treats "already so" as success. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
-#define CHANGE_US 10000000
+#define MAGIC     0x5e1c4a96u
+#define CHANGE_US 10000000 /* timeout for agreeing on a change */
 
 static struct command_context *context_of(const struct call *call) {
     return call->owner;
@@ -18,18 +25,23 @@ static void cmd_record(struct call *call) {
 
 /* --- changes --- */
 
+/* A change of the record that waits for agreement. Once submitted, it lives until change_done, which the
+ * controller calls exactly once. It may outlive its client, so it holds the client's id. */
 struct pending_change {
+    uint32_t magic;
     struct command_context *context;
-    uint64_t client; /* who waits for it; 0: nobody */
+    uint64_t client; /* id of the blocked client; 0: none */
     char group[GROUP_NAME_MAX + 1], id[SENTINEL_ID_LEN + 1], host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
     uint64_t number;
     char *text;           /* owned */
-    bool already_applied; /* there is nothing to change: an earlier attempt made it, perhaps */
+    bool already_applied; /* the record needs no change, perhaps thanks to an earlier attempt */
 };
 
 static void change_done(void *arg, const char *why_not) {
     struct pending_change *change = arg;
+    must(change->magic == MAGIC);
+    change->magic = 0;
     struct client *c = clients_find(change->context->clients, change->client);
     if (c) {
         if (why_not && !change->already_applied)
@@ -44,6 +56,7 @@ static void change_done(void *arg, const char *why_not) {
 
 static struct pending_change *pending_change_create(struct call *call) {
     struct pending_change *change = mem_zalloc(sizeof(*change));
+    change->magic = MAGIC;
     struct slice name = call->argv[2];
     change->context = context_of(call);
     change->client = call->client->id;
@@ -54,12 +67,14 @@ static struct pending_change *pending_change_create(struct call *call) {
 
 static void submit(struct call *call, controller_change_fn *apply, struct pending_change *change) {
     struct command_context *ctx = change->context;
+    must(change->magic == MAGIC && change->client == call->client->id);
     client_block(call->client);
     controller_change(ctx->controller, apply, change_done, change, CHANGE_US,
                       watch_now_us(&ctx->monitored->watch));
 }
 
-/* "host port", the last two arguments. `host` has room for any. False: the error was replied. */
+/* Parses the last two arguments as host and port. `host` has LOOKUP_HOST_MAX + 1 bytes. On invalid input,
+ * replies with an error and returns false. */
 static bool read_address(struct call *call, char *host, uint16_t *port) {
     struct slice name = call->argv[call->argc - 2], digits = call->argv[call->argc - 1];
     int64_t number;
@@ -73,6 +88,7 @@ static bool read_address(struct call *call, char *host, uint16_t *port) {
     return true;
 }
 
+/* Like read_address, but frees the change on failure. */
 static bool take_address(struct call *call, struct pending_change *change) {
     if (read_address(call, change->host, &change->port)) return true;
     mem_free_sized(change, sizeof(*change));
@@ -86,8 +102,8 @@ static void cmd_announce(struct call *call) {
     struct host_port at;
     if (!read_address(call, at.host, &at.port)) return;
     if (g == NULL || recorded == NULL || record_member(recorded, call->argv[3]) == NULL) {
-        resp_error(call->reply, "ERR No such member. If it was removed: 'torc-ctl add' takes it in again, "
-                                "and without its torc.guard it runs by itself");
+        resp_error(call->reply, "ERR No such member. If it was removed, add it again with 'torc-ctl add', "
+                                "or delete its torc.guard file to run it standalone");
         return;
     }
     monitored_announced(ctx->monitored, g, &at);
@@ -134,6 +150,7 @@ static bool drop_dead(void *arg, struct record *r, struct buf *why) {
 
 void deployment_drop_dead(struct command_context *ctx, const char *group) {
     struct pending_change *change = mem_zalloc(sizeof(*change));
+    change->magic = MAGIC;
     change->context = ctx;
     snprintf(change->group, sizeof(change->group), "%s", group);
     controller_change(ctx->controller, drop_dead, change_done, change, CHANGE_US,
@@ -150,7 +167,7 @@ void deployment_remove_group(struct call *call) {
     submit(call, remove_group, pending_change_create(call));
 }
 
-/* Those of Redis say nothing that could be promised. */
+/* Redis replicas cannot be fenced, so their acknowledgements do not count. */
 static unsigned count_redis_members(const struct command_context *ctx, const struct record_group *g) {
     unsigned count = 0;
     for (unsigned i = 0; i < g->member_count; i++) {
@@ -165,10 +182,10 @@ static bool set_acks(void *arg, struct record *r, struct buf *why) {
     const struct record_group *g = record_group(r, slice_of(change->group));
     unsigned redis_members = g && change->number ? count_redis_members(change->context, g) : 0;
     if (redis_members && change->number + redis_members >= g->member_count) {
-        buf_printf(
-            why,
-            "%u servers of group '%s' are of Redis, whose word is no promise: writes would wait for ever",
-            redis_members, change->group);
+        buf_printf(why,
+                   "%u servers of group '%s' run Redis, whose word is no promise: their acknowledgements do "
+                   "not count, so writes would wait forever",
+                   redis_members, change->group);
         return false;
     }
     change->already_applied = g && g->acks == change->number && g->coming == 0;
@@ -178,7 +195,8 @@ static bool set_acks(void *arg, struct record *r, struct buf *why) {
 static void cmd_acks(struct call *call) {
     uint64_t number;
     if (!num_parse_uint64(call->argv[3].ptr, call->argv[3].len, &number) || number > RECORD_MEMBERS_MAX) {
-        resp_error(call->reply, "ERR The number of replicas that acknowledge a write is 0 or more");
+        resp_error(call->reply, "ERR The number of replicas that acknowledge a write must be 0 or more, and "
+                                "fit the size of a group");
         return;
     }
     struct pending_change *change = pending_change_create(call);
@@ -208,11 +226,13 @@ static void cmd_forget(struct call *call) {
 }
 
 const struct sentinel_command deployment_commands[] = {
-    {"record", 2, cmd_record, "", "All that the sentinels agreed on, as text."},
-    {"add", 5, cmd_add, "<group> <ip> <port>", "A server becomes a replica of the group."},
-    {"announce", 6, cmd_announce, "<group> <member-id> <ip> <port>", "A member says where it is now."},
-    {"drop", 5, cmd_drop, "<group> <ip> <port>", "A replica is no member any more."},
-    {"acks", 4, cmd_acks, "<group> <number>", "So many replicas have a write before it is acknowledged."},
-    {"slots", 4, cmd_slots, "<group> <ranges>", "The slots that the group owns: 0-5460,9000, or \"\"."},
-    {"forget", 3, cmd_forget, "<sentinel-id>", "A sentinel that is gone for good counts no more."},
+    {"record", 2, cmd_record, "", "Return the record that the sentinels agreed on, as text."},
+    {"add", 5, cmd_add, "<group> <ip> <port>", "Make a server a replica of the group."},
+    {"announce", 6, cmd_announce, "<group> <member-id> <ip> <port>",
+     "Report a member's new address; sent by the member itself."},
+    {"drop", 5, cmd_drop, "<group> <ip> <port>", "Remove a replica from the group."},
+    {"acks", 4, cmd_acks, "<group> <number>",
+     "Set how many replicas must have a write before it is acknowledged."},
+    {"slots", 4, cmd_slots, "<group> <ranges>", "Set the slots that the group owns: 0-5460,9000, or \"\"."},
+    {"forget", 3, cmd_forget, "<sentinel-id>", "Remove a permanently lost sentinel from the voters."},
     {.name = NULL}};

@@ -1,5 +1,5 @@
-/* Fields by the names of Redis Sentinel; client libraries read `ip`, `port` and `flags`. Times are in
- * milliseconds. */
+/* The replies of SENTINEL MASTER, REPLICAS and SENTINELS. Field names are Redis Sentinel's; client
+ * libraries read `ip`, `port` and `flags`. Times are in milliseconds. */
 #include "sentinel/commands/commands.h"
 #include <stdio.h>
 
@@ -26,7 +26,7 @@ static void number(struct fields *f, const char *name, int64_t value) {
     resp_bulk_int(f->reply, value);
     f->count++;
 }
-/* Since then, 0: never. */
+/* Milliseconds since `then_us`, or 0 if that time is unset. */
 static int64_t age_ms(const struct command_context *ctx, int64_t then_us) {
     return then_us ? (watch_now_us(&ctx->monitored->watch) - then_us) / 1000 : 0;
 }
@@ -36,7 +36,7 @@ static void server_flags(const struct command_context *ctx, const struct server 
     buf_append_str(out, primary ? "master" : "slave");
     if (s->id[0] && controller_is_sdown(ctx->controller, s->id)) buf_append_str(out, ",s_down");
     if (primary && controller_is_odown(ctx->controller, s->group->name)) buf_append_str(out, ",o_down");
-    bool ping_fails = s->reply_us > s->ok_us; /* it wants another password, say */
+    bool ping_fails = s->reply_us > s->ok_us; /* for example, a wrong password */
     if (!server_is_up(s) || ping_fails) buf_append_str(out, ",disconnected");
     if (primary && controller_in_failover(ctx->controller, s->group->name))
         buf_append_str(out, ",failover_in_progress");
@@ -66,12 +66,13 @@ static void common_fields(struct fields *f, const struct server *s, bool primary
     buf_deinit(&flags);
 }
 
-/* A heartbeat is fresher than INFO. */
+/* Prefers the heartbeat's offset, which is more recent than INFO's. */
 static int64_t offset_of(const struct server *s) {
     return (int64_t)(s->beat_us ? s->beat.offset : s->info.offset);
 }
 
-/* The one that clients were told of: a Redis is not before it has obeyed. */
+/* The primary that was last announced to clients. It lags behind the record while a promoted Redis server
+ * has not yet executed REPLICAOF NO ONE. */
 static const struct server *announced_primary(const struct command_context *ctx,
                                               const struct group_settings *g) {
     const struct server *s = monitored_find_at(ctx->monitored, g, g->host, g->port);

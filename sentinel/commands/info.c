@@ -1,3 +1,5 @@
+/* The sections of INFO on a sentinel. Field names are Redis Sentinel's, plus torc_version and the last
+ * four sentinel_ fields. Torc has no TILT mode, so those fields are constant. */
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "sentinel/commands/commands.h"

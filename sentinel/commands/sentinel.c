@@ -1,8 +1,8 @@
 /* SENTINEL and its subcommands, with the replies and errors of Redis Sentinel 7.2.
  *
- * What all sentinels share (who is watched, for how long a primary may be silent) is changed in the record,
- * so one of them is told and all obey. Passwords, scripts and renamed commands stay with the one that got
- * them. */
+ * Shared settings, such as the monitored groups and down-after-milliseconds, are changed in the record, so
+ * a command sent to one sentinel affects all. Passwords, scripts and renamed commands stay local to the
+ * sentinel that received them. */
 #include "common/base/glob.h"
 #include "common/base/num.h"
 #include "sentinel/commands/commands.h"
@@ -23,14 +23,14 @@ static void reply_wrong_arity(struct call *call) {
     resp_errorf(call->reply, "ERR wrong number of arguments for 'sentinel|%.*s' command", (int)len, name);
 }
 
-/* The group of argument 2; answers the client where there is none. */
+/* Returns the group named by argument 2, or replies with an error and returns NULL. */
 static struct group_settings *group_of(struct call *call) {
     struct group_settings *g = settings_find(context_of(call)->settings, call->argv[2]);
     if (g == NULL) resp_error(call->reply, "ERR No such master with that name");
     return g;
 }
 
-/* The change holds either way, until the next start. */
+/* If the file cannot be rewritten, the change still applies until the next restart. */
 static void save_and_reply(struct call *call) {
     if (commands_rewrite_config(context_of(call)))
         resp_ok(call->reply);
@@ -38,7 +38,7 @@ static void save_and_reply(struct call *call) {
         resp_error(call->reply, "ERR Failed to save config file. Check server logs.");
 }
 
-/* --- who is primary --- */
+/* --- queries --- */
 
 static void cmd_get_address(struct call *call) {
     const struct group_settings *g = settings_find(context_of(call)->settings, call->argv[2]);
@@ -78,7 +78,7 @@ static void cmd_myid(struct call *call) {
     resp_bulk_cstr(call->reply, controller_id(context_of(call)->controller));
 }
 
-/* --- what is watched --- */
+/* --- monitored groups --- */
 
 static void cmd_monitor(struct call *call) {
     struct command_context *ctx = context_of(call);
@@ -94,7 +94,7 @@ static void cmd_monitor(struct call *call) {
         return;
     }
     struct group_settings *known = settings_find(ctx->settings, call->argv[2]);
-    if (known && known->from_record) { /* another sentinel was told first */
+    if (known && known->from_record) { /* already learned from the record, so this is not a duplicate */
         known->from_record = false;
         known->quorum = quorum > 0 && quorum < INT32_MAX ? (int)quorum : known->quorum;
         shared_settings_publish(ctx->monitored, known, SLICE("quorum"));
@@ -128,7 +128,7 @@ static void cmd_remove(struct call *call) {
     save_and_reply(call);
 }
 
-/* Forgets servers that are gone. One that follows the primary again is found again. */
+/* Forgets servers that are down. One that replicates from the primary again later is rediscovered. */
 static void cmd_reset(struct call *call) {
     struct command_context *ctx = context_of(call);
     int64_t count = 0;
@@ -243,8 +243,8 @@ static void cmd_ckquorum(struct call *call) {
     buf_deinit(&text);
 }
 
-/* For Redis's sentinels and for tests: what this one thinks; it votes for nobody, ours agree in another way.
- */
+/* Reports this sentinel's own view, for Redis sentinels and for tests. It never grants a vote: Torc's
+ * sentinels agree through the register. */
 static void cmd_is_down(struct call *call) {
     struct command_context *ctx = context_of(call);
     int64_t port = 0, down = 0;
@@ -260,7 +260,7 @@ static void cmd_is_down(struct call *call) {
     resp_int(call->reply, 0);
 }
 
-/* --- what it knows --- */
+/* --- INFO-CACHE, PENDING-SCRIPTS --- */
 
 static void info_of(struct call *call, const struct server *s) {
     resp_array(call->reply, 2);
@@ -351,7 +351,7 @@ static bool is_option(struct slice name) {
     return slice_is(name, "loglevel");
 }
 
-/* All is known and nothing comes twice, before the first is set. */
+/* Before any option is set, checks that each name is known, has a value and occurs once. */
 static bool config_args_valid(struct call *call) {
     for (int i = 3; i < call->argc; i += 2) {
         struct slice name = call->argv[i];
@@ -400,7 +400,7 @@ static void cmd_config(struct call *call) {
                    "[<param> <value> ...] are supported.");
 }
 
-/* --- DEBUG: times that tests shorten. Those that mean nothing to us are kept and shown --- */
+/* --- DEBUG: periods that tests shorten. Those that Torc does not use are only stored and reported --- */
 
 static struct {
     const char *name;
@@ -480,34 +480,36 @@ static void cmd_simulate(struct call *call) {
 static void cmd_help(struct call *call);
 
 const struct sentinel_command sentinel_commands[] = {
-    {"ckquorum", 3, cmd_ckquorum, "<group>", "Whether enough sentinels are there to replace its primary."},
-    {"config", -4, cmd_config, "GET <option> … | SET <option> <value> …", "Options for all groups."},
-    {"debug", -2, cmd_debug, "[<time> <milliseconds> …]", "Times that tests shorten."},
+    {"ckquorum", 3, cmd_ckquorum, "<group>", "Check whether enough sentinels are reachable for a failover."},
+    {"config", -4, cmd_config, "GET <option> … | SET <option> <value> …",
+     "Get or set this sentinel's global options."},
+    {"debug", -2, cmd_debug, "[<time> <milliseconds> …]", "List or change internal periods, for tests."},
     {"failover", -3, cmd_failover, "<group> [FORCE]",
-     "Puts a replica in the primary's place; FORCE: also where writes may be lost by that."},
-    {"flushconfig", 2, save_and_reply, "", "Writes the configuration file anew."},
-    {"get-master-addr-by-name", 3, cmd_get_address, "<group>", "Where the primary is."},
-    {"info-cache", -3, cmd_info_cache, "<group> …", "What its servers last answered to INFO."},
+     "Promote a replica. With FORCE, do so even if acknowledged writes may be lost."},
+    {"flushconfig", 2, save_and_reply, "", "Rewrite the configuration file."},
+    {"get-master-addr-by-name", 3, cmd_get_address, "<group>", "Return the primary's address and port."},
+    {"info-cache", -3, cmd_info_cache, "<group> …",
+     "Return the last INFO reply of each server in the groups."},
     {"is-master-down-by-addr", 6, cmd_is_down, "<ip> <port> <epoch> <runid>",
-     "Whether this sentinel thinks so."},
-    {"master", 3, cmd_master, "<group>", "What is known of its primary."},
-    {"masters", 2, cmd_masters, "", "The same of all groups."},
-    {"monitor", 6, cmd_monitor, "<group> <ip> <port> <quorum>", "Watches another group."},
-    {"myid", 2, cmd_myid, "", "The id of this sentinel."},
-    {"pending-scripts", 2, cmd_pending_scripts, "", "Scripts that run or wait."},
-    {"remove", 3, cmd_remove, "<group>", "Watches a group no longer; all sentinels do so."},
-    {"replicas", 3, cmd_replicas, "<group>", "What is known of its replicas."},
-    {"reset", 3, cmd_reset, "<pattern>", "Forgets servers that are gone from these groups."},
-    {"sentinels", 3, cmd_sentinels, "<group>", "The other sentinels."},
-    {"set", -5, cmd_set, "<group> <option> <value> …", "Options of a group."},
+     "Report whether this sentinel considers the server down."},
+    {"master", 3, cmd_master, "<group>", "Show the state of the group's primary."},
+    {"masters", 2, cmd_masters, "", "Show the state of every group's primary."},
+    {"monitor", 6, cmd_monitor, "<group> <ip> <port> <quorum>", "Start monitoring a group."},
+    {"myid", 2, cmd_myid, "", "Return this sentinel's id."},
+    {"pending-scripts", 2, cmd_pending_scripts, "", "List running and queued scripts."},
+    {"remove", 3, cmd_remove, "<group>", "Stop monitoring a group, on all sentinels."},
+    {"replicas", 3, cmd_replicas, "<group>", "Show the state of the group's replicas."},
+    {"reset", 3, cmd_reset, "<pattern>", "Forget the replicas that are down in the matching groups."},
+    {"sentinels", 3, cmd_sentinels, "<group>", "Show the state of the other sentinels."},
+    {"set", -5, cmd_set, "<group> <option> <value> …", "Set options of a group."},
     {"simulate-failure", -3, cmd_simulate, "crash-after-election | crash-after-promotion | help",
-     "For tests."},
+     "Exit at the given step of the next failover, for tests."},
     {"slaves", 3, cmd_replicas, NULL, NULL},
-    {"help", 2, cmd_help, "", "This text."},
+    {"help", 2, cmd_help, "", "Print this help."},
     {.name = NULL},
 };
 
-/* Two lines for each command that is told. */
+/* Writes two lines for each command that has a summary. Returns the number of lines. */
 static size_t help_of(struct call *call, const struct sentinel_command *commands) {
     size_t lines = 0;
     for (; commands->name; commands++) {

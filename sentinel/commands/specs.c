@@ -1,4 +1,5 @@
-/* SENTINEL and PEER as commands like others: for rules about them ("+sentinel|masters") and COMMAND INFO. */
+/* Builds command specs for SENTINEL and PEER from the subcommand tables, so that ACL rules
+ * ("+sentinel|masters") and COMMAND INFO treat them like other commands. */
 #include "common/base/panic.h"
 #include "sentinel/commands/commands.h"
 #include <stdio.h>
@@ -45,7 +46,7 @@ static void add_subcommands(struct table *t, struct command_spec *container,
 void commands_declare(void) {
     static struct table t;
     if (t.count) return;
-    add(&t, "peer", 5, "id host port message", "How sentinels talk.");
+    add(&t, "peer", 5, "id host port message", "Carries a message from another sentinel.");
     struct command_spec *sentinel = add(&t, "sentinel", -2, NULL, "A container for Sentinel commands.");
     sentinel->sub_first = (uint16_t)(CMD_COUNT + t.count);
     add_subcommands(&t, sentinel, sentinel_commands);

@@ -1,3 +1,5 @@
+/* Formats events as Redis Sentinel does and delivers them. The log level of an event also decides whether
+ * it starts the notification script: only warnings do. */
 #include "sentinel/events/events.h"
 #include <stdio.h>
 
@@ -26,7 +28,7 @@ void event_emit(struct events *e, enum log_level level, const char *name, const 
     buf_deinit(&text);
 }
 
-/* Everyday events start no script. */
+/* Routine events are logged below warning level, so they start no script. */
 static enum log_level level_of(const char *name) {
     static const char *const notices[] = {"+slave",
                                           "+reboot",

@@ -1,10 +1,10 @@
-/* What happened, told to everybody who wants to know: the log, subscribers, and the group's script.
+/* Events. Each goes to the log and to subscribers; warnings also start the group's notification script.
  *
  *      +sdown master mymaster 127.0.0.1 6379
  *      +slave slave 127.0.0.1:6380 127.0.0.1 6380 @ mymaster 127.0.0.1 6379
  *      +switch-master mymaster 127.0.0.1 6379 127.0.0.1 6380
  *
- * Names and words are those of Redis Sentinel: programs match them. */
+ * Names and formats are Redis Sentinel's, because programs parse them. */
 #ifndef TORC_SENTINEL_EVENTS_H
 #define TORC_SENTINEL_EVENTS_H
 
@@ -18,16 +18,18 @@ struct events {
     struct clients *clients;
     struct scripts scripts;
     const struct settings *settings;
-    bool crash_after_election, crash_after_promotion; /* SENTINEL SIMULATE-FAILURE: in the next failover */
+    bool crash_after_election, crash_after_promotion; /* set by SENTINEL SIMULATE-FAILURE */
 };
 
-/* A line as it is. Warnings start the notification-script of the group, too; `group` NULL: of nobody. */
+/* Emits an event with free-form text. `group` selects the notification script; NULL runs none. */
 void event_emit(struct events *e, enum log_level level, const char *name, const char *group, const char *fmt,
                 ...) __attribute__((format(printf, 5, 6)));
-/* About a member of a group, or (NULL) its primary; `more` follows the usual words. */
+/* Emits an event about member `m`, or about the primary if `m` is NULL. `more` is appended to the standard
+ * description of the server. */
 void event_emit_member(struct events *e, const char *name, const struct record_group *g,
                        const struct record_member *m, const char *more);
-/* The group has another primary; `leader`: this sentinel made it so. */
+/* Emits +switch-master and queues the client-reconfig-script. `leader` is true if this sentinel performed
+ * the failover. */
 void event_emit_switch(struct events *e, const struct record_group *g, const struct group_settings *from,
                        const struct record_member *to, bool leader);
 

@@ -1,5 +1,8 @@
+/* The script queue. Queued and running scripts share one list, oldest first. scripts_tick walks it to reap
+ * finished processes, kill overdue ones and start those that are due. */
 #include "sentinel/events/scripts.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include <errno.h>
 #include <signal.h>
 #include <spawn.h>
@@ -11,7 +14,7 @@
 #define TRIES_MAX   10
 #define WORDS_MAX   16
 #define RUN_MAX_MS  60000
-#define NOT_STARTED 2 /* the exit code of a script that is not tried again */
+#define NOT_STARTED 2 /* exit code reported for a script that cannot be started */
 #define RETRY_MS    30000
 
 extern char **environ;
@@ -19,9 +22,9 @@ extern char **environ;
 struct script {
     struct link link;
     char *words[WORDS_MAX + 1]; /* owned */
-    pid_t pid;                  /* 0: it does not run */
+    pid_t pid;                  /* 0 while it is queued */
     unsigned tries;
-    int64_t at_us; /* it began then, or begins not before */
+    int64_t at_us; /* running: start time; queued: earliest time to start */
 };
 
 void scripts_init(struct scripts *s, struct io *io, struct logger *log, struct clients *clients) {
@@ -31,6 +34,7 @@ void scripts_init(struct scripts *s, struct io *io, struct logger *log, struct c
 }
 
 static void script_destroy(struct scripts *s, struct script *script) {
+    must(s->count > 0);
     for (unsigned i = 0; script->words[i]; i++)
         mem_free(script->words[i]);
     list_remove(&script->link);
@@ -43,7 +47,7 @@ void scripts_deinit(struct scripts *s) {
         script_destroy(s, LIST_OWNER(s->all.next, struct script, link));
 }
 
-/* The oldest that does not run makes room. */
+/* Drops the oldest queued scripts until a new one fits. */
 static void evict_if_full(struct scripts *s) {
     LIST_FOR(at, next, &s->all) {
         struct script *script = LIST_OWNER(at, struct script, link);
@@ -53,17 +57,20 @@ static void evict_if_full(struct scripts *s) {
 }
 
 void scripts_add(struct scripts *s, const char *const *words, unsigned count) {
+    must(count > 0 && count <= WORDS_MAX);
     struct script *script = mem_zalloc(sizeof(*script));
     evict_if_full(s);
     for (unsigned i = 0; i < count && i < WORDS_MAX; i++)
         script->words[i] = mem_strdup(words[i]);
     list_init(&script->link);
     list_append(&s->all, &script->link);
+    must(s->count < QUEUE_MAX);
     s->count++;
     scripts_tick(s);
 }
 
-/* It gets the signals that this process keeps for itself. */
+/* The child gets default signal handling and an empty mask, not the sentinel's blocked and ignored
+ * signals. */
 static int start(struct script *script) {
     posix_spawnattr_t attr;
     sigset_t none, all;
@@ -87,6 +94,7 @@ static void publish_error(struct scripts *s, const struct script *script, int si
 }
 
 static void kill_overdue(struct scripts *s, const struct script *script) {
+    must(script->pid > 0); /* kill(0) would hit our own process group */
     struct buf text = {0};
     buf_printf(&text, "%s %d", script->words[0], (int)script->pid);
     log_warning(s->log, "-script-timeout %s", buf_cstr(&text));
@@ -96,6 +104,7 @@ static void kill_overdue(struct scripts *s, const struct script *script) {
 }
 
 static void run(struct scripts *s, struct script *script, int64_t now_us) {
+    must(script->pid == 0 && s->running < RUNNING_MAX);
     int error = start(script);
     script->at_us = now_us;
     script->tries++;
@@ -109,6 +118,7 @@ static void run(struct scripts *s, struct script *script, int64_t now_us) {
 }
 
 static void finish(struct scripts *s, struct script *script, int status, int64_t now_us) {
+    must(script->pid > 0 && s->running > 0);
     bool failed = WIFSIGNALED(status) || WEXITSTATUS(status) == 1;
     s->running--;
     script->pid = 0;

@@ -1,8 +1,10 @@
-/* Programs that an event starts: notification-script <event> <text>, client-reconfig-script <group> <role>
- * <state> <from-ip> <from-port> <to-ip> <to-port>.
+/* Runs the user's scripts:
  *
- *      queue (at most 256) ─► at most 16 run at once ─► exit 0: done; 1, or a signal: again, later each time
- *                                                    └► more than a minute: killed */
+ *      notification-script <event> <text>
+ *      client-reconfig-script <group> <role> <state> <from-ip> <from-port> <to-ip> <to-port>
+ *
+ * At most 256 are queued and 16 run at once. A script that exits with 1 or dies of a signal is retried
+ * with a doubling delay, up to ten runs in all. One that runs longer than a minute is killed. */
 #ifndef TORC_SENTINEL_SCRIPTS_H
 #define TORC_SENTINEL_SCRIPTS_H
 
@@ -14,17 +16,17 @@
 struct scripts {
     struct io *io;
     struct logger *log;
-    struct clients *clients; /* who subscribed hears of scripts that fail */
+    struct clients *clients; /* for publishing -script-error and -script-timeout */
     struct link all;
-    unsigned count, running;
-    int64_t run_max_ms, retry_ms; /* SENTINEL DEBUG changes them */
+    unsigned count, running;      /* length of `all`, and those with a process: running <= count */
+    int64_t run_max_ms, retry_ms; /* adjustable with SENTINEL DEBUG */
 };
 
 void scripts_init(struct scripts *s, struct io *io, struct logger *log, struct clients *clients);
-/* `words` begin with the program, and are copied. */
+/* Queues a script. `words` is its argument vector, starting with the program, and is copied. */
 void scripts_add(struct scripts *s, const char *const *words, unsigned count);
-void scripts_tick(struct scripts *s); /* now and then, and after SIGCHLD */
+void scripts_tick(struct scripts *s); /* reaps and starts scripts; call periodically and on SIGCHLD */
 void scripts_describe(const struct scripts *s, struct resp_writer *reply); /* SENTINEL PENDING-SCRIPTS */
-void scripts_deinit(struct scripts *s);                                    /* those that run go on */
+void scripts_deinit(struct scripts *s); /* running scripts are not killed */
 
 #endif

@@ -1,13 +1,19 @@
+/* Decides whether this sentinel starts a deployment or joins one (see bootstrap.h).
+ *
+ * Two deployments for the same servers would fail over independently, so only one sentinel may start. A
+ * Torc primary guarantees that by storing the first offer. With a Redis primary it is best effort: it
+ * relies on the sentinels hearing each other's hellos in time. */
 #include "sentinel/members/bootstrap.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 #include <stdio.h>
 
 #define HELLO_MS      2000
-#define HELLO_SOON_MS 300 /* while somebody is no member yet */
-#define GATHER_MS     2000
-#define FALLBACK_MS   10000 /* for the primary of the first group, before that of another will do */
+#define HELLO_SOON_MS 300   /* while a known sentinel is not a member yet */
+#define GATHER_MS     2000  /* how long to collect hellos on a Redis primary */
+#define FALLBACK_MS   10000 /* wait for the first group's primary before using another group's */
 #define WARN_EVERY_MS 10000
 
 void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,
@@ -24,21 +30,24 @@ static bool is_member(const struct bootstrap *b) {
 }
 
 static void start_deployment(struct bootstrap *b, struct slice text) {
+    must(!is_member(b));
     struct buf why = {0};
     if (controller_bootstrap(b->controller, text, now_of(b), &why))
-        log_notice(b->log, "These sentinels begin with this one; others join it");
+        log_notice(
+            b->log,
+            "Started a new deployment with this sentinel as its first member; other sentinels will join it");
     else
-        log_warning(b->log, "No deployment can be begun: %s", buf_cstr(&why));
+        log_warning(b->log, "Cannot start a new deployment: %s", buf_cstr(&why));
     buf_deinit(&why);
 }
 
 static void join(struct bootstrap *b, const char *host, uint16_t port) {
-    if (!b->joining) log_notice(b->log, "Joining the sentinels of %s:%u", host, port);
+    if (!b->joining) log_notice(b->log, "Joining the deployment of the sentinel at %s:%u", host, port);
     b->joining = true;
     controller_join(b->controller, host, port, now_of(b));
 }
 
-/* --- a Torc keeps who was first --- */
+/* --- through a Torc primary, which stores the first offer --- */
 
 static void on_found(void *owner, struct slice reply) {
     struct server *s = owner;
@@ -54,14 +63,16 @@ static void on_found(void *owner, struct slice reply) {
     else if (text.type == '$' && record_parse(&first, text.text, &why) && first.sentinel_count)
         join(b, first.sentinels[0].host, first.sentinels[0].port);
     else
-        log_warning(b->log, "%s:%u does not tell who watches it: %.*s", s->host, s->port,
-                    slice_shown(text.text), text.text.ptr);
+        log_warning(b->log, "Cannot find the other sentinels: %s:%u replied to GUARD FOUND with: %.*s",
+                    s->host, s->port, slice_shown(text.text), text.text.ptr);
     record_deinit(&first);
     buf_deinit(&ours);
     buf_deinit(&why);
 }
 
 static void send_found(struct bootstrap *b, struct server *s) {
+    must(!is_member(b) && !b->joining);
+    must(s->kind == SERVER_TORC && server_is_up(s));
     struct buf text = {0};
     controller_bootstrap_record(b->controller, &text);
     const struct slice words[] = {SLICE("GUARD"), SLICE("FOUND"), buf_slice(&text)};
@@ -69,16 +80,16 @@ static void send_found(struct bootstrap *b, struct server *s) {
     buf_deinit(&text);
 }
 
-/* One that is managed has sentinels already: their hellos tell where they are. */
+/* A managed primary already has sentinels, and their hellos lead to them. */
 static bool is_unmanaged_primary(const struct server *s) {
     return s->info.role == ROLE_PRIMARY && s->id[0] == '\0' && s->reported_id[0] == '\0' && server_is_up(s);
 }
 
 void bootstrap_server_up(struct bootstrap *b, struct server *s) {
-    b->hello_us = 0; /* say hello there */
+    b->hello_us = 0; /* publish a hello on the next tick */
 }
 
-/* --- hellos: "<id> <host> <port> <1: it is a member>" --- */
+/* --- hellos: "<id> <host> <port> <1 if it is a member, else 0>" --- */
 
 static struct slice next_word(struct slice *rest) {
     const char *blank = memchr(rest->ptr, ' ', rest->len);
@@ -95,7 +106,7 @@ void bootstrap_on_hello(struct bootstrap *b, struct server *s, struct slice hell
     if (!num_parse_int64(digits.ptr, digits.len, &port) || port < 1 || port > 65535) return;
     struct peer *p = peers_learn(b->peers, id, host, (uint16_t)port);
     if (p == NULL || is_member(b)) return;
-    p->heard_us = io_now_us(b->peers->io); /* it may be the one to found, though it cannot be reached yet */
+    p->heard_us = io_now_us(b->peers->io); /* counts as up for has_lowest_id, even before we can reach it */
     if (slice_is(hello, "1")) join(b, p->host, p->port);
 }
 
@@ -110,7 +121,7 @@ static void publish_hello(struct bootstrap *b) {
     }
 }
 
-/* --- a Redis keeps nothing --- */
+/* --- through a Redis primary, which stores nothing for us --- */
 
 static bool has_lowest_id(const struct bootstrap *b) {
     LIST_FOR(at, next, &b->peers->all) {
@@ -130,7 +141,8 @@ static void bootstrap_through_redis(struct bootstrap *b) {
     buf_deinit(&text);
 }
 
-/* All must ask the same primary: that of the group whose name comes first. NULL: it is waited for. */
+/* All sentinels must use the same primary, so they choose the group whose name sorts first. Returns NULL
+ * while waiting for that primary. */
 static struct server *rendezvous_primary(struct bootstrap *b) {
     struct server *best = NULL;
     const char *first = NULL;

@@ -1,10 +1,11 @@
-/* How sentinels find each other, though no file names them: through the primary that they all watch.
+/* Bootstrap: sentinels need no list of each other. They meet through a primary that they all monitor.
  *
- *      a Torc:  GUARD FOUND <our first record> ─► ours: we begin a deployment ─► others join us
- *                                              └► another's: we join that
- *      a Redis keeps nothing for us: all say hello there for a while, then the lowest id begins
+ *      Torc primary:   GUARD FOUND <our first record> returns the first record that it was ever offered
+ *                          ├─ ours ─────► we start the deployment, and the others join us
+ *                          └─ another ──► we join the sentinel named in it
+ *      Redis primary:  all publish hellos for two seconds, then the lowest id starts the deployment
  *
- * Hellos go on afterwards, so that those who come later, or moved, are found. */
+ * Hellos continue afterwards, so that new sentinels and changed addresses are discovered. */
 #ifndef TORC_SENTINEL_BOOTSTRAP_H
 #define TORC_SENTINEL_BOOTSTRAP_H
 
@@ -16,11 +17,11 @@ struct bootstrap {
     struct peers *peers;
     struct controller *controller;
     struct logger *log;
-    int64_t hello_us;   /* our last hello */
-    int64_t reached_us; /* a Redis that is primary answered then, 0: none yet */
-    int64_t warned_us;  /* why we are no member, in the log */
-    int64_t missed_us;  /* since when only primaries of later groups answer */
-    bool joining;
+    int64_t hello_us;   /* when we last published a hello */
+    int64_t reached_us; /* when a Redis primary first answered; 0: none has */
+    int64_t warned_us;  /* when we last logged why we are not a member */
+    int64_t missed_us;  /* when we began to wait for the first group's primary; 0: never */
+    bool joining;       /* we have asked to join; from then on we do not offer to start a deployment */
 };
 
 void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,

@@ -1,12 +1,18 @@
-/* Servers that the record does not have, or has at another address. */
+/* Discovery: proposes record changes for servers that the record lacks or has at another address.
+ *
+ * An address in a configuration line, an INFO reply or an announcement is only a hint. The sentinel
+ * connects to it first, and proposes a change from what that server reports about itself. Several
+ * sentinels may propose the same change; the later ones find it already made. */
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "sentinel/members/monitored_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
 #define CHANGE_US 5000000
 
-/* What is to be changed, for as long as that takes. */
+/* A pending change that adds or moves a member. It lives until member_change_done. It holds copies,
+ * because the server and its group may be freed before then. */
 struct member_change {
     struct monitored *monitored;
     char group[GROUP_NAME_MAX + 1], id[SENTINEL_ID_LEN + 1], host[LOOKUP_HOST_MAX + 1];
@@ -19,7 +25,7 @@ static bool apply_member_change(void *arg, struct record *r, struct buf *why) {
     const struct record_group *g = record_group(r, slice_of(n->group));
     if (g && record_member(g, slice_of(n->id)))
         return record_move_member(r, n->group, n->id, n->host, n->port, why);
-    if (g && record_member_at(g, n->host, n->port)) return true; /* another sentinel was faster */
+    if (g && record_member_at(g, n->host, n->port)) return true; /* another sentinel added it first */
     if (n->is_primary) return g || record_add_group(r, n->group, n->id, n->host, n->port, why);
     return record_add_member(r, n->group, n->id, n->host, n->port, why);
 }
@@ -28,17 +34,19 @@ static void member_change_done(void *arg, const char *why_not) {
     struct member_change *n = arg;
     struct monitored *mon = n->monitored;
     if (why_not)
-        log_verbose(mon->watch.log, "%s:%u is not recorded as a member of %s: %s", n->host, n->port, n->group,
-                    why_not);
+        log_verbose(mon->watch.log, "Could not record %s:%u as a member of %s: %s", n->host, n->port,
+                    n->group, why_not);
     mem_free_sized(n, sizeof(*n));
 }
 
 static void propose_member(struct monitored *mon, const struct server *s, const char *group,
                            bool is_primary) {
+    must(server_is_up(s)); /* only an identified server enters the record */
     struct member_change *n = mem_zalloc(sizeof(*n));
     *n = (struct member_change){.monitored = mon, .port = s->port, .is_primary = is_primary};
     snprintf(n->group, sizeof(n->group), "%s", group);
-    /* A Torc tells when it moves; a Redis is found again only by its name. */
+    /* A Torc server announces a new address itself. A Redis server can be found again only through its
+     * host name, so the name is recorded. */
     char host[IO_ADDR_TEXT_MAX];
     snprintf(n->host, sizeof(n->host), "%s",
              s->kind == SERVER_TORC ? server_announced_host(s, host) : s->host);
@@ -50,7 +58,7 @@ static void propose_member(struct monitored *mon, const struct server *s, const 
                       watch_now_us(&mon->watch));
 }
 
-/* It may not know yet that it was taken out. */
+/* A server that was just removed may not know it yet, and must not be rediscovered meanwhile. */
 static bool is_leaving(struct monitored *mon, const struct host_port *one) {
     LIST_FOR(at, next, &mon->leaving) {
         const struct server *s = LIST_OWNER(at, struct server, link);
@@ -72,13 +80,15 @@ void monitored_announced(struct monitored *mon, struct group_settings *g, const 
     server_refresh_info(s ? s : monitored_add(mon, g, at->host, at->port));
 }
 
-/* `s` is that member. One that answers at two addresses stays where it is. */
+/* `s` reports the id of `member`. It has moved only if the old address is down; a member that answers at
+ * two addresses keeps the recorded one. */
 static bool has_moved(const struct monitored *mon, const struct server *member, const struct server *s) {
     if (member->port == s->port && strcmp(member->host, s->host) == 0) return false;
     return controller_is_sdown(mon->controller, member->id);
 }
 
-/* The replica may know its primary by another name than the record does. */
+/* Whether `s` replicates from a member of the group. It may know the primary under another name than the
+ * record does, so the primary's list of replicas is checked too. */
 static bool follows(const struct monitored *mon, const struct record_group *g, const struct server *s) {
     const struct server *primary = monitored_find(mon, g->primary);
     for (unsigned i = 0; primary && server_is_member(primary) && i < primary->info.replica_count; i++) {
@@ -88,7 +98,8 @@ static bool follows(const struct monitored *mon, const struct record_group *g, c
     return record_member_at(g, s->info.primary.host, s->info.primary.port) != NULL;
 }
 
-/* A member under another name: a Redis has no id but that of its run. */
+/* Whether `s` is an existing member under another host name. Redis has no member id, so run ids are
+ * compared. */
 static bool is_alias(const struct server *s) {
     LIST_FOR(at, next, &s->group->servers) {
         const struct server *other = LIST_OWNER(at, struct server, group_link);
@@ -97,7 +108,8 @@ static bool is_alias(const struct server *s) {
     return false;
 }
 
-/* It follows, or leads, a server of its group. One that was taken out goes on to follow, and stays out. */
+/* Records the primary of a new group, or a new replica of a recorded group. A removed server keeps
+ * replicating, but is not added again. */
 static void consider_new_server(struct monitored *mon, const struct server *s) {
     const struct record_group *g = record_group(controller_record(mon->controller), slice_of(s->group->name));
     if (g == NULL && s->info.role == ROLE_PRIMARY)

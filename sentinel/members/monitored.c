@@ -1,16 +1,27 @@
-/* See roster.h: who is there, as the record has it, and what they say. */
+/* The list of monitored servers, and the translation between them and the controller.
+ *
+ * Heartbeats (Torc) and INFO replies (Redis) become a struct observed_state for the controller, whose
+ * answer to a heartbeat renews or denies the primary's lease. Only a server that passes server_is_member
+ * is reported, so a stranger at a member's address cannot affect a failover.
+ *
+ * Each new record is applied to the list by member id, so a member keeps its struct server when it moves. */
+#include "common/base/panic.h"
 #include "sentinel/members/monitored_int.h"
 #include <stdio.h>
 
-#define HANDOVER_US  3000000 /* so long a successor is looked for */
+#define HANDOVER_US  3000000 /* how long to look for a successor after BYE */
 #define LONG_TURN_MS 100
-#define SEEN_EVERY   5 /* beats of a replica: it only needs to know that it is watched, and sends cost most */
-#define GONE_US      60000000 /* after which a server that never became a member is not tried any more */
+/* Reply only to every fifth heartbeat of a replica. It only needs to know that it is watched, and sending
+ * is the main cost of monitoring. */
+#define SEEN_EVERY 5
+#define GONE_US    60000000 /* a server that is not a member is dropped after this long without a reply */
 
-/* --- who is there --- */
+/* --- the list of servers --- */
 
 struct server *monitored_find(const struct monitored *mon, const char *id) {
-    return map_get(&mon->ids, slice_of(id));
+    struct server *s = map_get(&mon->ids, slice_of(id));
+    must(s == NULL || (!s->leaving && strcmp(s->id, id) == 0));
+    return s;
 }
 
 struct server *monitored_find_at(const struct monitored *mon, const struct group_settings *g,
@@ -37,13 +48,14 @@ struct server *monitored_add(struct monitored *mon, struct group_settings *g, co
 }
 
 static void set_id(struct monitored *mon, struct server *s, const char *id) {
+    must(!s->leaving && strlen(id) < sizeof(s->id));
     if (strcmp(s->id, id) == 0) return;
     if (s->id[0] && monitored_find(mon, s->id) == s) map_remove(&mon->ids, slice_of(s->id));
     memcpy(s->id, id, strlen(id) + 1);
     if (id[0]) map_put(&mon->ids, slice_of(id), s);
 }
 
-/* A member that the record has no longer is told so. */
+/* Moves a server to the leaving list. A member that was removed from the record is told so first. */
 static void remove_server(struct monitored *mon, struct server *s) {
     bool released = monitored_release(mon, s);
     set_id(mon, s, "");
@@ -91,7 +103,8 @@ bool monitored_drained(const struct monitored *mon) {
     return list_empty(&mon->servers) && list_empty(&mon->leaving);
 }
 
-/* A primary that wants to go. True: another one takes its place, or has done so. */
+/* Starts a planned failover for a primary that sent BYE. Returns true if it started, or if the server is
+ * no longer the primary. */
 static bool start_handover(struct monitored *mon, const struct server *s, struct buf *why) {
     const struct record_group *g = record_group(controller_record(mon->controller), slice_of(s->group->name));
     const struct record_member *primary = g ? record_primary(g) : NULL;
@@ -100,7 +113,7 @@ static bool start_handover(struct monitored *mon, const struct server *s, struct
                                s->candidate[0] ? s->candidate : NULL, watch_now_us(&mon->watch), why);
 }
 
-/* Replicas say ten times a second what they have: soon one may have everything. */
+/* Replicas report their offsets ten times a second, so one may have caught up since the last attempt. */
 static void retry_handover(struct monitored *mon, struct server *s) {
     struct buf why = {0};
     if (start_handover(mon, s, &why) || watch_now_us(&mon->watch) > s->handover_until_us)
@@ -128,35 +141,37 @@ void monitored_tick(struct monitored *mon) {
     }
 }
 
-/* --- what servers say --- */
+/* --- observations of servers --- */
 
-static struct observed_state sight_of(const struct server *s) {
+static struct observed_state observe(const struct server *s) {
     bool guarded = s->kind == SERVER_TORC;
     enum member_state follows = s->info.syncs ? MEMBER_JOINING : MEMBER_FOLLOWING;
-    struct observed_state sight = {.state = guarded || s->info.role != ROLE_REPLICA ? MEMBER_FREE : follows,
-                                   .guarded = guarded,
-                                   .is_replica = s->info.role == ROLE_REPLICA,
-                                   .link_down = !guarded && !s->info.link_up,
-                                   .offset = s->info.offset,
-                                   .disk_fails = s->disk_fails,
-                                   .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,
-                                   .primary_port = s->info.primary.port};
-    memcpy(sight.run, s->info.run_id, sizeof(sight.run));
+    struct observed_state observed = {.state =
+                                          guarded || s->info.role != ROLE_REPLICA ? MEMBER_FREE : follows,
+                                      .guarded = guarded,
+                                      .is_replica = s->info.role == ROLE_REPLICA,
+                                      .link_down = !guarded && !s->info.link_up,
+                                      .offset = s->info.offset,
+                                      .disk_fails = s->disk_fails,
+                                      .priority = s->disk_fails ? 0 : (unsigned)s->info.priority,
+                                      .primary_port = s->info.primary.port};
+    memcpy(observed.run, s->info.run_id, sizeof(observed.run));
     if (s->beat_us) {
-        sight.state = member_state_parse(s->beat.state);
-        sight.is_replica = s->beat.role == ROLE_REPLICA;
-        sight.busy = s->beat.turn_ms > LONG_TURN_MS;
-        sight.epoch = s->beat.epoch;
-        sight.version = s->beat.version;
-        sight.offset = s->beat.offset;
-        memcpy(sight.run, s->beat.run, sizeof(sight.run));
+        observed.state = member_state_parse(s->beat.state);
+        observed.is_replica = s->beat.role == ROLE_REPLICA;
+        observed.busy = s->beat.turn_ms > LONG_TURN_MS;
+        observed.epoch = s->beat.epoch;
+        observed.version = s->beat.version;
+        observed.offset = s->beat.offset;
+        memcpy(observed.run, s->beat.run, sizeof(observed.run));
     }
-    snprintf(sight.primary_host, sizeof(sight.primary_host), "%.*s", RECORD_HOST_MAX, s->info.primary.host);
-    return sight;
+    snprintf(observed.primary_host, sizeof(observed.primary_host), "%.*s", RECORD_HOST_MAX,
+             s->info.primary.host);
+    return observed;
 }
 
-/* A Redis that answers, and serves nobody: its disk fails, or as the primary it loads for too long, or stays
- * a replica. */
+/* Whether a Redis server answers PING but cannot serve clients: its disk fails, or it is the recorded
+ * primary and has been loading, or reporting the replica role, for too long. */
 static bool cannot_serve(const struct monitored *mon, const struct server *s) {
     int64_t now_us = watch_now_us(&mon->watch),
             since_us = s->info.role_us > s->primary_us ? s->info.role_us : s->primary_us;
@@ -166,13 +181,14 @@ static bool cannot_serve(const struct monitored *mon, const struct server *s) {
     return s->loading_us && s->group->reboot_ms && (now_us - s->loading_us) / 1000 > s->group->reboot_ms;
 }
 
-/* INFO is no sign of life where PING gets an error. */
+/* Reports a Redis server's state to the controller. The report counts as a sign of life, so it is skipped
+ * while PING gets errors. */
 static void report_observed(struct monitored *mon, struct server *s, bool dated) {
-    struct observed_state sight = sight_of(s);
+    struct observed_state observed = observe(s);
     if (s->id[0] == '\0' || s->info.role == ROLE_UNKNOWN || s->reply_us > s->ok_us) return;
-    sight.info_is_stale = dated;
-    sight.unhealthy = cannot_serve(mon, s);
-    controller_member_observed(mon->controller, s->id, &sight, watch_now_us(&mon->watch));
+    observed.info_is_stale = dated;
+    observed.unhealthy = cannot_serve(mon, s);
+    controller_member_observed(mon->controller, s->id, &observed, watch_now_us(&mon->watch));
 }
 
 static void on_info_parsed(struct server *s) {
@@ -181,32 +197,33 @@ static void on_info_parsed(struct server *s) {
         for (unsigned i = 0; i < s->info.replica_count; i++)
             discovery_probe(mon, s->group, &s->info.replicas[i], false);
     if (controller_record(mon->controller)->version == 0 && s->info.role == ROLE_REPLICA)
-        discovery_probe(mon, s->group, &s->info.primary, true); /* there other sentinels meet */
+        discovery_probe(mon, s->group, &s->info.primary, true); /* sentinels find each other on the primary */
     if (!server_is_member(s))
         discovery_consider(mon, s);
     else if (s->kind == SERVER_REDIS)
         report_observed(mon, s, false);
     else
-        controller_set_priority(mon->controller, s->id, sight_of(s).priority);
+        controller_set_priority(mon->controller, s->id, observe(s).priority);
     mon->ops->on_info_parsed(mon->owner, s);
 }
 
 static void beats(struct server *s) {
     struct monitored *mon = s->watch->owner;
     static const char *const words[] = {"SEEN", "RENEWED", "REFUSED"};
-    struct observed_state sight = sight_of(s);
+    struct observed_state observed = observe(s);
     struct controller_answer answer = {.kind = ANSWER_SEEN};
     if (server_is_member(s))
-        answer = controller_member_observed(mon->controller, s->id, &sight, watch_now_us(&mon->watch));
-    if (sight.is_replica && s->beat.seq % SEEN_EVERY != 1) return;
+        answer = controller_member_observed(mon->controller, s->id, &observed, watch_now_us(&mon->watch));
+    if (observed.is_replica && s->beat.seq % SEEN_EVERY != 1) return;
     bool renewed = answer.kind == ANSWER_RENEWED;
     server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_FENCED ? answer.number : s->beat.seq,
                        renewed ? answer.number : 0);
 }
 
-/* --- what the record says --- */
+/* --- applying the record --- */
 
-/* A group that others watch is watched here, too. */
+/* Returns the settings of a recorded group, and creates them if the group was configured on another
+ * sentinel. */
 static struct group_settings *settings_of(struct monitored *mon, const struct record_group *g) {
     struct group_settings *known = settings_find(mon->settings, slice_of(g->name));
     const struct record_member *primary = record_primary(g);
@@ -216,7 +233,7 @@ static struct group_settings *settings_of(struct monitored *mon, const struct re
     known =
         settings_add(mon->settings, slice_of(g->name), slice_of(primary->host), primary->port, quorum, &err);
     if (known == NULL)
-        log_warning(mon->watch.log, "The group %s cannot be watched: %s", g->name, err.text);
+        log_warning(mon->watch.log, "Cannot monitor the group %s: %s", g->name, err.text);
     else
         known->from_record = true, known->unpublished = 0;
     return known;
@@ -227,7 +244,7 @@ static void apply_member(struct monitored *mon, struct group_settings *g, const 
     if (s == NULL) s = there ? there : monitored_add(mon, g, m->host, m->port);
     if (there && there != s) remove_server(mon, there);
     server_move(s, m->host, m->port);
-    set_id(mon, s, m->id); /* another one, where a server lost its disk */
+    set_id(mon, s, m->id); /* the id changes if the server lost its disk */
 }
 
 static void apply_group(struct monitored *mon, const struct record_group *g) {
@@ -276,7 +293,7 @@ void monitored_refresh_info(struct monitored *mon, const char *group) {
     server_refresh_info(LIST_OWNER(at, struct server, group_link));
 }
 
-/* --- from the watch --- */
+/* --- callbacks of sentinel/watch --- */
 
 static void up(struct server *s) {
     struct monitored *mon = s->watch->owner;
@@ -300,7 +317,7 @@ static void on_bye(struct server *s) {
     struct monitored *mon = s->watch->owner;
     struct buf why = {0};
     if (!start_handover(mon, s, &why)) {
-        log_notice(mon->watch.log, "%s:%u shuts down, and nobody can take its place yet: %s", s->host,
+        log_notice(mon->watch.log, "%s:%u is shutting down, but no replica can be promoted yet: %s", s->host,
                    s->port, buf_cstr(&why));
         s->handover_until_us = watch_now_us(&mon->watch) + HANDOVER_US;
     }
@@ -322,7 +339,7 @@ static const struct watch_ops watch_ops = {.up = up,
                                            .on_stay = on_stay,
                                            .on_hello_message = on_hello_message};
 
-/* --- life --- */
+/* --- start and stop --- */
 
 void monitored_init(struct monitored *mon, const struct monitored_parts *parts, struct settings *settings,
                     const struct monitored_ops *ops, void *owner) {
@@ -340,7 +357,7 @@ void monitored_init(struct monitored *mon, const struct monitored_parts *parts, 
                               .owner = owner};
     list_init(&mon->servers);
     list_init(&mon->leaving);
-    map_init(&mon->ids, 1); /* ids are random */
+    map_init(&mon->ids, 1); /* a fixed seed is safe: ids are random */
 }
 
 void monitored_start(struct monitored *mon, struct controller *controller) {
@@ -351,5 +368,6 @@ void monitored_start(struct monitored *mon, struct controller *controller) {
 }
 
 void monitored_deinit(struct monitored *mon) {
+    must(monitored_drained(mon));
     map_deinit(&mon->ids);
 }

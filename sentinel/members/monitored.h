@@ -1,11 +1,11 @@
-/* The servers that this sentinel is connected to, and the record that says who they are.
+/* The monitored servers: keeps the set of connections in step with the record.
  *
- *      sentinel monitor … ─► a candidate ── INFO: it is a primary ──► its group is added to the record
- *                                └─ INFO names its replicas ─► candidates ─► members of that group
- *      a member announces itself ─► a candidate ── it tells its id ──► the member has that address
- *      record changed ─────► connections follow: new members, other addresses, those that were removed
+ *      `sentinel monitor` ─► connect ── INFO shows a primary ──► its group is added to the record
+ *                               └─ INFO lists replicas ─► connect ─► they are added as members
+ *      a member announces an address ─► connect ── it reports its id ──► the record gets the new address
+ *      the record changes ─► connections are opened, moved or closed to match
  *
- * What servers say goes to the controller, and what that orders goes to them. */
+ * Observations of the servers go to the controller, and the controller's commands go to the servers. */
 #ifndef TORC_SENTINEL_MONITORED_H
 #define TORC_SENTINEL_MONITORED_H
 
@@ -14,9 +14,10 @@
 #include "sentinel/watch/server.h"
 
 struct monitored_ops {
-    void (*up)(void *owner, struct server *s);                                   /* it answers commands */
-    void (*on_hello_message)(void *owner, struct server *s, struct slice hello); /* of another sentinel */
-    void (*on_info_parsed)(void *owner, struct server *s);                       /* it said what it is */
+    void (*up)(void *owner, struct server *s); /* connected and identified */
+    /* Another sentinel's hello. */
+    void (*on_hello_message)(void *owner, struct server *s, struct slice hello);
+    void (*on_info_parsed)(void *owner, struct server *s); /* its INFO was parsed */
 };
 
 /* All borrowed. */
@@ -32,8 +33,10 @@ struct monitored {
     struct settings *settings;
     struct controller *controller;
     struct rng *rng;
+    /* Every server is in exactly one of these lists. A leaving server has no id and is in no group's list;
+     * it is freed once its connections have drained. */
     struct link servers, leaving;
-    struct map ids; /* the servers that are in the record */
+    struct map ids; /* member id to server; an entry's server has that id and is not leaving */
     const struct monitored_ops *ops;
     void *owner;
 };
@@ -41,33 +44,35 @@ struct monitored {
 void monitored_init(struct monitored *mon, const struct monitored_parts *parts, struct settings *settings,
                     const struct monitored_ops *ops, void *owner);
 void monitored_start(struct monitored *mon, struct controller *controller);
-void monitored_tick(struct monitored *mon); /* ten times a second */
+void monitored_tick(struct monitored *mon); /* call on every tick */
 void monitored_close(struct monitored *mon);
 bool monitored_drained(const struct monitored *mon);
 void monitored_deinit(struct monitored *mon);
 
-/* The group of that name, which stood there in another version of the record: with a thousand of them, each
- * is looked for in the right place first. NULL: it is not there. */
+/* Like record_group, but tries index `at` first. A group usually keeps its index from one version of the
+ * record to the next, so comparing two records stays linear. */
 const struct record_group *record_group_near(const struct record *r, struct slice name, unsigned at);
 
 struct server *monitored_find(const struct monitored *mon, const char *id);
 struct server *monitored_find_at(const struct monitored *mon, const struct group_settings *g,
                                  const char *host, uint16_t port);
-/* The primary of a group, or the server that its line names. */
+/* The group's primary according to the record or, if the group is not recorded yet, the server in its
+ * `monitor` line. May return NULL. */
 struct server *monitored_primary(const struct monitored *mon, const struct group_settings *g);
 
-/* A line `monitor` is new, or is to go. */
+/* Start and stop monitoring a group's servers. */
 void monitored_add_group(struct monitored *mon, struct group_settings *g);
 void monitored_remove_group(struct monitored *mon, struct group_settings *g);
-/* Forgets what is not in the record, and asks all others anew. */
+/* Drops the servers that are not in the record, and restarts discovery from the configured addresses. */
 void monitored_reset_group(struct monitored *mon, struct group_settings *g);
-/* Its password is another one. */
+/* Reconnects to the group's servers after their credentials changed. */
 void monitored_reconnect_group(struct monitored *mon, struct group_settings *g);
-/* Its servers are asked for INFO now, and often for a while: much changes there. */
+/* Polls the group's servers for INFO now and more often for a while, because roles are about to change. */
 void monitored_refresh_info(struct monitored *mon, const char *group);
-/* A member says that it is there now, which is looked into. */
+/* Handles SENTINEL ANNOUNCE: connects to the address to verify which member is there. */
 void monitored_announced(struct monitored *mon, struct group_settings *g, const struct host_port *at);
-/* From the controller. */
+/* The controller's callbacks. A command for a member that is not connected and identified is dropped; the
+ * controller repeats it. */
 void monitored_apply_record(struct monitored *mon, const struct record *before, const struct record *now);
 void monitored_send_adopt(struct monitored *mon, const struct record_member *m, struct slice text);
 void monitored_send_fence(struct monitored *mon, const struct record_group *g, const struct record_member *m,

@@ -1,9 +1,8 @@
-/* See own_address.h. */
+/* Asks the kernel which local address it would use to reach each monitored server. */
 #include "sentinel/members/own_address.h"
 #include <stdio.h>
 
-/* A server on loopback tells nothing of how other machines get here, so it counts only where there is no
- * other. */
+/* The route to a loopback server says nothing about how other machines reach us, so it is the last resort. */
 bool own_address_find(const struct monitored *mon, char *host) {
     bool found = false;
     if (mon->settings->announce_ip) {

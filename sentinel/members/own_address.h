@@ -1,11 +1,12 @@
-/* Where the others reach this sentinel: at the address that its servers see, unless announce-ip says
- * otherwise. That is not known before there is a server, and may change while it runs. */
+/* The address at which other sentinels reach this one: announce-ip if set, else the local address of the
+ * route to its servers. That address is unknown until a server is monitored, and can change at run time. */
 #ifndef TORC_SENTINEL_OWN_ADDRESS_H
 #define TORC_SENTINEL_OWN_ADDRESS_H
 
 #include "sentinel/members/monitored.h"
 
-/* Asks no DNS. `host` has LOOKUP_HOST_MAX + 1 bytes. False: there is no way to any server yet. */
+/* Writes the address to `host`, which has LOOKUP_HOST_MAX + 1 bytes, without using DNS. Returns false if
+ * there is no route to any server yet. */
 bool own_address_find(const struct monitored *mon, char *host);
 
 #endif

@@ -1,16 +1,24 @@
-/* What the controller orders, in the words of Torc and of Redis, and the answers that it waits for. */
+/* Sends the controller's commands to servers, and passes the replies back.
+ *
+ *      Torc     GUARD ADOPT    gives a member the record
+ *               GUARD REFUSE   fences primaries of older epochs
+ *               GUARD DETACH   drops the replication link and reports the replica's position
+ *      Redis    SLAVEOF        in a transaction, as Redis Sentinel sends it
+ *
+ * Nothing is queued or retried here: the controller repeats a command until it sees the effect. */
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "sentinel/members/monitored_int.h"
 #include <stdio.h>
 
 static void log_if_error(void *owner, struct slice reply) {
     const struct server *s = owner;
     if (reply.ptr && reply.ptr[0] == '-')
-        log_warning(s->watch->log, "%s:%u refuses an order: %.*s", s->host, s->port, slice_shown(reply) - 2,
-                    reply.ptr);
+        log_warning(s->watch->log, "%s:%u rejected a command from this sentinel: %.*s", s->host, s->port,
+                    slice_shown(reply) - 2, reply.ptr);
 }
 
-/* NULL: it cannot be told anything now. */
+/* Returns the member's server if it is connected and has the expected identity, else NULL. */
 static struct server *reachable_member(const struct monitored *mon, const struct record_member *m) {
     struct server *s = monitored_find(mon, m->id);
     return s && server_is_up(s) && server_is_member(s) ? s : NULL;
@@ -18,13 +26,14 @@ static struct server *reachable_member(const struct monitored *mon, const struct
 
 static void on_claimed(void *owner, struct slice reply) {
     if (reply.ptr && reply.ptr[0] == '+')
-        server_reconnect(owner); /* it has another id now */
+        server_reconnect(owner); /* to read its new id */
     else
         log_if_error(owner, reply);
 }
 
-/* Hands it the record as it concerns its group. */
+/* Sends GUARD ADOPT with the part of the record that concerns the server's group. */
 static void send_record(const struct monitored *mon, struct server *s, resp_client_reply_fn answer) {
+    must(!s->leaving && s->id[0] && server_is_up(s));
     const struct record *record = controller_record(mon->controller);
     struct buf text = {0};
     record_print_for(record, record_group(record, slice_of(s->group->name)), &text);
@@ -52,7 +61,7 @@ void monitored_send_adopt(struct monitored *mon, const struct record_member *m, 
     resp_client_send_argv(&s->commands, words, 4, log_if_error, s);
 }
 
-/* An array of numbers, and perhaps a text behind them. */
+/* Parses an array that starts with `count` numbers. A further element is stored in *trailing. */
 static bool numbers_of(struct slice reply, uint64_t *out, unsigned count, struct slice *trailing) {
     struct resp_token token;
     const char *at = reply.ptr, *end = reply.ptr + reply.len;
@@ -115,7 +124,8 @@ void monitored_send_detach(struct monitored *mon, const struct record_group *g, 
     send_guard_command(mon, "DETACH", g, m, epoch, on_detached);
 }
 
-/* A real Redis: in one step, and its clients ask anew who is primary. Its file remembers the order. */
+/* Changes a Redis server's role in one transaction. CONFIG REWRITE makes the role survive a restart, and
+ * CLIENT KILL makes its clients ask a sentinel for the primary again. */
 void monitored_send_replicaof(struct monitored *mon, const struct record_member *m, const char *host,
                               uint16_t port) {
     struct server *s = reachable_member(mon, m);

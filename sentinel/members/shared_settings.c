@@ -1,16 +1,22 @@
+/* Synchronises the shared settings between struct group_settings and the record.
+ *
+ * Bit i of `unpublished` means that options[i] was set locally and the record does not have the value yet.
+ * While the bit is set, the record does not overwrite the local value. Default values are left out of the
+ * record. */
 #include "sentinel/members/shared_settings.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
 #define CHANGE_US 5000000
 
-/* One of them, by its name; all are numbers. */
+/* The shared settings. All are integers. */
 static const struct shared_option {
     const char *name;
     size_t offset;
-    bool wide; /* int64_t, or int */
+    bool wide; /* true: int64_t; false: int */
     int64_t default_value;
 } options[] = {
     {"down-after-milliseconds", offsetof(struct group_settings, down_after_ms), true, DOWN_AFTER_MS},
@@ -20,6 +26,8 @@ static const struct shared_option {
     {"master-reboot-down-after-period", offsetof(struct group_settings, reboot_ms), true, 0},
 };
 #define OPTIONS (sizeof(options) / sizeof(options[0]))
+
+_Static_assert(OPTIONS <= sizeof(unsigned) * 8, "`unpublished` has one bit per option");
 
 static int64_t get(const struct group_settings *g, const struct shared_option *o) {
     const char *field = (const char *)g + o->offset;
@@ -38,7 +46,7 @@ static bool has(unsigned bits, unsigned option) {
     return bits >> option & 1;
 }
 
-/* True: one of them is another now. What was said here and is still on its way stays. */
+/* Copies the record's values, except over unpublished local ones. Returns true if a setting changed. */
 static bool load_from_record(struct group_settings *g, const struct record_group *recorded) {
     bool changed = false;
     for (unsigned i = 0; i < OPTIONS; i++) {
@@ -55,9 +63,9 @@ static bool load_from_record(struct group_settings *g, const struct record_group
 struct change {
     struct monitored *monitored;
     char group[GROUP_NAME_MAX + 1];
-    unsigned which; /* bits of options; the others may be changed at another sentinel meanwhile */
+    unsigned which; /* bit set of the options to write; another sentinel may be changing the rest */
     int64_t values[OPTIONS];
-    bool already_applied; /* the record says the same already */
+    bool already_applied; /* the record already has these values */
 };
 
 static bool apply(void *arg, struct record *r, struct buf *why) {
@@ -77,7 +85,8 @@ static bool apply(void *arg, struct record *r, struct buf *why) {
     return g && !change->already_applied;
 }
 
-/* What did not get there is tried again with the next record. */
+/* Clears the bits of the values that reached the record. The rest is proposed again when the record next
+ * changes. */
 static void applied(void *arg, const char *why_not) {
     struct change *change = arg;
     const struct monitored *mon = change->monitored;
@@ -97,6 +106,7 @@ static void applied(void *arg, const char *why_not) {
 }
 
 static void propose(struct monitored *mon, struct group_settings *g) {
+    must(g->unpublished != 0);
     struct change *change = mem_zalloc(sizeof(*change));
     g->publishing++;
     change->monitored = mon;

@@ -1,14 +1,14 @@
-/* Settings that all sentinels share: for how long a server may be silent, how many sentinels must agree. They
- * are in the record. What a file or SENTINEL SET says here goes there as soon as the group is there, and what
- * the record says is taken over. */
+/* Group settings that all sentinels share, such as down-after-milliseconds and quorum. They are stored in
+ * the record. A value from the local file or from SENTINEL SET is proposed as soon as the group is
+ * recorded; otherwise the record's value replaces the local one. */
 #ifndef TORC_SENTINEL_SHARED_SETTINGS_H
 #define TORC_SENTINEL_SHARED_SETTINGS_H
 
 #include "sentinel/members/monitored.h"
 
-/* An option was set here: if it is one of these, the record is to follow. */
+/* Call after `option` was set locally. If it is a shared setting, it is proposed for the record. */
 void shared_settings_publish(struct monitored *mon, struct group_settings *g, struct slice option);
-/* The record changed. True: so did settings of `g`. */
+/* Call when the record changed. Returns true if that changed a setting of `g`. */
 bool shared_settings_apply(struct monitored *mon, struct group_settings *g,
                            const struct record_group *recorded);
 

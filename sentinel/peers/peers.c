@@ -1,3 +1,8 @@
+/* Keeps one outgoing connection to each known sentinel, and reopens it when it fails or hangs.
+ *
+ * A peer is marked down after a second with neither a successful reply nor a message from it. That flag
+ * serves events, SENTINEL replies and bootstrap. Safety does not depend on it: the register counts actual
+ * votes. */
 #include "sentinel/peers/peers.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -41,6 +46,7 @@ static void push(void *owner, struct slice message) {}
 static const struct resp_client_ops ops = {up, down, push};
 
 static void open_to(struct peer *p) {
+    must(!p->leaving); /* otherwise shutdown would never drain */
     const struct settings *settings = p->peers->settings;
     const struct resp_credentials *login =
         settings->peers.password ? &settings->peers : &p->peers->default_login;
@@ -54,16 +60,16 @@ static void on_reply(void *owner, struct slice reply) {
     p->asked_us = 0;
     if (reply.ptr == NULL) return;
     if (rejects_us && !p->rejects_us)
-        log_warning(
-            p->peers->log,
-            "The sentinel at %s:%u does not listen to this one: %.*s. How this one logs in there, say "
-            "'sentinel sentinel-user' and 'sentinel sentinel-pass'",
-            p->host, p->port, slice_shown(reply) - 2, reply.ptr);
+        log_warning(p->peers->log,
+                    "The sentinel at %s:%u rejects this sentinel's messages: %.*s. Set the login for it with "
+                    "'sentinel sentinel-user' and 'sentinel sentinel-pass'",
+                    p->host, p->port, slice_shown(reply) - 2, reply.ptr);
     p->rejects_us = rejects_us;
     p->reached_us = io_now_us(p->peers->io);
 }
 
 static void send_to(struct peers *ps, struct peer *p, struct slice message) {
+    must(!p->leaving);
     char port[8];
     if (!resp_client_is_up(&p->conn)) {
         if (resp_client_is_idle(&p->conn)) open_to(p);
@@ -89,7 +95,7 @@ void peers_send(struct peers *ps, const char *id, struct slice message) {
     if (p) send_to(ps, p, message);
 }
 
-/* --- who is there --- */
+/* --- the list of peers --- */
 
 static struct peer *at_address(const struct peers *ps, const char *host, uint16_t port) {
     LIST_FOR(at, next, (struct link *)(uintptr_t)&ps->all) {
@@ -147,6 +153,7 @@ struct peer *peers_learn(struct peers *ps, struct slice id, struct slice host, u
 static void forget(struct peers *ps, struct peer *p) {
     if (p->leaving) return;
     p->leaving = true;
+    must(p->id[0] == '\0' || ps->count > 0);
     if (p->id[0]) ps->count--;
     resp_client_close(&p->conn);
 }
@@ -164,7 +171,7 @@ void peers_apply_record(struct peers *ps, const struct record *before, const str
     }
 }
 
-/* --- time --- */
+/* --- periodic work --- */
 
 static void update_down(struct peer *p, int64_t now_us) {
     if (resp_client_is_up(&p->conn) && p->asked_us == 0 && !p->down) p->reached_us = now_us;
@@ -187,7 +194,7 @@ static void tick_peer(struct peers *ps, struct peer *p, int64_t now_us) {
     bool hangs = !resp_client_is_up(&p->conn) && now_us - p->connect_us > CONNECT_MS * 1000;
     bool silent = p->asked_us && now_us - p->asked_us > 2 * SILENT_MS * 1000;
     bool rejects_us =
-        p->rejects_us && now_us - p->connect_us > CONNECT_MS * 1000; /* it may know us by another login */
+        p->rejects_us && now_us - p->connect_us > CONNECT_MS * 1000; /* reconnect to log in again */
     update_down(p, now_us);
     if (hangs || silent || rejects_us) resp_client_close(&p->conn);
     if (resp_client_is_idle(&p->conn) && now_us - p->connect_us > RETRY_MS * 1000) open_to(p);
@@ -199,7 +206,7 @@ void peers_tick(struct peers *ps) {
     tick_peer(ps, LIST_OWNER(at, struct peer, link), now_us);
 }
 
-/* --- the end --- */
+/* --- shutdown --- */
 
 void peers_close(struct peers *ps) {
     LIST_FOR(at, next, &ps->all)

@@ -1,10 +1,10 @@
-/* The other sentinels: where they are, and a way to tell them something.
+/* The other sentinels: their addresses, and connections for sending messages to them.
  *
- *      peers_send(id, message) ─► PEER <our id> <our address> <message> ─► received(id, message) over there
+ *      peers_send(id, message) ─► PEER <our id> <our host> <our port> <message> ─► their controller
  *
- * Messages may be lost: what does not leave at once does not leave. Each side opens a connection of its own.
- * An address is learnt from whoever says where it is, and from the record; who sends comes from where it
- * says. */
+ * Delivery is best effort: a message is dropped if the connection is not up. Each sentinel sends on a
+ * connection that it opened itself. Addresses come from hellos, from PEER commands and from the record;
+ * the address that a sender states is trusted. */
 #ifndef TORC_SENTINEL_PEERS_H
 #define TORC_SENTINEL_PEERS_H
 
@@ -18,22 +18,24 @@ struct peers;
 struct peer {
     struct link link;
     struct peers *peers;
-    char id[SENTINEL_ID_LEN + 1]; /* "": we only know where it is */
+    char id[SENTINEL_ID_LEN + 1]; /* "" while only the address is known */
     char host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
     struct resp_client conn;
-    int64_t since_us, connect_us, heard_us; /* heard_us: its last message; 0: none yet */
-    int64_t asked_us;                       /* the oldest message that it has not answered; 0: all are */
-    int64_t reached_us;                     /* when it last answered, or was connected and owed no answer */
+    /* Times of creation, of the last connection attempt, and of the last message from the peer (0: none
+     * yet). */
+    int64_t since_us, connect_us, heard_us;
+    int64_t asked_us;   /* send time of the oldest unanswered message; 0: none */
+    int64_t reached_us; /* last reply, or last time connected with no reply outstanding */
     bool down;
-    bool rejects_us; /* what it answers is an error: it wants a login */
-    bool leaving;
+    bool rejects_us; /* its last reply was an error, usually about the login */
+    bool leaving;    /* removed: lookups skip it, and it is freed once its connection has drained */
 };
 
 struct peers_ops {
-    void (*added)(void *owner, struct peer *p);        /* a new one */
-    void (*down_changed)(void *owner, struct peer *p); /* `down` is another one */
-    void (*moved)(void *owner, struct peer *p);        /* its address is */
+    void (*added)(void *owner, struct peer *p);        /* a new peer is known */
+    void (*down_changed)(void *owner, struct peer *p); /* `down` changed */
+    void (*moved)(void *owner, struct peer *p);        /* its address changed */
 };
 
 struct peers {
@@ -43,13 +45,12 @@ struct peers {
     const struct settings *settings;
     const struct peers_ops *ops;
     void *owner;
-    char id[SENTINEL_ID_LEN + 1];      /* ours */
-    char address[LOOKUP_HOST_MAX + 1]; /* ours, as others reach it; "": not known yet */
+    char id[SENTINEL_ID_LEN + 1];      /* our id */
+    char address[LOOKUP_HOST_MAX + 1]; /* our host as peers reach it; "" until known */
     uint16_t port;
-    struct resp_credentials
-        default_login; /* our requirepass, which is theirs, too, unless sentinel-pass says otherwise */
+    struct resp_credentials default_login; /* our requirepass; used unless sentinel-pass is set */
     struct link all;
-    unsigned count;
+    unsigned count; /* peers that have an id and are not leaving */
 };
 
 void peers_init(struct peers *ps, struct io *io, struct logger *log, struct resp_pool *pool,
@@ -58,15 +59,16 @@ void peers_deinit(struct peers *ps);
 void peers_close(struct peers *ps);
 bool peers_drained(const struct peers *ps);
 
-/* Notes where a sentinel is. Ours is left out. */
+/* Adds a peer or updates its address. Returns NULL for our own id and for an invalid id or address. */
 struct peer *peers_learn(struct peers *ps, struct slice id, struct slice host, uint16_t port);
-struct peer *peers_find(const struct peers *ps, struct slice id); /* NULL: never met */
-/* What changed in the record. The rest of it may be older than what a sentinel said of itself. */
+struct peer *peers_find(const struct peers *ps, struct slice id); /* NULL if unknown */
+/* Applies only the differences between two records. An unchanged entry may be older than the address that
+ * the peer itself has reported. */
 void peers_apply_record(struct peers *ps, const struct record *before, const struct record *now);
 void peers_send(struct peers *ps, const char *id, struct slice message);
-/* To whoever is there. */
+/* Sends to the sentinel at this address, whatever its id. */
 void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct slice message);
-void peers_reconnect(struct peers *ps); /* the settings have another user or password */
-void peers_tick(struct peers *ps);      /* ten times a second */
+void peers_reconnect(struct peers *ps); /* call after sentinel-user or sentinel-pass changed */
+void peers_tick(struct peers *ps);      /* call on every tick */
 
 #endif

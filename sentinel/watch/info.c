@@ -1,3 +1,5 @@
+/* Parses INFO line by line. The text comes from the network: unknown lines are skipped, malformed numbers
+ * read as 0, and long values are truncated. */
 #include "sentinel/watch/info.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -27,7 +29,7 @@ static int64_t number(struct slice text) {
     return value;
 }
 
-/* "ip=127.0.0.1,port=6380,state=online,…": the value of one name in it. */
+/* Finds the value of `name` in a list such as "ip=127.0.0.1,port=6380,state=online". */
 static bool find_field(struct slice line, const char *name, struct slice *out) {
     const char *end = line.ptr + line.len;
     size_t len = strlen(name);
@@ -42,7 +44,7 @@ static bool find_field(struct slice line, const char *name, struct slice *out) {
     return false;
 }
 
-/* "slave0:ip=…"; before 2.8 it was "slave0:127.0.0.1,6380,online". */
+/* Parses "slave0:ip=…". The format before Redis 2.8, "slave0:127.0.0.1,6380,online", is ignored. */
 static void add_replica(struct server_info *s, struct slice value) {
     struct slice host, port;
     if (!find_field(value, "ip", &host) || !find_field(value, "port", &port)) return;

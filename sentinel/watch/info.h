@@ -1,4 +1,4 @@
-/* What a server says of itself: the parts of INFO that tell roles. */
+/* The replication fields of a server's INFO reply. */
 #ifndef TORC_SENTINEL_INFO_H
 #define TORC_SENTINEL_INFO_H
 
@@ -6,21 +6,21 @@
 #include "common/net/lookup.h"
 
 enum server_role { ROLE_UNKNOWN, ROLE_PRIMARY, ROLE_REPLICA };
-const char *server_role_name(enum server_role role); /* as Redis says it: "master", "slave" */
+const char *server_role_name(enum server_role role); /* Redis's words: "master", "slave" */
 
-/* Another server that this one names. */
+/* The address of a server. */
 struct host_port {
     char host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
 };
 
 struct server_info {
-    struct buf text; /* all of it */
+    struct buf text; /* the whole reply, for SENTINEL INFO-CACHE */
     enum server_role role;
-    int64_t role_us; /* since when it says so */
+    int64_t role_us; /* when this role was first reported */
     char run_id[41];
-    struct host_port primary; /* whom it follows */
-    bool link_up, syncs;      /* to that one; a full sync is under way */
+    struct host_port primary; /* its primary, if it is a replica */
+    bool link_up, syncs;      /* its link to the primary is up; a full sync is in progress */
     bool announced;
     int64_t link_down_ms, priority;
     uint64_t offset;
@@ -30,7 +30,7 @@ struct server_info {
 
 void server_info_init(struct server_info *s);
 void server_info_deinit(struct server_info *s);
-/* Reads an answer to INFO. */
+/* Updates `s` from the text of an INFO reply. */
 void server_info_parse(struct server_info *s, struct slice text, int64_t now_us);
 
 #endif

@@ -1,3 +1,10 @@
+/* Manages the four connections to a monitored server (see server.h).
+ *
+ *      connect ─► GUARD STATUS ─► identified as Torc or Redis ─► periodic PING and INFO
+ *                                     └─► open the beats, hellos and publisher connections as needed
+ *
+ * The command connection comes first. The others are opened to the address that it resolved, and are
+ * closed when a different process answers there. This file only observes; it reports through watch_ops. */
 #include "sentinel/watch/server.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -5,14 +12,22 @@
 #include <errno.h>
 #include <stdio.h>
 
-#define MAGIC               0x5e12e12eu
-#define RETRY_MS            100
-#define CONNECT_MS          1000 /* a connection that takes longer is tried anew */
-#define SILENT_MS           3000 /* without a beat: its machine may have lost the connection without a word */
+#define MAGIC      0x5e12e12eu
+#define RETRY_MS   100
+#define CONNECT_MS 1000 /* minimum time before a hanging connection is reopened */
+/* Reconnect after this long without a heartbeat: the server's host may have dropped the connection
+ * silently. */
+#define SILENT_MS           3000
 #define FAST_INFO_PERIOD_MS 1000
 #define FAST_INFO_FOR_MS    15000
 
-/* --- time, less what we slept --- */
+static struct server *server_of(void *owner) {
+    struct server *s = owner;
+    must(s->magic == MAGIC);
+    return s;
+}
+
+/* --- time, excluding the sentinel's own stalls --- */
 
 static int64_t now_of(const struct server *s) {
     return watch_now_us(s->watch);
@@ -22,7 +37,8 @@ static int64_t ms_since(const struct server *s, int64_t then_us) {
     return (now_of(s) - then_us) / 1000;
 }
 
-/* A second at most, and often enough to know in time. */
+/* Pings four times per down-after-milliseconds, but between 25 ms and the usual period (a second) apart.
+ * With heartbeats, the usual period is enough. */
 static int64_t ping_period_ms(const struct server *s) {
     int64_t wanted = s->group->down_after_ms / 4, usual = s->watch->ping_period_ms;
     if (s->kind == SERVER_TORC && resp_client_is_up(&s->beats)) return usual;
@@ -33,11 +49,11 @@ static int64_t ping_period_ms(const struct server *s) {
 static int64_t info_period_ms(const struct server *s) {
     int64_t usual = s->watch->info_period_ms;
     if (s->primary_us && s->info.role == ROLE_REPLICA)
-        return RETRY_MS; /* clients wait to hear that it was promoted */
+        return RETRY_MS; /* clients are waiting for its promotion to show */
     return now_of(s) < s->fast_info_until_us && FAST_INFO_PERIOD_MS < usual ? FAST_INFO_PERIOD_MS : usual;
 }
 
-/* --- asking --- */
+/* --- PING and INFO --- */
 
 static bool is_valid_pong(struct slice reply) {
     static const char *const answers[] = {"+PONG", "-LOADING", "-MASTERDOWN", "-BUSY", "-MISCONF", "-FENCED"};
@@ -55,7 +71,7 @@ static void track_since(int64_t *since_us, bool holds, int64_t now_us) {
 }
 
 static void on_pong(void *owner, struct slice reply) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     if (reply.ptr == NULL || s->leaving) return;
     s->reply_us = now_of(s);
     s->asked_us = 0;
@@ -66,12 +82,13 @@ static void on_pong(void *owner, struct slice reply) {
         s->ok_us = s->reply_us;
         s->watch->ops->alive(s);
     } else {
-        log_verbose(s->watch->log, "%s:%u answers PING by: %.*s", s->host, s->port, slice_shown(reply) - 2,
-                    reply.ptr);
+        log_verbose(s->watch->log, "%s:%u replied to PING with: %.*s", s->host, s->port,
+                    slice_shown(reply) - 2, reply.ptr);
     }
 }
 
 static void ping(struct server *s) {
+    must(!s->leaving);
     const char *word = settings_command(s->group, "PING");
     if (word == NULL) return;
     s->last_ping_us = now_of(s);
@@ -80,7 +97,7 @@ static void ping(struct server *s) {
 }
 
 static void on_info(void *owner, struct slice reply) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     struct resp_token text;
     const char *at = reply.ptr;
     if (at == NULL || !resp_token_next(&at, reply.ptr + reply.len, &text)) return;
@@ -91,8 +108,9 @@ static void on_info(void *owner, struct slice reply) {
 }
 
 static void send_info(struct server *s) {
+    must(!s->leaving);
     const char *word = settings_command(s->group, "INFO");
-    s->info_us = now_of(s); /* asked, that is: not again at once */
+    s->info_us = now_of(s); /* so that the next tick does not ask again */
     if (word) resp_client_send(&s->commands, on_info, s, word, NULL);
 }
 
@@ -101,9 +119,9 @@ void server_refresh_info(struct server *s) {
     if (resp_client_is_up(&s->commands)) send_info(s);
 }
 
-/* --- Torc or Redis? --- */
+/* --- identifying the server --- */
 
-/* The value of a name in GUARD STATUS. */
+/* Copies the value of field `name` from a GUARD STATUS reply. Returns false if it is missing. */
 static bool status_field(struct slice reply, const char *name, char *out, size_t size) {
     struct resp_token key, value;
     const char *at = reply.ptr, *end = reply.ptr + reply.len;
@@ -116,8 +134,9 @@ static bool status_field(struct slice reply, const char *name, char *out, size_t
     return false;
 }
 
-/* Further connections go where the first one went, whatever its name means by now. */
+/* Opens a secondary connection to the command connection's address, without resolving the name again. */
 static void open_secondary(struct server *s, struct resp_client *c) {
+    must(!s->leaving && c != &s->commands);
     char host[IO_ADDR_TEXT_MAX];
     if (resp_client_is_idle(c))
         resp_client_open(c, io_addr_host(&s->commands.addr, host), s->port, false, &s->group->login,
@@ -131,7 +150,8 @@ static void close_secondaries(struct server *s) {
     s->beat_us = 0;
 }
 
-/* Only members are watched: any other Torc is to notice that nobody knows where it is. */
+/* Only members get GUARD WATCH. Any other Torc server must notice that no sentinel watches it, so that it
+ * announces its address. */
 static void update_beats_connection(struct server *s) {
     if (s->kind == SERVER_TORC && server_is_member(s))
         open_secondary(s, &s->beats);
@@ -139,27 +159,28 @@ static void update_beats_connection(struct server *s) {
         resp_client_close(&s->beats);
 }
 
-/* A Torc does not become a Redis by refusing the question. */
+/* Whether the reply to GUARD STATUS shows the server's kind. An error such as NOAUTH must not turn a known
+ * Torc server into a Redis one. */
 static bool reveals_kind(const struct server *s, struct slice reply) {
     if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR unknown command")) return true;
     return s->kind != SERVER_TORC && !resp_is_error(reply, "NOAUTH");
 }
 
 static void on_status(void *owner, struct slice reply) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     char run[sizeof(s->reported_run_id)] = "", dropped[2] = "";
     if (reply.ptr == NULL || s->leaving || !reveals_kind(s, reply)) return;
     if (resp_is_error(reply, "NOPERM"))
-        log_warning(
-            s->watch->log,
-            "%s:%u is watched as a Redis, without fencing: the user of 'auth-user' needs +guard there",
-            s->host, s->port);
+        log_warning(s->watch->log,
+                    "%s:%u denied GUARD STATUS, so it is monitored as a Redis server, without fencing. The "
+                    "user in 'auth-user' needs +guard there",
+                    s->host, s->port);
     s->reported_id[0] = '\0';
     s->kind =
         status_field(reply, "member-id", s->reported_id, sizeof(s->reported_id)) ? SERVER_TORC : SERVER_REDIS;
     status_field(reply, "run-id", run, sizeof(run));
     if (run[0] == '\0' || strcmp(run, s->reported_run_id) != 0)
-        close_secondaries(s); /* they may lead to who was there before */
+        close_secondaries(s); /* they may still lead to the previous process */
     memcpy(s->reported_run_id, run, sizeof(run));
     s->dropped = status_field(reply, "dropped", dropped, sizeof(dropped)) && dropped[0] == '1';
     s->identified = true;
@@ -167,10 +188,10 @@ static void on_status(void *owner, struct slice reply) {
     s->watch->ops->up(s);
 }
 
-/* --- commands --- */
+/* --- the command connection --- */
 
 static void commands_up(void *owner) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     char name[64];
     s->refused = s->identified = false;
     s->asked_us = 0;
@@ -182,14 +203,14 @@ static void commands_up(void *owner) {
     send_info(s);
 }
 
-/* Is it dead? The next attempt tells. */
+/* Reconnects without delay: a refused connection shows that the server is dead. */
 static void reconnect_at_once(struct server *s) {
     s->connect_us = 0;
     s->watch->wants_early_tick = true;
 }
 
 static void commands_down(void *owner, const char *why, int error) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     s->refused = error == ECONNREFUSED;
     if (s->ok_us && s->connect_us) log_debug(s->watch->log, "%s:%u: %s", s->host, s->port, why);
     if (error == ECONNRESET || error == 0) reconnect_at_once(s);
@@ -200,17 +221,17 @@ static void ignore_push(void *owner, struct slice message) {}
 
 static const struct resp_client_ops commands_ops = {commands_up, commands_down, ignore_push};
 
-/* --- beats --- */
+/* --- heartbeats --- */
 
 static void beats_up(void *owner) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     resp_client_send(&s->beats, NULL, NULL, "GUARD", "WATCH", s->watch->id, NULL);
     resp_client_expect_pushes(&s->beats);
 }
 
-/* Its process ended, perhaps: whether its port is closed tells. */
+/* The process may have exited. */
 static void beats_down(void *owner, const char *why, int error) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     s->beat_us = 0;
     reconnect_at_once(s);
 }
@@ -227,7 +248,7 @@ static uint64_t parse_uint(struct slice word) {
 
 /* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> */
 static void handle_beat(struct server *s, const struct slice *words, struct slice run) {
-    if (!slice_eq(run, slice_of(s->reported_run_id))) { /* another process has this address now */
+    if (!slice_eq(run, slice_of(s->reported_run_id))) { /* a different process now has this address */
         server_reconnect(s);
         return;
     }
@@ -245,7 +266,7 @@ static void handle_beat(struct server *s, const struct slice *words, struct slic
     s->watch->ops->beats(s);
 }
 
-/* BYE <member-id>, or "-" for anybody */
+/* BYE <member-id>, where "-" means that any replica may take over. */
 static void handle_bye(struct server *s, struct slice candidate) {
     snprintf(s->candidate, sizeof(s->candidate), "%.*s",
              candidate.len == SENTINEL_ID_LEN ? SENTINEL_ID_LEN : 0, candidate.len ? candidate.ptr : "");
@@ -253,7 +274,7 @@ static void handle_bye(struct server *s, struct slice candidate) {
 }
 
 static void on_beat(void *owner, struct slice message) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     struct resp_token token;
     struct slice words[9];
     const char *at = message.ptr, *end = message.ptr + message.len;
@@ -282,7 +303,7 @@ void server_answer_beat(struct server *s, const char *word, uint64_t number, uin
 /* --- hellos --- */
 
 static void hellos_up(void *owner) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     const char *subscribe = settings_command(s->group, "SUBSCRIBE");
     resp_client_expect_pushes(&s->hellos);
     if (subscribe) resp_client_send(&s->hellos, NULL, NULL, subscribe, HELLO_CHANNEL, NULL);
@@ -291,7 +312,7 @@ static void hellos_up(void *owner) {
 static void hellos_down(void *owner, const char *why, int error) {}
 
 static void on_hello(void *owner, struct slice message) {
-    struct server *s = owner;
+    struct server *s = server_of(owner);
     struct resp_token token, kind, channel, text;
     const char *at = message.ptr, *end = message.ptr + message.len;
     if (resp_token_next(&at, end, &token) && resp_token_next(&at, end, &kind) &&
@@ -305,7 +326,7 @@ static const struct resp_client_ops hellos_ops = {hellos_up, hellos_down, on_hel
 static void publisher_up(void *owner) {}
 static const struct resp_client_ops publisher_ops = {publisher_up, hellos_down, ignore_push};
 
-/* One that is not answered is enough. */
+/* At most one PUBLISH is outstanding, so hellos do not pile up on a fenced primary. */
 void server_publish_hello(struct server *s, const char *text) {
     const char *publish = settings_command(s->group, "PUBLISH");
     if (resp_client_is_up(&s->publisher) && s->publisher.count == 0 && publish)
@@ -315,12 +336,14 @@ void server_publish_hello(struct server *s, const char *text) {
 /* --- connections --- */
 
 static void open_commands(struct server *s) {
+    must(!s->leaving);
     s->connect_us = now_of(s);
     resp_client_open(&s->commands, s->host, s->port, s->watch->settings->resolve_hostnames, &s->group->login,
                      s->watch->settings->tls);
 }
 
-/* A connection that hangs, while the server may be back at another place of the same name. */
+/* Closes a command connection that hangs. The server may have come back under the same name at another
+ * address. */
 static void close_if_unresponsive(struct server *s) {
     if (resp_client_is_idle(&s->commands)) return;
     int64_t timeout_ms = s->group->down_after_ms / 2 > CONNECT_MS ? s->group->down_after_ms / 2 : CONNECT_MS;
@@ -330,10 +353,10 @@ static void close_if_unresponsive(struct server *s) {
     if (!connecting && !silent) return;
     int64_t asked_us = s->asked_us;
     resp_client_close(&s->commands);
-    s->asked_us = asked_us; /* it still is silent since then */
+    s->asked_us = asked_us; /* the silence still counts from that PING */
 }
 
-/* Nothing is sent on that connection unasked, so nothing would tell that its other end is gone. */
+/* The sentinel only replies on the heartbeat connection, so no failed write would reveal a dead peer. */
 static void close_if_beats_stopped(struct server *s) {
     const struct resp_client *c = &s->beats;
     int64_t since_us = resp_client_is_up(c) ? c->heard_us : c->began_us;
@@ -359,7 +382,7 @@ void server_tick(struct server *s) {
     if (!s->wants_hellos) resp_client_close(&s->publisher);
 }
 
-/* --- life --- */
+/* --- creation and destruction --- */
 
 struct server *server_create(struct watch *w, struct group_settings *group, const char *host, uint16_t port) {
     struct server *s = mem_zalloc(sizeof(*s));
@@ -376,7 +399,8 @@ struct server *server_create(struct watch *w, struct group_settings *group, cons
     snprintf(s->host, sizeof(s->host), "%s", host);
     s->port = port;
     s->since_us = now_of(s);
-    s->fast_info_until_us = s->since_us + FAST_INFO_FOR_MS * 1000; /* others find it as well, and change it */
+    /* Other sentinels may soon reconfigure it. */
+    s->fast_info_until_us = s->since_us + FAST_INFO_FOR_MS * 1000;
     return s;
 }
 
@@ -401,6 +425,7 @@ void server_move(struct server *s, const char *host, uint16_t port) {
 }
 
 void server_close(struct server *s, bool drain) {
+    must(!s->leaving);
     s->leaving = true;
     s->asked_us = now_of(s);
     if (!drain) resp_client_close(&s->commands);
@@ -415,6 +440,8 @@ bool server_is_drained(const struct server *s) {
 void server_destroy(struct server **server) {
     struct server *s = *server;
     must(s->magic == MAGIC);
+    must(s->leaving && server_is_drained(s));
+    must(!list_linked(&s->group_link) && s->id[0] == '\0'); /* no lookup can still reach it */
     *server = NULL;
     s->magic = 0;
     list_remove(&s->link);

@@ -1,6 +1,12 @@
+/* Parses, stores and prints the `sentinel …` lines. The configuration file and the commands SENTINEL
+ * MONITOR, SET and CONFIG use the same setters, so they validate alike.
+ *
+ * Loading has three steps: settings_line for each line, settings_finish_load for lines that preceded their
+ * group, and settings_check_scripts once the working directory is set. */
 #include "sentinel/watch/settings.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "common/conf/conf_words.h"
 #include <stdio.h>
 #include <unistd.h>
@@ -8,7 +14,7 @@
 void settings_init(struct settings *s) {
     *s = (struct settings){.deny_scripts_reconfig = true};
     list_init(&s->groups);
-    map_init(&s->names, 1); /* names are our operators' */
+    map_init(&s->names, 1); /* a fixed seed is safe: only operators choose names */
 }
 
 static void set_text(char **field, struct slice text) {
@@ -34,6 +40,8 @@ static void free_known(struct known_replica *k) {
 }
 
 void settings_remove(struct settings *s, struct group_settings *g) {
+    must(list_empty(&g->servers)); /* servers point to their group */
+    must(s->count > 0 && settings_find(s, slice_of(g->name)) == g);
     list_remove(&g->link);
     map_remove(&s->names, slice_of(g->name));
     s->count--;
@@ -72,7 +80,7 @@ static bool is_host(const struct settings *s, struct slice host) {
     return s->resolve_hostnames || io_addr_parse(&addr, text, 1);
 }
 
-/* Names stand in events and in the record, which are made of words. */
+/* Group names appear in events and in the record, where spaces separate the fields. */
 static bool is_name(struct slice name) {
     for (size_t i = 0; i < name.len; i++)
         if (name.ptr[i] <= ' ' || name.ptr[i] == '"' || name.ptr[i] == '\'') return false;
@@ -87,7 +95,7 @@ struct group_settings *settings_add(struct settings *s, struct slice name, struc
     else if (port < 0 || port > 65535)
         why = "Invalid port number.";
     else if (!is_name(name))
-        why = "The name of a group has no blanks and no quotes, and up to 255 characters.";
+        why = "A group name must have 1 to 255 characters, without spaces or quotes.";
     else if (settings_find(s, name))
         why = "Duplicate master name.";
     else if (!is_host(s, host))
@@ -221,7 +229,7 @@ enum settings_result settings_set(struct group_settings *g, struct slice option,
     return SETTINGS_INVALID;
 }
 
-/* --- for all groups --- */
+/* --- global options --- */
 
 const char *const settings_globals[] = {
     "resolve-hostnames", "announce-hostnames", "announce-ip", "announce-port",
@@ -278,7 +286,7 @@ bool settings_get_global(const struct settings *s, const char *option, struct bu
     return true;
 }
 
-/* --- lines --- */
+/* --- configuration lines --- */
 
 static bool monitor_line(struct settings *s, const struct slice *words, int count, struct conf_error *err) {
     int64_t port = -1, quorum = 0;
@@ -301,7 +309,7 @@ static bool known_line(struct group_settings *g, const struct slice *words, int 
     return true;
 }
 
-/* What Redis Sentinel notes for itself. Ours keep what they agreed on in a file of their own. */
+/* Lines in which Redis Sentinel saves its own state. They are ignored: Torc has a separate state file. */
 static bool is_redis_state_line(struct slice word) {
     static const char *const words[] = {"current-epoch", "config-epoch", "leader-epoch", "known-sentinel"};
     for (unsigned i = 0; i < sizeof(words) / sizeof(words[0]); i++)
@@ -317,7 +325,7 @@ static bool myid_line(struct settings *s, const struct slice *words, int count, 
     return true;
 }
 
-/* A line may stand before that of its group. */
+/* Saves a line that precedes its group's `monitor` line, for settings_finish_load. */
 static bool defer_line(struct settings *s, const struct slice *words, int count) {
     for (int i = 0; i < count; i++) {
         buf_append_quoted(&s->deferred, words[i].ptr, words[i].len);
@@ -370,8 +378,7 @@ bool settings_line(struct settings *s, const struct slice *words, int count, str
         enum settings_result result = settings_set_global(s, words[0], words[1]);
         if (result != SETTINGS_UNKNOWN)
             return result == SETTINGS_OK ||
-                   conf_fail(err, "sentinel %.*s: this value is not one of its values", slice_shown(words[0]),
-                             words[0].ptr);
+                   conf_fail(err, "sentinel %.*s: invalid value", slice_shown(words[0]), words[0].ptr);
     }
     if (count < 3) return conf_fail(err, "Unrecognized sentinel configuration statement.");
     struct group_settings *g = settings_find(s, words[1]);

@@ -1,11 +1,10 @@
-/* What `sentinel …` lines say: the groups to watch, and how.
+/* The `sentinel …` lines of the configuration: which groups to monitor, and how.
  *
  *      sentinel monitor mymaster 127.0.0.1 6379 2
  *      sentinel down-after-milliseconds mymaster 500
  *
- * They are Redis Sentinel's lines, also those that it adds to its file by itself. Where a primary is now, is
- * written back to its line `monitor` after a failover, so that the file is of use to whatever reads it next.
- */
+ * The syntax is Redis Sentinel's, including the lines that it adds to its own file. After a failover the
+ * `monitor` line is rewritten with the new primary, so the file stays valid for the next start. */
 #ifndef TORC_SENTINEL_SETTINGS_H
 #define TORC_SENTINEL_SETTINGS_H
 
@@ -19,13 +18,13 @@
 #define FAILOVER_TIMEOUT_MS 180000
 #define SENTINEL_ID_LEN     40
 
-/* A command that the servers of a group call otherwise. */
+/* A command that has another name on the group's servers (rename-command). */
 struct renamed_command {
     struct renamed_command *next;
-    char *from, *to; /* owned; `to` "": it is off */
+    char *from, *to; /* owned; an empty `to` means that the command is disabled */
 };
 
-/* Somebody that the file names, as a hint where to begin. */
+/* A `known-replica` line: an address at which discovery can start. */
 struct known_replica {
     struct known_replica *next;
     char *host; /* owned */
@@ -34,67 +33,67 @@ struct known_replica {
 
 struct group_settings {
     struct link link;
-    struct link servers; /* that are connected to: struct server's `mate` */
+    struct link servers; /* its servers, by `group_link`; must be empty before the group is freed */
     char *name, *host;   /* owned */
     uint16_t port;
     int quorum;
     int64_t down_after_ms, failover_timeout_ms;
     int parallel_syncs;
     int64_t reboot_ms;                           /* master-reboot-down-after-period */
-    struct resp_credentials login;               /* its words are owned */
+    struct resp_credentials login;               /* owns its strings */
     char *notification_script, *reconfig_script; /* owned; NULL: none */
     struct renamed_command *renamed;
     struct known_replica *replicas;
-    bool from_record;     /* nobody told this sentinel of it but the record */
-    unsigned unpublished; /* bits of the shared settings that were said here, and are not in the record yet */
-    unsigned publishing;  /* changes of the record that are under way for them */
-    bool loading;         /* `dir`, where scripts may lie, is not entered yet */
+    bool from_record;     /* learned from the record, not from a `monitor` line or command */
+    unsigned unpublished; /* bit set of shared settings that were set locally and are not yet in the record */
+    unsigned publishing;  /* number of pending changes that carry those settings */
+    bool loading;         /* script paths cannot be checked yet, because `dir` has not been entered */
 };
 
 struct settings {
     struct link groups;
-    struct map names; /* the same groups */
+    struct map names; /* the same groups, by name */
     unsigned count;
-    char id[SENTINEL_ID_LEN + 1]; /* "": none given */
+    char id[SENTINEL_ID_LEN + 1]; /* from `myid`; "" if there is no such line */
     char *announce_ip;            /* owned */
-    int announce_port;            /* 0: the port that it listens on */
-    struct tls_options *tls;      /* borrowed; for all connections that it makes; NULL: in clear text */
+    int announce_port;            /* 0: announce the listening port */
+    struct tls_options *tls;      /* borrowed; for outgoing connections; NULL: no TLS */
     bool resolve_hostnames, announce_hostnames, deny_scripts_reconfig;
     struct resp_credentials peers; /* sentinel-user, sentinel-pass */
-    struct buf deferred;           /* lines about groups that did not come yet */
-    bool loaded, dir_entered;      /* all were read; `dir` was entered */
+    struct buf deferred;           /* lines that came before their group's `monitor` line */
+    bool loaded, dir_entered;      /* all lines were read; the process has entered `dir` */
 };
 
 void settings_init(struct settings *s);
 void settings_deinit(struct settings *s);
 
-/* The arguments of one line `sentinel …`. */
+/* Applies one `sentinel …` line; `words` are the arguments after `sentinel`. */
 bool settings_line(struct settings *s, const struct slice *words, int count, struct conf_error *err);
-/* All lines were read. False: one is about a group that there is not. */
+/* Applies the deferred lines at the end of loading. Fails if one is invalid or names an unknown group. */
 bool settings_finish_load(struct settings *s, struct conf_error *err);
-/* `dir` was entered: are the scripts there? */
+/* Checks that all scripts are executable. Call it after entering `dir`, since their paths may be relative. */
 bool settings_check_scripts(struct settings *s, struct conf_error *err);
-/* All of them, as lines. */
+/* Appends all settings as configuration lines. */
 void settings_print(const struct settings *s, struct buf *out);
 
-struct group_settings *settings_find(const struct settings *s, struct slice name); /* NULL: there is none */
-/* `host` may be a name where resolve_hostnames is on. NULL: refused. */
+struct group_settings *settings_find(const struct settings *s, struct slice name); /* NULL if unknown */
+/* Adds a group. `host` may be a name only with resolve_hostnames. Returns NULL and sets *err if invalid. */
 struct group_settings *settings_add(struct settings *s, struct slice name, struct slice host, int64_t port,
                                     int64_t quorum, struct conf_error *err);
 void settings_remove(struct settings *s, struct group_settings *g);
-/* Its primary is there now. False: it was already. */
+/* Sets the address of the group's primary. Returns false if it is unchanged. */
 bool settings_move(struct group_settings *g, const char *host, uint16_t port);
 
 enum settings_result { SETTINGS_OK, SETTINGS_UNKNOWN, SETTINGS_INVALID };
-/* One option of a group; `words` are its value, of which *used are taken. */
+/* Sets one option of a group from `words`, and stores the number of words consumed in *used. */
 enum settings_result settings_set(struct group_settings *g, struct slice option, const struct slice *words,
                                   int count, int *used, struct conf_error *err);
-/* One option of all; the same for its text. */
+/* Set and get a global option (SENTINEL CONFIG). */
 enum settings_result settings_set_global(struct settings *s, struct slice option, struct slice value);
 bool settings_get_global(const struct settings *s, const char *option, struct buf *out);
-extern const char *const settings_globals[]; /* their names, ended by NULL */
+extern const char *const settings_globals[]; /* names of the global options, ended by NULL */
 
-/* What the group's servers call a command. NULL: it is off there. */
+/* The name of a command on the group's servers, or NULL if it is disabled there. */
 const char *settings_command(const struct group_settings *g, const char *name);
 
 #endif
