@@ -1,5 +1,5 @@
-/* Sentinels that look after a group in simulated worlds (deployment.h). TORC_SIM_SEED replays one,
- * TORC_SIM_SEEDS runs so many, TORC_TEST_LOG=1 tells what happens. */
+/* Scenarios and random faults for the controller, in a simulated deployment (deployment.h). TORC_SIM_SEED
+ * replays one seed, TORC_SIM_SEEDS sets the number of seeds, and TORC_TEST_LOG=1 prints a trace. */
 #include "sentinel/record/changes.h"
 #include "tests/sim/sentinel/deployment.h"
 #include "tests/sim/sentinel/planted.h"
@@ -14,10 +14,10 @@
 #else
 #define SEEDS 300
 #endif
-#define PLANTED_SEEDS 1000 /* within so many worlds a bug must show */
+#define PLANTED_SEEDS 1000 /* a planted bug must show within this many seeds */
 
-static void ends_well(struct deployment *d, uint64_t seed) {
-    if (d->trouble[0]) fail_msg("TORC_SIM_SEED=%llu: %s", (unsigned long long)seed, d->trouble);
+static void check_and_end(struct deployment *d, uint64_t seed) {
+    if (d->violation[0]) fail_msg("TORC_SIM_SEED=%llu: %s", (unsigned long long)seed, d->violation);
     deployment_end(&d);
 }
 
@@ -32,13 +32,13 @@ static void a_dead_primary_is_replaced(void **state) {
         if (d->longest_gap_us > worst_us) worst_us = d->longest_gap_us;
         assert_int_not_equal(deployment_primary(d), primary);
         assert_true(d->now_us - d->answered_us < 100000);
-        ends_well(d, seed);
+        check_and_end(d, seed);
     }
-    print_message("the longest time without an answer: %lld ms\n", (long long)worst_us / 1000);
+    print_message("longest time without an acknowledged write: %lld ms\n", (long long)worst_us / 1000);
     assert_true(worst_us < 500000);
 }
 
-static void the_twelfth_death_costs_no_more_than_the_first(void **state) {
+static void repeated_failovers_do_not_slow_down(void **state) {
     struct deployment *d = deployment_begin(1, 3, 3, 0);
     for (int round = 0; round < 12; round++) {
         int primary = deployment_primary(d);
@@ -49,10 +49,10 @@ static void the_twelfth_death_costs_no_more_than_the_first(void **state) {
         deployment_run(d, 400000);
     }
     assert_in_range(d->longest_gap_us, 0, 500000);
-    ends_well(d, 1);
+    check_and_end(d, 1);
 }
 
-static void a_sentinel_without_its_disk_takes_its_old_place(void **state) {
+static void a_wiped_sentinel_replaces_its_old_id(void **state) {
     struct deployment *d = deployment_begin(1, 3, 2, 0);
     char lost[RECORD_ID_LEN + 1];
     memcpy(lost, controller_id(d->sentinels[2].controller), sizeof(lost));
@@ -65,20 +65,20 @@ static void a_sentinel_without_its_disk_takes_its_old_place(void **state) {
     assert_null(record_sentinel(r, slice_of(lost)));
     assert_non_null(record_sentinel(r, slice_of(controller_id(d->sentinels[2].controller))));
     assert_string_equal(controller_membership_problem(d->sentinels[2].controller), "");
-    /* It counts: with another one away, a dead primary is replaced. */
+    /* The new id counts in the majority: with another sentinel down, a failover still succeeds. */
     deployment_kill(d, 1);
     deployment_kill(d, 3 + (unsigned)deployment_primary(d));
     deployment_run(d, 3000000);
     assert_true(d->now_us - d->answered_us < 100000);
-    ends_well(d, 1);
+    check_and_end(d, 1);
 }
 
-static void a_hand_over_loses_nothing(void **state) {
+static void a_handover_loses_no_write(void **state) {
     int64_t worst_us = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct deployment *d = deployment_begin(seed, 3, 3, 0);
         struct buf why = {0};
-        d->careful = true;
+        d->expects_no_loss = true;
         for (int round = 0; round < 10; round++) {
             int before = deployment_primary(d);
             bool ok = controller_failover(d->sentinels[round % 3].controller, "group", FAILOVER_PLANNED, NULL,
@@ -88,9 +88,9 @@ static void a_hand_over_loses_nothing(void **state) {
             assert_int_not_equal(deployment_primary(d), before);
         }
         if (d->longest_gap_us > worst_us) worst_us = d->longest_gap_us;
-        ends_well(d, seed);
+        check_and_end(d, seed);
     }
-    print_message("the longest time without an answer: %lld ms\n", (long long)worst_us / 1000);
+    print_message("longest time without an acknowledged write: %lld ms\n", (long long)worst_us / 1000);
     assert_true(worst_us < 200000);
 }
 
@@ -102,7 +102,7 @@ static bool wait_as_usual(void *arg, struct record *r, struct buf *why) {
     return record_set(r, "group", "down-after-milliseconds", NULL, why);
 }
 
-static void short_pauses_are_no_death(void **state) {
+static void short_pauses_cause_no_failover(void **state) {
     struct deployment *d = deployment_begin(3, 3, 2, 0);
     controller_change(d->sentinels[0].controller, wait_as_usual, changed, d, 5000000, d->now_us);
     deployment_run(d, 500000);
@@ -113,11 +113,11 @@ static void short_pauses_are_no_death(void **state) {
         assert_int_equal(deployment_primary(d), primary);
     }
     assert_int_equal(d->servers[primary].epoch, 1);
-    ends_well(d, 3);
+    check_and_end(d, 3);
 }
 
-/* One replica has what was acknowledged, the others stand still, when two are to have it. Then only those two
- * are left. */
+/* Acks rises from 1 to 2 while two of three replicas are paused, so only the third has the acknowledged
+ * writes. Then that replica and the primary die. */
 static struct deployment *ask_for_more(enum plant plant) {
     struct deployment *d = deployment_begin(4, 3, 4, 1);
     d->synced = true;
@@ -134,18 +134,18 @@ static struct deployment *ask_for_more(enum plant plant) {
     return d;
 }
 
-static void what_is_coming_counts_later(void **state) {
+static void pending_acks_do_not_shrink_the_fence_quorum(void **state) {
     struct deployment *d = ask_for_more(PLANT_NONE);
-    assert_int_equal(deployment_primary(d), -1); /* an operator has to say that data may be lost */
+    assert_int_equal(deployment_primary(d), -1); /* only a forced failover could proceed */
     deployment_start(d, 4);
     deployment_run(d, 3000000);
     assert_true(deployment_primary(d) >= 0);
-    ends_well(d, 4);
+    check_and_end(d, 4);
     d = ask_for_more(PLANT_EARLY_RULES);
-    assert_true(deployment_primary(d) >= 0); /* which lacks what the other two had */
+    assert_true(deployment_primary(d) >= 0); /* promoted without the acknowledged writes */
     deployment_start(d, 4);
     deployment_run(d, 3000000);
-    assert_true(d->trouble[0] != 0);
+    assert_true(d->violation[0] != 0);
     deployment_end(&d);
 }
 
@@ -159,16 +159,16 @@ static bool remove_two(void *arg, struct record *r, struct buf *why) {
            record_remove_sentinel(r, controller_id(d->sentinels[3].controller), why);
 }
 
-/* Three of five sentinels hear the primary, its replicas do not. Then two of the three are removed, and the
- * majority is with those who have long thought it dead. */
+/* Three of five sentinels can reach the primary, and its replicas cannot. Two of those three are then
+ * removed, which gives the majority to sentinels that have long seen the primary as down. */
 static struct deployment *lose_majority(uint64_t seed, enum plant plant) {
     struct deployment *d = deployment_begin(seed, 5, 3, 0);
-    const unsigned primary = 5, deaf[] = {0, 1, 6, 7};
+    const unsigned primary = 5, cut_off[] = {0, 1, 6, 7};
     planted = plant;
     controller_change(d->sentinels[0].controller, ask_for_majority, changed, d, 5000000, d->now_us);
     deployment_run(d, 500000);
     for (unsigned i = 0; i < 4; i++)
-        d->cut[primary][deaf[i]] = d->cut[deaf[i]][primary] = true;
+        d->cut[primary][cut_off[i]] = d->cut[cut_off[i]][primary] = true;
     deployment_run(d, 1000000);
     assert_int_equal(deployment_primary(d), 0);
     controller_change(d->sentinels[0].controller, remove_two, changed, d, 5000000, d->now_us);
@@ -183,9 +183,9 @@ static struct deployment *lose_majority(uint64_t seed, enum plant plant) {
 
 static void new_sentinels_wait_for_old_leases(void **state) {
     for (uint64_t seed = 1; seed <= 5; seed++)
-        ends_well(lose_majority(seed, PLANT_NONE), seed);
-    struct deployment *d = lose_majority(1, PLANT_NEW_RULERS);
-    assert_true(d->trouble[0] != 0);
+        check_and_end(lose_majority(seed, PLANT_NONE), seed);
+    struct deployment *d = lose_majority(1, PLANT_IGNORES_OLD_LEASES);
+    assert_true(d->violation[0] != 0);
     deployment_end(&d);
 }
 
@@ -193,7 +193,8 @@ static bool ask_for_one(void *arg, struct record *r, struct buf *why) {
     return record_set(r, "group", "quorum", "1", why);
 }
 
-/* One sentinel is with the replicas, the other two renew the primary. Then these change sides. */
+/* One sentinel is partitioned with the replicas while the other two renew the primary's lease. Then those
+ * two change sides. */
 static struct deployment *change_sides(uint64_t seed, enum plant plant) {
     struct deployment *d = deployment_begin(seed, 3, 3, 0);
     const unsigned primary = 3, here[] = {0, 4, 5}, there[] = {1, 2, primary};
@@ -213,32 +214,32 @@ static struct deployment *change_sides(uint64_t seed, enum plant plant) {
     return d;
 }
 
-static void one_sentinel_ends_no_lease(void **state) {
+static void a_minority_cannot_end_a_lease(void **state) {
     for (uint64_t seed = 1; seed <= 5; seed++)
-        ends_well(change_sides(seed, PLANT_NONE), seed);
+        check_and_end(change_sides(seed, PLANT_NONE), seed);
     struct deployment *d = change_sides(1, PLANT_FEW_SENTINELS);
-    assert_true(d->trouble[0] != 0);
+    assert_true(d->violation[0] != 0);
     deployment_end(&d);
 }
 
-static struct deployment *suffer(uint64_t seed, enum plant plant) {
+static struct deployment *run_with_faults(uint64_t seed, enum plant plant) {
     struct deployment *d = deployment_begin(seed, 3, 3 + seed % 4 / 3, (unsigned)(seed % 2));
     d->wipes = seed % 3 == 0;
     planted = plant;
-    deployment_suffer(d, 40);
+    deployment_inject_faults(d, 40);
     planted = PLANT_NONE;
     return d;
 }
 
-static void nothing_is_lost(void **state) {
+static void random_faults_lose_no_write(void **state) {
     const char *one = getenv("TORC_SIM_SEED"), *many = getenv("TORC_SIM_SEEDS");
     uint64_t seeds = many ? strtoull(many, NULL, 10) : SEEDS;
-    if (one) ends_well(suffer(strtoull(one, NULL, 10), PLANT_NONE), strtoull(one, NULL, 10));
+    if (one) check_and_end(run_with_faults(strtoull(one, NULL, 10), PLANT_NONE), strtoull(one, NULL, 10));
     for (uint64_t seed = 1; one == NULL && seed <= seeds; seed++)
-        ends_well(suffer(seed, PLANT_NONE), seed);
+        check_and_end(run_with_faults(seed, PLANT_NONE), seed);
 }
 
-/* It may show as a crash, so each is tried in a process of its own. */
+/* A planted bug may cause a crash, so each is tried in a child process. */
 static bool is_found(enum plant plant) {
     fflush(stdout);
     pid_t child = fork();
@@ -246,8 +247,8 @@ static bool is_found(enum plant plant) {
     if (child == 0) {
         if (!freopen("/dev/null", "w", stderr) || !freopen("/dev/null", "w", stdout)) _exit(0);
         for (uint64_t seed = 1; seed <= PLANTED_SEEDS; seed++) {
-            struct deployment *d = suffer(seed, plant);
-            if (d->trouble[0]) _exit(1);
+            struct deployment *d = run_with_faults(seed, plant);
+            if (d->violation[0]) _exit(1);
             deployment_end(&d);
         }
         _exit(0);
@@ -257,11 +258,11 @@ static bool is_found(enum plant plant) {
     return status != 0;
 }
 
-static void each_rule_is_needed(void **state) {
+static void planted_bugs_are_found(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
-    static const enum plant needed[] = {PLANT_RENEWS_REFUSED, PLANT_SHORT_LEASE, PLANT_FEW_REPLICAS,
+    static const enum plant needed[] = {PLANT_RENEWS_FENCED,  PLANT_SHORT_LEASE, PLANT_FEW_REPLICAS,
                                         PLANT_BROKEN_PRIMARY, PLANT_OTHER_GROUP, PLANT_OFFSET_FIRST};
     for (size_t i = 0; i < sizeof(needed) / sizeof(*needed); i++)
         if (!is_found(needed[i])) fail_msg("plant %d is not found", needed[i]);
@@ -270,15 +271,15 @@ static void each_rule_is_needed(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_dead_primary_is_replaced),
-        cmocka_unit_test(the_twelfth_death_costs_no_more_than_the_first),
-        cmocka_unit_test(a_hand_over_loses_nothing),
-        cmocka_unit_test(a_sentinel_without_its_disk_takes_its_old_place),
-        cmocka_unit_test(short_pauses_are_no_death),
-        cmocka_unit_test(what_is_coming_counts_later),
+        cmocka_unit_test(repeated_failovers_do_not_slow_down),
+        cmocka_unit_test(a_handover_loses_no_write),
+        cmocka_unit_test(a_wiped_sentinel_replaces_its_old_id),
+        cmocka_unit_test(short_pauses_cause_no_failover),
+        cmocka_unit_test(pending_acks_do_not_shrink_the_fence_quorum),
         cmocka_unit_test(new_sentinels_wait_for_old_leases),
-        cmocka_unit_test(one_sentinel_ends_no_lease),
-        cmocka_unit_test(nothing_is_lost),
-        cmocka_unit_test(each_rule_is_needed),
+        cmocka_unit_test(a_minority_cannot_end_a_lease),
+        cmocka_unit_test(random_faults_lose_no_write),
+        cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,7 @@
-/* See deployment.h. Nodes are numbered: sentinels, then servers. */
+/* A discrete-event simulation of one group and its sentinels (see deployment.h). Every message and timer
+ * is an event in a heap ordered by virtual time. An event is dropped if its receiver is down or its link
+ * is cut, and is delayed while the receiver is paused. Nodes are numbered with the sentinels first, then
+ * the servers. */
 #include "tests/sim/sentinel/deployment.h"
 #include "common/base/mem.h"
 #include "common/record/lease.h"
@@ -80,12 +83,13 @@ static int64_t paused_us(struct deployment *d, unsigned node) {
     return node < d->sentinel_count ? d->sentinels[node].paused_us : server_at(d, node)->paused_us;
 }
 
-static void blame(struct deployment *d, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void blame(struct deployment *d, const char *fmt, ...) {
+static void report_violation(struct deployment *d, const char *fmt, ...)
+    __attribute__((format(printf, 2, 3)));
+static void report_violation(struct deployment *d, const char *fmt, ...) {
     va_list args;
-    if (d->trouble[0]) return;
+    if (d->violation[0]) return;
     va_start(args, fmt);
-    vsnprintf(d->trouble, sizeof(d->trouble), fmt, args);
+    vsnprintf(d->violation, sizeof(d->violation), fmt, args);
     va_end(args);
 }
 
@@ -103,7 +107,7 @@ static void trace(const struct deployment *d, unsigned node, const char *fmt, ..
     fputc('\n', stderr);
 }
 
-/* --- servers: who they are --- */
+/* --- servers: identity and role --- */
 
 static void member_id(unsigned server, char id[RECORD_ID_LEN + 1]) {
     memset(id, 'a' + (int)server, RECORD_ID_LEN);
@@ -118,7 +122,7 @@ static const struct record_group *group_of(const struct server *s) {
     return record_group(&s->record, SLICE(GROUP));
 }
 
-/* A server keeps its port, whatever its id. */
+/* Servers are identified by port, because a member's id can change. */
 static unsigned server_of(const struct record_member *m) {
     return m->port - 7000u;
 }
@@ -127,7 +131,7 @@ static unsigned primary_of(const struct record_group *g) {
     return server_of(record_primary(g));
 }
 
-/* The id that a sentinel knows a server by; "": by none. */
+/* The member id that a sentinel has for a server, or "" if it has none. */
 static const char *id_at(const struct deployment *d, unsigned sentinel, unsigned node) {
     const struct record_group *g =
         record_group(controller_record(d->sentinels[sentinel].controller), SLICE(GROUP));
@@ -139,11 +143,11 @@ static const char *id_at(const struct deployment *d, unsigned sentinel, unsigned
 static void lead(struct deployment *d, struct server *s, unsigned self, uint64_t epoch) {
     s->state = MEMBER_LEADING;
     s->epoch = epoch;
-    s->beat_us = 0; /* it asks at once */
-    s->linked = s->half = s->doubtful = false;
+    s->beat_us = 0; /* request a lease at once */
+    s->linked = s->in_full_sync = s->uncertain = false;
     memset(s->had, 0, sizeof(s->had));
     memset(s->acked_us, 0, sizeof(s->acked_us));
-    s->stopped = s->refused > epoch; /* it was asked for a later one before it heard of this */
+    s->stopped = s->fence_epoch > epoch; /* fenced before it learned of its promotion */
     if (s->stopped) return;
     must(s->len < ENTRIES_MAX);
     s->log[s->len++] = (struct entry){(uint32_t)epoch, 0};
@@ -151,17 +155,17 @@ static void lead(struct deployment *d, struct server *s, unsigned self, uint64_t
 }
 
 static void follow(struct deployment *d, struct server *s, unsigned self, uint64_t epoch) {
-    if (s->refused > epoch) return;
-    s->refused = epoch; /* none below */
-    s->state = s->doubtful || s->half ? MEMBER_JOINING : MEMBER_FOLLOWING;
+    if (s->fence_epoch > epoch) return;
+    s->fence_epoch = epoch; /* following an epoch fences all lower ones */
+    s->state = s->uncertain || s->in_full_sync ? MEMBER_JOINING : MEMBER_FOLLOWING;
     s->epoch = epoch;
     s->linked = true;
     s->waiting_count = 0;
     trace(d, d->sentinel_count + self, "follows in epoch %llu with %u", (unsigned long long)epoch, s->len);
 }
 
-/* Does what the record says. */
-static void obey(struct deployment *d, unsigned self, bool managed) {
+/* Takes the role that the record assigns. */
+static void apply_record(struct deployment *d, unsigned self, bool managed) {
     struct server *s = &d->servers[self];
     const struct record_group *g = group_of(s);
     char run[RECORD_ID_LEN + 1];
@@ -200,21 +204,22 @@ static bool is_safe(const struct deployment *d, const struct server *s, uint32_t
     return have >= record_acks(g);
 }
 
-/* Whoever answers first in an epoch has all that was answered before. */
+/* The safety check: epochs never reply out of order, and each new epoch has all writes acknowledged before
+ * it. */
 static void check_epoch(struct deployment *d, const struct server *s) {
     if (s->epoch < d->answered_epoch)
-        blame(d, "epoch %llu answers after epoch %llu", (unsigned long long)s->epoch,
-              (unsigned long long)d->answered_epoch);
+        report_violation(d, "epoch %llu answers after epoch %llu", (unsigned long long)s->epoch,
+                         (unsigned long long)d->answered_epoch);
     if (s->epoch <= d->answered_epoch) return;
     d->answered_epoch = s->epoch;
-    if (d->acks == 0 && !d->careful) return;
+    if (d->acks == 0 && !d->expects_no_loss) return;
     bool *has = mem_zalloc(ENTRIES_MAX);
     for (uint32_t i = 0; i < s->len; i++)
         has[s->log[i].value] = true;
     for (uint32_t i = 1; i < d->next_value; i++)
         if (d->answered[i] && !has[i])
-            blame(d, "write %u was acknowledged, and epoch %llu does not have it", i,
-                  (unsigned long long)s->epoch);
+            report_violation(d, "write %u was acknowledged, and epoch %llu does not have it", i,
+                             (unsigned long long)s->epoch);
     mem_free(has);
 }
 
@@ -247,12 +252,12 @@ static void take_write(struct deployment *d, struct event *e) {
 static void client_turn(struct deployment *d, struct event *e) {
     post(d, 3000, 0, 0, client_turn);
     if (d->quiet || d->next_value == ENTRIES_MAX) return;
-    for (unsigned i = 0; i < d->server_count; i++) /* it asks all: only a primary answers */
+    for (unsigned i = 0; i < d->server_count; i++) /* write to every server that believes it is primary */
         if (d->servers[i].up && d->servers[i].state == MEMBER_LEADING)
             send(d, d->sentinel_count + i, d->sentinel_count + i, take_write)->n[0] = d->next_value++;
 }
 
-/* --- servers: replication. A replica asks for what follows its last entry, and so tells what it has --- */
+/* --- servers: replication. A replica pulls what follows its last entry, which acknowledges it --- */
 
 static void take_pull(struct deployment *d, struct event *e);
 
@@ -261,30 +266,29 @@ static void pull(struct deployment *d, unsigned self) {
     unsigned primary = primary_of(group_of(s));
     if (!s->linked || primary == self) return;
     struct event *e = send(d, d->sentinel_count + self, d->sentinel_count + primary, take_pull);
-    bool renews = s->refused <= s->epoch;
+    bool renews = s->fence_epoch <= s->epoch;
     e->n[0] = s->epoch;
-    e->n[1] = s->half ? 0 : s->len;
+    e->n[1] = s->in_full_sync ? 0 : s->len;
     if (e->n[1]) memcpy(&e->n[2], &s->log[s->len - 1], sizeof(struct entry));
-    e->n[3] = renews ? (uint64_t)s->question_us : 0;
+    e->n[3] = renews ? (uint64_t)s->lease_request_us : 0;
 }
 
 static void take_entries(struct deployment *d, struct event *e) {
     struct server *s = server_at(d, e->to);
     uint32_t from = (uint32_t)e->n[1], count = (uint32_t)(e->bytes.len / sizeof(struct entry));
     if (!s->linked || s->epoch != e->n[0]) return;
-    s->question_us = (int64_t)e->n[3];
-    if (s->refused <= s->epoch) s->renewed_primary_us = d->now_us;
-    if (e->n[2]) { /* what is here belongs to another history, so all comes anew; meanwhile it has half of it
-                    */
-        s->half = true;
+    s->lease_request_us = (int64_t)e->n[3];
+    if (s->fence_epoch <= s->epoch) s->renewed_primary_us = d->now_us;
+    if (e->n[2]) { /* the histories diverge, so start a full sync */
+        s->in_full_sync = true;
         s->state = MEMBER_JOINING;
-    } else if (from == (s->half ? 0 : s->len)) {
-        s->half = false;
+    } else if (from == (s->in_full_sync ? 0 : s->len)) {
+        s->in_full_sync = false;
         if (count) memcpy(s->log + from, e->bytes.ptr, e->bytes.len);
         s->len = from + count;
-        if (s->doubtful && s->needs == 0) s->needs = (uint32_t)e->n[4];
-        if (s->doubtful && s->len >= s->needs) s->doubtful = false;
-        if (!s->doubtful) s->state = MEMBER_FOLLOWING;
+        if (s->uncertain && s->needs == 0) s->needs = (uint32_t)e->n[4];
+        if (s->uncertain && s->len >= s->needs) s->uncertain = false;
+        if (!s->uncertain) s->state = MEMBER_FOLLOWING;
     }
     if (count || e->n[2]) pull(d, e->to - d->sentinel_count);
 }
@@ -323,10 +327,10 @@ static void take_detached(struct deployment *d, struct event *e) {
     controller_member_detached(d->sentinels[e->to].controller, id_at(d, e->to, e->from), &data, d->now_us);
 }
 
-/* What it tells is the version that all it ever acknowledged satisfies. */
+/* Advances the version that the server reports, once all of its acknowledged writes satisfy the record. */
 static void satisfy(const struct deployment *d, struct server *s) {
     if (s->satisfied == s->record.version) return;
-    if (s->state != MEMBER_LEADING || is_safe(d, s, s->owed)) s->satisfied = s->record.version;
+    if (s->state != MEMBER_LEADING || is_safe(d, s, s->satisfy_len)) s->satisfied = s->record.version;
 }
 
 static void guard_adopt(struct deployment *d, struct event *e) {
@@ -336,29 +340,29 @@ static void guard_adopt(struct deployment *d, struct event *e) {
     bool was_managed = s->record.version > 0;
     if (record_version(buf_slice(&e->bytes)) <= s->record.version) return;
     must(record_parse(&s->record, buf_slice(&e->bytes), &error));
-    if (!was_managed) s->doubtful = true; /* whatever it was before */
-    obey(d, self, was_managed);
-    s->owed = s->len; /* all that it acknowledged lies before */
+    if (!was_managed) s->uncertain = true; /* its data predates the record */
+    apply_record(d, self, was_managed);
+    s->satisfy_len = s->len; /* covers every write acknowledged so far */
     satisfy(d, s);
 }
 
 static void guard_refuse(struct deployment *d, struct event *e) {
     struct server *s = server_at(d, e->to);
-    if (e->n[0] > s->refused) s->refused = e->n[0];
-    if (s->state == MEMBER_LEADING && s->epoch < s->refused) s->stopped = true;
+    if (e->n[0] > s->fence_epoch) s->fence_epoch = e->n[0];
+    if (s->state == MEMBER_LEADING && s->epoch < s->fence_epoch) s->stopped = true;
     struct event *reply = send(d, e->to, e->from, take_refused);
-    reply->n[0] = s->refused;
+    reply->n[0] = s->fence_epoch;
     reply->n[1] = (uint64_t)(d->now_us - s->renewed_primary_us);
 }
 
 static void guard_detach(struct deployment *d, struct event *e) {
     struct server *s = server_at(d, e->to);
-    if (s->refused < e->n[0] || s->epoch >= e->n[0]) return;
+    if (s->fence_epoch < e->n[0] || s->epoch >= e->n[0]) return;
     if (s->state != MEMBER_LEADING) s->linked = false;
     struct event *reply = send(d, e->to, e->from, take_detached);
     reply->n[0] = s->len ? s->log[s->len - 1].epoch : 0;
     reply->n[1] = s->len;
-    reply->n[2] = s->half ? 0 : s->doubtful || s->record.version == 0 ? 2 : 1;
+    reply->n[2] = s->in_full_sync ? 0 : s->uncertain || s->record.version == 0 ? 2 : 1;
     reply->n[3] = s->start;
     trace(d, e->to, "detached for epoch %llu: %llu %llu %llu", (unsigned long long)e->n[0],
           (unsigned long long)reply->n[0], (unsigned long long)reply->n[1], (unsigned long long)reply->n[2]);
@@ -495,8 +499,7 @@ static void sentinel_turn(struct deployment *d, struct event *e) {
     struct sentinel *s = &d->sentinels[e->to];
     if (e->n[0] != s->start) return;
     post(d, 5000, e->to, e->to, sentinel_turn)->n[0] = s->start;
-    if (s->joins &&
-        d->now_us >= s->join_us) { /* it knows all their addresses, and asks one after the other */
+    if (s->joins && d->now_us >= s->join_us) { /* ask a random other sentinel */
         unsigned other = (unsigned)rng_below(&d->rng, d->sentinel_count);
         s->join_us = d->now_us + 500000;
         s->joins = controller_membership_problem(s->controller)[0] != '\0';
@@ -506,7 +509,7 @@ static void sentinel_turn(struct deployment *d, struct event *e) {
     controller_tick(s->controller, d->now_us);
 }
 
-/* --- the world --- */
+/* --- the deployment --- */
 
 void deployment_run(struct deployment *d, int64_t us) {
     int64_t until_us = d->now_us + us;
@@ -515,7 +518,7 @@ void deployment_run(struct deployment *d, int64_t us) {
         d->now_us = e->at_us;
         bool own = e->run == client_turn;
         if (!own && (!is_up(d, e->to) || (e->from != e->to && d->cut[e->from][e->to]))) {
-            /* lost */
+            /* the event is dropped */
         } else if (!own && paused_us(d, e->to) > d->now_us) {
             e->at_us = paused_us(d, e->to);
             push(d, e);
@@ -569,8 +572,8 @@ void deployment_start(struct deployment *d, unsigned node) {
     if (is_up(d, node)) return;
     trace(d, node, "starts");
     if (node < d->sentinel_count) {
-        bool lost =
-            d->wipes && node + 1 == d->sentinel_count && rng_below(&d->rng, 4) == 0; /* one at a time */
+        /* Only the last sentinel is ever wiped. */
+        bool lost = d->wipes && node + 1 == d->sentinel_count && rng_below(&d->rng, 4) == 0;
         if (lost) deployment_wipe(d, node);
         start_sentinel(d, node);
         return;
@@ -579,22 +582,22 @@ void deployment_start(struct deployment *d, unsigned node) {
     *s = (struct server){.up = true,
                          .start = old.start + 1,
                          .record = old.record,
-                         .refused = old.refused,
+                         .fence_epoch = old.fence_epoch,
                          .log = old.log,
                          .len = old.len};
     if (d->wipes && rng_below(&d->rng, 10) == 0) {
         trace(d, node, "has lost its disk");
         record_deinit(&s->record);
-        s->refused = s->len = 0;
-        old.half = false;
+        s->fence_epoch = s->len = 0;
+        old.in_full_sync = false;
     }
     s->satisfied = s->record.version;
     s->state = s->record.version ? MEMBER_FENCED : MEMBER_FREE;
     s->epoch = s->record.version ? group_of(s)->epoch : 0;
-    s->half = old.half;
+    s->in_full_sync = old.in_full_sync;
     post(d, (int64_t)rng_below(&d->rng, 100000), node, node, server_turn)->n[0] = s->start;
     s->renewed_primary_us = d->now_us;
-    s->doubtful = !d->synced || old.doubtful;
+    s->uncertain = !d->synced || old.uncertain;
     if (!d->synced) s->len -= (uint32_t)rng_below(&d->rng, s->len < 300 ? s->len + 1 : 300);
 }
 
@@ -605,7 +608,7 @@ void deployment_wipe(struct deployment *d, unsigned sentinel) {
 }
 
 void deployment_pause(struct deployment *d, unsigned node, int64_t us) {
-    trace(d, node, "stands still for %lld ms", (long long)us / 1000);
+    trace(d, node, "is paused for %lld ms", (long long)us / 1000);
     if (node < d->sentinel_count)
         d->sentinels[node].paused_us = d->now_us + us;
     else
@@ -636,7 +639,7 @@ static bool add_group(void *arg, struct record *r, struct buf *why) {
                          : record_add_member(r, GROUP, id, "10.0.0.1", (uint16_t)(7000 + i), why);
         must(ok);
     }
-    /* Well within a lease, so that only the rules keep two primaries apart. */
+    /* Much shorter than a lease, so that only the safety rules keep two primaries from overlapping. */
     must(record_set(r, GROUP, "down-after-milliseconds", "200", why));
     if (d->quorum) must(record_set(r, GROUP, "quorum", "1", why));
     return d->acks == 0 || record_set_acks(r, GROUP, d->acks, why);
@@ -676,8 +679,8 @@ struct deployment *deployment_begin(uint64_t seed, unsigned sentinels, unsigned 
     for (unsigned i = 0; i < sentinels; i++)
         if (controller_membership_problem(d->sentinels[i].controller)[0] ||
             controller_record(first)->sentinel_count != sentinels)
-            blame(d, "sentinel %u did not join", i);
-    if (d->answers == 0) blame(d, "nothing was answered at the start");
+            report_violation(d, "sentinel %u did not join", i);
+    if (d->answers == 0) report_violation(d, "no write was acknowledged at the start");
     d->longest_gap_us = 0;
     buf_deinit(&text);
     return d;
@@ -720,21 +723,21 @@ void deployment_set_acks(struct deployment *d, unsigned sentinel, unsigned acks)
                       d->now_us);
 }
 
-/* As an operator might. */
+/* Changes acks at random, as an operator might. */
 static void change(struct deployment *d, unsigned sentinel) {
     if (d->acks && d->server_count > 3 && d->sentinels[sentinel].up)
         deployment_set_acks(d, sentinel, 1 + (unsigned)rng_below(&d->rng, 2));
 }
 
-/* Two halves that do not hear each other; which other cuts there were is forgotten. */
-static void split(struct deployment *d, uint64_t half) {
-    trace(d, 0, "the network splits: %llx", (unsigned long long)half);
+/* Partitions the nodes in two by the bits of `side`, replacing all earlier cuts. */
+static void split(struct deployment *d, uint64_t side) {
+    trace(d, 0, "the network splits: %llx", (unsigned long long)side);
     for (unsigned i = 0; i < d->sentinel_count + d->server_count; i++)
         for (unsigned j = 0; j < d->sentinel_count + d->server_count; j++)
-            d->cut[i][j] = (half >> i & 1) != (half >> j & 1);
+            d->cut[i][j] = (side >> i & 1) != (side >> j & 1);
 }
 
-static void do_harm(struct deployment *d) {
+static void inject_fault(struct deployment *d) {
     unsigned nodes = d->sentinel_count + d->server_count, node = (unsigned)rng_below(&d->rng, nodes);
     unsigned other = (unsigned)rng_below(&d->rng, nodes);
     change(d, (unsigned)rng_below(&d->rng, d->sentinel_count));
@@ -746,17 +749,17 @@ static void do_harm(struct deployment *d) {
     case 3: deployment_cut(d, node, !d->cut[node][(node + 1) % nodes]); break;
     case 4: split(d, rng_below(&d->rng, 2) ? rng_next(&d->rng) : 0); break;
     case 5: d->cut[node][other] = !d->cut[node][other]; break;
-    default: /* peace for a part of them */ deployment_start(d, node); deployment_cut(d, other, false);
+    default: /* partial recovery */ deployment_start(d, node); deployment_cut(d, other, false);
     }
 }
 
-void deployment_suffer(struct deployment *d, unsigned faults) {
-    for (; faults && d->trouble[0] == 0; faults--) {
-        do_harm(d);
+void deployment_inject_faults(struct deployment *d, unsigned faults) {
+    for (; faults && d->violation[0] == 0; faults--) {
+        inject_fault(d);
         deployment_run(d, (int64_t)rng_below(&d->rng, rng_below(&d->rng, 3) ? 300000 : 3000000));
     }
-    if (d->trouble[0]) return;
-    trace(d, 0, "peace");
+    if (d->violation[0]) return;
+    trace(d, 0, "faults end");
     d->quiet = false;
     for (unsigned i = 0; i < d->sentinel_count + d->server_count; i++) {
         deployment_start(d, i);
@@ -764,12 +767,13 @@ void deployment_suffer(struct deployment *d, unsigned faults) {
     }
     deployment_run(d, 20000000);
     if (d->now_us - d->answered_us > 1000000 && d->acks && (!d->synced || d->wipes)) {
-        /* All may have lost data, so only an operator can say which of them goes on. */
+        /* Every member may have lost data, so only an operator can force a promotion. */
         struct buf why = {0};
         d->acks = 0;
         controller_failover(d->sentinels[0].controller, GROUP, FAILOVER_FORCED, NULL, d->now_us, &why);
         buf_deinit(&why);
         deployment_run(d, 5000000);
     }
-    if (d->now_us - d->answered_us > 1000000) blame(d, "nothing is answered, though all are back");
+    if (d->now_us - d->answered_us > 1000000)
+        report_violation(d, "no write is acknowledged although all nodes are back");
 }

@@ -1,9 +1,10 @@
-/* Sentinels with all their real decisions (sentinel/control), servers and a client as simple models, in
- * virtual time and from one seed: links are cut and slow, nodes crash, stand still and come back.
+/* A simulated deployment in virtual time, driven by one seed. The sentinels run the real controller
+ * (sentinel/control), while the servers and the client are simple models. Links are cut or slow, and nodes
+ * crash, pause and restart.
  *
- * A server's data is a list of entries, each with the epoch that it was written in. The client writes
- * numbers. What must be true: who answers has all that was ever answered, and in the end there is a primary
- * that does. */
+ * A server's data is a log of entries, each tagged with the epoch in which it was written. The client
+ * writes consecutive numbers. Safety: a primary that replies has every acknowledged write. Liveness: once
+ * the faults end, some primary replies again. */
 #ifndef TORC_TESTS_DEPLOYMENT_H
 #define TORC_TESTS_DEPLOYMENT_H
 
@@ -11,41 +12,41 @@
 #include "sentinel/control/controller.h"
 
 #define SENTINELS_MAX 5
-#define SERVERS_MAX   4 /* of the one group */
+#define SERVERS_MAX   4 /* all servers form one group */
 #define NODES_MAX     (SENTINELS_MAX + SERVERS_MAX)
 #define ENTRIES_MAX   60000
 
 struct entry {
-    uint32_t epoch, value; /* 0: the first entry of an epoch */
+    uint32_t epoch, value; /* value 0 marks the first entry of an epoch */
 };
 
 struct server {
     bool up;
-    unsigned start;    /* which one it is: what belonged to an earlier one is void */
-    int64_t paused_us; /* until then */
-    /* On its disk. */
+    unsigned start;    /* counts restarts; timers from an earlier run are ignored */
+    int64_t paused_us; /* paused until this time */
+    /* Durable state. */
     struct record record; /* version 0: not managed */
-    uint64_t refused;
+    uint64_t fence_epoch;
     struct entry *log;
     uint32_t len;
-    /* In its memory. */
+    /* Volatile state. */
     enum member_state state;
-    bool linked;        /* a replica gets the stream */
-    bool half;          /* it is in the middle of a full copy */
-    bool stopped;       /* a primary refused its own epoch */
-    bool doubtful;      /* it came back, and may lack what it had */
-    uint32_t needs;     /* then it has all from here on; 0: it does not know yet */
-    uint64_t epoch;     /* leads or follows */
-    unsigned confirmed; /* bits of sentinels that saw it, since it started */
-    uint64_t satisfied; /* the record's version that all it acknowledged satisfies */
-    uint32_t owed;      /* … once this much is held as that asks */
-    int64_t beat_us, question_us, renewed_primary_us;
-    int64_t renewed_us[SENTINELS_MAX]; /* as a primary: when the question was asked */
-    int64_t acked_us[SERVERS_MAX];     /* the same, of replicas */
-    uint32_t had[SERVERS_MAX];         /* what replicas have */
+    bool linked;          /* a replica that receives the replication stream */
+    bool in_full_sync;    /* its data is unusable until the sync completes */
+    bool stopped;         /* a primary that has fenced its own epoch */
+    bool uncertain;       /* it restarted and may have lost writes */
+    uint32_t needs;       /* log length at which `uncertain` ends; 0 if not known yet */
+    uint64_t epoch;       /* the epoch in which it is primary or replica */
+    unsigned confirmed;   /* bitmap of the sentinels that have replied since it started */
+    uint64_t satisfied;   /* the record version that its acknowledged writes satisfy */
+    uint32_t satisfy_len; /* the current record is satisfied once this many entries are replicated */
+    int64_t beat_us, lease_request_us, renewed_primary_us;
+    int64_t renewed_us[SENTINELS_MAX]; /* per sentinel: when the last renewed request was sent */
+    int64_t acked_us[SERVERS_MAX];     /* the same per replica */
+    uint32_t had[SERVERS_MAX];         /* each replica's acknowledged log length */
     struct {
         uint32_t value, at;
-    } waiting[64]; /* writes that are not answered yet */
+    } waiting[64]; /* writes that await their reply */
     unsigned waiting_count;
 };
 
@@ -56,8 +57,8 @@ struct sentinel {
     int64_t paused_us;
     struct controller *controller;
     struct buf disk;
-    unsigned start; /* which one it is: what belonged to an earlier one is void */
-    bool joins;     /* it lost its disk, and asks the others to take it in */
+    unsigned start; /* counts restarts; events from an earlier run are ignored */
+    bool joins;     /* it started without state and must ask to join */
     int64_t join_us;
 };
 
@@ -66,39 +67,39 @@ struct event;
 struct deployment {
     struct rng rng;
     int64_t now_us;
-    struct event **events; /* a heap */
+    struct event **events; /* a min-heap by time */
     unsigned event_count, event_cap;
     uint64_t order;
     unsigned sentinel_count, server_count, acks;
     struct sentinel sentinels[SENTINELS_MAX];
     struct server servers[SERVERS_MAX];
-    bool cut[NODES_MAX][NODES_MAX]; /* from, to */
-    bool wipes;                     /* a server may come back without anything */
-    bool quorum;                    /* one sentinel's opinion is enough to begin a failover */
+    bool cut[NODES_MAX][NODES_MAX]; /* indexed by sender, then receiver */
+    bool wipes;                     /* a restarting node may lose its disk */
+    bool quorum;                    /* set the group's quorum to 1 */
     bool synced;                    /* servers lose nothing in a crash */
-    bool careful; /* no write may be lost, though none is acknowledged by replicas: all ends are planned */
+    bool expects_no_loss; /* check for lost writes even with acks 0, because all failovers are planned */
     uint64_t answered_epoch;
     uint32_t next_value;
-    bool answered[ENTRIES_MAX]; /* numbers that were acknowledged */
+    bool answered[ENTRIES_MAX]; /* the values that were acknowledged */
     uint64_t answers;
     int64_t answered_us, longest_gap_us;
-    bool quiet; /* the client rests */
-    char trouble[200];
+    bool quiet; /* the client sends nothing */
+    char violation[200];
 };
 
-/* All is up, agreed and answered when this returns. */
+/* Returns a running deployment: all sentinels have joined, and the primary acknowledges writes. */
 struct deployment *deployment_begin(uint64_t seed, unsigned sentinels, unsigned servers, unsigned acks);
 void deployment_end(struct deployment **d);
 void deployment_run(struct deployment *d, int64_t us);
 
-void deployment_kill(struct deployment *d, unsigned node); /* sentinels first, then servers */
+void deployment_kill(struct deployment *d, unsigned node); /* nodes: sentinels first, then servers */
 void deployment_start(struct deployment *d, unsigned node);
-void deployment_wipe(struct deployment *d, unsigned sentinel); /* while it is down */
+void deployment_wipe(struct deployment *d, unsigned sentinel); /* it must be down */
 void deployment_pause(struct deployment *d, unsigned node, int64_t us);
 void deployment_cut(struct deployment *d, unsigned node, bool cut); /* from all others */
 void deployment_set_acks(struct deployment *d, unsigned sentinel, unsigned acks);
-int deployment_primary(const struct deployment *d); /* the server that leads by the newest epoch; -1 */
-/* Some seconds of faults, then peace; trouble tells what was wrong. */
-void deployment_suffer(struct deployment *d, unsigned faults);
+int deployment_primary(const struct deployment *d); /* the primary with the highest epoch, or -1 */
+/* Injects random faults, then heals everything and waits for recovery. `violation` describes any failure. */
+void deployment_inject_faults(struct deployment *d, unsigned faults);
 
 #endif

@@ -1,10 +1,11 @@
-/* See explore.h. Depth first, with the states of the way that is being tried on a heap of their own. */
+/* Depth-first search over a model's states, and random walks (see explore.h). The states on the current
+ * path are kept in an array, so a violation can be printed move by move. */
 #include "tests/sim/sentinel/explore.h"
 #include "common/base/mem.h"
 #include "common/base/rng.h"
 #include <string.h>
 
-struct seen { /* hashes that were met: open addressing, 0 is free */
+struct seen { /* a set of state hashes with open addressing; 0 marks a free slot */
     uint64_t *slots, cap, count;
 };
 
@@ -32,23 +33,23 @@ static bool is_new(struct seen *s, uint64_t hash) {
 }
 
 struct explore_result explore(const struct explore_model *model, const void *first, uint64_t states_max,
-                              bool loud) {
-    struct explore_result result = {.whole = true};
+                              bool verbose) {
+    struct explore_result result = {.exhaustive = true};
     struct seen seen = {0};
     char *trail = mem_alloc((EXPLORE_DEPTH + 1) * model->size);
     unsigned next[EXPLORE_DEPTH + 1] = {0}, depth = 0;
     model->copy(trail, first);
     is_new(&seen, model->hash(trail));
-    while (result.trouble == NULL) {
+    while (result.violation == NULL) {
         char *state = trail + depth * model->size, *after = state + model->size;
         unsigned number = model->next(state, next[depth]);
-        if (number == EXPLORE_END) { /* all moves were tried: one step back */
+        if (number == EXPLORE_END) { /* no moves left: backtrack */
             model->drop(state);
             if (depth-- == 0) break;
             continue;
         }
         if (depth + 1 == EXPLORE_DEPTH || seen.count >= states_max) {
-            result.whole = false;
+            result.exhaustive = false;
             next[depth] = EXPLORE_END;
             continue;
         }
@@ -56,14 +57,14 @@ struct explore_result explore(const struct explore_model *model, const void *fir
         model->copy(after, state);
         model->move(after, number);
         result.moves++;
-        result.trouble = model->trouble(after);
-        if (result.trouble || is_new(&seen, model->hash(after)))
+        result.violation = model->violation(after);
+        if (result.violation || is_new(&seen, model->hash(after)))
             next[++depth] = 0;
         else
             model->drop(after);
     }
-    if (result.trouble) {
-        for (unsigned i = 0; loud && i < depth; i++)
+    if (result.violation) {
+        for (unsigned i = 0; verbose && i < depth; i++)
             model->print(trail + i * model->size, next[i] - 1);
         for (unsigned i = 0; i <= depth; i++)
             model->drop(trail + i * model->size);
@@ -76,7 +77,7 @@ struct explore_result explore(const struct explore_model *model, const void *fir
 
 #define CHOICES 4096
 
-/* One of the possible moves, mostly one that was not made on this way yet. */
+/* Picks a possible move at random, preferring one that this walk has not made yet. */
 static unsigned choose(const struct explore_model *model, const void *state, struct rng *rng, bool *made) {
     unsigned choices[CHOICES], count = 0;
     for (unsigned at = model->next(state, 0); at != EXPLORE_END && count < CHOICES;
@@ -90,33 +91,33 @@ static unsigned choose(const struct explore_model *model, const void *state, str
     return choice;
 }
 
-static const char *go(const struct explore_model *model, const void *first, uint64_t seed, unsigned moves,
-                      bool loud) {
+static const char *random_walk(const struct explore_model *model, const void *first, uint64_t seed,
+                               unsigned moves, bool verbose) {
     struct rng rng;
     bool made[CHOICES] = {0};
-    const char *trouble = NULL;
+    const char *violation = NULL;
     void *state = mem_alloc(model->size);
     rng_seed(&rng, seed);
     model->copy(state, first);
-    for (; moves && trouble == NULL; moves--) {
+    for (; moves && violation == NULL; moves--) {
         unsigned choice = choose(model, state, &rng, made);
         if (choice == EXPLORE_END) break;
-        if (loud) model->print(state, choice);
+        if (verbose) model->print(state, choice);
         model->move(state, choice);
-        trouble = model->trouble(state);
+        violation = model->violation(state);
     }
     model->drop(state);
     mem_free(state);
-    return trouble;
+    return violation;
 }
 
 struct explore_result explore_at_random(const struct explore_model *model, const void *first, uint64_t seed,
-                                        uint64_t ways, unsigned moves, bool loud) {
+                                        uint64_t walks, unsigned moves, bool verbose) {
     struct explore_result result = {0};
-    for (; ways && result.trouble == NULL; ways--) {
-        result.trouble = go(model, first, seed + ways, moves, false);
+    for (; walks && result.violation == NULL; walks--) {
+        result.violation = random_walk(model, first, seed + walks, moves, false);
         result.moves += moves;
-        if (result.trouble && loud) go(model, first, seed + ways, moves, true);
+        if (result.violation && verbose) random_walk(model, first, seed + walks, moves, true);
     }
     return result;
 }

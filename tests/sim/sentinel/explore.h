@@ -1,5 +1,5 @@
-/* Tries every order of events: from a first state on, each move that is possible, and so on, until nothing
- * new comes. A state that was met before, by its hash, is not looked at again. */
+/* A small model checker. Starting from an initial state, it tries every possible move in every reachable
+ * state. States are identified by their hash, and each is visited once. */
 #ifndef TORC_TESTS_EXPLORE_H
 #define TORC_TESTS_EXPLORE_H
 
@@ -12,28 +12,29 @@
 
 struct explore_model {
     size_t size;                              /* of a state */
-    void (*copy)(void *to, const void *from); /* `to` is raw memory */
+    void (*copy)(void *to, const void *from); /* `to` is uninitialised */
     void (*drop)(void *state);
     uint64_t (*hash)(const void *state);
-    unsigned (*next)(const void *state,
-                     unsigned from); /* the first possible move from there on, or EXPLORE_END */
+    /* Returns the first possible move numbered `from` or higher, or EXPLORE_END. */
+    unsigned (*next)(const void *state, unsigned from);
     void (*move)(void *state, unsigned number);
-    const char *(*trouble)(const void *state);         /* NULL: all is well */
-    void (*print)(const void *state, unsigned number); /* a move that led to trouble, before it is made */
+    const char *(*violation)(const void *state);       /* describes the violated invariant, or NULL */
+    void (*print)(const void *state, unsigned number); /* prints a move, given the state before it */
 };
 
 struct explore_result {
     uint64_t states, moves;
-    const char *trouble; /* the first that was found; NULL: none anywhere */
-    bool whole;          /* all states were seen */
+    const char *violation; /* the first one found, or NULL */
+    bool exhaustive;       /* every reachable state was visited */
 };
 
-/* Sees at most so many states; `first` stays the caller's. Prints the way to trouble if `loud`. */
+/* Visits at most `states_max` states. `first` is borrowed. If `verbose`, prints the moves that lead to a
+ * violation. */
 struct explore_result explore(const struct explore_model *model, const void *first, uint64_t states_max,
-                              bool loud);
+                              bool verbose);
 
-/* The same by random ways of so many moves each, for worlds that are too large to be seen whole. */
+/* Like explore, but takes random walks of `moves` moves each. For models too large to search exhaustively. */
 struct explore_result explore_at_random(const struct explore_model *model, const void *first, uint64_t seed,
-                                        uint64_t ways, unsigned moves, bool loud);
+                                        uint64_t walks, unsigned moves, bool verbose);
 
 #endif

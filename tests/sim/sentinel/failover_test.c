@@ -1,5 +1,5 @@
-/* The steps of a failover, in every order of events that small worlds allow (failover_world.h), and that its
- * rules are needed. What rests on time is tried in control_test.c. */
+/* Checks the failover state machine against every order of events in small models (failover_world.h), and
+ * checks that planted bugs are found. control_test.c covers the rules that depend on time. */
 #include "tests/sim/sentinel/failover_world.h"
 #include "tests/sim/sentinel/planted.h"
 #include "tests/unit/support/test.h"
@@ -9,23 +9,23 @@
 #define STATES 6000000
 
 static struct explore_result explore_world(const struct failover_bounds *bounds, enum plant plant,
-                                           bool loud) {
+                                           bool verbose) {
     struct failover_world w;
     failover_bounds = *bounds;
     failover_world_begin(&w);
     planted = plant;
-    struct explore_result result = explore(&failover_model, &w, STATES, loud);
+    struct explore_result result = explore(&failover_model, &w, STATES, verbose);
     planted = PLANT_NONE;
     failover_world_end(&w);
-    failover_forget_facts();
+    failover_forget_messages();
     return result;
 }
 
 static void holds(const struct failover_bounds *bounds) {
     struct explore_result result = explore_world(bounds, PLANT_NONE, true);
     print_message("%llu states\n", (unsigned long long)result.states);
-    if (result.trouble) fail_msg("%s", result.trouble);
-    assert_true(result.whole);
+    if (result.violation) fail_msg("%s", result.violation);
+    assert_true(result.exhaustive);
 }
 
 static void no_acknowledged_write_is_lost(void **state) {
@@ -35,25 +35,25 @@ static void no_acknowledged_write_is_lost(void **state) {
     holds(&(struct failover_bounds){.writes = 1, .failovers = 1, .epochs = 2, .lean = true});
 }
 
-static void nor_in_a_crash(void **state) {
+static void no_write_is_lost_in_a_crash(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
     holds(&(struct failover_bounds){.writes = 1, .crashes = 1, .failovers = 1, .epochs = 2, .lean = true});
 }
 
-/* Too many orders to try all. */
-static void nor_by_rivals(void **state) {
+/* This model is too large to search exhaustively, so it is sampled by random walks. */
+static void no_write_is_lost_with_competing_failovers(void **state) {
     const char *many = getenv("TORC_SIM_SEEDS");
     struct failover_world w;
     failover_bounds =
         (struct failover_bounds){.writes = 2, .crashes = 2, .failovers = 4, .epochs = 4, .lean = true};
     failover_world_begin(&w);
-    uint64_t ways = many ? strtoull(many, NULL, 10) * 100 : 5000;
-    struct explore_result result = explore_at_random(&failover_model, &w, 1, ways, 80, true);
+    uint64_t walks = many ? strtoull(many, NULL, 10) * 100 : 5000;
+    struct explore_result result = explore_at_random(&failover_model, &w, 1, walks, 80, true);
     failover_world_end(&w);
-    failover_forget_facts();
-    if (result.trouble) fail_msg("%s", result.trouble);
+    failover_forget_messages();
+    if (result.violation) fail_msg("%s", result.violation);
 }
 
 static const struct {
@@ -65,21 +65,21 @@ static const struct {
     {PLANT_ANY_END, {.writes = 1, .crashes = 1, .failovers = 1, .epochs = 2, .lean = true}},
 };
 
-static void each_rule_is_needed(void **state) {
+static void planted_bugs_are_found(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
     for (size_t i = 0; i < sizeof(needed) / sizeof(*needed); i++)
-        if (explore_world(&needed[i].bounds, needed[i].plant, false).trouble == NULL)
+        if (explore_world(&needed[i].bounds, needed[i].plant, false).violation == NULL)
             fail_msg("plant %d is not found", needed[i].plant);
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_acknowledged_write_is_lost),
-        cmocka_unit_test(nor_in_a_crash),
-        cmocka_unit_test(nor_by_rivals),
-        cmocka_unit_test(each_rule_is_needed),
+        cmocka_unit_test(no_write_is_lost_in_a_crash),
+        cmocka_unit_test(no_write_is_lost_with_competing_failovers),
+        cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

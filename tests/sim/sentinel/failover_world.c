@@ -1,4 +1,6 @@
-/* See failover_world.h. */
+/* The failover model (see failover_world.h). Moves are numbered as in `enum event`. Every distinct message
+ * gets a number in a global table, so that a state's network is just a bitmap. The invariant is checked in
+ * `answer`. */
 #include "tests/sim/sentinel/failover_world.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -16,21 +18,29 @@ struct shared_record {
     struct record record;
 };
 
-/* --- requests and answers that were ever sent, in any world, by number --- */
+/* --- the table of all messages sent in any state --- */
 
-enum fact_kind { ASK, REFUSE, DETACH, PROPOSE, ASKED, REFUSED, DETACHED };
+enum message_kind {
+    FENCE_SENTINEL,
+    FENCE_MEMBER,
+    DETACH,
+    PROPOSE,
+    SENTINEL_FENCED,
+    MEMBER_FENCE_ACKED,
+    DETACHED
+};
 
-struct fact {
-    enum fact_kind kind;
+struct message {
+    enum message_kind kind;
     unsigned node;
     uint64_t epoch;
     struct member_position data;
     struct record_promotion promotion;
 };
-static struct fact facts[FACTS];
-static unsigned fact_count;
+static struct message messages[FAILOVER_MESSAGES];
+static unsigned message_count;
 
-static bool is_same(const struct fact *a, const struct fact *b) {
+static bool is_same(const struct message *a, const struct message *b) {
     return a->kind == b->kind && a->node == b->node && a->epoch == b->epoch &&
            a->data.epoch == b->data.epoch && a->data.offset == b->data.offset &&
            a->data.completeness == b->data.completeness && strcmp(a->data.run, b->data.run) == 0 &&
@@ -39,19 +49,19 @@ static bool is_same(const struct fact *a, const struct fact *b) {
            strcmp(a->promotion.run, b->promotion.run) == 0;
 }
 
-static void say(struct failover_world *w, const struct fact *f) {
+static void send_message(struct failover_world *w, const struct message *f) {
     unsigned i = 0;
-    while (i < fact_count && !is_same(&facts[i], f))
+    while (i < message_count && !is_same(&messages[i], f))
         i++;
-    if (i == fact_count) {
-        must(fact_count < FACTS);
-        facts[fact_count++] = *f;
+    if (i == message_count) {
+        must(message_count < FAILOVER_MESSAGES);
+        messages[message_count++] = *f;
     }
-    w->facts[i / 64] |= (uint64_t)1 << i % 64;
+    w->messages[i / 64] |= (uint64_t)1 << i % 64;
 }
 
-void failover_forget_facts(void) {
-    fact_count = 0;
+void failover_forget_messages(void) {
+    message_count = 0;
 }
 
 static void id_of(unsigned number, char first, char id[RECORD_ID_LEN + 1]) {
@@ -69,8 +79,8 @@ static unsigned primary_of(const struct failover_world *w) {
     return (unsigned)(group_of(w)->primary[0] - 'a');
 }
 
-static void blame(struct failover_world *w, const char *trouble) {
-    if (w->trouble == NULL) w->trouble = trouble;
+static void report_violation(struct failover_world *w, const char *violation) {
+    if (w->violation == NULL) w->violation = violation;
 }
 
 static bool has_write(const struct member_model *m, unsigned write) {
@@ -79,14 +89,13 @@ static bool has_write(const struct member_model *m, unsigned write) {
     return false;
 }
 
-/* Whoever answers has all that was ever acknowledged. */
+/* Lets a primary acknowledge writes, and checks that it has every write acknowledged before. */
 static void answer(struct failover_world *w, unsigned self) {
     struct member_model *p = &w->members[self];
     const struct record_group *g = group_of(w);
     unsigned safe = 0;
     if (p->state != MEMBER_LEADING || p->stopped) return;
-    for (unsigned i = 0; i < 3;
-         i++) /* by the record that it has, whose members did not change but for `away` */
+    for (unsigned i = 0; i < 3; i++) /* a primary of an older epoch counts every replica */
         if (i != self && (p->epoch != g->epoch || record_ack_counts(g, &g->members[i])) && p->had[i] > safe)
             safe = p->had[i];
     unsigned first = 0;
@@ -95,7 +104,7 @@ static void answer(struct failover_world *w, unsigned self) {
     if (safe <= first) return; /* no replica has the first entry of the epoch */
     for (unsigned write = 1; write <= w->writes; write++)
         if (w->acknowledged & 1u << write && !has_write(p, write))
-            blame(w, "a primary answers that lacks an acknowledged write");
+            report_violation(w, "a primary replies although it lacks an acknowledged write");
     for (unsigned i = 0; i < safe; i++)
         if (p->log[i] & 15) w->acknowledged |= (uint8_t)(1u << (p->log[i] & 15));
 }
@@ -103,9 +112,9 @@ static void answer(struct failover_world *w, unsigned self) {
 static void lead(struct member_model *m, uint64_t epoch) {
     m->state = MEMBER_LEADING;
     m->epoch = (uint8_t)epoch;
-    m->linked = m->doubtful = false;
+    m->linked = m->uncertain = false;
     memset(m->had, 0, sizeof(m->had));
-    m->stopped = m->refused > epoch; /* it was asked for a later one before it heard of this */
+    m->stopped = m->fence_epoch > epoch; /* fenced before it learned of its promotion */
     if (m->stopped) return;
     must(m->len < sizeof(m->log));
     m->log[m->len++] = (uint8_t)(epoch << 4);
@@ -116,10 +125,10 @@ static void adopt(struct failover_world *w, unsigned self) {
     const struct record_group *g = group_of(w);
     m->version = (uint8_t)w->record->record.version;
     if (primary_of(w) != self) {
-        if (m->refused > g->epoch) return;
-        m->refused = m->epoch = (uint8_t)g->epoch;
+        if (m->fence_epoch > g->epoch) return;
+        m->fence_epoch = m->epoch = (uint8_t)g->epoch;
         m->linked = true;
-        m->state = m->doubtful ? MEMBER_JOINING : MEMBER_FOLLOWING;
+        m->state = m->uncertain ? MEMBER_JOINING : MEMBER_FOLLOWING;
     } else if (m->state != MEMBER_LEADING || m->epoch != g->epoch) {
         char run[RECORD_ID_LEN + 1];
         id_of(m->run, '0', run);
@@ -133,21 +142,21 @@ static void adopt(struct failover_world *w, unsigned self) {
     }
 }
 
-/* One more entry of the primary's, or all anew where the histories differ. */
+/* Replicates one more entry, or does a full sync if the histories diverge. */
 static void sync_replica(struct failover_world *w, unsigned self, unsigned from) {
     struct member_model *m = &w->members[self], *p = &w->members[from];
     if (m->len > p->len || memcmp(m->log, p->log, m->len) != 0) {
         memset(m->log, 0, sizeof(m->log));
         memcpy(m->log, p->log, p->len);
         m->len = p->len;
-        m->doubtful = false;
+        m->uncertain = false;
     } else if (m->len < p->len) {
         m->log[m->len] = p->log[m->len];
         m->len++;
     }
-    if (m->doubtful && m->needs == 0) m->needs = p->len;
-    if (m->doubtful && m->len >= m->needs) m->doubtful = false;
-    if (!m->doubtful) m->state = MEMBER_FOLLOWING;
+    if (m->uncertain && m->needs == 0) m->needs = p->len;
+    if (m->uncertain && m->len >= m->needs) m->uncertain = false;
+    if (!m->uncertain) m->state = MEMBER_FOLLOWING;
     p->had[self] = m->len;
     answer(w, from);
 }
@@ -155,7 +164,7 @@ static void sync_replica(struct failover_world *w, unsigned self, unsigned from)
 static void crash(struct failover_world *w, unsigned self) {
     struct member_model *m = &w->members[self];
     if (!failover_bounds.synced && m->len) m->log[--m->len] = 0;
-    m->doubtful |= !failover_bounds.synced;
+    m->uncertain |= !failover_bounds.synced;
     m->needs = 0;
     m->run++;
     m->linked = m->stopped = false;
@@ -165,7 +174,7 @@ static void crash(struct failover_world *w, unsigned self) {
 
 /* --- sentinels --- */
 
-static struct observed_state sight_of(const struct failover_world *w, unsigned i) {
+static struct observed_state observed_state_of(const struct failover_world *w, unsigned i) {
     const struct member_model *m = &w->members[i];
     struct observed_state observed = {.state = (enum member_state)m->state,
                                       .guarded = true,
@@ -179,37 +188,39 @@ static struct observed_state sight_of(const struct failover_world *w, unsigned i
 
 static void drain(struct failover_world *w, unsigned c) {
     struct failover_out out;
-    while (w->conductors[c] && failover_next(w->conductors[c], &out)) {
-        struct fact f;
+    while (w->coordinators[c] && failover_next(w->coordinators[c], &out)) {
+        struct message f;
         memset(&f, 0, sizeof(f));
         f.epoch = out.epoch;
         f.node = (unsigned)(out.to[0] - 'a');
         switch (out.kind) {
-        case FAILOVER_OUT_FENCE_SENTINEL: f.kind = ASK, f.node = (unsigned)(out.to[0] - '0'); break;
-        case FAILOVER_OUT_FENCE_MEMBER: f.kind = REFUSE; break;
+        case FAILOVER_OUT_FENCE_SENTINEL:
+            f.kind = FENCE_SENTINEL, f.node = (unsigned)(out.to[0] - '0');
+            break;
+        case FAILOVER_OUT_FENCE_MEMBER: f.kind = FENCE_MEMBER; break;
         case FAILOVER_OUT_DETACH: f.kind = DETACH; break;
         case FAILOVER_OUT_PROPOSE:
             f.kind = PROPOSE;
             f.node = 0;
             f.promotion = out.promotion;
             break;
-        case FAILOVER_OUT_END: failover_destroy(&w->conductors[c]); return;
+        case FAILOVER_OUT_END: failover_destroy(&w->coordinators[c]); return;
         }
-        say(w, &f);
+        send_message(w, &f);
     }
 }
 
 static void begin(struct failover_world *w, unsigned c, enum failover_kind kind) {
     struct observed_state observed[3];
     for (unsigned i = 0; i < 3; i++)
-        observed[i] = sight_of(w, i);
+        observed[i] = observed_state_of(w, i);
     if (kind == FAILOVER_UNPLANNED && observed[primary_of(w)].state == MEMBER_LEADING)
-        observed[primary_of(w)].state = MEMBER_SILENT; /* whether it is dead or not */
-    w->conductors[c] = failover_create(kind, &w->record->record, group_of(w), observed, NULL, -1000000, 0);
+        observed[primary_of(w)].state = MEMBER_SILENT; /* the suspicion may be wrong */
+    w->coordinators[c] = failover_create(kind, &w->record->record, group_of(w), observed, NULL, -1000000, 0);
     w->failovers++;
 }
 
-static void promote(struct failover_world *w, const struct fact *f) {
+static void promote(struct failover_world *w, const struct message *f) {
     struct shared_record *next = mem_zalloc(sizeof(*next));
     struct buf text = {0}, error = {0};
     next->refs = 1;
@@ -228,81 +239,82 @@ static void promote(struct failover_world *w, const struct fact *f) {
     buf_deinit(&error);
 }
 
-/* A request does what it asks for and leaves its answer; an answer reaches a conductor. */
-static void take(struct failover_world *w, const struct fact *f, unsigned c) {
-    struct fact reply = *f;
+/* Delivers a message. A request is executed and its reply is sent; a reply goes to coordinator `c`. */
+static void deliver(struct failover_world *w, const struct message *f, unsigned c) {
+    struct message reply = *f;
     struct member_model *m = &w->members[f->node % 3];
-    struct failover *conductor = w->conductors[c];
+    struct failover *coordinator = w->coordinators[c];
     char id[RECORD_ID_LEN + 1];
     switch (f->kind) {
-    case ASK:
-        reply.kind = ASKED;
+    case FENCE_SENTINEL:
+        reply.kind = SENTINEL_FENCED;
         if (f->epoch > w->sentinels[f->node]) w->sentinels[f->node] = (uint8_t)f->epoch;
         break;
-    case REFUSE:
-        reply.kind = REFUSED;
-        if (f->epoch > m->refused) m->refused = (uint8_t)f->epoch;
-        if (m->state == MEMBER_LEADING && m->epoch < m->refused) m->stopped = true;
+    case FENCE_MEMBER:
+        reply.kind = MEMBER_FENCE_ACKED;
+        if (f->epoch > m->fence_epoch) m->fence_epoch = (uint8_t)f->epoch;
+        if (m->state == MEMBER_LEADING && m->epoch < m->fence_epoch) m->stopped = true;
         break;
     case DETACH:
-        if (m->refused < f->epoch || m->epoch >= f->epoch) return;
+        if (m->fence_epoch < f->epoch || m->epoch >= f->epoch) return;
         reply.kind = DETACHED;
         if (m->state != MEMBER_LEADING) m->linked = false;
         reply.data.epoch = m->len ? m->log[m->len - 1] >> 4 : 0;
         reply.data.offset = m->len;
         id_of(m->run, '0', reply.data.run);
-        reply.data.completeness = m->doubtful ? DATA_UNCERTAIN : DATA_COMPLETE;
+        reply.data.completeness = m->uncertain ? DATA_UNCERTAIN : DATA_COMPLETE;
         break;
     case PROPOSE: promote(w, f); return;
-    case ASKED:
+    case SENTINEL_FENCED:
         id_of(f->node, '0', id);
-        failover_sentinel_fenced(conductor, id, f->epoch, 0, 0);
+        failover_sentinel_fenced(coordinator, id, f->epoch, 0, 0);
         return;
-    case REFUSED:
+    case MEMBER_FENCE_ACKED:
         id_of(f->node, 'a', id);
-        failover_member_fenced(conductor, id, f->epoch, 0, 0);
+        failover_member_fenced(coordinator, id, f->epoch, 0, 0);
         return;
     case DETACHED:
         id_of(f->node, 'a', id);
-        failover_member_detached(conductor, id, &f->data, 0);
+        failover_member_detached(coordinator, id, &f->data, 0);
         return;
     }
-    say(w, &reply);
+    send_message(w, &reply);
 }
 
 /* --- events --- */
 
+/* The first move number of each kind of event. The comments say what the moves of that kind range over. */
 enum event {
-    WRITE = 0,    /* a member */
-    ADOPT = 3,    /* a member */
-    SYNC = 6,     /* a member, from a member */
-    CRASH = 15,   /* a member */
-    BEGIN = 18,   /* a conductor, of each kind */
-    WAITED = 22,  /* a conductor */
-    SEE = 24,     /* a conductor, a member */
-    CONFIRM = 30, /* a conductor */
-    HEAR = 32,    /* a conductor: there is a newer record */
-    FACT = 34     /* each to each conductor */
+    WRITE = 0,    /* per member */
+    ADOPT = 3,    /* per member */
+    SYNC = 6,     /* per replica and primary */
+    CRASH = 15,   /* per member */
+    BEGIN = 18,   /* per coordinator and kind of failover */
+    WAITED = 22,  /* per coordinator */
+    SEE = 24,     /* per coordinator and member */
+    CONFIRM = 30, /* per coordinator */
+    HEAR = 32,    /* per coordinator: it learns of a newer record */
+    DELIVER = 34  /* per message and coordinator */
 };
 
-static bool possible_fact(const struct failover_world *w, unsigned number) {
+static bool can_deliver(const struct failover_world *w, unsigned number) {
     unsigned f = number / 2, c = number % 2;
-    if (f >= fact_count || !(w->facts[f / 64] >> f % 64 & 1)) return false;
-    return facts[f].kind >= ASKED ? w->conductors[c] != NULL : c == 0;
+    if (f >= message_count || !(w->messages[f / 64] >> f % 64 & 1)) return false;
+    return messages[f].kind >= SENTINEL_FENCED ? w->coordinators[c] != NULL : c == 0;
 }
 
 static bool is_possible(const struct failover_world *w, unsigned number) {
     const struct failover_bounds *b = &failover_bounds;
-    if (number >= FACT) return possible_fact(w, number - FACT);
+    if (number >= DELIVER) return can_deliver(w, number - DELIVER);
     if (number >= HEAR) {
-        const struct failover *f = w->conductors[number - HEAR];
+        const struct failover *f = w->coordinators[number - HEAR];
         return f && f->promotion.changed != group_of(w)->changed;
     }
-    if (number >= CONFIRM) return w->conductors[number - CONFIRM] != NULL;
-    if (number >= SEE) return w->conductors[(number - SEE) / 3] != NULL;
-    if (number >= WAITED) return w->conductors[number - WAITED] != NULL;
+    if (number >= CONFIRM) return w->coordinators[number - CONFIRM] != NULL;
+    if (number >= SEE) return w->coordinators[(number - SEE) / 3] != NULL;
+    if (number >= WAITED) return w->coordinators[number - WAITED] != NULL;
     if (number >= BEGIN)
-        return w->conductors[(number - BEGIN) / 2] == NULL && (number < BEGIN + 2 || w->conductors[0]) &&
+        return w->coordinators[(number - BEGIN) / 2] == NULL && (number < BEGIN + 2 || w->coordinators[0]) &&
                w->failovers < b->failovers && group_of(w)->epoch < b->epochs;
     if (number >= CRASH) return w->crashes < b->crashes;
     if (number >= SYNC) {
@@ -316,63 +328,64 @@ static bool is_possible(const struct failover_world *w, unsigned number) {
 
 static unsigned next(const void *state, unsigned from) {
     if (from == EXPLORE_END) return from;
-    while (from < FACT + 2 * fact_count && !is_possible(state, from))
+    while (from < DELIVER + 2 * message_count && !is_possible(state, from))
         from++;
-    return from < FACT + 2 * fact_count ? from : EXPLORE_END;
+    return from < DELIVER + 2 * message_count ? from : EXPLORE_END;
 }
 
-/* Whether a message can do nothing any more, since epochs only go up. */
-static bool is_void(const struct failover_world *w, const struct fact *f) {
+/* Whether a message can no longer have an effect, given that epochs only grow. */
+static bool is_obsolete(const struct failover_world *w, const struct message *f) {
     const struct record_group *g = group_of(w);
     const struct member_model *m = &w->members[f->node % 3];
-    struct fact reply = *f;
+    struct message reply = *f;
     switch (f->kind) {
-    case ASK:
-    case REFUSE: { /* it was done, and the answer is on its way */
-        reply.kind = f->kind == ASK ? ASKED : REFUSED;
-        bool done = f->kind == ASK ? w->sentinels[f->node] >= f->epoch : m->refused >= f->epoch;
-        for (unsigned i = 0; done && i < fact_count; i++)
-            if (w->facts[i / 64] >> i % 64 & 1 && is_same(&facts[i], &reply)) return true;
+    case FENCE_SENTINEL:
+    case FENCE_MEMBER: { /* already executed, and the reply has been sent */
+        reply.kind = f->kind == FENCE_SENTINEL ? SENTINEL_FENCED : MEMBER_FENCE_ACKED;
+        bool done =
+            f->kind == FENCE_SENTINEL ? w->sentinels[f->node] >= f->epoch : m->fence_epoch >= f->epoch;
+        for (unsigned i = 0; done && i < message_count; i++)
+            if (w->messages[i / 64] >> i % 64 & 1 && is_same(&messages[i], &reply)) return true;
         return f->epoch <= g->epoch;
     }
     case DETACH: return m->epoch >= f->epoch;
     case PROPOSE: return !rule_still_applies(&w->record->record, g, &f->promotion);
-    case ASKED:
-    case REFUSED:
+    case SENTINEL_FENCED:
+    case MEMBER_FENCE_ACKED:
     case DETACHED: return f->epoch <= g->epoch;
     }
     return false;
 }
 
-static void forget_void(struct failover_world *w) {
-    for (unsigned i = 0; i < fact_count; i++)
-        if (w->facts[i / 64] >> i % 64 & 1 && is_void(w, &facts[i]))
-            w->facts[i / 64] &= ~((uint64_t)1 << i % 64);
+static void drop_obsolete(struct failover_world *w) {
+    for (unsigned i = 0; i < message_count; i++)
+        if (w->messages[i / 64] >> i % 64 & 1 && is_obsolete(w, &messages[i]))
+            w->messages[i / 64] &= ~((uint64_t)1 << i % 64);
 }
 
 static void move(void *state, unsigned number) {
     struct failover_world *w = state;
     unsigned c = 2;
-    if (number >= FACT) {
-        c = (number - FACT) % 2;
-        take(w, &facts[(number - FACT) / 2], c);
+    if (number >= DELIVER) {
+        c = (number - DELIVER) % 2;
+        deliver(w, &messages[(number - DELIVER) / 2], c);
     } else if (number >= HEAR) {
         c = number - HEAR;
-        failover_record(w->conductors[c], &w->record->record, 0);
+        failover_record(w->coordinators[c], &w->record->record, 0);
     } else if (number >= CONFIRM) {
         c = number - CONFIRM;
-        failover_confirm(w->conductors[c], 0);
+        failover_confirm(w->coordinators[c], 0);
     } else if (number >= SEE) {
         c = (number - SEE) / 3;
         unsigned i = (number - SEE) % 3;
-        struct observed_state observed = sight_of(w, i);
+        struct observed_state observed = observed_state_of(w, i);
         char id[RECORD_ID_LEN + 1];
         id_of(i, 'a', id);
-        failover_member_observed(w->conductors[c], id, &observed, 0);
+        failover_member_observed(w->coordinators[c], id, &observed, 0);
     } else if (number >= WAITED) {
         c = number - WAITED;
-        failover_tick(w->conductors[c], INT64_MAX / 2);
-        w->conductors[c]->phase_us = w->conductors[c]->retry_us = 0;
+        failover_tick(w->coordinators[c], INT64_MAX / 2);
+        w->coordinators[c]->phase_us = w->coordinators[c]->retry_us = 0;
     } else if (number >= BEGIN) {
         c = (number - BEGIN) / 2;
         begin(w, c, (number - BEGIN) % 2 ? FAILOVER_PLANNED : FAILOVER_UNPLANNED);
@@ -388,7 +401,7 @@ static void move(void *state, unsigned number) {
         m->log[m->len++] = (uint8_t)(m->epoch << 4 | ++w->writes);
     }
     if (c < 2) drain(w, c);
-    if (failover_bounds.lean) forget_void(w);
+    if (failover_bounds.lean) drop_obsolete(w);
 }
 
 /* --- the model --- */
@@ -402,8 +415,8 @@ static void copy(void *to, const void *from) {
     *w = *(const struct failover_world *)from;
     w->record->refs++;
     for (unsigned i = 0; i < 2; i++) {
-        const struct failover *f = w->conductors[i];
-        if (f) w->conductors[i] = memcpy(mem_alloc(size_of(f)), f, size_of(f));
+        const struct failover *f = w->coordinators[i];
+        if (f) w->coordinators[i] = memcpy(mem_alloc(size_of(f)), f, size_of(f));
     }
 }
 
@@ -416,7 +429,7 @@ static uint64_t mix(uint64_t h, uint64_t x) {
     return h ^ h >> 29;
 }
 
-static uint64_t conductor_hash(const struct failover *f) {
+static uint64_t failover_hash(const struct failover *f) {
     uint64_t h = mix(f->kind | f->phase << 8 | f->promotion.epoch << 16, f->promotion.changed);
     h = mix(h, (uint64_t)f->promotion.primary[0]);
     for (unsigned i = 0; i < f->sentinel_count; i++)
@@ -436,45 +449,42 @@ static uint64_t hash(const void *state) {
     const struct failover_world *w = state;
     const struct record_group *g = group_of(w);
     uint64_t h = XXH3_64bits(w->members, sizeof(w->members));
-    h = mix(h, XXH3_64bits(w->facts, (fact_count + 63) / 64 * 8));
+    h = mix(h, XXH3_64bits(w->messages, (message_count + 63) / 64 * 8));
     h = mix(h, g->epoch | g->changed << 8 | (uint64_t)g->primary[0] << 16);
     for (unsigned i = 0; i < 3; i++)
         h = mix(h, w->sentinels[i] | (uint64_t)g->members[i].away << 8);
     for (unsigned i = 0; i < 2; i++)
-        h = mix(h, w->conductors[i] ? conductor_hash(w->conductors[i]) : i);
+        h = mix(h, w->coordinators[i] ? failover_hash(w->coordinators[i]) : i);
     return mix(h, w->writes | w->crashes << 8 | w->failovers << 16 | (uint64_t)w->acknowledged << 24);
 }
 
-static const char *trouble(const void *state) {
-    return ((const struct failover_world *)state)->trouble;
+static const char *violation(const void *state) {
+    return ((const struct failover_world *)state)->violation;
 }
 
 static void print(const void *state, unsigned number) {
-    static const char *const kinds[] = {"sentinel is asked to refuse",
-                                        "member is told to refuse",
-                                        "member is detached for",
-                                        "the record is changed to",
-                                        "sentinel refused",
-                                        "member refused",
-                                        "member told for"};
+    static const char *const kinds[] = {
+        "sentinel is asked to fence", "member is asked to fence", "member is detached for",
+        "the record is changed to",   "sentinel fenced",          "member fenced",
+        "member reported for"};
     static const struct {
         unsigned from;
         const char *text;
-    } events[] = {{HEAR, "conductor hears of the record"},
-                  {CONFIRM, "conductor confirms"},
-                  {SEE, "conductor * 3 + member: sees it"},
-                  {WAITED, "conductor has waited"},
-                  {BEGIN, "conductor * 2 + planned: begins"},
+    } events[] = {{HEAR, "coordinator hears of the record"},
+                  {CONFIRM, "coordinator confirms"},
+                  {SEE, "coordinator * 3 + member: sees it"},
+                  {WAITED, "coordinator has waited"},
+                  {BEGIN, "coordinator * 2 + planned: begins"},
                   {CRASH, "member crashes"},
                   {SYNC, "member * 3 + primary: syncs"},
                   {ADOPT, "member adopts the record"},
                   {WRITE, "member is written to"}};
-    if (number >= FACT) {
-        const struct fact *f = &facts[(number - FACT) / 2];
+    if (number >= DELIVER) {
+        const struct message *f = &messages[(number - DELIVER) / 2];
         fprintf(stderr, "  %u %s %llu (%llu %llu %d %c) by %u\n", f->node, kinds[f->kind],
                 (unsigned long long)f->epoch, (unsigned long long)f->data.epoch,
                 (unsigned long long)f->data.offset, f->data.completeness,
-                f->promotion.primary[0] ? f->promotion.primary[0] : ' ', (number - FACT) % 2);
+                f->promotion.primary[0] ? f->promotion.primary[0] : ' ', (number - DELIVER) % 2);
         return;
     }
     unsigned i = 0;
@@ -489,7 +499,7 @@ const struct explore_model failover_model = {.size = sizeof(struct failover_worl
                                              .hash = hash,
                                              .next = next,
                                              .move = move,
-                                             .trouble = trouble,
+                                             .violation = violation,
                                              .print = print};
 
 void failover_world_begin(struct failover_world *w) {
@@ -511,7 +521,7 @@ void failover_world_begin(struct failover_world *w) {
                     : record_add_member(r, "g", id, "h", (uint16_t)(10 + i), &why));
     }
     must(record_set_acks(r, "g", 1, &why) && record_commit_pending(r, "g", 1, r->version, &why));
-    r->groups[0].changed = r->version = 1; /* small numbers */
+    r->groups[0].changed = r->version = 1; /* versions must fit in a byte */
     lead(&w->members[0], 1);
     for (unsigned i = 0; i < 3; i++) {
         adopt(w, i);
@@ -523,7 +533,7 @@ void failover_world_begin(struct failover_world *w) {
 
 void failover_world_end(struct failover_world *w) {
     for (unsigned i = 0; i < 2; i++)
-        if (w->conductors[i]) failover_destroy(&w->conductors[i]);
+        if (w->coordinators[i]) failover_destroy(&w->coordinators[i]);
     if (--w->record->refs) return;
     record_deinit(&w->record->record);
     mem_free(w->record);

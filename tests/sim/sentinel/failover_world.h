@@ -1,40 +1,40 @@
-/* A primary, two replicas and all that can happen to them while up to two sentinels conduct a failover, for
- * explore.h.
+/* A model for explore.h: a primary and two replicas, while up to two sentinels run the real failover code.
  *
- * One replica has to have a write before it is acknowledged. The register is a record that changes at once,
- * since its own exploration shows that it does; sentinels are what they refused; clocks are not asked: any
- * wait may be over at any time. Messages may arrive at any time, any number of times or never. */
+ * A write is acknowledged once one replica has it. The register is modelled as a record that changes
+ * atomically, which register_world.h checks separately. A sentinel is reduced to its fence epoch. There
+ * are no clocks, so any wait may end at any time. A message may arrive at any time, any number of times,
+ * or never. */
 #ifndef TORC_TESTS_FAILOVER_WORLD_H
 #define TORC_TESTS_FAILOVER_WORLD_H
 
 #include "sentinel/failover/failover_int.h"
 #include "tests/sim/sentinel/explore.h"
 
-#define FACTS 1024
+#define FAILOVER_MESSAGES 1024
 
 struct failover_bounds {
     unsigned writes, crashes, failovers, epochs;
-    bool lean;   /* forgets messages that are too old to do anything */
-    bool synced; /* who crashes comes back with all its data */
+    bool lean;   /* drop messages that can no longer have an effect */
+    bool synced; /* a crashed member keeps all of its data */
 };
 
 struct shared_record;
 
 struct member_model {
-    uint8_t log[8]; /* epoch << 4 | write; write 0: the first entry of an epoch */
-    uint8_t len, state, epoch, version, refused, run, had[3];
-    bool linked, stopped, doubtful;
+    uint8_t log[8]; /* epoch << 4 | write; write 0 marks the first entry of an epoch */
+    uint8_t len, state, epoch, version, fence_epoch, run, had[3];
+    bool linked, stopped, uncertain;
     uint8_t needs;
 };
 
 struct failover_world {
     struct shared_record *record;
     struct member_model members[3];
-    uint8_t sentinels[3]; /* the epoch that each refused */
-    struct failover *conductors[2];
-    uint64_t facts[FACTS / 64]; /* requests and answers that were ever sent */
+    uint8_t sentinels[3]; /* each sentinel's fence epoch */
+    struct failover *coordinators[2];
+    uint64_t messages[FAILOVER_MESSAGES / 64]; /* bitmap of the messages sent so far */
     uint8_t writes, crashes, failovers, acknowledged, answered_epoch;
-    const char *trouble;
+    const char *violation;
 };
 
 extern struct failover_bounds failover_bounds;
@@ -42,6 +42,6 @@ extern const struct explore_model failover_model;
 
 void failover_world_begin(struct failover_world *w);
 void failover_world_end(struct failover_world *w);
-void failover_forget_facts(void);
+void failover_forget_messages(void);
 
 #endif

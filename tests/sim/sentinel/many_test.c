@@ -1,5 +1,5 @@
-/* Three sentinels and hundreds of groups whose primaries die at once. Servers are no more than their answers;
- * messages take a millisecond. */
+/* Three sentinels and hundreds of groups whose primaries all die at once. Servers are modelled only by
+ * their replies, and every message takes one millisecond. */
 #include "common/base/mem.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/record/changes.h"
@@ -8,9 +8,9 @@
 #include <time.h>
 
 #define GROUPS    400
-#define SERVERS   (2 * GROUPS) /* 2n and 2n + 1 are a group's */
+#define SERVERS   (2 * GROUPS) /* servers 2n and 2n + 1 form group n */
 #define SENTINELS 3
-#define SLOTS     1024 /* milliseconds that an event may be ahead */
+#define SLOTS     1024 /* how far ahead an event can be scheduled, in milliseconds */
 
 enum what { STORED, MESSAGE, BEAT, LOST, ADOPT, REFUSE, DETACH, REFUSED, DETACHED };
 
@@ -47,7 +47,7 @@ static void id_of(unsigned number, char id[RECORD_ID_LEN + 1]) {
     snprintf(id, RECORD_ID_LEN + 1, "%040u", number);
 }
 
-/* --- what sentinels ask for; the owner is the sentinel's number --- */
+/* --- controller callbacks; `owner` identifies the sentinel --- */
 
 static unsigned number_of(const void *owner) {
     return (unsigned)(uintptr_t)owner;
@@ -129,7 +129,7 @@ static void beat(struct controller *c, unsigned number) {
     controller_member_observed(c, id, &observed, now_ms * 1000ll);
 }
 
-/* --- the world --- */
+/* --- the simulation --- */
 
 static void run(const struct event *e) {
     struct controller *c = sentinels[e->sentinel];
@@ -170,7 +170,7 @@ static void live(unsigned ms) {
         for (unsigned i = 0; i < SENTINELS; i++)
             if (now_ms * 1000ll >= controller_wakes_at(sentinels[i]))
                 controller_tick(sentinels[i], now_ms * 1000ll);
-        for (unsigned s = now_ms % 100; s < SERVERS; s += 100) /* each beats every 100 ms */
+        for (unsigned s = now_ms % 100; s < SERVERS; s += 100) /* each sends a heartbeat every 100 ms */
             for (unsigned i = 0; i < SENTINELS; i++)
                 post(1, BEAT, i, s);
     }
@@ -199,7 +199,7 @@ static unsigned leaderless(void) {
     return count;
 }
 
-static void all_are_replaced(void **state) {
+static void all_dead_primaries_are_replaced(void **state) {
     struct buf text = {0};
     now_ms = 1000;
     for (unsigned s = 0; s < SERVERS; s++)
@@ -242,7 +242,7 @@ static void all_are_replaced(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(all_are_replaced),
+        cmocka_unit_test(all_dead_primaries_are_replaced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -69,7 +69,7 @@ bool __wrap_rule_supersedes(uint64_t learned_configuration, const struct ballot 
                             uint64_t configuration, const struct ballot *b);
 bool __wrap_rule_supersedes(uint64_t learned_configuration, const struct ballot *learned,
                             uint64_t configuration, const struct ballot *b) {
-    return (planted == PLANT_OLD_NEWS && configuration == learned_configuration) ||
+    return (planted == PLANT_LEARNS_OLDER && configuration == learned_configuration) ||
            __real_rule_supersedes(learned_configuration, learned, configuration, b);
 }
 

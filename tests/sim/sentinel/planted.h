@@ -5,28 +5,28 @@
 
 enum plant {
     PLANT_NONE,
-    PLANT_PROMISES_LOWER,  /* an acceptor promises every ballot */
-    PLANT_ACCEPTS_LOWER,   /* an acceptor accepts a ballot below its promise */
-    PLANT_FORGETS_PROMISE, /* accepting a ballot does not raise the promise */
-    PLANT_EARLY_ANSWER,    /* replies are sent before their state is stored */
-    PLANT_SAME_BALLOT,     /* a restarted proposer reuses its ballot */
-    PLANT_ANY_VALUE,       /* a change starts from the first value reported */
-    PLANT_OPEN_CHANGE,     /* a read skips the write-back while a change is in doubt */
-    PLANT_LONE_ANSWER,     /* a read trusts a value that no majority has accepted */
-    PLANT_SEAL_IS_CHANGED, /* a seal can be overwritten like any other value */
-    PLANT_EARLY_SEAL,      /* a seal is proposed before all new members respond */
-    PLANT_RENEWS_SEALED,   /* leases are still renewed after a seal was accepted */
-    PLANT_OLD_NEWS,        /* an older chosen value replaces a newer one */
-    PLANT_RENEWS_REFUSED,  /* a sentinel renews the lease of a primary that it fenced */
-    PLANT_FEW_SENTINELS,   /* a failover proceeds without a majority of fences */
-    PLANT_SHORT_LEASE,     /* replicas detach before the old lease has expired */
-    PLANT_NEW_RULERS,      /* leases from the previous configuration are ignored */
-    PLANT_FEW_REPLICAS,    /* the first replica to report is promoted */
-    PLANT_OFFSET_FIRST,    /* the highest offset wins, regardless of epoch */
-    PLANT_BROKEN_PRIMARY,  /* a restarted primary is confirmed as if it had kept running */
-    PLANT_ANY_END,         /* a primary that restarted in a handover is trusted for its stream's end */
-    PLANT_OTHER_GROUP,     /* a promotion applies although the group changed after fencing */
-    PLANT_EARLY_RULES,     /* a pending change is committed before the primary satisfies it */
+    PLANT_PROMISES_LOWER,     /* an acceptor promises every ballot */
+    PLANT_ACCEPTS_LOWER,      /* an acceptor accepts a ballot below its promise */
+    PLANT_FORGETS_PROMISE,    /* accepting a ballot does not raise the promise */
+    PLANT_EARLY_ANSWER,       /* replies are sent before their state is stored */
+    PLANT_SAME_BALLOT,        /* a restarted proposer reuses its ballot */
+    PLANT_ANY_VALUE,          /* a change starts from the first value reported */
+    PLANT_OPEN_CHANGE,        /* a read skips the write-back while a change is in doubt */
+    PLANT_LONE_ANSWER,        /* a read trusts a value that no majority has accepted */
+    PLANT_SEAL_IS_CHANGED,    /* a seal can be overwritten like any other value */
+    PLANT_EARLY_SEAL,         /* a seal is proposed before all new members respond */
+    PLANT_RENEWS_SEALED,      /* leases are still renewed after a seal was accepted */
+    PLANT_LEARNS_OLDER,       /* an older chosen value replaces a newer one */
+    PLANT_RENEWS_FENCED,      /* a sentinel renews the lease of a primary that it fenced */
+    PLANT_FEW_SENTINELS,      /* a failover proceeds without a majority of fences */
+    PLANT_SHORT_LEASE,        /* replicas detach before the old lease has expired */
+    PLANT_IGNORES_OLD_LEASES, /* leases from the previous configuration are ignored */
+    PLANT_FEW_REPLICAS,       /* the first replica to report is promoted */
+    PLANT_OFFSET_FIRST,       /* the highest offset wins, regardless of epoch */
+    PLANT_BROKEN_PRIMARY,     /* a restarted primary is confirmed as if it had kept running */
+    PLANT_ANY_END,            /* a primary that restarted in a handover is trusted for its stream's end */
+    PLANT_OTHER_GROUP,        /* a promotion applies although the group changed after fencing */
+    PLANT_EARLY_RULES,        /* a pending change is committed before the primary satisfies it */
     PLANTS
 };
 

@@ -7,7 +7,7 @@
 bool __real_rule_renews(uint64_t fence_epoch, uint64_t epoch);
 bool __wrap_rule_renews(uint64_t fence_epoch, uint64_t epoch);
 bool __wrap_rule_renews(uint64_t fence_epoch, uint64_t epoch) {
-    return planted == PLANT_RENEWS_REFUSED || __real_rule_renews(fence_epoch, epoch);
+    return planted == PLANT_RENEWS_FENCED || __real_rule_renews(fence_epoch, epoch);
 }
 
 bool __real_rule_majority_fenced(unsigned fenced, unsigned sentinels);
@@ -19,8 +19,9 @@ bool __wrap_rule_majority_fenced(unsigned fenced, unsigned sentinels) {
 int64_t __real_rule_last_renewal(int64_t reported_us, int64_t configuration_since_us);
 int64_t __wrap_rule_last_renewal(int64_t reported_us, int64_t configuration_since_us);
 int64_t __wrap_rule_last_renewal(int64_t reported_us, int64_t configuration_since_us) {
-    return planted == PLANT_NEW_RULERS ? reported_us
-                                       : __real_rule_last_renewal(reported_us, configuration_since_us);
+    return planted == PLANT_IGNORES_OLD_LEASES
+               ? reported_us
+               : __real_rule_last_renewal(reported_us, configuration_since_us);
 }
 
 bool __real_rule_lease_is_over(int64_t ends_us, int64_t now_us);

@@ -1,5 +1,5 @@
-/* The register, in every order of events that small worlds allow (register_world.h), and that each of its
- * rules is needed: without it (planted.h) such a world shows what breaks. */
+/* Checks the register against every order of events in small models (register_world.h). It also disables
+ * each safety rule in turn (planted.h) and checks that a model finds the violation. */
 #include "tests/sim/sentinel/planted.h"
 #include "tests/sim/sentinel/register_world.h"
 #include "tests/unit/support/test.h"
@@ -9,12 +9,13 @@
 
 #define STATES 2000000
 
-static struct explore_result explore_world(const struct world_bounds *bounds, enum plant plant, bool loud) {
+static struct explore_result explore_world(const struct world_bounds *bounds, enum plant plant,
+                                           bool verbose) {
     struct world w;
     world_bounds = *bounds;
     world_begin(&w);
     planted = plant;
-    struct explore_result result = explore(&world_model, &w, STATES, loud);
+    struct explore_result result = explore(&world_model, &w, STATES, verbose);
     planted = PLANT_NONE;
     world_end(&w);
     world_forget_messages();
@@ -24,28 +25,28 @@ static struct explore_result explore_world(const struct world_bounds *bounds, en
 static void holds(const struct world_bounds *bounds) {
     struct explore_result result = explore_world(bounds, PLANT_NONE, true);
     print_message("%llu states\n", (unsigned long long)result.states);
-    if (result.trouble) fail_msg("%s", result.trouble);
-    assert_true(result.whole);
+    if (result.violation) fail_msg("%s", result.violation);
+    assert_true(result.exhaustive);
 }
 
 #define THREE .members = 3, .writers = 2, .seal = -1
 
-static void rivals_agree(void **state) {
+static void competing_proposers_agree(void **state) {
     holds(&(struct world_bounds){THREE, .ballots = 2, .changes = 2, .lean = true});
-#ifndef TORC_SANITIZED /* which is ten times slower */
+#ifndef TORC_SANITIZED /* a sanitized build is ten times slower */
     holds(&(struct world_bounds){THREE, .ballots = 2, .changes = 2});
     holds(&(struct world_bounds){THREE, .ballots = 3, .changes = 3, .lean = true});
 #endif
 }
 
-static void a_crash_forgets_nothing_that_was_said(void **state) {
+static void promises_survive_a_crash(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
     holds(&(struct world_bounds){THREE, .ballots = 2, .changes = 2, .crashes = 1, .lean = true});
 }
 
-static void what_is_unknown_is_settled(void **state) {
+static void a_change_in_doubt_is_resolved(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
@@ -53,7 +54,7 @@ static void what_is_unknown_is_settled(void **state) {
                                  .lean = true});
 }
 
-static void members_change_at_once(void **state) {
+static void a_seal_changes_the_members(void **state) {
     struct world_bounds bounds = {
         .members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .absent = true, .lean = true};
     holds(&bounds);
@@ -63,7 +64,7 @@ static void members_change_at_once(void **state) {
 #endif
 }
 
-/* Where each rule is missed. */
+/* For each planted bug, a model that exposes it. */
 static const struct {
     enum plant plant;
     struct world_bounds bounds;
@@ -83,24 +84,24 @@ static const struct {
     {PLANT_EARLY_SEAL,
      {.members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .absent = true, .lean = true}},
     {PLANT_RENEWS_SEALED, {.members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .lean = true}},
-    {PLANT_OLD_NEWS, {THREE, .ballots = 2, .changes = 2}},
+    {PLANT_LEARNS_OLDER, {THREE, .ballots = 2, .changes = 2}},
 };
 
-/* It may show as a crash, so each is tried in a process of its own. */
+/* A planted bug may cause a crash, so each is tried in a child process. */
 static bool is_found(enum plant plant, const struct world_bounds *bounds) {
     fflush(stdout);
     pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
         if (!freopen("/dev/null", "w", stderr) || !freopen("/dev/null", "w", stdout)) _exit(0);
-        _exit(explore_world(bounds, plant, false).trouble != NULL);
+        _exit(explore_world(bounds, plant, false).violation != NULL);
     }
     int status = 0;
     assert_int_equal(waitpid(child, &status, 0), child);
     return status != 0;
 }
 
-static void each_rule_is_needed(void **state) {
+static void planted_bugs_are_found(void **state) {
 #ifdef TORC_SANITIZED
     skip();
 #endif
@@ -110,11 +111,9 @@ static void each_rule_is_needed(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(rivals_agree),
-        cmocka_unit_test(a_crash_forgets_nothing_that_was_said),
-        cmocka_unit_test(what_is_unknown_is_settled),
-        cmocka_unit_test(members_change_at_once),
-        cmocka_unit_test(each_rule_is_needed),
+        cmocka_unit_test(competing_proposers_agree),     cmocka_unit_test(promises_survive_a_crash),
+        cmocka_unit_test(a_change_in_doubt_is_resolved), cmocka_unit_test(a_seal_changes_the_members),
+        cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,6 @@
-/* See register_world.h. */
+/* The register model (see register_world.h). Nodes are copied on write, and every distinct message gets a
+ * number in a global table, so that a state is a few pointers and a bitmap. The invariants are checked
+ * after every move, in `settle`. */
 #include "tests/sim/sentinel/register_world.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -6,11 +8,11 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#define FIRST_CONFIGURATION 2 /* behind the growth from one member */
+#define FIRST_CONFIGURATION 2 /* configuration 1 has only the bootstrapping node */
 
 struct world_bounds world_bounds;
 
-struct disk { /* a stored state, shared by all nodes that have the same */
+struct disk { /* a state file, shared between copies of a node */
     unsigned refs;
     struct buf state;
 };
@@ -18,17 +20,17 @@ struct disk { /* a stored state, shared by all nodes that have the same */
 struct node {
     unsigned refs;
     struct register_node *reg;
-    struct disk *disk; /* NULL: nobody crashes here */
+    struct disk *disk; /* NULL if the model has no crashes */
     uint64_t hash;
-    char letter;      /* of the change under way; 0: none, '-': a read */
-    unsigned floor;   /* the value is at least as long, since somebody was told so before this began */
-    uint32_t unknown; /* letters of own changes that nobody knows the end of */
-    char given[8];    /* what the change under way was given last */
+    char letter;      /* letter of the change in progress; 0 for none, '-' for a read */
+    unsigned floor;   /* longest value reported before this change began; its result must not be shorter */
+    uint32_t unknown; /* bitmap of this node's changes that are in doubt */
+    char given[8];    /* the value last passed to the change in progress */
     unsigned given_len;
-    unsigned starts, learned; /* known: length of the value */
+    unsigned starts, learned; /* `learned` is the length of its learned value */
 };
 
-/* --- messages that were ever sent, in any world, by number --- */
+/* --- the table of all messages sent in any state --- */
 
 static struct sent {
     unsigned from, to;
@@ -38,7 +40,7 @@ static struct sent {
     struct ballot ballot;
 } messages[WORLD_MESSAGES];
 static unsigned message_count;
-static uint16_t message_index[4 * WORLD_MESSAGES]; /* by hash, number + 1 */
+static uint16_t message_index[4 * WORLD_MESSAGES]; /* hash table of message number + 1 */
 
 static unsigned message_number(unsigned from, unsigned to, struct slice bytes) {
     uint64_t at = XXH3_64bits_withSeed(bytes.ptr, bytes.len, 8 * from + to);
@@ -103,7 +105,7 @@ static void node_drop(struct node *n) {
     mem_free(n);
 }
 
-/* The node as this world's own, to be changed. */
+/* Returns node `i` for modification, copying it first if it is shared. */
 static struct node *node_own(struct world *w, unsigned i) {
     struct node *n = w->nodes[i];
     if (n->refs == 1) return n;
@@ -133,7 +135,7 @@ static uint64_t mix_value(uint64_t h, const struct register_value *v) {
     return mix(h, XXH3_64bits(v->bytes, v->len));
 }
 
-/* All that decides what it will do, without times and random numbers to come. */
+/* Hashes everything that determines a node's behaviour, except times and the random generator. */
 static uint64_t node_hash(const struct node *n) {
     const struct register_node *r = n->reg;
     const struct acceptor *a = &r->acceptor;
@@ -157,23 +159,24 @@ static uint64_t node_hash(const struct node *n) {
     return mix(mix_value(mix_value(mix_ballot(h, &p->best), p->found), p->proposed), p->result);
 }
 
-/* --- what must be true --- */
+/* --- invariants --- */
 
-static void blame(struct world *w, const char *trouble) {
-    if (w->trouble == NULL) w->trouble = trouble;
+static void report_violation(struct world *w, const char *violation) {
+    if (w->violation == NULL) w->violation = violation;
 }
 
 static void note_value(struct world *w, struct slice value) {
     unsigned shared = value.len < w->longest_len ? (unsigned)value.len : w->longest_len;
     if (shared && memcmp(value.ptr, w->longest, shared) != 0)
-        blame(w, "two chosen values contradict each other");
-    if (value.len <= w->longest_len || w->trouble) return;
+        report_violation(w, "two chosen values contradict each other");
+    if (value.len <= w->longest_len || w->violation) return;
     must(value.len <= WORLD_LETTERS);
     memcpy(w->longest, value.ptr, value.len);
     w->longest_len = (unsigned)value.len;
     for (unsigned i = 0; i < w->longest_len; i++) {
-        if (memchr(w->longest, w->longest[i], i)) blame(w, "a change was made twice");
-        if (w->dead & 1u << (w->longest[i] - 'a')) blame(w, "a change that was given up came to life");
+        if (memchr(w->longest, w->longest[i], i)) report_violation(w, "a change was made twice");
+        if (w->dead & 1u << (w->longest[i] - 'a'))
+            report_violation(w, "a change took effect after it was found not to have");
     }
 }
 
@@ -183,12 +186,12 @@ static void note_result(struct world *w, struct node *n, enum register_result re
     char letter = n->letter;
     n->letter = 0;
     if (result == REGISTER_CHANGED || result == REGISTER_UNCHANGED) {
-        if (value.len < n->floor) blame(w, "an older value was told after a newer one");
+        if (value.len < n->floor) report_violation(w, "an older value was reported after a newer one");
         if (result == REGISTER_CHANGED && (value.len == 0 || !memchr(value.ptr, letter, value.len)))
-            blame(w, "a change is not in the value");
+            report_violation(w, "a change is not in the value");
         for (int i = 0; i < WORLD_LETTERS; i++)
             if (n->unknown & 1u << i && (value.len == 0 || !memchr(value.ptr, 'a' + i, value.len)))
-                w->dead |= 1u << i; /* so it is decided */
+                w->dead |= 1u << i; /* it must never appear later */
         n->unknown = 0;
         if (value.len > w->confirmed) w->confirmed = (unsigned)value.len;
     } else if (result == REGISTER_UNKNOWN && letter >= 'a') {
@@ -196,7 +199,7 @@ static void note_result(struct world *w, struct node *n, enum register_result re
     }
 }
 
-/* Once the next configuration has begun, no majority of the one before renews anybody. */
+/* Once a configuration has begun, no majority of the previous one may renew leases. */
 static void check_renewals(struct world *w) {
     uint64_t newest = 0;
     for (unsigned i = 0; i < WORLD_NODES; i++)
@@ -206,14 +209,14 @@ static void check_renewals(struct world *w) {
     for (unsigned i = 0; i < world_bounds.members; i++)
         old += register_lease_configuration(w->nodes[i]->reg) + 1 == newest;
     if (newest > FIRST_CONFIGURATION && old > world_bounds.members / 2)
-        blame(w, "a majority of the old members still renews");
+        report_violation(w, "a majority of the old members still renews");
     if (newest > FIRST_CONFIGURATION && world_bounds.absent)
-        blame(w, "a member that is not there was counted on");
+        report_violation(w, "a configuration began with an unreachable member");
 }
 
 /* --- events --- */
 
-static struct slice given; /* to a change, in the event that is under way; NULL: to none */
+static struct slice given; /* the value passed to a change during this move, if any */
 static char given_bytes[WORLD_LETTERS];
 
 static void note_given(struct node *n) {
@@ -224,7 +227,7 @@ static void note_given(struct node *n) {
     given = (struct slice){0};
 }
 
-/* Sends what may leave; tells results. */
+/* Sends the node's released messages and checks its results. */
 static void drain(struct world *w, unsigned i) {
     struct node *n = w->nodes[i];
     struct register_out out;
@@ -243,7 +246,7 @@ static void drain(struct world *w, unsigned i) {
 
 static void store(struct node *n) {
     struct register_node *r = n->reg;
-    if (world_bounds.crashes == 0) { /* nobody will read it */
+    if (world_bounds.crashes == 0) { /* no node will read it back */
         r->stored_seq = r->state_seq;
         return;
     }
@@ -255,8 +258,8 @@ static void store(struct node *n) {
     register_stored(r, true, 0);
 }
 
-/* Whether a message can do nothing any more, since ballots and configurations only go up. */
-static bool is_void(const struct register_node *r, const struct sent *m) {
+/* Whether a message can no longer have an effect, given that ballots and configurations only grow. */
+static bool is_obsolete(const struct register_node *r, const struct sent *m) {
     const struct acceptor *a = &r->acceptor;
     const struct proposer *p = &r->proposer;
     if (m->configuration > a->configuration) return false;
@@ -274,17 +277,17 @@ static bool is_void(const struct register_node *r, const struct sent *m) {
     }
 }
 
-static void forget_void(struct world *w, unsigned i) {
+static void drop_obsolete(struct world *w, unsigned i) {
     for (unsigned block = 0; block * 64 < message_count; block++) {
         for (uint64_t left = w->sent[block]; left; left &= left - 1) {
             unsigned m = block * 64 + (unsigned)__builtin_ctzll(left);
-            if (messages[m].to == i && is_void(w->nodes[i]->reg, &messages[m]))
+            if (messages[m].to == i && is_obsolete(w->nodes[i]->reg, &messages[m]))
                 w->sent[block] &= ~((uint64_t)1 << m % 64);
         }
     }
 }
 
-/* The end of an event. An answer that needs another state is sent when that is stored, and so on. */
+/* Ends a move: alternates between storing and sending until the node is quiet, then checks the invariants. */
 static void settle(struct world *w, unsigned i) {
     struct node *n = w->nodes[i];
     drain(w, i);
@@ -293,16 +296,17 @@ static void settle(struct world *w, unsigned i) {
         drain(w, i);
     }
     note_value(w, register_value(n->reg));
-    if (register_value(n->reg).len < n->learned) blame(w, "a sentinel goes back to an older value");
+    if (register_value(n->reg).len < n->learned)
+        report_violation(w, "a sentinel goes back to an older value");
     n->learned = (unsigned)register_value(n->reg).len;
     if (world_bounds.seal >= 0) check_renewals(w);
     n->hash = node_hash(n);
     if (world_bounds.lean)
         for (unsigned node = 0; node < WORLD_NODES; node++)
-            forget_void(w, node);
+            drop_obsolete(w, node);
 }
 
-/* The same random numbers for the same attempt, however it came about. */
+/* Gives equal attempts equal random numbers regardless of the path to them, so that their states merge. */
 static void reseed(struct node *n, unsigned i) {
     rng_seed(&n->reg->rng,
              1000000ull * n->starts + 10000ull * i + n->reg->highest_counter * 100 + (uint64_t)n->letter);
@@ -315,7 +319,7 @@ static void crash(struct world *w, unsigned i) {
     n->reg = register_restore(buf_slice(&n->disk->state), 0, 0, &error);
     must(n->reg != NULL);
     n->starts++;
-    n->learned = 0; /* what was heard last may not have been stored */
+    n->learned = 0; /* the last learned value may not have been stored */
     if (n->letter >= 'a') n->unknown |= 1u << (n->letter - 'a');
     n->letter = 0;
     w->crashes++;
@@ -329,7 +333,7 @@ static bool append_letter(void *owner, struct slice found, struct buf *value,
     if (letter == '-') return false;
     buf_append_slice(value, found);
     buf_append_char(value, letter);
-    if (world_bounds.seal == letter - 'a') { /* the last empty part takes the place of the first member */
+    if (world_bounds.seal == letter - 'a') { /* replace the first member with the last node */
         members->id[0][0] = '0' + WORLD_NODES - 1;
         memset(members->id[0] + 1, members->id[0][0], REGISTER_ID_LEN - 1);
     }
@@ -370,8 +374,8 @@ static bool is_possible(const struct world *w, unsigned number) {
     return false;
 }
 
-/* Behind the nodes' own events each message may arrive, and its receiver may crash before it stores what
- * follows. */
+/* Moves are numbered with the nodes' own events first. Two moves per message follow: it is delivered, or
+ * it is delivered and the receiver crashes before storing. */
 static unsigned next(const void *state, unsigned from) {
     const struct world *w = state;
     for (; from < EVENTS * WORLD_NODES; from++)
@@ -397,7 +401,7 @@ static void receive(struct world *w, unsigned number) {
     reseed(n, m->to);
     register_receive(n->reg, from, buf_slice(&m->bytes), 0, &error);
     if (number % 2) {
-        drain(w, m->to); /* what waits for nothing */
+        drain(w, m->to); /* only messages that need no write */
         crash(w, m->to);
     }
     settle(w, m->to);
@@ -453,8 +457,8 @@ static uint64_t hash(const void *state) {
     return mix(mix(h, w->confirmed | w->longest_len << 8), w->dead);
 }
 
-static const char *trouble(const void *state) {
-    return ((const struct world *)state)->trouble;
+static const char *violation(const void *state) {
+    return ((const struct world *)state)->violation;
 }
 
 static void print(const void *state, unsigned number) {
@@ -485,10 +489,10 @@ const struct explore_model world_model = {.size = sizeof(struct world),
                                           .hash = hash,
                                           .next = next,
                                           .move = move,
-                                          .trouble = trouble,
+                                          .violation = violation,
                                           .print = print};
 
-/* --- the first state --- */
+/* --- the initial state --- */
 
 static bool add_members(void *owner, struct slice found, struct buf *value,
                         struct register_members *members) {
@@ -500,7 +504,7 @@ static bool add_members(void *owner, struct slice found, struct buf *value,
     return members->count > 1;
 }
 
-/* Grows from one member to all of them, with each message arriving once and in order. */
+/* Grows the register from one member to all of them, delivering each message once and in order. */
 void world_begin(struct world *w) {
     *w = (struct world){0};
     for (unsigned i = 0; i < WORLD_NODES; i++) {
@@ -518,7 +522,7 @@ void world_begin(struct world *w) {
         receive(w, 2 * m);
     for (unsigned i = 0; i < WORLD_NODES; i++) {
         w->nodes[i]->reg->proposer.in_doubt = false;
-        w->nodes[i]->reg->highest_counter = 0; /* as after a start */
+        w->nodes[i]->reg->highest_counter = 0; /* as after a restart */
         store(w->nodes[i]);
         w->nodes[i]->hash = node_hash(w->nodes[i]);
         must(register_is_member(w->nodes[i]->reg) == (i < world_bounds.members));
@@ -526,7 +530,7 @@ void world_begin(struct world *w) {
     world_bounds.slow = slow;
     memset(w->sent, 0, sizeof(w->sent));
     w->confirmed = 0;
-    w->trouble = NULL; /* that change had no letter */
+    w->violation = NULL; /* the setup change has no letter, which the checks flag */
 }
 
 void world_end(struct world *w) {

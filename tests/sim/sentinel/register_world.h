@@ -1,9 +1,9 @@
-/* Some parts of the register and all that can happen to them, for explore.h and for random walks.
+/* A model for explore.h: a few real register nodes, with message loss, timeouts and crashes.
  *
- * A message that was sent may arrive at any time, any number of times or never: the network is the set of all
- * that were ever sent. A node's clock is not asked: a phase may end at any time. Each change appends its own
- * letter to the value, so that a value tells its history: of two chosen ones, one always continues the other.
- */
+ * The network is the set of all messages ever sent, so a message may arrive at any time, any number of
+ * times, or never. There are no clocks, so any phase may time out at any time. Each change appends its own
+ * letter to the value, which makes a value its own history. The main invariant is that of any two chosen
+ * values, one is a prefix of the other. */
 #ifndef TORC_TESTS_REGISTER_WORLD_H
 #define TORC_TESTS_REGISTER_WORLD_H
 
@@ -14,41 +14,41 @@
 #define WORLD_MESSAGES 16384
 #define WORLD_LETTERS  24
 
-/* What may happen, at most so often. */
+/* Limits on the events, which keep the state space finite. */
 struct world_bounds {
-    unsigned members;  /* of the first configuration; nodes behind them are empty parts */
-    unsigned writers;  /* nodes that make changes */
-    const char *plan;  /* "010": the third change is node 0's; NULL: anybody makes any */
-    unsigned ballots;  /* attempts of all */
-    unsigned changes;  /* begun by all; those behind `reads` append a letter */
-    unsigned reads;    /* of these, the last ones change nothing */
-    unsigned give_ups; /* changes whose time runs out */
-    bool slow;         /* what writers are to store is so later, or never */
-    unsigned crashes;  /* a node forgets all but what it stored */
-    bool lean;   /* forgets messages that are too old to do anything, which small worlds try all the same */
-    bool absent; /* the last node hears nothing */
-    int seal;    /* this change, counted from 0, moves to other members; -1: none does */
+    unsigned members;  /* size of the first configuration; the remaining nodes start empty */
+    unsigned writers;  /* number of nodes that make changes */
+    const char *plan;  /* the node for each change in turn, such as "010"; NULL allows any */
+    unsigned ballots;  /* total number of attempts */
+    unsigned changes;  /* total number of changes, including reads */
+    unsigned reads;    /* how many of the last changes are reads */
+    unsigned give_ups; /* changes that time out */
+    bool slow;         /* writers' disk writes complete late or never */
+    unsigned crashes;  /* crashes, which lose all but the stored state */
+    bool lean;         /* drop messages that can no longer have an effect; the smallest models keep them */
+    bool absent;       /* the last node receives nothing */
+    int seal;          /* index of the change that replaces a member, or -1 */
 };
 
-struct node; /* shared by all worlds in which it is the same */
+struct node; /* copied on write, and otherwise shared between states */
 
 struct world {
     struct node *nodes[WORLD_NODES];
     uint64_t sent[WORLD_MESSAGES / 64];
     unsigned ballots, changes, give_ups, crashes;
-    unsigned longest_len, confirmed; /* of the values that were chosen; that somebody was told of */
+    unsigned longest_len, confirmed; /* lengths of the longest chosen and the longest reported value */
     char longest[WORLD_LETTERS];
-    uint32_t dead; /* letters of changes that were decided not to have happened */
-    const char *trouble;
+    uint32_t dead; /* bitmap of the changes that were found not to have taken effect */
+    const char *violation;
 };
 
 extern struct world_bounds world_bounds;
 extern const struct explore_model world_model;
 
-/* All nodes are there, the first ones members of one configuration, whose value is empty. */
+/* Builds the initial state: the first nodes are the members of one configuration with an empty value. */
 void world_begin(struct world *w);
 void world_end(struct world *w);
-/* Forgets all messages that were ever seen; only without any world. */
+/* Clears the global message table. Call it only when no world exists. */
 void world_forget_messages(void);
 
 #endif

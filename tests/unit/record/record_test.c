@@ -1,5 +1,5 @@
-/* The record: random ones go to text and back, what is wrong in a text is told with its line, and the numbers
- * of replicas that acknowledge and refuse overlap. */
+/* The record: printing and parsing round-trip, errors name their line, and the acknowledgement and fence
+ * quorums overlap. */
 #include "common/record/record.h"
 #include "common/record/stream_epoch.h"
 #include "tests/unit/support/test.h"
@@ -69,7 +69,7 @@ static void a_record_is_read(void **state) {
     record_deinit(&r);
 }
 
-static void what_is_wrong_leaves_nothing(void **state) {
+static void an_invalid_text_leaves_the_record_empty(void **state) {
     static const char *const texts[] = {
         "",
         "configuration 1",
@@ -100,7 +100,7 @@ static void what_is_wrong_leaves_nothing(void **state) {
     struct record r = {0};
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++) {
         assert_true(parses(&r, whole));
-        if (parses(&r, texts[i])) fail_msg("it was taken: %s", texts[i]);
+        if (parses(&r, texts[i])) fail_msg("an invalid text was accepted: %s", texts[i]);
         assert_int_equal(r.version, 0);
         assert_int_equal(r.group_count, 0);
         assert_null(r.groups);
@@ -111,8 +111,8 @@ static void what_is_wrong_leaves_nothing(void **state) {
     buf_deinit(&error);
 }
 
-/* A damaged text is refused, or read as something that prints and reads the same again. */
-static void damage_is_no_harm(void **state) {
+/* A damaged text is either rejected, or parsed into a record that survives printing and parsing unchanged. */
+static void a_damaged_text_is_rejected_or_round_trips(void **state) {
     struct rng rng = test_rng();
     struct record r = {0};
     for (int round = test_rounds(3000); round; round--) {
@@ -132,7 +132,7 @@ static void damage_is_no_harm(void **state) {
     record_deinit(&r);
 }
 
-static void a_slot_map_follows(void **state) {
+static void a_slot_map_is_derived(void **state) {
     struct record r = {0};
     struct slot_map map;
     struct buf error = {0}, text = {0};
@@ -151,8 +151,8 @@ static void a_slot_map_follows(void **state) {
     buf_deinit(&text);
 }
 
-/* Any so many that refuse have one among them that acknowledged. */
-static void refusals_meet_acknowledgements(void **state) {
+/* Every fence quorum contains a replica from every acknowledgement quorum. */
+static void fence_and_ack_quorums_overlap(void **state) {
     struct record_member members[8] = {{.id = A}};
     for (unsigned replicas = 1; replicas < 8; replicas++) {
         for (unsigned acks = 1; acks <= replicas; acks++) {
@@ -171,7 +171,7 @@ static void refusals_meet_acknowledgements(void **state) {
     assert_false(record_ack_counts(&(struct record_group){.primary = B}, &members[0]));
 }
 
-static void an_id_tells_its_epoch(void **state) {
+static void a_replication_id_encodes_its_epoch(void **state) {
     struct rng rng = test_rng();
     char id[STREAM_EPOCH_ID_LEN + 1];
     const uint64_t epochs[] = {1, 2, 4096, STREAM_EPOCH_MAX};
@@ -188,7 +188,7 @@ static void an_id_tells_its_epoch(void **state) {
     }
     assert_int_equal(stream_epoch_of(slice_of(A)), 0);
     assert_int_equal(stream_epoch_of(SLICE("?")), 0);
-    memcpy(id, "70c00000000000050123456789abcdef", 32); /* as any program would compute it */
+    memcpy(id, "70c00000000000050123456789abcdef", 32); /* checked against a standard CRC-32 */
     memcpy(id + 32, "0a8118cd", 8);
     assert_int_equal(stream_epoch_of(slice_of(id)), 5);
 }
@@ -196,11 +196,11 @@ static void an_id_tells_its_epoch(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_record_is_read),
-        cmocka_unit_test(what_is_wrong_leaves_nothing),
-        cmocka_unit_test(damage_is_no_harm),
-        cmocka_unit_test(a_slot_map_follows),
-        cmocka_unit_test(refusals_meet_acknowledgements),
-        cmocka_unit_test(an_id_tells_its_epoch),
+        cmocka_unit_test(an_invalid_text_leaves_the_record_empty),
+        cmocka_unit_test(a_damaged_text_is_rejected_or_round_trips),
+        cmocka_unit_test(a_slot_map_is_derived),
+        cmocka_unit_test(fence_and_ack_quorums_overlap),
+        cmocka_unit_test(a_replication_id_encodes_its_epoch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Changes of the record: what they make can be read again, what they refuse they leave alone, and orders at
- * random never break it. */
+/* Operations on the record: a successful one leaves a record that parses again, a rejected one changes
+ * nothing, and random sequences of them never corrupt it. */
 #include "sentinel/record/changes.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
@@ -16,7 +16,7 @@ static void add_member(struct record *r, unsigned number, bool first) {
                       : record_add_member(r, "g", id, "h", (uint16_t)number, &why));
 }
 
-/* Sentinel 1, and the members 2 (the primary), 3, 4 of the group g. */
+/* A record with sentinel 1 and group g, whose members are 2 (the primary), 3 and 4. */
 static void make(struct record *r) {
     char id[RECORD_ID_LEN + 1];
     id_of(id, 1);
@@ -25,13 +25,13 @@ static void make(struct record *r) {
         add_member(r, i, i == 2);
 }
 
-static void refuses(bool made, struct buf *why, const char *text) {
+static void assert_rejected(bool made, struct buf *why, const char *text) {
     assert_false(made);
     assert_string_equal(buf_cstr(why), text);
     buf_deinit(why);
 }
 
-static void an_old_promotion_is_refused(void **state) {
+static void a_stale_promotion_is_rejected(void **state) {
     struct record r = {0};
     struct buf why = {0};
     make(&r);
@@ -41,31 +41,32 @@ static void an_old_promotion_is_refused(void **state) {
     id_of(p.run, 33);
     struct record_promotion other = p;
     other.configuration++;
-    refuses(record_promote(&r, &other, &why), &why, "group 'g' changed meanwhile");
+    assert_rejected(record_promote(&r, &other, &why), &why, "group 'g' changed meanwhile");
     assert_true(record_promote(&r, &p, &why));
     assert_int_equal(r.groups[0].epoch, 2);
     assert_string_equal(r.groups[0].run, p.run);
     assert_string_equal(record_primary(&r.groups[0])->id, p.primary);
-    refuses(record_promote(&r, &p, &why), &why, "group 'g' changed meanwhile");
+    assert_rejected(record_promote(&r, &p, &why), &why, "group 'g' changed meanwhile");
     record_deinit(&r);
 }
 
-static void more_is_asked_first(void **state) {
+static void raising_acks_is_pending_at_first(void **state) {
     struct record r = {0};
     struct buf why = {0};
     char id[RECORD_ID_LEN + 1];
     make(&r);
     struct record_group *g = &r.groups[0];
-    refuses(record_set_acks(&r, "g", 3, &why), &why, "group 'g' has 2 replicas");
+    assert_rejected(record_set_acks(&r, "g", 3, &why), &why, "group 'g' has 2 replicas");
     assert_true(record_set_acks(&r, "g", 2, &why));
     assert_int_equal(g->acks, 0);
     assert_int_equal(record_acks(g), 2);
-    refuses(record_commit_pending(&r, "g", 1, r.version - 1, &why), &why, "group 'g' changed meanwhile");
+    assert_rejected(record_commit_pending(&r, "g", 1, r.version - 1, &why), &why,
+                    "group 'g' changed meanwhile");
     assert_true(record_commit_pending(&r, "g", 1, r.version, &why));
     assert_int_equal(g->acks, 2);
     id_of(id, 4);
-    refuses(record_remove_member(&r, "g", id, &why), &why, "writes of group 'g' need 2 replicas");
-    assert_true(record_set_acks(&r, "g", 1, &why)); /* less is so at once */
+    assert_rejected(record_remove_member(&r, "g", id, &why), &why, "writes of group 'g' need 2 replicas");
+    assert_true(record_set_acks(&r, "g", 1, &why)); /* a decrease applies at once */
     assert_int_equal(g->acks, 1);
     assert_true(record_remove_member(&r, "g", id, &why));
     assert_true(record_member(g, slice_of(id))->leaving);
@@ -86,16 +87,16 @@ static void slots_have_one_owner(void **state) {
     assert_true(record_assign_slots(&r, "other", "50-149", &why));
     assert_int_equal(r.groups[0].slots, 50);
     assert_int_equal(r.groups[1].slots, 100);
-    refuses(record_remove_group(&r, "other", &why), &why,
-            "group 'other' owns 100 slots; give them to others first");
+    assert_rejected(record_remove_group(&r, "other", &why), &why,
+                    "group 'other' owns 100 slots; give them to others first");
     assert_true(record_assign_slots(&r, "g", "", &why));
     assert_true(record_remove_group(&r, "g", &why));
-    assert_int_equal(r.owner[60], 0); /* the other one has moved up */
+    assert_int_equal(r.owner[60], 0); /* the remaining group's index has shifted */
     record_deinit(&r);
 }
 
-/* One order after the other, sensible or not. */
-static void order(struct record *r, struct rng *rng, struct buf *why) {
+/* Applies one random operation, which need not be valid. */
+static void random_operation(struct record *r, struct rng *rng, struct buf *why) {
     static const char *const names[] = {"g", "other", "a b", "none"};
     static const char *const slots[] = {"", "1", "0-16383", "5-4", "7,9-11"};
     const char *name = names[rng_below(rng, 4)];
@@ -123,17 +124,17 @@ static void order(struct record *r, struct rng *rng, struct buf *why) {
     }
 }
 
-static void orders_never_break_it(void **state) {
+static void random_operations_keep_the_record_valid(void **state) {
     struct rng rng = test_rng();
     struct record r = {0}, again = {0};
     make(&r);
     for (int round = test_rounds(20000); round; round--) {
         struct buf before = {0}, after = {0}, twice = {0}, why = {0};
         record_print(&r, &before);
-        order(&r, &rng, &why);
+        random_operation(&r, &rng, &why);
         record_print(&r, &after);
         if (why.len && !slice_eq(buf_slice(&before), buf_slice(&after)))
-            fail_msg("'%s', and yet it is another one", buf_cstr(&why));
+            fail_msg("rejected with '%s', but the record changed", buf_cstr(&why));
         if (!record_parse(&again, buf_slice(&after), &why))
             fail_msg("%s\n%s", buf_cstr(&why), buf_cstr(&after));
         record_print(&again, &twice);
@@ -149,10 +150,10 @@ static void orders_never_break_it(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_old_promotion_is_refused),
-        cmocka_unit_test(more_is_asked_first),
+        cmocka_unit_test(a_stale_promotion_is_rejected),
+        cmocka_unit_test(raising_acks_is_pending_at_first),
         cmocka_unit_test(slots_have_one_owner),
-        cmocka_unit_test(orders_never_break_it),
+        cmocka_unit_test(random_operations_keep_the_record_valid),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,4 @@
-/* Which replica succeeds a primary where no write had to be on a replica, and how long others are waited for.
- */
+/* Which member a failover promotes in a group without acks, and how long it waits for the others. */
 #include "sentinel/failover/failover.h"
 #include "sentinel/record/changes.h"
 #include "tests/unit/support/test.h"
@@ -7,7 +6,7 @@
 
 enum { PRIMARY, AHEAD, BEHIND, MEMBERS };
 
-/* A group whose members have the ids 1, 2, 3 in the order above, and one sentinel. */
+/* Builds a record with one sentinel and one group, whose members have ids 1, 2 and 3 in the order above. */
 static void make(struct record *r) {
     char id[RECORD_ID_LEN + 1];
     struct buf why = {0};
@@ -21,13 +20,13 @@ static void make(struct record *r) {
     }
 }
 
-/* MEMBERS: nobody. */
+/* The index of the proposed member, or MEMBERS if there is none. */
 static unsigned proposed(const struct failover *f, const struct record_group *g) {
     const struct record_member *chosen = record_member(g, slice_of(failover_candidate(f)));
     return chosen ? (unsigned)(chosen - g->members) : MEMBERS;
 }
 
-/* --- servers of real Redis, of which nothing is known but what they said last --- */
+/* --- real Redis servers, known only by their latest INFO --- */
 
 static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsigned priority_behind) {
     const struct observed_state observed[MEMBERS] = {
@@ -46,24 +45,24 @@ static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsi
     return member;
 }
 
-static void after_a_death_the_most_data_wins(void **state) {
+static void an_unplanned_failover_picks_the_most_data(void **state) {
     assert_int_equal(successor(FAILOVER_UNPLANNED, 100, 100), AHEAD);
     assert_int_equal(successor(FAILOVER_UNPLANNED, 100, 1), AHEAD);
 }
 
-static void in_a_hand_over_the_priority_wins(void **state) {
+static void a_handover_picks_the_best_priority(void **state) {
     assert_int_equal(successor(FAILOVER_PLANNED, 100, 1), BEHIND);
     assert_int_equal(successor(FAILOVER_PLANNED, 1, 100), AHEAD);
     assert_int_equal(successor(FAILOVER_PLANNED, 100, 100), AHEAD);
 }
 
-static void priority_0_never_leads(void **state) {
+static void priority_0_is_never_promoted(void **state) {
     assert_int_equal(successor(FAILOVER_UNPLANNED, 0, 100), BEHIND);
     assert_int_equal(successor(FAILOVER_PLANNED, 100, 0), AHEAD);
     assert_int_equal(successor(FAILOVER_PLANNED, 0, 0), MEMBERS);
 }
 
-/* --- servers of Torc that were all dead, and come back --- */
+/* --- Torc servers that return after a total outage --- */
 
 #define MINUTE_US 60000000
 
@@ -93,7 +92,7 @@ static void outage_init(struct outage *o, enum failover_kind kind) {
     pass(o, MINUTE_US);
 }
 
-/* Returns who was proposed. */
+/* Frees the outage and returns the index of the proposed member. */
 static unsigned outage_end(struct outage *o) {
     unsigned member = proposed(o->failover, &o->record.groups[0]);
     failover_destroy(&o->failover);
@@ -112,7 +111,7 @@ static void come_back(struct outage *o, unsigned member, uint64_t epoch, uint64_
     failover_member_detached(o->failover, id, &data, o->now_us);
 }
 
-static void the_first_that_is_back_waits_a_moment_for_the_others(void **state) {
+static void selection_waits_briefly_for_more_members(void **state) {
     struct outage o;
     outage_init(&o, FAILOVER_UNPLANNED);
     come_back(&o, BEHIND, 1, 100);
@@ -126,7 +125,7 @@ static void the_first_that_is_back_waits_a_moment_for_the_others(void **state) {
     assert_int_equal(outage_end(&o), BEHIND);
 }
 
-static void an_empty_one_waits_for_all(void **state) {
+static void an_empty_member_waits_for_all_others(void **state) {
     struct outage o;
     outage_init(&o, FAILOVER_UNPLANNED);
     come_back(&o, BEHIND, 0, 0);
@@ -137,7 +136,7 @@ static void an_empty_one_waits_for_all(void **state) {
     assert_int_equal(outage_end(&o), PRIMARY);
 }
 
-static void an_empty_one_leads_if_all_are_empty_or_by_force(void **state) {
+static void an_empty_member_is_promoted_if_all_are_empty_or_by_force(void **state) {
     struct outage o;
     outage_init(&o, FAILOVER_UNPLANNED);
     for (unsigned i = MEMBERS; i-- > 0;)
@@ -158,7 +157,7 @@ static void data_from_before_the_first_epoch_counts(void **state) {
     assert_int_equal(outage_end(&o), AHEAD);
 }
 
-static void who_comes_back_is_asked_to_refuse_again(void **state) {
+static void a_restarted_member_is_fenced_again(void **state) {
     struct outage o;
     struct failover_out out;
     outage_init(&o, FAILOVER_UNPLANNED);
@@ -175,14 +174,14 @@ static void who_comes_back_is_asked_to_refuse_again(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(after_a_death_the_most_data_wins),
-        cmocka_unit_test(in_a_hand_over_the_priority_wins),
-        cmocka_unit_test(priority_0_never_leads),
-        cmocka_unit_test(the_first_that_is_back_waits_a_moment_for_the_others),
-        cmocka_unit_test(an_empty_one_waits_for_all),
-        cmocka_unit_test(an_empty_one_leads_if_all_are_empty_or_by_force),
+        cmocka_unit_test(an_unplanned_failover_picks_the_most_data),
+        cmocka_unit_test(a_handover_picks_the_best_priority),
+        cmocka_unit_test(priority_0_is_never_promoted),
+        cmocka_unit_test(selection_waits_briefly_for_more_members),
+        cmocka_unit_test(an_empty_member_waits_for_all_others),
+        cmocka_unit_test(an_empty_member_is_promoted_if_all_are_empty_or_by_force),
         cmocka_unit_test(data_from_before_the_first_epoch_counts),
-        cmocka_unit_test(who_comes_back_is_asked_to_refuse_again),
+        cmocka_unit_test(a_restarted_member_is_fenced_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

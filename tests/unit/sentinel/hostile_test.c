@@ -1,13 +1,14 @@
-/* Whatever arrives as a message of another sentinel does no harm: real ones are damaged, cut and mixed. */
+/* The controller must survive any message from another sentinel. The test feeds it real messages that are
+ * corrupted, truncated and reordered. */
 #include "common/base/mem.h"
 #include "sentinel/control/controller.h"
 #include "tests/unit/support/test.h"
 #include <string.h>
 
-#define KEPT 64
+#define SAMPLES 64
 
-static struct buf kept[KEPT]; /* real messages, to be damaged */
-static unsigned kept_count;
+static struct buf samples[SAMPLES]; /* real messages to corrupt */
+static unsigned sample_count;
 static bool storing;
 
 static void store(void *owner, struct slice state) {
@@ -15,7 +16,7 @@ static void store(void *owner, struct slice state) {
 }
 
 static void tell(void *owner, const char *id, const char *host, uint16_t port, struct slice message) {
-    struct buf *to = &kept[kept_count++ % KEPT];
+    struct buf *to = &samples[sample_count++ % SAMPLES];
     buf_clear(to);
     buf_append_slice(to, message);
 }
@@ -47,10 +48,10 @@ static void damage(struct rng *rng, struct buf *text) {
                                         "refused g 2 3",   "down g 18446744073709551615",
                                         "refuse",          ""};
     buf_clear(text);
-    if (kept_count == 0 || rng_below(rng, 4) == 0) {
+    if (sample_count == 0 || rng_below(rng, 4) == 0) {
         buf_append_str(text, lines[rng_below(rng, 8)]);
     } else {
-        const struct buf *real = &kept[rng_below(rng, kept_count < KEPT ? kept_count : KEPT)];
+        const struct buf *real = &samples[rng_below(rng, sample_count < SAMPLES ? sample_count : SAMPLES)];
         buf_append(text, real->ptr, rng_below(rng, 3) ? real->len : rng_below(rng, real->len + 1));
     }
     for (uint64_t i = rng_below(rng, 4); i && text->len; i--)
@@ -67,7 +68,7 @@ static void damaged_messages_do_no_harm(void **state) {
     for (int round = test_rounds(30000); round; round--) {
         now_us += (int64_t)rng_below(&rng, 50000);
         damage(&rng, &text);
-        controller_receive(c, rng_below(&rng, 8) ? other : "nobody", buf_slice(&text), now_us);
+        controller_receive(c, rng_below(&rng, 8) ? other : "not-an-id", buf_slice(&text), now_us);
         if (storing && rng_below(&rng, 2)) {
             storing = false;
             controller_stored(c, rng_below(&rng, 8) > 0, now_us);
@@ -76,8 +77,8 @@ static void damaged_messages_do_no_harm(void **state) {
     }
     assert_true(controller_record(c)->version > 0);
     controller_destroy(&c);
-    for (unsigned i = 0; i < KEPT; i++)
-        buf_deinit(&kept[i]);
+    for (unsigned i = 0; i < SAMPLES; i++)
+        buf_deinit(&samples[i]);
     buf_deinit(&text);
     buf_deinit(&error);
 }
