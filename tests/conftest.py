@@ -1,0 +1,126 @@
+"""Options, fixtures and reports of all tests that pytest runs. See README.md."""
+import os
+import pathlib
+import random
+import shlex
+import shutil
+import signal
+import sys
+import tempfile
+
+import pytest
+
+# Python has cached this file before it runs the line below, so that one cache is removed afterwards.
+sys.dont_write_bytecode = True
+shutil.rmtree(pathlib.Path(__file__).parent / "__pycache__", ignore_errors=True)
+pytest.register_assert_rewrite("lib")
+
+from lib import ROOT, Network, Sandbox, javascript, process  # noqa: E402
+
+SEED = os.environ.get("TORC_TEST_SEED") or str(random.randrange(1 << 32))
+LOG_LINES = 30
+SANDBOX = pytest.StashKey()
+outcomes = {}  # test id -> "passed", "failed" or "skipped"
+
+
+def pytest_addoption(parser):
+    parser.addoption("--build", default=str(ROOT / "build" / "release"), help="the folder with Torc's programs")
+    parser.addoption("--server", help="the default program for servers, such as redis-server (default: torc-server of --build)")
+    parser.addoption("--engine", default="auto", choices=["auto", "io_uring", "epoll"], help="--io-engine of Torc's programs")
+
+
+def pytest_configure():
+    def interrupt(*_):
+        process.kill_all()
+        raise KeyboardInterrupt("SIGTERM")
+
+    signal.signal(signal.SIGTERM, interrupt)
+
+
+# --- fixtures ---
+
+@pytest.fixture
+def sandbox(request):
+    """Starts the test's processes, and stops them afterwards. Its folder is kept if the test fails."""
+    option = request.config.option
+    box = Sandbox(tempfile.mkdtemp(prefix="torc-test."), option.build, option.engine, option.server)
+    request.node.stash[SANDBOX] = box
+    yield box
+    box.close()
+    if outcomes.get(request.node.nodeid) != "failed":
+        shutil.rmtree(box.folder, ignore_errors=True)
+
+
+@pytest.fixture
+def network(sandbox):
+    """A private network, to which the test can add machines."""
+    obstacle = Network.obstacle()
+    if obstacle:
+        pytest.skip("network namespaces cannot be made here: " + obstacle)
+    return Network(sandbox)
+
+
+@pytest.fixture
+def rng(request):
+    """A random generator that depends only on TORC_TEST_SEED and the test's name."""
+    return random.Random("%s/%s" % (SEED, request.node.name))
+
+
+@pytest.fixture(scope="session")
+def redis_server():
+    """The path of Redis's own server."""
+    return shutil.which("redis-server") or pytest.skip("redis-server is not installed")
+
+
+@pytest.fixture(scope="session")
+def npm_packages():
+    """Installs the client libraries that tests/interop/package-lock.json names."""
+    javascript.install_packages()
+
+
+# --- reports ---
+
+def repeat_command(config, test_id):
+    words = ["TORC_TEST_SEED=" + SEED]
+    if "TORC_TEST_ROUNDS" in os.environ:
+        words.append("TORC_TEST_ROUNDS=" + os.environ["TORC_TEST_ROUNDS"])
+    words += ["pytest-3", test_id, "--build=" + config.option.build, "--engine=" + config.option.engine]
+    if config.option.server:
+        words.append("--server=" + config.option.server)
+    return shlex.join(words)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    report = (yield).get_result()
+    box = item.stash.get(SANDBOX, None)
+    if report.failed and box and outcomes.get(item.nodeid) != "failed":
+        report.sections += [("end of the log of " + p.describe(), p.log_tail(LOG_LINES)) for p in box.processes if p.log()]
+        report.sections.append(("data and logs are kept", str(box.folder)))
+
+
+def pytest_runtest_logreport(report):
+    if outcomes.get(report.nodeid) != "failed" and (report.when == "call" or not report.passed):
+        outcomes[report.nodeid] = report.outcome
+
+
+def pytest_collectreport(report):
+    if not report.passed:
+        outcomes[report.nodeid] = report.outcome
+
+
+def pytest_sessionfinish(exitstatus):
+    if exitstatus not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED) and "failed" not in outcomes.values():
+        outcomes[""] = "failed"  # the run was interrupted, or its arguments were wrong
+
+
+def pytest_unconfigure(config):
+    """Runs after pytest's own summary, so the counts are the last line."""
+    process.kill_all()
+    if config.option.help or config.option.collectonly:
+        return
+    for test_id, outcome in outcomes.items():
+        if test_id and outcome == "failed":
+            print("FAILED, repeat with: " + repeat_command(config, test_id))
+    results = list(outcomes.values())
+    print("%d passed, %d failed, %d skipped" % tuple(results.count(kind) for kind in ("passed", "failed", "skipped")), flush=True)

@@ -1,0 +1,14 @@
+"""The library for tests with real processes. tests/README.md shows how to use it.
+
+It does not import pytest, so benchmarks can use it too."""
+from .certificates import Certificates
+from .counters import Counters
+from .deployment import GROUP, Deployment
+from .events import Events
+from .network import Network
+from .resp import Connection, ReplyError
+from .sandbox import ROOT, Sandbox
+from .wait import LEASE_S, ROUNDS, TIMEOUT_S, succeeds, wait_until
+
+__all__ = ["GROUP", "LEASE_S", "ROOT", "ROUNDS", "TIMEOUT_S", "Certificates", "Connection", "Counters", "Deployment", "Events",
+           "Network", "ReplyError", "Sandbox", "succeeds", "wait_until"]

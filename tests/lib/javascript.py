@@ -1,0 +1,20 @@
+"""Runs the scripts that use client libraries from npm."""
+import fcntl
+import subprocess
+import sys
+
+from .sandbox import ROOT
+
+INSTALLER = ROOT / "tests" / "interop" / "run"
+PACKAGES = ROOT / "build" / "interop" / "node_modules"
+
+
+def install_packages():
+    """Does nothing if they are installed. A lock keeps parallel test runs from installing at the same time."""
+    with open(INSTALLER, "rb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run([sys.executable, INSTALLER, "--install"], check=True, timeout=400)
+
+
+def start_script(sandbox, path, env, **popen_options):
+    return sandbox.spawn(path.stem, "node", path, env={"NODE_PATH": str(PACKAGES), **env}, **popen_options)

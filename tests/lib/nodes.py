@@ -1,0 +1,150 @@
+"""Processes that listen on a port and speak RESP: servers, sentinels and proxies."""
+import os
+import shutil
+
+import redis
+import redis.backoff
+import redis.retry
+
+from .process import Process
+from .resp import Connection
+from .wait import TIMEOUT_S, wait_until
+
+
+class Node(Process):
+    """A node is created stopped. Its command line is built at each start, so a test can change `options`, `port` or `host`
+    before a restart. It keeps its folder.
+
+    password  is required of clients, and client() sends it
+    tls       Certificates: the port speaks only TLS, and so do the node's connections to other nodes
+    machine   a machine of a Network, on which it runs"""
+
+    def __init__(self, sandbox, name, program, options=(), *, port=None, host="127.0.0.1", password=None, tls=None, machine=None,
+                 env=None):
+        super().__init__(name, sandbox.folder / (name + ".log"), env=env)
+        self.program, self.options, self.engine = str(program), list(options), sandbox.engine
+        self.port, self.local_host = port or sandbox.port(), host
+        self.password, self.tls, self.machine = password, tls, machine
+        self.folder = sandbox.folder / name
+        self.folder.mkdir()
+
+    @property
+    def host(self):
+        return self.machine.address if self.machine else self.local_host
+
+    @host.setter
+    def host(self, host):
+        self.local_host = host
+
+    @property
+    def address(self):
+        return "%s:%d" % (self.host, self.port)
+
+    @property
+    def is_torc(self):
+        return os.path.basename(self.program).startswith("torc-")
+
+    def leading_arguments(self):
+        """What this kind of node needs directly after the program's name."""
+        return []
+
+    def command(self):
+        words = [*(self.machine.prefix() if self.machine else []), self.program, *self.leading_arguments()]
+        words += ["--bind", "*" if self.machine else self.host]
+        words += ["--port", 0, "--tls-port", self.port, *self.tls.node_options()] if self.tls else ["--port", self.port]
+        if self.is_torc:
+            words += ["--io-engine", self.engine]
+        if self.password:
+            words += ["--requirepass", self.password]
+        return words + self.options
+
+    def start(self, **popen_options):
+        """Returns when the node answers PING."""
+        super().start(**{"cwd": self.folder, **popen_options})
+        wait_until(self.answers, "%s answers at %s" % (self.name, self.address))
+        return self
+
+    def answers(self):
+        assert self.is_running(), "%s exited with status %d:\n%s" % (self.name, self.popen.returncode, self.log_tail(10))
+        try:
+            return self.client(socket_timeout=5).ping()
+        except redis.AuthenticationError:
+            return True
+        except redis.RedisError:
+            return False
+
+    def wipe(self):
+        """Empties its folder, like a new disk."""
+        assert not self.is_running(), self.name + " is running"
+        for path in self.folder.iterdir():
+            if path.is_dir():
+                shutil.rmtree(path)
+            else:
+                path.unlink()
+
+    def client(self, **options):
+        """A new redis-py client. The options are those of redis.Redis."""
+        defaults = {"host": self.host, "port": self.port, "password": self.password, "socket_timeout": TIMEOUT_S}
+        return redis.Redis(**{**defaults, **(self.tls.client_options() if self.tls else {}), **options})
+
+    def retrying_client(self, **options):
+        """A client that repeats a command after a disconnect. A server disconnects its clients when its role changes."""
+        retry = redis.retry.Retry(redis.backoff.NoBackoff(), 5)
+        return self.client(retry=retry, retry_on_error=[redis.ConnectionError], **options)
+
+    def run(self, *words):
+        """Runs one command through redis-py on a new connection. Strings are returned as text."""
+        return self.client(decode_responses=True).execute_command(*words)
+
+    def info(self, section):
+        return self.retrying_client().info(section)
+
+    def connect(self):
+        """A new connection of the minimal RESP client. It does not speak TLS."""
+        connection = Connection(self.host, self.port)
+        if self.password:
+            connection.run("AUTH", self.password)
+        return connection
+
+
+class Server(Node):
+    """torc-server or redis-server. It saves no snapshots by itself, and starts a full sync without delay."""
+
+    def leading_arguments(self):
+        return ["--dir", self.folder, "--save", "", "--repl-diskless-sync-delay", 0, "--enable-debug-command", "local",
+                "--protected-mode", "no" if self.machine else "yes", *(["--tls-replication", "yes"] if self.tls else [])]
+
+    def follows(self, primary):
+        """Whether it is a replica of `primary`, and its link is up."""
+        state = self.info("replication")
+        return (state["role"], state.get("master_port"), state.get("master_link_status")) == ("slave", primary.port, "up")
+
+    def follow(self, primary):
+        """Makes it a replica, and waits until its link is up."""
+        self.client().replicaof(primary.host, primary.port)
+        wait_until(lambda: self.follows(primary), "%s follows %s" % (self.name, primary.name))
+
+
+class Sentinel(Node):
+    """torc-sentinel."""
+
+    def leading_arguments(self):
+        return ["--dir", self.folder, *(["--tls-replication", "yes"] if self.tls else [])]
+
+
+class RedisSentinel(Node):
+    """Redis's own Sentinel, which needs a configuration file that it can rewrite."""
+
+    @property
+    def config_path(self):
+        return self.folder / "sentinel.conf"
+
+    def leading_arguments(self):
+        return [self.config_path, "--sentinel", "--dir", self.folder]
+
+
+class Proxy(Node):
+    """torc-proxy."""
+
+    def leading_arguments(self):
+        return ["--server-tls", "yes", "--sentinel-tls", "yes"] if self.tls else []
