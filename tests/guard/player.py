@@ -1,16 +1,10 @@
-"""Plays the sentinels of one group: writes the record, answers heartbeats or does not, and fails over."""
-
-import os
-import socket
-import sys
+"""Scripted sentinels for one group: they write the record, renew leases or withhold them, and fail over."""
 import threading
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "proxy"))
-from world import PATIENCE_S, Process, free_ports, wait_until  # noqa: E402
+from lib import LEASE_S, Connection, ReplyError, succeeds, wait_until
 
-LEASE_S = 0.4
+HEARTBEAT_FIELDS = ("seq", "role", "epoch", "version", "offset", "turn-ms", "state", "run-id")
 
 
 def id_of(number):
@@ -18,177 +12,157 @@ def id_of(number):
 
 
 class Watcher:
-    """One sentinel's connection to one server. It renews as long as `renews`; `heard` is the last heartbeat."""
+    """One sentinel's GUARD WATCH connection to one server. It answers heartbeats while `renews` is true."""
 
-    def __init__(self, sentinel, port, configuration):
-        self.renews, self.heard, self.asked, self.ended = True, {}, [], False
-        self.configuration = configuration
-        self.socket = socket.create_connection(("127.0.0.1", port))
-        self.file = self.socket.makefile("rb")
-        self.say("GUARD", "WATCH", sentinel)
+    def __init__(self, sentinel_id, server):
+        self.renews = True
+        self.heartbeat = {}  # the latest one
+        self.requests = []  # all other messages of the server
+        self.connection = Connection(server.host, server.port, timeout_s=None)
+        self.connection.send("GUARD", "WATCH", sentinel_id)
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
-    def say(self, *words):
-        self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(w), w.encode()) for w in map(str, words)))
-
-    def read(self):
-        line = self.file.readline()
-        if not line.startswith(b"*"):
-            raise ConnectionError("the connection ended, or it said %r" % line)
-        return [self.file.read(int(self.file.readline()[1:]) + 2)[:-2].decode() for _ in range(int(line[1:]))]
-
     def run(self):
-        names = ("seq", "role", "epoch", "version", "offset", "turn-ms", "state", "run-id")
         try:
             while True:
-                word, *rest = self.read()
-                if word != "BEAT":
-                    self.asked.append((word, *rest))
-                    continue
-                self.heard = dict(zip(names, rest))
-                if not self.renews:
-                    continue
-                if self.heard["state"] == "leading":
-                    self.say("RENEWED", self.heard["seq"], self.configuration)
-                else:
-                    self.say("SEEN", self.heard["seq"])
-        except (OSError, ValueError):
-            self.ended = True
+                self.handle(*(word.decode() for word in self.connection.read()))
+        except (OSError, ValueError, ReplyError):
+            pass  # the server or the test has closed the connection
+
+    def handle(self, kind, *fields):
+        if kind != "BEAT":
+            self.requests.append((kind, *fields))
+            return
+        self.heartbeat = dict(zip(HEARTBEAT_FIELDS, fields))
+        if self.renews and self.heartbeat["state"] == "leading":
+            self.connection.send("RENEWED", self.heartbeat["seq"], 1)  # 1 is the record's configuration number
+        elif self.renews:
+            self.connection.send("SEEN", self.heartbeat["seq"])
 
     def close(self):
-        try:
-            self.socket.shutdown(socket.SHUT_RDWR)
-        except OSError:
-            pass
+        self.connection.close()
         self.thread.join()
-        self.file.close()
-        self.socket.close()
 
 
 class Group:
-    """Servers of one group, and the sentinels that watch them. The first server is its primary."""
+    """The servers of the group "g", each watched by three scripted sentinels. Methods name a server by its index."""
 
-    def __init__(self, folder, server, count, acks=0, sentinels=3, options=(), slots=""):
-        self.folder, self.server, self.options = folder, server, options
+    def __init__(self, sandbox, count, *options, acks=0, slots=""):
         self.epoch, self.version, self.acks, self.primary, self.slots = 0, 0, acks, 0, slots
-        self.runs = {}  # of members, as they told them when they were last asked
-        self.ports = free_ports(count)
-        self.processes = [self.start(i) for i in range(count)]
-        self.sentinels = [id_of(100 + i) for i in range(sentinels)]
+        self.run_ids = {}  # as each server reported it last
+        self.servers = [sandbox.server(*options) for _ in range(count)]
+        self.sentinel_ids = [id_of(100 + i) for i in range(3)]
         self.watchers = {}
+        sandbox.on_close(self.close)
         for i in range(count):
             self.watch(i)
 
-    def start(self, number):
-        folder = os.path.join(self.folder, str(number))
-        os.makedirs(folder, exist_ok=True)
-        port = self.ports[number]
-        command = [self.server, "--port", str(port), "--bind", "127.0.0.1", "--dir", folder, "--repl-diskless-sync-delay", "0",
-                   "--enable-debug-command", "local", "--save", "", *self.options]
-        return Process("server-%d" % number, command, port, self.folder)
+    def close(self):
+        for i, server in enumerate(self.servers):
+            self.unwatch(i)
+            if server.is_running():  # otherwise a primary might answer SIGTERM by waiting for a handover
+                succeeds(server.client().config_set, "shutdown-timeout", 0)
 
-    def watch(self, number):
-        self.watchers[number] = [Watcher(s, self.ports[number], 1) for s in self.sentinels]
+    def watch(self, index):
+        self.watchers[index] = [Watcher(sentinel_id, self.servers[index]) for sentinel_id in self.sentinel_ids]
 
-    def head(self):
-        """The lines of the record that are about no group."""
+    def unwatch(self, index):
+        for watcher in self.watchers.pop(index, []):
+            watcher.close()
+
+    def record(self, with_group=True):
         lines = ["version %d" % self.version, "configuration 1"]
-        return lines + ["sentinel %s 127.0.0.1:%d" % (s, 1 + i) for i, s in enumerate(self.sentinels)]
-
-    def record(self):
-        lines = self.head()
-        run = "run %s " % self.runs[self.primary] if self.primary in self.runs else ""  # the founding primary's is unknown
-        lines += ["group g epoch %d primary %s %sacks %d changed %d" % (self.epoch, id_of(self.primary), run, self.acks,
-                                                                        self.version)]
-        lines += ["member g %s 127.0.0.1:%d" % (id_of(i), port) for i, port in enumerate(self.ports)]
-        if self.slots:
-            lines.append("slots g " + self.slots)
+        lines += ["sentinel %s 127.0.0.1:%d" % (sentinel_id, 1 + i) for i, sentinel_id in enumerate(self.sentinel_ids)]
+        if with_group:
+            run = "run %s " % self.run_ids[self.primary] if self.primary in self.run_ids else ""  # unknown at bootstrap
+            lines.append("group g epoch %d primary %s %sacks %d changed %d" % (self.epoch, id_of(self.primary), run, self.acks,
+                                                                               self.version))
+            lines += ["member g %s %s" % (id_of(i), server.address) for i, server in enumerate(self.servers)]
+            if self.slots:
+                lines.append("slots g " + self.slots)
         return "\n".join(lines) + "\n"
 
-    def client(self, number, **more):
-        return self.processes[number].client(decode_responses=True, **more)
+    def client(self, index):
+        return self.servers[index].client(decode_responses=True)
 
-    def status(self, number):
-        flat = self.client(number).execute_command("GUARD", "STATUS")
+    def guard(self, index, *words):
+        return self.servers[index].run("GUARD", *words)
+
+    def status(self, index):
+        flat = self.guard(index, "STATUS")
         return dict(zip(flat[::2], flat[1::2]))
 
-    def adopt(self, *numbers):
-        """Hands the record to these members, or to all."""
-        for i in numbers or range(len(self.ports)):
-            answer = self.client(i).execute_command("GUARD", "ADOPT", id_of(i), self.record())
-            assert answer in ("OK", True), answer
+    def replicas(self):
+        return [i for i in range(len(self.servers)) if i != self.primary]
 
-    def lead(self, primary, epoch=None, tell=()):
-        """The next record: this primary, under the next epoch."""
+    def send_record(self, *indexes):
+        """Sends the record to these servers, or to all."""
+        for i in indexes or range(len(self.servers)):
+            assert self.guard(i, "ADOPT", id_of(i), self.record()) == "OK"
+
+    def promote(self, primary, epoch=None, tell=()):
+        """Makes the next record, with this primary under the next epoch, and sends it to the servers in `tell`, or to all."""
         self.epoch = epoch or self.epoch + 1
         self.version += 1
         self.primary = primary
-        self.adopt(*tell)
-        self.runs.setdefault(primary, self.status(primary)["run-id"])
+        self.send_record(*tell)
+        self.run_ids.setdefault(primary, self.status(primary)["run-id"])
 
-    def dissolve(self):
-        """The next record has no group, and all hear of it."""
+    def remove(self):
+        """Sends all servers a record without the group."""
         self.version += 1
-        for i in range(len(self.ports)):
-            self.client(i).execute_command("GUARD", "ADOPT", id_of(i), "\n".join(self.head()) + "\n")
+        for i in range(len(self.servers)):
+            self.guard(i, "ADOPT", id_of(i), self.record(with_group=False))
 
-    def settled(self):
-        others = [i for i in range(len(self.ports)) if i != self.primary]
+    def wait_until_settled(self):
         wait_until(lambda: self.status(self.primary)["state"] == "leading", "the primary leads")
-        wait_until(lambda: all(self.status(i)["state"] == "following" for i in others), "all others follow it")
+        wait_until(lambda: all(self.status(i)["state"] == "following" for i in self.replicas()), "all replicas follow")
 
-    def refuse(self, number, epoch=None):
-        return self.client(number).execute_command("GUARD", "REFUSE", "g", epoch or self.epoch + 1)
+    def wait_until_lease_expires(self):
+        wait_until(lambda: self.status(self.primary)["lease-ms"] == "0", "the primary's lease has expired")
 
-    def detach(self, number, epoch=None):
-        said = self.client(number).execute_command("GUARD", "DETACH", "g", epoch or self.epoch + 1)
-        self.runs[number] = said[3]
-        return said
+    def fence(self, index, epoch=None):
+        """GUARD REFUSE. Returns [the epoch of the server's fence, milliseconds since it last renewed a lease]."""
+        return self.guard(index, "REFUSE", "g", epoch or self.epoch + 1)
 
-    def renew(self, number, renews):
-        for w in self.watchers[number]:
-            w.renews = renews
+    def detach(self, index, epoch=None):
+        """GUARD DETACH. The reply starts with the last epoch in the server's data and its offset, and has the run id fourth."""
+        reply = self.guard(index, "DETACH", "g", epoch or self.epoch + 1)
+        self.run_ids[index] = reply[3]
+        return reply
 
-    def fail_over(self, numbers, tell=()):
-        """Of these members the one that has most becomes primary, as sentinels do it."""
-        for i in numbers:
-            self.refuse(i)
-        time.sleep(LEASE_S)  # time itself is the matter: the old lease has to be over
-        said = {i: self.detach(i) for i in numbers}
-        best = max(numbers, key=lambda i: (said[i][0], said[i][1]))
-        self.lead(best, tell=tell or numbers)
+    def set_renewing(self, index, renews):
+        for watcher in self.watchers[index]:
+            watcher.renews = renews
+
+    def fail_over(self, indexes):
+        """Promotes the most advanced of these servers, by the same steps as real sentinels. Returns its index."""
+        for i in indexes:
+            self.fence(i)
+        time.sleep(LEASE_S)  # the old primary's lease has to expire
+        positions = {i: self.detach(i)[:2] for i in indexes}
+        best = max(indexes, key=positions.get)
+        self.promote(best, tell=indexes)
         return best
 
     def hand_over(self):
-        """A planned one: the primary is fenced first, and the others get what it has."""
-        old, others = self.primary, [i for i in range(len(self.ports)) if i != self.primary]
-        self.refuse(old)
-        end = self.detach(old)[1]
-        wait_until(lambda: int(self.status(others[0])["offset"]) >= end, "the next primary has everything")
-        for i in others:
-            self.refuse(i)
+        """A planned handover: the primary is fenced first, and the first replica catches up before it is promoted."""
+        old, replicas = self.primary, self.replicas()
+        self.fence(old)
+        offset = self.detach(old)[1]
+        wait_until(lambda: int(self.status(replicas[0])["offset"]) >= offset, "the candidate has caught up")
+        for i in replicas:
+            self.fence(i)
             self.detach(i)
-        self.lead(others[0], tell=(*others, old))
+        self.promote(replicas[0], tell=(*replicas, old))
 
-    def kill(self, number):
-        self.processes[number].process.kill()
-        self.processes[number].process.wait()
+    def kill(self, index):
+        self.servers[index].kill()
 
-    def restart(self, number):
-        for w in self.watchers.pop(number, []):
-            w.close()
-        self.processes[number].start()
-        self.watch(number)
-
-    def close(self):
-        for watchers in self.watchers.values():
-            for w in watchers:
-                w.close()
-        for p in self.processes:
-            if p.process.poll() is None:
-                p.end()
-            p.log.close()
-
-
-__all__ = ["Group", "PATIENCE_S", "Watcher", "id_of", "wait_until"]
+    def restart(self, index):
+        """Kills the server if it is running, and starts it again."""
+        self.kill(index)
+        self.unwatch(index)
+        self.servers[index].start()
+        self.watch(index)
