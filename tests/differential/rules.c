@@ -151,7 +151,7 @@ static const struct exception exceptions[] = {
      FORMS("waitaof 0 0 0", "waitaof 1 0 0", "waitaof 2 0 0", "waitaof 0 -1 0", "waitaof 0 0 x",
            "waitaof 0 1 1"),
      NULL},
-    /* roles do not change here, and a stream is no reply: tests/interop/exchange/replication has both */
+    /* roles do not change here, and a stream is no reply: tests/interop/exchange has both */
     {"psync", 0, -1, GENERATE_NEVER, NULL,
      "it makes the connection a stream; the exchange with Redis sends it"},
     {"sync", 0, -1, GENERATE_NEVER, NULL,

@@ -1,6 +1,6 @@
 /* The DNS of a program that is started with this library before all others (LD_PRELOAD), never the machine's.
  * While the file TORC_TEST_NAMES is there, each name that ends in .test means the address in it. Without it
- * the servers of names are dead: who asks waits, and hears nothing. */
+ * the name servers are dead: a lookup blocks, and then fails. */
 #include <dlfcn.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PATIENCE_S 5 /* what a resolver waits for its first server */
+#define TIMEOUT_S 5 /* what a resolver waits for its first server */
 
 typedef int resolve(const char *node, const char *service, const struct addrinfo *hints,
                     struct addrinfo **out);
@@ -32,6 +32,6 @@ int getaddrinfo(const char *node, const char *service, const struct addrinfo *hi
     char address[64];
     if (file && read_address(file, address, sizeof(address)))
         return ((resolve *)dlsym(RTLD_NEXT, "getaddrinfo"))(address, service, hints, out);
-    sleep(PATIENCE_S);
+    sleep(TIMEOUT_S);
     return EAI_AGAIN;
 }

@@ -1,5 +1,5 @@
 # Two servers of one kind: roles, what replicas refuse, the stream, WAIT, FAILOVER. What travels between kinds is
-# tests/interop/exchange/replication.
+# tests/interop/exchange/test_replication.py.
 
 set options [list tags {repl external:skip} overrides {save "" repl-diskless-sync-delay 0 enable-debug-command yes}]
 
