@@ -155,6 +155,12 @@ static void check_slots(struct view *v) {
     for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
         free_slots += r->owner[slot] == SLOT_MAP_NONE;
     if (free_slots) problem(v, "%u slots belong to no group: their keys cannot be used.", free_slots);
+    for (unsigned i = 0; i < r->group_count; i++)
+        if (r->groups[i].release_version)
+            problem(v,
+                    "%s has not released its former slots, so no other group serves them. If it is gone for "
+                    "good, remove it.",
+                    r->groups[i].name);
 }
 
 bool view_fetch(struct view *v, struct ctl_link *l) {

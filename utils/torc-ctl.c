@@ -12,8 +12,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define POLL_MS   100 /* interval for polling whether the sentinels are done */
-#define TRIES_MAX 200
+#define POLL_MS           100 /* interval for polling whether the sentinels are done */
+#define TRIES_MAX         200
+#define RELEASE_TRIES_MAX 30 /* enough for a failover of the former owner */
 
 static const char usage[] =
     "Usage: torc-ctl [-s sentinel[,sentinel…]] [--user name] [-a password] [--tls …] [--json] [--yes] "
@@ -311,9 +312,27 @@ static int set_acks(struct ctl *c, const char *group, const char *number) {
     return change(c, group, ctl_command(&c->link, "SENTINEL", "ACKS", group, number, NULL));
 }
 
+/* Whether no group is releasing slots any more, so that each slot is served by its recorded owner. */
+static bool slots_are_released(struct ctl *c) {
+    struct view v;
+    bool released = view_fetch(&v, &c->link) && v.record.releaser == NULL;
+    view_deinit(&v);
+    return released;
+}
+
 static int give_slots(struct ctl *c, const char *group, const char *ranges) {
     printf("%s owns the slots '%s', and no others. Keys stay where they are.\n", group, ranges);
-    return change(c, group, ctl_command(&c->link, "SENTINEL", "SLOTS", group, ranges, NULL));
+    if (!is_ok(c, ctl_command(&c->link, "SENTINEL", "SLOTS", group, ranges, NULL)))
+        return fail(group, c->link.why);
+    for (int tries = 0; !slots_are_released(c); tries++) {
+        if (tries == RELEASE_TRIES_MAX) {
+            puts("Recorded. A former owner has not released its slots yet; 'status' tells which.");
+            return 0;
+        }
+        ctl_sleep(&c->link, POLL_MS);
+    }
+    puts("Done.");
+    return 0;
 }
 
 static int run(struct ctl *c, int count, char **words) {

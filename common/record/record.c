@@ -11,6 +11,7 @@ void record_deinit(struct record *r) {
         record_group_deinit(&r->groups[i]);
     mem_free(r->groups);
     mem_free(r->owner);
+    mem_free(r->releaser);
     buf_deinit(&r->others);
     *r = (struct record){0};
 }
@@ -25,6 +26,12 @@ void record_group_deinit(struct record_group *g) {
     mem_free(g->members);
     mem_free(g->settings);
     *g = (struct record_group){0};
+}
+
+uint16_t *record_slot_table(void) {
+    uint16_t *table = mem_alloc(SLOTS_COUNT * sizeof(*table));
+    memset(table, 0xff, SLOTS_COUNT * sizeof(*table)); /* SLOT_MAP_NONE */
+    return table;
 }
 
 /* --- printing --- */
@@ -54,20 +61,35 @@ static void append_range(struct buf *out, unsigned first, unsigned last) {
     buf_printf(out, first == last ? "%s%u" : "%s%u-%u", out->len ? "," : "", first, last);
 }
 
-static void print_slots(const struct record *r, struct buf *out) {
-    if (r->owner == NULL) return;
-    /* Per group, filled in one pass. */
+/* Returns each group's slots in `table` (or NULL) as text, from one pass. Free it with free_ranges. */
+static struct buf *ranges_by_group(const struct record *r, const uint16_t *table) {
     struct buf *ranges = mem_zalloc((r->group_count + 1) * sizeof(*ranges));
-    for (unsigned slot = 0, first; slot < SLOTS_COUNT; slot++) {
-        for (first = slot; slot + 1 < SLOTS_COUNT && r->owner[slot + 1] == r->owner[first];)
+    for (unsigned slot = 0, first; table && slot < SLOTS_COUNT; slot++) {
+        for (first = slot; slot + 1 < SLOTS_COUNT && table[slot + 1] == table[first];)
             slot++;
-        if (r->owner[first] != SLOT_MAP_NONE) append_range(&ranges[r->owner[first]], first, slot);
+        if (table[first] != SLOT_MAP_NONE) append_range(&ranges[table[first]], first, slot);
     }
-    for (unsigned i = 0; i < r->group_count; i++) {
-        if (ranges[i].len) buf_printf(out, "slots %s %s\n", r->groups[i].name, buf_cstr(&ranges[i]));
+    return ranges;
+}
+
+static void free_ranges(const struct record *r, struct buf *ranges) {
+    for (unsigned i = 0; i < r->group_count; i++)
         buf_deinit(&ranges[i]);
-    }
     mem_free(ranges);
+}
+
+static void print_slots(const struct record *r, struct buf *out) {
+    if (r->owner == NULL && r->releaser == NULL) return;
+    struct buf *owned = ranges_by_group(r, r->owner), *released = ranges_by_group(r, r->releaser);
+    for (unsigned i = 0; i < r->group_count; i++) {
+        const struct record_group *g = &r->groups[i];
+        if (owned[i].len) buf_printf(out, "slots %s %s\n", g->name, buf_cstr(&owned[i]));
+        if (released[i].len)
+            buf_printf(out, "releasing %s %llu %s\n", g->name, (unsigned long long)g->release_version,
+                       buf_cstr(&released[i]));
+    }
+    free_ranges(r, owned);
+    free_ranges(r, released);
 }
 
 static void print_head(const struct record *r, struct buf *out) {
@@ -93,8 +115,9 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
     print_head(r, out);
     if (g == NULL) return;
     for (unsigned i = 0; i < r->group_count; i++)
-        if (&r->groups[i] == g || (g->slots && r->groups[i].slots)) print_group(&r->groups[i], out);
-    if (g->slots) print_slots(r, out);
+        if (&r->groups[i] == g || r->groups[i].slots || r->groups[i].release_version)
+            print_group(&r->groups[i], out);
+    print_slots(r, out);
     buf_append_slice(out, buf_slice(&r->others));
 }
 
@@ -180,24 +203,30 @@ unsigned record_fence_quorum(const struct record_group *g) {
     return quorum;
 }
 
+/* Each group's slots as the members of `self` must route them. */
+static struct buf *routed_ranges(const struct record *r, const struct record_group *self) {
+    if (self == NULL || r->owner == NULL || r->releaser == NULL) return ranges_by_group(r, r->owner);
+    uint16_t *table = record_slot_table();
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        bool awaited = r->owner[slot] == self - r->groups && r->releaser[slot] != SLOT_MAP_NONE;
+        table[slot] = awaited ? r->releaser[slot] : r->owner[slot];
+    }
+    struct buf *ranges = ranges_by_group(r, table);
+    mem_free(table);
+    return ranges;
+}
+
 bool record_slot_map(const struct record *r, const struct record_group *self, struct slot_map *map,
                      struct buf *error) {
-    struct buf text = {0}, slots = {0};
-    print_slots(r, &slots);
+    struct buf text = {0}, *ranges = routed_ranges(r, self);
     buf_printf(&text, "epoch %llu\n", (unsigned long long)r->version);
-    const char *at = buf_cstr(&slots);
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
-        if (g->slots == 0 && g != self) continue;
+        if (ranges[i].len == 0 && g != self) continue;
         const struct record_member *primary = record_primary(g);
         buf_printf(&text, "shard %s ", g->name);
         print_address(&text, primary->host, primary->port);
-        if (g->slots) { /* `slots` has one "slots <name> <ranges>" line per group, in group order */
-            at += strlen("slots ") + strlen(g->name);
-            size_t len = strcspn(at, "\n");
-            buf_append(&text, at, len);
-            at += len + 1;
-        }
+        if (ranges[i].len) buf_printf(&text, " %s", buf_cstr(&ranges[i]));
         buf_append_char(&text, '\n');
         for (unsigned m = 0; m < g->member_count; m++) {
             if (&g->members[m] == primary) continue;
@@ -208,6 +237,6 @@ bool record_slot_map(const struct record *r, const struct record_group *self, st
     }
     bool ok = slot_map_parse(map, buf_slice(&text), error);
     buf_deinit(&text);
-    buf_deinit(&slots);
+    free_ranges(r, ranges);
     return ok;
 }

@@ -8,6 +8,7 @@
  *      group <name> epoch 5 primary <member-id> [run <run-id>] acks 1 changed 12 [coming 2]
  *      member <group> <member-id> <host:port> [away] [leaving]
  *      slots <group> 0-5460,9000
+ *      releasing <group> <version> 100-199
  *      setting <group> <name> <value…>
  *
  * Ids are 40 hex digits, and setting values are quoted as in redis.conf. A `group` line precedes all other
@@ -20,7 +21,11 @@
  *
  * A primary acknowledges a write once record_acks() eligible replicas (record_ack_counts) have it. This
  * satisfies both the current and the pending requirement, so a pending change can be cancelled at any
- * time. */
+ * time.
+ *
+ * A slot changes its owner in two steps. The first record names the new owner, and lists the slot as one that
+ * the former owner is `releasing`. Once the former owner's primary acts on that version, a second record
+ * drops the line. Only then does the new owner serve the slot (record_slot_map). */
 #ifndef TORC_RECORD_H
 #define TORC_RECORD_H
 
@@ -67,7 +72,8 @@ struct record_group {
     struct record_member *members;   /* owned */
     struct record_setting *settings; /* owned */
     unsigned member_count, setting_count;
-    unsigned slots; /* number of slots that the group owns */
+    unsigned slots;           /* number of slots that the group owns */
+    uint64_t release_version; /* the version in which it last lost a slot; 0: it is releasing none */
 };
 
 struct record {
@@ -79,20 +85,22 @@ struct record {
     unsigned group_count;
     /* Owned; maps each slot to a group index or SLOT_MAP_NONE; may be NULL if no slot is assigned. */
     uint16_t *owner;
-    struct buf others; /* unknown lines, preserved verbatim */
+    uint16_t *releaser; /* owned, like `owner`: the former owner that may still serve the slot */
+    struct buf others;  /* unknown lines, preserved verbatim */
 };
 
 /* Frees the contents and leaves an empty record. A zero-initialised record is empty too. */
 void record_deinit(struct record *r);
 void record_group_deinit(struct record_group *g);
+/* Allocates a table for `owner` or `releaser` in which every slot has SLOT_MAP_NONE. */
+uint16_t *record_slot_table(void);
 /* Parses `text` into the initialised record `r`, replacing its contents. On failure, appends the reason
  * and line number to *error, leaves `r` empty and returns false. */
 bool record_parse(struct record *r, struct slice text, struct buf *error);
 /* Appends the record as text. Equal records print identically. */
 void record_print(const struct record *r, struct buf *out);
-/* Appends the subset that a member of `g` needs, as a record with the same version: the sentinels, its own
- * group and, if that group owns slots, every other group that does. Pass NULL if the member's group was
- * removed. */
+/* Appends what a member of `g` needs, as a record of the same version: the sentinels, its own group, the
+ * slots, and every group that owns or is releasing slots. `g` is NULL if the member's group was removed. */
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out);
 /* Reads just the version from the first line. Returns 0 if the text does not start like a record. */
 uint64_t record_version(struct slice text);
@@ -136,9 +144,10 @@ bool record_ack_counts(const struct record_group *g, const struct record_member 
  * writes have no such guarantee. */
 unsigned record_fence_quorum(const struct record_group *g);
 
-/* Builds the slot map from the groups that own slots, plus `self` (may be NULL) even if it owns none. The
- * map's epoch is the record's version. If the record does not fit in a slot map, appends the reason to
- * *error and returns false. */
+/* Builds the slot map for a member of `self` (or NULL): the groups that have slots, and `self`, which may
+ * have none. A slot of `self` that another group is still releasing is mapped to that group. The map's epoch
+ * is the record's version. Returns false, with the reason appended to *error, if the record does not fit into
+ * a map. */
 bool record_slot_map(const struct record *r, const struct record_group *self, struct slot_map *map,
                      struct buf *error);
 

@@ -193,10 +193,7 @@ static bool take_slots(struct reader *r, struct slice rest) {
     struct record *record = r->record;
     struct slice slots = next_word(&rest);
     if (slots.len == 0) return fail(r, "slots are missing");
-    if (record->owner == NULL) {
-        record->owner = mem_alloc(SLOTS_COUNT * sizeof(*record->owner));
-        memset(record->owner, 0xff, SLOTS_COUNT * sizeof(*record->owner)); /* SLOT_MAP_NONE */
-    }
+    if (record->owner == NULL) record->owner = record_slot_table();
     for (struct slice more = slots; more.len;) {
         unsigned first, last;
         if (!slots_next_range(&more, &first, &last))
@@ -208,6 +205,30 @@ static bool take_slots(struct reader *r, struct slice rest) {
             record->owner[slot] = (uint16_t)r->recent;
         }
         g->slots += last - first + 1;
+    }
+    return at_end(r, rest);
+}
+
+/* releasing <group> <version> 100-199
+ *
+ * A sentinel of an older release keeps this line even when it removes the group, so it is then ignored. */
+static bool take_releasing(struct reader *r, struct slice rest) {
+    struct record *record = r->record;
+    uintptr_t index = (uintptr_t)map_get(&r->names, next_word(&rest));
+    if (index-- == 0) return true;
+    uint64_t *version = &record->groups[index].release_version;
+    if (!take_number(&rest, version) || *version == 0) return fail(r, "the version must be a number above 0");
+    struct slice slots = next_word(&rest);
+    if (slots.len == 0) return fail(r, "slots are missing");
+    if (record->releaser == NULL) record->releaser = record_slot_table();
+    for (struct slice more = slots; more.len;) {
+        unsigned first, last;
+        if (!slots_next_range(&more, &first, &last))
+            return fail(r, "'%.*s' is not a list of slots such as 0-5460,9000", shown_len(slots), slots.ptr);
+        for (unsigned slot = first; slot <= last; slot++) {
+            if (record->releaser[slot] != SLOT_MAP_NONE) return fail(r, "slot %u is released twice", slot);
+            record->releaser[slot] = (uint16_t)index;
+        }
     }
     return at_end(r, rest);
 }
@@ -240,6 +261,7 @@ static bool take_line(struct reader *r, struct slice line) {
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
     if (slice_eq(word, SLICE("slots"))) return take_slots(r, rest);
+    if (slice_eq(word, SLICE("releasing"))) return take_releasing(r, rest);
     if (slice_eq(word, SLICE("setting"))) return take_setting(r, rest);
     buf_append_slice(&r->record->others, line);
     buf_append_char(&r->record->others, '\n');

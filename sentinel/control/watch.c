@@ -74,7 +74,8 @@ static bool same_text(const char *a, const char *b) {
 /* Whether a group is unchanged in everything that its members need to know. */
 static bool is_same(const struct record_group *a, const struct record_group *b) {
     if (a->changed != b->changed || a->epoch != b->epoch || a->member_count != b->member_count ||
-        a->setting_count != b->setting_count || a->slots != b->slots)
+        a->setting_count != b->setting_count || a->slots != b->slots ||
+        a->release_version != b->release_version)
         return false;
     for (unsigned i = 0; i < a->member_count; i++)
         if (a->members[i].port != b->members[i].port || !same_text(a->members[i].host, b->members[i].host))
@@ -84,6 +85,10 @@ static bool is_same(const struct record_group *a, const struct record_group *b) 
             !same_text(a->settings[i].value, b->settings[i].value))
             return false;
     return true;
+}
+
+static bool same_table(const uint16_t *a, const uint16_t *b) {
+    return a && b ? memcmp(a, b, SLOTS_COUNT * sizeof(*a)) == 0 : a == b;
 }
 
 static bool same_sentinels(const struct record *a, const struct record *b) {
@@ -136,7 +141,9 @@ static void next_epoch(struct controller *c, struct watched_group *w, const stru
 void watch_record(struct controller *c, const struct record *before) {
     struct watched_group *old = c->groups;
     unsigned old_count = c->group_count;
-    bool sentinels = same_sentinels(before, &c->record), map = false;
+    bool sentinels = same_sentinels(before, &c->record);
+    bool map =
+        !same_table(before->owner, c->record.owner) || !same_table(before->releaser, c->record.releaser);
     c->group_count = c->record.group_count;
     c->groups = mem_zalloc((c->group_count + 1) * sizeof(*c->groups));
     struct map names;
@@ -155,7 +162,7 @@ void watch_record(struct controller *c, const struct record *before) {
         }
         memcpy(w->name, g->name, sizeof(g->name));
         if (!same || !sentinels) w->required_version = c->record.version;
-        if (!same && g->slots + (previous ? previous_group->slots : 0) > 0) map = true;
+        if (!same && (g->slots || g->release_version)) map = true;
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
         w->down_after_us = setting_us(g, "down-after-milliseconds", DOWN_AFTER_MS);
@@ -186,7 +193,8 @@ void watch_record(struct controller *c, const struct record *before) {
     }
     for (unsigned i = 0; i < c->group_count; i++) {
         struct watched_group *w = &c->groups[i];
-        if (map && c->record.groups[i].slots) w->required_version = c->record.version;
+        if (map)
+            w->required_version = c->record.version; /* a group without slots needs the map to redirect */
         if (w->failover) failover_record(w->failover, &c->record, c->now_us);
         if (w->required_version == c->record.version)
             for (unsigned m = 0; m < w->member_count; m++) {
@@ -261,7 +269,14 @@ static void set_down(struct controller *c, struct watched_member *m, bool down) 
 
 /* --- repairs of the record, and commands to members --- */
 
-enum repair_kind { REPAIR_NONE, REPAIR_RUN, REPAIR_COMMIT_PENDING, REPAIR_REPLACE, REPAIR_READMIT };
+enum repair_kind {
+    REPAIR_NONE,
+    REPAIR_RUN,
+    REPAIR_COMMIT_PENDING,
+    REPAIR_REPLACE,
+    REPAIR_READMIT,
+    REPAIR_RELEASE
+};
 
 struct repair {
     struct controller *controller;
@@ -278,6 +293,7 @@ static bool apply_repair(void *arg, struct record *r, struct buf *why) {
     case REPAIR_COMMIT_PENDING: return record_commit_pending(r, x->group, x->epoch, x->version, why);
     case REPAIR_REPLACE: return record_replace_member(r, x->group, x->member, x->id, why);
     case REPAIR_READMIT: return record_readmit_member(r, x->group, x->member, x->epoch, why);
+    case REPAIR_RELEASE: return record_confirm_release(r, x->group, x->epoch, x->version, why);
     case REPAIR_NONE: break;
     }
     return false;
@@ -297,6 +313,8 @@ static void repair(struct controller *c, struct watched_group *w, const struct w
                          .kind = kind,
                          .epoch = watch_record_group(c, w)->epoch,
                          .version = m->observed.version};
+    /* Redis takes no record, so there is no confirmation to wait for: only proxies route its slots. */
+    if (!m->observed.guarded) x->version = c->record.version;
     memcpy(x->group, w->name, sizeof(x->group));
     memcpy(x->member, m->id, sizeof(x->member));
     if (kind == REPAIR_RUN)
@@ -317,8 +335,10 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
         if (lost_its_disk(c, w, m)) return REPAIR_REPLACE;
         return g->members[m->index].away && caught_up ? REPAIR_READMIT : REPAIR_NONE;
     }
-    if (!s->guarded || s->state != MEMBER_LEADING || s->epoch != g->epoch) return REPAIR_NONE;
+    if (!s->guarded) return g->release_version ? REPAIR_RELEASE : REPAIR_NONE;
+    if (s->state != MEMBER_LEADING || s->epoch != g->epoch) return REPAIR_NONE;
     if (g->run[0] == '\0') return REPAIR_RUN;
+    if (g->release_version && s->version >= g->release_version) return REPAIR_RELEASE;
     bool coming = g->coming > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         coming |= g->members[i].leaving;

@@ -177,6 +177,16 @@ bool record_add_group(struct record *r, const char *name, const char *member_id,
     return bump_version(r, &r->groups[r->group_count++]);
 }
 
+/* Takes the group at `index` out of a table of slots; the groups after it move up. */
+static void remove_from_table(uint16_t *table, unsigned index) {
+    for (unsigned slot = 0; table && slot < SLOTS_COUNT; slot++) {
+        if (table[slot] == index)
+            table[slot] = SLOT_MAP_NONE;
+        else if (table[slot] != SLOT_MAP_NONE && table[slot] > index)
+            table[slot]--;
+    }
+}
+
 bool record_remove_group(struct record *r, const char *name, struct buf *why) {
     struct record_group *g = group_named(r, name, why);
     if (g == NULL) return false;
@@ -184,8 +194,8 @@ bool record_remove_group(struct record *r, const char *name, struct buf *why) {
     unsigned at = (unsigned)(g - r->groups);
     record_group_deinit(g);
     memmove(g, g + 1, (--r->group_count - at) * sizeof(*g));
-    for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
-        r->owner[slot] -= r->owner[slot] != SLOT_MAP_NONE && r->owner[slot] > at;
+    remove_from_table(r->owner, at);
+    remove_from_table(r->releaser, at);
     return bump_version(r, NULL);
 }
 
@@ -211,6 +221,22 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
     return bump_version(r, NULL);
 }
 
+/* Changes the owner of one slot in the record's next version. At most one group can be serving a slot: its
+ * releaser if it has one, and otherwise its owner. An owner that was still waiting has nothing to release. */
+static void set_owner(struct record *r, unsigned slot, uint16_t owner) {
+    uint16_t former = r->owner[slot];
+    if (former == owner) return;
+    if (former != SLOT_MAP_NONE) r->groups[former].slots--;
+    if (owner != SLOT_MAP_NONE) r->groups[owner].slots++;
+    r->owner[slot] = owner;
+    if (r->releaser[slot] == SLOT_MAP_NONE && former != SLOT_MAP_NONE) {
+        r->releaser[slot] = former;
+        r->groups[former].release_version = r->version + 1;
+    } else if (r->releaser[slot] == owner) {
+        r->releaser[slot] = SLOT_MAP_NONE; /* it returns before any other group has served it */
+    }
+}
+
 bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
@@ -218,22 +244,30 @@ bool record_assign_slots(struct record *r, const char *group, const char *slots,
     for (struct slice rest = slice_of(slots); rest.len;)
         if (!slots_next_range(&rest, &first, &last))
             return fail(why, "'%.64s' is not a list of slots such as 0-5460,9000", slots);
-    if (r->owner == NULL) {
-        r->owner = mem_alloc(SLOTS_COUNT * sizeof(*r->owner));
-        memset(r->owner, 0xff, SLOTS_COUNT * sizeof(*r->owner)); /* SLOT_MAP_NONE */
-    }
+    if (r->owner == NULL) r->owner = record_slot_table();
+    if (r->releaser == NULL) r->releaser = record_slot_table();
     uint16_t index = (uint16_t)(g - r->groups);
-    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
-        if (r->owner[slot] == index) r->owner[slot] = SLOT_MAP_NONE;
-    g->slots = 0;
+    bool listed[SLOTS_COUNT] = {0};
     for (struct slice rest = slice_of(slots); rest.len;) {
         slots_next_range(&rest, &first, &last);
-        for (unsigned slot = first; slot <= last; slot++) {
-            if (r->owner[slot] != SLOT_MAP_NONE) r->groups[r->owner[slot]].slots--;
-            r->owner[slot] = index;
-            g->slots++;
-        }
+        for (unsigned slot = first; slot <= last; slot++)
+            listed[slot] = true;
     }
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (listed[slot] || r->owner[slot] == index) set_owner(r, slot, listed[slot] ? index : SLOT_MAP_NONE);
+    return bump_version(r, NULL);
+}
+
+bool record_confirm_release(struct record *r, const char *group, uint64_t epoch, uint64_t version,
+                            struct buf *why) {
+    struct record_group *g = group_named(r, group, why);
+    if (g == NULL) return false;
+    if (g->release_version == 0) return fail(why, "group '%s' is releasing no slots", group);
+    if (g->epoch != epoch || version < g->release_version)
+        return fail(why, "group '%s' changed meanwhile", group);
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (r->releaser[slot] == g - r->groups) r->releaser[slot] = SLOT_MAP_NONE;
+    g->release_version = 0;
     return bump_version(r, NULL);
 }
 

@@ -32,6 +32,11 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
 /* Makes the group own exactly `slots` ("0-5460,9000", or "" for none), taking them from their current
  * owners. */
 bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why);
+/* Lets the new owners serve the slots that the group is releasing, because its primary of `epoch` acts on
+ * record `version`. Earlier primaries are fenced, and later ones start from a newer record. Removing the
+ * group also ends its release: that is the operator's way out when the whole group is gone. */
+bool record_confirm_release(struct record *r, const char *group, uint64_t epoch, uint64_t version,
+                            struct buf *why);
 
 /* --- members --- */
 

@@ -222,7 +222,9 @@ void cluster_take_record(struct cluster *c, const struct record *r, const struct
                          const char *member) {
     struct slot_map map;
     struct buf error = {0};
-    if (!c->started || r->owner == NULL) return;
+    /* A record without slots leaves the server's own map alone, but it does replace that of an earlier
+     * record. */
+    if (!c->started || (r->owner == NULL && r->releaser == NULL && !c->recorded)) return;
     slot_map_init(&map);
     if (record_slot_map(r, group, &map, &error)) {
         int self = find_member(&map, record_member(group, slice_of(member)));

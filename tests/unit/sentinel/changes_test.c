@@ -95,6 +95,63 @@ static void slots_have_one_owner(void **state) {
     record_deinit(&r);
 }
 
+/* The group to which the members of `self` route a slot, after the record has gone through its text. */
+static void assert_routed(const struct record *r, const char *self, unsigned slot, const char *expected) {
+    struct record excerpt = {0};
+    struct slot_map map;
+    struct buf text = {0}, error = {0};
+    slot_map_init(&map);
+    record_print_for(r, record_group(r, slice_of(self)), &text);
+    assert_true(record_parse(&excerpt, buf_slice(&text), &error));
+    assert_true(record_slot_map(&excerpt, record_group(&excerpt, slice_of(self)), &map, &error));
+    assert_string_equal(map.owner[slot] == SLOT_MAP_NONE ? "" : map.shards[map.owner[slot]].name, expected);
+    slot_map_deinit(&map);
+    record_deinit(&excerpt);
+    buf_deinit(&text);
+}
+
+/* The groups g, b and c. All slots have just gone from g to b. */
+static void make_handover(struct record *r) {
+    struct buf why = {0};
+    char id[RECORD_ID_LEN + 1];
+    make(r);
+    id_of(id, 8);
+    assert_true(record_add_group(r, "b", id, "h", 8, &why));
+    id_of(id, 9);
+    assert_true(record_add_group(r, "c", id, "h", 9, &why));
+    assert_true(record_assign_slots(r, "g", "0-16383", &why));
+    assert_routed(r, "g", 7, "g");
+    assert_true(record_assign_slots(r, "b", "0-16383", &why));
+}
+
+static void a_new_owner_waits_for_the_release(void **state) {
+    struct record r = {0};
+    struct buf why = {0};
+    make_handover(&r);
+    assert_routed(&r, "g", 7, "b");
+    assert_routed(&r, "b", 7, "g");
+    assert_rejected(record_confirm_release(&r, "g", 1, r.version - 1, &why), &why,
+                    "group 'g' changed meanwhile");
+    assert_rejected(record_confirm_release(&r, "g", 0, r.version, &why), &why, "group 'g' changed meanwhile");
+    assert_true(record_assign_slots(&r, "c", "7", &why));
+    assert_routed(&r, "c", 7, "g"); /* b never served it */
+    assert_true(record_assign_slots(&r, "g", "8", &why));
+    assert_routed(&r, "g", 8, "g");
+    assert_true(record_confirm_release(&r, "g", 1, r.version, &why));
+    assert_routed(&r, "c", 7, "c");
+    assert_routed(&r, "b", 9, "b");
+    record_deinit(&r);
+}
+
+static void removing_a_group_ends_its_release(void **state) {
+    struct record r = {0};
+    struct buf why = {0};
+    make_handover(&r);
+    assert_true(record_remove_group(&r, "g", &why));
+    assert_routed(&r, "b", 7, "b");
+    record_deinit(&r);
+}
+
 /* Applies one random operation, which need not be valid. */
 static void random_operation(struct record *r, struct rng *rng, struct buf *why) {
     static const char *const names[] = {"g", "other", "a b", "none"};
@@ -105,7 +162,7 @@ static void random_operation(struct record *r, struct rng *rng, struct buf *why)
     id_of(fresh, (unsigned)rng_below(rng, 8));
     uint16_t port = (uint16_t)rng_below(rng, 8);
     unsigned number = (unsigned)rng_below(rng, 4);
-    switch (rng_below(rng, 15)) {
+    switch (rng_below(rng, 16)) {
     case 0: record_add_sentinel(r, id, "h", port, why); break;
     case 1: record_remove_sentinel(r, id, why); break;
     case 2: record_replace_sentinel(r, id, fresh, "h", port, why); break;
@@ -120,6 +177,7 @@ static void random_operation(struct record *r, struct rng *rng, struct buf *why)
     case 11: record_set_acks(r, name, number, why); break;
     case 12: record_commit_pending(r, name, number, r->version, why); break;
     case 13: record_replace_member(r, name, id, fresh, why); break;
+    case 14: record_confirm_release(r, name, number, r->version, why); break;
     default: record_set_run(r, name, number, fresh, why);
     }
 }
@@ -153,6 +211,8 @@ int main(void) {
         cmocka_unit_test(a_stale_promotion_is_rejected),
         cmocka_unit_test(raising_acks_is_pending_at_first),
         cmocka_unit_test(slots_have_one_owner),
+        cmocka_unit_test(a_new_owner_waits_for_the_release),
+        cmocka_unit_test(removing_a_group_ends_its_release),
         cmocka_unit_test(random_operations_keep_the_record_valid),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
