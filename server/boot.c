@@ -566,8 +566,8 @@ static void run_requests(struct server *s) {
     net_run(s->net, loop_request_slice_us(&s->loop));
 }
 
-/* Behind the requests, while a script is aside: others are told so, or may stop it. Nothing else may change
- * data or begin a snapshot; what was written before reaches the disk and the replicas. */
+/* Behind the requests, while a script has yielded: others are told so, or may stop it. Nothing else may
+ * change data or begin a snapshot; what was written before reaches the disk and the replicas. */
 static void end_turn_beside_script(struct server *s) {
     if (!s->aof.journal.in_exec) journal_turn(&s->aof.journal);
     repl_propagate(&s->repl);

@@ -102,16 +102,17 @@ void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const s
 
 /* --- requests that take long: scripts --- */
 
-/* From now on somebody calls exec_resume_yielded, each turn, while a request is aside. */
+/* Enables yielding: the event loop will call exec_resume_yielded in each turn while a request is suspended.
+ */
 void exec_allow_yield(struct exec *x);
 /* By a script that has run for long: whether it can; and does so. Returns when it may go on. */
 bool exec_may_yield(const struct exec *x);
 void exec_yield(struct exec *x);
-/* By a script that is debugged: steps aside until its session sends something, whose words these are; until
+/* By a script that is debugged: yields until its session sends something, whose words these are; until
  * the next call. False: it will send nothing more, or exec_stop_listening was called. */
 bool exec_listen(struct exec *x, const struct slice **argv, int *argc);
 void exec_stop_listening(struct exec *x);
-/* By the loop: whether there is one. It goes on, until it is done or steps aside again. Meanwhile nothing
+/* By the loop: whether there is one. It goes on, until it is done or yields again. Meanwhile nothing
  * else may change data, and no snapshot may begin. */
 bool exec_has_yielded(const struct exec *x);
 /* Then it need not go on: it only waits for its session. */

@@ -1,7 +1,12 @@
-/* See inner.h. */
+/* Runs the commands that a script calls (see inner.h).
+ *
+ * The final journal and stream positions of the script's writes are only known when its write unit ends. If
+ * any durability promise is active, the written keys are therefore collected while the script runs and are
+ * entered into the commit gates by exec_inner_end. */
 #include "server/exec/inner.h"
 #include "common/base/clock.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
 
@@ -32,14 +37,15 @@ void exec_inner_prepare(struct exec_inner *in, struct call *call, const struct s
     if (call->spec) call->command_flags = call->spec->flags;
 }
 
-/* --- what was written --- */
+/* --- written keys --- */
 
 static bool is_promised(const struct exec *x) {
     return x->gate.promised || x->durability.active;
 }
 
-/* Its first record may still wait for a second one: only at the end it is known where all of them are. */
-static void remember(struct exec_inner *in, const struct call *call) {
+/* Collects the keys of a write command. Its position is not known yet, because the unit holds its first
+ * record back until it knows whether a second one follows. */
+static void collect_written_keys(struct exec_inner *in, const struct call *call) {
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK)
@@ -59,6 +65,7 @@ static void note_written(struct exec_inner *in) {
     const char *at = in->written.ptr, *end = at + in->written.len;
     x->gate.last = position;
     while (at != end) {
+        must((size_t)(end - at) >= sizeof(size_t));
         struct slice key;
         memcpy(&key.len, at, sizeof(key.len));
         key.ptr = at + sizeof(key.len);
@@ -78,8 +85,8 @@ static void note_written(struct exec_inner *in) {
     if (x->durability.active) durability_note_all(&x->durability, s, true);
 }
 
-/* What the inner session's replies had to wait for is what the caller's wait for. */
-static void hand_on_waits(struct exec_inner *in) {
+/* Makes the caller's reply wait for everything that the inner session's replies would have waited for. */
+static void transfer_waits(struct exec_inner *in) {
     struct session *from = in->session, *to = in->outer->session;
     if (from->gate_position > to->gate_position) to->gate_position = from->gate_position;
     if (from->durability_wait == NULL) return;
@@ -96,8 +103,8 @@ static void hand_on_waits(struct exec_inner *in) {
 void exec_inner_run(struct exec_inner *in, struct call *call) {
     struct exec *x = in->exec;
     const struct call *outer = x->current;
-    if (unlikely(is_promised(x)) && (call->spec->flags & COMMAND_WRITE)) remember(in, call);
-    uint64_t began = x->cycles = clock_cycles(); /* what the script itself takes is not the command's */
+    if (unlikely(is_promised(x)) && (call->spec->flags & COMMAND_WRITE)) collect_written_keys(in, call);
+    uint64_t began = x->cycles = clock_cycles(); /* time spent in Lua is not charged to the command */
     exec_run(x, call);
     in->cycles += x->cycles - began;
     x->current = outer;
@@ -114,10 +121,10 @@ void exec_inner_end(struct exec_inner *in) {
     if (in->unit) unit_exec_end(x->keyspace);
     bool wrote = unit->journal_position != in->journal_before || unit->stream_position != in->stream_before;
     if (unlikely(is_promised(x)) && wrote) note_written(in);
-    hand_on_waits(in);
+    transfer_waits(in);
     buf_deinit(&in->written);
     x->nested_cycles += in->cycles;
-    x->cycles = in->cycles_began; /* the script took as long as all of it */
+    x->cycles = in->cycles_began; /* the script's own duration includes its commands */
 }
 
 /* --- gates --- */

@@ -1,9 +1,10 @@
-/* Commands that another command runs: those of a script.
+/* Commands that are run by another command, namely by a script.
  *
- *      handler ─► exec_inner_begin ─► prepare ─► checks of its own ─► run  … ─► exec_inner_end
+ *      handler ─► exec_inner_begin ─► (prepare ─► the handler's own checks ─► run)* ─► exec_inner_end
  *
- * Together they are one unit of writing, like those of an EXEC. They have a session without a connection;
- * what their caller is told waits for all that they wrote or saw. */
+ * Together they form one write unit, like the commands of an EXEC. They run in a session that has no
+ * connection. The reply to the outer command waits until everything they wrote or read is as durable as
+ * promised. */
 #ifndef TORC_EXEC_INNER_H
 #define TORC_EXEC_INNER_H
 
@@ -14,28 +15,28 @@ struct exec_inner {
     struct exec *exec;
     struct call *outer;
     struct session *session; /* of the inner commands */
-    bool unit;               /* it is this one's to end */
+    bool unit;               /* this struct began the write unit and must end it */
     uint64_t journal_before, stream_before;
     uint64_t cycles, cycles_began;
-    struct buf written; /* keys that were written, while somebody is promised something */
-    bool wrote_any;     /* and keys that nobody named */
+    struct buf written; /* written keys (length, bytes); only collected while a promise is active */
+    bool wrote_any;     /* a write command named no keys, so any key may have changed */
 };
 
-/* `outer` is under way. All are borrowed until the end. */
+/* `outer` is the running command. All arguments are borrowed until exec_inner_end. */
 void exec_inner_begin(struct exec_inner *in, struct exec *x, struct call *outer, struct session *session);
-/* Fills in the call of these words; its spec is NULL if there is no such command, and a container's where
- * there is no such subcommand. Words and call stay until it ran. */
+/* Fills in `call` from argv. Its spec is NULL for an unknown command, and the container's spec for an unknown
+ * subcommand. argv and `call` must stay valid until the command has run. */
 void exec_inner_prepare(struct exec_inner *in, struct call *call, const struct slice *argv, int argc);
-/* Runs it, without any check. The reply goes to the inner session. */
+/* Runs the call without any checks. The reply goes to the inner session. */
 void exec_inner_run(struct exec_inner *in, struct call *call);
-/* It will not run, for this reason, which is counted. */
+/* Counts a call that was rejected with the error `code` and will not run. */
 void exec_inner_refused(struct exec_inner *in, const struct call *call, const char *code);
 void exec_inner_end(struct exec_inner *in);
 
-/* The error of the first gate that refuses the call, but for the one named `except`; NULL: none does. `name`
- * gets the gate's. */
+/* Asks every gate except the one named `except`. Returns the error of the first that rejects the call and
+ * sets *name to that gate's name; returns NULL if all accept it. */
 const char *exec_ask_gates(struct exec *x, const struct call *call, const char *except, const char **name);
-/* The same of the gate of this name alone. */
+/* Asks only the gate called `name`. */
 const char *exec_ask_gate(struct exec *x, const struct call *call, const char *name);
 
 #endif

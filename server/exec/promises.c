@@ -1,8 +1,10 @@
-/* See promises.h. */
+/* The `promise` option (parsing and printing), and the index that finds the promises of a key. See
+ * promises.h. */
 #include "server/exec/promises.h"
 #include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include <string.h>
 
 /* --- the option --- */
@@ -16,6 +18,7 @@ static void release(void *value) {
 }
 
 static void add(struct promises *promises, struct slice pattern, unsigned line) {
+    must(line < PROMISE_LINES);
     promises->list = mem_realloc(promises->list, (size_t)(promises->count + 1) * sizeof(*promises->list));
     promises->list[promises->count++] =
         (struct promise){mem_strndup(pattern.ptr, pattern.len), pattern.len, line};
@@ -44,14 +47,14 @@ static bool parse(void *value, const struct slice *words, int count, bool in_fil
     return true;
 }
 
-static void print_what(const struct promise *p, struct buf *out) {
+static void print_requirement(const struct promise *p, struct buf *out) {
     if (p->line == PROMISE_SYNCED)
         buf_append_str(out, "synced");
     else
         buf_printf(out, "replicas %u", p->line - PROMISE_REPLICAS + 1);
 }
 
-/* As words: what holds blanks or quotes stands in quotes. */
+/* Prints the pattern as one configuration word, quoted if it has spaces or special characters. */
 static void print_pattern(const struct promise *p, struct buf *out) {
     bool plain = p->len > 0;
     for (size_t i = 0; i < p->len; i++)
@@ -68,7 +71,7 @@ static void print(const void *value, struct buf *out) {
         if (i) buf_append_char(out, ' ');
         print_pattern(&promises->list[i], out);
         buf_append_char(out, ' ');
-        print_what(&promises->list[i], out);
+        print_requirement(&promises->list[i], out);
     }
 }
 
@@ -78,7 +81,7 @@ static void print_lines(const void *value, const char *name, struct buf *out) {
         buf_printf(out, "%s ", name);
         print_pattern(&promises->list[i], out);
         buf_append_char(out, ' ');
-        print_what(&promises->list[i], out);
+        print_requirement(&promises->list[i], out);
         buf_append_char(out, '\n');
     }
 }
@@ -101,7 +104,7 @@ const struct conf_custom promises_type = {.size = sizeof(struct promises),
 
 /* --- the index --- */
 
-/* Everything before the star, if that is all there is to the pattern. */
+/* True if the pattern is a literal prefix followed by one star; *out is then the prefix. */
 static bool is_prefix(const struct promise *p, struct slice *out) {
     if (p->len == 0 || p->pattern[p->len - 1] != '*') return false;
     *out = (struct slice){p->pattern, p->len - 1};
@@ -110,7 +113,7 @@ static bool is_prefix(const struct promise *p, struct slice *out) {
     return true;
 }
 
-static void note_begin(struct promise_index *index, const struct promise *p) {
+static void note_first_byte(struct promise_index *index, const struct promise *p) {
     if (p->len && !strchr("*?[\\", p->pattern[0]))
         index->begins[(uint8_t)p->pattern[0]] = 1;
     else
@@ -131,7 +134,7 @@ void promise_index_build(struct promise_index *index, const struct promises *pro
     for (int i = 0; i < promises->count; i++) {
         const struct promise *p = &promises->list[i];
         struct slice prefix;
-        note_begin(index, p);
+        note_first_byte(index, p);
         index->lines |= 1u << p->line;
         if (is_prefix(p, &prefix)) {
             uintptr_t lines = (uintptr_t)map_get(&index->prefixes, prefix);

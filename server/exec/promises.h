@@ -1,9 +1,9 @@
-/* What is promised of the writes to some keys, beyond what the append-only file promises of all:
+/* Durability promises for keys that match a pattern, on top of what appendfsync guarantees for all keys:
  *
- *      promise cart:* synced           on this server's disk before the reply leaves
- *      promise order:* replicas 1      on that many replicas
+ *      promise cart:* synced           the write is on this server's disk before the reply is sent
+ *      promise order:* replicas 1      the write is on that many replicas before the reply is sent
  *
- * Where several patterns match a key, all their promises hold. */
+ * If several patterns match a key, all their promises apply. */
 #ifndef TORC_EXEC_PROMISES_H
 #define TORC_EXEC_PROMISES_H
 
@@ -11,13 +11,13 @@
 #include "common/conf/conf.h"
 
 #define PROMISE_REPLICAS_MAX 4
-/* Each kind of promise is a line of positions of its own (durability.h). */
+/* Each kind of promise is tracked separately, as a "line" of positions (durability.h). */
 enum promise_line {
     PROMISE_SYNCED,
     PROMISE_REPLICAS,
     PROMISE_LINES = PROMISE_REPLICAS + PROMISE_REPLICAS_MAX
 };
-static inline unsigned promise_replicas(int replicas) { /* the line of so many */
+static inline unsigned promise_replicas(int replicas) { /* the line for this number of replicas */
     return (unsigned)(PROMISE_REPLICAS + replicas - 1);
 }
 
@@ -34,22 +34,22 @@ struct promises {
 };
 extern const struct conf_custom promises_type; /* [struct promises], with CONF_MULTI_ARG */
 
-/* The same, to be asked for each write. Most patterns are a beginning and a star: those are found by their
- * length and hash, however many there are. */
+/* The promises, indexed for a lookup on every write. Most patterns are a prefix followed by a star. These
+ * cost one hash lookup per distinct prefix length, however many there are. */
 struct promise_index {
-    uint8_t begins[256]; /* with which first bytes a key may match anything */
+    uint8_t begins[256]; /* nonzero for each first byte that a matching key can have */
     struct map prefixes; /* prefix → lines */
-    size_t *lengths;     /* owned: of the prefixes, each once */
+    size_t *lengths;     /* owned: the distinct prefix lengths */
     int length_count;
     const struct promises *promises; /* borrowed */
-    int *others;                     /* owned: numbers of all other patterns */
+    int *others;                     /* owned: indexes of the patterns that need glob matching */
     int other_count;
-    uint32_t lines; /* of all of them, a bit each */
+    uint32_t lines; /* bit set of the lines of all patterns */
 };
 
 void promise_index_build(struct promise_index *index, const struct promises *promises, uint64_t seed);
 void promise_index_deinit(struct promise_index *index);
-/* The lines, a bit each, of what is promised of this key. */
+/* Returns the bit set of the lines that are promised for `key`. */
 uint32_t promises_match(const struct promise_index *index, struct slice key);
 static inline uint32_t promises_of(const struct promise_index *index, struct slice key) {
     if (__builtin_expect(!index->begins[key.len ? (uint8_t)key.ptr[0] : 0], 1)) return 0;

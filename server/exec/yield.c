@@ -1,26 +1,28 @@
-/* Requests that may take long and cannot be cut into slices: those that run scripts.
+/* Yielding of long scripts. A script cannot be cut into slices, so its request runs on a fiber, which can
+ * return to the event loop in the middle of the script.
  *
- *      exec_run_request ─► a stack of its own ─► dispatch … script … exec_yield ─┐
- *              ▲                                                                      │
- *              └────────────── the loop goes on; everybody else is told BUSY ◄────────┘
- *      loop: exec_resume_yielded ─► … the script goes on, until it ends or steps aside again
+ *      exec_run_request ─► fiber: dispatch … script … exec_yield ─► event loop: other clients get BUSY
+ *                                       ▲                               │
+ *                                       └───── exec_resume_yielded ◄────┘
  *
- * So a script of any length, also one within EXEC, stays one request: what follows it (its unit, the commit
- * gate, statistics, its reply) is done by the same code in the same order. While it is aside its unit is
- * open, and nothing but this request changes data; its time stands still. */
+ * A script of any length, also one inside EXEC, thus stays one request: its write unit, the commit gate,
+ * statistics and the reply are handled by the same code in the same order as for any other command.
+ *
+ * Invariants: at most one request is suspended. While it is, its write unit stays open, no other request
+ * changes data, no key expires, and the time that the script sees is frozen. */
 #include "common/base/fiber.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/waiting.h"
 
-void yield_init(struct yield_state *a) {
-    *a = (struct yield_state){0};
+void yield_init(struct yield_state *y) {
+    *y = (struct yield_state){0};
 }
 
-void yield_deinit(struct yield_state *a) {
-    must(!a->suspended);
-    if (a->fiber) fiber_destroy(&a->fiber);
+void yield_deinit(struct yield_state *y) {
+    must(!y->suspended);
+    if (y->fiber) fiber_destroy(&y->fiber);
 }
 
 void exec_allow_yield(struct exec *x) {
@@ -59,53 +61,55 @@ static void run(void *arg) {
     exec_dispatch(x, &x->yield.call);
 }
 
-/* The request's words and hashes die with the turn. */
-static void keep_words(struct yield_state *a) {
-    struct call *call = &a->call;
+/* Copies the arguments of a suspended request: the input buffer and the precomputed key hashes are only valid
+ * until the end of the turn. */
+static void copy_arguments(struct yield_state *y) {
+    struct call *call = &y->call;
     size_t bytes = (size_t)call->argc * sizeof(struct slice);
     for (int i = 0; i < call->argc; i++)
         bytes += call->argv[i].len;
-    a->words = mem_alloc(bytes);
-    char *at = (char *)(a->words + call->argc);
+    must(y->words == NULL);
+    y->words = mem_alloc(bytes);
+    char *at = (char *)(y->words + call->argc);
     for (int i = 0; i < call->argc; i++) {
         if (call->argv[i].len) memcpy(at, call->argv[i].ptr, call->argv[i].len);
-        a->words[i] = (struct slice){at, call->argv[i].len};
+        y->words[i] = (struct slice){at, call->argv[i].len};
         at += call->argv[i].len;
     }
-    call->argv = a->words;
+    call->argv = y->words;
     call->hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
 }
 
 void yield_run(struct exec *x, struct call *call) {
-    struct yield_state *a = &x->yield;
-    if (!a->allowed || a->suspended) {
+    struct yield_state *y = &x->yield;
+    if (!y->allowed || y->suspended) {
         exec_dispatch(x, call);
         return;
     }
-    if (a->fiber == NULL) a->fiber = fiber_create();
-    a->call = *call;
-    if (likely(fiber_run(a->fiber, run, x))) return;
-    keep_words(a);
-    a->suspended = true;
-    if (!a->listens) a->call.session->flags |= SESSION_BLOCKED;
+    if (y->fiber == NULL) y->fiber = fiber_create();
+    y->call = *call;
+    if (likely(fiber_run(y->fiber, run, x))) return;
+    copy_arguments(y);
+    y->suspended = true;
+    if (!y->listens) y->call.session->flags |= SESSION_BLOCKED;
     exec_look_at_switches(x);
 }
 
-/* True: it is done. */
-static bool go_on(struct exec *x) {
-    struct yield_state *a = &x->yield;
-    struct session *s = a->call.session;
-    must(a->suspended);
+/* Runs the suspended request until it ends (true) or yields again (false). */
+static bool resume_fiber(struct exec *x) {
+    struct yield_state *y = &x->yield;
+    struct session *s = y->call.session;
+    must(y->suspended && !fiber_inside(y->fiber));
     s->flags &= ~(uint32_t)SESSION_BLOCKED;
-    bool done = fiber_resume(a->fiber);
+    bool done = fiber_resume(y->fiber);
     if (!done) {
-        if (!a->listens) s->flags |= SESSION_BLOCKED;
+        if (!y->listens) s->flags |= SESSION_BLOCKED;
         return false;
     }
     x->running = NULL;
-    a->suspended = false;
-    mem_free(a->words);
-    a->words = NULL;
+    y->suspended = false;
+    mem_free(y->words);
+    y->words = NULL;
     exec_look_at_switches(x);
     session_output_pending(s);
     return true;
@@ -113,41 +117,42 @@ static bool go_on(struct exec *x) {
 
 void exec_resume_yielded(struct exec *x) {
     struct session *s = x->yield.call.session;
-    if (!go_on(x)) return;
+    if (!resume_fiber(x)) return;
     if (s->ops && s->ops->resume) s->ops->resume(s);
     if (waiting_ready(x->keyspace)) blocking_serve(x);
 }
 
 void yield_deliver_request(struct exec *x, const struct slice *argv, int argc) {
+    must(x->yield.listens);
     x->yield.heard = argv;
     x->yield.heard_count = argc;
-    go_on(x);
+    resume_fiber(x);
 }
 
-/* --- on its own --- */
+/* --- on the fiber --- */
 
 bool exec_listen(struct exec *x, const struct slice **argv, int *argc) {
-    struct yield_state *a = &x->yield;
-    a->heard = NULL;
-    a->listens = true;
+    struct yield_state *y = &x->yield;
+    y->heard = NULL;
+    y->listens = true;
     exec_yield(x);
-    a->listens = false;
-    *argv = a->heard;
-    *argc = a->heard_count;
-    return a->heard != NULL;
+    y->listens = false;
+    *argv = y->heard;
+    *argc = y->heard_count;
+    return y->heard != NULL;
 }
 
 void exec_yield(struct exec *x) {
-    struct yield_state *a = &x->yield;
+    struct yield_state *y = &x->yield;
     struct keyspace *ks = x->keyspace;
     const struct session *running = x->running;
     const struct call *current = x->current;
     int64_t now_ms = ks->now_ms, slept_ms = ks->slept_ms;
     bool paused = ks->paused;
-    ks->paused = true; /* nothing expires */
+    ks->paused = true; /* no key may expire under the script */
     x->running = NULL;
     x->current = NULL;
-    fiber_yield(a->fiber);
+    fiber_yield(y->fiber);
     keyspace_set_now(ks, now_ms);
     ks->slept_ms = slept_ms;
     ks->paused = paused;

@@ -1,9 +1,11 @@
-/* See shadow.h.
+/* The shadow keyspace (see shadow.h).
  *
- * A database of the shadow has a number behind all that clients can select, so whoever keeps notes by number
- * (big_keys.h) tells them apart; serving exchanges contents and notes. */
+ * Shadow database i has the index `databases` + i, which no client can select. Modules that keep state by
+ * database index (big_keys.h) can thus tell it from the served database i. shadow_serve swaps both the
+ * contents and that state. */
 #include "server/keyspace/shadow.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/keys.h"
@@ -50,11 +52,13 @@ void shadow_discard(struct shadow **shadow) {
 
 void shadow_serve(struct shadow **shadow) {
     struct keyspace *ks = (*shadow)->keyspace;
+    must((*shadow)->count == ks->conf.databases);
     key_flush_all(ks);
     for (int i = 0; i < (*shadow)->count; i++) {
         struct database *fresh = (*shadow)->databases[i];
         if (fresh == NULL) continue;
         struct database *db = keyspace_database(ks, i);
+        must(database_count(db) == 0); /* the result must hold no key of the old data */
         big_keys_swapped(ks->big_keys, db->index, fresh->index);
         database_swap(db, fresh);
     }

@@ -1,5 +1,6 @@
-/* A second set of databases beside those that are served: filled in peace, then served at once in their
- * place, or thrown away. Its keys count as memory, and nobody sees, expires or evicts them. */
+/* A second set of databases, which is filled in the background and then either replaces the served ones
+ * atomically or is discarded. Its keys count as used memory, but are invisible to clients and are neither
+ * expired nor evicted. */
 #ifndef TORC_KEYSPACE_SHADOW_H
 #define TORC_KEYSPACE_SHADOW_H
 
@@ -8,11 +9,11 @@
 struct shadow;
 
 struct shadow *shadow_create(struct keyspace *ks);
-/* The database of that number, made if it was not used yet; NULL if out of range. Borrowed. */
+/* Returns the database with this index (borrowed), creating it on first use; NULL if out of range. */
 struct database *shadow_database(struct shadow *shadow, int64_t index);
-/* Serves what is in it from now on; what was served before is emptied as FLUSHALL does. Takes the shadow. */
+/* Empties the served databases as FLUSHALL does, and serves the shadow's data instead. Takes the shadow. */
 void shadow_serve(struct shadow **shadow);
-/* Hands all that is in it to the reaper. */
+/* Destroys the shadow; the reaper frees its keys in the background. */
 void shadow_discard(struct shadow **shadow);
 size_t shadow_count(const struct shadow *shadow);
 

@@ -180,8 +180,8 @@ static bool open_tcp(struct net *net, const struct conf_words *bind, int port, i
     return open_port(net, bind, port, false, at_once) && open_port(net, bind, tls_port, true, at_once);
 }
 
-/* A socket belongs to the server that listens on it, one of ours (the claim) or any other; that of a dead one
- * is in the way of the next. Two that start together are told apart by the claim. */
+/* A socket belongs to the server that listens on it, one of ours (the lock file) or any other; that of a dead
+ * one is in the way of the next. Two that start together are told apart by the lock file. */
 static bool take_path(struct net *net, const char *path, const struct io_addr *addr) {
     struct buf self = {0}, other = {0};
     struct stat there;

@@ -1,24 +1,25 @@
-/* The append-only file follows `dir`: at once, and without a byte being copied.
+/* Moves the append-only file when `dir` changes. The move takes effect at once and copies no data.
  *
  *      CONFIG SET dir /new
  *
- *      /new/appendonlydir:  a manifest, and links to the files in /old       complete from now on
- *      /old/appendonlydir:  a link to that manifest                          for a start with the old dir
+ *      /new/appendonlydir:  a manifest, and symlinks to the files in /old    complete from now on
+ *      /old/appendonlydir:  a symlink to that manifest                       for a start with the old dir
  *
- *      the next rewrite:    new files in /new; the old ones are history, and deleted with their links
+ *      the next rewrite:    new files in /new; the old files become history and are deleted with their links
  *
- * So whichever dir the next start is told, it finds all that was acknowledged, at any moment in between. */
+ * Invariant: at every moment of the move, a restart with either dir finds all acknowledged writes. */
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "server/persist/aof_int.h"
 #include "server/persist/persist.h"
 #include <errno.h>
 
-/* `path` leads to `real` from now on, if nothing else has that name. */
+/* Makes `path` a symlink to `real`. Fails if something else already has that name. */
 static int link_to(struct io *io, const char *real, const char *path) {
     struct buf there = {0};
     int error = strcmp(path, real) == 0 ? 0 : io_disk_symlink(io, real, path);
     if (error == -EEXIST && io_disk_readlink(io, path, &there) == 0 && strcmp(buf_cstr(&there), real) == 0)
-        error = 0; /* what was begun before */
+        error = 0; /* left by an earlier attempt */
     buf_deinit(&there);
     return error;
 }
@@ -31,7 +32,7 @@ static int name_count(const struct aof_manifest *m) {
     return 1 + m->incr_count + m->history_count;
 }
 
-/* Each file of the manifest gets its name in `to`, too. */
+/* Creates a symlink in `to` for each file of the manifest. */
 static int link_files(const struct aof_place *from, const struct aof_place *to,
                       const struct aof_manifest *m) {
     int error = 0;
@@ -46,7 +47,7 @@ static int link_files(const struct aof_place *from, const struct aof_place *to,
     return error;
 }
 
-/* Takes away what link_files made; never a file. */
+/* Removes the symlinks that link_files made. Never removes a regular file. */
 static void unlink_files(const struct aof_place *p, const struct aof_manifest *m) {
     for (int i = 0; i < name_count(m); i++) {
         struct buf target = {0};
@@ -57,8 +58,8 @@ static void unlink_files(const struct aof_place *p, const struct aof_manifest *m
     }
 }
 
-/* The manifest in `from` becomes a link to that in `to`. */
-static int forward(const struct aof_place *from, const struct aof_place *to) {
+/* Atomically replaces the manifest in `from` by a symlink to the manifest in `to`. */
+static int forward_manifest(const struct aof_place *from, const struct aof_place *to) {
     char *old = aof_path(from->folder, from->manifest), *temp = aof_path(from->folder, "temp-link"),
          *new = aof_path(to->folder, to->manifest);
     io_disk_unlink(from->io, temp);
@@ -71,7 +72,8 @@ static int forward(const struct aof_place *from, const struct aof_place *to) {
     return error;
 }
 
-/* Whether a manifest is in `to` that does not lead here: other data, which stays as it is. */
+/* Whether `to` has a manifest that does not resolve to ours. It describes other data and must not be
+ * overwritten. */
 static bool is_taken(const struct aof_place *from, const struct aof_place *to) {
     char *path = aof_path(to->folder, to->manifest), *there = aof_real_path(to, to->manifest),
          *ours = aof_real_path(from, from->manifest);
@@ -82,7 +84,7 @@ static bool is_taken(const struct aof_place *from, const struct aof_place *to) {
     return is;
 }
 
-static int make_place(const struct aof *a, const struct aof_place *to) {
+static int prepare_destination(const struct aof *a, const struct aof_place *to) {
     int error = aof_folder_make(to);
     if (error == 0 && is_taken(&a->place, to)) error = -EEXIST;
     if (error == 0) error = link_files(&a->place, to, &a->manifest);
@@ -90,16 +92,17 @@ static int make_place(const struct aof *a, const struct aof_place *to) {
     return error == 0 ? aof_manifest_store(to, &a->manifest) : error;
 }
 
-/* Nothing of a rewrite, nor of history, is on its way. The place is `to`'s afterwards, and the other way
- * round. */
+/* Moves the append-only file to `to`, and on success swaps *to with a->place. No rewrite or deletion of
+ * history may be running, since both store the manifest. */
 static bool move(struct aof *a, struct aof_place *to, struct conf_error *err) {
-    int error = make_place(a, to);
+    must(!a->rewrite && !a->history);
+    int error = prepare_destination(a, to);
     if (error == -EEXIST)
         return conf_fail(err, "%s holds another append only file: move it away, or choose another folder",
                          to->folder);
     if (error < 0)
         return conf_fail(err, "the append only file cannot follow to %s: %s", to->folder, strerror(-error));
-    error = forward(&a->place, to);
+    error = forward_manifest(&a->place, to);
     if (error < 0)
         log_warning(a->parts.log, "The manifest in %s cannot be made a link to that in %s: %s. Remove it.",
                     a->place.folder, to->folder, strerror(-error));
@@ -114,8 +117,9 @@ static bool move(struct aof *a, struct aof_place *to, struct conf_error *err) {
     return true;
 }
 
-/* The same of a server that runs: it has a claim to where it is. */
-static bool move_on(struct aof *a, struct aof_place *to, struct conf_error *err) {
+/* Moves the file of a running server, which holds the lock of the old location. The new location is locked
+ * before the old one is released. */
+static bool move_locked(struct aof *a, struct aof_place *to, struct conf_error *err) {
     struct io_lockfile lock = {0};
     struct buf why = {0};
     bool ok = file_locks_acquire(&a->parts.persist->locks, &lock, to->folder, to->prefix, &why) ||
@@ -144,8 +148,9 @@ bool aof_come_home(struct aof *a, struct buf *why) {
     return true;
 }
 
-/* appendonly is no: only the numbers of what may lie there count. */
-static bool look_there(struct aof *a, struct aof_place *to, struct conf_error *err) {
+/* With appendonly no, nothing is moved. Only reads the manifest in `to`, so that files created later get
+ * unused sequence numbers. */
+static bool move_while_off(struct aof *a, struct aof_place *to, struct conf_error *err) {
     struct aof_manifest there = {0};
     const char *reason = aof_manifest_load(to, &there);
     if (reason) return conf_fail(err, "the AOF manifest in %s cannot be read: %s", to->folder, reason);
@@ -166,7 +171,7 @@ bool aof_follow_dir(struct aof *a, struct conf_error *err) {
                          "a rewrite of the append only file was under way, and is being ended: try again");
     struct aof_place to;
     aof_place_init(&to, a->parts.io, *a->parts.dir, a->conf.folder_name, a->conf.file_name);
-    bool ok = a->state == AOF_ON ? move_on(a, &to, err) : look_there(a, &to, err);
+    bool ok = a->state == AOF_ON ? move_locked(a, &to, err) : move_while_off(a, &to, err);
     aof_place_deinit(&to);
     return ok;
 }

@@ -345,7 +345,7 @@ static void name_temp(struct aof_rewrite *w) {
              usual ? ".aof" : prefix);
 }
 
-/* A folder that was moved took its claim along. */
+/* A folder that was moved took its lock file along. */
 static bool is_ours(struct aof *a) {
     struct buf why = {0};
     bool ours = aof_lock(a, &why);

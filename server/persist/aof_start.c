@@ -1,25 +1,26 @@
-/* What a start finds in its folder, and which of it is loaded. No start begins with less than there is, and
- * none writes over what it did not load.
+/* Decides which files are loaded at startup. Two rules hold: the server never starts with less data than the
+ * directory has, and it never overwrites data that it did not load.
  *
- *      appendonly yes:   what the manifest names
+ *      appendonly yes:   the files that the manifest names
  *                        else the single file of Redis before 7, which becomes the base
- *                        else a base whose manifest is gone, with its increments
+ *                        else a base whose manifest is missing, with its incremental files
  *                        else the snapshot, which becomes the base
  *                        else nothing
  *      appendonly no:    the snapshot (persist.c)
  *
- * Where snapshot and append-only file say that they hold the same data (origin.h), the later one is loaded,
- * whatever appendonly says: somebody may have turned it on or off between two starts. */
+ * If the snapshot and the append-only file have the same origin (origin.h), the newer one is loaded whatever
+ * appendonly says, because the option may have been changed between two starts. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "server/persist/aof_int.h"
 #include "server/persist/aof_load.h"
 #include "server/persist/persist.h"
 #include "server/persist/stray_files.h"
 #include <errno.h>
 
-#define END_US  2000000  /* files that a server left at its end may be so far apart; */
-#define NEAR_US 60000000 /* and those of Redis, which writes its snapshot last */
+#define SHUTDOWN_GAP_US       2000000  /* largest gap between the mtimes of files written at one shutdown */
+#define REDIS_SHUTDOWN_GAP_US 60000000 /* the same for Redis, which writes its snapshot last */
 
 /* --- the manifest --- */
 
@@ -53,9 +54,9 @@ static bool read_manifest(struct aof *a) {
     return ok;
 }
 
-/* Somebody changed dir while the server ran, and it is now started with the old one, or the other way round.
- */
-static bool find_place(struct aof *a) {
+/* Follows the symlinks that CONFIG SET dir left (aof_follow.c), for a server that is restarted with a
+ * different dir than the one it last wrote to. */
+static bool follow_moved_dir(struct aof *a) {
     if (!aof_place_forward(&a->place, &a->manifest)) return true;
     log_notice(a->parts.log, "The append only file is in %s", a->place.folder);
     if (!a->conf.appendonly) return true;
@@ -66,7 +67,7 @@ static bool find_place(struct aof *a) {
     return ok;
 }
 
-static bool names_files(const struct aof *a) {
+static bool manifest_has_files(const struct aof *a) {
     return a->manifest.base.name || a->manifest.incr_count;
 }
 
@@ -77,11 +78,11 @@ static bool exists_in(struct aof *a, const char *folder, const char *name) {
     return exists;
 }
 
-/* The single file of Redis before 7 becomes the base. The manifest comes first, so that an interrupted
- * upgrade is gone on with. */
+/* Makes the single file of Redis before 7 the base. The manifest is stored first, so that the next start can
+ * finish an interrupted upgrade. */
 static int upgrade(struct aof *a) {
     struct aof_place *p = &a->place;
-    bool found = names_files(a);
+    bool found = manifest_has_files(a);
     bool named =
         a->manifest.base.name && strcmp(a->manifest.base.name, p->prefix) == 0 && a->manifest.incr_count == 0;
     if ((found && !named) || !exists_in(a, p->root, p->prefix) || exists_in(a, p->folder, p->prefix))
@@ -114,7 +115,7 @@ struct stray {
     struct buf names;
 };
 
-/* "<prefix>.<seq>.<kind>": its number, or 0. */
+/* Returns <seq> if `name` is "<prefix>.<seq>.<kind>", else 0. */
 static int64_t seq_of(const char *name, const char *prefix, const char *kind) {
     size_t len = strlen(name), front = strlen(prefix), back = strlen(kind);
     int64_t seq = 0;
@@ -136,10 +137,11 @@ static void note_stray(void *owner, const char *name) {
     if (incr) aof_manifest_add_incr(&s->found, name, incr);
 }
 
-/* A manifest names files before anybody relies on them, and forgets them before they are deleted. So without
- * one there is either nothing that was promised, or somebody lost it. One base and all increments are what it
- * said; new files never get the names of what is there. */
-static bool find_strays(struct aof *a) {
+/* Rebuilds a missing manifest. A file is entered in the manifest before any acknowledged write depends on it,
+ * and is removed from the manifest before it is deleted. So without a manifest, either no write was
+ * acknowledged or the manifest was lost. In the second case it named the one base and all incremental files.
+ * New files never reuse the names that are found here. */
+static bool rebuild_manifest(struct aof *a) {
     struct stray s = {.aof = a};
     io_disk_list(a->parts.io, a->place.folder, note_stray, &s);
     bool ok = s.bases < 2;
@@ -161,7 +163,9 @@ static bool find_strays(struct aof *a) {
     if (ok) aof_manifest_take(a, &s.found);
     if (ok && s.bases) {
         int error = aof_manifest_store(&a->place, &a->manifest);
-        if (error < 0) log_warning(a->parts.log, "Fatal error: it cannot be written: %s", strerror(-error));
+        if (error < 0)
+            log_warning(a->parts.log, "Fatal error: the rebuilt manifest cannot be written: %s",
+                        strerror(-error));
         ok = error == 0;
     }
     aof_manifest_deinit(&s.found);
@@ -171,15 +175,15 @@ static bool find_strays(struct aof *a) {
 
 /* --- snapshot and append-only file --- */
 
-struct held {
+struct aof_summary {
     struct origin origin;
-    int64_t modified_us; /* the latest of all files */
+    int64_t modified_us; /* the latest mtime of all files */
 };
 
-/* What the files of the manifest tell. */
-static struct held look_at_files(struct aof *a) {
+/* Reads the origin and the mtime of the files that the manifest names. */
+static struct aof_summary summarize_files(struct aof *a) {
     const struct aof_manifest *m = &a->manifest;
-    struct held held = {0};
+    struct aof_summary summary = {0};
     for (int i = -1; i < m->incr_count; i++) {
         const char *name = i < 0 ? m->base.name : m->incrs[i].name;
         struct file_head head = {0};
@@ -190,24 +194,25 @@ static struct held look_at_files(struct aof *a) {
         else
             io_disk_identify(a->parts.io, path, &head.file);
         mem_free(path);
-        if (i < 0) held.origin = head.origin;
-        if (head.file.modified_us > held.modified_us) held.modified_us = head.file.modified_us;
+        if (i < 0) summary.origin = head.origin;
+        if (head.file.modified_us > summary.modified_us) summary.modified_us = head.file.modified_us;
     }
-    return held;
+    return summary;
 }
 
-static bool snapshot_is_later(const struct held *files, const struct file_head *snapshot) {
+static bool snapshot_is_later(const struct aof_summary *files, const struct file_head *snapshot) {
     return origin_same(&files->origin, &snapshot->origin) && snapshot->origin.era > files->origin.era &&
-           files->modified_us <= snapshot->file.modified_us + END_US; /* Redis did not go on in them */
+           /* Redis has not appended to them since. */
+           files->modified_us <= snapshot->file.modified_us + SHUTDOWN_GAP_US;
 }
 
-static bool files_are_later(const struct held *files, const struct file_head *snapshot) {
+static bool files_are_later(const struct aof_summary *files, const struct file_head *snapshot) {
     return origin_same(&files->origin, &snapshot->origin) && snapshot->origin.era <= files->origin.era &&
            files->modified_us > snapshot->file.modified_us;
 }
 
-/* The snapshot becomes the base, by a copy (people write over their dump.rdb), and is loaded as such. Files
- * that it is later than become history. */
+/* Adoption: the snapshot is copied to be the base, and is then loaded as the base. It is a copy because
+ * operators overwrite dump.rdb. Older append-only files become history. */
 struct aof_adoption {
     struct io_job job;
     struct aof *aof;
@@ -229,8 +234,9 @@ static void adopt_done(struct io_job *job) {
 }
 
 static void adopt_snapshot(struct aof *a) {
+    must(a->adoption == NULL && a->load == NULL);
     struct aof_adoption *adoption = a->adoption = mem_zalloc(sizeof(*adoption));
-    bool later = names_files(a);
+    bool later = manifest_has_files(a);
     aof_manifest_new_base(&a->manifest, a->place.prefix, true);
     aof_manifest_retire_incrs(&a->manifest, 0);
     adoption->aof = a;
@@ -244,14 +250,15 @@ static void adopt_snapshot(struct aof *a) {
     io_job_submit(a->parts.io, &adoption->job, IO_LANE_DISK, adopt_work, adopt_done);
 }
 
-/* Whether a snapshot that is not loaded holds nothing else than the files: then the next one takes its place.
- * Of what Redis wrote, its time tells, and the number of keys. */
-static void note_beside(struct aof *a, const struct held *files, const struct file_head *snapshot) {
-    bool told = files->origin.id[0];
-    a->beside =
-        told ? origin_same(&files->origin, &snapshot->origin)
-             : snapshot->origin.journaled || (snapshot->origin.id[0] == 0 && snapshot->has_keys &&
-                                              snapshot->file.modified_us <= files->modified_us + NEAR_US);
+/* Decides whether the snapshot, which is not loaded, holds no data beyond the append-only file, so that the
+ * next save may replace it. Files written by Redis have no origin; for them the mtime and the number of keys
+ * decide. */
+static void note_beside(struct aof *a, const struct aof_summary *files, const struct file_head *snapshot) {
+    bool has_origin = files->origin.id[0];
+    a->beside = has_origin ? origin_same(&files->origin, &snapshot->origin)
+                           : snapshot->origin.journaled ||
+                                 (snapshot->origin.id[0] == 0 && snapshot->has_keys &&
+                                  snapshot->file.modified_us <= files->modified_us + REDIS_SHUTDOWN_GAP_US);
     a->beside_keys = snapshot->origin.id[0] ? 0 : snapshot->keys;
 }
 
@@ -269,6 +276,7 @@ static bool begin_load(struct aof *a, const struct origin *origin) {
         p->origin = *origin;
     else
         origin_generate(&p->origin, &a->parts.keyspace->rng);
+    must(a->load == NULL);
     a->load = aof_load_create(a, &a->manifest);
     if (a->load) a->state = AOF_LOADING;
     return a->load;
@@ -305,26 +313,27 @@ static bool start_with_files(struct aof *a) {
     const struct file_head *snapshot = &a->parts.persist->found;
     int error = upgrade(a);
     if (error < 0) log_warning(a->parts.log, "Error upgrading the AOF: %s", strerror(-error));
-    if (error < 0 || (!names_files(a) && !find_strays(a))) return false;
-    struct held files = look_at_files(a);
-    bool adopts = snapshot->file.plain && (!names_files(a) || snapshot_is_later(&files, snapshot));
+    if (error < 0 || (!manifest_has_files(a) && !rebuild_manifest(a))) return false;
+    struct aof_summary files = summarize_files(a);
+    bool adopts = snapshot->file.plain && (!manifest_has_files(a) || snapshot_is_later(&files, snapshot));
     if (adopts) {
         adopt_snapshot(a);
         return true;
     }
-    if (!names_files(a)) stray_files_log(a->parts.io, a->parts.log, a->place.root);
+    if (!manifest_has_files(a)) stray_files_log(a->parts.io, a->parts.log, a->place.root);
     if (snapshot->file.plain) note_beside(a, &files, snapshot);
     return begin_load(a, &files.origin);
 }
 
-/* appendonly is no: the snapshot is loaded, by whom it belongs to. */
+/* With appendonly no, persist.c loads the snapshot, unless the append-only file is newer. */
 static bool start_without_files(struct aof *a) {
     struct persist *p = a->parts.persist;
-    if (!names_files(a)) return true;
-    struct held files = look_at_files(a);
+    if (!manifest_has_files(a)) return true;
+    struct aof_summary files = summarize_files(a);
     bool same = origin_same(&files.origin, &p->found.origin), later = files_are_later(&files, &p->found);
     a->strange = !same;
-    if (same) p->least_era = ++files.origin.era; /* memory, and snapshots of it, go on alone from here */
+    /* From here on, memory and its snapshots diverge from these files. */
+    if (same) p->least_era = ++files.origin.era;
     if (later) {
         log_notice(
             a->parts.log,
@@ -346,6 +355,6 @@ static bool start_without_files(struct aof *a) {
 
 bool aof_start(struct aof *a) {
     if (a->conf.appendonly && !aof_lock_at_start(a)) return false;
-    if (!read_manifest(a) || !find_place(a)) return false;
+    if (!read_manifest(a) || !follow_moved_dir(a)) return false;
     return a->conf.appendonly ? start_with_files(a) : start_without_files(a);
 }

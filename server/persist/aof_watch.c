@@ -1,15 +1,15 @@
-/* Files that somebody moves, deletes or replaces underneath a running server: it would go on to write where
- * no start looks, and every write would be acknowledged.
+/* Detects append-only files that are moved, deleted or replaced under a running server. Without this check
+ * the server would keep acknowledging writes to a file that no restart reads.
  *
- *      a sync succeeded ─► is the increment still what its name leads to, and long enough?
- *                          once a second also: the manifest, the base, the increment's first bytes
+ *      after each fsync ─► does the incremental file's name still lead to our file, and is it long enough?
+ *                          once a second also: the manifest, the base, the incremental file's first bytes
  *               │ no
  *               ▼
- *      replies wait ─► a base and an increment are made from memory, in the place that is configured ─► they leave
+ *      replies wait ─► a new base and incremental file are written from memory ─► replies are released
  *
- * What is found there instead is somebody's, and is kept. Asked on the loop's thread: of a local disk, names
- * and first pages that are looked at all the time are in memory. Where they are not local, a look could take
- * as long as the network, and nothing is asked. */
+ * Files found in the place of ours may be valuable and are kept. The checks run on the event loop's thread:
+ * on a local disk, names and first pages that are read this often stay cached. On a network file system they
+ * could block, so they are skipped there. */
 #include "common/base/mem.h"
 #include "server/persist/aof_int.h"
 #include <fcntl.h>
@@ -30,8 +30,9 @@ void aof_watch_end(struct aof *a) {
     a->watch = (struct aof_watch){0};
 }
 
-/* Something was written over it, or it was cut to nothing, and our groups stand behind a hole. */
-static bool is_begun_anew(struct aof *a) {
+/* Whether the file's first bytes have changed: it was overwritten, or it was truncated and our later writes
+ * now follow a hole. */
+static bool head_has_changed(struct aof *a) {
     struct aof_watch *w = &a->watch;
     char head[AOF_HEAD_BYTES];
     ssize_t len = io_disk_read(a->parts.io, a->fd, head, sizeof(head), 0);
@@ -41,8 +42,9 @@ static bool is_begun_anew(struct aof *a) {
     return len > 0 && head[0] == 0;
 }
 
-/* Writes make a file long again that was cut: so its beginning is looked at whenever it should have grown. */
-static bool is_increment(struct aof *a) {
+/* Whether the path still names our incremental file, at its full length. Our writes make a truncated file
+ * long again, so its first bytes are checked whenever it should have grown. */
+static bool increment_is_intact(struct aof *a) {
     struct aof_watch *w = &a->watch;
     const struct aof_room *room = &a->journal.room;
     struct io_file_id there;
@@ -53,11 +55,11 @@ static bool is_increment(struct aof *a) {
     if (there.size < least) return false;
     if (least == w->least) return true;
     w->least = least;
-    return !is_begun_anew(a);
+    return !head_has_changed(a);
 }
 
-/* The manifest names our files, and the base is there. */
-static bool is_named(const struct aof *a) {
+/* Whether the manifest on disk names our files, and the base exists. */
+static bool manifest_is_intact(const struct aof *a) {
     struct aof_manifest there = {0};
     const struct aof_manifest *m = &a->manifest;
     bool is = aof_manifest_load(&a->place, &there) == NULL && there.incr_count == m->incr_count;
@@ -77,15 +79,16 @@ bool aof_in_place(void *aof) {
     struct aof_watch *w = &a->watch;
     int64_t now_us = io_now_us(a->parts.io);
     if (w->path == NULL || !a->published) return true;
-    if (!is_increment(a)) return false;
-    /* While a rewrite stores manifests, what it stores is there. */
+    if (!increment_is_intact(a)) return false;
+    /* A rewrite or the deletion of history stores manifests itself, so the one on disk may differ from
+     * ours. */
     if (now_us - w->looked_us < SECOND_US || a->rewrite || a->history) return true;
     w->looked_us = now_us;
-    return !is_begun_anew(a) && is_named(a);
+    return !head_has_changed(a) && manifest_is_intact(a);
 }
 
-/* What is there now is not written over, nor are its names used. */
-static void respect(struct aof *a) {
+/* Makes sure that the files now in the directory are not overwritten and their names are not reused. */
+static void preserve_foreign_files(struct aof *a) {
     struct aof_manifest there = {0};
     aof_manifest_load(&a->place, &there);
     a->strange = true;
@@ -103,5 +106,5 @@ void aof_is_lost(struct aof *a) {
         a->place.folder);
     aof_unpublish(a);
     aof_rewrite_abort(a, "the files were moved");
-    respect(a);
+    preserve_foreign_files(a);
 }

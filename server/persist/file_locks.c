@@ -1,4 +1,5 @@
-/* See file_locks.h. */
+/* Wraps the lock files of common/io/io_lockfile.h with this server's description and messages. See
+ * file_locks.h. */
 #include "server/persist/file_locks.h"
 
 void file_locks_init(struct file_locks *locks, struct io *io, struct logger *log, int port) {
@@ -15,31 +16,31 @@ void file_locks_deinit(struct file_locks *locks) {
     buf_deinit(&locks->self);
 }
 
-static void tell(struct file_locks *locks, const char *path, const char *reason) {
-    if (locks->told) return;
-    locks->told = true;
+static void log_unavailable_once(struct file_locks *locks, const char *path, const char *reason) {
+    if (locks->logged_unavailable) return;
+    locks->logged_unavailable = true;
     log_notice(locks->log, "%s cannot be locked (%s): other servers are not kept from writing it, too", path,
                reason);
 }
 
-bool file_locks_acquire(struct file_locks *locks, struct io_lockfile *c, const char *folder, const char *name,
-                        struct buf *why) {
+bool file_locks_acquire(struct file_locks *locks, struct io_lockfile *lock, const char *folder,
+                        const char *name, struct buf *why) {
     struct buf path = {0}, other = {0};
     buf_printf(&path, "%s/%s", folder, name);
     enum io_lockfile_result outcome =
-        io_lockfile_acquire(c, locks->io, buf_cstr(&path), buf_cstr(&locks->self), &other);
+        io_lockfile_acquire(lock, locks->io, buf_cstr(&path), buf_cstr(&locks->self), &other);
     if (outcome == IO_LOCKFILE_BUSY)
         buf_printf(why, "%s belongs to another server (%s)", buf_cstr(&path), buf_cstr(&other));
-    if (outcome == IO_LOCKFILE_UNAVAILABLE) tell(locks, buf_cstr(&path), buf_cstr(&other));
+    if (outcome == IO_LOCKFILE_UNAVAILABLE) log_unavailable_once(locks, buf_cstr(&path), buf_cstr(&other));
     buf_deinit(&path);
     buf_deinit(&other);
     return outcome != IO_LOCKFILE_BUSY;
 }
 
-bool file_locks_holds(const struct io_lockfile *c, const char *folder, const char *name) {
+bool file_locks_holds(const struct io_lockfile *lock, const char *folder, const char *name) {
     struct buf path = {0};
     buf_printf(&path, "%s/%s", folder, name);
-    bool held = io_lockfile_holds(c, buf_cstr(&path));
+    bool held = io_lockfile_holds(lock, buf_cstr(&path));
     buf_deinit(&path);
     return held;
 }

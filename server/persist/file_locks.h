@@ -1,5 +1,5 @@
-/* The files that this server writes are its own: no other server may write to the same names. (A `dir` may be
- * shared under different ones.) */
+/* Locks on the data files, so that two servers never write to the same file. Servers may share a `dir` if
+ * their file names differ. */
 #ifndef TORC_PERSIST_FILE_LOCKS_H
 #define TORC_PERSIST_FILE_LOCKS_H
 
@@ -9,19 +9,20 @@
 struct file_locks {
     struct io *io; /* borrowed, as is the next */
     struct logger *log;
-    struct buf self; /* how others are told who holds them */
-    bool told;       /* that there are no locks to be had */
+    struct buf self;         /* the description of this server that is written into its lock files */
+    bool logged_unavailable; /* the log already says that locking is not possible */
 };
 
 void file_locks_init(struct file_locks *locks, struct io *io, struct logger *log, int port);
-void file_locks_set_port(struct file_locks *locks, int port); /* the names of what is held stay as they are */
+/* Does not update locks that are already held. */
+void file_locks_set_port(struct file_locks *locks, int port);
 void file_locks_deinit(struct file_locks *locks);
 
-/* *c, which is empty, becomes the claim of folder/name. False: another server holds it, which *why names ("…
- * belongs to another server (pid 7 …)"). Where no lock can be had at all, *c stays empty and it is true; that
- * is logged once. */
-bool file_locks_acquire(struct file_locks *locks, struct io_lockfile *c, const char *folder, const char *name,
-                        struct buf *why);
-bool file_locks_holds(const struct io_lockfile *c, const char *folder, const char *name);
+/* Locks folder/name into *lock, which must be empty. Returns false if another server holds the lock, and
+ * appends the reason to *why ("… belongs to another server (pid 7 …)"). If locking is not possible at all,
+ * logs that once, leaves *lock empty and returns true. */
+bool file_locks_acquire(struct file_locks *locks, struct io_lockfile *lock, const char *folder,
+                        const char *name, struct buf *why);
+bool file_locks_holds(const struct io_lockfile *lock, const char *folder, const char *name);
 
 #endif

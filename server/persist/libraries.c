@@ -1,11 +1,12 @@
-/* See libraries.h. */
+/* The source texts of function libraries, in an unordered array. A library is identified by the name in its
+ * first line. See libraries.h. */
 #include "server/persist/libraries.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_out.h"
 
-/* A text begins with "#!lua name=<name>"; empty: it does not. */
+/* Returns the name from the first line, "#!lua name=<name>"; empty if there is none. */
 static struct slice name_of(struct slice text) {
     static const char mark[] = "name=";
     const char *end = memchr(text.ptr, '\n', text.len), *at = text.ptr;

@@ -1,5 +1,5 @@
-/* Function libraries, as their texts: part of the data. server/script makes functions of them, and tells here
- * what commands change. */
+/* The source texts of function libraries, which are part of the data set. server/script compiles them, and
+ * updates this list when a command changes a library. */
 #ifndef TORC_PERSIST_LIBRARIES_H
 #define TORC_PERSIST_LIBRARIES_H
 
@@ -8,15 +8,15 @@
 struct libraries {
     struct slice *list; /* owned, and so are the texts */
     size_t count;
-    uint64_t generation; /* another one after each change */
+    uint64_t generation; /* incremented by every change */
 };
 
-/* Copies the text; a library of the same name goes. True: there was one. */
+/* Adds a copy of the text. Returns true if it replaced a library of the same name. */
 bool libraries_add(struct libraries *l, struct slice text);
 void libraries_clear(struct libraries *l);
-/* Those of `from`, which is empty then, take the place of all that there are. */
+/* Replaces all libraries by those of `from`, which is left empty. */
 void libraries_take(struct libraries *l, struct libraries *from);
-/* Appends an RDB that holds them and nothing else. */
+/* Appends an RDB file that holds only the libraries. */
 void libraries_put_rdb(const struct libraries *l, struct buf *out);
 
 #endif

@@ -1,4 +1,5 @@
-/* See origin.h. */
+/* The text form of an origin, and reading it from the first bytes of an RDB file or a command file. See
+ * origin.h. */
 #include "server/persist/origin.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -38,7 +39,7 @@ bool origin_parse(struct slice text, struct origin *out) {
     return true;
 }
 
-/* The fields before the first key. */
+/* Reads the RDB opcodes that precede the first key. */
 static void read_rdb(struct slice bytes, uint64_t beyond, struct file_head *head) {
     struct rdb_in in;
     struct rdb_text name = {0}, value = {0};
@@ -68,7 +69,7 @@ static bool begins(struct slice bytes, const char *with) {
     return bytes.len > strlen(with) && memcmp(bytes.ptr, with, strlen(with)) == 0;
 }
 
-/* It may stand behind the time. */
+/* Reads the origin line of a command file. A timestamp line may precede it. */
 static void read_line(struct slice bytes, struct file_head *head) {
     const char *end = bytes.len ? memchr(bytes.ptr, '\n', bytes.len) : NULL;
     if (end && begins(bytes, AOF_TIME_MARK)) {
@@ -85,14 +86,14 @@ int file_head_read(struct io *io, const char *path, struct file_head *out) {
     int error = io_disk_identify(io, path, &out->file);
     int fd = error < 0 || !out->file.plain ? error : io_disk_open(io, path, O_RDONLY, 0);
     if (fd < 0 || !out->file.plain) return fd;
-    char *room = mem_alloc(HEAD_BYTES);
-    ssize_t len = io_disk_read(io, fd, room, HEAD_BYTES, 0);
+    char *buffer = mem_alloc(HEAD_BYTES);
+    ssize_t len = io_disk_read(io, fd, buffer, HEAD_BYTES, 0);
     io_disk_close(io, fd);
-    struct slice bytes = {room, len > 0 ? (size_t)len : 0};
+    struct slice bytes = {buffer, len > 0 ? (size_t)len : 0};
     if (begins(bytes, RDB_MAGIC) && bytes.len >= RDB_MAGIC_LEN + RDB_VERSION_LEN)
         read_rdb(bytes, (uint64_t)(out->file.size - len), out);
     else
         read_line(bytes, out);
-    mem_free_sized(room, HEAD_BYTES);
+    mem_free_sized(buffer, HEAD_BYTES);
     return len < 0 ? (int)len : 0;
 }

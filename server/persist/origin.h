@@ -1,12 +1,15 @@
-/* Which data a file holds, and how late a state of it. So a start can tell which of two files is the later
- * one, and a save whether it would put something out of the world that it does not hold.
+/* The origin of a file says which data set it holds (id) and how recent its state is (era). Startup uses it
+ * to pick the newer of two files, and a save uses it to avoid overwriting data that the server does not hold.
  *
- *      begins empty ─► id, era 1 ─► snapshot and append-only file go together ──(one goes on alone)──► era 2 …
+ *      empty start ─► new id, era 1 ─► snapshot and append-only file track the same data
+ *                                   ─► one of them continues without the other: era 2 …
  *
- * Among files of one id a later era holds all that an earlier one did. In the same era the append-only file
- * is at least as late as any snapshot. Files say so themselves: a snapshot, or a base in its format, in an
- * aux field, which Redis passes over; a base of commands in its first line, which is a comment. What Redis
- * wrote tells nothing; of that only times and sizes are known. */
+ * Among files with the same id, a later era contains everything that an earlier one did. Within an era the
+ * append-only file is at least as recent as any snapshot.
+ *
+ * A snapshot or an RDB base stores its origin in an aux field, which Redis ignores. A base in command format
+ * stores it in its first line, as a comment. Files written by Redis have no origin, so only their times and
+ * sizes can be compared. */
 #ifndef TORC_PERSIST_ORIGIN_H
 #define TORC_PERSIST_ORIGIN_H
 
@@ -21,28 +24,29 @@
 struct origin {
     char id[ORIGIN_ID_CHARS + 1]; /* "": not known */
     uint64_t era;
-    bool journaled; /* of a snapshot: an append-only file held the same when it was made */
+    bool journaled; /* snapshots only: an append-only file held the same data when it was taken */
 };
 
-/* Data that begins here. */
+/* Creates the origin of a new data set. */
 void origin_generate(struct origin *o, struct rng *rng);
 /* Appends "<id> <era> <journaled>". */
 void origin_print(const struct origin *o, struct buf *out);
-void origin_put_line(const struct origin *o, struct buf *out); /* the first of a file of commands */
-/* False: that is none; *out is unknown then. */
+void origin_put_line(const struct origin *o, struct buf *out); /* the first line of a command file */
+/* Returns false if `text` is not an origin; *out is then the unknown origin. */
 bool origin_parse(struct slice text, struct origin *out);
 static inline bool origin_same(const struct origin *a, const struct origin *b) {
     return a->id[0] && memcmp(a->id, b->id, ORIGIN_ID_CHARS) == 0;
 }
 
-/* What a file tells of itself in its beginning. */
+/* The information in the first bytes of a file. */
 struct file_head {
     struct io_file_id file;
     struct origin origin;
     bool has_keys;
-    uint64_t keys; /* of its first database, as it says; only with has_keys */
+    uint64_t keys; /* declared size of its first database; valid if has_keys */
 };
-/* Blocking. 0 or a negative errno; damage and other kinds of files tell nothing, that is no error. */
+/* Blocks. Returns 0 or a negative errno. A damaged file or one of another kind is not an error: it has no
+ * origin. */
 int file_head_read(struct io *io, const char *path, struct file_head *out);
 
 #endif

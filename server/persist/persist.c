@@ -196,7 +196,7 @@ static void begin_reload(struct persist *p) {
 
 /* --- whose the file is --- */
 
-/* While there are save points. Without them a snapshot claims its file by itself, as long as it is made. */
+/* While there are save points. Without them a snapshot locks its file by itself, as long as it is made. */
 static bool claim_file(struct persist *p, struct buf *why) {
     const char *folder = *p->folder, *name = p->conf.dbfilename;
     struct io_lockfile next = {0};

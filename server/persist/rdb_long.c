@@ -1,16 +1,19 @@
-/* See rdb_long.h. The library for LZF wants both sides whole, so what is packed is unpacked here:
+/* Streaming load of long strings (see rdb_long.h). The LZF library needs its whole input and output at once,
+ * so this file has its own incremental decompressor. The LZF format:
  *
- *      000nnnnn                        n + 1 bytes follow as they are
- *      nnnhhhhh          llllllll      n + 2 bytes as they stand h·256 + l + 1 before
- *      111hhhhh nnnnnnnn llllllll      n + 9 of them */
+ *      000nnnnn                        n + 1 literal bytes follow
+ *      nnnhhhhh          llllllll      copy n + 2 bytes from h·256 + l + 1 bytes back in the output
+ *      111hhhhh nnnnnnnn llllllll      the same, with n + 9 bytes */
 #include "server/persist/rdb_long.h"
+#include "common/base/panic.h"
 #include "server/persist/rdb_format.h"
 #include "server/types/string.h"
 
 #define LONG_MIN_BYTES ((uint64_t)1 << 20)
-/* Where nobody knows how much there is, no more is made room for on somebody's word. */
-#define BELIEVED_BYTES ((uint64_t)512 << 20)
-#define STEP_BYTES     ((size_t)4 << 20)
+/* If the size of the input is unknown, a declared length cannot be checked. No more than this is then
+ * allocated in advance. */
+#define UNCHECKED_BYTES_MAX ((uint64_t)512 << 20)
+#define STEP_BYTES          ((size_t)4 << 20)
 
 bool rdb_long_begin(struct rdb_long *l, struct rdb_in *in) {
     const uint8_t *start = in->at;
@@ -20,7 +23,7 @@ bool rdb_long_begin(struct rdb_long *l, struct rdb_in *in) {
         in->at = start;
         return false;
     }
-    if (head.len < LONG_MIN_BYTES || (in->beyond >= RDB_ENDLESS && head.len > BELIEVED_BYTES)) {
+    if (head.len < LONG_MIN_BYTES || (in->beyond >= RDB_ENDLESS && head.len > UNCHECKED_BYTES_MAX)) {
         in->at = start;
         return false;
     }
@@ -43,7 +46,7 @@ static enum rdb_status copy(struct rdb_long *l, struct rdb_in *in) {
     return in->status;
 }
 
-/* The next `bytes` of what is packed are in the window. */
+/* Whether the next `bytes` of compressed input are in the window. */
 static bool have(struct rdb_long *l, struct rdb_in *in, size_t bytes) {
     if (bytes > l->left) return rdb_fail(in, "a compressed string is damaged");
     return rdb_need(in, bytes);
@@ -65,7 +68,7 @@ static bool unpack_some(struct rdb_long *l, struct rdb_in *in) {
     else if (back >= run)
         memcpy(to, to - back, run);
     else
-        for (size_t i = 0; i < run; i++) /* it repeats itself */
+        for (size_t i = 0; i < run; i++) /* source and destination overlap */
             to[i] = to[(ptrdiff_t)i - (ptrdiff_t)back];
     in->at += bytes;
     l->left -= bytes;
@@ -83,10 +86,12 @@ static enum rdb_status unpack(struct rdb_long *l, struct rdb_in *in) {
 }
 
 enum rdb_status rdb_long_step(struct rdb_long *l, struct rdb_in *in) {
+    must(l->heap && l->filled <= l->heap->len);
     return l->packed ? unpack(l, in) : copy(l, in);
 }
 
 struct heap_string *rdb_long_take(struct rdb_long *l) {
+    must(l->heap && l->left == 0);
     struct heap_string *heap = l->heap;
     *l = (struct rdb_long){0};
     return heap;

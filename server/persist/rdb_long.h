@@ -1,4 +1,5 @@
-/* A string so long that it must not be in memory twice: its bytes go where they stay, as they are read.
+/* Loads a string that is too long to be held in memory twice: its bytes are written to their final allocation
+ * as they are read.
  *
  *      rdb_long_begin ──► rdb_long_step, until it is neither RDB_AGAIN nor RDB_SHORT ──► rdb_long_take */
 #ifndef TORC_PERSIST_RDB_LONG_H
@@ -9,17 +10,18 @@
 struct heap_string; /* server/types/string.h */
 
 struct rdb_long {
-    struct heap_string *heap; /* owned; NULL: none is under way */
+    struct heap_string *heap; /* owned; NULL: no string is being read */
     size_t filled;
-    uint64_t left; /* bytes that stand for the rest of it */
-    bool packed;   /* by LZF */
+    uint64_t left; /* input bytes of this string that are still to be read */
+    bool packed;   /* compressed with LZF */
 };
 
-/* Whether a long string begins here: then it is under way. Otherwise, and if that cannot be told yet, nothing
- * was read. False with in->status RDB_BAD: it is damaged, or there is no memory for it. */
+/* Returns true if a long string starts here; it is then being read. Returns false and consumes no input if
+ * the string is short or its header is incomplete. Returns false with in->status RDB_BAD if it is damaged or
+ * cannot be allocated. */
 bool rdb_long_begin(struct rdb_long *l, struct rdb_in *in);
 enum rdb_status rdb_long_step(struct rdb_long *l, struct rdb_in *in);
-/* The caller's. */
+/* After RDB_DONE: passes ownership of the string to the caller. */
 struct heap_string *rdb_long_take(struct rdb_long *l);
 void rdb_long_drop(struct rdb_long *l);
 

@@ -1,7 +1,7 @@
-/* Scripts of EVAL in snapshots, so that their digests find them after a restart and on a new primary.
+/* EVAL scripts are saved in snapshots, so that EVALSHA works after a restart and on a new primary.
  *
- * They lie in fields that other servers pass over. Redis before 7.0 had one as well, `lua`; since then
- * scripts are not part of its data, and ours do not come from there. */
+ * They are stored in aux fields that other servers ignore. Redis before 7.0 had such a field too, `lua`.
+ * Since 7.0 scripts are not part of its data, and we do not read that field. */
 #ifndef TORC_PERSIST_SCRIPT_STORE_H
 #define TORC_PERSIST_SCRIPT_STORE_H
 
@@ -11,18 +11,18 @@
 #define SCRIPT_LOADED_AUX "torc-script"
 #define SCRIPT_EVAL_AUX   "torc-eval"
 
-/* In the stream a script that was loaded travels behind this, as the argument of a PING: others pass over it,
- * and it is sent only where a replica understands it. */
+/* In the replication stream a loaded script is sent as the argument of a PING, after this prefix. Other
+ * servers ignore it, and it is sent only if a replica understands it. */
 #define SCRIPT_MESSAGE "torc-script "
 
-/* Who keeps the scripts. */
+/* The interface of the script cache. */
 struct script_store {
     void *owner;
     void (*each)(void *owner, void (*take)(void *arg, struct slice text, bool loaded), void *arg);
     void (*take)(void *owner, struct slice text, bool loaded);
 };
 
-/* Takes what a field of a file says, if it is one of these. `store` may be NULL, then nobody wants them. */
+/* Passes the aux field to the store if it holds a script. `store` may be NULL; scripts are then ignored. */
 static inline void script_store_read(const struct script_store *store, struct slice name,
                                      struct slice value) {
     bool loaded = slice_eq(name, SLICE(SCRIPT_LOADED_AUX));

@@ -22,7 +22,7 @@ struct snapshot_file {
     struct origin origin;
     bool keeps_others;       /* a file in its place that is neither this one nor of the same origin: */
     struct io_file_id known; /* afterwards its own */
-    const char *lock_holder; /* borrowed; not NULL: claims the path while the file is made */
+    const char *lock_holder; /* borrowed; not NULL: locks the path while the file is made */
     struct io_lockfile lock;
     char error[256]; /* "" while all went well */
 };

@@ -1,12 +1,12 @@
-/* See others.h. */
+/* Lists *.rdb files in the data directory and *.manifest files one level below it. See stray_files.h. */
 #include "server/persist/stray_files.h"
 #include "common/base/buf.h"
 
 #define NAMES_MAX 8
 
-struct others {
+struct stray_list {
     struct io *io;
-    const char *folder, *inner; /* inner: the folder within it that is being looked through, or NULL */
+    const char *folder, *inner; /* inner: the subdirectory being listed, or NULL */
     struct buf names;
     int count;
 };
@@ -16,8 +16,8 @@ static bool ends_in(const char *name, const char *end) {
     return len > end_len && strcmp(name + len - end_len, end) == 0;
 }
 
-static void look_at(void *owner, const char *name) {
-    struct others *o = owner;
+static void visit_entry(void *owner, const char *name) {
+    struct stray_list *o = owner;
     if (o->inner ? ends_in(name, ".manifest") : ends_in(name, ".rdb") && strncmp(name, "temp-", 5) != 0) {
         if (o->count++ >= NAMES_MAX) return;
         buf_printf(&o->names, "%s%s%s%s", o->count > 1 ? ", " : "", o->inner ? o->inner : "",
@@ -26,15 +26,15 @@ static void look_at(void *owner, const char *name) {
         struct buf path = {0};
         buf_printf(&path, "%s/%s", o->folder, name);
         o->inner = name;
-        io_disk_list(o->io, buf_cstr(&path), look_at, o); /* no folder: nothing */
+        io_disk_list(o->io, buf_cstr(&path), visit_entry, o); /* does nothing if it is not a directory */
         o->inner = NULL;
         buf_deinit(&path);
     }
 }
 
 void stray_files_log(struct io *io, struct logger *log, const char *folder) {
-    struct others o = {.io = io, .folder = folder};
-    io_disk_list(io, folder, look_at, &o);
+    struct stray_list o = {.io = io, .folder = folder};
+    io_disk_list(io, folder, visit_entry, &o);
     if (o.count)
         log_notice(
             log,

@@ -1,4 +1,4 @@
-/* See stream_point.h. */
+/* Parses the repl-* aux fields of an RDB file. Invalid values are ignored. See stream_point.h. */
 #include "server/persist/stream_point.h"
 #include "common/base/num.h"
 #include <string.h>

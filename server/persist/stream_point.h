@@ -1,5 +1,5 @@
-/* Where in the stream of changes (server/repl) a set of data stands, so that whoever loads it can go on from
- * there. Files tell it in the fields that Redis has for it: repl-id, repl-offset, repl-stream-db. */
+/* The position of a data set in the replication stream (server/repl), from which a server that loads it can
+ * resume. RDB files store it in Redis's aux fields repl-id, repl-offset and repl-stream-db. */
 #ifndef TORC_PERSIST_STREAM_POINT_H
 #define TORC_PERSIST_STREAM_POINT_H
 
@@ -9,12 +9,12 @@
 #define STREAM_ID_LEN 40
 
 struct stream_point {
-    char id[STREAM_ID_LEN + 1]; /* "": it has no place in any stream */
+    char id[STREAM_ID_LEN + 1]; /* the replication id; "": no position is known */
     uint64_t offset;
-    int db; /* that the stream has selected there; -1: it will select one */
+    int db; /* the database selected at that offset; -1: the stream will send a SELECT */
 };
 
-/* Takes what a field of a file says, if it is one of these. */
+/* Stores the aux field in *point if it is one of the three. */
 void stream_point_read(struct stream_point *point, struct slice name, struct slice value);
 
 #endif
