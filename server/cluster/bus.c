@@ -1,11 +1,12 @@
-/* See bus.h. */
+/* Forwards PUBLISH to the other cluster members (see bus.h). Each member has one outgoing link, opened when
+ * the member appears in the slot map. After a failure the next message reopens it. */
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
 #include "server/persist/aof_format.h"
 #include "server/persist/migrate_link.h"
 #include <string.h>
 
-#define WAITING_MAX ((size_t)16 << 20) /* for a server that does not take it */
+#define WAITING_MAX ((size_t)16 << 20) /* bytes queued for a slow peer; further messages are dropped */
 #define RETRY_US    100000
 
 struct peer {
@@ -15,10 +16,10 @@ struct peer {
     struct migrate_link *link; /* NULL: none */
     char host[SLOT_MAP_HOST_MAX + 1];
     uint16_t port;
-    bool known;         /* the map has it */
-    bool up;            /* it has answered */
-    int64_t failed_us;  /* when the last connection failed to come up; 0: none has */
-    struct buf waiting; /* commands, until the link has sent those before */
+    bool known;         /* mark used by bus_follow: the new map lists it */
+    bool up;            /* it has replied on this link */
+    int64_t failed_us;  /* when the last connection attempt failed; 0: it did not */
+    struct buf waiting; /* commands queued while the link is still sending */
 };
 
 static struct peer *peer_of(struct link_user *user) {
@@ -30,8 +31,8 @@ static struct peer *peer_of(struct link_user *user) {
 static void on_reply(struct link_user *user, struct slice text) {
     struct bus *b = peer_of(user)->bus;
     peer_of(user)->up = true;
-    if (text.len == 0 || text.ptr[0] != '-' || b->told) return;
-    b->told = true; /* the same of every message */
+    if (text.len == 0 || text.ptr[0] != '-' || b->logged_error) return;
+    b->logged_error = true; /* every message would get the same error */
     log_warning(
         b->log,
         "%s:%d does not take messages of this server: %.*s. masterauth is the password for servers of "
@@ -55,28 +56,28 @@ static void on_failed(struct link_user *user, const char *doing) {
     buf_deinit(&p->waiting);
 }
 
-static void greet(struct peer *p) {
+static void send_handshake(struct peer *p) {
     const char *user = NULL;
     struct slice password = {0}, words[3] = {SLICE("AUTH")};
-    struct buf greeting = {0};
+    struct buf handshake = {0};
     int count = 1;
     p->bus->credentials(p->bus->owner, &user, &password);
     if (user) words[count++] = slice_of(user);
     words[count++] = password;
-    if (password.len) aof_put_command(&greeting, words, count);
-    aof_put_command(&greeting, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER")}, 2);
-    link_send(p->link, &greeting);
+    if (password.len) aof_put_command(&handshake, words, count);
+    aof_put_command(&handshake, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER")}, 2);
+    link_send(p->link, &handshake);
     p->bus->sent++;
 }
 
-static void reach(struct peer *p) {
+static void ensure_link(struct peer *p) {
     struct bus *b = p->bus;
     if (p->link || (p->failed_us && io_now_us(b->io) - p->failed_us < RETRY_US)) return;
     p->link = link_open(b->io, b->tls, &b->links, slice_of(p->host), p->port, &p->user);
-    greet(p);
+    send_handshake(p);
 }
 
-/* --- who there is --- */
+/* --- the peers --- */
 
 static void drop(struct peer *p) {
     if (p->link) link_close(p->link);
@@ -85,7 +86,7 @@ static void drop(struct peer *p) {
     mem_free_sized(p, sizeof(*p));
 }
 
-static struct peer *find(struct bus *b, const struct slot_map_member *m) {
+static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) {
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         if (p->port == m->port && strcmp(p->host, m->host) == 0) return p;
@@ -107,7 +108,7 @@ void bus_init(struct bus *b) {
 void bus_follow(struct bus *b, const struct slot_map *map, int self) {
     if (b->io == NULL) return;
     for (unsigned i = 0; i < map->member_count; i++)
-        if ((int)i != self) find(b, &map->members[i])->known = true;
+        if ((int)i != self) find_or_add(b, &map->members[i])->known = true;
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         if (!p->known) {
@@ -115,7 +116,7 @@ void bus_follow(struct bus *b, const struct slot_map *map, int self) {
             continue;
         }
         p->known = false;
-        reach(p); /* so that the first message finds it open */
+        ensure_link(p); /* connect now, so that the first message need not wait */
     }
 }
 
@@ -123,7 +124,7 @@ void bus_publish(struct bus *b, struct slice channel, struct slice message) {
     const struct slice words[] = {SLICE("CLUSTER"), SLICE("DELIVER"), channel, message};
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
-        reach(p);
+        ensure_link(p);
         if (p->link == NULL || p->waiting.len > WAITING_MAX) continue;
         aof_put_command(&p->waiting, words, 4);
         b->sent++;

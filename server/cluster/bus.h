@@ -1,11 +1,11 @@
-/* What servers of a cluster tell each other: the messages of PUBLISH, so that it does not matter where a
- * client publishes, or listens.
+/* The cluster bus carries PUBLISH messages between the servers of a cluster, so that a client may publish or
+ * subscribe on any of them.
  *
- *      PUBLISH ─► subscribers here
- *             └─► CLUSTER DELIVER, over a connection to each other member of the map ─► subscribers there
+ *      PUBLISH ─► local subscribers
+ *             └─► CLUSTER DELIVER, over a link to every other member of the map ─► their subscribers
  *
- * As everywhere in publish and subscribe, a message is delivered once or not at all: what a server does not
- * take in time, or while it is away, is not kept for it. */
+ * As always in pub/sub, delivery is at most once: messages for a server that is too slow or unreachable are
+ * dropped. */
 #ifndef TORC_CLUSTER_BUS_H
 #define TORC_CLUSTER_BUS_H
 
@@ -17,19 +17,19 @@ struct bus {
     struct io *io;      /* borrowed; NULL: there is no cluster */
     struct logger *log; /* borrowed */
     struct tls_options *tls;
-    /* The user and the password for the others; either may be NULL. */
+    /* Returns the user and password for logging in to peers; either may be NULL. */
     void (*credentials)(void *owner, const char **user, struct slice *password);
     void *owner;
     struct link peers, links;
     uint64_t sent, received;
-    bool told; /* the log has an error of theirs */
+    bool logged_error; /* an error reply from a peer has been logged */
 };
 
 void bus_init(struct bus *b);
-/* The others are the members of this map but number `self`. */
+/* Sets the peers to all members of `map` except the one at index `self`. */
 void bus_follow(struct bus *b, const struct slot_map *map, int self);
 void bus_publish(struct bus *b, struct slice channel, struct slice message);
-/* Closes all. False: some are still on their way out. */
+/* Closes all links. Returns false while some are still closing. */
 bool bus_stop(struct bus *b);
 
 #endif

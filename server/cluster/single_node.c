@@ -1,6 +1,6 @@
-/* ADDSLOTS, DELSLOTS and their kin, for a cluster of one server: the usual way to give cluster clients
- * something to talk to in development. With nobody else in the map there is nobody to agree with, so the
- * server writes the next map itself and takes it as if SETMAP had brought it. */
+/* ADDSLOTS, DELSLOTS and related commands for a cluster of one server, which is the usual way to run cluster
+ * clients in development. No other member has to agree, so the server builds the next slot map itself and
+ * applies it as if it had come from SETMAP. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "server/cluster/cluster_int.h"
@@ -22,7 +22,7 @@ static bool read_slot(struct call *call, int arg, int *slot) {
     return false;
 }
 
-/* `owner` is what the slot shall have in `next`. False: the error was replied. */
+/* Sets the slot's owner in `next`. Returns false after replying with an error. */
 static bool assign(struct call *call, struct slot_map *next, int slot, uint16_t owner) {
     const struct cluster *c = call->module;
     if (next->owner[slot] != owner) {

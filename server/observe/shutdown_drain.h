@@ -1,6 +1,6 @@
-/* Before a primary ends, its replicas get what they lack: writes pause until they have everything, for
- * shutdown-timeout seconds at most. Clients that asked for the end wait as well. Where sentinels manage it,
- * they are asked for another primary first. */
+/* Before a primary shuts down, it pauses writes until its replicas have caught up, for at most
+ * shutdown-timeout seconds. Clients that sent SHUTDOWN wait too. A primary that sentinels manage first asks
+ * them to promote another server. */
 #ifndef TORC_OBSERVE_SHUTDOWN_DRAIN_H
 #define TORC_OBSERVE_SHUTDOWN_DRAIN_H
 
@@ -18,30 +18,31 @@ struct shutdown_drain {
     const int *timeout_s;
     struct guard *guard;
 
-    int64_t left_us;           /* when another server took the role over; 0: not asked for, or not yet */
-    bool leaves;               /* that was asked for */
-    int64_t until_us;          /* 0: nobody is waited for */
-    unsigned actions;          /* enum shutdown_action, of who asked first */
-    struct session **sessions; /* borrowed, one by one: who asked */
+    int64_t handed_over_us;    /* when another server became primary; 0: not yet */
+    bool hands_over;           /* a handover was requested */
+    int64_t until_us;          /* the deadline; 0: no drain is running */
+    unsigned actions;          /* enum shutdown_action, from the first request */
+    struct session **sessions; /* the clients that sent SHUTDOWN; each is borrowed */
     int count;
     struct exec_observer observer;
 };
 
-/* The borrowed members are set. */
-void shutdown_drain_init(struct shutdown_drain *f);
-void shutdown_drain_deinit(struct shutdown_drain *f);
-/* Begins to wait, if a replica lacks something. False: there is nothing to wait for. */
-bool shutdown_drain_begin(struct shutdown_drain *f, unsigned actions);
-static inline bool shutdown_drain_active(const struct shutdown_drain *f) {
-    return f->until_us != 0;
+/* The caller has set the borrowed members. */
+void shutdown_drain_init(struct shutdown_drain *d);
+void shutdown_drain_deinit(struct shutdown_drain *d);
+/* Starts the drain. Returns false if there is nothing to wait for. */
+bool shutdown_drain_begin(struct shutdown_drain *d, unsigned actions);
+static inline bool shutdown_drain_active(const struct shutdown_drain *d) {
+    return d->until_us != 0;
 }
-/* This client's SHUTDOWN is answered when it is over. */
-void shutdown_drain_join(struct shutdown_drain *f, struct session *s);
-/* Whether it is over: then everybody has everything, or the time is up. */
-bool shutdown_drain_poll(struct shutdown_drain *f);
-/* Writes go on, and who asked hears why; NULL: the server ends, and nobody hears anything. */
-void shutdown_drain_end(struct shutdown_drain *f, const char *error);
-/* How many replicas have everything, for the log. */
-void shutdown_drain_log(const struct shutdown_drain *f);
+/* Blocks a client that sent SHUTDOWN until the drain ends. */
+void shutdown_drain_join(struct shutdown_drain *d, struct session *s);
+/* Whether the drain is over: the replicas have caught up, the handover is done, or the time is up. */
+bool shutdown_drain_poll(struct shutdown_drain *d);
+/* Ends the drain. With an error, writes resume and the waiting clients get that error. With NULL the server
+ * is about to exit and sends no replies. */
+void shutdown_drain_end(struct shutdown_drain *d, const char *error);
+/* Logs the lagging replicas and the number that are in sync. */
+void shutdown_drain_log(const struct shutdown_drain *d);
 
 #endif

@@ -1,5 +1,6 @@
-/* Whoever is interrupted may hold the allocator's lock, the C library's or that of the system's log. So names
- * are looked up in the program's own tables, and lines are written on the stack, to the file alone. */
+/* Stack traces from signal handlers. The interrupted code may hold a lock of the allocator, the C library or
+ * syslog. So symbols are looked up in the program's own tables, and lines are formatted on the stack and
+ * written only to the log file. */
 #include "server/observe/stack.h"
 #include <dlfcn.h>
 #include <errno.h>
@@ -11,14 +12,14 @@
 
 #define FRAMES_MAX 100
 
-static struct logger logger_of_alarm; /* signals know no argument */
+static struct logger alarm_logger; /* global, since a signal handler takes no user argument */
 
-static void say(struct logger *log, const char *text, int len) {
+static void log_text(struct logger *log, const char *text, int len) {
     if (len > 0) log_raw(log, LOG_LEVEL_WARNING, text, (size_t)len);
 }
 
-/* "program(function+0x12) [0x55…]"; addr2line finds the line by the offset into the file. */
-static void say_frame(struct logger *log, const void *address) {
+/* Logs "program(function+0x12) [0x55…]". addr2line finds the source line from the offset in the file. */
+static void log_frame(struct logger *log, const void *address) {
     char line[512];
     Dl_info info = {0};
     if (dladdr(address, &info) == 0 || info.dli_fname == NULL) info.dli_fname = "?";
@@ -26,7 +27,7 @@ static void say_frame(struct logger *log, const void *address) {
     int len = snprintf(line, sizeof(line), "%.200s(%.200s+0x%zx) [%p]\n", info.dli_fname,
                        info.dli_sname ? info.dli_sname : "", (size_t)((uintptr_t)address - (uintptr_t)base),
                        address);
-    say(log, line, len);
+    log_text(log, line, len);
 }
 
 void stack_log(struct logger *log) {
@@ -35,27 +36,27 @@ void stack_log(struct logger *log) {
     void *frames[FRAMES_MAX];
     int count = backtrace(frames, FRAMES_MAX);
     file_only.syslog = false;
-    say(&file_only, title, sizeof(title) - 1);
+    log_text(&file_only, title, sizeof(title) - 1);
     for (int i = 0; i < count; i++)
-        say_frame(&file_only, frames[i]);
+        log_frame(&file_only, frames[i]);
 }
 
 static void on_alarm(int signo, siginfo_t *why, void *state) {
     static const char end[] = "------\n";
     const char *head = why->si_code == SI_TIMER ? "\n--- WATCHDOG TIMER EXPIRED ---" : "\nReceived SIGALRM";
     int saved_errno = errno;
-    say(&logger_of_alarm, head, (int)strlen(head));
-    stack_log(&logger_of_alarm);
-    say(&logger_of_alarm, end, sizeof(end) - 1);
+    log_text(&alarm_logger, head, (int)strlen(head));
+    stack_log(&alarm_logger);
+    log_text(&alarm_logger, end, sizeof(end) - 1);
     errno = saved_errno;
 }
 
 void stack_log_on_alarm(struct logger *log) {
     struct sigaction action = {.sa_sigaction = on_alarm, .sa_flags = SA_RESTART | SA_SIGINFO};
     void *frame;
-    logger_of_alarm = *log;
-    logger_of_alarm.syslog = false;
-    backtrace(&frame, 1); /* loads what it needs, which allocates */
+    alarm_logger = *log;
+    alarm_logger.syslog = false;
+    backtrace(&frame, 1); /* the first call loads libgcc, which allocates */
     sigemptyset(&action.sa_mask);
     sigaction(SIGALRM, &action, NULL);
 }

@@ -1,13 +1,13 @@
-/* Where a thread is: its stack in the log. */
+/* Writes a thread's stack trace to the log. */
 #ifndef TORC_OBSERVE_STACK_H
 #define TORC_OBSERVE_STACK_H
 
 #include "common/base/log.h"
 
-/* The stack of the caller, a line for each frame. Allocates nothing, so a signal's handler may call it. */
+/* Logs the caller's stack, one line per frame. Does not allocate, so a signal handler may call it. */
 void stack_log(struct logger *log);
 
-/* `kill -ALRM` logs where the process's first thread is, and does nothing else. The logger is borrowed until
+/* Makes `kill -ALRM` log the main thread's stack and have no other effect. The logger is borrowed until
  * stack_ignore_alarm. */
 void stack_log_on_alarm(struct logger *log);
 void stack_ignore_alarm(void);

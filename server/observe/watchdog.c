@@ -1,9 +1,9 @@
-/* A timer of its own, since the interval timer is the crash report's. Helpers block all signals, so SIGALRM
- * interrupts the loop's thread. */
+/* The watchdog uses its own POSIX timer, because the crash report uses the interval timer. Helper threads
+ * block all signals, so SIGALRM interrupts the event loop's thread. */
 #include "server/observe/watchdog.h"
 #include <signal.h>
 
-#define FEED_EVERY_MS 20 /* a system call for each turn would cost more than the turn */
+#define FEED_EVERY_MS 20 /* a system call in every turn would cost more than the turn */
 
 void watchdog_feed(struct watchdog *w, int period_ms, int64_t now_us) {
     if (period_ms == w->period_ms && (period_ms == 0 || (now_us - w->fed_us) / 1000 < FEED_EVERY_MS)) return;

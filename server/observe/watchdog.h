@@ -1,5 +1,5 @@
-/* watchdog-period: logs the stack of a loop that has not turned for so long, once per stall. It belongs to
- * the process, as signals do. */
+/* watchdog-period: logs a stack trace, once per stall, when the event loop has not completed a turn for that
+ * long. There is one watchdog per process, because it uses a signal. */
 #ifndef TORC_OBSERVE_WATCHDOG_H
 #define TORC_OBSERVE_WATCHDOG_H
 
@@ -8,13 +8,13 @@
 
 /* Zero-initialised. */
 struct watchdog {
-    int period_ms; /* that the timer was set for; 0: it is off */
+    int period_ms; /* the period that the timer was set for; 0: off */
     int64_t fed_us;
-    timer_t timer; /* exists while it is on */
+    timer_t timer; /* exists only while the watchdog is on */
 };
 
-/* After each turn; with a period of 0 before the loop is left. SIGALRM must be handled (stack_log_on_alarm).
- */
+/* Call after each turn, and with a period of 0 before leaving the loop. SIGALRM must have a handler
+ * (stack_log_on_alarm). */
 void watchdog_feed(struct watchdog *w, int period_ms, int64_t now_us);
 
 #endif
