@@ -1,4 +1,5 @@
-/* See allowed.h. */
+/* Applies command rules to the bitmap, and keeps the list of rule texts free of overridden rules. See
+ * allowed.h. */
 #include "common/acl/allowed.h"
 #include "common/base/mem.h"
 #include <ctype.h>
@@ -14,7 +15,7 @@ static void set_bit(struct allowed *a, unsigned id, bool allow) {
         if (a->arguments.items[i].tag == id) texts_remove(&a->arguments, i);
 }
 
-/* A container stands for its subcommands. */
+/* A rule for a container command applies to all its subcommands. */
 static void set_command(struct allowed *a, const struct command_spec *spec, bool allow) {
     set_bit(a, spec->id, allow);
     for (unsigned i = 0; i < spec->sub_count; i++)
@@ -39,8 +40,8 @@ static bool set_category(struct allowed *a, struct slice name, bool allow) {
 
 /* --- the rules as texts --- */
 
-/* Whether `rule`, without its sign, says nothing more once `newer` is said: it is the same, or about a part
- * of it. */
+/* Whether `newer` overrides `rule` (both without their sign): they name the same thing, or `rule` names a
+ * subcommand or first argument of `newer`. */
 static bool is_covered(struct slice rule, struct slice newer) {
     if (rule.len < newer.len || memcmp(rule.ptr, newer.ptr, newer.len) != 0) return false;
     return rule.len == newer.len || rule.ptr[newer.len] == '|';
@@ -67,7 +68,7 @@ static struct slice before_last_bar(struct slice name) {
     return name.len ? (struct slice){name.ptr, name.len - 1} : name;
 }
 
-/* "select|0": SELECT, but only with this argument. */
+/* A rule like "select|0" allows the command only with this first argument. */
 static const char *allow_with_argument(struct allowed *a, struct slice name) {
     struct slice command = before_last_bar(name);
     const struct command_spec *spec = command_lookup_full(command.ptr, command.len);
@@ -105,7 +106,7 @@ const char *allowed_rule(struct allowed *a, struct slice rule) {
     return NULL;
 }
 
-/* --- asking --- */
+/* --- queries --- */
 
 bool allowed_has(const struct allowed *a, const struct command_spec *spec, const struct slice *argv,
                  int argc) {

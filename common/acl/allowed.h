@@ -1,11 +1,11 @@
-/* Which commands a selector allows: a bit for each, and the rules that set them, as users read them.
+/* The commands that a selector allows: one bit per command, and the text of the rules that set the bits.
  *
- *      +@all -@write +set +select|0        bits: all but writes, and SET
- *                                          rules: "-@write" "+set" "+select|0", behind "+@all"
+ *      +@all -@write +set +select|0        bits: everything except writes, plus SET
+ *                                          rules: "-@write" "+set" "+select|0", after "+@all"
  *
- * The rules are kept since the bits alone do not tell them: a later version with more commands reads
- * "+@read", and allows the new ones, too. A rule takes the place of an earlier one about the same command or
- * category, and one about all commands of all. */
+ * The rules are stored because they cannot be derived from the bits: a later version that reads "+@read" must
+ * allow its new read commands too. A rule replaces earlier rules for the same command or category, and +@all
+ * or -@all replaces all earlier rules. */
 #ifndef TORC_ACL_ALLOWED_H
 #define TORC_ACL_ALLOWED_H
 
@@ -17,16 +17,17 @@
 struct allowed {
     uint64_t bits[(CMD_COUNT + COMMAND_OWN_MAX + 63) / 64];
     bool all;               /* the rules begin with +@all, not with -@all */
-    struct texts rules;     /* behind that, in lower case */
-    struct texts arguments; /* tag: a command that is allowed with this first argument only */
+    struct texts rules;     /* the rules that follow, in lower case */
+    struct texts arguments; /* allowed first arguments; tag: the command id */
 };
 
 #define ACL_UNKNOWN_RULE "Unknown command or category name in ACL"
 #define ACL_SYNTAX       "Syntax error"
 
-void allowed_clear(struct allowed *a); /* nothing is, and no memory held */
+void allowed_clear(struct allowed *a); /* allows nothing, and frees all memory */
 void allowed_copy(struct allowed *to, const struct allowed *from);
-/* "+get", "-config|set", "+select|0", "+@read", "-@all". Returns NULL, or what is wrong with it. */
+/* Applies a rule such as "+get", "-config|set", "+select|0", "+@read" or "-@all". Returns NULL or an error
+ * text. */
 const char *allowed_rule(struct allowed *a, struct slice rule);
 
 bool allowed_has(const struct allowed *a, const struct command_spec *spec, const struct slice *argv,

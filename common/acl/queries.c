@@ -1,4 +1,4 @@
-/* See answers.h. */
+/* The read-only ACL subcommands, one function each. See queries.h. */
 #include "common/acl/queries.h"
 #include "common/acl/rights.h"
 #include "common/base/num.h"
@@ -7,14 +7,14 @@
 
 #define PASSWORD_BITS_MAX 4096
 
-struct question {
+struct query {
     const struct users *users;
     const struct slice *argv;
     int argc;
     struct resp_writer *w;
 };
 
-static void wrong_use(const struct question *q) {
+static void wrong_use(const struct query *q) {
     struct buf text = {0};
     describe_wrong_use(&text, q->argv);
     resp_error(q->w, buf_cstr(&text));
@@ -23,13 +23,13 @@ static void wrong_use(const struct question *q) {
 
 /* --- users --- */
 
-static void answer_users(const struct question *q) {
+static void answer_users(const struct query *q) {
     resp_array(q->w, q->users->count);
     for (size_t i = 0; i < q->users->count; i++)
         resp_bulk_cstr(q->w, q->users->list[i]->name);
 }
 
-static void answer_list(const struct question *q) {
+static void answer_list(const struct query *q) {
     struct buf line = {0};
     resp_array(q->w, q->users->count);
     for (size_t i = 0; i < q->users->count; i++) {
@@ -58,7 +58,7 @@ static void reply_selector(struct resp_writer *w, const struct selector *s) {
     buf_deinit(&text);
 }
 
-static void answer_getuser(const struct question *q) {
+static void answer_getuser(const struct query *q) {
     const struct acl_user *u = users_find(q->users, q->argv[2]);
     struct resp_writer *w = q->w;
     if (u == NULL) {
@@ -84,10 +84,10 @@ static void answer_getuser(const struct question *q) {
     }
 }
 
-/* --- asking --- */
+/* --- DRYRUN and other queries --- */
 
-/* The whole command that follows the user's name. */
-static const struct command_spec *find_command(const struct question *q) {
+/* Looks up the command, or subcommand, that follows the user name in ACL DRYRUN. */
+static const struct command_spec *find_command(const struct query *q) {
     const struct slice *argv = q->argv + 3;
     int argc = q->argc - 3;
     const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
@@ -101,7 +101,7 @@ static const struct command_spec *find_command(const struct question *q) {
     return NULL;
 }
 
-static void answer_dryrun(const struct question *q) {
+static void answer_dryrun(const struct query *q) {
     const struct acl_user *user = users_find(q->users, q->argv[2]);
     if (user == NULL) {
         resp_errorf(q->w, "ERR User '%.*s' not found", slice_shown(q->argv[2]), q->argv[2].ptr);
@@ -120,7 +120,7 @@ static void answer_dryrun(const struct question *q) {
                    slice_shown(object), object.ptr, v.denied == DENIED_KEY ? "key" : "channel");
 }
 
-static void list_category(const struct question *q, unsigned bit) {
+static void list_category(const struct query *q, unsigned bit) {
     size_t count = 0;
     for (unsigned id = 0; id < command_ids_end(); id++)
         count += command_by_id(id)->acl >> bit & 1;
@@ -129,7 +129,7 @@ static void list_category(const struct question *q, unsigned bit) {
         if (command_by_id(id)->acl >> bit & 1) resp_bulk_cstr(q->w, command_by_id(id)->name);
 }
 
-static void answer_cat(const struct question *q) {
+static void answer_cat(const struct query *q) {
     unsigned count = 0;
     if (q->argc > 3) {
         wrong_use(q);
@@ -149,8 +149,8 @@ static void answer_cat(const struct question *q) {
         resp_bulk_cstr(q->w, acl_category_name(bit));
 }
 
-/* As many hexadecimal digits as so many bits need. */
-static void answer_genpass(const struct question *q) {
+/* Replies with enough random hexadecimal digits for the requested number of bits. */
+static void answer_genpass(const struct query *q) {
     static const char digits[] = "0123456789abcdef";
     unsigned char random[PASSWORD_BITS_MAX / 8];
     char text[PASSWORD_BITS_MAX / 4];
@@ -178,13 +178,13 @@ static void answer_genpass(const struct question *q) {
     resp_bulk(q->w, text, len);
 }
 
-static void answer_help(const struct question *q) {
+static void answer_help(const struct query *q) {
     describe_help(q->w, q->argv[0], command_by_id(CMD_ACL));
 }
 
 void acl_run_query(const struct users *users, const struct command_spec *spec, const struct slice *argv,
                    int argc, struct resp_writer *w) {
-    struct question q = {users, argv, argc, w};
+    struct query q = {users, argv, argc, w};
     switch (spec->id) {
     case CMD_ACL_CAT: answer_cat(&q); break;
     case CMD_ACL_DRYRUN: answer_dryrun(&q); break;

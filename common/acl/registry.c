@@ -1,4 +1,5 @@
-/* Where users come from: options, `user` lines and the ACL file. */
+/* Loads users from options, `user` lines and the ACL file, and saves them (see registry.h). A new set of
+ * users is parsed completely before it replaces the current one, so an error changes nothing. */
 #include "common/acl/registry.h"
 #include "common/base/mem.h"
 
@@ -14,7 +15,8 @@ static bool take_line(void *owner, const struct slice *words, int count, struct 
     return true;
 }
 
-/* All is read: what a new user may subscribe to is known. */
+/* Parses the `user` lines. This waits until the whole configuration is read, because it needs
+ * acl-pubsub-default. */
 static bool settle_lines(void *owner, struct conf_error *err) {
     struct acl_registry *r = owner;
     bool ok =
@@ -37,7 +39,8 @@ static bool settle_lines(void *owner, struct conf_error *err) {
 
 static struct acl_user *create_default(const struct acl_registry *r);
 
-/* A default user that is what requirepass says needs no line, which would contradict the next requirepass. */
+/* For CONFIG REWRITE. If the only user is the default user as `requirepass` defines it, no line is written:
+ * it would override a later change of `requirepass`. */
 static bool rewrite_lines(void *owner, struct buf *out) {
     const struct acl_registry *r = owner;
     if (r->conf.file) return true;
@@ -62,7 +65,7 @@ static const struct conf_option options[] = {
                   .line_rewrite = rewrite_lines),
 };
 
-/* --- life --- */
+/* --- setup and loading --- */
 
 void acl_registry_register(struct acl_registry *r, struct conf *conf) {
     r->options = conf;
@@ -70,7 +73,7 @@ void acl_registry_register(struct acl_registry *r, struct conf *conf) {
     conf_register(conf, options, CONF_COUNT(options), r, r);
 }
 
-/* The default user where nobody says what it is: it may do everything, with the password of requirepass. */
+/* The default user when no line defines it: it has all permissions and the password of `requirepass`. */
 static struct acl_user *create_default(const struct acl_registry *r) {
     struct acl_user *user = acl_user_create(DEFAULT, true);
     static const char *const rules[] = {"on", "allkeys", "allcommands"};
@@ -83,7 +86,8 @@ static struct acl_user *create_default(const struct acl_registry *r) {
     return user;
 }
 
-/* Takes over `users`, but for what there is already: sessions keep their user where it stays what it is. */
+/* Replaces the current users by `users`, which is emptied. Only sessions whose user was changed or removed
+ * are disconnected. */
 static void replace(struct acl_registry *r, struct users *users, void *by) {
     if (users_find(users, DEFAULT) == NULL) users_add(users, create_default(r));
     for (size_t i = r->users.count; i-- > 0;) {
@@ -179,7 +183,7 @@ void acl_registry_deinit(struct acl_registry *r) {
     acl_log_clear(&r->denials);
 }
 
-/* --- who is one --- */
+/* --- logins and changes --- */
 
 const struct acl_user *acl_registry_login(const struct acl_registry *r, struct slice name,
                                           struct slice password) {

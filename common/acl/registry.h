@@ -1,10 +1,10 @@
-/* The users of one program: where they come from, and how ACL changes them.
+/* The users of one program: their sources, and the ACL subcommands that change them.
  *
  *      `user` lines, aclfile, requirepass ─┐
- *      ACL SETUSER, DELUSER, LOAD ─────────┴─► users ─► whoever is one of them (struct acl_registry_ops)
+ *      ACL SETUSER, DELUSER, LOAD ─────────┴─► users ─► the program's sessions (struct acl_registry_ops)
  *
- * A user that changes is the same struct afterwards, so that who is one may point to it. The one named
- * default is always there, and always the same: where nobody says what it is, `requirepass` does. */
+ * A user is changed in place, so sessions may point to it. The default user always exists and is always the
+ * same struct. If no line defines it, `requirepass` does. */
 #ifndef TORC_ACL_REGISTRY_H
 #define TORC_ACL_REGISTRY_H
 
@@ -13,17 +13,17 @@
 #include "common/base/log.h"
 #include "common/conf/conf.h"
 
-/* `by`: of the request (struct acl_request) that did it; NULL: none. */
+/* `by` is taken from the acl_request that caused the change, or is NULL. */
 struct acl_registry_ops {
-    void (*changed)(void *owner, const struct acl_user *user, void *by); /* it may do something else now */
-    void (*ended)(void *owner, const struct acl_user *user, void *by);   /* whoever is that user has to go */
+    void (*changed)(void *owner, const struct acl_user *user, void *by); /* its rules have changed */
+    void (*ended)(void *owner, const struct acl_user *user, void *by);   /* close all its sessions */
 };
 
-/* All borrowed, and outlive the registry. */
+/* All are borrowed and outlive the registry. */
 struct acl_registry_parts {
     struct logger *log;
     const struct conf_files *files;
-    const char *const *dir; /* where `aclfile` is, unless it says so itself; NULL: here */
+    const char *const *dir; /* the directory of a relative `aclfile`; NULL: the working directory */
     const struct acl_registry_ops *ops;
     void *owner;
 };
@@ -37,34 +37,34 @@ struct acl_registry {
     struct conf *options;
     struct acl_registry_parts parts;
     struct users users;
-    struct acl_user *first; /* the one named default */
-    struct texts lines;     /* `user` lines, word by word, until they are settled; tag: the line */
+    struct acl_user *first; /* the default user */
+    struct texts lines;     /* words of the `user` lines until they are parsed; tag: the line number */
     unsigned line_count;
-    struct users declared; /* what they say, until the start */
+    struct users declared; /* the users of those lines, until acl_registry_start */
     struct acl_log denials;
-    uint64_t denied[DENIED_CHANNEL + 1]; /* by enum denied */
+    uint64_t denied[DENIED_CHANNEL + 1]; /* counters, indexed by enum denied */
 };
 
-/* Declares the options (before loading), those of `requirepass` and the rest of the conf being there. `r` is
- * zero-initialised. */
+/* Registers the options; call before loading the configuration. `conf` must also have `requirepass`, and `r`
+ * must be zero-initialised. */
 void acl_registry_register(struct acl_registry *r, struct conf *conf);
-/* After loading: the users are there. False: they cannot be had, and the log says why. */
+/* Call after loading the configuration: creates the users. On failure logs the reason and returns false. */
 bool acl_registry_start(struct acl_registry *r, const struct acl_registry_parts *parts);
-void acl_registry_deinit(struct acl_registry *r); /* the conf clears its values */
+void acl_registry_deinit(struct acl_registry *r); /* the conf frees the option values */
 
-/* Whoever comes may go on as the default user. */
+/* Whether new connections are authenticated as the default user without AUTH. */
 static inline bool acl_registry_is_open(const struct acl_registry *r) {
     return r->first->on && r->first->any_password;
 }
-/* NULL: the name or the password is wrong. */
+/* Returns NULL if the name or password is wrong, or the user is off. */
 const struct acl_user *acl_registry_login(const struct acl_registry *r, struct slice name,
                                           struct slice password);
-/* What `requirepass` says of the default user; empty: any password is right. */
+/* Sets the default user's password, for `requirepass`. Empty means `nopass`. */
 void acl_registry_require(struct acl_registry *r, struct slice password);
-/* Notes a refusal for ACL LOG, and counts it. */
+/* Records a denial in ACL LOG and in the counters. */
 void acl_registry_note(struct acl_registry *r, const struct acl_denial *denial, int64_t now_ms);
 
-/* A subcommand of ACL, whose arity is right. */
+/* An ACL subcommand whose arity has been checked. */
 struct acl_request {
     const struct command_spec *spec;
     const struct slice *argv;
@@ -73,15 +73,15 @@ struct acl_request {
     int64_t now_ms;
     void *by;
 };
-/* All but WHOAMI. */
+/* Runs any subcommand except WHOAMI. */
 void acl_registry_run(struct acl_registry *r, const struct acl_request *q);
 
-/* --- within the folder --- */
+/* --- internal to common/acl --- */
 
-/* The ACL file. True, or an error for the client and the log. */
+/* Load and save the ACL file. On failure they return false with an error for the client or the log. */
 bool acl_registry_load(struct acl_registry *r, void *by, struct buf *error);
 bool acl_registry_save(const struct acl_registry *r, struct conf_error *err);
-/* The user is what `now` says. */
+/* Copies the rules of `now` into `user`, and notifies the owner. */
 void acl_registry_change(struct acl_registry *r, struct acl_user *user, const struct acl_user *now, void *by);
 
 #endif

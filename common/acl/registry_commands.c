@@ -1,4 +1,5 @@
-/* The ACL command, but for WHOAMI. */
+/* The ACL subcommands that need the registry: LOG, SETUSER, DELUSER, LOAD and SAVE. The read-only ones are in
+ * queries.c. SETUSER works on a copy of the user, so an invalid rule changes nothing. */
 #include "common/acl/queries.h"
 #include "common/acl/registry.h"
 #include "common/base/num.h"
@@ -27,9 +28,9 @@ static void run_log(struct acl_registry *r, const struct acl_request *q) {
     }
 }
 
-/* --- changing them --- */
+/* --- changing users --- */
 
-/* All rules or none. */
+/* Applies the rules to the copy. At the first invalid one, replies with an error and returns false. */
 static bool apply(const struct acl_registry *r, const struct acl_request *q, struct acl_user *user,
                   const struct texts *rules) {
     for (size_t i = 0; i < rules->count; i++) {

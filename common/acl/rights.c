@@ -1,9 +1,11 @@
-/* See rights.h. */
+/* The permission check (see rights.h). A fast path handles single-key commands that the first selector
+ * allows. Otherwise the keys are extracted, and each selector is tried on the command, its keys and its
+ * channels, in that order. */
 #include "common/acl/rights.h"
 #include "common/base/glob.h"
 #include "common/commands/keys.h"
 
-struct judged {
+struct checked_command {
     const struct command_spec *spec;
     const struct slice *argv;
     int argc;
@@ -12,7 +14,8 @@ struct judged {
 
 /* --- keys --- */
 
-/* Looking whether a key is there, or how long it is, takes any right to it. */
+/* The permissions that an access needs. Reading only metadata, such as existence or length, works with either
+ * permission. */
 static unsigned rights_for(unsigned key_flags) {
     unsigned needed = 0;
     if (key_flags & KEY_ACCESS) needed |= KEY_READ;
@@ -20,7 +23,7 @@ static unsigned rights_for(unsigned key_flags) {
     return needed;
 }
 
-/* As glob_match. Nearly all patterns are a literal prefix and a star, and are decided here. */
+/* Equivalent to glob_match, with a fast path for the usual literal prefix followed by a star. */
 static inline bool matches(const struct text *pattern, struct slice key) {
     static const bool special[256] = {['*'] = true, ['?'] = true, ['['] = true, ['\\'] = true};
     size_t at = 0, common = pattern->len < key.len ? pattern->len : key.len;
@@ -56,9 +59,9 @@ static struct channels channels_of(const struct command_spec *spec, int argc) {
     }
 }
 
-/* --- judging --- */
+/* --- checking --- */
 
-static struct verdict judge(const struct selector *s, const struct judged *j) {
+static struct verdict check_selector(const struct selector *s, const struct checked_command *j) {
     if (!(j->spec->flags & COMMAND_NO_AUTH) && !allowed_has(&s->commands, j->spec, j->argv, j->argc))
         return (struct verdict){DENIED_COMMAND, 0};
     for (int i = 0; !s->all_keys && i < j->keys.count; i++) {
@@ -73,15 +76,18 @@ static struct verdict judge(const struct selector *s, const struct judged *j) {
     return (struct verdict){DENIED_NOTHING, 0};
 }
 
-/* The refusal of the selector that came the furthest. */
-__attribute__((noinline)) static struct verdict
-judge_by_all(const struct acl_user *u, const struct command_spec *spec, const struct slice *argv, int argc) {
-    struct judged j = {spec, argv, argc, {0}};
+/* Tries all selectors. If none allows the command, returns the denial of the one that passed the most
+ * checks. */
+__attribute__((noinline)) static struct verdict check_all_selectors(const struct acl_user *u,
+                                                                    const struct command_spec *spec,
+                                                                    const struct slice *argv, int argc) {
+    struct checked_command j = {spec, argv, argc, {0}};
     struct verdict worst = {DENIED_COMMAND, 0};
     key_refs_init(&j.keys);
-    (void)command_keys(spec, argv, argc, &j.keys); /* what does not fit has no keys, and will fail */
+    /* Malformed arguments yield no keys; the command will fail anyway. */
+    (void)command_keys(spec, argv, argc, &j.keys);
     for (size_t i = 0; i < u->selector_count; i++) {
-        struct verdict v = judge(u->selectors[i], &j);
+        struct verdict v = check_selector(u->selectors[i], &j);
         bool further = v.denied > worst.denied || (v.denied == worst.denied && v.at > worst.at);
         if (v.denied == DENIED_NOTHING || further) worst = v;
         if (v.denied == DENIED_NOTHING) break;
@@ -90,13 +96,13 @@ judge_by_all(const struct acl_user *u, const struct command_spec *spec, const st
     return worst;
 }
 
-/* The common case: a command with one key at a fixed place (none of them has channels), which the first
- * selector allows. False: not known yet. */
-static inline bool allows_at_once(const struct selector *s, const struct command_spec *spec,
-                                  const struct slice *argv, int argc) {
+/* Fast path: the first selector allows a command that has one key at a fixed position (no such command takes
+ * channels). False means that the full check is needed. */
+static inline bool allows_fast(const struct selector *s, const struct command_spec *spec,
+                               const struct slice *argv, int argc) {
     int at = command_key_single(spec);
     if (at == 0 || at >= argc || !allowed_has(&s->commands, spec, argv, argc)) return false;
-    /* What SET and BITFIELD need depends on their arguments: both rights are enough in any case. */
+    /* What SET and BITFIELD need depends on their arguments. Having both permissions is always enough. */
     unsigned needed =
         spec->extractor == KEY_EXTRACTOR_NONE ? rights_for(spec->key_specs[0].flags) : KEY_READ | KEY_WRITE;
     return s->all_keys || has_key(s, argv[at], needed);
@@ -104,8 +110,8 @@ static inline bool allows_at_once(const struct selector *s, const struct command
 
 struct verdict rights_check(const struct acl_user *u, const struct command_spec *spec,
                             const struct slice *argv, int argc) {
-    if (allows_at_once(u->selectors[0], spec, argv, argc)) return (struct verdict){DENIED_NOTHING, 0};
-    return judge_by_all(u, spec, argv, argc);
+    if (allows_fast(u->selectors[0], spec, argv, argc)) return (struct verdict){DENIED_NOTHING, 0};
+    return check_all_selectors(u, spec, argv, argc);
 }
 
 static bool reads_all(const struct selector *s) {
@@ -113,15 +119,15 @@ static bool reads_all(const struct selector *s) {
     return s->all_keys || (any && any->tag & KEY_READ);
 }
 
-/* Whether it may read any key in the course of this command. */
+/* Whether one selector both allows this command and may read every key. */
 static bool may_read_all(const struct acl_user *u, const struct command_spec *spec, const struct slice *argv,
                          int argc) {
-    struct judged j = {spec, argv, argc, {0}};
+    struct checked_command j = {spec, argv, argc, {0}};
     bool found = false;
     key_refs_init(&j.keys);
     (void)command_keys(spec, argv, argc, &j.keys);
     for (size_t i = 0; i < u->selector_count && !found; i++)
-        found = reads_all(u->selectors[i]) && judge(u->selectors[i], &j).denied == DENIED_NOTHING;
+        found = reads_all(u->selectors[i]) && check_selector(u->selectors[i], &j).denied == DENIED_NOTHING;
     key_refs_deinit(&j.keys);
     return found;
 }
@@ -147,7 +153,7 @@ bool rights_keep_channel(const struct acl_user *u, struct slice channel, bool is
     return false;
 }
 
-/* --- in words --- */
+/* --- error texts --- */
 
 void rights_explain(struct buf *text, const struct acl_user *u, const struct command_spec *spec,
                     enum denied denied) {

@@ -1,4 +1,5 @@
-/* See selector.h. */
+/* Parses and prints the key and channel rules of a selector; command rules go to allowed.c. See
+ * selector.h. */
 #include "common/acl/selector.h"
 #include "common/base/glob.h"
 #include "common/base/mem.h"
@@ -104,9 +105,10 @@ const char *selector_rule(struct selector *s, struct slice rule) {
     return NULL;
 }
 
-/* --- asking --- */
+/* --- queries --- */
 
-/* A pattern to subscribe to is allowed by the same pattern only: what it would match is not known. */
+/* A PSUBSCRIBE pattern is allowed only by an identical pattern, since the channels it will match are not
+ * known. */
 bool selector_has_channel(const struct selector *s, struct slice channel, bool is_pattern) {
     if (s->all_channels) return true;
     if (is_pattern) return texts_find(&s->channels, channel) != NULL;
@@ -121,7 +123,7 @@ bool selector_has_everything(const struct selector *s) {
     return s->all_keys && s->all_channels && allowed_has_all(&s->commands);
 }
 
-/* --- in words --- */
+/* --- printing --- */
 
 void selector_describe_keys(const struct selector *s, struct buf *out) {
     static const char *const signs[] = {"", "%R~", "%W~", "~"};

@@ -1,5 +1,5 @@
-/* A set of rules that allow something together: commands, keys and channels. A user has one, and more in
- * parentheses; what one of them allows as a whole, the user may do. */
+/* A selector is a set of permissions for commands, keys and channels. A user has a root selector, and may
+ * have more in parentheses. A command is allowed if a single selector allows all of it. */
 #ifndef TORC_ACL_SELECTOR_H
 #define TORC_ACL_SELECTOR_H
 
@@ -17,13 +17,14 @@ struct selector {
 struct selector *selector_create(bool all_channels);
 struct selector *selector_copy(const struct selector *from);
 void selector_destroy(struct selector *s);
-/* One rule: "~key*", "%R~key*", "&channel", "+get", "allkeys", … NULL, or what is wrong with it. */
+/* Applies one rule: "~key*", "%R~key*", "&channel", "+get", "allkeys", … Returns NULL or an error text. */
 const char *selector_rule(struct selector *s, struct slice rule);
 
 bool selector_has_channel(const struct selector *s, struct slice channel, bool is_pattern);
 bool selector_has_everything(const struct selector *s);
 
-/* "~a %R~b", "&c" and both of them with the commands, as rules that make this selector. */
+/* Append the rules that recreate the selector: its keys ("~a %R~b"), its channels ("&c"), or both and its
+ * commands. */
 void selector_describe_keys(const struct selector *s, struct buf *out);
 void selector_describe_channels(const struct selector *s, struct buf *out);
 void selector_describe(const struct selector *s, struct buf *out);

@@ -1,3 +1,4 @@
+/* A growing array with linear search, which is enough for the few patterns and rules of a user. */
 #include "common/acl/texts.h"
 #include "common/base/mem.h"
 

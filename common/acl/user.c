@@ -1,4 +1,5 @@
-/* See user.h. */
+/* Passwords, flags and the selector list of a user (see user.h). Every accepted rule must survive
+ * acl_user_describe and parsing again, because ACL SAVE and CONFIG REWRITE store users that way. */
 #include "common/acl/user.h"
 #include "common/base/mem.h"
 #include <ctype.h>
@@ -111,7 +112,7 @@ void acl_user_set_password(struct acl_user *u, struct slice password) {
 
 /* --- rules --- */
 
-/* The rules of one selector, without its parentheses. */
+/* Applies the rules of one selector, given without its parentheses. */
 static const char *selector_rules(struct selector *s, struct slice text) {
     const char *at = text.ptr, *end = text.ptr + text.len;
     while (at < end) {
@@ -146,7 +147,7 @@ static void reset(struct acl_user *u, bool all_channels) {
 }
 
 static const char *one_rule(struct acl_user *u, struct slice rule, bool all_channels) {
-    if (rule.len == 0) return NULL; /* an empty variable in somebody's script */
+    if (rule.len == 0) return NULL; /* typically an empty variable in a shell script */
     if (slice_is(rule, "on") || slice_is(rule, "off")) {
         u->on = slice_is(rule, "on");
     } else if (slice_is(rule, "nopass") || slice_is(rule, "resetpass")) {
@@ -161,7 +162,7 @@ static const char *one_rule(struct acl_user *u, struct slice rule, bool all_chan
     } else if (memchr("><#!", rule.ptr[0], 4)) {
         return password_rule(u, rule);
     } else if (memchr(rule.ptr, '\0', rule.len)) {
-        return "Syntax error"; /* it could not be written */
+        return "Syntax error"; /* it could not be saved to a file */
     } else if (rule.len > 1 && rule.ptr[0] == '(' && rule.ptr[rule.len - 1] == ')') {
         return selector_in_parentheses(u, rule, all_channels);
     } else {
@@ -204,7 +205,7 @@ bool acl_name_ok(struct slice name) {
     return true;
 }
 
-/* --- in words --- */
+/* --- printing --- */
 
 void acl_user_describe(const struct acl_user *u, struct buf *out) {
     buf_printf(out, "user %s %s %s%s ", u->name, u->on ? "on" : "off", u->any_password ? "nopass " : "",

@@ -14,34 +14,35 @@
 #define ACL_HASH_LEN 64 /* hexadecimal digits of SHA-256 */
 
 struct acl_user {
-    char *name; /* owned, terminated, without spaces */
+    char *name; /* owned, NUL-terminated, without spaces */
     bool on, any_password, unsanitized;
-    bool unrestricted;      /* derived: it may do everything */
+    bool unrestricted;      /* derived: the root selector allows everything */
     struct texts passwords; /* ACL_HASH_LEN digits each */
     struct selector **selectors;
     size_t selector_count;
 };
 
-/* New users are off, have no password and may do nothing, but perhaps see all channels. */
+/* A new user is off and has no password and no permissions, except for all channels if `all_channels` is
+ * set. */
 struct acl_user *acl_user_create(struct slice name, bool all_channels);
 void acl_user_destroy(struct acl_user *u);
-/* Passwords and rights; the name stays. */
+/* Copies everything except the name. */
 void acl_user_copy(struct acl_user *to, const struct acl_user *from);
 
-/* One rule: "on", ">secret", "+get", "(+get ~a)", … `all_channels` is what `reset` and new selectors begin
- * with. NULL, or what is wrong with it. */
+/* Applies one rule: "on", ">secret", "+get", "(+get ~a)", … `all_channels` is the channel default for `reset`
+ * and new selectors. Returns NULL or an error text. */
 const char *acl_user_rule(struct acl_user *u, struct slice rule, bool all_channels);
-/* As `requirepass` says: this password, or any where it is empty. */
+/* For `requirepass`: makes this the only password, or sets `nopass` if it is empty. */
 void acl_user_set_password(struct acl_user *u, struct slice password);
-/* Whether the password is one of its own; the time tells nothing of those. */
+/* Whether the user accepts the password. Hashes are compared in constant time. */
 bool acl_user_accepts(const struct acl_user *u, struct slice password);
 
 void acl_user_describe(const struct acl_user *u, struct buf *out); /* "user alice on …" */
 
-/* Rules as a client or a file gives them, with each selector put together that was cut at its spaces. NULL,
- * or the first word of one that never ends, borrowed from `words`. */
+/* Appends `words` to *rules, joining the words of each parenthesised selector into one rule. Returns NULL, or
+ * the first word (borrowed) of a selector that is not closed. */
 const struct slice *acl_join_selectors(const struct slice *words, int count, struct texts *rules);
-/* "" is none. */
+/* A name must not contain white space or NUL. */
 bool acl_name_ok(struct slice name);
 
 #endif

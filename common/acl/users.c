@@ -1,9 +1,9 @@
-/* See users.h. */
+/* A sorted array of users, and the parser for `user` lines (see users.h). */
 #include "common/acl/users.h"
 #include "common/base/mem.h"
 
-/* Where the name is, or belongs. */
-static size_t place_of(const struct users *u, struct slice name, bool *found) {
+/* Binary search: the index at which the name is, or would be inserted. */
+static size_t index_of(const struct users *u, struct slice name, bool *found) {
     size_t low = 0, high = u->count;
     *found = false;
     while (low < high) {
@@ -20,13 +20,13 @@ static size_t place_of(const struct users *u, struct slice name, bool *found) {
 
 struct acl_user *users_find(const struct users *u, struct slice name) {
     bool found;
-    size_t at = place_of(u, name, &found);
+    size_t at = index_of(u, name, &found);
     return found ? u->list[at] : NULL;
 }
 
 void users_add(struct users *u, struct acl_user *user) {
     bool found;
-    size_t at = place_of(u, slice_of(user->name), &found);
+    size_t at = index_of(u, slice_of(user->name), &found);
     if (u->count == u->cap) {
         u->cap = u->cap ? 2 * u->cap : 4;
         u->list = mem_realloc(u->list, u->cap * sizeof(struct acl_user *));
@@ -38,7 +38,7 @@ void users_add(struct users *u, struct acl_user *user) {
 
 void users_remove(struct users *u, struct acl_user *user) {
     bool found;
-    size_t at = place_of(u, slice_of(user->name), &found);
+    size_t at = index_of(u, slice_of(user->name), &found);
     u->count--;
     memmove(u->list + at, u->list + at + 1, (u->count - at) * sizeof(struct acl_user *));
     acl_user_destroy(user);
@@ -57,8 +57,8 @@ static bool is_about_rights(struct slice rule) {
     return rule.len && memchr("+-~%&(", rule.ptr[0], 6);
 }
 
-/* A plain word may be a password without its sign, or the second half of one; a selector may hold one by
- * mistake. */
+/* Whether an error message may quote the rule. A plain word may be a password that lacks its sign, or the
+ * second half of one, and a selector may contain a password by mistake. */
 static bool may_be_shown(struct slice rule) {
     return is_about_rights(rule) && !memchr(rule.ptr, '>', rule.len) && !memchr(rule.ptr, '<', rule.len);
 }
@@ -96,7 +96,7 @@ bool users_declare(struct users *u, const struct slice *words, int count, bool a
     return ok;
 }
 
-/* A rule may hold quotes and backslashes: the words of a line are what stands between its spaces. */
+/* Splits at white space only. There is no quoting, because a rule may contain quotes and backslashes. */
 static int split(struct slice line, struct slice **words) {
     int count = 0, cap = 0;
     const char *at = line.ptr, *end = line.ptr + line.len;
@@ -116,8 +116,9 @@ static int split(struct slice line, struct slice **words) {
     }
 }
 
-/* A rule that another version understands, and this one does not. */
-static void apply_strange(struct acl_user *user, struct slice rule) {
+/* Handles a rule that only another version understands. Removing an unknown category could affect any
+ * command, so all are removed. */
+static void apply_unknown_rule(struct acl_user *user, struct slice rule) {
     bool of_category = rule.len > 1 && rule.ptr[0] == '-' && rule.ptr[1] == '@';
     if (of_category) (void)acl_user_rule(user, SLICE("-@all"), true);
 }
@@ -125,18 +126,18 @@ static void apply_strange(struct acl_user *user, struct slice rule) {
 void users_import(struct users *u, struct slice line) {
     struct slice *words;
     struct texts rules = {0};
-    bool strange = false;
+    bool unknown = false;
     int count = split(line, &words);
     if (count > 1 && slice_eq(words[0], SLICE("user")) && acl_name_ok(words[1]) && !users_find(u, words[1])) {
         struct acl_user *user = acl_user_create(words[1], true);
-        strange = acl_join_selectors(words + 2, count - 2, &rules) != NULL;
+        unknown = acl_join_selectors(words + 2, count - 2, &rules) != NULL;
         for (size_t i = 0; i < rules.count; i++) {
             struct slice rule = text_slice(&rules.items[i]);
             if (acl_user_rule(user, rule, true) == NULL) continue;
-            apply_strange(user, rule);
-            strange |= !is_about_rights(rule);
+            apply_unknown_rule(user, rule);
+            unknown |= !is_about_rights(rule);
         }
-        if (strange) { /* whatever it means, it may be a limit */
+        if (unknown) { /* an unknown rule may be a restriction, so deny everything */
             (void)acl_user_rule(user, SLICE("clearselectors"), true);
             (void)acl_user_rule(user, SLICE("-@all"), true);
         }

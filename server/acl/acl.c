@@ -1,10 +1,12 @@
-/* Who a session is, and what becomes of sessions when users change. See acl.h. */
+/* Binds sessions to users, and updates or closes sessions when their user changes (see acl.h). The registry
+ * (common/acl/registry.h) reports changes through the callbacks `changed` and `ended`, and each of them walks
+ * all sessions. */
 #include "common/base/mem.h"
 #include "server/acl/acl_int.h"
 
 /* --- sessions --- */
 
-static void become(struct session *s, const struct acl_user *user) {
+static void set_user(struct session *s, const struct acl_user *user) {
     s->user = user;
     if (user->unrestricted)
         s->flags &= ~(uint32_t)SESSION_RESTRICTED;
@@ -17,7 +19,7 @@ bool acl_needs_no_password(const struct acl *acl) {
 }
 
 void acl_reset_session(const struct acl *acl, struct session *s) {
-    become(s, acl->registry.first);
+    set_user(s, acl->registry.first);
     if (acl_registry_is_open(&acl->registry))
         s->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
     else
@@ -27,7 +29,7 @@ void acl_reset_session(const struct acl *acl, struct session *s) {
 bool acl_login(struct acl *acl, const struct call *call, struct slice name, struct slice password) {
     const struct acl_user *user = acl_registry_login(&acl->registry, name, password);
     if (user) {
-        become(call->session, user);
+        set_user(call->session, user);
         call->session->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
         return true;
     }
@@ -43,28 +45,29 @@ const char *acl_name_of(const struct session *s) {
     return s->user ? s->user->name : "(superuser)";
 }
 
-/* --- changes --- */
+/* --- changes to users --- */
 
 struct visit {
     struct acl *acl;
     const struct acl_user *user;
-    const struct session *own; /* must hear its reply first; NULL: none */
+    const struct session *own; /* the session that made the change, closed only after its reply; or NULL */
 };
 
 static bool may_keep(void *owner, enum pubsub_kind kind, struct slice name) {
     return rights_keep_channel(owner, name, kind == PUBSUB_PATTERN);
 }
 
-/* Who was subscribed to what it may not see any more is disconnected. */
+/* Applies the user's new permissions. A session that is subscribed to a channel it may no longer access is
+ * disconnected. */
 static void follow_change(void *arg, struct session *s) {
     const struct visit *visit = arg;
     if (s->user != visit->user) return;
-    become(s, visit->user);
+    set_user(s, visit->user);
     if (!pubsub_session_all(s, may_keep, (void *)visit->user)) session_close(s, s == visit->own);
 }
 
-/* Nobody has to log in any more who did not yet. */
-static void let_in(void *arg, struct session *s) {
+/* The default user no longer needs a password, so sessions that have not logged in are authenticated now. */
+static void authenticate_default(void *arg, struct session *s) {
     const struct acl *acl = arg;
     if (s->user == acl->registry.first) s->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
 }
@@ -77,14 +80,15 @@ static void changed(void *owner, const struct acl_user *user, void *by) {
     struct acl *acl = owner;
     struct visit visit = {acl, user, exec_running_session(acl->parts.exec)};
     each_session(acl, follow_change, &visit);
-    if (user == acl->registry.first && acl_registry_is_open(&acl->registry)) each_session(acl, let_in, acl);
+    if (user == acl->registry.first && acl_registry_is_open(&acl->registry))
+        each_session(acl, authenticate_default, acl);
 }
 
 static void end_session(void *arg, struct session *s) {
     const struct visit *visit = arg;
     if (s->user != visit->user) return;
-    become(s, visit->acl->registry.first);
-    s->flags |= SESSION_NEEDS_AUTH; /* whatever it may still send */
+    set_user(s, visit->acl->registry.first);
+    s->flags |= SESSION_NEEDS_AUTH; /* commands that are still buffered must not run */
     session_close(s, s == visit->own);
 }
 
@@ -99,7 +103,7 @@ void acl_require(struct acl *acl, struct slice password) {
     acl_registry_require(&acl->registry, password);
 }
 
-/* --- life --- */
+/* --- create and destroy --- */
 
 struct acl *acl_create(struct conf *conf) {
     struct acl *acl = mem_zalloc(sizeof(*acl));

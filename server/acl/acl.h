@@ -1,10 +1,10 @@
-/* Users and what they may do: who a session is, what it is refused, and the ACL command.
+/* The server's side of ACLs: authentication of sessions, permission checks and the ACL command.
  *
- *      AUTH, HELLO ─► acl_login ─► session.user, and SESSION_RESTRICTED unless it may do everything
- *      exec ─► SESSION_RESTRICTED ─► refusal ─► rights_check (rights.h) ─► NOPERM, counted and logged
+ *      AUTH, HELLO ─► acl_login ─► session.user, and SESSION_RESTRICTED unless the user may do everything
+ *      exec ─► SESSION_RESTRICTED ─► acl_check_call ─► rights_check (rights.h) ─► NOPERM, counted and logged
  *
- * A session whose user may do everything is never asked about. A user that changes is the same struct
- * afterwards, so that sessions keep theirs; one that is deleted takes its sessions with it. */
+ * Commands of an unrestricted user are never checked. A user is changed in place, so sessions can keep a
+ * pointer to it. Deleting a user closes its sessions. */
 #ifndef TORC_ACL_ACL_H
 #define TORC_ACL_ACL_H
 
@@ -17,45 +17,46 @@
 struct acl;
 struct acl_user;
 
-/* All borrowed, and outlive the acl. */
+/* All are borrowed and outlive the acl. */
 struct acl_parts {
     struct exec *exec;
     struct logger *log;
     const struct conf_files *files;
-    const char *const *dir; /* where `aclfile` is, unless it says so itself */
+    const char *const *dir; /* the directory of a relative `aclfile` */
     struct net *net;
     /* Calls `visit` for each client's session. */
     void (*each_session)(struct net *net, void (*visit)(void *arg, struct session *s), void *arg);
-    /* The client as CLIENT LIST shows it; nothing for who is no client. */
+    /* Appends the client's CLIENT LIST line; nothing for an internal session. */
     void (*describe)(const struct session *s, struct buf *out);
 };
 
 /* Declares the options (before loading). The conf is borrowed, and destroyed before the acl. */
 struct acl *acl_create(struct conf *conf);
-/* After loading: the users of the configuration or of the ACL file. False: they cannot be had, and the log
- * says why. */
+/* Call after the configuration is loaded: creates the users from it or from the ACL file. On failure logs the
+ * reason and returns false. */
 bool acl_start(struct acl *acl, const struct acl_parts *parts);
 void acl_destroy(struct acl **acl);
 
 /* --- sessions --- */
 
-/* The session is new, or as good as new: it is the default user, who may have to log in first. */
+/* For a new session and for RESET: sets the default user, and requires authentication if that user needs
+ * it. */
 void acl_reset_session(const struct acl *acl, struct session *s);
-/* Makes the session this user's. False: the name or the password is wrong, which is logged. */
+/* Authenticates the session. If the name or password is wrong, adds an ACL LOG entry and returns false. */
 bool acl_login(struct acl *acl, const struct call *call, struct slice name, struct slice password);
-/* The default user has none: whoever reaches the server may come in, unless that user is off. */
+/* Whether the default user is `nopass`. Any client is then accepted, unless that user is off. */
 bool acl_needs_no_password(const struct acl *acl);
-/* What `requirepass` says of the default user; empty: any password is right. */
+/* Sets the default user's password, for `requirepass`. Empty means `nopass`. */
 void acl_require(struct acl *acl, struct slice password);
 
-const struct acl_user *acl_find(const struct acl *acl, struct slice name); /* NULL: there is none */
+const struct acl_user *acl_find(const struct acl *acl, struct slice name); /* NULL: no such user */
 const char *acl_name_of(const struct session *s);
 
-/* Its fields of INFO stats, and resetting them. */
+/* Register and reset the ACL fields of INFO stats. */
 void acl_register_info(struct acl *acl, struct info_registry *registry);
 void acl_reset_stats(struct acl *acl);
 
-/* ACL. Module: the acl. */
+/* The ACL command. Its module is the acl. */
 extern const struct command_binding acl_bindings[];
 
 #endif

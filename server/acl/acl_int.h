@@ -1,4 +1,4 @@
-/* What the files of acl share. */
+/* Declarations shared by the files of server/acl. */
 #ifndef TORC_ACL_ACL_INT_H
 #define TORC_ACL_ACL_INT_H
 
@@ -9,13 +9,14 @@ struct acl {
     struct acl_registry registry;
     struct acl_parts parts;
     struct exec_rights rights;
-    struct buf text; /* the latest refusal */
+    struct buf text; /* the error text of the latest denial */
 };
 
-/* Notes a refusal for ACL LOG and INFO. */
+/* Records a denial for ACL LOG and INFO. */
 void acl_note_denial(struct acl *acl, const struct call *call, enum denied reason, struct slice object,
                      struct slice user);
-/* What exec asks about a command of a restricted session (struct exec_rights). */
+/* The callbacks of struct exec_rights, for commands of restricted sessions. acl_check_call returns NULL or
+ * the error, and records the denial; acl_allows only answers. */
 const char *acl_check_call(void *owner, const struct call *call);
 bool acl_allows(void *owner, const struct call *call);
 

@@ -1,4 +1,5 @@
-/* What users are refused: asked by exec, noted for ACL LOG and INFO. */
+/* Permission checks, which exec calls for restricted sessions. A denial is recorded for ACL LOG and INFO, and
+ * its error text depends on whether the command came directly, from EXEC or from a script. */
 #include "server/acl/acl_int.h"
 
 void acl_note_denial(struct acl *acl, const struct call *call, enum denied reason, struct slice object,
@@ -19,13 +20,13 @@ void acl_note_denial(struct acl *acl, const struct call *call, enum denied reaso
     buf_deinit(&client);
 }
 
-static struct verdict judge(const struct call *call) {
+static struct verdict check(const struct call *call) {
     return rights_check(call->session->user, call->spec, call->argv, call->argc);
 }
 
 const char *acl_check_call(void *owner, const struct call *call) {
     struct acl *acl = owner;
-    struct verdict v = judge(call);
+    struct verdict v = check(call);
     bool sorts = call->spec->id == CMD_SORT || call->spec->id == CMD_SORT_RO;
     if (v.denied == DENIED_NOTHING) {
         if (!sorts) return NULL;
@@ -47,5 +48,5 @@ const char *acl_check_call(void *owner, const struct call *call) {
 }
 
 bool acl_allows(void *owner, const struct call *call) {
-    return judge(call).denied == DENIED_NOTHING;
+    return check(call).denied == DENIED_NOTHING;
 }

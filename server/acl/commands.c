@@ -1,4 +1,4 @@
-/* The ACL command. */
+/* The ACL command. WHOAMI needs the session and is answered here; the registry runs all other subcommands. */
 #include "server/acl/acl_int.h"
 
 static void cmd_whoami(struct call *call) {
