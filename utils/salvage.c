@@ -1,12 +1,13 @@
-/* See salvage.h. Damage ends where a group verifies: only those of Torc say that they are whole, so what
- * Redis wrote ends with its first damage. A transaction of which the end is missing is lost with it. */
+/* Alternates between copying valid data and searching for the end of the damage (see salvage.h). Damage ends
+ * at the next group whose checksum is valid. Only Torc writes such groups, so a file written by Redis ends at
+ * its first damage. A transaction whose end is missing is dropped entirely. */
 #include "utils/salvage.h"
 #include "common/base/mem.h"
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
-#define PIECE (1 << 20)
+#define BUFFER_BYTES (1 << 20)
 
 static bool put(struct salvage *s, const void *bytes, size_t len) {
     for (const char *at = bytes; len > 0;) {
@@ -23,7 +24,7 @@ static bool put(struct salvage *s, const void *bytes, size_t len) {
     return true;
 }
 
-/* The group that the reader has just verified, whose bytes follow in its window. */
+/* Copies the group that the reader has just verified; its body is next in the reader's window. */
 static bool put_group(struct salvage *s, const struct aof_reader *r) {
     struct aof_group g = r->group;
     struct slice body = {r->bytes.ptr + r->used, (size_t)g.length};
@@ -34,16 +35,17 @@ static bool put_group(struct salvage *s, const struct aof_reader *r) {
     return put(s, line, len) && put(s, body.ptr, body.len);
 }
 
-static bool feed(struct salvage *s, struct aof_reader *r, char *room) {
+static bool read_more(struct salvage *s, struct aof_reader *r, char *buffer) {
     int64_t left = s->size - r->fed;
-    ssize_t n = s->from->read(s->from->owner, room, left < PIECE ? (size_t)left : PIECE, r->fed);
+    ssize_t n =
+        s->from->read(s->from->owner, buffer, left < BUFFER_BYTES ? (size_t)left : BUFFER_BYTES, r->fed);
     if (n <= 0) s->error = n < 0 ? (int)-n : EIO;
-    if (n > 0) aof_reader_feed(r, room, (size_t)n);
+    if (n > 0) aof_reader_feed(r, buffer, (size_t)n);
     return n > 0;
 }
 
-/* Copies up to the first fault; *good: where the last whole unit ends. */
-static bool copy_stretch(struct salvage *s, struct aof_reader *r, char *room, int64_t *good) {
+/* Copies up to the first fault. Sets *good to the end of the last complete unit in the input. */
+static bool copy_stretch(struct salvage *s, struct aof_reader *r, char *buffer, int64_t *good) {
     bool in_multi = false;
     int64_t good_at = s->at;
     for (;;) {
@@ -51,7 +53,7 @@ static bool copy_stretch(struct salvage *s, struct aof_reader *r, char *room, in
         bool ok = true, in_group = r->at <= r->group_end;
         size_t len = (size_t)(r->at - r->item_at);
         switch (item) {
-        case AOF_MORE: ok = feed(s, r, room); break;
+        case AOF_MORE: ok = read_more(s, r, buffer); break;
         case AOF_GROUP: ok = put_group(s, r); break;
         case AOF_END:
         case AOF_FAULT: s->at = good_at; return ftruncate(s->fd, good_at) == 0;
@@ -70,14 +72,14 @@ static bool copy_stretch(struct salvage *s, struct aof_reader *r, char *room, in
 }
 
 bool salvage_commands(struct salvage *s, int64_t from_at) {
-    char *room = mem_alloc(PIECE);
+    char *buffer = mem_alloc(BUFFER_BYTES);
     bool ok = true;
     while (ok && from_at < s->size) {
         struct aof_reader r;
         struct aof_behind behind = {-1, -1};
         int64_t good = from_at;
         aof_reader_init(&r, from_at, s->size);
-        ok = copy_stretch(s, &r, room, &good);
+        ok = copy_stretch(s, &r, buffer, &good);
         if (ok && r.fault) {
             int error = aof_look_behind(s->from, r.at, s->size, &behind);
             ok = error == 0;
@@ -87,6 +89,6 @@ bool salvage_commands(struct salvage *s, int64_t from_at) {
         if (r.fault) s->lost += from_at - good;
         aof_reader_deinit(&r);
     }
-    mem_free_sized(room, PIECE);
+    mem_free_sized(buffer, BUFFER_BYTES);
     return ok;
 }

@@ -1,9 +1,8 @@
-/* What can be saved of the commands in an append-only file: all that is sound, before and behind what is
- * damaged.
+/* Recovers the commands of a damaged append-only file: everything valid before and after the damage.
  *
  *      │ good ……… │ damage │ group │ group │ damage │ group │ torn
  *            ▼                  ▼       ▼                ▼
- *      │ good ……… │ group │ group │ group │                       each with a line for its new place */
+ *      │ good ……… │ group │ group │ group │      each group's header is rewritten for its new offset */
 #ifndef TORC_UTILS_SALVAGE_H
 #define TORC_UTILS_SALVAGE_H
 
@@ -11,14 +10,14 @@
 
 struct salvage {
     const struct aof_source *from; /* borrowed */
-    int64_t size;                  /* of it */
-    int fd;                        /* what is saved goes there, */
-    int64_t at;                    /* from here on; afterwards its end */
-    int64_t lost;                  /* bytes of `from` that could not be read */
-    int error;                     /* an errno: `fd` cannot be written, or `from` be read */
+    int64_t size;                  /* of the input */
+    int fd;                        /* the output file */
+    int64_t at;                    /* the output offset; afterwards the end of the output */
+    int64_t lost;                  /* bytes of the input that were dropped */
+    int error;                     /* the errno of a failed read or write */
 };
 
-/* Copies what begins at `from_at`, up to the end. */
+/* Copies everything recoverable from offset `from_at` to the end of the input. */
 bool salvage_commands(struct salvage *s, int64_t from_at);
 
 #endif

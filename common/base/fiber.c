@@ -1,9 +1,9 @@
-/* makecontext gives the stack its first frame, once; after that _setjmp and _longjmp change over, which
- * unlike swapcontext ask the kernel for nothing.
+/* makecontext sets up the stack's first frame once. All later switches use _setjmp and _longjmp, which unlike
+ * swapcontext make no system call.
  *
- * The stack stays below the size from which memory is asked for in huge pages, so that it costs the pages
- * that were touched. Its lowest page cannot be touched: who goes too deep crashes there, and not in
- * somebody's data. */
+ * The stack is smaller than the size at which allocations use huge pages, so only the pages that are touched
+ * cost memory. Its lowest page is a guard page: a stack overflow crashes there instead of corrupting other
+ * data. */
 #include "common/base/fiber.h"
 #include "common/base/mem.h"
 #include <setjmp.h>
@@ -13,13 +13,13 @@
 #define GUARD_BYTES 4096
 #ifdef TORC_SANITIZED
 #include <sanitizer/common_interface_defs.h>
-#define STACK_BYTES ((size_t)16 << 20) /* frames are several times as large */
+#define STACK_BYTES ((size_t)16 << 20) /* sanitized frames are several times larger */
 #else
 #define STACK_BYTES (((size_t)2 << 20) - 65536)
 #endif
 
 struct fiber {
-    jmp_buf inside, outside; /* where each side goes on */
+    jmp_buf inside, outside; /* where each side resumes */
     char *stack;             /* owned */
     void (*fn)(void *arg);
     void *arg;
@@ -52,27 +52,27 @@ static void leaving_inside(struct fiber *f) {}
 static void arrived_inside(struct fiber *f) {}
 #endif
 
-/* Both return when the other side comes back. */
-static __attribute__((noinline)) void go_in(struct fiber *f) {
+/* Each returns when the other side switches back. */
+static __attribute__((noinline)) void switch_in(struct fiber *f) {
     f->runs = true;
     leaving_outside(f);
     if (_setjmp(f->outside) == 0) _longjmp(f->inside, 1);
     arrived_outside(f);
 }
 
-static __attribute__((noinline)) void go_out(struct fiber *f) {
+static __attribute__((noinline)) void switch_out(struct fiber *f) {
     f->runs = false;
     leaving_inside(f);
     if (_setjmp(f->inside) == 0) _longjmp(f->outside, 1);
     arrived_inside(f);
 }
 
-/* makecontext hands over ints only. */
+/* makecontext passes only int arguments, so the pointer comes in two halves. */
 static void first_frame(unsigned high, unsigned low) {
     struct fiber *f = (struct fiber *)((uintptr_t)high << 32 | low);
     arrived_inside(f);
     for (;;) {
-        go_out(f);
+        switch_out(f);
         f->fn(f->arg);
         f->done = true;
     }
@@ -109,19 +109,19 @@ bool fiber_run(struct fiber *f, void (*fn)(void *arg), void *arg) {
     f->fn = fn;
     f->arg = arg;
     f->done = false;
-    go_in(f);
+    switch_in(f);
     return f->done;
 }
 
 bool fiber_resume(struct fiber *f) {
     must(!f->runs && !f->done);
-    go_in(f);
+    switch_in(f);
     return f->done;
 }
 
 void fiber_yield(struct fiber *f) {
     must(f->runs);
-    go_out(f);
+    switch_out(f);
 }
 
 bool fiber_inside(const struct fiber *f) {

@@ -1,3 +1,5 @@
+/* Parses and validates the tracking commands, and writes their replies and the invalidation messages. The
+ * error texts are Redis's. See mode.h. */
 #include "common/tracking/mode.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -6,10 +8,10 @@
 #define OTHER_MODE                                                                                           \
     "mode before disabling tracking for this client, and then re-enabling it with a different mode."
 
-/* --- reading it --- */
+/* --- parsing --- */
 
 static bool read_redirect(struct tracking_request *w, struct slice word,
-                          bool (*is_there)(void *owner, uint64_t id), void *owner,
+                          bool (*client_exists)(void *owner, uint64_t id), void *owner,
                           struct resp_writer *reply) {
     int64_t id;
     const char *error = NULL;
@@ -17,7 +19,7 @@ static bool read_redirect(struct tracking_request *w, struct slice word,
         error = "ERR A client can only redirect to a single other client";
     else if (!num_parse_int64(word.ptr, word.len, &id))
         error = "ERR value is not an integer or out of range";
-    else if (id <= 0 || !is_there(owner, (uint64_t)id))
+    else if (id <= 0 || !client_exists(owner, (uint64_t)id))
         error = "ERR The client ID you want redirect to does not exist";
     else
         w->redirect = (uint64_t)id;
@@ -26,11 +28,12 @@ static bool read_redirect(struct tracking_request *w, struct slice word,
 }
 
 static bool read_options(struct tracking_request *w, const struct slice *argv, int argc,
-                         bool (*is_there)(void *owner, uint64_t id), void *owner, struct resp_writer *reply) {
+                         bool (*client_exists)(void *owner, uint64_t id), void *owner,
+                         struct resp_writer *reply) {
     for (int i = 3; i < argc; i++) {
         bool more = i + 1 < argc;
         if (slice_is(argv[i], "redirect") && more) {
-            if (!read_redirect(w, argv[++i], is_there, owner, reply)) return false;
+            if (!read_redirect(w, argv[++i], client_exists, owner, reply)) return false;
         } else if (slice_is(argv[i], "bcast")) {
             w->broadcast = true;
         } else if (slice_is(argv[i], "optin")) {
@@ -49,10 +52,10 @@ static bool read_options(struct tracking_request *w, const struct slice *argv, i
     return true;
 }
 
-/* --- judging it --- */
+/* --- validation --- */
 
-/* NULL, or why it cannot be had. */
-static const char *contradiction(const struct tracking_request *w, const struct tracking_mode *now) {
+/* Returns the error if the options conflict with each other or with the current mode, else NULL. */
+static const char *conflict(const struct tracking_request *w, const struct tracking_mode *now) {
     if (!w->broadcast && w->prefix_count) return "ERR PREFIX option requires BCAST mode to be enabled";
     if (now && now->broadcast != w->broadcast)
         return "ERR You can't switch BCAST mode on/off before disabling tracking "
@@ -70,7 +73,7 @@ static bool overlap(struct slice a, struct slice b) {
     return shared == 0 || memcmp(a.ptr, b.ptr, shared) == 0;
 }
 
-static void refuse_prefix(struct resp_writer *reply, struct slice prefix, const char *which,
+static void reply_overlap(struct resp_writer *reply, struct slice prefix, const char *which,
                           struct slice other) {
     resp_errorf(
         reply,
@@ -78,21 +81,21 @@ static void refuse_prefix(struct resp_writer *reply, struct slice prefix, const 
         slice_shown(prefix), prefix.ptr, which, slice_shown(other), other.ptr);
 }
 
-/* A key shall be told once. */
-static bool prefixes_apart(const struct tracking_request *w, const struct tracking_mode *now,
-                           struct resp_writer *reply) {
+/* A client's prefixes must not overlap, so that each key is reported to it once. */
+static bool prefixes_are_disjoint(const struct tracking_request *w, const struct tracking_mode *now,
+                                  struct resp_writer *reply) {
     for (int i = 0; i < w->prefix_count; i++) {
         struct slice prefix = *w->prefixes[i], known;
         size_t cursor = 0;
         void *ignored;
         while (now && map_next(&now->prefixes, &cursor, &known, &ignored))
             if (overlap(prefix, known)) {
-                refuse_prefix(reply, prefix, "an existing", known);
+                reply_overlap(reply, prefix, "an existing", known);
                 return false;
             }
         for (int k = i + 1; k < w->prefix_count; k++)
             if (overlap(prefix, *w->prefixes[k])) {
-                refuse_prefix(reply, prefix, "another provided", *w->prefixes[k]);
+                reply_overlap(reply, prefix, "another provided", *w->prefixes[k]);
                 return false;
             }
     }
@@ -100,14 +103,14 @@ static bool prefixes_apart(const struct tracking_request *w, const struct tracki
 }
 
 bool tracking_request_parse(struct tracking_request *w, const struct slice *argv, int argc,
-                            const struct tracking_mode *now, bool (*is_there)(void *owner, uint64_t id),
+                            const struct tracking_mode *now, bool (*client_exists)(void *owner, uint64_t id),
                             void *owner, struct resp_writer *reply) {
     *w = (struct tracking_request){.prefixes = mem_alloc((size_t)argc * sizeof(*w->prefixes)),
                                    .on = slice_is(argv[2], "on")};
-    if (!read_options(w, argv, argc, is_there, owner, reply)) return false;
-    const char *error = w->on ? contradiction(w, now) : slice_is(argv[2], "off") ? NULL : ERR_SYNTAX;
+    if (!read_options(w, argv, argc, client_exists, owner, reply)) return false;
+    const char *error = w->on ? conflict(w, now) : slice_is(argv[2], "off") ? NULL : ERR_SYNTAX;
     if (error) resp_error(reply, error);
-    return error == NULL && (!w->on || prefixes_apart(w, now, reply));
+    return error == NULL && (!w->on || prefixes_are_disjoint(w, now, reply));
 }
 
 void tracking_request_deinit(struct tracking_request *w) {
@@ -124,7 +127,7 @@ void tracking_mode_set(struct tracking_mode *m, const struct tracking_request *w
     m->broken = false;
 }
 
-/* --- its kin --- */
+/* --- CLIENT CACHING and TRACKINGINFO --- */
 
 void tracking_mode_caching(struct tracking_mode *m, struct slice word, struct resp_writer *reply) {
     bool yes = slice_is(word, "yes");

@@ -1,9 +1,11 @@
+/* A hash map from key to a sorted array of client ids (see readers.h). Clearing a table moves its map to a
+ * garbage list, which is freed in slices. */
 #include "common/tracking/readers.h"
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 
-#define PRUNED_MIN   8           /* readers of a key; fewer are not searched for those that have gone */
-#define GOLDEN_RATIO 0x9e3779b9U /* of 2^32: its multiples spread evenly */
+#define PRUNED_MIN   8           /* shorter id lists are not searched for disconnected readers */
+#define GOLDEN_RATIO 0x9e3779b9U /* as a fraction of 2^32; its multiples are evenly spread */
 
 struct readers_garbage {
     struct readers_garbage *next;
@@ -45,7 +47,7 @@ void readers_collect(struct readers_pool *pool, size_t budget) {
 
 /* --- adding --- */
 
-/* Where the id is, or belongs. */
+/* Binary search: the index at which the id is, or would be inserted. */
 static uint32_t position_of(const struct readers *r, uint64_t id) {
     uint32_t low = 0, high = r->count;
     while (low < high) {
@@ -58,7 +60,8 @@ static uint32_t position_of(const struct readers *r, uint64_t id) {
     return low;
 }
 
-/* A key that never changes would otherwise collect the id of every connection that ever read it. */
+/* Drops readers that no longer track. A key that never changes would otherwise collect the id of every
+ * connection that ever read it. */
 static void prune(struct readers_table *t, struct readers *r) {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < r->count; i++)
@@ -68,8 +71,8 @@ static void prune(struct readers_table *t, struct readers *r) {
     r->count = kept;
 }
 
-/* Half of the room is free afterwards, so pruning takes amortized constant time. */
-static void make_room(struct readers_table *t, struct readers *r) {
+/* Leaves half of the capacity free, so pruning takes amortized constant time. */
+static void grow(struct readers_table *t, struct readers *r) {
     if (r->count >= PRUNED_MIN) prune(t, r);
     r->cap = r->count ? 2 * r->count : 2;
     r->ids = mem_realloc(r->ids, r->cap * sizeof(uint64_t));
@@ -78,7 +81,7 @@ static void make_room(struct readers_table *t, struct readers *r) {
 void readers_add(struct readers_table *t, struct slice key, uint64_t id) {
     struct readers *r = map_get(&t->keys, key);
     if (r == NULL) {
-        readers_collect(t->pool, 1); /* so garbage goes at least as fast as it can come */
+        readers_collect(t->pool, 1); /* frees garbage at least as fast as new entries appear */
         r = mem_zalloc(sizeof(*r));
         map_put(&t->keys, key, r);
         t->bytes += key.len;
@@ -88,7 +91,7 @@ void readers_add(struct readers_table *t, struct slice key, uint64_t id) {
     uint32_t at = position_of(r, id);
     if (at < r->count && r->ids[at] == id) return;
     if (r->count == r->cap) {
-        make_room(t, r);
+        grow(t, r);
         at = position_of(r, id);
     }
     memmove(r->ids + at + 1, r->ids + at, (r->count - at) * sizeof(uint64_t));
@@ -117,7 +120,8 @@ void readers_free(struct readers *r) {
     mem_free_sized(r, sizeof(*r));
 }
 
-/* Not slot after slot: the slots ahead would fill up meanwhile, and probes there grow long. */
+/* Picks evenly spread slots. With a sequential sweep, the slots ahead of it would fill up and their probe
+ * sequences grow long. */
 struct slice readers_random_key(struct readers_table *t) {
     uint32_t fraction = ++t->draws * GOLDEN_RATIO;
     size_t cursor = (size_t)((uint64_t)fraction * t->keys.cap >> 32);
@@ -132,7 +136,7 @@ bool readers_each(struct readers_table *t,
                   bool (*visit)(void *arg, struct slice key, const struct readers *r), void *arg) {
     size_t cursor = 0;
     struct slice key;
-    struct buf name = {0}; /* the table's own goes with the entry */
+    struct buf name = {0}; /* a copy, since `visit` may free the entry's key */
     void *readers;
     bool more = true;
     t->walking = true;

@@ -1,13 +1,14 @@
-/* CLIENT TRACKING and its kin. */
+/* CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. common/tracking/mode.h parses and validates them; this
+ * file creates the session's tracker and applies the result. */
 #include "common/base/mem.h"
 #include "server/tracking/tracking_int.h"
 
-static bool is_there(void *owner, uint64_t id) {
+static bool client_exists(void *owner, uint64_t id) {
     const struct tracking *t = owner;
     return t->parts.session_by_id(t->parts.net, id) != NULL;
 }
 
-static struct tracker *begin(struct tracking *t, struct session *s) {
+static struct tracker *create_tracker(struct tracking *t, struct session *s) {
     struct tracker *tracker = mem_zalloc(sizeof(*tracker));
     tracker->session = s;
     map_init(&tracker->mode.prefixes, rng_next(&t->parts.keyspace->rng));
@@ -20,13 +21,13 @@ static struct tracker *begin(struct tracking *t, struct session *s) {
     return tracker;
 }
 
-static void turn_on(struct tracking *t, struct session *s, const struct tracking_request *w) {
+static void turn_on(struct tracking *t, struct session *s, const struct tracking_request *request) {
     struct tracker *tracker = tracker_of(t, s);
-    if (tracker == NULL) tracker = begin(t, s);
-    tracking_mode_set(&tracker->mode, w);
-    for (int i = 0; i < w->prefix_count; i++)
-        prefix_add(t, tracker, *w->prefixes[i]);
-    if (w->broadcast && w->prefix_count == 0) prefix_add(t, tracker, SLICE(""));
+    if (tracker == NULL) tracker = create_tracker(t, s);
+    tracking_mode_set(&tracker->mode, request);
+    for (int i = 0; i < request->prefix_count; i++)
+        prefix_add(t, tracker, *request->prefixes[i]);
+    if (request->broadcast && request->prefix_count == 0) prefix_add(t, tracker, SLICE(""));
 }
 
 static struct tracking_mode *mode_of(const struct call *call) {
@@ -35,16 +36,16 @@ static struct tracking_mode *mode_of(const struct call *call) {
 }
 
 static void cmd_tracking(struct call *call) {
-    struct tracking_request w;
-    if (tracking_request_parse(&w, call->argv, call->argc, mode_of(call), is_there, call->module,
+    struct tracking_request request;
+    if (tracking_request_parse(&request, call->argv, call->argc, mode_of(call), client_exists, call->module,
                                call->reply)) {
-        if (w.on)
-            turn_on(call->module, call->session, &w);
+        if (request.on)
+            turn_on(call->module, call->session, &request);
         else
             tracking_stop(call->module, call->session);
         resp_ok(call->reply);
     }
-    tracking_request_deinit(&w);
+    tracking_request_deinit(&request);
 }
 
 static void cmd_caching(struct call *call) {

@@ -1,9 +1,9 @@
-/* What a client is told: a push in RESP3; in RESP2 a message to a connection that is subscribed to
- * __redis__:invalidate, which the client named by REDIRECT. */
+/* Sends invalidation messages. In RESP3 they are pushes. In RESP2 they are pub/sub messages to the connection
+ * that the client named with REDIRECT, which is subscribed to __redis__:invalidate. */
 #include "server/tracking/tracking_int.h"
 
-/* Its owner can only be told where it understands pushes. */
-static void tell_broken(struct tracker *t) {
+/* The redirect target has disconnected. The tracking client can be notified only in RESP3. */
+static void report_broken_redirect(struct tracker *t) {
     struct session *s = t->session;
     t->mode.broken = true;
     if (s->reply.proto == 2) return;
@@ -15,7 +15,7 @@ void tracking_send(const struct tracking *t, struct tracker *to, const struct sl
     struct session *s = to->session;
     if (to->mode.redirect) s = t->parts.session_by_id(t->parts.net, to->mode.redirect);
     if (s == NULL) {
-        tell_broken(to);
+        report_broken_redirect(to);
         return;
     }
     if (s->flags & SESSION_CLOSE_AFTER_REPLY) return;

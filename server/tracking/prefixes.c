@@ -1,5 +1,6 @@
-/* BCAST: keys by their beginnings. A prefix is found by looking each beginning of a key up, so it does not
- * matter how many there are. */
+/* BCAST mode: tracking by key prefix. Each prefix of a changed key is looked up in a hash table, so the cost
+ * does not depend on the number of registered prefixes. Changed keys are collected per prefix and sent at the
+ * end of the turn. */
 #include "common/base/mem.h"
 #include "server/tracking/tracking_int.h"
 
@@ -50,7 +51,8 @@ void prefixes_leave(struct tracking *t, struct tracker *tracker) {
     map_deinit(&tracker->mode.prefixes);
 }
 
-/* A key that several have changed counts as changed by nobody: NOLOOP must not hide what the others did. */
+/* A key that several clients changed in one turn is attributed to none of them, so that NOLOOP does not hide
+ * another client's change. */
 void prefixes_changed(struct tracking *t, struct slice key, uint64_t by) {
     for (size_t len = 0; len <= key.len && len <= t->prefix_len_max; len++) {
         struct prefix *p = map_get(&t->prefixes, (struct slice){key.ptr, len});
@@ -61,7 +63,8 @@ void prefixes_changed(struct tracking *t, struct slice key, uint64_t by) {
     }
 }
 
-static void tell(const struct tracking *t, const struct prefix *p, struct tracker *to, struct slice *keys) {
+static void send_changed_keys(const struct tracking *t, const struct prefix *p, struct tracker *to,
+                              struct slice *keys) {
     size_t cursor = 0, count = 0;
     void *by;
     while (map_next(&p->keys, &cursor, &keys[count], &by))
@@ -75,7 +78,7 @@ void prefixes_flush(struct tracking *t) {
         struct slice *keys = mem_alloc((p->keys.count + 1) * sizeof(*keys));
         list_remove(&p->due);
         for (size_t i = 0; i < p->count; i++)
-            tell(t, p, p->trackers[i], keys);
+            send_changed_keys(t, p, p->trackers[i], keys);
         mem_free(keys);
         map_deinit(&p->keys);
         map_init(&p->keys, rng_next(&t->parts.keyspace->rng));

@@ -1,11 +1,13 @@
-/* See tracking.h. */
+/* The default tracking mode (see tracking.h). An exec observer records the keys that tracking sessions read,
+ * and a write-unit observer invalidates keys that change. An invalidation must never land in the middle of a
+ * reply, so those for the running session are deferred to the end of the turn. */
 #include "common/base/mem.h"
 #include "common/commands/keys.h"
 #include "server/tracking/tracking_int.h"
 #include <limits.h>
 
-#define FORGOTTEN_MIN 1000 /* keys beyond the limit that a turn may forget, besides those that came in it */
-#define FREED_MAX     500  /* entries of cleared tables that are freed at once */
+#define EVICTED_MIN 1000 /* keys that a turn may evict, beyond the number it added */
+#define FREED_MAX   500  /* entries of cleared tables that are freed per turn */
 
 static struct slice id_of(const struct session *s) {
     return (struct slice){(const char *)&s->id, sizeof(s->id)};
@@ -15,7 +17,7 @@ struct tracker *tracker_of(const struct tracking *t, const struct session *s) {
     return unlikely(s->flags & SESSION_TRACKS) ? map_get(&t->by_id, id_of(s)) : NULL;
 }
 
-/* --- who read a key --- */
+/* --- the readers of each key --- */
 
 static bool still_tracks(void *owner, uint64_t id) {
     const struct tracking *t = owner;
@@ -31,18 +33,18 @@ static void clear_tables(struct tracking *t) {
         readers_clear(&t->tables[i]);
 }
 
-/* --- telling --- */
+/* --- invalidation --- */
 
-static void put_off(struct tracking *t, struct tracker *to, struct slice key) {
-    buf_append(&to->put_off, &key.len, sizeof(key.len));
-    buf_append_slice(&to->put_off, key);
+static void defer(struct tracking *t, struct tracker *to, struct slice key) {
+    buf_append(&to->deferred, &key.len, sizeof(key.len));
+    buf_append_slice(&to->deferred, key);
     if (!list_linked(&to->due)) list_append(&t->due_trackers, &to->due);
 }
 
-static void tell_put_off(struct tracking *t, struct tracker *to) {
-    struct buf waiting = to->put_off;
+static void send_deferred(struct tracking *t, struct tracker *to) {
+    struct buf waiting = to->deferred;
     const char *at = waiting.ptr, *end = at + waiting.len;
-    to->put_off = (struct buf){0};
+    to->deferred = (struct buf){0};
     while (at < end) {
         struct slice key;
         memcpy(&key.len, at, sizeof(key.len));
@@ -53,8 +55,9 @@ static void tell_put_off(struct tracking *t, struct tracker *to) {
     buf_deinit(&waiting);
 }
 
-/* Nothing may land inside a reply that is being written: neither in its own, nor in that of the session that
- * gets the messages. `early`: no reply is begun yet. */
+/* Notifies the readers of `key`; `by` is the id of the session that changed it, or 0. Messages that would go
+ * to the running session, directly or by redirect, are deferred. `early` means that no reply has been
+ * started, so nothing needs deferring. */
 static void invalidate(struct tracking *t, struct slice key, uint64_t by, bool early) {
     struct readers *r = readers_take(table_of(t, key), key);
     const struct session *running = exec_running_session(t->parts.exec);
@@ -65,21 +68,21 @@ static void invalidate(struct tracking *t, struct slice key, uint64_t by, bool e
         if (to == NULL || to->mode.broadcast || (to->mode.no_loop && s->id == by)) continue;
         bool is_running = running && (s == running || to->mode.redirect == running->id);
         if (is_running && !early)
-            put_off(t, to, key);
+            defer(t, to, key);
         else
             tracking_send(t, to, &key, 1);
     }
     readers_free(r);
 }
 
-/* --- what is observed --- */
+/* --- observers --- */
 
-/* Keys that go by themselves are changed by nobody. */
+/* Expiry and eviction are not attributed to the running session, so NOLOOP does not suppress them. */
 static void changed(void *owner, const struct change *change) {
     struct tracking *t = owner;
     const struct session *running = exec_running_session(t->parts.exec);
-    bool alone = change->class & (NOTIFY_EXPIRED | NOTIFY_EVICTED);
-    uint64_t by = running && !alone ? running->id : 0;
+    bool automatic = change->class & (NOTIFY_EXPIRED | NOTIFY_EVICTED);
+    uint64_t by = running && !automatic ? running->id : 0;
     if (change->class & (NOTIFY_KEY_MISS | NOTIFY_NEW)) return;
     struct keyspace *ks = t->parts.keyspace;
     int64_t used = ks->account->used;
@@ -88,10 +91,12 @@ static void changed(void *owner, const struct change *change) {
     if (t->readers.keys)
         invalidate(t, change->key, by,
                    (change->class & NOTIFY_EVICTED) && exec_current_call(t->parts.exec) == NULL);
-    /* Else room would have to be made for the news that room was made. */
+    /* Exempt the memory of these messages from maxmemory, or announcing an eviction would cause more
+     * evictions. */
     if (change->class & NOTIFY_EVICTED && ks->account->used > used) {
         ks->told_bytes += (size_t)(ks->account->used - used);
-        if (ks->fresh_bytes) *ks->fresh_bytes = fresh; /* excused twice, they would pass for room */
+        /* Exempting them twice would look like free memory. */
+        if (ks->fresh_bytes) *ks->fresh_bytes = fresh;
     }
 }
 
@@ -114,7 +119,7 @@ static void remember_keys(struct tracking *t, const struct call *call, const str
     key_refs_deinit(&keys);
 }
 
-/* A command has run, perhaps of a script: what it read is in the hands of whoever sent that. */
+/* Records the keys that a command read. Reads inside a script are attributed to the script's caller. */
 static void after_command(void *owner, const struct call *call, int64_t took_us) {
     struct tracking *t = owner;
     const struct session *s = call->session;
@@ -127,8 +132,9 @@ static void after_command(void *owner, const struct call *call, int64_t took_us)
         tracker->mode.caching = false;
 }
 
-/* CLIENT CACHING NO was meant for this command: the one after it must be tracked. */
-static void after_refusal(void *owner, const struct call *call) {
+/* A rejected command also consumes CLIENT CACHING: after CACHING NO, the next command must be tracked
+ * again. */
+static void after_rejection(void *owner, const struct call *call) {
     struct tracker *tracker = tracker_of(owner, call->session);
     if (tracker && !(call->session->flags & SESSION_MULTI) && !(call->flags & CALL_IN_EXEC))
         tracker->mode.caching = false;
@@ -153,11 +159,11 @@ static size_t excess_keys(const struct tracking *t) {
     return max && t->readers.keys > max ? t->readers.keys - max : 0;
 }
 
-/* Beyond the limit, the tables take turns to give up a key. */
-static void keep_limit(struct tracking *t) {
+/* While there are too many keys, evicts one from each table in round-robin order. */
+static void enforce_limit(struct tracking *t) {
     size_t added = t->readers.keys > t->keys_before ? t->readers.keys - t->keys_before : 0;
-    for (size_t left = FORGOTTEN_MIN + added; left > 0 && excess_keys(t);) {
-        struct readers_table *table = &t->tables[t->hand++ % TRACKING_TABLES];
+    for (size_t left = EVICTED_MIN + added; left > 0 && excess_keys(t);) {
+        struct readers_table *table = &t->tables[t->next_victim++ % TRACKING_TABLES];
         if (table->keys.count == 0) continue;
         struct slice key = readers_random_key(table);
         char *copy = mem_strndup(key.ptr, key.len);
@@ -168,7 +174,7 @@ static void keep_limit(struct tracking *t) {
     t->keys_before = t->readers.keys;
 }
 
-static void tell_all_to_forget(struct tracking *t) {
+static void invalidate_all(struct tracking *t) {
     t->flushed = false;
     clear_tables(t);
     LIST_FOR(it, tmp, &t->trackers) {
@@ -188,7 +194,8 @@ static bool invalidate_if_lost(void *arg, struct slice key, const struct readers
     return true;
 }
 
-/* Who listens to prefixes cannot be told by name: what is not there was read as well. */
+/* BCAST clients are told to flush everything. Their keys cannot be listed, since they may also have cached
+ * that a key does not exist. */
 void tracking_keys_lost(struct tracking *t, bool (*is_lost)(void *owner, struct slice key), void *owner) {
     struct loss loss = {t, is_lost, owner};
     if (t->tracker_count == 0) return;
@@ -210,11 +217,11 @@ void tracking_turn_end(struct tracking *t) {
     while (!list_empty(&t->due_trackers)) {
         struct tracker *to = LIST_OWNER(t->due_trackers.next, struct tracker, due);
         list_remove(&to->due);
-        tell_put_off(t, to);
+        send_deferred(t, to);
     }
     if (!list_empty(&t->due_prefixes)) prefixes_flush(t);
-    if (t->flushed) tell_all_to_forget(t);
-    keep_limit(t);
+    if (t->flushed) invalidate_all(t);
+    enforce_limit(t);
 }
 
 void tracking_stop(struct tracking *t, struct session *s) {
@@ -225,13 +232,13 @@ void tracking_stop(struct tracking *t, struct session *s) {
     prefixes_leave(t, tracker);
     list_remove(&tracker->all);
     list_remove(&tracker->due);
-    buf_deinit(&tracker->put_off);
+    buf_deinit(&tracker->deferred);
     mem_free_sized(tracker, sizeof(*tracker));
     t->tracker_count--;
     tracking_observe(t);
 }
 
-/* --- life --- */
+/* --- create and destroy --- */
 
 static const struct conf_option options[] = {
     CONF_OPT_INT64("tracking-table-max-keys", struct tracking, max_keys, 0, INT64_MAX, "1000000"),
@@ -257,7 +264,7 @@ void tracking_start(struct tracking *t, const struct tracking_parts *parts) {
     t->reads = (struct exec_observer){.owner = t,
                                       .active = is_observed,
                                       .after = after_command,
-                                      .refused = after_refusal,
+                                      .refused = after_rejection,
                                       .gone = session_gone};
     t->changes = (struct unit_observer){.owner = t, .changed = changed, .emptied = emptied};
     exec_add_observer(parts->exec, &t->reads);
@@ -276,7 +283,7 @@ void tracking_destroy(struct tracking **tracking) {
     *tracking = NULL;
 }
 
-/* --- in words --- */
+/* --- CLIENT LIST and INFO --- */
 
 void tracking_describe(const struct tracking *t, const struct session *s, struct buf *out) {
     const struct tracker *tracker = tracker_of(t, s);

@@ -1,12 +1,12 @@
-/* Client-side caching: clients that keep what they read are told when it changes.
+/* Client-side caching: clients that cache what they read are notified when it changes.
  *
- *      GET k by a tracking session ─► table: k → ids of sessions
- *      k changes ─► each of them gets "invalidate [k]", and k leaves the table
- *      BCAST: k changes ─► prefixes that k begins with ─► at the end of the turn, all keys of a prefix at once
+ *      GET k by a tracking session ─► table: k → session ids
+ *      k changes ─► each of those sessions gets "invalidate [k]", and k is removed from the table
+ *      BCAST: k changes ─► matching prefixes ─► at the end of the turn, one message per prefix
  *
- * A key of any database counts as one. The table holds tracking-table-max-keys: beyond that, sessions are
- * told to forget some key, which costs them one more read and is never wrong. While nobody tracks, nothing is
- * observed. */
+ * Keys are tracked by name, regardless of their database. The table holds tracking-table-max-keys keys.
+ * Beyond that, arbitrary keys are invalidated, which costs their readers one more read but is always safe.
+ * While no client tracks, reads and writes are not observed at all. */
 #ifndef TORC_TRACKING_TRACKING_H
 #define TORC_TRACKING_TRACKING_H
 
@@ -20,26 +20,28 @@ struct tracking_parts {
     struct exec *exec; /* all are borrowed, and outlive the tracking */
     struct keyspace *keyspace;
     struct net *net;
-    struct session *(*session_by_id)(const struct net *net, uint64_t id); /* NULL: it has gone */
+    struct session *(*session_by_id)(const struct net *net, uint64_t id); /* NULL: disconnected */
 };
 
-/* Declares the option (before loading). The conf is destroyed before. */
+/* Registers the option; call before loading the configuration. The conf is destroyed before the tracking. */
 struct tracking *tracking_create(struct conf *conf);
 void tracking_start(struct tracking *t, const struct tracking_parts *parts);
 void tracking_destroy(struct tracking **t);
 
-/* Tells what was put off in this turn; before its replies are sent, and not while a script is aside. */
+/* Sends the deferred invalidations. Call before the turn's replies are sent, and not while a script has
+ * yielded. */
 void tracking_turn_end(struct tracking *t);
-/* The next turn has keys to forget or to free: the loop must not sleep. */
+/* Whether keys remain to be evicted or freed, so that the event loop must not sleep. */
 bool tracking_has_work(const struct tracking *t);
 
-/* Keys that others own from now on, by another slot map: nobody will tell of their changes here. */
+/* Invalidates keys that a new slot map assigns to another server, since this one will not see their
+ * changes. */
 void tracking_keys_lost(struct tracking *t, bool (*is_lost)(void *owner, struct slice key), void *owner);
 
-/* The session tracks nothing any more: RESET, and before it is freed. */
+/* Turns tracking off for the session: on RESET, and before it is freed. */
 void tracking_stop(struct tracking *t, struct session *s);
 
-/* For CLIENT LIST: appends "t", "R" and "B" as they apply; where its messages go, -1: it does not track. */
+/* For CLIENT LIST: the flags "t", "R" and "B", and the redirect id (-1 if tracking is off). */
 void tracking_describe(const struct tracking *t, const struct session *s, struct buf *out);
 int64_t tracking_redirect(const struct tracking *t, const struct session *s);
 
@@ -47,7 +49,7 @@ int64_t tracking_redirect(const struct tracking *t, const struct session *s);
 size_t tracking_session_bytes(const struct tracking *t, const struct session *s);
 
 size_t tracking_clients(const struct tracking *t);
-/* Its fields of INFO stats. */
+/* Registers the tracking fields of INFO stats. */
 void tracking_register_info(struct tracking *t, struct info_registry *registry);
 
 /* CLIENT TRACKING, CACHING, GETREDIR, TRACKINGINFO. Module: the tracking. */

@@ -1,4 +1,4 @@
-/* What the files of tracking share. */
+/* Declarations shared by the files of server/tracking. */
 #ifndef TORC_TRACKING_TRACKING_INT_H
 #define TORC_TRACKING_TRACKING_INT_H
 
@@ -9,51 +9,51 @@
 #include "server/keyspace/unit.h"
 #include "server/tracking/tracking.h"
 
-#define TRACKING_TABLES 256 /* by the hash of a key: each is small enough to be resized within a turn */
+#define TRACKING_TABLES 256 /* sharded by key hash, so that each can be resized within a turn */
 
-/* A beginning of keys, for those who track by BCAST. */
+/* A key prefix that at least one BCAST client has registered. */
 struct prefix {
-    struct link due;           /* in tracking.due while there are keys */
-    struct map keys;           /* changed in this turn → who changed it, an id + 1 */
+    struct link due;           /* in tracking.due_prefixes while `keys` is not empty */
+    struct map keys;           /* keys changed in this turn → the writer's session id + 1 */
     struct tracker **trackers; /* owned; the trackers are borrowed */
     size_t count;
     size_t len;
     char bytes[];
 };
 
-/* A session that tracks: SESSION_TRACKS says that there is one. */
+/* The tracking state of a session. It exists exactly while the session has SESSION_TRACKS. */
 struct tracker {
     struct link all, due;
     struct session *session;
     struct tracking_mode mode; /* its prefixes → struct prefix, borrowed */
-    size_t prefix_bytes;       /* memory that its prefixes take, as if nobody shared them */
-    struct buf put_off;        /* keys that wait for the end of its command: length and bytes of each */
+    size_t prefix_bytes;       /* memory of its prefixes, counted as if they were not shared */
+    struct buf deferred;       /* invalidations for the end of the turn: (length, bytes) per key */
 };
 
 struct tracking {
     struct tracking_parts parts;
-    int64_t max_keys; /* tracking-table-max-keys; 0: any number */
+    int64_t max_keys; /* tracking-table-max-keys; 0: unlimited */
     struct readers_pool readers;
     struct readers_table tables[TRACKING_TABLES];
-    unsigned hand;      /* the table that gives up a key next */
-    size_t keys_before; /* how many there were when the limit was last looked at */
+    unsigned next_victim; /* the table to evict from next */
+    size_t keys_before;   /* the number of keys when the limit was last enforced */
     struct map prefixes;
     size_t prefix_len_max;
     struct map by_id; /* a session's id → struct tracker, owned */
     struct link trackers, due_trackers, due_prefixes;
     size_t tracker_count;
-    bool flushed; /* all data went: all shall be forgotten */
+    bool flushed; /* the data was flushed, so all clients must drop their caches */
     struct exec_observer reads;
     struct unit_observer changes;
 };
 
-struct tracker *tracker_of(const struct tracking *t, const struct session *s); /* NULL: it tracks nothing */
-/* Somebody begins to track, or the last one has stopped. */
+struct tracker *tracker_of(const struct tracking *t, const struct session *s); /* NULL: tracking is off */
+/* Call when the number of trackers changes: starts or stops observing writes. */
 void tracking_observe(struct tracking *t);
 
-/* --- messages: who is told, and in which words (messages.c) --- */
+/* --- invalidation messages (messages.c) --- */
 
-/* `keys` NULL: everything shall be forgotten. */
+/* With `keys` NULL, tells the client to drop its whole cache. */
 void tracking_send(const struct tracking *t, struct tracker *to, const struct slice *keys, size_t count);
 
 /* --- prefixes (prefixes.c) --- */
