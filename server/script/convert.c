@@ -1,4 +1,5 @@
-/* See convert.h. Both directions go down nested values by recursion, as deep as Lua's stack lets them. */
+/* Conversion between RESP and Lua values (see convert.h). Both directions recurse into nested values, as deep
+ * as the Lua stack allows. */
 #include "server/script/convert.h"
 #include "common/base/buf.h"
 #include "common/base/panic.h"
@@ -6,7 +7,7 @@
 #include "server/script/vm.h"
 #include <stdlib.h>
 
-#define COUNTED "ignore_error_stats_update" /* what Redis calls the mark; scripts see it */
+#define COUNTED "ignore_error_stats_update" /* Redis's name for this field, which scripts can see */
 
 /* --- from replies --- */
 
@@ -34,12 +35,12 @@ void convert_push_error(lua_State *L, struct slice text, bool counted) {
     lua_setfield(L, -2, COUNTED);
 }
 
-static int room(int64_t count) { /* for a table: what the reply says is there, since it is ours */
+static int size_hint(int64_t count) { /* a table size hint; our own replies can be trusted */
     return count > INT32_MAX / 64 ? INT32_MAX / 64 : (int)count;
 }
 
 static void push_array(lua_State *L, const char **at, const char *end, int64_t count) {
-    lua_createtable(L, room(count), 0);
+    lua_createtable(L, size_hint(count), 0);
     for (int64_t i = 1; i <= count; i++) {
         push_next(L, at, end);
         lua_rawseti(L, -2, (int)i);
@@ -51,7 +52,7 @@ static void push_pairs(lua_State *L, const char **at, const char *end, const str
     bool map = token->type == '%';
     int64_t pairs = map ? token->count / 2 : token->count;
     lua_createtable(L, 0, 1);
-    lua_createtable(L, 0, room(pairs));
+    lua_createtable(L, 0, size_hint(pairs));
     for (int64_t i = 0; i < pairs; i++) {
         push_next(L, at, end);
         if (map)
@@ -59,7 +60,7 @@ static void push_pairs(lua_State *L, const char **at, const char *end, const str
         else
             lua_pushboolean(L, 1);
         if (lua_isnil(L, -2))
-            lua_pop(L, 2); /* no key of a table */
+            lua_pop(L, 2); /* not a valid table key */
         else
             lua_rawset(L, -3);
     }
@@ -88,13 +89,13 @@ static void push_next(lua_State *L, const char **at, const char *end) {
     struct resp_token token;
     luaL_checkstack(L, 6, "a reply is nested too deeply");
     vm_check_stack(L);
-    bool whole = resp_token_next(at, end, &token);
-    while (whole && token.type == '|') { /* attributes are not shown to scripts */
+    bool to_integer = resp_token_next(at, end, &token);
+    while (to_integer && token.type == '|') { /* attributes are not shown to scripts */
         for (int64_t i = 0; i < token.count; i++)
             resp_value_skip(at, end);
-        whole = resp_token_next(at, end, &token);
+        to_integer = resp_token_next(at, end, &token);
     }
-    must(whole);
+    must(to_integer);
     switch (token.type) {
     case ':': lua_pushnumber(L, (lua_Number)token.count); break;
     case '+': push_tagged(L, "ok", token.text); break;
@@ -136,7 +137,7 @@ struct writing {
 
 static void write_top(struct writing *to);
 
-/* Pushes the field and tells whether it is of that type; otherwise nothing is pushed. */
+/* Pushes the field and returns true if it has this type. Otherwise pushes nothing. */
 static bool field_is(lua_State *L, const char *name, int type) {
     lua_pushstring(L, name);
     lua_rawget(L, -2);
@@ -158,7 +159,7 @@ static void write_error(struct writing *to) {
         to->fresh_error(to->owner, to->w->error_code);
 }
 
-/* A line must not be broken. */
+/* For single-line replies: CR and LF are replaced by spaces. */
 static void write_line(struct writing *to, void (*write)(struct resp_writer *w, struct slice line)) {
     struct buf line = {0};
     struct slice text;
@@ -186,7 +187,7 @@ static void write_pairs(struct writing *to, bool map) {
     struct resp_deferred head = resp_deferred(to->w);
     size_t count = 0;
     for (lua_pushnil(L); lua_next(L, -2); count++) {
-        lua_pushvalue(L, -2); /* lua_next wants the key to stay as it is */
+        lua_pushvalue(L, -2); /* a copy, since lua_next needs the key unchanged */
         write_top(to);
         if (map)
             write_top(to);
@@ -232,7 +233,7 @@ static void write_array(struct writing *to) {
     resp_deferred_fill(to->w, head, RESP_ARRAY, count);
 }
 
-/* Fields are looked at without metatables: nothing of the script runs any more. */
+/* Fields are read with raw access, so that no metamethod of the script runs. */
 static void write_table(struct writing *to) {
     lua_State *L = to->L;
     if (field_is(L, "err", LUA_TSTRING)) {
@@ -253,8 +254,8 @@ static void write_table(struct writing *to) {
     }
 }
 
-/* What is no integer of 64 bits is the least of them, as processors say. */
-static int64_t whole(double n) {
+/* Values outside the 64-bit range become INT64_MIN, as in the x86 conversion. */
+static int64_t to_integer(double n) {
     return n >= -0x1p63 && n < 0x1p63 ? (int64_t)n : INT64_MIN;
 }
 
@@ -273,7 +274,7 @@ static void write_top(struct writing *to) {
         resp_bulk(to->w, text, len);
         break;
     }
-    case LUA_TNUMBER: resp_int(to->w, whole(lua_tonumber(L, -1))); break;
+    case LUA_TNUMBER: resp_int(to->w, to_integer(lua_tonumber(L, -1))); break;
     case LUA_TBOOLEAN:
         if (to->proto >= 3)
             resp_bool(to->w, lua_toboolean(L, -1));

@@ -10,14 +10,15 @@
 #include "common/resp/resp_writer.h"
 #include <luajit-2.1/lua.h>
 
-/* Pushes the value of a whole reply. */
+/* Pushes the Lua value of one complete reply. */
 void convert_push_reply(lua_State *L, const char *bytes, const char *end);
-/* Takes the value on top of the stack and writes it. `proto` is what the script speaks. Errors that were
- * counted when their command ran are not counted again; `fresh_error` is told of the others. */
+/* Pops the top value and writes it as a reply. `proto` is the script's RESP version. Errors that were counted
+ * when their command ran are not counted again; `fresh_error` is called for the others. */
 void convert_write_value(lua_State *L, struct resp_writer *w, int proto,
                          void (*fresh_error)(void *owner, const char *code), void *owner);
 
-/* Pushes {err = text}, which `text` begins with a code and may begin with '-'; `counted`: see above. */
+/* Pushes {err = text}. `text` starts with an error code, optionally after '-'. `counted` marks it as already
+ * counted in the error statistics. */
 void convert_push_error(lua_State *L, struct slice text, bool counted);
 
 #endif

@@ -1,6 +1,7 @@
-/* See debugger.h. The texts are those that redis-cli shows in colours and its users know.
+/* The Lua debugger (see debugger.h). Its output has the same texts as Redis's, because redis-cli colours them
+ * and users know them.
  *
- *      a line begins ─► hook ─► stop here? ─► say where ─► a command of the client ─► … ─► step or continue */
+ *      line hook ─► stop here? ─► print the position ─► run the client's commands ─► … ─► step or continue */
 #include "server/script/debugger.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
@@ -11,14 +12,14 @@
 
 #define CONTEXT_LINES 5
 #define SHOWN_MAX     256
-#define SHOWN_MIN     60 /* of what a client may ask for */
+#define SHOWN_MIN     60 /* the smallest line limit that a client may set */
 #define WORDS_SHOWN   10
 #define NESTING_MAX   8
 
-/* --- saying something --- */
+/* --- output --- */
 
-static void say(struct debugger *d, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void say(struct debugger *d, const char *fmt, ...) {
+static void output(struct debugger *d, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static void output(struct debugger *d, const char *fmt, ...) {
     struct buf text = {0};
     va_list args;
     va_start(args, fmt);
@@ -64,17 +65,17 @@ static bool is_breakpoint(const struct debugger *d, int line) {
     return false;
 }
 
-static void say_line(struct debugger *d, int number) {
+static void output_line(struct debugger *d, int number) {
     struct slice line;
     if (!find_line(d, number, &line)) return;
     bool here = number == d->line;
     const char *mark = is_breakpoint(d, number) ? (here ? "->#" : "  #") : here ? "-> " : "   ";
-    say(d, "%s%-3d %.*s", mark, number, slice_shown(line), line.ptr);
+    output(d, "%s%-3d %.*s", mark, number, slice_shown(line), line.ptr);
 }
 
-static void say_around(struct debugger *d, int middle, int context) {
+static void output_around(struct debugger *d, int middle, int context) {
     for (int i = middle - context; i <= middle + context; i++)
-        if (i > 0) say_line(d, i);
+        if (i > 0) output_line(d, i);
 }
 
 /* --- values --- */
@@ -102,7 +103,7 @@ static void show(struct buf *out, lua_State *L, int index, int depth) {
         lua_pushvalue(L, index);
         bool first = true;
         buf_append_char(out, '{');
-        int expected = 1; /* a list is shown without its numbers */
+        int expected = 1; /* consecutive integer keys are not shown */
         for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) {
             if (!first) buf_append_str(out, "; ");
             first = false;
@@ -124,11 +125,11 @@ static void show(struct buf *out, lua_State *L, int index, int depth) {
 static void say_value(struct debugger *d, const char *before, lua_State *L, int index) {
     struct buf text = {0};
     show(&text, L, index, 0);
-    say(d, "%s%s", before, buf_cstr(&text));
+    output(d, "%s%s", before, buf_cstr(&text));
     buf_deinit(&text);
 }
 
-/* --- commands: what each does between two lines of the script --- */
+/* --- debugger commands, which run between two lines of the script --- */
 
 static bool print_local(struct debugger *d, const char *wanted) {
     lua_Debug frame;
@@ -151,7 +152,7 @@ static bool print_local(struct debugger *d, const char *wanted) {
 
 static void print(struct debugger *d, const struct slice *argv, int argc) {
     if (argc == 1) {
-        if (!print_local(d, NULL)) say(d, "No local variables in the current context.");
+        if (!print_local(d, NULL)) output(d, "No local variables in the current context.");
         return;
     }
     struct buf name = {0};
@@ -162,7 +163,7 @@ static void print(struct debugger *d, const struct slice *argv, int argc) {
             say_value(d, "<value> ", d->L, -1);
             lua_pop(d->L, 1);
         } else {
-            say(d, "No such variable.");
+            output(d, "No such variable.");
         }
     }
     buf_deinit(&name);
@@ -171,29 +172,29 @@ static void print(struct debugger *d, const struct slice *argv, int argc) {
 static void change_breakpoints(struct debugger *d, const struct slice *argv, int argc) {
     if (argc == 1) {
         if (d->breakpoint_count == 0)
-            say(d, "No breakpoints set. Use 'b <line>' to add one.");
+            output(d, "No breakpoints set. Use 'b <line>' to add one.");
         else
-            say(d, "%d breakpoints set:", d->breakpoint_count);
+            output(d, "%d breakpoints set:", d->breakpoint_count);
         for (int i = 0; i < d->breakpoint_count; i++)
-            say_line(d, d->breakpoints[i]);
+            output_line(d, d->breakpoints[i]);
         return;
     }
     for (int i = 1; i < argc; i++) {
         int64_t line;
         struct slice text;
         if (!num_parse_int64(argv[i].ptr, argv[i].len, &line) || line < -INT32_MAX || line > INT32_MAX) {
-            say(d, "Invalid argument:'%.*s'", slice_shown(argv[i]), argv[i].ptr);
+            output(d, "Invalid argument:'%.*s'", slice_shown(argv[i]), argv[i].ptr);
         } else if (line == 0) {
             d->breakpoint_count = 0;
-            say(d, "All breakpoints removed.");
+            output(d, "All breakpoints removed.");
         } else if (line > 0) {
             if (d->breakpoint_count == BREAKPOINTS_MAX) {
-                say(d, "Too many breakpoints set.");
+                output(d, "Too many breakpoints set.");
             } else if (!find_line(d, (int)line, &text)) {
-                say(d, "Wrong line number.");
+                output(d, "Wrong line number.");
             } else {
                 if (!is_breakpoint(d, (int)line)) d->breakpoints[d->breakpoint_count++] = (int)line;
-                say_around(d, (int)line, 1);
+                output_around(d, (int)line, 1);
             }
         } else {
             bool there = false;
@@ -203,7 +204,7 @@ static void change_breakpoints(struct debugger *d, const struct slice *argv, int
                 there = true;
                 break;
             }
-            say(d, there ? "Breakpoint removed." : "No breakpoint in the specified line.");
+            output(d, there ? "Breakpoint removed." : "No breakpoint in the specified line.");
         }
     }
 }
@@ -213,16 +214,16 @@ static void trace(struct debugger *d) {
     for (int level = 0; lua_getstack(d->L, level, &frame); level++) {
         lua_getinfo(d->L, "Snl", &frame);
         if (strstr(frame.short_src, "user_script") == NULL) continue;
-        say(d, "%s %s:", level ? "From" : "In", frame.name ? frame.name : "top level");
-        if (frame.currentline != -1) say_line(d, frame.currentline);
+        output(d, "%s %s:", level ? "From" : "In", frame.name ? frame.name : "top level");
+        if (frame.currentline != -1) output_line(d, frame.currentline);
     }
-    if (d->line_count == 0) say(d, "<error> Can't retrieve Lua stack.");
+    if (d->line_count == 0) output(d, "<error> Can't retrieve Lua stack.");
 }
 
-/* --- code and commands of the client ---
+/* --- Lua code and Redis commands from the client ---
  *
- * Code runs in a VM of its own: within a hook nothing could end what does not end by itself. There it has
- * KEYS, ARGV and `redis`; locals of the script are for "print". */
+ * The code runs in a separate VM, because code inside a hook cannot be interrupted. That VM has KEYS, ARGV
+ * and `redis`. The script's locals are only available to "print". */
 
 struct evaluation {
     struct debugger *debugger;
@@ -271,7 +272,7 @@ static void evaluate(struct debugger *d, const struct slice *argv, int argc) {
     struct vm *scripts = r->vm;
     if (d->console == NULL) d->console = runner_create_vm(r, d->open);
     if (d->console == NULL) {
-        say(d, "<error> not enough memory");
+        output(d, "<error> not enough memory");
         return;
     }
     struct buf code = {0};
@@ -281,12 +282,12 @@ static void evaluate(struct debugger *d, const struct slice *argv, int argc) {
     }
     struct evaluation e = {d, buf_slice(&code), d->L};
     lua_State *L = d->console->L;
-    r->vm = d->console; /* which is interrupted now */
+    r->vm = d->console; /* interrupts now go to this VM */
     vm_enter(r->vm);
     if (lua_cpcall(L, evaluate_there, &e) != 0) {
         if (lua_istable(L, -1)) lua_getfield(L, -1, "err");
         const char *error = lua_tostring(L, -1);
-        say(d, "<error> %s", error ? error : "?");
+        output(d, "<error> %s", error ? error : "?");
     }
     r->vm = scripts;
     if (d->console->interrupted) vm_clear_interrupt(d->console, L, 0);
@@ -329,7 +330,7 @@ static void run_redis(struct debugger *d, const struct slice *argv, int argc) {
     lua_State *L = d->L;
     struct buf text = {0};
     if (!lua_checkstack(L, argc + 4)) {
-        say(d, "<error> Too many arguments");
+        output(d, "<error> Too many arguments");
         return;
     }
     lua_pushcfunction(L, call_command);
@@ -341,21 +342,21 @@ static void run_redis(struct debugger *d, const struct slice *argv, int argc) {
         lua_pushlstring(L, argv[i].ptr, argv[i].len);
     }
     if (argc - 1 > WORDS_SHOWN) buf_printf(&text, " ... (%d more)", argc - 1 - WORDS_SHOWN);
-    say(d, "<redis>%s", buf_cstr(&text));
+    output(d, "<redis>%s", buf_cstr(&text));
     buf_clear(&text);
     const char *error = NULL;
     if (lua_pcall(L, argc - 1, 1, 0) != 0) {
         error = "not enough memory";
     } else if (lua_istable(L, -1)) {
         lua_getfield(L, -1, "err");
-        error = lua_tostring(L, -1); /* the table keeps it */
+        error = lua_tostring(L, -1); /* the table keeps the string alive */
         lua_pop(L, 1);
     }
     if (error) {
-        say(d, "<error> %s", error);
+        output(d, "<error> %s", error);
     } else {
         show_reply(&text, L, lua_gettop(L), 0);
-        say(d, "<reply> %s", buf_cstr(&text));
+        output(d, "<reply> %s", buf_cstr(&text));
     }
     lua_pop(L, 1);
     buf_deinit(&text);
@@ -395,7 +396,7 @@ static void help(struct debugger *d) {
         "                     next line of code.",
     };
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++)
-        say(d, "%s", lines[i]);
+        output(d, "%s", lines[i]);
 }
 
 static bool is(struct slice word, const char *name) {
@@ -409,8 +410,8 @@ static int number_of(const struct slice *argv, int argc, int at, int otherwise) 
     return (int)n;
 }
 
-/* True: the script goes on. */
-static bool obey(struct debugger *d, const struct slice *argv, int argc) {
+/* Runs a debugger command. Returns true if the script should continue. */
+static bool run_debugger_command(struct debugger *d, const struct slice *argv, int argc) {
     struct slice word = argv[0];
     if (is(word, "step") || is(word, "next")) {
         d->stepping = true;
@@ -421,11 +422,11 @@ static bool obey(struct debugger *d, const struct slice *argv, int argc) {
         help(d);
     } else if (is(word, "list")) {
         int line = number_of(argv, argc, 1, 0);
-        say_around(d, line ? line : d->line, number_of(argv, argc, 2, CONTEXT_LINES));
+        output_around(d, line ? line : d->line, number_of(argv, argc, 2, CONTEXT_LINES));
     } else if (is(word, "whole")) {
         struct slice line;
         for (int i = 1; find_line(d, i, &line); i++)
-            say_line(d, i);
+            output_line(d, i);
     } else if (is(word, "print")) {
         print(d, argv, argc);
     } else if (is(word, "break")) {
@@ -442,21 +443,22 @@ static bool obey(struct debugger *d, const struct slice *argv, int argc) {
             if (d->shown_max && d->shown_max < SHOWN_MIN) d->shown_max = SHOWN_MIN;
         }
         if (d->shown_max)
-            say(d, "<value> replies are truncated at %zu bytes.", d->shown_max);
+            output(d, "<value> replies are truncated at %zu bytes.", d->shown_max);
         else
-            say(d, "<value> replies are unlimited.");
+            output(d, "<value> replies are unlimited.");
     } else if (is(word, "abort")) {
         vm_error(d->L, "script aborted for user request");
     } else {
-        say(d, "<error> Unknown Redis Lua debugger command or wrong number of arguments.");
+        output(d, "<error> Unknown Redis Lua debugger command or wrong number of arguments.");
     }
     return false;
 }
 
 /* --- stopping --- */
 
-/* Without its client, or killed, the script goes on and stops no more; a killed one soon ends. */
-static void converse(struct debugger *d) {
+/* Runs the client's commands until one continues the script. If the client has disconnected or the script was
+ * killed, the script continues without further stops; a killed one ends soon after. */
+static void interact(struct debugger *d) {
     const struct slice *argv;
     int argc;
     do {
@@ -466,7 +468,7 @@ static void converse(struct debugger *d) {
             if (d->runner->killed) vm_interrupt(d->runner->vm);
             return;
         }
-    } while (!obey(d, argv, argc));
+    } while (!run_debugger_command(d, argv, argc));
 }
 
 static void on_line(lua_State *L, lua_Debug *where) {
@@ -477,17 +479,17 @@ static void on_line(lua_State *L, lua_Debug *where) {
     d->line = where->currentline;
     bool breaks = is_breakpoint(d, d->line);
     if (!d->stepping && !breaks) return;
-    say(d, "* Stopped at %d, stop reason = %s", d->line,
-        d->reason ? d->reason
-        : breaks  ? "break point"
-                  : "step over");
-    say_line(d, d->line);
+    output(d, "* Stopped at %d, stop reason = %s", d->line,
+           d->reason ? d->reason
+           : breaks  ? "break point"
+                     : "step over");
+    output_line(d, d->line);
     d->stepping = false;
     d->reason = NULL;
-    converse(d);
+    interact(d);
 }
 
-/* What was said last goes before the script's own reply. */
+/* Flushes the debugger's output, which must precede the script's reply. */
 static void end(void *owner) {
     struct debugger *d = owner;
     if (d->runner->vm) vm_watch_lines(d->runner->vm, NULL);
@@ -508,11 +510,11 @@ static void tell(void *owner, lua_State *L) {
         if (i > 1) buf_append_str(&text, ", ");
         show(&text, L, i, 0);
     }
-    say(d, "%s", buf_cstr(&text));
+    output(d, "%s", buf_cstr(&text));
     buf_deinit(&text);
 }
 
-/* --- who debugs --- */
+/* --- debugging sessions --- */
 
 void debugger_init(struct debugger *d, struct runner *runner, lua_CFunction open) {
     *d = (struct debugger){.runner = runner, .open = open, .shown_max = SHOWN_MAX};
@@ -524,26 +526,27 @@ void debugger_deinit(struct debugger *d) {
     buf_deinit(&d->lines);
 }
 
-static uint64_t *place_of(struct debugger *d, uint64_t id) {
+static uint64_t *slot_of(struct debugger *d, uint64_t id) {
     for (int i = 0; i < DEBUGGER_CLIENTS_MAX; i++)
         if (d->clients[i] == id) return &d->clients[i];
     return NULL;
 }
 
 void debugger_switch(struct debugger *d, struct call *call) {
-    uint64_t id = call->session->id, *place = place_of(d, id);
+    uint64_t id = call->session->id, *slot = slot_of(d, id);
     if (slice_is(call->argv[2], "no")) {
-        if (place) {
-            *place = 0;
+        if (slot) {
+            *slot = 0;
             d->client_count--;
         }
     } else if (slice_is(call->argv[2], "sync")) {
-        if (place == NULL) {
-            place = place_of(d, 0);
-            if (place == NULL) place = &d->clients[0]; /* whoever had it asks again */
-            if (*place == 0) d->client_count++;
+        if (slot == NULL) {
+            slot = slot_of(d, 0);
+            /* All slots are taken: the evicted client has to ask again. */
+            if (slot == NULL) slot = &d->clients[0];
+            if (*slot == 0) d->client_count++;
         }
-        *place = id;
+        *slot = id;
     } else if (slice_is(call->argv[2], "yes")) {
         resp_error(call->reply,
                    "ERR Torc makes no copy of the data to debug a script on: use SCRIPT DEBUG SYNC, which "
@@ -560,9 +563,9 @@ bool debugger_takes(struct debugger *d, const struct call *call) {
     const struct session *s = call->session;
     const uint32_t silent = SESSION_REPLY_OFF | SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT;
     if (likely(d->client_count == 0) || (call->flags & CALL_IN_EXEC) || (s->flags & silent)) return false;
-    uint64_t *place = place_of(d, s->id);
-    if (place == NULL || !exec_may_yield(d->runner->parts.exec)) return false;
-    *place = 0;
+    uint64_t *slot = slot_of(d, s->id);
+    if (slot == NULL || !exec_may_yield(d->runner->parts.exec)) return false;
+    *slot = 0;
     d->client_count--;
     d->session = call->session;
     return true;
@@ -579,7 +582,7 @@ void debugger_begin(struct debugger *d, struct vm *vm, struct slice source) {
 }
 
 void debugger_end(struct debugger *d) {
-    say(d, "<endsession>");
+    output(d, "<endsession>");
     send_lines(d);
     session_close(d->session, true);
     vm_destroy(&d->console);

@@ -1,5 +1,5 @@
-/* SCRIPT DEBUG SYNC: an EVAL stops at its lines, and its client looks around and goes on by commands of its
- * own (redis-cli --ldb-sync-mode). Meanwhile everybody else is told BUSY. */
+/* SCRIPT DEBUG SYNC: an EVAL stops at its lines, and its client inspects and continues it with debugger
+ * commands (redis-cli --ldb-sync-mode). Meanwhile all other clients get BUSY. */
 #ifndef TORC_SCRIPT_DEBUGGER_H
 #define TORC_SCRIPT_DEBUGGER_H
 
@@ -9,35 +9,34 @@
 #define BREAKPOINTS_MAX      64
 
 struct debugger {
-    struct runner *runner;  /* borrowed */
-    lua_CFunction open;     /* makes the globals of a VM */
-    struct run_watch watch; /* ours */
-    uint64_t
-        clients[DEBUGGER_CLIENTS_MAX]; /* ids of the sessions whose next EVAL is debugged; 0: free place */
+    struct runner *runner;                  /* borrowed */
+    lua_CFunction open;                     /* creates the globals of a VM */
+    struct run_watch watch;                 /* our callbacks for the runner */
+    uint64_t clients[DEBUGGER_CLIENTS_MAX]; /* sessions whose next EVAL is debugged, by id; 0: free */
     unsigned client_count;
 
-    /* of the script that is debugged */
+    /* The script that is being debugged. */
     struct session *session;
-    lua_State *L; /* where it stands */
+    lua_State *L; /* the state in which it is stopped */
     struct slice source;
     int line;
     bool stepping;      /* it stops at the next line */
     const char *reason; /* why it stops */
     int breakpoints[BREAKPOINTS_MAX], breakpoint_count;
-    size_t shown_max; /* characters of a line; 0: all */
-    struct buf lines; /* to be said, as status lines */
+    size_t shown_max; /* output line limit; 0: none */
+    struct buf lines; /* pending output, as status lines */
     size_t line_count;
-    struct vm *console; /* owned: for code that the client sends; NULL: none yet */
+    struct vm *console; /* owned: runs code that the client sends; created on first use */
 };
 
 void debugger_init(struct debugger *d, struct runner *runner, lua_CFunction open);
 void debugger_deinit(struct debugger *d);
 
-/* SCRIPT DEBUG: replies. */
+/* Runs SCRIPT DEBUG and replies. */
 void debugger_switch(struct debugger *d, struct call *call);
 
-/* Whether this EVAL is to be debugged. Then either debugger_begin follows, and run_script; or, with an error
- * to reply, debugger_end. */
+/* Whether this EVAL is to be debugged. If so, the caller must continue with debugger_begin and run_script, or
+ * call debugger_end before it replies with an error. */
 bool debugger_takes(struct debugger *d, const struct call *call);
 void debugger_begin(struct debugger *d, struct vm *vm, struct slice source);
 void debugger_end(struct debugger *d);

@@ -1,4 +1,5 @@
-/* See eval.h. */
+/* The script cache and the commands EVAL, EVALSHA and SCRIPT (see eval.h). Scripts are indexed by digest. A
+ * small direct-mapped cache by text hash lets a repeated EVAL skip computing SHA-1. */
 #include "server/script/eval.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -25,9 +26,10 @@ static struct vm *vm_for(struct eval *e) {
     return e->vm;
 }
 
-/* --- the first line --- */
+/* --- the shebang line --- */
 
-/* "#!lua flags=no-writes,allow-oom": *flags, and how long it is. False: *error (appended to) says why not. */
+/* Parses a line like "#!lua flags=no-writes,allow-oom" into *flags and its length. On failure appends the
+ * reason to *error and returns false. */
 static bool read_shebang(struct slice text, uint32_t *flags, size_t *len, struct buf *error) {
     *flags = SCRIPT_UNDECLARED;
     *len = 0;
@@ -76,8 +78,8 @@ static size_t bytes_of(const struct eval_script *s) {
 
 static void forget(struct eval *e, struct eval_script *s) {
     map_remove(&e->scripts, (struct slice){s->digest, SHA1_HEX_CHARS});
-    struct eval_script **place = &e->places[s->hash % EVAL_CACHE_SLOTS];
-    if (*place == s) *place = NULL;
+    struct eval_script **slot = &e->by_hash[s->hash % EVAL_CACHE_SLOTS];
+    if (*slot == s) *slot = NULL;
     if (list_linked(&s->used)) {
         list_remove(&s->used);
         e->used_count--;
@@ -144,13 +146,13 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
         list_remove(&s->used);
         e->used_count--;
     }
-    e->places[hash % EVAL_CACHE_SLOTS] = s;
+    e->by_hash[hash % EVAL_CACHE_SLOTS] = s;
     return s;
 }
 
 static struct eval_script *find_text(const struct eval *e, struct slice text) {
     uint64_t hash = hash_slice(&e->runner->parts.keyspace->secret, text);
-    struct eval_script *s = e->places[hash % EVAL_CACHE_SLOTS];
+    struct eval_script *s = e->by_hash[hash % EVAL_CACHE_SLOTS];
     return s && s->hash == hash && slice_eq(s->text, text) ? s : NULL;
 }
 
@@ -173,7 +175,8 @@ static bool by_text(const struct call *call) {
     return call->spec->id == CMD_EVAL || call->spec->id == CMD_EVAL_RO;
 }
 
-/* The gates ask before the command does: it is looked for once. */
+/* Finds the call's script. The gates need its flags before the command runs, so the result is remembered and
+ * the lookup happens once. */
 static struct eval_script *find(struct eval *e, const struct call *call) {
     struct slice name = call->argv[1];
     if (e->found_by == name.ptr && e->found) return e->found;
@@ -191,12 +194,12 @@ uint64_t eval_command_flags(struct eval *e, const struct call *call) {
     if (s)
         flags = s->flags;
     else if (by_text(call) && !read_shebang(call->argv[1], &flags, &len, &ignored))
-        flags = SCRIPT_UNDECLARED; /* the command itself says what is wrong */
+        flags = SCRIPT_UNDECLARED; /* the command itself reports the error */
     buf_deinit(&ignored);
     return script_command_flags(call->spec->flags, flags);
 }
 
-/* --- life --- */
+/* --- init and deinit --- */
 
 void eval_init(struct eval *e, struct runner *runner) {
     *e = (struct eval){.runner = runner};
@@ -208,7 +211,7 @@ void eval_init(struct eval *e, struct runner *runner) {
 void eval_flush(struct eval *e) {
     struct slice digest;
     void *script;
-    vm_destroy(&e->vm); /* first: then nothing has to be taken out of it */
+    vm_destroy(&e->vm); /* first, so that the scripts need not be unreferenced one by one */
     for (size_t cursor = 0; map_next(&e->scripts, &cursor, &digest, &script);)
         forget(e, script);
     map_deinit(&e->scripts);
@@ -280,15 +283,16 @@ static void cmd_eval(struct call *call) {
     run_script(e->runner, call, &request);
 }
 
-/* For the append-only file alone: Redis as a replica expects no such command. */
+/* Writes the command only to the append-only file: a Redis replica does not expect it. */
 static void keep_in_file(struct call *call) {
-    unit_hold(call->keyspace); /* so that a transaction of one record more does without MULTI on replicas */
+    /* So that this extra record does not cause a MULTI in the replication stream. */
+    unit_hold(call->keyspace);
     unit_route(call->keyspace, true, false);
     unit_journal_before(call->keyspace, call->db, call->argv, call->argc);
     unit_route(call->keyspace, true, true);
 }
 
-static void tell_replicas(const struct eval *e, const struct call *call) {
+static void send_to_replicas(const struct eval *e, const struct call *call) {
     if (e->tells == NULL || !e->tells(e->tells_owner)) return;
     struct buf message = {0};
     buf_append_str(&message, SCRIPT_MESSAGE);
@@ -308,7 +312,7 @@ static void cmd_script_load(struct call *call) {
     const struct eval_script *s = eval_load(e, call->argv[2], true, &error);
     if (s && !kept) {
         keep_in_file(call);
-        tell_replicas(e, call);
+        send_to_replicas(e, call);
     }
     if (s)
         resp_bulk(call->reply, s->digest, SHA1_HEX_CHARS);
@@ -324,7 +328,7 @@ static void cmd_script_exists(struct call *call) {
         resp_int(call->reply, find_digest(e, call->argv[i]) != NULL);
 }
 
-/* The proxy gives a script to servers that lack it. */
+/* SCRIPT SHOW. The proxy uses it to copy a script to servers that lack it. */
 static void cmd_script_show(struct call *call) {
     const struct eval_script *s = find_digest(call->module, call->argv[2]);
     if (s)

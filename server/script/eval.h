@@ -1,7 +1,7 @@
-/* Scripts of EVAL and SCRIPT LOAD, by their digests.
+/* The cache of scripts from EVAL and SCRIPT LOAD, by SHA-1 digest.
  *
- * Those that only EVAL brought are bounded: of more than 500 the one that was not used for longest goes. What
- * SCRIPT LOAD brought stays until SCRIPT FLUSH. */
+ * At most 500 scripts that only came from EVAL are kept; the least recently used one is evicted. Scripts from
+ * SCRIPT LOAD stay until SCRIPT FLUSH. */
 #ifndef TORC_SCRIPT_EVAL_H
 #define TORC_SCRIPT_EVAL_H
 
@@ -17,26 +17,26 @@
 struct eval_script {
     char digest[SHA1_HEX_CHARS + 1];
     struct slice text; /* owned */
-    uint64_t hash;     /* of it */
+    uint64_t hash;     /* of the text */
     uint32_t flags;    /* enum script_flag */
     int function;      /* its reference in the VM's registry */
-    struct link used;  /* among those that may go; alone: it was loaded */
+    struct link used;  /* in the LRU list; unlinked if it came from SCRIPT LOAD */
 };
 
 struct eval {
     struct runner *runner; /* borrowed */
-    struct vm *vm;         /* made with the first script */
+    struct vm *vm;         /* created for the first script */
     struct map scripts;    /* digest → script */
-    struct link used;      /* the one used last comes last */
+    struct link used;      /* evictable scripts, least recently used first */
     size_t used_count;
     size_t bytes; /* of scripts and their texts */
     uint64_t evicted;
     struct debugger debugger;
-    /* Whether replicas take scripts from the stream; set at boot. */
+    /* Whether replicas accept scripts in the replication stream; set at boot. */
     bool (*tells)(const void *owner);
     const void *tells_owner;
-    struct eval_script *places[EVAL_CACHE_SLOTS]; /* by the text's hash: spares the digest */
-    struct eval_script *found; /* by the text or digest of the command under way, NULL: not looked for */
+    struct eval_script *by_hash[EVAL_CACHE_SLOTS]; /* by text hash, to avoid computing the digest */
+    struct eval_script *found; /* the script of the current command; NULL: not looked up */
     const char *found_by;
 };
 
@@ -44,11 +44,11 @@ void eval_init(struct eval *e, struct runner *runner);
 void eval_deinit(struct eval *e);
 void eval_flush(struct eval *e);
 
-/* The flags of an EVAL or EVALSHA. */
+/* The effective command flags of an EVAL or EVALSHA, given its script's flags. */
 uint64_t eval_command_flags(struct eval *e, const struct call *call);
 
-/* Keeps a script for EVALSHA; false: it was refused, and *error (appended to) tells why. NULL: no interest.
- */
+/* Compiles and caches a script; with `keep` it is never evicted. On failure returns NULL and appends the
+ * reason to *error, unless `error` is NULL. */
 struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, struct buf *error);
 
 extern const struct command_binding eval_bindings[]; /* module: the eval */

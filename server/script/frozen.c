@@ -1,4 +1,5 @@
-/* See frozen.h. A view is known by its metatable, which has a mark that no script can make. */
+/* Read-only views (see frozen.h). A view is recognised by a key in its metatable that no script can
+ * create. */
 #include "server/script/frozen.h"
 #include <luajit-2.1/lauxlib.h>
 
@@ -11,8 +12,8 @@ int frozen_raise(lua_State *L) {
     return lua_error(L);
 }
 
-/* Called by the interpreter: the script's line is told. */
-static int refuse_line(lua_State *L) {
+/* The __newindex metamethod; its error includes the script's line. */
+static int on_newindex(lua_State *L) {
     return luaL_error(L, READ_ONLY);
 }
 
@@ -22,7 +23,7 @@ void frozen_make(lua_State *L) {
     lua_createtable(L, 0, 4);
     lua_pushvalue(L, inside);
     lua_setfield(L, -2, "__index");
-    lua_pushcfunction(L, refuse_line);
+    lua_pushcfunction(L, on_newindex);
     lua_setfield(L, -2, "__newindex");
     lua_pushboolean(L, 0);
     lua_setfield(L, -2, "__metatable");

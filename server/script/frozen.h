@@ -1,9 +1,9 @@
-/* Tables that scripts read and cannot change.
+/* Tables that scripts can read but not change.
  *
- *      what scripts see:  {} ── metatable: __index ──► the table itself, which no script gets hold of
+ *      what scripts see:  {} ── metatable: __index ──► the real table, which scripts cannot reach
  *                                          __newindex ► "Attempt to modify a readonly table"
  *
- * Functions that go past metatables (rawget, table.insert, pairs, …) ask frozen_is. */
+ * Functions that bypass metatables (rawget, table.insert, pairs, …) must check frozen_is. */
 #ifndef TORC_SCRIPT_FROZEN_H
 #define TORC_SCRIPT_FROZEN_H
 
@@ -13,7 +13,7 @@
 /* Replaces the table on top of the stack by its read-only view. */
 void frozen_make(lua_State *L);
 bool frozen_is(lua_State *L, int index);
-/* Pushes the table behind a view. For our own functions only. */
+/* Pushes the real table behind a view. It must never reach a script. */
 void frozen_push_inside(lua_State *L, int index);
 int frozen_raise(lua_State *L); /* raises the error */
 static inline void frozen_check(lua_State *L, int index) {

@@ -1,4 +1,4 @@
-/* FUNCTION and FCALL: what they are given, and what they answer. */
+/* Argument parsing and replies of FUNCTION and FCALL. The work is done by functions.c and run.c. */
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
 #include "common/base/glob.h"
@@ -38,7 +38,7 @@ static void cmd_fcall(struct call *call) {
 
 /* --- changes --- */
 
-/* The journal gets the command as it came. */
+/* Marks the data as changed, so that the command is propagated verbatim. */
 static void changed(struct call *call) {
     call->keyspace->unit.dirty++;
 }

@@ -1,4 +1,4 @@
-/* See function_dump.h. */
+/* The payload format: (RDB_FUNCTION opcode, library text)*, a 2-byte RDB version, an 8-byte CRC-64. */
 #include "server/script/function_dump.h"
 #include "common/base/crc.h"
 #include "server/persist/rdb_format.h"

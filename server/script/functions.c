@@ -1,8 +1,8 @@
-/* See functions.h.
+/* Loading, replacing and deleting libraries (see functions.h).
  *
- * A library is made aside: what it registers hangs on it, and joins the others only when all of it is sound.
- * Its code sees other globals while it is loaded (`redis` alone, and no commands) than while its functions
- * run; so its environment looks them up in one table or the other. */
+ * A new library is built separately: the functions it registers are attached to it, and it joins the set only
+ * if all of it is valid. While it loads, its code sees different globals (only `redis`, without commands)
+ * than its functions see later, so its environment is switched between two tables. */
 #include "server/script/functions.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
@@ -25,7 +25,7 @@ static bool is_name(struct slice name) {
     return name.len > 0;
 }
 
-/* Functions are found in any case, libraries are not. */
+/* Function names are case-insensitive; library names are not. */
 static void lower(struct slice name, struct buf *out) {
     buf_clear(out);
     for (size_t i = 0; i < name.len; i++)
@@ -90,9 +90,9 @@ static void put_in(struct function_set *set, struct library *l) {
     set->bytes += bytes_of(l);
 }
 
-/* Whether its functions have names of their own, but for those of the library that it replaces. */
-static bool is_free(const struct function_set *set, const struct library *l, const struct library *replaced,
-                    struct buf *error) {
+/* Whether none of the library's function names is taken, other than by the library that it replaces. */
+static bool names_are_free(const struct function_set *set, const struct library *l,
+                           const struct library *replaced, struct buf *error) {
     LIST_FOR(at, next, &l->functions) {
         const struct function *other =
             find_named(&set->functions, slice_of(LIST_OWNER(at, struct function, link)->name));
@@ -121,7 +121,7 @@ static void set_clear(struct functions *f, struct function_set *set) {
     set_init(set, set->libraries.seed);
 }
 
-/* The data keeps the texts. */
+/* Copies the library texts to the data set, from where they are saved and replicated. */
 static void publish(struct functions *f) {
     struct slice name;
     void *library;
@@ -133,17 +133,17 @@ static void publish(struct functions *f) {
 
 /* --- the VM --- */
 
-/* Keys of the registry: the environment of libraries, its metatable, and the globals while one is loaded. */
+/* Registry keys: the environment of libraries, its metatable, and the globals during loading. */
 static const char environment_key, meta_key, load_key;
 
 static int register_function(lua_State *L);
 
-static void push_kept(lua_State *L, const char *key) {
+static void push_from_registry(lua_State *L, const char *key) {
     lua_pushlightuserdata(L, (void *)key);
     lua_rawget(L, LUA_REGISTRYINDEX);
 }
 
-static void keep(lua_State *L, const char *key) {
+static void store_in_registry(lua_State *L, const char *key) {
     lua_pushlightuserdata(L, (void *)key);
     lua_insert(L, -2);
     lua_rawset(L, LUA_REGISTRYINDEX);
@@ -162,21 +162,21 @@ static int open_functions(lua_State *L) {
     frozen_make(L);
     lua_setfield(L, -2, "redis");
     libraries_forbid_missing(L);
-    keep(L, &load_key);
+    store_in_registry(L, &load_key);
 
-    lua_newtable(L); /* the environment: a view that looks elsewhere later */
+    lua_newtable(L); /* the environment: a read-only view whose target can be switched */
     frozen_make(L);
     lua_getmetatable(L, -1);
-    keep(L, &meta_key);
-    keep(L, &environment_key);
+    store_in_registry(L, &meta_key);
+    store_in_registry(L, &environment_key);
     return runner_push_slots(L);
 }
 
-/* From now on libraries find these globals. */
-static void look_in(lua_State *L, bool loading) {
-    push_kept(L, &meta_key);
+/* Switches the environment of libraries to the globals for loading, or to those for running. */
+static void select_globals(lua_State *L, bool loading) {
+    push_from_registry(L, &meta_key);
     if (loading)
-        push_kept(L, &load_key);
+        push_from_registry(L, &load_key);
     else
         libraries_push_globals(L);
     lua_setfield(L, -2, "__index");
@@ -194,7 +194,7 @@ static struct vm *vm_for(struct functions *f) {
 struct registration {
     const char *name, *description; /* on the stack */
     size_t name_len;
-    int callback; /* where it is on the stack */
+    int callback; /* its stack index */
     uint32_t flags;
 };
 
@@ -243,7 +243,7 @@ static void take_named(lua_State *L, struct registration *r) {
         } else {
             vm_error(L, "unknown argument given to redis.register_function");
         }
-        lua_pop(L, 1); /* the table keeps the texts */
+        lua_pop(L, 1); /* the table keeps the strings alive */
     }
     if (r->name == NULL) vm_error(L, "redis.register_function must get a function name argument");
     if (r->callback == 0) vm_error(L, "redis.register_function must get a callback argument");
@@ -281,7 +281,7 @@ static int register_function(lua_State *L) {
             return vm_error(L, "Function already exists in the library");
     }
     lua_pushvalue(L, r.callback);
-    int reference = luaL_ref(L, LUA_REGISTRYINDEX); /* the last that can fail */
+    int reference = luaL_ref(L, LUA_REGISTRYINDEX); /* the last step that can raise an error */
     struct function *fn = mem_zalloc(sizeof(*fn));
     fn->library = l;
     fn->name = mem_strndup(name.ptr, name.len);
@@ -293,9 +293,9 @@ static int register_function(lua_State *L) {
     return 0;
 }
 
-/* --- making a library --- */
+/* --- compiling a library --- */
 
-/* "#!lua name=mylib": the name, and how long the line is. */
+/* Parses "#!lua name=mylib" into the name and the length of the line. */
 static bool read_first_line(struct slice text, struct buf *name, size_t *len, struct buf *error) {
     struct conf_line line;
     if (text.len < 2 || memcmp(text.ptr, "#!", 2) != 0) {
@@ -331,19 +331,19 @@ static bool read_first_line(struct slice text, struct buf *name, size_t *len, st
 
 static int load_chunk(lua_State *L) {
     const struct slice *code = lua_touserdata(L, 1);
-    look_in(L, true);
+    select_globals(L, true);
     if (returns_load(L, *code, "@user_function") != 0) return lua_error(L);
-    push_kept(L, &environment_key);
+    push_from_registry(L, &environment_key);
     lua_setfenv(L, -2);
     return 1;
 }
 
 static int end_loading(lua_State *L) {
-    look_in(L, false);
+    select_globals(L, false);
     return 0;
 }
 
-/* What stands on top of the stack: a text, or {err = "ERR text"}. */
+/* Appends the error on top of the stack, which is a string or {err = "ERR text"}. */
 static void append_error(lua_State *L, struct buf *error) {
     if (lua_istable(L, -1)) lua_getfield(L, -1, "err");
     const char *text = lua_tostring(L, -1);
@@ -351,8 +351,9 @@ static void append_error(lua_State *L, struct buf *error) {
     buf_append_str(error, strncmp(text, "ERR ", 4) == 0 ? text + 4 : text);
 }
 
-/* Runs the library's code. NULL: *error (appended to) says what is wrong with it. */
-static struct library *make(struct functions *f, struct slice text, struct call *call, struct buf *error) {
+/* Runs the library's code. On failure returns NULL and appends the reason to *error. */
+static struct library *compile_library(struct functions *f, struct slice text, struct call *call,
+                                       struct buf *error) {
     struct buf name = {0};
     size_t first_line;
     struct library *l = NULL;
@@ -391,15 +392,15 @@ static struct library *make(struct functions *f, struct slice text, struct call 
     return l;
 }
 
-/* --- what the data brought --- */
+/* --- libraries that were loaded with the data --- */
 
-static void make_anew(struct functions *f) {
+static void recompile_all(struct functions *f) {
     f->seen = f->texts->generation;
     set_clear(f, &f->set);
     for (size_t i = 0; i < f->texts->count; i++) {
         struct buf error = {0};
-        struct library *l = make(f, f->texts->list[i], NULL, &error);
-        if (l && is_free(&f->set, l, NULL, &error)) {
+        struct library *l = compile_library(f, f->texts->list[i], NULL, &error);
+        if (l && names_are_free(&f->set, l, NULL, &error)) {
             put_in(&f->set, l);
         } else {
             if (l) free_library(f, l);
@@ -412,7 +413,7 @@ static void make_anew(struct functions *f) {
 }
 
 struct function_set *functions_current(struct functions *f) {
-    if (unlikely(f->seen != f->texts->generation)) make_anew(f);
+    if (unlikely(f->seen != f->texts->generation)) recompile_all(f);
     return &f->set;
 }
 
@@ -433,11 +434,11 @@ bool functions_load(struct functions *f, struct slice text, bool replace, struct
         if (before && !replace)
             buf_printf(error, "Library '%s' already exists", buf_cstr(&own_name));
         else
-            l = make(f, text, call, error);
+            l = compile_library(f, text, call, error);
     }
     buf_deinit(&own_name);
     if (l == NULL) return false;
-    if (!is_free(set, l, before, error)) {
+    if (!names_are_free(set, l, before, error)) {
         free_library(f, l);
         return false;
     }
@@ -467,9 +468,9 @@ void functions_flush(struct functions *f) {
     publish(f);
 }
 
-/* Those that are to come must fit beside those that stay; then they take the places. */
-static bool join(struct functions *f, struct function_set *fresh, enum functions_policy policy,
-                 struct buf *error) {
+/* Merges `fresh` into the current set. All conflicts are checked first, so a failure changes nothing. */
+static bool merge(struct functions *f, struct function_set *fresh, enum functions_policy policy,
+                  struct buf *error) {
     struct function_set *set = &f->set;
     struct slice name;
     void *value;
@@ -511,10 +512,10 @@ bool functions_restore(struct functions *f, struct slice payload, enum functions
         return false;
     }
     for (size_t i = 0; i < texts.count && error->len == 0; i++) {
-        struct library *l = make(f, texts.list[i], call, error);
+        struct library *l = compile_library(f, texts.list[i], call, error);
         if (l && map_get(&fresh.libraries, slice_of(l->name)))
             buf_printf(error, "Library %s already exists", l->name);
-        if (l && error->len == 0 && is_free(&fresh, l, NULL, error))
+        if (l && error->len == 0 && names_are_free(&fresh, l, NULL, error))
             put_in(&fresh, l);
         else if (l)
             free_library(f, l);
@@ -522,7 +523,7 @@ bool functions_restore(struct functions *f, struct slice payload, enum functions
     libraries_clear(&texts);
     if (error->len == 0) {
         if (policy == FUNCTIONS_FLUSH) set_clear(f, &f->set);
-        if (join(f, &fresh, policy, error)) {
+        if (merge(f, &fresh, policy, error)) {
             publish(f);
             return true;
         }
@@ -531,7 +532,7 @@ bool functions_restore(struct functions *f, struct slice payload, enum functions
     return false;
 }
 
-/* --- life --- */
+/* --- init and deinit --- */
 
 void functions_init(struct functions *f, struct runner *runner, struct libraries *texts) {
     *f = (struct functions){.runner = runner, .texts = texts, .seen = texts->generation};

@@ -1,9 +1,9 @@
-/* Libraries of functions: FUNCTION and FCALL.
+/* Function libraries, for FUNCTION and FCALL.
  *
  *      FUNCTION LOAD ─► the library runs once ─► redis.register_function ─► functions, by name
  *
- * Their texts live with the data (persist/libraries.h), which also changes them: when a file is loaded, or a
- * primary's data takes the place of ours. Then all are made anew with the next command that needs one. */
+ * The library texts are stored with the data (persist/libraries.h), and change when a file is loaded or a
+ * full sync replaces the data. All libraries are then recompiled by the next command that needs one. */
 #ifndef TORC_SCRIPT_FUNCTIONS_H
 #define TORC_SCRIPT_FUNCTIONS_H
 
@@ -26,7 +26,7 @@ struct function {
     int reference; /* in the VM's registry */
 };
 
-/* All of them; a second set is made aside and takes the place of the first when it is whole. */
+/* A set of libraries. FUNCTION RESTORE builds a second set, and merges it only once it is complete. */
 struct function_set {
     struct map libraries, functions; /* by name, functions in lower case */
     size_t bytes;
@@ -34,27 +34,26 @@ struct function_set {
 
 struct functions {
     struct runner *runner;   /* borrowed, as is the next */
-    struct libraries *texts; /* those of the data */
-    uint64_t seen;           /* its generation that `set` is made of */
-    struct vm *vm;           /* made with the first library */
+    struct libraries *texts; /* the texts in the data set */
+    uint64_t seen;           /* the generation of `texts` that `set` was built from */
+    struct vm *vm;           /* created for the first library */
     int environment;         /* of libraries, in the registry */
     struct function_set set;
-    struct library *loading; /* the one that registers functions now */
+    struct library *loading; /* the library that is registering functions now */
 };
 
 void functions_init(struct functions *f, struct runner *runner, struct libraries *texts);
 void functions_deinit(struct functions *f);
 
-/* The set as the data has it now. */
+/* Returns the set, after recompiling it if the texts have changed. */
 struct function_set *functions_current(struct functions *f);
 struct function *functions_find(struct functions *f, struct slice name);
-/* Makes a library of its text. False: it was refused, and *error (appended to) says why; everything is as
- * before. */
+/* Compiles and adds a library. On failure changes nothing, appends the reason to *error and returns false. */
 bool functions_load(struct functions *f, struct slice text, bool replace, struct call *call,
                     struct slice *name, struct buf *error);
 bool functions_delete(struct functions *f, struct slice name);
 void functions_flush(struct functions *f);
-/* Takes all libraries of a payload of FUNCTION DUMP, or none. */
+/* functions_restore adds either all libraries of a FUNCTION DUMP payload or none. */
 enum functions_policy { FUNCTIONS_APPEND, FUNCTIONS_FLUSH, FUNCTIONS_REPLACE };
 bool functions_restore(struct functions *f, struct slice payload, enum functions_policy policy,
                        struct call *call, struct buf *error);

@@ -1,5 +1,5 @@
-/* What the two halves of cjson share: the settings of one `cjson`, of which a script can make more
- * (cjson.new). */
+/* Shared by the cjson encoder and decoder: the settings of one `cjson` instance. Scripts create more
+ * instances with cjson.new. */
 #ifndef TORC_SCRIPT_JSON_H
 #define TORC_SCRIPT_JSON_H
 
@@ -8,11 +8,11 @@
 enum { JSON_INVALID_ERROR, JSON_INVALID_WRITE, JSON_INVALID_NULL };
 
 struct json_settings {
-    int sparse_convert, sparse_ratio, sparse_safe; /* arrays with holes: when they are objects, or errors */
+    int sparse_convert, sparse_ratio, sparse_safe; /* when sparse arrays become objects or errors */
     int encode_depth_max, decode_depth_max;
     int precision; /* digits of a number */
     int keep_buffer;
-    int encode_invalid; /* of the above: what becomes of NaN and infinities */
+    int encode_invalid; /* JSON_INVALID_*: how NaN and infinities are encoded */
     int decode_invalid;
 };
 

@@ -1,5 +1,5 @@
-/* JSON as Lua values, with the tolerance and the error texts of lua-cjson 2.1: a zero byte ends the text, and
- * strings may hold control characters. */
+/* A recursive-descent JSON decoder that accepts the same input as lua-cjson 2.1 and has its error texts: a
+ * zero byte ends the text, and strings may contain control characters. */
 #include "server/script/json.h"
 #include "server/script/text.h"
 #include "server/script/vm.h"
@@ -27,7 +27,7 @@ static const char *const type_names[] = {"T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGI
 struct token {
     enum token_type type;
     const char *at;    /* where it begins */
-    const char *error; /* what ERROR means */
+    const char *error; /* the message of an ERROR token */
     const char *text;  /* of a string */
     size_t len;
     double number; /* or a boolean */
@@ -56,7 +56,7 @@ static void set_error(struct token *t, const char *at, const char *error) {
 
 /* --- strings --- */
 
-/* The four digits behind \u, or -1. */
+/* The value of the four hex digits after \u, or -1. */
 static int hex4(const char *at) {
     int code = 0;
     for (int i = 0; i < 4; i++) {
@@ -88,8 +88,7 @@ static void add_utf8(struct text *t, unsigned code) {
     }
 }
 
-/* `at` is at the backslash of \uXXXX; characters beyond 16 bits come as two of them. Returns what is behind,
- * or NULL. */
+/* Decodes \uXXXX at `at`, or a surrogate pair of them. Returns the position after it, or NULL. */
 static const char *take_unicode(struct decoder *d, const char *at) {
     int code = hex4(at + 2);
     if (code < 0) return NULL;
@@ -161,7 +160,7 @@ static void take_string(struct decoder *d, struct token *t) {
 
 /* --- numbers and words --- */
 
-/* What strtod takes and JSON does not have. */
+/* Whether this is a number that strtod accepts but JSON does not. */
 static bool is_invalid_number(const char *p) {
     if (*p == '+') return true;
     if (*p == '-') p++;

@@ -1,4 +1,5 @@
-/* Lua values as JSON, as lua-cjson 2.1 writes them. */
+/* A recursive JSON encoder whose output matches lua-cjson 2.1. Object keys are written in a fixed order
+ * (order.h). */
 #include "common/base/num.h"
 #include "server/script/json.h"
 #include "server/script/order.h"
@@ -16,13 +17,13 @@ struct encoder {
 
 static void encode_top(struct encoder *e);
 
-static void refuse(struct encoder *e, int index, const char *why) {
+static void fail(struct encoder *e, int index, const char *why) {
     luaL_error(e->L, "Cannot serialise %s: %s", lua_typename(e->L, lua_type(e->L, index)), why);
 }
 
 /* --- strings and numbers --- */
 
-/* The letter of a short escape, 'u' for a long one, 0: none. */
+/* Returns the letter of the short escape, 'u' for a \u escape, or 0 for none. */
 static char escape_of(unsigned char c) {
     switch (c) {
     case '"':
@@ -62,7 +63,7 @@ static void put_number(struct encoder *e, int index) {
     double n = lua_tonumber(e->L, index);
     int invalid = e->settings->encode_invalid;
     if (!isfinite(n)) {
-        if (invalid == JSON_INVALID_ERROR) refuse(e, index, "must not be NaN or Inf");
+        if (invalid == JSON_INVALID_ERROR) fail(e, index, "must not be NaN or Inf");
         const char *word = invalid == JSON_INVALID_NULL ? "null" : isnan(n) ? "nan" : n < 0 ? "-inf" : "inf";
         text_add(&e->out, word, strlen(word));
         return;
@@ -76,7 +77,7 @@ static void put_number(struct encoder *e, int index) {
 
 /* --- tables --- */
 
-/* How long the array is; -1: it is an object. */
+/* The length of the array, or -1 if the table must be encoded as an object. */
 static int array_length(struct encoder *e) {
     lua_State *L = e->L;
     double max = 0, items = 0;
@@ -91,7 +92,7 @@ static int array_length(struct encoder *e) {
     }
     const struct json_settings *s = e->settings;
     if (s->sparse_ratio > 0 && max > items * s->sparse_ratio && max > s->sparse_safe) {
-        if (!s->sparse_convert) refuse(e, -1, "excessively sparse array");
+        if (!s->sparse_convert) fail(e, -1, "excessively sparse array");
         return -1;
     }
     return max < INT32_MAX ? (int)max : INT32_MAX;
@@ -108,18 +109,18 @@ static void put_array(struct encoder *e, int length) {
     text_char(&e->out, ']');
 }
 
-/* The table lies below the top. */
-static void refuse_key(struct encoder *e) {
+/* Raises the error for an invalid key of the table below the top of the stack. */
+static void fail_on_key(struct encoder *e) {
     for (lua_pushnil(e->L); lua_next(e->L, -3); lua_pop(e->L, 1))
         if (lua_type(e->L, -2) != LUA_TNUMBER && lua_type(e->L, -2) != LUA_TSTRING)
-            refuse(e, -2, "table key must be a number or string");
+            fail(e, -2, "table key must be a number or string");
 }
 
 static void put_object(struct encoder *e) {
     lua_State *L = e->L;
     struct order order;
     int table = lua_gettop(L);
-    if (!order_begin(&order, L)) refuse_key(e);
+    if (!order_begin(&order, L)) fail_on_key(e);
     text_char(&e->out, '{');
     for (int i = 0; i < order.count; i++) {
         if (i) text_char(&e->out, ',');
@@ -165,9 +166,9 @@ static void encode_top(struct encoder *e) {
         break;
     case LUA_TTABLE: put_table(e); break;
     case LUA_TLIGHTUSERDATA:
-        if (lua_touserdata(L, -1) != NULL) refuse(e, -1, "type not supported"); /* fallthrough */
+        if (lua_touserdata(L, -1) != NULL) fail(e, -1, "type not supported"); /* fallthrough */
     case LUA_TNIL: text_add(&e->out, "null", 4); break;
-    default: refuse(e, -1, "type not supported");
+    default: fail(e, -1, "type not supported");
     }
 }
 

@@ -1,4 +1,4 @@
-/* The basic functions that would let a script change what others share, or load compiled code. */
+/* Replacements for the base functions that would let a script change shared state or load bytecode. */
 #include "server/script/frozen.h"
 #include "server/script/libraries.h"
 #include "server/script/returns.h"
@@ -7,8 +7,8 @@
 
 /* --- metatables --- */
 
-/* What belongs to all scripts has a metatable that they cannot change: a read-only view of one. Of views of
- * tables nobody but _G has any. Upvalues: those of strings and of _G. */
+/* Shared values only expose a read-only view of their metatable. Among read-only tables, only _G has one.
+ * Upvalues: the metatables of strings and of _G. */
 static int base_getmetatable(lua_State *L) {
     luaL_checkany(L, 1);
     if (lua_type(L, 1) == LUA_TSTRING) {
@@ -39,7 +39,7 @@ static int base_setmetatable(lua_State *L) {
     return 1;
 }
 
-/* --- past metatables --- */
+/* --- raw access --- */
 
 static int base_rawget(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
@@ -71,7 +71,7 @@ static int next_inside(lua_State *L) {
     return 1;
 }
 
-/* Upvalue: LuaJIT's next, which its interpreter knows. */
+/* Upvalue: LuaJIT's own `next`, for which its interpreter has a fast path. */
 static int base_pairs(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
     if (unlikely(frozen_is(L, 1))) {
@@ -87,7 +87,7 @@ static int base_pairs(lua_State *L) {
 
 /* --- pcall --- */
 
-/* Errors of commands are tables; scripts get their texts, as they always did. */
+/* Errors of commands are tables, but pcall returns their text, as in Redis. */
 static int base_pcall(lua_State *L) {
     luaL_checkany(L, 1);
     vm_check_stack(L);
@@ -108,7 +108,7 @@ static int base_pcall(lua_State *L) {
 
 /* --- loading --- */
 
-/* Never compiled code: it could do anything. */
+/* Loads source text only: bytecode could escape the sandbox. */
 static int load_text(lua_State *L, const char *text, size_t len, const char *name) {
     if (returns_load_text(L, (struct slice){text, len}, name) == 0) return 1;
     lua_pushnil(L);
@@ -122,7 +122,7 @@ static int base_loadstring(lua_State *L) {
     return load_text(L, text, len, luaL_optstring(L, 2, text));
 }
 
-/* The function is asked for pieces until it has none. */
+/* Calls the reader function for pieces of source until it returns none. */
 static int base_load(lua_State *L) {
     const char *name = luaL_optstring(L, 2, "=(load)");
     luaL_checktype(L, 1, LUA_TFUNCTION);
@@ -145,7 +145,7 @@ static int base_load(lua_State *L) {
 
 /* --- the collector --- */
 
-/* Its pace is not a script's to set: others run in the same state. */
+/* A script may not tune the collector, because other scripts run in the same state. */
 static int base_collectgarbage(lua_State *L) {
     static const char *const words[] = {"stop", "restart",  "collect",    "count",
                                         "step", "setpause", "setstepmul", NULL};

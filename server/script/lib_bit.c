@@ -1,5 +1,5 @@
-/* bit.tohex: LuaJIT's answers nothing for the least of all lengths, and the rest of its library is as it
- * should be. */
+/* Replaces bit.tohex, which in LuaJIT returns nothing for the most negative length. The rest of LuaJIT's bit
+ * library is used as it is. */
 #include "server/script/libraries.h"
 #include "server/script/vm.h"
 #include <math.h>

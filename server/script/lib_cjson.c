@@ -29,7 +29,7 @@ static int cjson_decode(lua_State *L) {
     return 1;
 }
 
-/* --- settings: each function changes what it is given, and returns what is set --- */
+/* --- settings: each function applies its arguments and returns the current values --- */
 
 static struct json_settings *changing(lua_State *L, int arguments_max) {
     luaL_argcheck(L, lua_gettop(L) <= arguments_max, arguments_max + 1, "found too many arguments");
@@ -85,7 +85,7 @@ static int encode_number_precision(lua_State *L) {
     return 1;
 }
 
-/* There is no buffer to keep: that is remembered and no more. */
+/* No buffer is kept; the setting is only stored. */
 static int encode_keep_buffer(lua_State *L) {
     change_word(L, 1, &changing(L, 1)->keep_buffer, off_on);
     return 1;

@@ -1,7 +1,8 @@
-/* cmsgpack: MessagePack, with the choices of lua-cmsgpack 0.4.
+/* cmsgpack: MessagePack, compatible with lua-cmsgpack 0.4.
  *
- *      pack      numbers as small as they can be, strings as str, tables with keys 1 … n as arrays, others as
- * maps unpack    all values of a string, or some of them, and where the next one begins
+ *      pack      numbers in their smallest form, strings as str, tables with keys 1 … n as arrays,
+ *                other tables as maps
+ *      unpack    all values of a string, or some of them and the offset of the next
  *
  * Tables nested deeper than 16 levels are packed as nil, as are values of other types. */
 #include "common/base/panic.h"
@@ -16,7 +17,7 @@
 
 /* --- packing --- */
 
-/* A type byte and a big-endian number of so many bytes. */
+/* Writes a type byte and a big-endian number of `bytes` bytes. */
 static void put_head(struct text *out, unsigned char type, uint64_t n, int bytes) {
     char *at = text_reserve(out, (size_t)bytes + 1);
     *at++ = (char)type;
@@ -79,7 +80,7 @@ static void put_number(struct text *out, double n) {
     }
 }
 
-/* Keys are 1 … n and nothing else; of an empty table, too. */
+/* Whether the keys are exactly 1 … n. An empty table is an array. */
 static bool is_array(lua_State *L) {
     double max = 0, count = 0;
     for (lua_pushnil(L); lua_next(L, -2); count++) {
@@ -140,7 +141,7 @@ static void put_map(lua_State *L, struct text *out, int level) {
     }
 }
 
-/* Takes the value on top of the stack. */
+/* Pops and packs the top value. */
 static void put_top(lua_State *L, struct text *out, int level) {
     vm_tick(L);
     luaL_checkstack(L, 6, "in function lua_cmsgpack pack");
@@ -252,7 +253,7 @@ static void push_next(struct input *in) {
     case 0xCC: lua_pushnumber(L, (double)take(in, 1)); return;
     case 0xCD: lua_pushnumber(L, (double)take(in, 2)); return;
     case 0xCE: lua_pushnumber(L, (double)take(in, 4)); return;
-    case 0xCF: lua_pushnumber(L, (double)(int64_t)take(in, 8)); return; /* as it always was */
+    case 0xCF: lua_pushnumber(L, (double)(int64_t)take(in, 8)); return; /* signed, as in lua-cmsgpack */
     case 0xD0: lua_pushnumber(L, (int8_t)take(in, 1)); return;
     case 0xD1: lua_pushnumber(L, (int16_t)take(in, 2)); return;
     case 0xD2: lua_pushnumber(L, (int32_t)take(in, 4)); return;
@@ -278,8 +279,8 @@ static void push_next(struct input *in) {
         luaL_error(L, "Bad data format in input.");
 }
 
-/* Values from `offset` on, at most `limit` of them; 0: all. With a limit, first where the next one begins, or
- * -1. */
+/* Unpacks up to `limit` values (0: all) from `offset`. With a limit, the first result is the offset of the
+ * next value, or -1. */
 static int unpack_some(lua_State *L, int limit, int offset) {
     size_t len;
     const char *s = luaL_checklstring(L, 1, &len);

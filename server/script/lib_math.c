@@ -1,5 +1,5 @@
-/* math.random and math.randomseed: the numbers of drand48 (POSIX), so that a seed gives the same ones as in
- * Redis. */
+/* math.random and math.randomseed, using the generator of POSIX drand48, so that a seed gives the same
+ * sequence as in Redis. */
 #include "server/script/libraries.h"
 #include "server/script/vm.h"
 #include <math.h>

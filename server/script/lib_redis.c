@@ -1,5 +1,5 @@
-/* redis: what scripts have to talk to the server. Errors of its functions are raised, but for those that make
- * replies, whose errors are replies. */
+/* The `redis` table, through which scripts talk to the server. Its functions raise their errors, except for
+ * those that build replies, which return the error as a reply. */
 #include "server/script/lib_redis.h"
 #include "common/base/sha1.h"
 #include "common/base/version.h"
@@ -34,16 +34,15 @@ static int push_wrong(lua_State *L) {
     return 1;
 }
 
-/* An error without a code gets ERR: with a single word there is only one. */
 static bool is_line_end(char c) {
     return c == '\r' || c == '\n';
 }
 
-/* "CODE message"; without a blank there is no code. */
+/* Expects "CODE message". A text without a space has no code and gets ERR. */
 static int redis_error_reply(lua_State *L) {
     if (!is_one_text(L)) return push_wrong(L);
     const char *text = lua_tostring(L, 1);
-    size_t len = strlen(text); /* nothing behind a zero */
+    size_t len = strlen(text); /* the text ends at the first NUL */
     if (len && *text == '-') {
         text++;
         len--;
@@ -71,7 +70,7 @@ static int redis_status_reply(lua_State *L) {
     return 1;
 }
 
-/* --- the run --- */
+/* --- settings of the running script --- */
 
 static int redis_setresp(lua_State *L) {
     if (lua_gettop(L) != 1) return vm_error(L, "redis.setresp() requires one argument.");
@@ -90,7 +89,7 @@ static int redis_set_repl(lua_State *L) {
     return 0;
 }
 
-/* All scripts are replicated by their commands. */
+/* A no-op: scripts are always replicated by their effects. */
 static int redis_replicate_commands(lua_State *L) {
     lua_pushboolean(L, 1);
     return 1;

@@ -1,4 +1,4 @@
-/* The table `redis`, which differs by where a script runs. */
+/* The `redis` table, whose contents depend on where the code runs. */
 #ifndef TORC_SCRIPT_LIB_REDIS_H
 #define TORC_SCRIPT_LIB_REDIS_H
 

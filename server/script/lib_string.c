@@ -1,5 +1,5 @@
-/* string: what can take long for its arguments' size is ours, and looks up now and then whether it is to
- * stop; the rest is LuaJIT's. */
+/* Interruptible replacements for the string functions whose running time can be long for the size of their
+ * arguments. The other functions are LuaJIT's. */
 #include "server/script/libraries.h"
 #include "server/script/pattern.h"
 #include "server/script/text.h"
@@ -28,8 +28,7 @@ static int string_rep(lua_State *L) {
     text_begin(&t, L);
     char *to = text_reserve(&t, total);
     memcpy(to, s, len);
-    for (size_t have = len;
-         have < total;) { /* what is there is copied behind itself, from the same place in s */
+    for (size_t have = len; have < total;) { /* append a copy of the result so far, in phase with s */
         size_t phase = have % len, more = have - phase;
         if (more > COPY_AT_ONCE) more = COPY_AT_ONCE;
         if (more > total - have) more = total - have;
@@ -56,7 +55,7 @@ static struct pattern pattern_of(lua_State *L, int text, int pattern) {
     return p;
 }
 
-/* Where argument `arg` says that the search begins; negative ones count from the end. */
+/* The start offset given by argument `arg`; negative values count from the end. */
 static size_t begin_at(lua_State *L, int arg, size_t len) {
     ptrdiff_t at = luaL_optinteger(L, arg, 1);
     if (at < 0) at += (ptrdiff_t)len + 1;
@@ -113,7 +112,7 @@ static int gmatch_next(lua_State *L) {
     for (const char *from = p.text + lua_tointeger(L, lua_upvalueindex(3)); from <= p.text_end; from++) {
         const char *end = pattern_match(&p, from);
         if (end == NULL) continue;
-        lua_pushinteger(L, end - p.text + (end == from)); /* an empty match: go on behind it */
+        lua_pushinteger(L, end - p.text + (end == from)); /* skip a character after an empty match */
         lua_replace(L, lua_upvalueindex(3));
         return pattern_push_captures(&p, from, end);
     }
@@ -131,14 +130,14 @@ static int string_gmatch(lua_State *L) {
 
 /* --- gsub --- */
 
-/* The replacement is a text in which %0 to %9 stand for captures. */
+/* Appends a replacement string, in which %0 to %9 stand for captures. */
 static void add_text(struct pattern *p, struct text *out, const char *at, const char *end) {
     size_t len;
     const char *with = lua_tolstring(p->L, 3, &len);
     for (size_t i = 0; i < len; i++) {
         if (with[i] != '%' || i + 1 == len) {
             if (with[i] == '%')
-                text_char(out, 0); /* as a lone one at the end always was */
+                text_char(out, 0); /* a trailing % gives NUL, as in Lua 5.1 */
             else
                 text_char(out, with[i]);
             continue;
@@ -242,7 +241,7 @@ static long long whole_argument(lua_State *L, int arg) {
     return n >= -0x1p63 && n < 0x1p63 ? (long long)n : LLONG_MIN;
 }
 
-/* As a script would write it. */
+/* %q: appends the string as a Lua literal. */
 static void add_quoted(struct text *out, const char *s, size_t len) {
     text_char(out, '"');
     for (size_t i = 0; i < len; i++) {
@@ -261,11 +260,11 @@ static void add_quoted(struct text *out, const char *s, size_t len) {
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"
 static void add_formatted(lua_State *L, struct text *out, char *spec, char letter, int arg) {
     size_t len, end = strlen(spec);
-    char *room = text_reserve(
-        out, 512); /* 99 characters of width; %f has up to 309 digits before its dot, 99 behind */
+    char *buffer =
+        text_reserve(out, 512); /* width up to 99; %f has up to 309 digits before the point, 99 after */
     switch (letter) {
     case 'c':
-        out->len += (size_t)snprintf(room, 512, strcat(spec, "c"), (int)luaL_checknumber(L, arg));
+        out->len += (size_t)snprintf(buffer, 512, strcat(spec, "c"), (int)luaL_checknumber(L, arg));
         break;
     case 'd':
     case 'i':
@@ -274,7 +273,7 @@ static void add_formatted(lua_State *L, struct text *out, char *spec, char lette
     case 'x':
     case 'X':
         memcpy(spec + end, (char[]){'l', 'l', letter, 0}, 4);
-        out->len += (size_t)snprintf(room, 512, spec, whole_argument(L, arg));
+        out->len += (size_t)snprintf(buffer, 512, spec, whole_argument(L, arg));
         break;
     case 'e':
     case 'E':
@@ -282,7 +281,7 @@ static void add_formatted(lua_State *L, struct text *out, char *spec, char lette
     case 'g':
     case 'G':
         memcpy(spec + end, (char[]){letter, 0}, 2);
-        out->len += (size_t)snprintf(room, 512, spec, luaL_checknumber(L, arg));
+        out->len += (size_t)snprintf(buffer, 512, spec, luaL_checknumber(L, arg));
         break;
     case 'q': {
         const char *s = luaL_checklstring(L, arg, &len);
@@ -295,7 +294,7 @@ static void add_formatted(lua_State *L, struct text *out, char *spec, char lette
             text_add(out, s, len);
         } else {
             memcpy(spec + end, "s", 2);
-            out->len += (size_t)snprintf(room, 512, spec, s);
+            out->len += (size_t)snprintf(buffer, 512, spec, s);
         }
         break;
     }

@@ -1,16 +1,20 @@
-/* struct: values to bytes and back, by a format as struct 0.2 of Roberto Ierusalimschy has it.
+/* struct: packs values into bytes and back, with the format strings of Roberto Ierusalimschy's struct 0.2.
  *
- *      > <     byte order: big, little                   !n   align to n (or as the machine does)
- *      b/B h/H l/L T  i/In  integers, signed and unsigned     f d   float and double
- *      s       a string that a zero byte ends             cn    n characters; c0: as many as the number
- * before says x       a byte of nothing                          ' '   nothing */
+ *      > <                  big or little endian
+ *      !n                   align to n bytes (without n: native alignment)
+ *      b/B h/H l/L T i/In   signed and unsigned integers
+ *      f d                  float and double
+ *      s                    a zero-terminated string
+ *      cn                   n characters; c0: the length is the preceding number
+ *      x                    a padding byte
+ *      space                ignored */
 #include "server/script/libraries.h"
 #include "server/script/text.h"
 #include "server/script/vm.h"
 #include <ctype.h>
 #include <limits.h>
 
-#define INTEGER_MAX 32 /* bytes of one */
+#define INTEGER_MAX 32 /* bytes of the largest integer */
 #define ALIGN_MAX   (sizeof(void *) > sizeof(double) ? sizeof(void *) : sizeof(double))
 
 struct format {
@@ -54,14 +58,14 @@ static size_t take_size(lua_State *L, struct format *f, char option) {
     }
 }
 
-/* Bytes to leave out before a value of this size. */
+/* The padding before a value of this size. */
 static size_t padding(const struct format *f, char option, size_t size, size_t at) {
     if (size == 0 || option == 'c') return 0;
     if (size > f->align) size = f->align;
     return size > 1 ? (size - (at & (size - 1))) & (size - 1) : 0;
 }
 
-/* What sets the format itself; an error for anything that is no option. */
+/* Handles the options that set byte order or alignment. Raises an error for an unknown option. */
 static void control(lua_State *L, struct format *f, char option) {
     switch (option) {
     case ' ': return;
@@ -86,7 +90,8 @@ static struct format format_of(lua_State *L) {
 
 static void put_integer(lua_State *L, struct text *out, int arg, bool little, size_t size) {
     double n = luaL_checknumber(L, arg);
-    /* What is beyond 64 bits was never defined: it is what processors make of it. */
+    /* Values outside the 64-bit range are undefined in the original; these are the results that processors
+     * give. */
     uint64_t value = n < 0 ? (uint64_t)(n > -0x1p63 ? (int64_t)n : INT64_MIN) : n < 0x1p64 ? (uint64_t)n : 0;
     if (size == 0) return;
     char *at = text_reserve(out, size);
@@ -110,7 +115,8 @@ static void put_characters(lua_State *L, struct text *out, int arg, char option,
     size_t len;
     const char *s = luaL_checklstring(L, arg, &len);
     if (size == 0) size = len;
-    luaL_argcheck(L, len >= size, arg + 1, "string too short"); /* one too far, as clients know it */
+    /* The argument number is one too high, as in Redis. */
+    luaL_argcheck(L, len >= size, arg + 1, "string too short");
     text_add(out, s, size);
     if (option == 's') text_char(out, 0);
 }

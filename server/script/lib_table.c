@@ -1,11 +1,12 @@
-/* table: the functions that write past metatables, and sorting, which can take long. */
+/* Replacements for the table functions that bypass metatables when writing, and for sort, which can run
+ * long. */
 #include "server/script/frozen.h"
 #include "server/script/libraries.h"
 #include "server/script/vm.h"
 
-#define SORT_AT_ONCE 20000 /* elements: some 5 ms */
+#define SORT_AT_ONCE 20000 /* elements that are sorted without interruption: about 5 ms */
 
-/* A read-only table is an empty one here: only inserting would change it. */
+/* To these functions a read-only view is an empty table, so only insert could change it. */
 static int table_insert(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
     frozen_check(L, 1);
@@ -40,7 +41,8 @@ static int table_remove(lua_State *L) {
     return 1;
 }
 
-/* Upvalues: LuaJIT's sort, and a comparison in Lua, which can be interrupted where the one in C cannot. */
+/* Upvalues: LuaJIT's sort, and a comparison function in Lua, which unlike the built-in one can be
+ * interrupted. */
 static int table_sort(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
     if (!lua_isnoneornil(L, 2)) luaL_checktype(L, 2, LUA_TFUNCTION);

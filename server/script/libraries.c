@@ -1,8 +1,8 @@
-/* See libraries.h.
+/* Builds the sandbox (see libraries.h).
  *
- *      LuaJIT's own globals ── what is harmless ──► table of globals ── read-only view ──► what scripts have
+ *      LuaJIT's globals ── allow-list ──► our table of globals ── read-only view ──► scripts
  *
- * The names are those of Redis 7.2: what it does not have, scripts do not find here. */
+ * The allowed names are those of Redis 7.2: a global that Redis lacks does not exist here either. */
 #include "server/script/libraries.h"
 #include "server/script/frozen.h"
 #include "server/script/vm.h"
@@ -46,7 +46,7 @@ static void copy(lua_State *L, const char *const *names) {
     }
 }
 
-/* Pushes a table with these functions of a library of LuaJIT's. */
+/* Pushes a new table with the named functions of a LuaJIT library. */
 static void push_library(lua_State *L, const char *name, const char *const *names) {
     lua_getfield(L, LUA_GLOBALSINDEX, name);
     lua_newtable(L);
@@ -60,7 +60,7 @@ static void open(lua_State *L, lua_CFunction opens, const char *name) {
     lua_call(L, 1, 0);
 }
 
-/* s:rep(3) finds its function in the library itself. */
+/* Makes method calls such as s:rep(3) use our string library. */
 static void set_string_methods(lua_State *L) {
     lua_pushliteral(L, "");
     lua_getmetatable(L, -1);
@@ -93,7 +93,7 @@ static void open_globals(lua_State *L) {
     lua_rawset(L, LUA_REGISTRYINDEX);
 }
 
-/* Functions that are made from now on have the view for their globals. */
+/* Makes the read-only view the globals of all functions that are created from now on. */
 static void seal(lua_State *L) {
     libraries_push_globals(L);
     libraries_forbid_missing(L);

@@ -1,23 +1,22 @@
-/* What a Lua state of ours has, and how it is kept from harm.
+/* The libraries that scripts can use, and the sandbox around them.
  *
- * No script may leave anything behind: all that scripts share is read-only (frozen.h). Functions of LuaJIT
- * that could break that, or run for long without being interrupted, are ours. */
+ * A script must not leave state behind, so everything that scripts share is read-only (frozen.h). LuaJIT
+ * functions that could bypass this, or run long without being interruptible, are replaced by our own. */
 #ifndef TORC_SCRIPT_LIBRARIES_H
 #define TORC_SCRIPT_LIBRARIES_H
 
 #include <luajit-2.1/lua.h>
 
-/* All of it, without `redis`, whose functions need a server. */
+/* Opens all libraries except `redis`, which needs a server. */
 void libraries_open(lua_State *L);
-/* Pushes the table of globals itself, for our own functions only: scripts have a read-only view of it. */
+/* Pushes the real table of globals. It must never reach a script, which only gets a read-only view. */
 void libraries_push_globals(lua_State *L);
-/* Reading what the table on top of the stack does not have is an error from now on. */
+/* Makes it an error to read a missing field of the table on top of the stack. */
 void libraries_forbid_missing(lua_State *L);
-/* Adds a table of functions and constants, which is on the stack and is popped, to the globals. Read-only
- * from now on. */
+/* Pops a table of functions and constants, and adds it to the globals as a read-only table. */
 void libraries_add_global(lua_State *L, const char *name);
 
-/* The first six add our functions to the table on top of the stack, the others push theirs. */
+/* The first six add our functions to the table on top of the stack. The others push a new table. */
 void lib_base_open(lua_State *L);
 void lib_string_open(lua_State *L);
 void lib_table_open(lua_State *L);

@@ -1,11 +1,11 @@
-/* See order.h. */
+/* Sorts a table's keys by the hash slot that they would have in Lua 5.1. See order.h. */
 #include "server/script/order.h"
 #include <stdlib.h>
 #include <string.h>
 
-#define SORTED_MAX 65536 /* more would take too long at once: they stay as LuaJIT has them */
+#define SORTED_MAX 65536 /* larger tables would take too long to sort, and keep LuaJIT's order */
 
-/* Lua 5.1 hashes at most 32 characters of a text, from its end. */
+/* Lua 5.1's string hash: it samples at most 32 characters, starting from the end. */
 static uint32_t hash_text(const char *text, size_t len) {
     uint32_t hash = (uint32_t)len;
     size_t step = (len >> 5) + 1;
@@ -20,7 +20,7 @@ static int compare(const void *a, const void *b) {
         if (x->text || y->text) return x->text ? 1 : -1; /* numbers come first */
         return x->number < y->number ? -1 : x->number > y->number;
     }
-    if (x->place != y->place) return x->place < y->place ? -1 : 1;
+    if (x->slot != y->slot) return x->slot < y->slot ? -1 : 1;
     int by_bytes = memcmp(x->text, y->text, x->len < y->len ? x->len : y->len);
     if (by_bytes) return by_bytes;
     return x->len < y->len ? -1 : x->len > y->len;
@@ -55,7 +55,7 @@ bool order_begin(struct order *o, lua_State *L) {
             key->number = lua_tonumber(L, -2);
         } else {
             key->text = lua_tolstring(L, -2, &key->len);
-            key->place = hash_text(key->text, key->len) & (places - 1);
+            key->slot = hash_text(key->text, key->len) & (places - 1);
         }
     }
     if (count > 1 && count <= SORTED_MAX) qsort(o->keys, (size_t)count, sizeof(*o->keys), compare);

@@ -1,7 +1,6 @@
-/* The order in which cjson and cmsgpack write the keys of a table: the same each time, or text that a script
- * made before a restart would not be what it makes now. It is the one that Redis's Lua has, as long as no two
- * keys want the same place there; LuaJIT walks tables in an order of its own, which changes with each start.
- */
+/* The order in which cjson and cmsgpack write the keys of a table. It must be deterministic, or a script
+ * would produce different text after a restart; LuaJIT's own order changes with each start. It matches the
+ * order of Redis's Lua as long as no two keys collide in its hash table. */
 #ifndef TORC_SCRIPT_ORDER_H
 #define TORC_SCRIPT_ORDER_H
 
@@ -16,7 +15,7 @@ struct order_key {
     const char *text; /* NULL: a number */
     size_t len;
     double number;
-    uint32_t place;
+    uint32_t slot;
 };
 
 struct order {
@@ -24,10 +23,10 @@ struct order {
     int count;
 };
 
-/* Looks at the table on top of the stack, and pushes one value, which has to stay as long as `o`. False: it
- * has keys that are neither text nor numbers. */
+/* Orders the keys of the table on top of the stack. Pushes one value, which must stay there while `o` is
+ * used. Returns false if a key is neither a string nor a number. */
 bool order_begin(struct order *o, lua_State *L);
-/* Pushes key number `i`, from 0 on, and its value; `table` is where the table is. */
+/* Pushes the key at position `i` (from 0) and its value. `table` is the table's stack index. */
 void order_push(const struct order *o, lua_State *L, int table, int i);
 
 #endif

@@ -1,14 +1,14 @@
-/* A matcher that backtracks by recursion, one level for each item that can match in several ways.
+/* A backtracking matcher, with one level of recursion for each item that can match in several ways.
  *
- * An item is a class of characters, perhaps with one of ? * + - behind it; a capture's bracket; %b, %f or a
- * back reference. */
+ * An item is a character class with an optional ? * + or -, a capture's parenthesis, %b, %f or a back
+ * reference. */
 #include "server/script/pattern.h"
 #include "server/script/vm.h"
 #include <ctype.h>
 #include <string.h>
 
 #define DEPTH_MAX 4000
-#define TICK_MASK 0x3ff /* steps between two looks at whether somebody wants us to stop */
+#define TICK_MASK 0x3ff /* steps between two checks for an interrupt */
 
 static const char *match(struct pattern *p, const char *s, const char *item);
 
@@ -18,7 +18,7 @@ static inline void step(struct pattern *p) {
 
 /* --- classes of characters --- */
 
-/* Behind the class that begins at `item`. */
+/* Returns the position after the class that starts at `item`. */
 static const char *class_end(const struct pattern *p, const char *item) {
     char first = *item++;
     if (first == '%') {
@@ -27,7 +27,7 @@ static const char *class_end(const struct pattern *p, const char *item) {
     }
     if (first != '[') return item;
     if (item < p->end && *item == '^') item++;
-    do { /* a bracket that comes first stands for itself */
+    do { /* a ] in first position is a literal */
         if (item == p->end) luaL_error(p->L, "malformed pattern (missing ']')");
         if (*item++ == '%') {
             if (item == p->end) luaL_error(p->L, "malformed pattern (missing ']')");
@@ -37,7 +37,7 @@ static const char *class_end(const struct pattern *p, const char *item) {
     return item + 1;
 }
 
-/* %a, %d, …: an upper-case letter is the opposite; what is no class stands for itself. */
+/* Matches %a, %d, …. An upper-case letter negates the class; any other character is a literal. */
 static bool in_class(unsigned char c, unsigned char class) {
     bool in;
     switch (tolower(class)) {
@@ -132,8 +132,8 @@ static const char *close_capture(struct pattern *p, const char *s, const char *i
     return found;
 }
 
-/* %1 to %9: the same text once more. */
-static const char *same_again(struct pattern *p, const char *s, char digit) {
+/* A back reference, %1 to %9. */
+static const char *match_back_reference(struct pattern *p, const char *s, char digit) {
     int i = digit - '1';
     if (i < 0 || i >= p->capture_count || p->captures[i].len == CAPTURE_OPEN)
         luaL_error(p->L, "invalid capture index");
@@ -164,7 +164,7 @@ static bool at_frontier(const struct pattern *p, const char *s, const char *set,
     return !in_set(before, set, end - 1) && in_set(here, set, end - 1);
 }
 
-/* --- the whole --- */
+/* --- matching --- */
 
 static const char *match_here(struct pattern *p, const char *s, const char *item) {
     while (item != p->end) {
@@ -194,7 +194,7 @@ static const char *match_here(struct pattern *p, const char *s, const char *item
                 continue;
             }
             if (isdigit((unsigned char)item[1])) {
-                s = same_again(p, s, item[1]);
+                s = match_back_reference(p, s, item[1]);
                 if (s == NULL) return NULL;
                 item += 2;
                 continue;

@@ -1,4 +1,5 @@
-/* Lua's patterns, as the manual of Lua 5.1 describes them; interruptible, however they backtrack. */
+/* Lua patterns as specified in the Lua 5.1 manual. Matching can be interrupted, however much it
+ * backtracks. */
 #ifndef TORC_SCRIPT_PATTERN_H
 #define TORC_SCRIPT_PATTERN_H
 
@@ -12,11 +13,11 @@ enum { CAPTURE_OPEN = -1, CAPTURE_POSITION = -2 };
 
 struct capture {
     const char *at;
-    ptrdiff_t len; /* or one of the above */
+    ptrdiff_t len; /* or CAPTURE_OPEN or CAPTURE_POSITION */
 };
 
 struct pattern {
-    lua_State *L; /* both strings lie on its stack */
+    lua_State *L; /* both strings are on its stack */
     const char *text, *text_end;
     const char *begin, *end; /* of the pattern */
     int capture_count;
@@ -25,9 +26,10 @@ struct pattern {
     unsigned steps;
 };
 
-/* Where the match that begins at `at` ends; NULL: there is none. Raises an error for a malformed pattern. */
+/* Returns the end of the match that starts at `at`, or NULL. Raises an error for a malformed pattern. */
 const char *pattern_match(struct pattern *p, const char *at);
-/* Pushes capture number `i`, or all of them; without any, the whole match where `at` is not NULL. */
+/* Push capture `i`, or all captures. If the pattern has none and `at` is not NULL, they push the whole
+ * match. */
 void pattern_push_capture(struct pattern *p, int i, const char *at, const char *end);
 int pattern_push_captures(struct pattern *p, const char *at, const char *end);
 

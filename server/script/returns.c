@@ -1,12 +1,13 @@
-/* See returns.h.
+/* Rewrites tail calls in a script's source (see returns.h).
  *
- * Parentheses cut a call's results to the first, and a function that calls itself for ever must go on to do
- * so without a stack. So they are put around
- *      - what the script itself returns: of that only the first value counts;
- *      - calls that return one value and that no script can have made, in functions, too.
+ * Parentheses truncate a call's results to the first, and endless tail recursion must keep working without
+ * using stack. So they are only added in two cases:
  *
- * That takes no parser: a return is the last statement of its block, so its expressions end with the word
- * that ends the block, or with a semicolon. */
+ *      - around what the script itself returns, since only the first value becomes the reply;
+ *      - inside functions, around calls of built-ins that return exactly one value.
+ *
+ * A tokenizer is enough for this. A return is the last statement of its block, so its expressions end at the
+ * keyword that ends the block, or at a semicolon. */
 #include "server/script/returns.h"
 #include <ctype.h>
 
@@ -18,7 +19,7 @@ struct scan {
     size_t len;
 };
 
-/* Behind `]==]` of a long bracket that begins at `at`; NULL: it is none. */
+/* Returns the position after the `]==]` of a long bracket that starts at `at`, or NULL if there is none. */
 static const char *long_bracket(const char *at, const char *end) {
     const char *p = at + 1;
     while (p < end && *p == '=')
@@ -47,15 +48,15 @@ static bool in_word(char c) {
 }
 
 static enum token next(struct scan *s) {
-    const char *at = s->at, *end = s->end, *behind;
+    const char *at = s->at, *end = s->end, *ahead;
     for (;;) {
         while (at < end && isspace((unsigned char)*at))
             at++;
         if (end - at < 2 || at[0] != '-' || at[1] != '-') break;
         at += 2;
-        behind = at < end && *at == '[' ? long_bracket(at, end) : NULL;
-        if (behind == NULL) behind = memchr(at, '\n', (size_t)(end - at));
-        at = behind ? behind : end;
+        ahead = at < end && *at == '[' ? long_bracket(at, end) : NULL;
+        if (ahead == NULL) ahead = memchr(at, '\n', (size_t)(end - at));
+        at = ahead ? ahead : end;
     }
     enum token type = TOKEN_OTHER;
     s->from = at;
@@ -68,9 +69,9 @@ static enum token next(struct scan *s) {
     } else if (*at == '"' || *at == '\'') {
         type = TOKEN_STRING;
         at = quoted(at, end);
-    } else if (*at == '[' && (behind = long_bracket(at, end)) != NULL) {
+    } else if (*at == '[' && (ahead = long_bracket(at, end)) != NULL) {
         type = TOKEN_STRING;
-        at = behind;
+        at = ahead;
     } else {
         at++;
     }
@@ -92,29 +93,30 @@ static int nesting(const struct scan *s, enum token type) {
     return is(s, "end") || is(s, "until") ? -1 : 0;
 }
 
-/* `s` stands behind the first word of an expression, which calls something of ours that returns one value. */
-static bool calls_ours(struct scan s) {
-    static const char *const ours[][2] = {
+/* Whether the expression whose first word `s` has just read calls a built-in that returns one value. */
+static bool calls_builtin(struct scan s) {
+    static const char *const builtins[][2] = {
         {"cjson", "encode"}, {"cjson", "decode"}, {"cmsgpack", "pack"}, {"struct", "pack"}};
     if (is(&s, "redis") || is(&s, "error")) return true;
-    for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++) {
-        if (!is(&s, ours[i][0])) continue;
-        struct scan behind = s;
-        if (next(&behind) == TOKEN_OTHER && is(&behind, ".") && next(&behind) == TOKEN_WORD &&
-            is(&behind, ours[i][1]))
+    for (size_t i = 0; i < sizeof(builtins) / sizeof(builtins[0]); i++) {
+        if (!is(&s, builtins[i][0])) continue;
+        struct scan ahead = s;
+        if (next(&ahead) == TOKEN_OTHER && is(&ahead, ".") && next(&ahead) == TOKEN_WORD &&
+            is(&ahead, builtins[i][1]))
             return true;
     }
     return false;
 }
 
-/* `s` stands behind a return. The end of its one expression, if that may be a call; NULL: leave it alone. */
-static const char *call_end(struct scan s, bool ours_only) {
+/* `s` has just read a `return`. Returns the end of its single expression if that may be a call, or NULL to
+ * leave it unchanged. */
+static const char *call_end(struct scan s, bool builtins_only) {
     const char *last = NULL;
     bool call = false;
     int depth = 0;
     for (bool first = true;; first = false) {
         enum token type = next(&s);
-        if (first && ours_only && !calls_ours(s)) return NULL;
+        if (first && builtins_only && !calls_builtin(s)) return NULL;
         bool ends =
             type == TOKEN_END || (type == TOKEN_OTHER && is(&s, ";")) ||
             (type == TOKEN_WORD && (is(&s, "end") || is(&s, "else") || is(&s, "elseif") || is(&s, "until")));
@@ -124,10 +126,10 @@ static const char *call_end(struct scan s, bool ours_only) {
         if (depth < 0) return NULL;
         call = type == TOKEN_STRING || (type == TOKEN_OTHER && (is(&s, ")") || is(&s, "}")));
         last = s.at;
-        if (ours_only && depth == 0 && call && type == TOKEN_OTHER && is(&s, ")")) {
-            struct scan behind = s; /* redis.call(…) .. x is more than the call */
-            type = next(&behind);
-            if (type == TOKEN_OTHER && !is(&behind, ";")) return NULL;
+        if (builtins_only && depth == 0 && call && type == TOKEN_OTHER && is(&s, ")")) {
+            struct scan ahead = s; /* redis.call(…) .. x is more than the call */
+            type = next(&ahead);
+            if (type == TOKEN_OTHER && !is(&ahead, ";")) return NULL;
         }
     }
 }
@@ -160,7 +162,7 @@ void returns_keep_frames(struct slice script, struct buf *out) {
     buf_append(out, copied, (size_t)(s.end - copied));
 }
 
-/* A space keeps it from skipping the line, and changes no error. */
+/* A leading space stops LuaJIT from skipping a # line, and changes no error message. */
 int returns_load_text(lua_State *L, struct slice text, const char *name) {
     struct buf shifted = {0};
     if (text.len == 0 || text.ptr[0] != '#') return luaL_loadbufferx(L, text.ptr, text.len, name, "t");

@@ -1,20 +1,22 @@
-/* LuaJIT forgets who made a tail call, so an error in `return redis.call(…)` would not tell its line. Where
- * the difference is that and nothing else, such returns become `return (redis.call(…))`, which is none. */
+/* LuaJIT drops the caller's frame in a tail call, so an error in `return redis.call(…)` would have no line
+ * number. Where it changes nothing else, such a return is rewritten to `return (redis.call(…))`, which is not
+ * a tail call. */
 #ifndef TORC_SCRIPT_RETURNS_H
 #define TORC_SCRIPT_RETURNS_H
 
 #include "common/base/buf.h"
 #include "server/script/vm.h"
 
-/* Appends the script with such parentheses; lines stay where they are. What it does not understand it leaves
- * alone. */
+/* Appends the rewritten script. Line numbers do not change, and code that is not understood is left as it
+ * is. */
 void returns_keep_frames(struct slice script, struct buf *out);
 
-/* luaL_loadbuffer of a text, with them where it can be read so. */
+/* Like luaL_loadbuffer for source text. Loads the rewritten script, or the original if that does not
+ * compile. */
 int returns_load(lua_State *L, struct slice script, const char *name);
 
-/* As luaL_loadbufferx does with text. LuaJIT skips a first line that begins with #; Lua 5.1 does so in files
- * alone. */
+/* Like luaL_loadbufferx in text mode, but does not skip a first line that starts with #. LuaJIT would; Lua
+ * 5.1 does so only in files. */
 int returns_load_text(lua_State *L, struct slice text, const char *name);
 
 #endif

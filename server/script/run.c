@@ -1,7 +1,10 @@
-/* See run.h.
+/* Runs one script at a time (see run.h).
  *
- * Everything that can fail in Lua happens in one protected call: making the arguments, the script, and
- * writing its reply. What was written of a reply goes when an error comes late. */
+ * Everything that can fail in Lua happens in one protected call: building the arguments, running the script
+ * and writing its reply. If an error occurs late, the partial reply is discarded.
+ *
+ * A timer signal interrupts a script that exceeds busy-reply-threshold. From then on it yields to the event
+ * loop after every slice, so that other clients get BUSY and can send SCRIPT KILL. */
 #include "server/script/run.h"
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
@@ -17,18 +20,18 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define LIBRARY_US   500000             /* to load one */
-#define VM_BYTES_MIN ((size_t)16 << 20) /* for scripts that free memory where there is none left */
-#define SLICE_US     2000               /* that a slow script gets of each turn */
+#define LIBRARY_US   500000             /* time limit for loading a library */
+#define VM_BYTES_MIN ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
+#define SLICE_US     2000               /* time that a slow script gets in each turn */
 
-/* --- life --- */
+/* --- init and deinit --- */
 
-static void ring(void *owner);
+static void on_alarm(void *owner);
 
 void runner_init(struct runner *r, const struct run_parts *parts) {
     *r = (struct runner){.parts = *parts, .limit_of = UINT64_MAX};
     session_init(&r->session, 0, keyspace_database(parts->keyspace, 0), parts->pool, NULL, SESSION_INTERNAL);
-    if (parts->measured) io_alarm_make(&r->alarm, ring, r);
+    if (parts->measured) io_alarm_make(&r->alarm, on_alarm, r);
 }
 
 void runner_deinit(struct runner *r) {
@@ -73,15 +76,15 @@ uint64_t script_command_flags(uint64_t spec_flags, uint32_t script_flags) {
     return flags;
 }
 
-static bool obeyed(const struct call *call) { /* a primary's word, or a file's */
+static bool is_replayed(const struct call *call) { /* from the primary or the append-only file */
     return call->flags & CALL_REPLAYED;
 }
 
-static bool obeys(const struct runner *r) {
-    return obeyed(r->call);
+static bool script_is_replayed(const struct runner *r) {
+    return is_replayed(r->call);
 }
 
-/* --- the clock --- */
+/* --- the timeout --- */
 
 static uint64_t cycles_of_us(int64_t us) {
     return (uint64_t)((double)us * clock_cycles_per_us());
@@ -97,8 +100,9 @@ static void set_alarm(struct runner *r, int64_t us) {
     io_alarm_set(&r->alarm, us);
 }
 
-/* A signal handler. One alarm serves many short scripts: it looks who runs when it rings. */
-static void ring(void *owner) {
+/* The alarm's signal handler. To save system calls the alarm is not reset for each script: when it fires, it
+ * checks the deadline of the script that is running then. */
+static void on_alarm(void *owner) {
     struct runner *r = owner;
     r->alarm_set = 0;
     if (!r->active || r->due == UINT64_MAX) return;
@@ -115,12 +119,12 @@ static void interrupt_after(struct runner *r, int64_t us) {
     if (r->alarm.made && !(r->alarm_set && r->rings_at <= r->due)) set_alarm(r, us);
 }
 
-static int64_t patience_us(const struct runner *r) {
+static int64_t busy_threshold_us(const struct runner *r) {
     int64_t ms = *r->parts.threshold_ms;
     return ms > 0 && ms < INT64_MAX / 1000 ? ms * 1000 : 0;
 }
 
-static void tell_slow(struct runner *r) {
+static void mark_slow(struct runner *r) {
     r->slow = true;
     log_warning(
         r->parts.log,
@@ -141,7 +145,7 @@ static void on_interrupt(void *owner, lua_State *L) {
     }
     if (!r->killed) {
         vm_clear_interrupt(r->vm, L, 0);
-        if (!r->slow) tell_slow(r);
+        if (!r->slow) mark_slow(r);
         if (exec_may_yield(r->parts.exec)) {
             r->due = UINT64_MAX;
             exec_yield(r->parts.exec);
@@ -149,7 +153,8 @@ static void on_interrupt(void *owner, lua_State *L) {
         interrupt_after(r, SLICE_US);
     }
     if (!r->killed) return;
-    vm_clear_interrupt(r->vm, L, 1); /* with each instruction: no pcall outlives it */
+    /* Interrupt every instruction, so that no pcall can swallow the kill. */
+    vm_clear_interrupt(r->vm, L, 1);
     vm_error(L, r->eval ? "Script killed by user with SCRIPT KILL."
                         : "Script killed by user with FUNCTION KILL.");
 }
@@ -172,7 +177,7 @@ const char *runner_busy_error(const struct runner *r) {
 void runner_kill(struct runner *r, struct call *call, bool eval) {
     if (!r->active)
         resp_error(call->reply, "NOTBUSY No scripts in execution right now.");
-    else if (obeys(r))
+    else if (script_is_replayed(r))
         resp_error(call->reply,
                    "UNKILLABLE The busy script was sent by a master instance in the context of replication "
                    "and cannot be killed.");
@@ -199,15 +204,15 @@ void runner_abandon(struct runner *r) {
 
 /* --- commands --- */
 
-static void words_room(struct runner *r, int count) {
+static void reserve_argv(struct runner *r, int count) {
     if (count <= r->argv_cap) return;
     r->argv_cap = count < 16 ? 16 : count * 2;
     r->argv = mem_realloc(r->argv, (size_t)r->argv_cap * sizeof(*r->argv));
 }
 
-/* False: one is neither a string nor a number. */
-static bool take_words(struct runner *r, lua_State *L, int count) {
-    words_room(r, count);
+/* Converts the Lua arguments to r->argv. Returns false if one is neither a string nor a number. */
+static bool collect_arguments(struct runner *r, lua_State *L, int count) {
+    reserve_argv(r, count);
     buf_clear(&r->digits);
     for (int i = 0; i < count; i++) {
         if (lua_type(L, i + 1) == LUA_TSTRING) {
@@ -239,7 +244,7 @@ static const char *check_slot(struct runner *r, const struct call *call) {
     return error;
 }
 
-/* In the words that scripts get. */
+/* Maps a gate's error to the text that Redis gives to scripts. */
 static const char *translate(const char *gate, const char *error) {
     if (strcmp(gate, "stale") == 0) return "Can not execute the command on a stale replica";
     if (strcmp(gate, "cluster") != 0) return error;
@@ -252,19 +257,21 @@ static const char *translate(const char *gate, const char *error) {
                : "Script attempted to execute a command while the cluster is down";
 }
 
-/* Reasons that may come at any time count until it has written: it cannot be stopped in the middle. */
-static bool holds_after_write(const char *gate) {
+/* Whether the gate still applies after the script has written. The other gates can close at any moment, and a
+ * script that has written must not be stopped halfway. */
+static bool applies_after_write(const char *gate) {
     return strcmp(gate, "cluster") == 0 || strcmp(gate, "stale") == 0;
 }
 
-/* DEBUG can lift that, but for what needs a connection, or runs scripts itself. */
+/* Whether the command is forbidden in scripts. DEBUG can lift the ban, but not for commands that need a
+ * connection or run scripts themselves. */
 static bool is_denied(const struct runner *r, const struct command_spec *spec) {
     if (!(spec->flags & COMMAND_NOSCRIPT)) return false;
     return !r->allows_all || (spec->id != CMD_DEBUG && spec->id != CMD_CLIENT_LIST);
 }
 
-/* NULL, or why the script may not run this command. */
-static const char *refusal(struct runner *r, const struct call *call) {
+/* Returns why the script may not run this command, or NULL. */
+static const char *rejection_of(struct runner *r, const struct call *call) {
     const struct command_spec *spec = call->spec;
     if (spec == NULL || (command_is_container(spec) && call->argc > 1))
         return "Unknown Redis command called from script";
@@ -272,18 +279,18 @@ static const char *refusal(struct runner *r, const struct call *call) {
     if (is_denied(r, spec)) return "This Redis command is not allowed from script";
     if (r->read_only && (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)))
         return "Write commands are not allowed from read-only scripts.";
-    if (obeys(r)) return NULL;
+    if (script_is_replayed(r)) return NULL;
     const char *forbidden = exec_refused_right(r->parts.exec, call);
     if (forbidden) return forbidden;
     const char *gate, *error = exec_ask_gates(r->parts.exec, call, "maxmemory", &gate);
-    if (error && (!r->wrote || holds_after_write(gate))) return translate(gate, error);
+    if (error && (!r->wrote || applies_after_write(gate))) return translate(gate, error);
     if (r->no_memory && !r->wrote && (spec->flags & COMMAND_DENYOOM) &&
         !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
         return "OOM command not allowed when used memory > 'maxmemory'.";
     return check_slot(r, call);
 }
 
-/* A text of ours has no code, that of a gate has one. */
+/* Errors from gates start with an error code; the texts in this file do not. */
 static bool has_code(const char *error) {
     size_t len = strcspn(error, " ");
     for (size_t i = 0; i < len; i++)
@@ -291,7 +298,7 @@ static bool has_code(const char *error) {
     return len > 1;
 }
 
-static void push_refusal(struct runner *r, lua_State *L, const struct call *call, const char *error) {
+static void push_rejection(struct runner *r, lua_State *L, const struct call *call, const char *error) {
     struct buf text = {0};
     buf_printf(&text, "%s%s", has_code(error) ? "" : "ERR ", error);
     char code[16] = "";
@@ -328,31 +335,31 @@ int run_command(lua_State *L, bool raise) {
     if (!r->active || r->loading)
         return fail(L, raise, "ERR redis.call/pcall can only be called inside a script invocation");
     if (count == 0) return fail(L, raise, "ERR Please specify at least one argument for this redis lib call");
-    if (!take_words(r, L, count))
+    if (!collect_arguments(r, L, count))
         return fail(L, raise, "ERR Lua redis lib command arguments must be strings or integers");
     if (r->session.reply.first) resp_writer_deinit(&r->session.reply);
     struct call call;
     exec_inner_prepare(&r->inner, &call, r->argv, count);
-    const char *error = refusal(r, &call);
+    const char *error = rejection_of(r, &call);
     if (error) {
         lua_settop(L, 0);
-        push_refusal(r, L, &call, error);
+        push_rejection(r, L, &call, error);
         return raise ? lua_error(L) : 1;
     }
     if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
     exec_inner_run(&r->inner, &call);
     bool failed = r->session.reply.first->bytes[0] == '-';
-    lua_settop(L, 0); /* there may be so many that a reply has no room */
+    lua_settop(L, 0); /* the arguments may have left no stack space for the reply */
     push_reply(r, L);
     return raise && failed ? lua_error(L) : 1;
 }
 
-/* Whether the user whose script it is may run a command. */
+/* Whether the script's user may run the given command. */
 int run_check(lua_State *L) {
     struct runner *r = runner_of(L);
     int count = lua_gettop(L);
     if (count == 0) return vm_error(L, "Please specify at least one argument for this redis lib call");
-    if (!take_words(r, L, count))
+    if (!collect_arguments(r, L, count))
         return vm_error(L, "Lua redis lib command arguments must be strings or integers");
     struct call call;
     exec_inner_prepare(&r->inner, &call, r->argv, count);
@@ -376,7 +383,7 @@ static void count_error(void *owner, const char *code) {
     exec_count_error(((struct runner *)owner)->parts.exec, code);
 }
 
-/* A script may use as much as all the data, or half of the machine. */
+/* The memory limit of a Lua state: a little more than maxmemory, or else half of the machine's RAM. */
 static size_t memory_max(const struct keyspace *ks) {
     if (ks->conf.maxmemory) return ks->conf.maxmemory + VM_BYTES_MIN;
     return (size_t)sysconf(_SC_PHYS_PAGES) / 2 * (size_t)sysconf(_SC_PAGESIZE);
@@ -410,7 +417,7 @@ static void end_watch(struct runner *r) {
     r->mark = resp_mark(r->call->reply);
 }
 
-/* What run_and_reply has at hand. */
+/* The upvalues of run_and_reply. */
 enum { GLOBALS = 1, NAME_KEYS, NAME_ARGV };
 
 static void set_global(lua_State *L, int name) {
@@ -419,7 +426,7 @@ static void set_global(lua_State *L, int name) {
     lua_rawset(L, lua_upvalueindex(GLOBALS));
 }
 
-/* In the protected call. */
+/* Runs inside the protected call. */
 static int run_and_reply(lua_State *L) {
     struct runner *r = runner_of(L);
     const struct script_request *q = r->request;
@@ -442,7 +449,8 @@ static int run_and_reply(lua_State *L) {
     return 0;
 }
 
-/* What went wrong is {err=, source=, line=}; or a text, when not even that could be made. */
+/* Replies with the error on top of the stack: a table {err=, source=, line=}, or a string if not even that
+ * table could be built. */
 static void reply_failure(struct runner *r) {
     lua_State *L = r->vm->L;
     struct buf text = {0};
@@ -469,7 +477,7 @@ static void reply_failure(struct runner *r) {
     buf_deinit(&text);
 }
 
-/* Adds where an error came from: the script's line, also when a function of ours raised it. */
+/* The error handler: adds the script's source and line, also if a C function raised the error. */
 static int on_error(lua_State *L) {
     lua_Debug where;
     bool known = false;
@@ -503,13 +511,14 @@ struct vm *runner_create_vm(struct runner *r, lua_CFunction open) {
     return vm_create(on_interrupt, r, rng_next(&r->parts.keyspace->rng), open);
 }
 
-/* NULL, or why it cannot begin. The gates know what flags it declares; one that declares none may read. */
+/* Returns why the script cannot start, or NULL. The gates have already checked a script that declares flags.
+ * One that declares none may read data, so it is checked against the stale-replica gate here. */
 static const char *cannot_begin(const struct runner *r, const struct call *call,
                                 const struct script_request *q) {
     if (q->flags & SCRIPT_UNDECLARED) {
-        struct call asks = *call;
-        asks.command_flags &= ~(uint64_t)COMMAND_STALE;
-        return obeyed(call) ? NULL : exec_ask_gate(r->parts.exec, &asks, "stale");
+        struct call probe = *call;
+        probe.command_flags &= ~(uint64_t)COMMAND_STALE;
+        return is_replayed(call) ? NULL : exec_ask_gate(r->parts.exec, &probe, "stale");
     }
     if ((q->flags & SCRIPT_NO_CLUSTER) && r->parts.keyspace->conf.slotted)
         return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
@@ -520,9 +529,9 @@ static const char *cannot_begin(const struct runner *r, const struct call *call,
 
 static bool is_out_of_memory(struct runner *r, const struct call *call) {
     if (r->parts.keyspace->conf.maxmemory == 0 || (call->flags & CALL_REPLAYED)) return false;
-    struct call asks = *call;
-    asks.command_flags |= COMMAND_DENYOOM;
-    return exec_ask_gate(r->parts.exec, &asks, "maxmemory") != NULL;
+    struct call probe = *call;
+    probe.command_flags |= COMMAND_DENYOOM;
+    return exec_ask_gate(r->parts.exec, &probe, "maxmemory") != NULL;
 }
 
 void run_script(struct runner *r, struct call *call, const struct script_request *q) {
@@ -536,7 +545,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     r->request = q;
     r->name = q->name;
     r->flags = q->flags;
-    (void)check_slot(r, call); /* declared keys name its slot before it uses any */
+    (void)check_slot(r, call); /* the declared keys fix the slot before any key is used */
     r->eval = q->eval;
     r->read_only = q->read_only || (q->flags & SCRIPT_NO_WRITES);
     r->no_memory = is_out_of_memory(r, call);
@@ -548,8 +557,8 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         SESSION_INTERNAL |
         (call->session->flags & (SESSION_PRIMARY | SESSION_READONLY | SESSION_NO_TOUCH | SESSION_RESTRICTED));
     exec_inner_begin(&r->inner, r->parts.exec, call, s);
-    int64_t patience = patience_us(r);
-    if (patience) interrupt_after(r, patience);
+    int64_t timeout_us = busy_threshold_us(r);
+    if (timeout_us) interrupt_after(r, timeout_us);
 
     lua_State *L = r->vm->L;
     r->mark = resp_mark(call->reply);

@@ -1,8 +1,9 @@
-/* See scripts.h. */
+/* Connects scripting to the server: the option, the BUSY gate, snapshots and memory statistics. See
+ * scripts.h. */
 #include "server/script/scripts.h"
 #include "commands/command_ids.h"
 
-/* --- life --- */
+/* --- options --- */
 
 void scripts_register_options(struct scripts *s, struct conf *conf) {
     static const struct conf_option options[] = {
@@ -18,7 +19,7 @@ static bool is_busy(void *owner) {
     return exec_has_yielded(((const struct scripts *)owner)->runner.parts.exec);
 }
 
-/* What half a script has done cannot be saved. */
+/* Whether this is a SHUTDOWN that would save. The writes of a half-finished script must not be saved. */
 static bool saves(const struct call *call) {
     if (call->spec->id != CMD_SHUTDOWN) return false;
     for (int i = 1; i < call->argc; i++)

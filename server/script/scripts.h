@@ -1,4 +1,4 @@
-/* Scripts, as the server sees them. */
+/* The server's interface to scripting: EVAL scripts, functions, and the runner that they share. */
 #ifndef TORC_SCRIPT_SCRIPTS_H
 #define TORC_SCRIPT_SCRIPTS_H
 
@@ -21,15 +21,15 @@ struct scripts {
 };
 
 void scripts_register_options(struct scripts *s, struct conf *conf);
-/* `parts` is copied; threshold_ms is ours. `libraries`, borrowed, are the data's. */
+/* Copies `parts`, and sets threshold_ms itself. `libraries` (borrowed) are the texts in the data set. */
 void scripts_start(struct scripts *s, const struct run_parts *parts, struct libraries *libraries);
 void scripts_bind(struct scripts *s, struct exec *exec);
 void scripts_deinit(struct scripts *s); /* harmless if it was not started */
 
-/* How snapshots get the scripts of EVAL, and give them back. */
+/* The interface through which snapshots save and restore EVAL scripts. */
 struct script_store scripts_store(struct scripts *s);
 
-/* Ends a script that is aside, for a server that ends: nothing of it is kept. */
+/* For shutdown: kills a yielded script. None of its writes are kept. */
 void scripts_abandon(struct scripts *s);
 
 /* Figures for INFO and MEMORY. */

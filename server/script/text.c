@@ -1,4 +1,4 @@
-/* See text.h. */
+/* A growing buffer whose memory is a Lua userdata in a fixed stack slot. See text.h. */
 #include "server/script/text.h"
 #include "server/script/vm.h"
 

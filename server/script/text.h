@@ -8,14 +8,14 @@
 
 struct text {
     lua_State *L;
-    int slot; /* of the stack: what keeps the bytes */
+    int slot; /* the stack slot that keeps the bytes alive */
     char *ptr;
     size_t len, cap;
 };
 
-/* Takes one slot on top of the stack, which stays. */
+/* Pushes one stack slot, which must stay while the text is in use. */
 void text_begin(struct text *t, lua_State *L);
-/* Room for `more` bytes; raises an error where memory is out. */
+/* Reserves `more` bytes; raises an error if memory runs out. */
 void text_grow(struct text *t, size_t more);
 static inline char *text_reserve(struct text *t, size_t more) {
     if (__builtin_expect(t->cap - t->len < more, 0)) text_grow(t, more);

@@ -1,7 +1,7 @@
-/* See vm.h.
+/* The allocator and the interrupt mechanism of a Lua state (see vm.h).
  *
- *      alarm (a signal) ─► vm_interrupt ─┬─► the hook, with the next instruction ─┬─► on_interrupt
- *                                        └─► `interrupted`, which C functions ask ┘
+ *      alarm (a signal) ─► vm_interrupt ─┬─► the hook, at the next instruction ─────┬─► on_interrupt
+ *                                        └─► `interrupted`, which C functions poll ─┘
  *
  * A hook costs nothing until it is set, and LuaJIT allows a signal handler to set it. */
 #include "server/script/vm.h"
@@ -26,9 +26,9 @@ static void *allocate(void *owner, void *ptr, size_t old, size_t size) {
     return moved;
 }
 
-/* --- life --- */
+/* --- create and destroy --- */
 
-/* Nothing outside of a protected call can fail, short of a mistake of ours. */
+/* Every operation that can fail runs in a protected call, so a Lua panic is a bug of ours. */
 static int on_panic(lua_State *L) {
     const char *text = lua_tostring(L, -1);
     panic("Lua: %s", text ? text : "an error without a message");
@@ -46,8 +46,7 @@ struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owne
         vm_enter(vm);
         lua_atpanic(vm->L, on_panic);
         luaJIT_setmode(vm->L, 0, LUAJIT_MODE_ENGINE | LUAJIT_MODE_OFF);
-        lua_pushcfunction(vm->L,
-                          open); /* an error for which there is no memory ends the process, as elsewhere */
+        lua_pushcfunction(vm->L, open); /* out of memory here ends the process, as it does elsewhere */
         if (lua_pcall(vm->L, 0, VM_SLOTS, 0) == 0) return vm;
     }
     vm_destroy(&vm);
@@ -62,7 +61,8 @@ void vm_destroy(struct vm **vm) {
     *vm = NULL;
 }
 
-/* Twice as much and a megabyte more: then collecting costs less than making it did. */
+/* Collects once memory has doubled and grown by a megabyte, so collection costs less than the allocation
+ * did. */
 void vm_tidy(struct vm *vm) {
     if (likely(vm->bytes < 2 * vm->bytes_tidy + ((size_t)1 << 20))) return;
     lua_gc(vm->L, LUA_GCCOLLECT, 0);
