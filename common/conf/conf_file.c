@@ -1,13 +1,14 @@
-/* Writing over a file in place, so that a crash at any moment leaves one text or the other. The new one goes
- * behind the old one first, as comments; whoever reads the file takes it from there as long as it stands
- * there whole:
+/* Overwrites a file in place, such that a crash at any moment leaves either the old or the new text. The new
+ * text is first appended as comments. As long as that copy is complete, readers use it instead of the start
+ * of the file:
  *
- *      old text                     what counts: the old text
- *      old text  #| new text #      the new one (from here on the beginning may be torn)
- *      new textt #| new text #      the new one
- *      new text                     the new one
+ *      file contents                readers get
+ *      old text                     the old text
+ *      old text  #| new text #      the new text (from here on the start may be torn)
+ *      new textt #| new text #      the new text
+ *      new text                     the new text
  *
- * It needs no other file, since next to one that is mounted by itself nothing may last. */
+ * No second file is used, because next to a bind-mounted file nothing else may be persistent. */
 #include "common/conf/conf_file.h"
 #include "common/base/crc.h"
 #include <inttypes.h>
@@ -22,7 +23,7 @@ bool conf_fail(struct conf_error *err, const char *fmt, ...) {
     return false;
 }
 
-/* --- the copy --- */
+/* --- the appended copy --- */
 
 #define HEAD                                                                                                 \
     "# Writing this file was interrupted. What counts are the lines below that begin with #|, until the "    \
@@ -35,7 +36,8 @@ static size_t print_foot(char foot[128], struct slice body) {
     return (size_t)snprintf(foot, 128, FOOT, body.len, crc64(0, body.ptr, body.len));
 }
 
-/* The comments at the end of a file that hold its new text; `len` 0: there are none, or not all of them. */
+/* Returns the comment lines at the end of the file that hold its new text; empty if they are absent or
+ * incomplete. */
 static struct slice body_in(struct slice text) {
     const struct slice none = {text.ptr, 0};
     size_t foot_at = text.len, size;
@@ -96,7 +98,7 @@ static bool cut_at(const struct conf_files *files, const char *path, size_t size
     return files->patch(files->owner, path, (struct slice){NULL, 0}, (int64_t)size, err);
 }
 
-/* The new text behind the old one, as far from the beginning as it will reach itself. */
+/* Builds the appended copy. It is padded so that writing the new text at the start cannot overlap it. */
 static void print_tail(struct buf *out, struct slice old, struct slice content) {
     struct buf body = {0};
     char foot[128];
@@ -110,8 +112,8 @@ static void print_tail(struct buf *out, struct slice old, struct slice content) 
     buf_deinit(&body);
 }
 
-/* What an interruption left is put in order first: a second copy must not hide the first before it is whole.
- */
+/* Completes an interrupted replacement first. Otherwise a second copy would hide the first before it is
+ * complete itself. */
 static bool finish(const struct conf_files *files, const char *path, struct buf *old,
                    struct conf_error *err) {
     struct slice body = body_in(buf_slice(old));
@@ -132,7 +134,7 @@ static bool write_over(const struct conf_files *files, const char *path, struct 
         print_tail(&tail, buf_slice(&old), content);
         ok = write_at(files, path, buf_slice(&tail), old.len, err);
         struct conf_error ignored;
-        if (!ok) cut_at(files, path, old.len, &ignored); /* a full disk: it is as it was */
+        if (!ok) cut_at(files, path, old.len, &ignored); /* the disk is full: restore the original */
     }
     ok = ok && write_at(files, path, content, 0, err) && cut_at(files, path, content.len, err);
     buf_deinit(&old);

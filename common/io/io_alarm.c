@@ -1,5 +1,5 @@
-/* A timer of the kernel that sends a signal to one thread. The signal's value names the alarm, so several
- * servers in a process have one each. */
+/* A kernel timer that sends a signal to one thread. The signal's value points to the alarm, so several
+ * servers in one process can each have their own. */
 #include "common/io/io_alarm.h"
 #include <errno.h>
 #include <signal.h>
@@ -14,7 +14,7 @@
 
 static void on_signal(int signo, siginfo_t *info, void *context) {
     struct io_alarm *alarm = info->si_value.sival_ptr;
-    if (info->si_code != SI_TIMER || alarm == NULL) return; /* somebody else sent it */
+    if (info->si_code != SI_TIMER || alarm == NULL) return; /* not from our timer */
     int saved_errno = errno;
     alarm->ring(alarm->owner);
     errno = saved_errno;
@@ -41,7 +41,8 @@ void io_alarm_set(struct io_alarm *alarm, int64_t after_us) {
     timer_settime(alarm->timer, 0, &when, NULL);
 }
 
-/* A signal that was sent already comes before timer_delete returns, or never: it is for this thread. */
+/* The signal is directed at this thread, so a pending one is delivered before timer_delete returns, or
+ * never. */
 void io_alarm_deinit(struct io_alarm *alarm) {
     if (!alarm->made) return;
     timer_delete(alarm->timer);

@@ -1,7 +1,7 @@
-/* Interrupts what a thread does: for code that cannot be asked to look at a clock, such as a user's script.
+/* A one-shot timer that interrupts a thread, for code that cannot poll a clock, such as a user's script.
  *
- * `ring` runs as a signal handler of the thread that made the alarm, in the middle of anything: it may set
- * flags, and set the alarm again. An alarm rings once for each time it is set. */
+ * `ring` runs as a signal handler on the thread that created the alarm, at any point of its work. It may only
+ * set flags and set the alarm again. */
 #ifndef TORC_IO_ALARM_H
 #define TORC_IO_ALARM_H
 
@@ -16,10 +16,10 @@ struct io_alarm {
     bool made;
 };
 
-/* For this thread, as is each alarm that it sets. False: the system has no timer for us; errno tells why. */
+/* Creates an alarm for the calling thread. Returns false, with errno set, if no timer is available. */
 bool io_alarm_make(struct io_alarm *alarm, void (*ring)(void *owner), void *owner);
-/* Rings after so long, instead of when it was to ring before; at least a microsecond. */
+/* Sets the alarm to fire after `after_us` (at least 1), replacing any earlier setting. */
 void io_alarm_set(struct io_alarm *alarm, int64_t after_us);
-void io_alarm_deinit(struct io_alarm *alarm); /* harmless if it was never made */
+void io_alarm_deinit(struct io_alarm *alarm); /* safe if it was never created */
 
 #endif

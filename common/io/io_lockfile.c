@@ -1,7 +1,7 @@
-/* See io_lockfile.h.
+/* Lock files (see io_lockfile.h).
  *
- * The file goes with its claim. So whoever got the lock looks whether the file still has its name: the one
- * before may have taken it away between opening and locking. */
+ * Releasing a lock also deletes its file. So after locking, we check that the path still names the file that
+ * we opened: the previous holder may have deleted it between our open and our lock. */
 #include "common/io/io_lockfile.h"
 #include "common/base/mem.h"
 #include "common/io/io_file.h"
@@ -23,17 +23,17 @@ static char *lock_path(const char *path) {
     return (char *)buf_cstr(&lock); /* the buffer's memory, for mem_free */
 }
 
-/* A lock that another user made may be read only, or, in a folder like /tmp, not be opened to be made. That
- * is enough to lock it. */
+/* Another user's lock file may be read-only, or, in a sticky directory like /tmp, impossible to open with
+ * O_CREAT. A read-only descriptor is enough to lock it. */
 static int open_lock(struct io *io, const char *path) {
     int fd = io_disk_open(io, path, O_RDWR | O_CREAT, FILE_MODE);
     return fd == -EACCES ? io_disk_open(io, path, O_RDONLY, 0) : fd;
 }
 
-static void write_name(struct io_lockfile *c, const char *self) {
-    /* On a full disk others are refused all the same, by nobody's name. */
-    if (io_disk_write(c->io, c->fd, self, strlen(self), 0) >= 0)
-        io_disk_truncate(c->io, c->fd, (int64_t)strlen(self));
+static void write_name(struct io_lockfile *lockfile, const char *self) {
+    /* On a full disk the lock still works; other processes just cannot name its holder. */
+    if (io_disk_write(lockfile->io, lockfile->fd, self, strlen(self), 0) >= 0)
+        io_disk_truncate(lockfile->io, lockfile->fd, (int64_t)strlen(self));
 }
 
 static void read_name(struct io *io, int fd, struct buf *out) {
@@ -44,7 +44,7 @@ static void read_name(struct io *io, int fd, struct buf *out) {
         buf_append_char(out, name[i] >= ' ' && name[i] < 127 ? name[i] : '?');
 }
 
-enum io_lockfile_result io_lockfile_acquire(struct io_lockfile *c, struct io *io, const char *path,
+enum io_lockfile_result io_lockfile_acquire(struct io_lockfile *lockfile, struct io *io, const char *path,
                                             const char *self, struct buf *other) {
     char *lock = lock_path(path);
     int error = -ELOOP;
@@ -54,8 +54,8 @@ enum io_lockfile_result io_lockfile_acquire(struct io_lockfile *c, struct io *io
         if (error == -EWOULDBLOCK) read_name(io, fd, other);
         if (error == 0 && !io_disk_is_at(io, fd, lock)) error = -ELOOP;
         if (error == 0) {
-            *c = (struct io_lockfile){io, lock, fd};
-            write_name(c, self);
+            *lockfile = (struct io_lockfile){io, lock, fd};
+            write_name(lockfile, self);
             return IO_LOCKFILE_ACQUIRED;
         }
         if (fd >= 0) io_disk_close(io, fd);
@@ -66,24 +66,25 @@ enum io_lockfile_result io_lockfile_acquire(struct io_lockfile *c, struct io *io
     return IO_LOCKFILE_UNAVAILABLE;
 }
 
-void io_lockfile_release(struct io_lockfile *c) {
-    if (c->io == NULL) return;
-    if (io_disk_is_at(c->io, c->fd, c->path)) io_disk_unlink(c->io, c->path);
-    io_disk_close(c->io, c->fd);
-    mem_free(c->path);
-    *c = (struct io_lockfile){0};
+void io_lockfile_release(struct io_lockfile *lockfile) {
+    if (lockfile->io == NULL) return;
+    if (io_disk_is_at(lockfile->io, lockfile->fd, lockfile->path))
+        io_disk_unlink(lockfile->io, lockfile->path);
+    io_disk_close(lockfile->io, lockfile->fd);
+    mem_free(lockfile->path);
+    *lockfile = (struct io_lockfile){0};
 }
 
-bool io_lockfile_holds(const struct io_lockfile *c, const char *path) {
-    if (c->io == NULL) return false;
+bool io_lockfile_holds(const struct io_lockfile *lockfile, const char *path) {
+    if (lockfile->io == NULL) return false;
     char *lock = lock_path(path);
-    bool is = strcmp(lock, c->path) == 0 && io_disk_is_at(c->io, c->fd, lock);
+    bool is = strcmp(lock, lockfile->path) == 0 && io_disk_is_at(lockfile->io, lockfile->fd, lock);
     mem_free(lock);
     return is;
 }
 
-void io_lockfile_set_holder(struct io_lockfile *c, const char *self) {
-    if (c->io) write_name(c, self);
+void io_lockfile_set_holder(struct io_lockfile *lockfile, const char *self) {
+    if (lockfile->io) write_name(lockfile, self);
 }
 
 void io_lockfile_describe_self(struct buf *out, int port) {

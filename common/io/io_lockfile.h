@@ -1,18 +1,18 @@
-/* A name on the disk that belongs to one process at a time: a socket, a snapshot, an append-only file.
+/* Gives one process at a time exclusive use of a path: a Unix socket, a snapshot or an append-only file.
  *
- *      dump.rdb ──► .dump.rdb.lock    locked by the kernel, which lets go however the process ends;
- *                                     what stands in it names the holder to others
+ *      dump.rdb ──► .dump.rdb.lock    has a kernel lock, which is released however the process ends;
+ *                                     its contents describe the holder
  *
- * What counts is the lock, never that the file is there: one that a killed process left is taken over, and
- * process ids, which mean nothing in another container, are only shown. Blocking, for a moment: at the start,
- * at an operator's word, or by a helper thread. */
+ * Only the lock counts, never the existence of the file, so a file left by a killed process is simply taken
+ * over. Process ids mean nothing in another container and are used only in messages. These functions block
+ * briefly: call them at startup, for an operator's command, or on a helper thread. */
 #ifndef TORC_IO_LOCKFILE_H
 #define TORC_IO_LOCKFILE_H
 
 #include "common/base/buf.h"
 #include "common/io/io.h"
 
-/* Zero-initialised is empty: it holds nothing. */
+/* A zeroed struct holds no lock. */
 struct io_lockfile {
     struct io *io; /* borrowed; NULL: nothing is held */
     char *path;    /* of the lock; owned */
@@ -21,22 +21,22 @@ struct io_lockfile {
 
 enum io_lockfile_result {
     IO_LOCKFILE_ACQUIRED,
-    IO_LOCKFILE_BUSY,        /* by another process, which `other` names: "pid 7, port 6379" */
-    IO_LOCKFILE_UNAVAILABLE, /* there is no lock to be had here, and `other` says why: nobody is kept out */
+    IO_LOCKFILE_BUSY,        /* held by another process, which `other` describes */
+    IO_LOCKFILE_UNAVAILABLE, /* locking does not work here, so the path is unprotected; `other` says why */
 };
 
-/* Claims `path`, whose folder is there, for `self` ("pid 7, port 6379"). *c is empty, and stays so unless the
- * claim is held. Appends to *other. */
-enum io_lockfile_result io_lockfile_acquire(struct io_lockfile *c, struct io *io, const char *path,
+/* Locks `path`, whose directory must exist, for the holder `self` ("pid 7, port 6379"). *lockfile must be
+ * empty, and stays empty unless the lock is acquired. Details of a failure are appended to *other. */
+enum io_lockfile_result io_lockfile_acquire(struct io_lockfile *lockfile, struct io *io, const char *path,
                                             const char *self, struct buf *other);
-/* Lets go of it, and takes the lock's file away; nothing if it is empty. */
-void io_lockfile_release(struct io_lockfile *c);
-/* Whether it holds `path`, by a lock that others still meet. */
-bool io_lockfile_holds(const struct io_lockfile *c, const char *path);
-/* The holder is called otherwise from now on. */
-void io_lockfile_set_holder(struct io_lockfile *c, const char *self);
+/* Releases the lock and deletes its file. Does nothing if no lock is held. */
+void io_lockfile_release(struct io_lockfile *lockfile);
+/* Whether this is the lock of `path`, and its file is still in place for other processes to find. */
+bool io_lockfile_holds(const struct io_lockfile *lockfile, const char *path);
+/* Updates the holder's description. */
+void io_lockfile_set_holder(struct io_lockfile *lockfile, const char *self);
 
-/* "pid 7 on host db1, port 6379": what a server calls itself. */
+/* Appends this server's description: "pid 7 on host db1, port 6379". */
 void io_lockfile_describe_self(struct buf *out, int port);
 
 #endif

@@ -1,14 +1,15 @@
-/* See io_tls.h.
+/* TLS streams (see io_tls.h).
  *
- * The user's stream is a front: it has the state bits that its functions look at, and no operation of its
- * own. Behind it is a `struct io_tls` with the stream of the socket (the wire) and OpenSSL's state, which
+ * The user's stream, the "front", has only the state bits that the io_stream functions test, and does no I/O
+ * itself. Behind it is a `struct io_tls` with the socket's stream, the "wire", and OpenSSL's state, which
  * reads and writes memory (io_tls_bio.h):
  *
- *      wire.on_recv ─► bio ─► SSL_read ─► on_recv, or where io_stream_recv_into wants it
+ *      wire.on_recv ─► bio ─► SSL_read ─► on_recv, or the buffer given to io_stream_recv_into
  *      io_stream_send ─► SSL_write ─► bio ─► wire, a piece at a time ─► … ─► on_sent
  *
- * Until both sides have agreed, a helper has the SSL object while it works (WORKING); what comes meanwhile
- * waits in `early`. Closing the front closes the wire; the last of wire and helper to end gives all back. */
+ * Each step of the handshake runs on a helper thread, which owns the SSL object meanwhile (WORKING). Bytes
+ * that arrive during a step wait in `early`. Closing the front closes the wire, and everything is freed when
+ * both the wire and the helper have finished. */
 #include "common/io/io_tls.h"
 #include "common/base/buf.h"
 #include "common/base/panic.h"
@@ -19,24 +20,24 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#define HANDSHAKE_US 10000000    /* a peer may take that long to agree */
-#define CREDIT_US    50000000    /* and so much more at most, for the time that it waits for our helpers */
+#define HANDSHAKE_US 10000000    /* time that a peer has for the handshake */
+#define CREDIT_US    50000000    /* longest extension for time spent waiting for our helpers */
 #define PIECE_BYTES  (64 * 1024) /* encrypted ahead of the wire */
 #define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
 #define STARVED_US   1000
-#define AHEAD_BYTES  (128 * 1024) /* received ahead of the user, several records; then the wire is paused */
+#define AHEAD_BYTES  (128 * 1024) /* unread input, several records, at which the wire is paused */
 
 enum {
-    WORKING = 1 << 0, /* a helper has the ssl */
-    AGREED = 1 << 1,
-    WIRE_OVER = 1 << 2,  /* the peer's FIN, or an error: nothing more comes */
-    FAILED = 1 << 3,     /* the user is told once the peer has heard why */
-    GONE = 1 << 4,       /* the wire is closed */
-    SHUTS = 1 << 5,      /* FIN once all is sent */
-    LEAVES = 1 << 6,     /* for another loop, once all is sent */
-    TOLD = 1 << 7,       /* of the failure */
-    EVICTED = 1 << 8,    /* the oldest of too many handshakes */
-    UNWRITABLE = 1 << 9, /* nothing more can be encrypted: sends fail */
+    WORKING = 1 << 0, /* a helper thread owns the SSL object */
+    ESTABLISHED = 1 << 1,
+    WIRE_EOF = 1 << 2,         /* FIN or an error: no more input will arrive */
+    FAILED = 1 << 3,           /* the handshake failed; reported once the alert is sent */
+    WIRE_CLOSED = 1 << 4,      /* the wire is closed */
+    SHUTDOWN_PENDING = 1 << 5, /* send FIN once all output is sent */
+    RELEASE_PENDING = 1 << 6,  /* hand the stream to another loop once all output is sent */
+    REPORTED = 1 << 7,         /* the failure has been reported to the user */
+    EVICTED = 1 << 8,          /* the oldest of too many handshakes */
+    UNWRITABLE = 1 << 9,       /* nothing more can be encrypted: sends fail */
 };
 
 struct io_tls {
@@ -45,16 +46,16 @@ struct io_tls {
     struct io_tls_context *context;
     SSL *ssl; /* NULL until the first step of the handshake: a silent peer costs little */
     struct io_tls_bio bio;
-    uint32_t state;                              /* the loop's alone */
-    bool connects;                               /* we began the connection */
-    int wire_error, result;                      /* of the wire's end; of the handshake's last step */
-    int64_t opened_us, step_began_us, waited_us; /* waited: for helpers, in all steps */
+    uint32_t state;                              /* accessed only by the loop's thread */
+    bool connects;                               /* we are the TLS client */
+    int wire_error, result;                      /* errno of the wire; result of the last handshake step */
+    int64_t opened_us, step_began_us, waited_us; /* waited_us: total time of all handshake steps */
     struct io_job job;
-    bool abandoned;        /* atomic: closed, so a helper need not begin */
-    struct io_timer timer; /* until AGREED: the deadline; then: there is more to deliver */
+    bool abandoned;        /* atomic: closed, so a queued handshake step can be skipped */
+    struct io_timer timer; /* the handshake deadline; afterwards, schedules more delivery */
     struct buf early;
-    struct link waits;  /* in the loop's list, while the peer has yet to agree */
-    struct buf sending; /* what the wire sends */
+    struct link waits;  /* in the loop's list of pending handshakes */
+    struct buf sending; /* the bytes that the wire is sending */
     char why[160];
 };
 
@@ -62,16 +63,16 @@ static struct io_tls *of_wire(struct io_stream *wire) {
     return LIST_OWNER(wire, struct io_tls, wire);
 }
 
-static bool is_over(const struct io_tls *t) {
+static bool is_closing(const struct io_tls *t) {
     return t->front->state & S_CLOSING;
 }
 
-static void soon(struct io_tls *t, int64_t in_us) {
+static void schedule(struct io_tls *t, int64_t in_us) {
     io_timer_set(t->front->io, &t->timer, t->front->io->now_us + in_us);
 }
 
-/* Why a call of OpenSSL returned `result`, as an SSL_ERROR_ code. The thread's error queue is emptied after
- * each failure; doing so before each call would cost a good part of what a record costs. */
+/* Returns the SSL_ERROR_ code for an OpenSSL call that returned `result`. The thread's error queue is cleared
+ * after each failure instead of before each call, which would add noticeably to the cost of a record. */
 static int failure_of(struct io_tls *t, int result) {
     if (SSL_want_read(t->ssl) && BIO_should_read(SSL_get_rbio(t->ssl))) return SSL_ERROR_WANT_READ;
     int code = SSL_get_error(t->ssl, result);
@@ -80,7 +81,7 @@ static int failure_of(struct io_tls *t, int result) {
     return code;
 }
 
-/* --- who has yet to agree --- */
+/* --- pending handshakes --- */
 
 static void end_wait(struct io_tls *t) {
     if (list_empty(&t->waits)) return;
@@ -88,7 +89,8 @@ static void end_wait(struct io_tls *t) {
     t->front->io->tls_waiting_count--;
 }
 
-/* Silent connections are cheap to make, and must not keep others out. */
+/* Evicts the oldest pending handshake if there are too many. Idle connections are cheap to open and must not
+ * lock out real clients. */
 static void begin_wait(struct io_tls *t) {
     struct io *io = t->front->io;
     list_append(&io->tls_waiting, &t->waits);
@@ -96,15 +98,15 @@ static void begin_wait(struct io_tls *t) {
     struct io_tls *oldest = LIST_OWNER(io->tls_waiting.next, struct io_tls, waits);
     end_wait(oldest);
     oldest->state |= EVICTED;
-    soon(oldest, 0);
+    schedule(oldest, 0);
 }
 
-/* --- the end --- */
+/* --- closing --- */
 
 static void finish(struct io_tls *t) {
     struct io_stream *front = t->front;
     struct io *io = front->io;
-    if (!(t->state & GONE) || t->state & WORKING) return;
+    if (!(t->state & WIRE_CLOSED) || t->state & WORKING) return;
     if (front->iov && front->iov != &front->one) mem_free(front->one.iov_base);
     io_timer_cancel(io, &t->timer);
     SSL_free(t->ssl);
@@ -121,20 +123,20 @@ static void finish(struct io_tls *t) {
 
 static void on_wire_closed(struct io_stream *wire) {
     struct io_tls *t = of_wire(wire);
-    t->state |= GONE;
+    t->state |= WIRE_CLOSED;
     finish(t);
 }
 
 /* --- the wire's sending side --- */
 
-/* Sends what OpenSSL has to say, if nothing is being sent. */
+/* Sends OpenSSL's pending output, unless a send is in progress. */
 static void flush(struct io_tls *t) {
     if (t->state & WORKING || t->bio.out.len == 0 || t->sending.len) return;
     if (t->wire.state & (S_CLOSING | S_BROKEN | S_LIMBO)) return;
     t->sending = t->bio.out;
     t->bio.out = (struct buf){0};
     struct iovec part = {t->sending.ptr, t->sending.len};
-    if (t->front->state & S_LAZY && t->front->iov_count == 0 && !(t->state & LEAVES))
+    if (t->front->state & S_LAZY && t->front->iov_count == 0 && !(t->state & RELEASE_PENDING))
         io_stream_send_lazily(&t->wire, &part, 1); /* the last piece of a lazy send */
     else
         io_stream_send(&t->wire, &part, 1);
@@ -144,70 +146,70 @@ static void send_failed(struct io_tls *t, int error) {
     if (t->front->state & S_SENDING) io_stream_send_over(t->front, error);
 }
 
-/* Takes the plaintext of one record off the user's send. A record costs more than copying its bytes, so short
- * parts are gathered in `room` (RECORD_BYTES). */
-static struct slice next_record(struct io_stream *front, char *room) {
+/* Takes the plaintext for one record from the user's send. A record costs more than copying its bytes, so
+ * short parts are gathered in `scratch` (RECORD_BYTES). */
+static struct slice next_record(struct io_stream *front, char *scratch) {
     size_t len = 0;
     while (front->iov_count && len < RECORD_BYTES) {
         struct slice part = {front->iov->iov_base, front->iov->iov_len};
         if (part.len > RECORD_BYTES - len) part.len = RECORD_BYTES - len;
         bool last = io_stream_sent_some(front, part.len);
         if (len == 0 && (last || part.len == RECORD_BYTES)) return part;
-        if (part.len) memcpy(room + len, part.ptr, part.len);
+        if (part.len) memcpy(scratch + len, part.ptr, part.len);
         len += part.len;
     }
-    return (struct slice){room, len};
+    return (struct slice){scratch, len};
 }
 
-/* The next piece of what the user sends. */
+/* Encrypts and sends the next piece of the user's data. */
 static void encrypt(struct io_tls *t) {
     struct io_stream *front = t->front;
-    char room[RECORD_BYTES];
+    char scratch[RECORD_BYTES];
     while (front->iov_count && t->bio.out.len < PIECE_BYTES) {
-        struct slice record = next_record(front, room);
+        struct slice record = next_record(front, scratch);
         if (record.len && SSL_write(t->ssl, record.ptr, (int)record.len) <= 0) {
             ERR_clear_error();
             t->state |= UNWRITABLE;
-            soon(t, 0); /* on_sent never comes from within io_stream_send */
+            schedule(t, 0); /* on_sent must not be called from within io_stream_send */
             return;
         }
     }
     flush(t);
-    if (t->sending.len == 0) soon(t, 0); /* there was nothing in it, and that is to be told, too */
+    if (t->sending.len == 0) schedule(t, 0); /* an empty send also needs its on_sent */
 }
 
-static void tell_end(struct io_tls *t);
+static void report_failure(struct io_tls *t);
 
-/* All of it has left: what is to follow? */
+/* All output has been sent: completes the user's send, then any pending shutdown or release. */
 static void sent_all(struct io_tls *t) {
     struct io_stream *front = t->front;
-    if (front->state & S_SENDING && t->state & AGREED) io_stream_send_over(front, 0);
-    if (is_over(t) || front->state & S_SENDING) return;
-    if (t->state & SHUTS) io_stream_shutdown(&t->wire);
-    if (t->state & LEAVES) io_stream_release(&t->wire);
+    if (front->state & S_SENDING && t->state & ESTABLISHED) io_stream_send_over(front, 0);
+    if (is_closing(t) || front->state & S_SENDING) return;
+    if (t->state & SHUTDOWN_PENDING) io_stream_shutdown(&t->wire);
+    if (t->state & RELEASE_PENDING) io_stream_release(&t->wire);
 }
 
 static void on_wire_sent(struct io_stream *wire, size_t bytes, int error) {
     struct io_tls *t = of_wire(wire);
     struct io_stream *front = t->front;
     buf_deinit(&t->sending);
-    if (is_over(t) || t->state & WORKING) return;
+    if (is_closing(t) || t->state & WORKING) return;
     if (error) {
-        if (t->state & AGREED)
+        if (t->state & ESTABLISHED)
             send_failed(t, error);
         else
-            tell_end(t);
+            report_failure(t);
         return;
     }
-    if (unlikely(t->state & UNWRITABLE)) return; /* on_timer tells */
-    if (t->state & AGREED && front->iov_count) {
+    if (unlikely(t->state & UNWRITABLE)) return; /* on_timer reports the failure */
+    if (t->state & ESTABLISHED && front->iov_count) {
         encrypt(t);
         return;
     }
     flush(t);
     if (t->sending.len) return;
     if (t->state & FAILED) {
-        tell_end(t);
+        report_failure(t);
         return;
     }
     sent_all(t);
@@ -216,14 +218,14 @@ static void on_wire_sent(struct io_stream *wire, size_t bytes, int error) {
 void io_tls_send(struct io_stream *s) {
     struct io_tls *t = s->tls;
     if (unlikely(t->state & UNWRITABLE))
-        soon(t, 0);
-    else if (t->state & AGREED && t->sending.len == 0)
-        encrypt(t); /* else when that is over */
+        schedule(t, 0);
+    else if (t->state & ESTABLISHED && t->sending.len == 0)
+        encrypt(t); /* otherwise after the handshake or the current send */
 }
 
 /* --- the receiving side --- */
 
-static void fill_place(struct io_tls *t, int n) {
+static void advance_destination(struct io_tls *t, int n) {
     struct io_stream *front = t->front;
     front->into += n;
     front->into_left -= (size_t)n;
@@ -233,7 +235,7 @@ static void fill_place(struct io_tls *t, int n) {
     front->ops->on_filled(front);
 }
 
-/* Records are small: as many as there are go into one buffer. Returns why SSL_read gave no more. */
+/* Decrypts as many records as fit into one receive buffer. Returns why SSL_read stopped. */
 static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
     const struct io_bufs *bufs = &t->front->io->bufs;
     char *to = bufs->slots[id].base + bufs->slots[id].used;
@@ -249,7 +251,8 @@ static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
 
 #define NO_BUFFER (-1)
 
-/* Hands out what is there. SSL_ERROR_NONE: perhaps there is more; else why there is not. */
+/* Delivers decrypted data to the user. Returns SSL_ERROR_NONE if there may be more, else the reason why
+ * not. */
 static int deliver_some(struct io_tls *t, size_t *delivered) {
     struct io_stream *front = t->front;
     struct io *io = front->io;
@@ -258,7 +261,7 @@ static int deliver_some(struct io_tls *t, size_t *delivered) {
             SSL_read(t->ssl, front->into, front->into_left < INT32_MAX ? (int)front->into_left : INT32_MAX);
         if (n <= 0) return failure_of(t, n);
         *delivered += (size_t)n;
-        fill_place(t, n);
+        advance_destination(t, n);
         return SSL_ERROR_NONE;
     }
     int id = io_bufs_borrow(&io->bufs);
@@ -277,21 +280,21 @@ static int deliver_some(struct io_tls *t, size_t *delivered) {
     return why;
 }
 
-/* Nothing more is there: because nothing came, or the peer has said goodbye, or what it sent is no TLS. */
+/* Input has run out: more is awaited, or the peer sent close_notify, or its data is not valid TLS. */
 static void received_all(struct io_tls *t, int why) {
     if (why == SSL_ERROR_ZERO_RETURN) {
         io_stream_ended(t->front, 0);
     } else if (why != SSL_ERROR_WANT_READ) {
         io_stream_ended(t->front, EPROTO);
-    } else if (t->state & WIRE_OVER) {
+    } else if (t->state & WIRE_EOF) {
         io_stream_ended(t->front, t->wire_error);
     }
 }
 
-/* What the user does not take stays with the peer. */
-static void pace(struct io_tls *t) {
+/* Flow control: stops reading from the socket while the user is not consuming. */
+static void update_flow_control(struct io_tls *t) {
     size_t ahead = t->state & WORKING ? t->early.len : io_tls_bio_unread(&t->bio);
-    if (ahead > AHEAD_BYTES || (t->state & AGREED && t->front->state & S_PAUSED))
+    if (ahead > AHEAD_BYTES || (t->state & ESTABLISHED && t->front->state & S_PAUSED))
         io_stream_recv_pause(&t->wire);
     else
         io_stream_recv_resume(&t->wire);
@@ -303,26 +306,26 @@ static void deliver(struct io_tls *t) {
     int why = SSL_ERROR_NONE;
     while (why == SSL_ERROR_NONE && !(front->state & (S_PAUSED | S_CLOSING | S_EOF))) {
         if (delivered > front->io->config.recv_turn_bytes_max) {
-            soon(t, 0);
+            schedule(t, 0);
             return;
         }
         why = deliver_some(t, &delivered);
     }
-    if (is_over(t)) return;
+    if (is_closing(t)) return;
     if (why == NO_BUFFER)
-        soon(t, STARVED_US);
+        schedule(t, STARVED_US);
     else if (why != SSL_ERROR_NONE && !(front->state & S_EOF))
         received_all(t, why);
-    if (!is_over(t)) flush(t); /* answers to what only OpenSSL saw */
+    if (!is_closing(t)) flush(t); /* OpenSSL's own protocol replies */
 }
 
-/* --- agreeing --- */
+/* --- the handshake --- */
 
-static void tell_end(struct io_tls *t) {
+static void report_failure(struct io_tls *t) {
     struct io_stream *front = t->front;
     int error = t->wire_error ? t->wire_error : EPROTO;
-    if (t->state & TOLD) return;
-    t->state |= FAILED | TOLD | UNWRITABLE;
+    if (t->state & REPORTED) return;
+    t->state |= FAILED | REPORTED | UNWRITABLE;
     io_timer_cancel(front->io, &t->timer);
     end_wait(t);
     if (t->connects) {
@@ -331,25 +334,26 @@ static void tell_end(struct io_tls *t) {
         front->ops->on_connected(front, error);
     } else {
         send_failed(t, error);
-        if (!is_over(t)) io_stream_ended(front, error);
+        if (!is_closing(t)) io_stream_ended(front, error);
     }
 }
 
-/* The peer hears why before the connection ends, if it listens before the deadline. */
+/* Fails the handshake. The alert is sent before the connection ends, if the peer reads it before the
+ * deadline. */
 static void fail(struct io_tls *t) {
     t->state |= FAILED;
     flush(t);
-    if (t->sending.len == 0) tell_end(t);
+    if (t->sending.len == 0) report_failure(t);
 }
 
 static void time_out(struct io_tls *t) {
     t->wire_error = ETIMEDOUT;
-    tell_end(t);
+    report_failure(t);
 }
 
-static void agreed(struct io_tls *t) {
+static void on_established(struct io_tls *t) {
     struct io_stream *front = t->front;
-    t->state |= AGREED;
+    t->state |= ESTABLISHED;
     io_timer_cancel(front->io, &t->timer);
     end_wait(t);
     flush(t);
@@ -358,7 +362,7 @@ static void agreed(struct io_tls *t) {
         front->io->callbacks++;
         front->ops->on_connected(front, 0);
     }
-    if (is_over(t)) return;
+    if (is_closing(t)) return;
     if (front->iov_count && t->sending.len == 0) encrypt(t);
     deliver(t);
 }
@@ -374,8 +378,9 @@ static void on_helper(struct io_job *job) {
     t->result = done == 1 ? SSL_ERROR_NONE : failure_of(t, done);
 }
 
-/* The time of a step is not the peer's: a storm that takes the helpers longer than the deadline would
- * otherwise end in nothing but timeouts. False: its time is over all the same. */
+/* Extends the deadline by the duration of the last step, which is not the peer's fault. Otherwise a
+ * connection storm that keeps the helpers busy beyond the deadline would time out every handshake. Returns
+ * false if the deadline has passed even so. */
 static bool extend_deadline(struct io_tls *t) {
     struct io *io = t->front->io;
     if (t->state & EVICTED) return false;
@@ -390,29 +395,29 @@ static void step(struct io_tls *t);
 static void on_stepped(struct io_job *job) {
     struct io_tls *t = LIST_OWNER(job, struct io_tls, job);
     t->state &= ~(uint32_t)WORKING;
-    if (is_over(t)) {
+    if (is_closing(t)) {
         finish(t);
         return;
     }
-    if (t->state & TOLD) return;
+    if (t->state & REPORTED) return;
     t->bio.lent = buf_slice(&t->early);
     io_tls_bio_keep(&t->bio);
     buf_deinit(&t->early);
     bool in_time = extend_deadline(t);
     if (t->result == SSL_ERROR_NONE) {
-        agreed(t);
+        on_established(t);
     } else if (t->result == SSL_ERROR_WANT_READ && !in_time) {
         time_out(t);
     } else if (t->result == SSL_ERROR_WANT_READ) {
         flush(t);
         if (io_tls_bio_unread(&t->bio))
             step(t);
-        else if (t->state & WIRE_OVER)
+        else if (t->state & WIRE_EOF)
             fail(t);
     } else {
         fail(t);
     }
-    if (!is_over(t)) pace(t);
+    if (!is_closing(t)) update_flow_control(t);
 }
 
 static void step(struct io_tls *t) {
@@ -423,13 +428,13 @@ static void step(struct io_tls *t) {
 
 /* --- the wire's receiving side --- */
 
-static void go_on(struct io_tls *t) {
-    if (is_over(t) || t->state & (WORKING | FAILED)) return;
-    if (t->state & AGREED)
+static void process_input(struct io_tls *t) {
+    if (is_closing(t) || t->state & (WORKING | FAILED)) return;
+    if (t->state & ESTABLISHED)
         deliver(t);
     else if (io_tls_bio_unread(&t->bio))
         step(t);
-    else if (t->state & WIRE_OVER)
+    else if (t->state & WIRE_EOF)
         fail(t);
 }
 
@@ -439,19 +444,19 @@ static void on_wire_recv(struct io_stream *wire, struct io_buf buf) {
         buf_append(&t->early, buf.bytes, buf.len);
     } else {
         t->bio.lent = (struct slice){buf.bytes, buf.len};
-        if (likely(t->state & AGREED)) deliver(t);
+        if (likely(t->state & ESTABLISHED)) deliver(t);
         io_tls_bio_keep(&t->bio);
     }
     io_buf_return(wire->io, buf);
-    if (unlikely(!(t->state & AGREED))) go_on(t);
-    if (!is_over(t)) pace(t);
+    if (unlikely(!(t->state & ESTABLISHED))) process_input(t);
+    if (!is_closing(t)) update_flow_control(t);
 }
 
 static void on_wire_eof(struct io_stream *wire, int error) {
     struct io_tls *t = of_wire(wire);
-    t->state |= WIRE_OVER;
+    t->state |= WIRE_EOF;
     t->wire_error = error;
-    go_on(t);
+    process_input(t);
 }
 
 static void on_wire_connected(struct io_stream *wire, int error) {
@@ -462,19 +467,19 @@ static void on_wire_connected(struct io_stream *wire, int error) {
         return;
     }
     t->wire_error = error;
-    tell_end(t);
+    report_failure(t);
 }
 
 static void on_timer(struct io_timer *timer) {
     struct io_tls *t = LIST_OWNER(timer, struct io_tls, timer);
     if (t->state & UNWRITABLE) send_failed(t, EPROTO);
-    if (is_over(t)) return;
-    if (t->state & AGREED) {
+    if (is_closing(t)) return;
+    if (t->state & ESTABLISHED) {
         struct io_stream *front = t->front;
         if (front->state & S_SENDING && front->iov_count == 0 && t->sending.len == 0)
             io_stream_send_over(front, 0);
-        go_on(t);
-        if (!is_over(t)) pace(t);
+        process_input(t);
+        if (!is_closing(t)) update_flow_control(t);
         return;
     }
     if (!(t->state & WORKING) || t->state & EVICTED) time_out(t); /* else on_stepped decides */
@@ -498,10 +503,10 @@ static const struct io_stream_ops wire_ops = {.on_connected = on_wire_connected,
                                               .on_closed = on_wire_closed,
                                               .on_released = on_wire_released};
 
-/* --- what the user calls --- */
+/* --- public functions --- */
 
-static void put_before(struct io_tls *t, struct io *io, struct io_stream *s,
-                       const struct io_stream_ops *ops) {
+static void attach_front(struct io_tls *t, struct io *io, struct io_stream *s,
+                         const struct io_stream_ops *ops) {
     *s = (struct io_stream){
         .magic = IO_STREAM_MAGIC, .fd = -1, .io = io, .ops = ops, .state = S_TLS, .tls = t};
     list_init(&s->work);
@@ -512,13 +517,13 @@ static void put_before(struct io_tls *t, struct io *io, struct io_stream *s,
 static struct io_tls *create(struct io *io, struct io_stream *s, const struct io_stream_ops *ops,
                              struct io_tls_context *context, bool connects) {
     struct io_tls *t = mem_zalloc(sizeof(*t));
-    put_before(t, io, s, ops);
+    attach_front(t, io, s, ops);
     t->connects = connects;
     t->context = io_tls_context_hold(context);
     t->opened_us = io->now_us;
-    soon(t, HANDSHAKE_US);
+    schedule(t, HANDSHAKE_US);
     list_init(&t->waits);
-    if (!connects) begin_wait(t); /* strangers do not push out the connections that we make */
+    if (!connects) begin_wait(t); /* incoming connections must not evict our outgoing ones */
     return t;
 }
 
@@ -554,38 +559,40 @@ bool io_stream_is_tls(const struct io_stream *s) {
 }
 
 void io_tls_pause(struct io_stream *s) {
-    pace(s->tls);
+    update_flow_control(s->tls);
 }
 
 void io_tls_resume(struct io_stream *s) {
-    pace(s->tls);
+    update_flow_control(s->tls);
     io_tls_more(s);
 }
 
 void io_tls_more(struct io_stream *s) {
-    if (s->tls->state & AGREED) soon(s->tls, 0);
+    if (s->tls->state & ESTABLISHED) schedule(s->tls, 0);
 }
 
-/* Also behind the peer's FIN: OpenSSL drops a session from its cache that ends without this. */
-static void say_goodbye(struct io_tls *t) {
-    if (!(t->state & AGREED) || SSL_get_shutdown(t->ssl) & SSL_SENT_SHUTDOWN) return;
+/* Queues close_notify, also after the peer's FIN: OpenSSL drops a session from its cache if it ends without
+ * one. */
+static void queue_close_notify(struct io_tls *t) {
+    if (!(t->state & ESTABLISHED) || SSL_get_shutdown(t->ssl) & SSL_SENT_SHUTDOWN) return;
     if (SSL_shutdown(t->ssl) < 0) ERR_clear_error();
 }
 
 void io_tls_shutdown(struct io_stream *s) {
     struct io_tls *t = s->tls;
-    t->state |= SHUTS;
-    say_goodbye(t);
+    t->state |= SHUTDOWN_PENDING;
+    queue_close_notify(t);
     flush(t);
     if (t->sending.len == 0) io_stream_shutdown(&t->wire);
 }
 
-/* Who is being sent something has it cut off; anybody else is told that this is the end, not an attack. */
+/* A send in progress is cut off. Otherwise the peer gets close_notify, so that it can tell the close from a
+ * truncation attack. */
 void io_tls_close(struct io_stream *s) {
     struct io_tls *t = s->tls;
     if (t->sending.len == 0 && !(t->state & WORKING)) {
-        say_goodbye(t);
-        /* Simulated sockets are not the kernel's. */
+        queue_close_notify(t);
+        /* Simulated sockets have no kernel descriptor. */
         int fd = io_stream_fd(&t->wire);
         if (t->bio.out.len && fd >= 0)
             (void)send(fd, t->bio.out.ptr, t->bio.out.len, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -598,20 +605,20 @@ void io_tls_close(struct io_stream *s) {
 
 void io_tls_release(struct io_stream *s) {
     struct io_tls *t = s->tls;
-    if (!(t->state & AGREED)) { /* there is nothing to go on with */
+    if (!(t->state & ESTABLISHED)) { /* an unfinished handshake cannot be handed over */
         io_stream_close(s);
         return;
     }
-    t->state |= LEAVES;
+    t->state |= RELEASE_PENDING;
     if (t->sending.len == 0) sent_all(t);
 }
 
 void io_tls_take(struct io *io, struct io_stream *s, const struct io_stream_ops *ops,
                  struct io_socket socket) {
     struct io_tls *t = socket.tls;
-    put_before(t, io, s, ops);
-    t->state = AGREED;
+    attach_front(t, io, s, ops);
+    t->state = ESTABLISHED;
     io_stream_open(io, &t->wire, &wire_ops, socket.fd, false);
     s->fd = socket.fd;
-    soon(t, 0); /* some of it may have come before */
+    schedule(t, 0); /* input may already be buffered */
 }

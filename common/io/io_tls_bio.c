@@ -1,4 +1,5 @@
-/* See io_tls_bio.h. */
+/* A custom OpenSSL BIO that reads from and writes to memory. Unlike BIO_s_mem, it need not copy its input
+ * first. See io_tls_bio.h. */
 #include "common/io/io_tls_bio.h"
 #include "common/base/panic.h"
 #include <pthread.h>
@@ -6,9 +7,9 @@
 
 static BIO_METHOD *method; /* one for the process */
 
-static size_t read_kept(struct io_tls_bio *bio, char *to, size_t room) {
+static size_t read_kept(struct io_tls_bio *bio, char *to, size_t capacity) {
     size_t len = bio->kept.len - bio->kept_at;
-    if (len > room) len = room;
+    if (len > capacity) len = capacity;
     memcpy(to, bio->kept.ptr + bio->kept_at, len);
     bio->kept_at += len;
     if (bio->kept_at == bio->kept.len) {
@@ -18,15 +19,15 @@ static size_t read_kept(struct io_tls_bio *bio, char *to, size_t room) {
     return len;
 }
 
-static size_t read_lent(struct io_tls_bio *bio, char *to, size_t room) {
-    size_t len = bio->lent.len < room ? bio->lent.len : room;
+static size_t read_lent(struct io_tls_bio *bio, char *to, size_t capacity) {
+    size_t len = bio->lent.len < capacity ? bio->lent.len : capacity;
     memcpy(to, bio->lent.ptr, len);
     bio->lent.ptr += len;
     bio->lent.len -= len;
     return len;
 }
 
-static int on_read(BIO *handle, char *to, size_t room, size_t *len) {
+static int on_read(BIO *handle, char *to, size_t capacity, size_t *len) {
     struct io_tls_bio *bio = BIO_get_data(handle);
     if (io_tls_bio_unread(bio) == 0) {
         BIO_set_retry_read(handle);
@@ -34,7 +35,7 @@ static int on_read(BIO *handle, char *to, size_t room, size_t *len) {
         return 0;
     }
     BIO_clear_retry_flags(handle);
-    *len = unlikely(bio->kept.len) ? read_kept(bio, to, room) : read_lent(bio, to, room);
+    *len = unlikely(bio->kept.len) ? read_kept(bio, to, capacity) : read_lent(bio, to, capacity);
     return 1;
 }
 

@@ -1,4 +1,5 @@
-/* Certificates and rules, as the options of Redis name them. */
+/* Builds OpenSSL contexts from Redis's tls-* options: one for accepting connections and one for making
+ * them. */
 #include "common/base/mem.h"
 #include "common/io/io_tls_int.h"
 #include <openssl/err.h>
@@ -16,10 +17,10 @@ static bool fail(char *error, const char *what, const char *file) {
     return false;
 }
 
-static int give_password(char *out, int room, int writing, void *password) {
+static int give_password(char *out, int capacity, int writing, void *password) {
     if (password == NULL) return -1; /* or OpenSSL would ask the terminal */
-    int len = snprintf(out, (size_t)room, "%s", (const char *)password);
-    return len < room ? len : -1;
+    int len = snprintf(out, (size_t)capacity, "%s", (const char *)password);
+    return len < capacity ? len : -1;
 }
 
 /* --- protocols --- */
@@ -75,7 +76,8 @@ static bool load_dh(SSL_CTX *ctx, const char *path, char *error) {
     return fail(error, "These DH params cannot be used:", path);
 }
 
-/* Both sides share what is read: a bundle of CAs takes tens of milliseconds. `accepts` may be NULL. */
+/* Both contexts share one CA store, since loading a bundle takes tens of milliseconds. `accepts` may be
+ * NULL. */
 static bool load_cas(SSL_CTX *connects, SSL_CTX *accepts, const struct io_tls_settings *s, char *error) {
     if (!s->ca_file && !s->ca_dir) return true;
     if (SSL_CTX_load_verify_locations(connects, s->ca_file, s->ca_dir) <= 0)
@@ -89,14 +91,15 @@ static X509_STORE *system_cas; /* read when the first connection needs them */
 static void load_system_cas(void) {
     system_cas = X509_STORE_new();
     must(system_cas != NULL);
-    (void)X509_STORE_set_default_paths(system_cas); /* without them nobody is trusted */
+    (void)X509_STORE_set_default_paths(system_cas); /* if this fails, no peer is trusted */
 }
 
 static void keep_sessions(SSL_CTX *ctx, const struct io_tls_settings *s) {
     if (!s->session_caching) {
         SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
         SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET);
-        SSL_CTX_set_num_tickets(ctx, 0); /* TLS 1.3 would send some all the same, which resume nothing */
+        /* TLS 1.3 would otherwise still send tickets, which resume nothing. */
+        SSL_CTX_set_num_tickets(ctx, 0);
         return;
     }
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_SERVER);
@@ -117,7 +120,7 @@ static SSL_CTX *create_side(const struct io_tls_settings *s, bool accepts, char 
     }
     SSL_CTX_set_options(ctx, SSL_OP_NO_COMPRESSION | SSL_OP_SINGLE_DH_USE | SSL_OP_NO_RENEGOTIATION);
     if (accepts && s->prefer_server_ciphers) SSL_CTX_set_options(ctx, SSL_OP_CIPHER_SERVER_PREFERENCE);
-    /* Idle connections stay small, and busy ones take turns with one buffer that is in the cache. */
+    /* Keeps idle connections small, and lets busy ones reuse one buffer that stays in the CPU cache. */
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_read_ahead(ctx, 1); /* one read for a record's header and body */
     int verify = !accepts || s->clients == IO_TLS_CLIENT_CERT_REQUIRED
@@ -159,7 +162,7 @@ struct io_tls_context *io_tls_context_create(const struct io_tls_settings *s, ch
         SSL_CTX_free(accepts);
         return NULL;
     }
-    ERR_clear_error(); /* connections count on an empty queue */
+    ERR_clear_error(); /* connections rely on an empty error queue */
     struct io_tls_context *context = mem_alloc(sizeof(*context));
     *context = (struct io_tls_context){
         .users = 1, .accepts = accepts, .connects = connects, .trusts_system = !s->ca_file && !s->ca_dir};

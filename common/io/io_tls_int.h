@@ -1,4 +1,4 @@
-/* What the files of TLS and io_stream.c share. */
+/* Declarations shared by the TLS files and io_stream.c. */
 #ifndef TORC_IO_TLS_INT_H
 #define TORC_IO_TLS_INT_H
 
@@ -6,24 +6,25 @@
 #include "common/io/io_tls.h"
 #include <openssl/ssl.h>
 
-/* Accepted connections of a loop that have yet to agree; one more ends the oldest. Room for 5,000 clients
- * that reconnect at once, and well below the default of maxclients. */
+/* The most accepted connections per loop that may be in their handshake; one more evicts the oldest. Enough
+ * for 5,000 clients that reconnect at once, and well below the default maxclients. */
 #define IO_TLS_HANDSHAKES_MAX 6000
 
 struct io_tls_context {
-    int users; /* connections, of any thread, and whoever made it; atomic */
+    int users; /* atomic reference count: the creator, and connections on any thread */
     SSL_CTX *accepts, *connects;
-    bool trusts_system; /* no CA was named: those we connect to are verified by the system's */
+    bool trusts_system; /* no CA is configured: servers are verified against the system's CAs */
 };
 
-/* The caller's, for SSL_free. It may read files: for helpers. */
+/* The caller frees the result with SSL_free. May read files, so call it on a helper thread. */
 SSL *io_tls_context_create_ssl(const struct io_tls_context *context, bool connects);
 
-/* What io_stream.c does with a stream that has S_TLS. */
+/* The operations that io_stream.c delegates for a stream with S_TLS. */
 void io_tls_send(struct io_stream *s); /* s->iov is set */
 void io_tls_pause(struct io_stream *s);
 void io_tls_resume(struct io_stream *s);
-void io_tls_more(struct io_stream *s); /* it wants bytes elsewhere, and some may be here already */
+/* The user gave a destination buffer; input may already be waiting. */
+void io_tls_more(struct io_stream *s);
 void io_tls_shutdown(struct io_stream *s);
 void io_tls_close(struct io_stream *s);
 void io_tls_release(struct io_stream *s);

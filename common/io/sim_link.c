@@ -1,8 +1,8 @@
-/* The links between simulated machines, one for each direction. What is sent over one that is cut is held, in
- * its order, until it is whole again.
+/* Network links between simulated machines, one per direction. Data sent over a cut link is held, in order,
+ * until the link is restored.
  *
- * TCP needs answers: who hears nothing of the other side sends no more than a first window, and waits. So one
- * that is heard and hears nobody falls silent, too. */
+ * TCP needs acknowledgements: a sender that receives none stops after its initial window. A cut in one
+ * direction therefore soon stalls the other direction too. */
 #include "common/base/panic.h"
 #include "common/io/sim_int.h"
 
@@ -26,7 +26,7 @@ void sim_link_hold(struct sim_world *w, unsigned from, unsigned to, struct sim_e
     link->last = e;
 }
 
-/* Whether something may go to this socket now. */
+/* Whether a segment can be delivered to this socket now. */
 static bool may_pass(struct sim_world *w, struct sim_socket *socket) {
     unsigned from = socket->far, to = sim_place_of(socket);
     if (sim_link_is_cut(w, from, to)) return false;
@@ -48,8 +48,8 @@ void sim_link_carry(struct sim_world *w, struct sim_event *e) {
     sim_event_post(w, e, arrival_us);
 }
 
-/* What was held goes on its way, as far as nothing holds it any more. */
-static void let_go(struct sim_world *w, unsigned from, unsigned to) {
+/* Resends the link's held events. Those that are still blocked are held again. */
+static void release_held(struct sim_world *w, unsigned from, unsigned to) {
     struct sim_link *link = &w->links[from][to];
     struct sim_event *e = link->held;
     if (sim_link_is_cut(w, from, to)) return;
@@ -58,7 +58,7 @@ static void let_go(struct sim_world *w, unsigned from, unsigned to) {
         struct sim_event *next = e->next;
         e->next = NULL;
         if (w->sockets[e->number]->generation != e->generation)
-            sim_event_free(w, e); /* whoever it was for has closed */
+            sim_event_free(w, e); /* the destination socket has closed */
         else if (e->kind == EV_SYN)
             sim_event_post(w, e, w->now_us + sim_latency(w));
         else
@@ -74,16 +74,16 @@ static void check_link(unsigned from, unsigned to) {
 void sim_link_cut(struct sim_world *w, unsigned from, unsigned to, bool cut) {
     check_link(from, to);
     w->links[from][to].cut = cut;
-    let_go(w, from, to);
-    let_go(w, to, from);
+    release_held(w, from, to);
+    release_held(w, to, from);
 }
 
 void sim_unplug(struct sim_world *w, unsigned machine, bool unplugged) {
     must(machine > 0 && machine < SIM_MACHINES);
     w->unplugged[machine] = unplugged;
     for (unsigned i = 1; i < SIM_MACHINES; i++) {
-        let_go(w, machine, i);
-        let_go(w, i, machine);
+        release_held(w, machine, i);
+        release_held(w, i, machine);
     }
 }
 
