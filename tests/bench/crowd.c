@@ -1,10 +1,10 @@
-/* Plays many servers that sentinels watch, in one process: groups of a primary and a replica, on one port,
- * each server at a loopback address of its own (127.1.0.1, 127.1.0.2, …).
+/* Simulates many servers for sentinels to monitor, in one process. Each group is a primary and a replica. All
+ * share one port, and each has its own loopback address (127.1.0.1, 127.1.0.2, …).
  *
- *     connection ─► its local address tells which server is meant ─► PING, INFO, GUARD … as torc-server answers
- *     every 10 ms a tenth of all watches gets its BEAT
+ *      connection ─► its local address selects the server ─► PING, INFO, GUARD … answered like torc-server
+ *      every 10 ms, a tenth of all watching connections get their BEAT
  *
- * What it costs a sentinel to watch them is the sentinel's alone. */
+ * The benchmark thus measures the sentinel's cost alone, without that of real servers. */
 #include "common/base/mem.h"
 #include "common/io/io_stream.h"
 #include "common/net/outlet.h"
@@ -24,8 +24,8 @@
 struct host { /* one server */
     char address[16], run[41], member[RECORD_ID_LEN + 1], group[RECORD_NAME_MAX + 1];
     uint64_t epoch, version;
-    bool leads, managed;
-    struct buf founding;
+    bool is_primary, managed;
+    struct buf bootstrap;
 };
 
 struct crowd {
@@ -56,15 +56,15 @@ static void flush(struct connection *c) {
     outlet_flush(&c->out, &c->stream, false);
 }
 
-/* --- what a server says --- */
+/* --- replies --- */
 
 static void put_info(const struct connection *c, struct resp_writer *w) {
     const struct host *h = c->host;
     unsigned index = (unsigned)(h - c->crowd->hosts), other = index ^ 1u;
     struct buf text = {0};
     buf_printf(&text, "# Server\r\nrun_id:%s\r\n# Replication\r\nrole:%s\r\n", h->run,
-               h->leads ? "master" : "slave");
-    if (h->leads)
+               h->is_primary ? "master" : "slave");
+    if (h->is_primary)
         buf_printf(&text, "connected_slaves:1\r\nslave0:ip=%s,port=%u,state=online,offset=1,lag=0\r\n",
                    c->crowd->hosts[other].address, c->crowd->port);
     else
@@ -85,7 +85,7 @@ static void adopt(struct host *h, struct slice id, struct slice text) {
         h->managed = true;
         if (g) {
             h->epoch = g->epoch;
-            h->leads = strcmp(g->primary, h->member) == 0;
+            h->is_primary = strcmp(g->primary, h->member) == 0;
             memcpy(h->group, g->name, sizeof(h->group));
         }
     }
@@ -107,8 +107,8 @@ static void guard(struct connection *c, const struct resp_command *command) {
         adopt(h, command->argv[2], command->argv[3]);
         resp_ok(w);
     } else if (slice_is(word, "found") && command->argc == 3) {
-        if (h->founding.len == 0) buf_append_slice(&h->founding, command->argv[2]);
-        resp_bulk_slice(w, buf_slice(&h->founding));
+        if (h->bootstrap.len == 0) buf_append_slice(&h->bootstrap, command->argv[2]);
+        resp_bulk_slice(w, buf_slice(&h->bootstrap));
     } else {
         c->watches = slice_is(word, "watch");
         resp_ok(w);
@@ -157,14 +157,14 @@ static void beat(struct connection *c) {
     resp_array(w, 9);
     resp_bulk_cstr(w, "BEAT");
     resp_bulk_int(w, (int64_t)++c->beats);
-    resp_bulk_cstr(w, h->leads ? "primary" : "replica");
+    resp_bulk_cstr(w, h->is_primary ? "primary" : "replica");
     resp_bulk_int(w, (int64_t)h->epoch);
     resp_bulk_int(w, (int64_t)h->version);
     resp_bulk_int(w, 1);
     resp_bulk_int(w, 0);
-    resp_bulk_cstr(w, member_state_name(!h->managed ? MEMBER_FREE
-                                        : h->leads  ? MEMBER_LEADING
-                                                    : MEMBER_FOLLOWING));
+    resp_bulk_cstr(w, member_state_name(!h->managed     ? MEMBER_FREE
+                                        : h->is_primary ? MEMBER_LEADING
+                                                        : MEMBER_FOLLOWING));
     resp_bulk_cstr(w, h->run);
     flush(c);
 }
@@ -252,7 +252,7 @@ static void make_hosts(struct crowd *crowd) {
         snprintf(h->address, sizeof(h->address), "%u.%u.%u.%u", ip >> 24, ip >> 16 & 255, ip >> 8 & 255,
                  ip & 255);
         snprintf(h->run, sizeof(h->run), "%040x", i + 1);
-        h->leads = i % 2 == 0;
+        h->is_primary = i % 2 == 0;
     }
 }
 

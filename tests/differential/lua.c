@@ -1,7 +1,7 @@
-/* A script is some statements and a value, written by a small grammar.
+/* Generates scripts from a small grammar: some statements and a return value.
  *
- * Left out is what differs on purpose (tests/differences.tsv): the order in which tables are walked, so no
- * table has more than one key of text; what Lua's own messages say of a value's name; time and chance. */
+ * Intended differences (tests/differences.tsv) are avoided: table iteration order, so no table has more than
+ * one string key; variable names in Lua's own error messages; time and randomness. */
 #include "tests/differential/lua.h"
 #include "common/base/sha1.h"
 #include "tests/differential/values.h"
@@ -9,7 +9,7 @@
 
 #define PICK(rng, list) ((list)[rng_below((rng), sizeof(list) / sizeof((list)[0]))])
 
-/* Below this depth no commands are called: what an error of one looks like has two keys. */
+/* From this depth on no commands are called, because a command's error is a table with two keys. */
 #define PLAIN 10
 
 static void value(struct buf *out, struct rng *rng, int depth);
@@ -49,7 +49,7 @@ static void table(struct buf *out, struct rng *rng, int depth) {
     buf_append_char(out, '}');
 }
 
-/* {key = value}: nothing else is in it, so that it has one order. */
+/* A table with a single key, so that its order is fixed. */
 static void object(struct buf *out, struct rng *rng, int depth) {
     static const char *const names[] = {"a", "key", "ok", "err", "double", "[5]", "[\"x y\"]"};
     const char *name = PICK(rng, names);
@@ -57,13 +57,13 @@ static void object(struct buf *out, struct rng *rng, int depth) {
     if (strcmp(name, "ok") == 0 || strcmp(name, "err") == 0)
         buf_append_str(out, "'MY text'");
     else if (strcmp(name, "double") == 0)
-        buf_append_str(out, "-2.5"); /* before 7.2 others had more digits than they need */
+        buf_append_str(out, "-2.5"); /* Redis before 7.2 prints other values with excess digits */
     else
         value(out, rng, depth + 1);
     buf_append_char(out, '}');
 }
 
-/* Commands on keys of their own, whose replies have an order. */
+/* Commands on dedicated keys, whose replies have a defined order. */
 static void command(struct buf *out, struct rng *rng) {
     static const char *const commands[] = {
         "'set',K,V",
@@ -119,7 +119,7 @@ static void command(struct buf *out, struct rng *rng) {
     buf_append_char(out, ')');
 }
 
-/* With arguments that may well be wrong; whatever goes wrong is told in texts that both have. */
+/* Library calls, possibly with invalid arguments. Their error texts are the same on both servers. */
 static void library(struct buf *out, struct rng *rng, int depth) {
     static const char *const calls[] = {
         "cjson.encode(V)",
@@ -207,7 +207,8 @@ static void statement(struct buf *out, struct rng *rng) {
     }
 }
 
-/* `last`: before the value; LuaJIT does not know the line of a call that a function returns. */
+/* `last` is the text before the final value. It varies because LuaJIT loses the line number of a tail
+ * call. */
 static void body(struct buf *out, struct rng *rng, const char *last) {
     buf_append_str(out, "local x = 1\n");
     for (uint64_t n = rng_below(rng, 4); n > 0; n--)
@@ -219,7 +220,7 @@ static void body(struct buf *out, struct rng *rng, const char *last) {
 static const char *const known[] = {"return 1", "return {KEYS,ARGV}", "return redis.call('get',KEYS[1])"};
 
 static void value_script(struct args *a, struct rng *rng) {
-    if (chance(rng, 4)) { /* so that digests are found */
+    if (chance(rng, 4)) { /* a fixed script, so that EVALSHA finds some digests */
         args_add_str(a, PICK(rng, known));
         return;
     }
@@ -253,7 +254,8 @@ static void value_library(struct args *a, struct rng *rng) {
         buf_printf(&out, "redis.register_function('f%u', function(KEYS, ARGV)\n", name);
     body(&out, rng, "x = ");
     buf_append_str(&out, "\nreturn x");
-    buf_append_str(&out, reads ? "\nend}\n" : "\nend)\n"); /* one alone: they are listed in no order */
+    /* Only one function, since their listing order is undefined. */
+    buf_append_str(&out, reads ? "\nend}\n" : "\nend)\n");
     args_add(a, out.ptr, out.len);
     buf_deinit(&out);
 }

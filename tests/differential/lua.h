@@ -1,12 +1,12 @@
-/* Scripts whose results two servers must share: calls, conversions, errors, and the libraries. */
+/* Random scripts that must give the same result on two servers: calls, conversions, errors and libraries. */
 #ifndef TORC_DIFFERENTIAL_LUA_H
 #define TORC_DIFFERENTIAL_LUA_H
 
 #include "common/base/rng.h"
 #include "tests/differential/step.h"
 
-/* Appends a value for an argument of that name: the text of a script, its digest, a library, a function's
- * name. False: it is none of these. */
+/* Appends a value for the argument called `name`: a script, a digest, a library or a function name. Returns
+ * false for any other argument. */
 bool value_of_script(struct args *a, struct rng *rng, const char *name);
 
 #endif

@@ -1,7 +1,7 @@
-/* Fuzzes users: the first byte says whether new ones see all channels, and how the rest arrives.
+/* Fuzzes the parsing of users. The first byte selects the channel default of new users and the kind of input:
  *
- *      f  an ACL file: what loads is written, and loads again as the same users, who may do the same
- *      l  lines of another server's ACL LIST: each gives a user who can be written and read again */
+ *      f  an ACL file: if it loads, saving and reloading it must give the same users with the same
+ * permissions l  lines of another server's ACL LIST: each imported user must survive saving and reloading */
 #include "common/acl/rights.h"
 #include "common/acl/users.h"
 #include "common/base/panic.h"

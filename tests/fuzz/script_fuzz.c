@@ -1,11 +1,11 @@
-/* Scripts, and what they give to the libraries that are ours.
+/* Fuzzes scripts, and the input of the Lua libraries that we implement.
  *
  *      first byte   rest
- *      0            a script: it is compiled and run, for so many instructions and so much memory
- *      1 … 6        arguments of cjson, cmsgpack, struct and patterns: see `checks`
+ *      0            a script, which is compiled and run with limits on instructions and memory
+ *      1 … 6        arguments for cjson, cmsgpack, struct and patterns: see `checks`
  *      7            a payload of FUNCTION RESTORE
  *
- * What was decoded can be encoded again, and decodes to the same; nothing of it stays in memory. */
+ * Decoded values must survive encoding and decoding again, and no memory may leak. */
 #include "common/base/mem.h"
 #include "server/script/function_dump.h"
 #include "server/script/libraries.h"
@@ -17,8 +17,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 #define STEPS        20000
 #define MEMORY_BYTES ((size_t)32 << 20)
 
-/* It is interrupted all the time: with each instruction, and now and then by functions that take long. After
- * so many times nothing goes on. */
+/* The VM is interrupted at every instruction, and regularly inside long C functions. After STEPS interrupts
+ * the script is stopped. */
 static void on_interrupt(void *owner, lua_State *L) {
     unsigned *steps = owner;
     vm_clear_interrupt(vm_of(L), L, 1);

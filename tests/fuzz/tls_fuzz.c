@@ -1,13 +1,12 @@
-/* What an encrypted connection makes of records that are damaged, cut, lost, said twice or made up.
+/* Fuzzes a TLS stream with records that are corrupted, split, dropped, repeated or forged.
  *
- *      a client of OpenSSL's own ─► its records ─► the input does something to them ─► a stream with TLS, which
- *                    ▲                                                                  says back what it
- * hears
- *                    └──────────────────────────────────────────────────────────────────────┘
+ *      an OpenSSL client ─► its records ─► altered as the input says ─► our TLS stream, an echo server
+ *              ▲                                                                   │
+ *              └───────────────────────────────────────────────────────────────────┘
  *
- * An input is the versions that the client speaks (one byte), and then steps (enum step), each with the bytes
- * it needs. What the server's user hears must be what the client has written, as far as it goes; and all of
- * it, and back again, where no step did harm. */
+ * An input is one byte for the client's protocol versions, followed by steps (enum step) with their operands.
+ * The server must receive a prefix of what the client wrote. If no step did any damage, it must receive and
+ * echo all of it. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -15,7 +14,7 @@
 #include "common/io/io_tls.h"
 #include "common/io/sim.h"
 #include "tests/unit/support/certificate.h"
-#define OPENSSL_API_COMPAT 0x10101000L /* RAND_METHOD, so that an input always does the same */
+#define OPENSSL_API_COMPAT 0x10101000L /* for RAND_METHOD, which makes each input deterministic */
 #include <openssl/rand.h>
 #include <openssl/ssl.h>
 #include <string.h>
@@ -25,17 +24,17 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { PORT = 7000, SIZE_MAX_BYTES = 1024, WRITES_MAX = 64 * 1024 };
-#define PATIENCE_US 5000000 /* a handshake that takes longer may be given up */
+#define HANDSHAKE_TIMEOUT_US 5000000 /* a handshake that takes longer may time out */
 
 enum step {
-    STEP_PASS,   /* what the client has to say goes out */
-    STEP_CUT,    /* so many bytes of it */
-    STEP_DAMAGE, /* where, and by what: one byte of it */
-    STEP_LOSE,   /* so many bytes of it never come */
-    STEP_AGAIN,  /* it goes out, and once more */
-    STEP_INVENT, /* so many bytes of the input come first */
-    STEP_WRITE,  /* the client writes so many bytes, times a hundred */
-    STEP_WAIT,   /* so many milliseconds */
+    STEP_PASS,   /* send the client's pending output */
+    STEP_CUT,    /* send only n bytes of it */
+    STEP_DAMAGE, /* corrupt one byte of it: position and change */
+    STEP_LOSE,   /* drop n bytes of it */
+    STEP_AGAIN,  /* send it twice */
+    STEP_INVENT, /* send n bytes of the fuzzer's input first */
+    STEP_WRITE,  /* the client writes n × 100 bytes */
+    STEP_WAIT,   /* wait n milliseconds */
     STEPS
 };
 
@@ -46,11 +45,11 @@ struct stage {
     struct io_stream server, wire;
     bool server_open, wire_open, up, harmed;
     SSL *client;
-    BIO *in, *out;             /* the client's */
-    struct buf sending;        /* on the wire */
-    struct buf wrote, back;    /* what the client wrote, and what it heard */
-    struct buf heard;          /* at the server */
-    struct buf answer, saying; /* what that is to say back, and says */
+    BIO *in, *out;              /* the client's */
+    struct buf sending;         /* on the wire */
+    struct buf wrote, back;     /* what the client wrote, and the echo it received */
+    struct buf received;        /* what the server received */
+    struct buf answer, echoing; /* the server's echo: queued, and being sent */
     const uint8_t *rest;
     size_t left;
     int64_t waited_us;
@@ -60,7 +59,7 @@ static struct io_tls_context *context;
 static SSL_CTX *clients;
 static struct rng chance;
 
-/* --- OpenSSL, made predictable --- */
+/* --- deterministic OpenSSL --- */
 
 static int draw(unsigned char *out, int len) {
     for (int i = 0; i < len; i++)
@@ -89,7 +88,7 @@ static void prepare(void) {
     must(clients != NULL);
 }
 
-/* --- the server: it says back what it hears --- */
+/* --- the echo server --- */
 
 static struct stage *of_server(struct io_stream *s) {
     return LIST_OWNER(s, struct stage, server);
@@ -97,15 +96,15 @@ static struct stage *of_server(struct io_stream *s) {
 
 static void answer(struct stage *s) {
     if (s->answer.len == 0 || io_stream_sending(&s->server) || io_stream_closing(&s->server)) return;
-    buf_clear(&s->saying);
-    buf_append_slice(&s->saying, buf_slice(&s->answer));
+    buf_clear(&s->echoing);
+    buf_append_slice(&s->echoing, buf_slice(&s->answer));
     buf_clear(&s->answer);
-    io_stream_send(&s->server, &(struct iovec){s->saying.ptr, s->saying.len}, 1);
+    io_stream_send(&s->server, &(struct iovec){s->echoing.ptr, s->echoing.len}, 1);
 }
 
 static void server_recv(struct io_stream *stream, struct io_buf bytes) {
     struct stage *s = of_server(stream);
-    buf_append(&s->heard, bytes.bytes, bytes.len);
+    buf_append(&s->received, bytes.bytes, bytes.len);
     buf_append(&s->answer, bytes.bytes, bytes.len);
     io_buf_return(stream->io, bytes);
     answer(s);
@@ -132,13 +131,13 @@ static void on_accept(struct io_listener *listener, int socket) {
     io_stream_open_tls(s->server_io, &s->server, &server_ops, socket, context);
 }
 
-/* --- the client: OpenSSL on memory, and a wire --- */
+/* --- the client: OpenSSL on memory, and a plain stream --- */
 
 static struct stage *of_wire(struct io_stream *s) {
     return LIST_OWNER(s, struct stage, wire);
 }
 
-static void listen_to(struct stage *s) {
+static void client_read(struct stage *s) {
     char bytes[4096];
     if (!SSL_is_init_finished(s->client)) (void)SSL_do_handshake(s->client);
     for (int n; SSL_is_init_finished(s->client) && (n = SSL_read(s->client, bytes, sizeof(bytes))) > 0;)
@@ -149,7 +148,7 @@ static void wire_recv(struct io_stream *stream, struct io_buf bytes) {
     struct stage *s = of_wire(stream);
     must(BIO_write(s->in, bytes.bytes, (int)bytes.len) == (int)bytes.len);
     io_buf_return(stream->io, bytes);
-    listen_to(s);
+    client_read(s);
 }
 
 static void wire_connected(struct io_stream *stream, int error) {
@@ -164,13 +163,13 @@ static void wire_closed(struct io_stream *stream) {
 static const struct io_stream_ops wire_ops = {
     .on_connected = wire_connected, .on_recv = wire_recv, .on_eof = close_it, .on_closed = wire_closed};
 
-/* --- what happens --- */
+/* --- steps --- */
 
 static void run_for(struct stage *s, int64_t us) {
     sim_run_until(s->sim, sim_now_us(s->sim) + us);
 }
 
-static void say(struct stage *s, const void *bytes, size_t len) {
+static void send_raw(struct stage *s, const void *bytes, size_t len) {
     for (int i = 0; i < 1000 && s->wire_open && io_stream_sending(&s->wire); i++)
         run_for(s, 1000);
     if (len == 0 || !s->wire_open || io_stream_closing(&s->wire) || io_stream_sending(&s->wire)) return;
@@ -179,7 +178,7 @@ static void say(struct stage *s, const void *bytes, size_t len) {
     io_stream_send(&s->wire, &(struct iovec){s->sending.ptr, s->sending.len}, 1);
 }
 
-/* Up to `most` bytes of what the client has to say. */
+/* Takes up to `most` bytes of the client's pending output. */
 static struct buf take(struct stage *s, size_t most) {
     struct buf text = {0};
     size_t len = BIO_ctrl_pending(s->out);
@@ -193,7 +192,7 @@ static struct buf take(struct stage *s, size_t most) {
 static void pass(struct stage *s, size_t most, int times) {
     struct buf text = take(s, most);
     for (; times > 0; times--)
-        say(s, text.ptr, text.len);
+        send_raw(s, text.ptr, text.len);
     buf_deinit(&text);
 }
 
@@ -209,14 +208,14 @@ static void damage(struct stage *s) {
     char by = (char)next(s);
     if (text.len) text.ptr[at % text.len] ^= by;
     s->harmed |= text.len && by;
-    say(s, text.ptr, text.len);
+    send_raw(s, text.ptr, text.len);
     buf_deinit(&text);
 }
 
 static void invent(struct stage *s) {
     size_t len = next(s);
     if (len > s->left) len = s->left;
-    say(s, s->rest, len);
+    send_raw(s, s->rest, len);
     s->harmed |= len > 0;
     s->rest += len;
     s->left -= len;
@@ -250,7 +249,7 @@ static void do_step(struct stage *s) {
     case STEP_WAIT: {
         int64_t us = 1000 * (int64_t)next(s);
         run_for(s, us);
-        s->harmed |= (s->waited_us += us) > PATIENCE_US;
+        s->harmed |= (s->waited_us += us) > HANDSHAKE_TIMEOUT_US;
         break;
     }
     case STEPS: break;
@@ -258,7 +257,7 @@ static void do_step(struct stage *s) {
     run_for(s, 3000);
 }
 
-/* --- a world --- */
+/* --- setup and teardown --- */
 
 static void server_runs(void *owner) {
     io_turn(((struct stage *)owner)->server_io, -1);
@@ -304,11 +303,11 @@ static void begin(struct stage *s, uint8_t versions) {
 }
 
 static void check(const struct stage *s, bool agreed) {
-    if (s->heard.len > s->wrote.len ||
-        memcmp(s->heard.ptr ? s->heard.ptr : "", s->wrote.ptr ? s->wrote.ptr : "", s->heard.len) != 0)
+    if (s->received.len > s->wrote.len || memcmp(s->received.ptr ? s->received.ptr : "",
+                                                 s->wrote.ptr ? s->wrote.ptr : "", s->received.len) != 0)
         panic("the server heard what nobody wrote");
     if (s->harmed || !agreed) return;
-    if (s->heard.len != s->wrote.len) panic("%zu of %zu bytes came", s->heard.len, s->wrote.len);
+    if (s->received.len != s->wrote.len) panic("%zu of %zu bytes came", s->received.len, s->wrote.len);
     if (s->back.len != s->wrote.len || (s->back.len && memcmp(s->back.ptr, s->wrote.ptr, s->back.len) != 0))
         panic("what came back is something else");
 }
@@ -325,7 +324,7 @@ static void end(struct stage *s) {
     io_destroy(&s->server_io);
     io_destroy(&s->client_io);
     sim_destroy(&s->sim);
-    struct buf *all[] = {&s->sending, &s->wrote, &s->heard, &s->answer, &s->saying, &s->back};
+    struct buf *all[] = {&s->sending, &s->wrote, &s->received, &s->answer, &s->echoing, &s->back};
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
         buf_deinit(all[i]);
 }
@@ -339,7 +338,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     begin(&s, data[0]);
     while (s.left)
         do_step(&s);
-    for (int i = 0; i < 20; i++) { /* whatever is left to say */
+    for (int i = 0; i < 20; i++) { /* flush the remaining output */
         pass(&s, SIZE_MAX, 1);
         run_for(&s, 10000);
     }

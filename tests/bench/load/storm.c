@@ -1,5 +1,6 @@
-/* See storm.h. Each connection goes   connect ─► handshake ─► PING ─► +PONG ─► close,   and the next one takes
- * its place. Cryptography outweighs system calls here, so OpenSSL has the sockets and epoll watches them. */
+/* A handshake storm (see storm.h). Each connection does connect ─► handshake ─► PING ─► +PONG ─► close, and
+ * is then replaced by the next. Cryptography costs more than system calls here, so OpenSSL uses the sockets
+ * directly, under epoll. */
 #include "storm.h"
 
 #include "tls.h"
@@ -35,7 +36,7 @@ static enum outcome step(SSL *ssl) {
     return SSL_get_error(ssl, n) == SSL_ERROR_WANT_READ ? WAITS : FAILED;
 }
 
-/* A client whose ClientHello waits in memory. */
+/* Creates a client whose ClientHello is already computed, in memory. */
 static SSL *prepare(void) {
     SSL *ssl = tls_client();
     (void)SSL_do_handshake(ssl);

@@ -1,4 +1,4 @@
-/* Full TLS handshakes, many at once. One counts when a PING on its connection was answered. */
+/* Many concurrent full TLS handshakes. A handshake counts once a PING on its connection has been answered. */
 #ifndef BENCH_LOAD_STORM_H
 #define BENCH_LOAD_STORM_H
 

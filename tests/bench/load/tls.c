@@ -1,4 +1,5 @@
-/* See tls.h. */
+/* The handshake runs on the socket; afterwards OpenSSL uses memory BIOs and the caller does the I/O. See
+ * tls.h. */
 #include "tls.h"
 
 #include <openssl/err.h>
@@ -59,9 +60,9 @@ void tls_feed(struct tls *tls, const char *bytes, size_t n) {
     need(BIO_write(SSL_get_rbio(tls->ssl), bytes, (int)n) == (int)n);
 }
 
-int tls_read(struct tls *tls, char *out, int room) {
+int tls_read(struct tls *tls, char *out, int capacity) {
     if (!SSL_has_pending(tls->ssl) && BIO_ctrl_pending(SSL_get_rbio(tls->ssl)) == 0) return 0;
-    int n = SSL_read(tls->ssl, out, room);
+    int n = SSL_read(tls->ssl, out, capacity);
     if (n > 0) return n;
     return SSL_want_read(tls->ssl) ? 0 : -1;
 }

@@ -1,6 +1,6 @@
-# Users and their rights. What is refused is what matters here: a user gets at nothing that its rules do not name.
+# Users and their permissions. These tests focus on denials: a user can reach nothing that its rules do not allow.
 
-# Replies of another user's connection, as assert_replies wants them.
+# The replies on another user's connection, in the form that assert_replies expects.
 proc as_user {name body} {
     set client [redis_client]
     $client auth $name any
@@ -10,7 +10,7 @@ proc as_user {name body} {
 }
 
 start_server {tags {acl}} {
-    test "A user with some keys gets at no other key" {
+    test "A user with key patterns cannot access other keys" {
         r acl setuser ann on nopass +@all ~a* resetchannels &a*
         r geoadd a:geo 1 1 x
         r rpush a:list 1 2
@@ -52,7 +52,7 @@ start_server {tags {acl}} {
         assert_equal {a:geo a:list a:set secret} [lsort [r keys *]]
     }
 
-    test "A queued command is judged again when it runs" {
+    test "A queued command is checked again when it runs" {
         r acl setuser bob on nopass +@all ~*
         set client [redis_client]
         $client auth bob any
@@ -65,7 +65,7 @@ start_server {tags {acl}} {
         $client close
     }
 
-    test "What is written about a user makes the same user" {
+    test "A user's description recreates the same user" {
         foreach rules {
             {on >secret ~* &* +@all}
             {on nopass %R~r* %W~w* ~rw* &x &y* +@read -get +select|0 +config|get}
@@ -95,7 +95,7 @@ start_server {tags {acl}} {
         r acl deluser blank
     }
 
-    test "CLIENT knows users" {
+    test "CLIENT subcommands know a connection's user" {
         r acl setuser eve on nopass +@all
         set client [redis_client]
         $client auth eve any
@@ -107,7 +107,7 @@ start_server {tags {acl}} {
         $client close
     }
 
-    test "Passwords are shown to nobody" {
+    test "Passwords are never shown" {
         r config set slowlog-log-slower-than 0
         r acl setuser eve >very-secret
         r config set slowlog-log-slower-than -1
@@ -116,7 +116,7 @@ start_server {tags {acl}} {
     }
 }
 
-# A folder of its own with an ACL file.
+# Creates a directory with an ACL file.
 proc folder_with_users {text} {
     set folder [tmpdir acl]
     write_bytes $folder/users.acl $text
@@ -125,7 +125,7 @@ proc folder_with_users {text} {
 
 set folder [folder_with_users "# people\nuser ann on >a ~* &* +@all\nuser bob on >b ~b* +@all\n"]
 start_server [list overrides [list dir $folder aclfile users.acl requirepass boss] tags {acl}] {
-    test "Where the ACL file is silent about the default user, requirepass counts" {
+    test "requirepass applies if the ACL file does not define the default user" {
         set client [redis_client]
         assert_error {NOAUTH*} {$client ping}
         assert_error {WRONGPASS*} {$client auth x}
@@ -133,7 +133,7 @@ start_server [list overrides [list dir $folder aclfile users.acl requirepass bos
         $client close
     }
 
-    test "ACL LOAD disconnects only those whose user is another now" {
+    test "ACL LOAD disconnects only clients whose user was changed or removed" {
         r auth boss
         foreach name {ann bob} {
             set $name [redis_client]

@@ -1,11 +1,11 @@
-# FUNCTION and FCALL: libraries, what they may do while they are loaded, and where they live.
+# FUNCTION and FCALL: libraries, what they may do while loading, and how they are persisted and replicated.
 
 proc library {name body {flags {}}} {
     return "#!lua name=$name\nredis.register_function{function_name='$name', flags={$flags}, callback=function(keys, args) $body end}"
 }
 
 start_server {tags {scripting functions}} {
-    test "A library brings functions" {
+    test "A library registers functions" {
         assert_equal sum [r function load {#!lua name=sum
             local function add(list) local s = 0 for _, n in ipairs(list) do s = s + n end return s end
             redis.register_function('sum', function(keys, args) return add(args) end)
@@ -28,14 +28,14 @@ start_server {tags {scripting functions}} {
         r function stats
     } {running_script {} engines {LUA {libraries_count 1 functions_count 2}}}
 
-    test "Errors of functions tell their line" {
+    test "Function errors include the line number" {
         r function load replace "#!lua name=bad\nredis.register_function('bad', function()\nlocal x = 1\nredis.call('nosuch')\nend)"
         assert_error "ERR Unknown Redis command called from script script: bad, on @user_function:4." { r fcall bad 0 }
         r function load replace "#!lua name=bad\nredis.register_function('bad', function()\nreturn redis.call('nosuch')\nend)"
         assert_error "ERR Unknown Redis command called from script script: bad, on @user_function:3." { r fcall bad 0 }
     }
 
-    test "While it is loaded, a library has no data" {
+    test "A library cannot access data while it loads" {
         foreach {text error} {
             {redis.call('get', 'x')}            {*nonexistent global variable 'call'*}
             {string.rep('x', 3)}                {*nonexistent global variable 'string'*}
@@ -84,7 +84,7 @@ start_server {tags {scripting functions}} {
         r fcall kept 0
     } {kept}
 
-    test "FLUSHALL leaves them" {
+    test "FLUSHALL keeps the libraries" {
         r flushall
         r fcall kept 0
     } {kept}

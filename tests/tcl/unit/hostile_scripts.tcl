@@ -1,4 +1,4 @@
-# What was wrong with Redis's Lua, as its advisories tell, and its kin: each gets an answer, and the server lives on.
+# The vulnerabilities in Redis's Lua advisories, and similar inputs: each gets a reply, and the server keeps running.
 
 start_server {tags {scripting}} {
     foreach {weakness text answer} {
@@ -59,7 +59,7 @@ start_server {tags {scripting}} {
         } 0
     } {compiled}
 
-    test "Memory that a script asks for is bounded, and comes back" {
+    test "A script's memory is limited, and is freed afterwards" {
         r config set maxmemory 20mb
         r config set maxmemory-policy noeviction
         assert_error "ERR *not enough memory*" { r eval {local t = {} for i = 1, 1e9 do t[i] = i .. 'x' end} 0 }
@@ -68,7 +68,7 @@ start_server {tags {scripting}} {
         r eval {return 'well'} 0
     } {well} {torc}
 
-    test "Thousands of different scripts leave memory as it is" {
+    test "Thousands of different scripts do not grow memory" {
         set rd [redis_deferring_client]
         foreach round {1 2} {
             for {set i 0} {$i < 3000} {incr i} { $rd eval "return $round$i" 0 }
@@ -81,7 +81,7 @@ start_server {tags {scripting}} {
         assert_lessthan [lindex $used 1] [expr {[lindex $used 0] * 3 / 2}]
     } {} {torc}
 
-    test "What SCRIPT LOAD brought stays" {
+    test "Scripts from SCRIPT LOAD are not evicted" {
         set digest [r script load {return 'kept'}]
         for {set i 0} {$i < 600} {incr i} { r eval "return -$i" 0 }
         r evalsha $digest 0

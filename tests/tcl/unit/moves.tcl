@@ -1,4 +1,4 @@
-# The append-only file follows dir, and whichever dir the next start is told, it finds all that was acknowledged.
+# The append-only file moves with dir. A restart with either the old or the new dir finds all acknowledged writes.
 
 proc moving_server {folder args} {
     list overrides [list dir $folder appendonly yes appendfsync always save "" auto-aof-rewrite-percentage 0 {*}$args]
@@ -54,7 +54,7 @@ tags {aof external:skip torc} {
         assert_match "*files are in $new/appendonlydir*All AOF files and manifest are valid" $said
     } {} {}
 
-    test "There and back again" {
+    test "dir can be changed and changed back" {
         set folders [list [tmpdir moves] [tmpdir moves] [tmpdir moves]]
         start_server [moving_server [lindex $folders 0]] {
             for {set i 0} {$i < 12} {incr i} {
@@ -92,7 +92,7 @@ tags {aof external:skip torc} {
         start_server [moving_server $other] { assert_equal other [keys_now] }
     } {} {}
 
-    test "A folder that is gone is no reason to begin empty" {
+    test "A missing folder fails the start instead of starting empty" {
         set old [tmpdir moves]
         set new [tmpdir moves]
         start_server [moving_server $old] {
@@ -110,7 +110,7 @@ tags {aof external:skip torc} {
         start_server [moving_server $old] { assert_equal a [keys_now] }
     } {} {}
 
-    test "Without appendonly, dir changes where it would begin" {
+    test "With appendonly no, dir only changes where a new file would be created" {
         set old [tmpdir moves]
         set new [tmpdir moves]
         start_server [moving_server $old appendonly no] {
@@ -128,7 +128,7 @@ tags {aof external:skip torc} {
 }
 
 tags {aof external:skip torc} {
-    test "Files that are moved, deleted or replaced underneath are written anew before a write is acknowledged" {
+    test "Files that are moved, deleted or replaced are rewritten before a write is acknowledged" {
         set other [tmpdir moves]
         start_server [moving_server $other] { r set other 1; rewrite; r set other 2 }
         foreach {policy deed} {
@@ -155,7 +155,7 @@ tags {aof external:skip torc} {
         start_server [moving_server $other] { assert_equal other [keys_now] }
     } {} {}
 
-    test "What took the place of the files is kept" {
+    test "Files that replaced the server's own are kept" {
         set folder [tmpdir moves]
         set other [tmpdir moves]
         start_server [moving_server $other] { r set other 1 }

@@ -1,6 +1,6 @@
-# Data files belong to one server at a time, whatever becomes of it; a folder may be shared under different names.
+# Data files belong to one server at a time, however that server ends. Servers may share a folder if their file names differ.
 
-# What a server says that must not start on this folder.
+# Returns the log of a server that must fail to start on this folder.
 proc refused_start {folder args} {
     set words [list $::server_binary --port [port::take] --bind 127.0.0.1 --dir $folder {*}$args]
     set pid [process::start $words $folder $folder/out $folder/err]
@@ -14,7 +14,7 @@ proc refused_start {folder args} {
 proc locks_in {folder} { lsort [glob -nocomplain -types hidden -tails -directory $folder .*.lock] }
 
 tags {external:skip torc} {
-    test "A second server on the same files is refused by the name of the first" {
+    test "A second server on the same files fails, and names the first" {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1" appendonly yes]] {
             set first "*belongs to another server (pid [srv pid] on host *, port [srv port])*"
@@ -31,7 +31,7 @@ tags {external:skip torc} {
         assert_equal {{} {}} [list [locks_in $folder] [locks_in $folder/appendonlydir]]
     } {} {}
 
-    test "A server that was killed leaves nothing in the way of the next" {
+    test "The lock files of a killed server do not block the next" {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1" appendonly yes appendfsync always]] {
             r set a b
@@ -45,7 +45,7 @@ tags {external:skip torc} {
         }
     } {} {}
 
-    test "Without save points, the files are claimed when they are written" {
+    test "Without save points, the files are locked when they are written" {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1" appendonly yes]] {
             set first "belongs to another server (pid [srv pid] on host *, port [srv port])"
@@ -71,7 +71,7 @@ tags {external:skip torc} {
         }
     } {} {}
 
-    test "A snapshot under way keeps its claim when the configured name changes" {
+    test "A running snapshot keeps its lock when the configured name changes" {
         set folder [tmpdir ownership]
         start_server [list overrides [list dir $folder save "100000 1"]] {
             populate 10
@@ -86,7 +86,7 @@ tags {external:skip torc} {
             waitForBgsave r
             assert_equal {ok .other.rdb.lock} [list [s rdb_last_bgsave_status] [locks_in $folder]]
             assert_equal 1 [file exists $folder/dump.rdb]
-            # one that began without save points claims by itself
+            # a snapshot that started without save points takes its own lock
             r config set save "" rdb-key-save-delay 100000000
             r bgsave
             wait_for_condition 100 10 { [s current_save_keys_processed] > 0 } else { fail "no key was saved" }

@@ -1,4 +1,4 @@
-# SCRIPT DEBUG SYNC: a script stops at its lines, and its client looks around. What it is told reads as in Redis.
+# SCRIPT DEBUG SYNC: a script stops at its lines and its client inspects it. The output matches Redis's.
 
 # The next EVAL of this connection stops at its first line.
 proc debugged {text args} {
@@ -35,7 +35,7 @@ start_server {tags {scripting}} {
         r get counter
     } {2}
 
-    test "Others are served or told BUSY, and may end it" {
+    test "Other clients are served or get BUSY, and can kill the script" {
         set other [redis_client]
         set rd [debugged "while true do\n  pcall(redis.call, 'get', 'x')\nend" 0]
         assert_error "BUSY*" { $other get x }
@@ -47,7 +47,7 @@ start_server {tags {scripting}} {
         r ping
     } {PONG}
 
-    test "Code of the client runs aside, and can be ended, too" {
+    test "Code from the debugging client yields, and can be killed too" {
         set other [redis_client]
         set rd [debugged "local x = 1\nreturn x" 0]
         assert_equal {{<retval> 3}} [ask $rd eval 1 + 2]
@@ -63,20 +63,20 @@ start_server {tags {scripting}} {
         wait_for_condition 100 50 {![catch {r ping}]} else { fail "the script goes on" }
     }
 
-    test "Whoever comes after its client has left is not told BUSY" {
+    test "Other clients get no BUSY after the debugging client has disconnected" {
         for {set i 0} {$i < 30} {incr i} {
             [debugged "redis.call('set', 'x', ARGV\[1\])" 0 $i] close
             assert_equal $i [r get x]
         }
     }
 
-    test "Without its client the script goes on to its end" {
+    test "The script runs to its end if its client disconnects" {
         set rd [debugged "for i = 1, 3 do\n  redis.call('set', 'x', i)\nend" 0]
         $rd close
         wait_for_condition 100 50 {![catch {r get x} x] && $x == 3} else { fail "it does not" }
     }
 
-    test "What cannot be debugged says so, or runs as ever" {
+    test "What cannot be debugged gives an error or runs normally" {
         assert_error "*use SCRIPT DEBUG SYNC*" { r script debug yes }
         assert_error "ERR Use SCRIPT DEBUG YES/SYNC/NO" { r script debug maybe }
         r script debug sync

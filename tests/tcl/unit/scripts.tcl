@@ -1,4 +1,4 @@
-# EVAL and SCRIPT: what scripts are given, what they may do, and what becomes of their results.
+# EVAL and SCRIPT: the arguments of scripts, what they may do, and how their results are converted.
 
 proc sha {text} { return [r script load $text] }
 
@@ -73,7 +73,7 @@ start_server {tags {scripting}} {
         r evalsha $digest 0 y
     } {y}
 
-    test "Errors tell where they happened" {
+    test "Errors include their location" {
         r set s text
         set bad [r script load "local x = 1\nreturn redis.call('incr','s')"]
         assert_error "ERR value is not an integer or out of range script: $bad, on @user_script:2." { r evalsha $bad 0 }
@@ -87,26 +87,26 @@ start_server {tags {scripting}} {
         assert_error "ERR Lua redis lib command arguments must be strings or integers*" { r eval {redis.call('get',{})} 0 }
     }
 
-    test "What pcall returns can be handed on" {
+    test "The errors of pcall can be returned" {
         r set s text
         assert_error "ERR value is not an integer or out of range" { r eval {return redis.pcall('incr','s')} 0 }
         r eval {local ok, e = pcall(redis.call, 'incr', 's') return {tostring(ok), e}} 0
     } {false {ERR value is not an integer or out of range}}
 
-    test "Numbers keep their digits on the way to a command" {
+    test "Numbers keep their precision as command arguments" {
         r eval {
             redis.call('rpush', KEYS[1], 1, -1, 2^53, 1e100, 0.1, 3.0, 1/3)
             return redis.call('lrange', KEYS[1], 0, -1)
         } 1 numbers
     } {1 -1 9007199254740992 1e+100 0.1 3 0.3333333333333333} {since:7.2}
 
-    test "SELECT is for the script alone" {
+    test "SELECT affects only the script" {
         r eval {redis.call('select', 5) redis.call('set', 'there', 1)} 0
         assert_equal 0 [r exists there]
         r eval {return redis.call('exists', 'there')} 0
     } {0} {singledb:skip}
 
-    test "Nothing is left for the next script" {
+    test "A script leaves no state for the next one" {
         foreach change {
             {x = 1}
             {_G.x = 1}
@@ -129,7 +129,7 @@ start_server {tags {scripting}} {
         } 0
     } {true function function 0}
 
-    test "There is no way out" {
+    test "A script cannot escape the sandbox" {
         foreach name {io debug package require dofile loadfile print module ffi jit} {
             assert_error "*nonexistent global variable '$name'*" [list r eval "return $name" 0]
         }
@@ -139,7 +139,7 @@ start_server {tags {scripting}} {
         }
     }
 
-    test "Of os there is the clock" {
+    test "The os library has only clock" {
         r eval {return {type(os.clock()), tostring(os.execute)}} 0
     } {number nil} {torc}
 
@@ -156,7 +156,7 @@ start_server {tags {scripting}} {
         }
     }
 
-    test "Flags of the first line" {
+    test "Flags in the shebang line" {
         assert_replies {
             {eval "#!lua flags=no-writes\nreturn redis.call('set','x',1)" 0}    {-ERR Write commands are not allowed from read-only scripts*}
             {eval "#!lua flags=no-writes,allow-stale\nreturn 5" 0}              5
@@ -172,14 +172,14 @@ start_server {tags {scripting}} {
         assert_error "ERR user_script:3: here*" { r eval "#!lua\n\nerror('here')" 0 }
     } {} {since:7.0}
 
-    test "Random numbers follow from their seed" {
+    test "Random numbers are determined by their seed" {
         r eval {
             math.randomseed(42)
             return {math.random(1000), math.random(1000), math.random(5, 6), tostring(math.random() < 1)}
         } 0
     } {745 343 5 true}
 
-    test "A script is one transaction for those who watch" {
+    test "A script is one transaction for WATCH" {
         set other [redis_client]
         r set x 1
         r watch x
@@ -195,7 +195,7 @@ start_server {tags {scripting}} {
         r exec
     } {3}
 
-    test "Who waits for a key is served when the script is over" {
+    test "Blocked clients are served after the script has ended" {
         set rd [redis_deferring_client]
         r del l
         $rd brpop l 0
@@ -206,7 +206,7 @@ start_server {tags {scripting}} {
         set got
     } {l 1}
 
-    test "Commands that wait do not" {
+    test "Blocking commands do not block in a script" {
         r del none{t} other{t}
         assert_replies {
             {eval {return redis.call('blpop','none{t}',0)} 0}             {}
@@ -217,7 +217,7 @@ start_server {tags {scripting}} {
         }
     } {} {since:7.2}
 
-    test "Time stands still in a script" {
+    test "Time is frozen during a script" {
         r eval {
             local before = redis.call('time')
             for i = 1, 200000 do end

@@ -1,6 +1,6 @@
-# Scripts that take long: others are told BUSY, KILL ends them wherever they are, and what they wrote stays whole.
+# Slow scripts: other clients get BUSY, KILL stops a script wherever it is, and its writes stay atomic.
 
-# Runs the text on a connection of its own and waits until others hear of it.
+# Runs the script on its own connection and waits until other clients get BUSY.
 proc begin_slow {text args} {
     set rd [redis_deferring_client]
     $rd eval $text {*}$args
@@ -13,7 +13,7 @@ proc wait_until_free {} {
 }
 
 start_server {tags {scripting}} {
-    test "A threshold that is lowered holds from the next script on" {
+    test "A lowered threshold applies from the next script on" {
         r config set busy-reply-threshold 3600000
         r eval {return 1} 0
         r config set busy-reply-threshold 10
@@ -23,7 +23,7 @@ start_server {tags {scripting}} {
         wait_until_free
     }
 
-    # Whatever it is at, it ends at once.
+    # KILL takes effect at once, whatever the script is doing.
     foreach {what text} {
         "an endless loop"                   {while true do end}
         "one that catches errors"           {while true do pcall(function() while true do end end) end}
@@ -48,7 +48,7 @@ start_server {tags {scripting}} {
         } {well}
     }
 
-    test "What is allowed meanwhile, and what is not" {
+    test "Which commands are allowed while a script is busy" {
         r set x before
         set other [redis_client] ;# a new one would be told BUSY, too
         set rd [begin_slow {while true do end} 0]
@@ -67,7 +67,7 @@ start_server {tags {scripting}} {
         r get x
     } {before}
 
-    test "One that has written goes on to its end, and is one transaction" {
+    test "A script that has written runs to its end, as one transaction" {
         r del x y
         r config set appendonly yes
         waitForBgrewriteaof r
@@ -94,7 +94,7 @@ start_server {tags {scripting}} {
         list [r lrange x 0 -1] [r get y]
     } {2 1} {needs:debug external:skip}
 
-    test "Within EXEC, and with the replies of other commands around it" {
+    test "A slow script inside EXEC, between the replies of other commands" {
         r set x 1
         set rd [redis_deferring_client]
         $rd multi
@@ -112,7 +112,7 @@ start_server {tags {scripting}} {
         r get x
     } {3}
 
-    test "Who asked for it may leave" {
+    test "The client of a slow script may disconnect" {
         set rd [begin_slow {for i = 1, 1e9 do end} 0]
         $rd close
         assert_error "BUSY*" { r ping }
@@ -121,7 +121,7 @@ start_server {tags {scripting}} {
         r ping
     } {PONG}
 
-    test "Short scripts are nobody's business" {
+    test "Scripts below the threshold run undisturbed" {
         for {set i 0} {$i < 200} {incr i} { r eval {for i = 1, 1000 do end} 0 }
         r config set busy-reply-threshold 5000
         r eval {for i = 1, 100000 do redis.call('ping') end return 'ok'} 0
@@ -129,7 +129,7 @@ start_server {tags {scripting}} {
 }
 
 start_server {tags {scripting}} {
-    test "SHUTDOWN NOSAVE ends one that has written, and nothing of it is kept" {
+    test "SHUTDOWN NOSAVE stops a script that has written, and keeps none of its writes" {
         r config set busy-reply-threshold 10
         r config set appendonly yes
         waitForBgrewriteaof r

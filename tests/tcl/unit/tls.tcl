@@ -1,4 +1,4 @@
-# Encrypted connections, as redis-cli makes them. Certificates are made here, for one run.
+# TLS connections, made with redis-cli. The certificates are generated for each run.
 
 proc certificate {folder name args} {
     exec openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=$name -keyout $folder/$name.key -out $folder/$name.crt \
@@ -19,7 +19,7 @@ proc certificates {} {
 set folder [certificates]
 set options [list tls-cert-file $folder/server.crt tls-key-file $folder/server.key tls-ca-cert-file $folder/ca.crt]
 
-# What redis-cli is answered at the encrypted port.
+# Returns redis-cli's reply on the TLS port.
 proc encrypted {folder port args} {
     exec timeout 20 redis-cli -n 9 -p $port --tls --cacert $folder/ca.crt --cert $folder/client.crt --key $folder/client.key \
         {*}$args 2>@1
@@ -41,7 +41,7 @@ start_server [list overrides [concat [list tls-port $tls_port repl-diskless-sync
         assert_equal 4800000 [encrypted $folder $tls_port eval {return #redis.call('echo', string.rep('x', 4800000))} 0]
     }
 
-    test "Who shows no certificate, or speaks in clear text, is not" {
+    test "Clients without a certificate, or in plain text, are rejected" {
         assert_error {*} {exec timeout 20 redis-cli -p $tls_port --tls --cacert $folder/ca.crt ping 2>@1}
         set clear [socket 127.0.0.1 $tls_port]
         fconfigure $clear -translation binary
@@ -52,13 +52,13 @@ start_server [list overrides [concat [list tls-port $tls_port repl-diskless-sync
         assert_equal PONG [encrypted $folder $tls_port ping]
     }
 
-    test "tls-auth-clients no needs none" {
+    test "tls-auth-clients no accepts clients without a certificate" {
         r config set tls-auth-clients no
         assert_equal PONG [exec timeout 20 redis-cli -p $tls_port --tls --cacert $folder/ca.crt ping]
         r config set tls-auth-clients yes
     }
 
-    test "A pair that does not fit is refused, and the old one stays" {
+    test "A mismatched certificate and key are rejected, and the old pair stays in use" {
         assert_error {*Unable to update TLS*} {r config set tls-key-file $folder/client.key}
         assert_error {*Unable to update TLS*} {r config set tls-cert-file /no/where.crt}
         assert_equal PONG [encrypted $folder $tls_port ping]
@@ -84,7 +84,7 @@ start_server [list overrides [concat [list tls-port $tls_port repl-diskless-sync
     }
 
     start_server [list overrides [concat {tls-replication yes} $options]] {
-        test "Replicas follow through TLS" {
+        test "Replication works over TLS" {
             r replicaof 127.0.0.1 $tls_port
             wait_for_sync [srv 0 client]
             r -1 set later 1
@@ -92,7 +92,7 @@ start_server [list overrides [concat [list tls-port $tls_port repl-diskless-sync
             assert_equal 4800000 [r strlen big]
         }
 
-        test "MIGRATE speaks TLS with tls-cluster alone" {
+        test "MIGRATE uses TLS only with tls-cluster" {
             r replicaof no one
             r set moves there
             assert_error {IOERR*} {r migrate 127.0.0.1 $tls_port moves 9 5000}
@@ -101,7 +101,7 @@ start_server [list overrides [concat [list tls-port $tls_port repl-diskless-sync
             assert_equal there [r -1 get moves]
         }
 
-        test "A primary that speaks in clear text is not followed" {
+        test "A TLS replica does not sync with a plain-text primary" {
             set lines [count_log_lines 0]
             r replicaof 127.0.0.1 [srv -1 port]
             wait_for_log_messages 0 {"*Error condition on socket for SYNC*"} $lines 100 100
@@ -112,14 +112,14 @@ start_server [list overrides [concat [list tls-port $tls_port repl-diskless-sync
 
 set cluster_port [port::take]
 start_server [list overrides [concat [list tls-port $cluster_port tls-cluster yes cluster-enabled yes] $options] tags {tls cluster external:skip}] {
-    test "With tls-cluster a server of a cluster goes by its port of TLS" {
+    test "With tls-cluster a cluster member is identified by its TLS port" {
         assert_match "*:$cluster_port@*myself*" [r cluster nodes]
         r config set cluster-announce-tls-port 7777
         assert_match "*:7777@*myself*" [r cluster nodes]
     }
 }
 
-test "Without certificates there is no tls-port" {
+test "tls-port requires certificates" {
     catch {exec timeout 5 $::server_binary --port 0 --tls-port $tls_port 2>@1} text
     assert_match {*No tls-cert-file configured!*} $text
 }

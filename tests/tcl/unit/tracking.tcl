@@ -1,7 +1,7 @@
-# Client-side caching: whoever keeps what it read must hear of every change. The public suite knows the messages one by one;
-# here a client keeps a cache, and may never be wrong.
+# Client-side caching: a client must be notified of every change to a key that it cached. Redis's suite tests the individual
+# messages; here a client keeps a real cache, which must never be stale.
 
-# Sends PING and takes all that comes before its answer out of the cache.
+# Sends PING, and applies all invalidations that arrive before its reply to the cache.
 proc hear_invalidations {client cache_name} {
     upvar 1 $cache_name cache
     set message [$client ping]
@@ -33,7 +33,7 @@ proc any_change {client key} {
 
 start_server {tags {tracking}} {
     foreach {mode limit} {{} 1000000 {} 5 {bcast} 1000000 {bcast prefix key:} 1000000 {optout noloop} 20} {
-        test "A cache is never wrong (tracking on $mode, $limit keys)" {
+        test "A cache is never stale (tracking on $mode, $limit keys)" {
             r config set tracking-table-max-keys $limit
             set client [redis_client]
             $client hello 3
@@ -75,7 +75,7 @@ start_server {tags {tracking}} {
         }
     }
 
-    test "Keys that expire or are evicted are told" {
+    test "Expired and evicted keys are invalidated" {
         set client [redis_client]
         $client hello 3
         $client client tracking on
@@ -92,7 +92,7 @@ start_server {tags {tracking}} {
         $client close
     }
 
-    test "Nothing is kept for clients that have gone" {
+    test "No state is kept for disconnected clients" {
         r config set tracking-table-max-keys 0
         set client [redis_client]
         $client client tracking on
@@ -131,7 +131,7 @@ start_server {tags {tracking}} {
 
 start_server {tags {tracking repl}} {
     start_server {} {
-        test "A replica whose data is replaced tells its clients to forget" {
+        test "A replica whose data is replaced invalidates its clients' caches" {
             set client [redis_client]
             r set k old
             $client hello 3
@@ -147,9 +147,9 @@ start_server {tags {tracking repl}} {
     }
 }
 
-# Each key that goes is told to ten clients, whose messages take more memory than the key did.
+# Each evicted key is invalidated for ten clients, and these messages take more memory than the key did.
 start_server {tags {tracking torc}} {
-    test "News of evicted keys make no room necessary" {
+    test "Invalidations for evicted keys cause no further evictions" {
         r config set maxmemory-policy allkeys-lru
         set clients {}
         for {set i 0} {$i < 10} {incr i} {
@@ -170,7 +170,7 @@ start_server {tags {tracking torc}} {
         assert_range [r dbsize] 100 299
     }
 
-    test "Nor do they pass for room that was made" {
+    test "Invalidations for evicted keys do not count as freed memory" {
         r config set maxmemory 0 maxmemory-eviction-tenacity 100
         set before [r dbsize]
         wait_for_condition 40 250 {[s mem_not_counted_for_evict] == 0} else { fail "the news do not leave" }
@@ -203,7 +203,7 @@ start_server {tags {tracking torc}} {
         "all data is flushed" {r flushall}
         "nobody tracks any more" {r client tracking off}
     } {
-        test "The memory of the tracking table comes back when $how" {
+        test "The tracking table's memory is freed when $how" {
             r config set tracking-table-max-keys 0
             r client tracking on
             r eval {return 1} 0
@@ -217,7 +217,7 @@ start_server {tags {tracking torc}} {
 }
 
 start_server {tags {tracking}} {
-    test "A command that is refused uses up CLIENT CACHING NO" {
+    test "A rejected command consumes CLIENT CACHING NO" {
         r acl setuser default resetkeys ~key:*
         r client tracking on optout
         foreach command {get nosuch {get forbidden}} {

@@ -1,4 +1,4 @@
-/* Users as other servers describe them, and refusals of several logs. */
+/* Importing users from other servers' ACL LIST, and merging several ACL logs. */
 #include "common/acl/acl_log.h"
 #include "common/acl/users.h"
 #include <setjmp.h>
@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-/* What becomes of one line of ACL LIST. */
-static void becomes(const char *line, const char *wanted) {
+/* Imports one line of ACL LIST and checks the resulting user. */
+static void assert_imports_as(const char *line, const char *wanted) {
     struct users users = {0};
     struct buf text = {0};
     users_import(&users, slice_of(line));
@@ -17,34 +17,38 @@ static void becomes(const char *line, const char *wanted) {
     users_clear(&users);
 }
 
-static void lists_of_all_versions(void **state) {
-    becomes("user default on nopass ~* +@all", /* 6.0, which has no rules of channels */
-            "user default on nopass sanitize-payload ~* &* +@all\n");
-    becomes("user a on nopass ~x* &* -@all +get", "user a on nopass sanitize-payload ~x* &* -@all +get\n");
-    becomes("user a off sanitize-payload ~x* resetchannels &c -@all +get (%R~y resetchannels -@all +set)",
-            "user a off sanitize-payload ~x* resetchannels &c -@all +get (%R~y resetchannels -@all +set)\n");
+static void imports_acl_list_of_every_version(void **state) {
+    assert_imports_as("user default on nopass ~* +@all", /* Redis 6.0, which has no channel rules */
+                      "user default on nopass sanitize-payload ~* &* +@all\n");
+    assert_imports_as("user a on nopass ~x* &* -@all +get",
+                      "user a on nopass sanitize-payload ~x* &* -@all +get\n");
+    assert_imports_as(
+        "user a off sanitize-payload ~x* resetchannels &c -@all +get (%R~y resetchannels -@all +set)",
+        "user a off sanitize-payload ~x* resetchannels &c -@all +get (%R~y resetchannels -@all +set)\n");
 }
 
-static void what_is_unknown_allows_nothing(void **state) {
-    becomes("user a on nopass ~* &* -@all +json.get +get +@search",
-            "user a on nopass sanitize-payload ~* &* -@all +get\n");
-    becomes("user a on nopass ~* &* +@all -json.set", "user a on nopass sanitize-payload ~* &* +@all\n");
-    becomes("user a on nopass ~* &* +@all -@search +get",
-            "user a on nopass sanitize-payload ~* &* -@all +get\n");
-    becomes("user a on nopass ~* &* +@all databases=1", "user a on nopass sanitize-payload ~* &* -@all\n");
-    becomes("user a on nopass ~* &* +@all (~a", "user a on nopass sanitize-payload ~* &* -@all\n");
-    becomes("user a on nopass ~a &* -@all +get (~b resetchannels +@search)",
-            "user a on nopass sanitize-payload ~a &* -@all +get\n");
+static void unknown_rules_grant_nothing(void **state) {
+    assert_imports_as("user a on nopass ~* &* -@all +json.get +get +@search",
+                      "user a on nopass sanitize-payload ~* &* -@all +get\n");
+    assert_imports_as("user a on nopass ~* &* +@all -json.set",
+                      "user a on nopass sanitize-payload ~* &* +@all\n");
+    assert_imports_as("user a on nopass ~* &* +@all -@search +get",
+                      "user a on nopass sanitize-payload ~* &* -@all +get\n");
+    assert_imports_as("user a on nopass ~* &* +@all databases=1",
+                      "user a on nopass sanitize-payload ~* &* -@all\n");
+    assert_imports_as("user a on nopass ~* &* +@all (~a", "user a on nopass sanitize-payload ~* &* -@all\n");
+    assert_imports_as("user a on nopass ~a &* -@all +get (~b resetchannels +@search)",
+                      "user a on nopass sanitize-payload ~a &* -@all +get\n");
 }
 
-static void what_is_no_user_is_none(void **state) {
-    becomes("", "");
-    becomes("user", "");
-    becomes("role a on", "");
+static void other_lines_are_ignored(void **state) {
+    assert_imports_as("", "");
+    assert_imports_as("user", "");
+    assert_imports_as("role a on", "");
 }
 
-/* A file that was saved loads again, whatever the rules were. */
-static void what_is_allowed_can_be_written(void **state) {
+/* Every accepted rule can be saved and loaded again. */
+static void accepted_rules_can_be_saved(void **state) {
     struct acl_user *u = acl_user_create(SLICE("a"), true);
     struct buf text = {0};
     assert_non_null(acl_user_rule(u, SLICE("(+get ~a))"), true));
@@ -59,22 +63,22 @@ static void what_is_allowed_can_be_written(void **state) {
 
 /* --- ACL LOG --- */
 
-static void refuse(struct acl_log *r, const char *object, int64_t now_ms) {
-    struct acl_denial refusal = {
+static void deny(struct acl_log *r, const char *object, int64_t now_ms) {
+    struct acl_denial denial = {
         .reason = DENIED_KEY, .object = slice_of(object), .user = SLICE("u"), .client = SLICE("c")};
-    acl_log_add(r, &refusal, now_ms, 10);
+    acl_log_add(r, &denial, now_ms, 10);
 }
 
-static void logs_become_one(void **state) {
+static void logs_are_merged(void **state) {
     struct acl_log one, other, all;
     acl_log_init(&one);
     acl_log_init(&other);
     acl_log_init(&all);
-    refuse(&one, "a", 1000);
-    refuse(&one, "b", 3000);
-    refuse(&other, "c", 2000);
-    refuse(&other, "a", 4000);  /* the same as the first */
-    refuse(&other, "b", 99000); /* more than a minute later, which is another one */
+    deny(&one, "a", 1000);
+    deny(&one, "b", 3000);
+    deny(&other, "c", 2000);
+    deny(&other, "a", 4000);  /* repeats the first denial */
+    deny(&other, "b", 99000); /* more than a minute later, so a new entry */
     acl_log_merge(&all, &one);
     acl_log_merge(&all, &other);
     assert_int_equal(all.count, 4);
@@ -104,8 +108,8 @@ static void logs_become_one(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lists_of_all_versions), cmocka_unit_test(what_is_unknown_allows_nothing),
-        cmocka_unit_test(what_is_no_user_is_none), cmocka_unit_test(what_is_allowed_can_be_written),
-        cmocka_unit_test(logs_become_one)};
+        cmocka_unit_test(imports_acl_list_of_every_version), cmocka_unit_test(unknown_rules_grant_nothing),
+        cmocka_unit_test(other_lines_are_ignored), cmocka_unit_test(accepted_rules_can_be_saved),
+        cmocka_unit_test(logs_are_merged)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

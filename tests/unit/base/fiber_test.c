@@ -1,4 +1,4 @@
-/* A second stack: what runs on it leaves and goes on, from any depth. */
+/* Fibers: a function can yield and be resumed at any call depth. */
 #include "common/base/fiber.h"
 #include "tests/unit/support/test.h"
 #include <string.h>
@@ -8,23 +8,23 @@ struct walk {
     int depth, sum;
 };
 
-static int go_down(struct walk *w, int depth) {
-    char room[200];
-    memset(room, depth, sizeof(room));
+static int recurse(struct walk *w, int depth) {
+    char frame[200];
+    memset(frame, depth, sizeof(frame));
     fiber_yield(w->fiber);
     w->sum += depth;
-    int below = depth < w->depth ? go_down(w, depth + 1) : 0;
-    assert_int_equal(room[100], (char)depth);
+    int below = depth < w->depth ? recurse(w, depth + 1) : 0;
+    assert_int_equal(frame[100], (char)depth);
     return below + 1;
 }
 
 static void walk(void *arg) {
     struct walk *w = arg;
     assert_true(fiber_inside(w->fiber));
-    assert_int_equal(go_down(w, 1), w->depth);
+    assert_int_equal(recurse(w, 1), w->depth);
 }
 
-static void leaves_and_goes_on(void **state) {
+static void yields_and_resumes(void **state) {
     struct walk w = {.fiber = fiber_create()};
     for (w.depth = 1; w.depth <= 50; w.depth += 7) {
         w.sum = 0;
@@ -43,7 +43,7 @@ static void add(void *arg) {
     ++*(int *)arg;
 }
 
-static void returns_at_once(void **state) {
+static void returns_without_yielding(void **state) {
     struct fiber *f = fiber_create();
     int count = 0;
     for (int i = 0; i < 1000; i++)
@@ -53,7 +53,7 @@ static void returns_at_once(void **state) {
 }
 
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(leaves_and_goes_on),
-                                       cmocka_unit_test(returns_at_once)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(yields_and_resumes),
+                                       cmocka_unit_test(returns_without_yielding)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

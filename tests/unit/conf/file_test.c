@@ -1,4 +1,4 @@
-/* Files that are written over: whatever moment a crash takes, one of the two texts is read afterwards. */
+/* Overwriting a file in place: after a crash at any moment, either the old or the new text is read. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,11 +10,11 @@
 #include "common/base/mem.h"
 #include "common/conf/conf_file.h"
 
-/* One file that no other can take the place of, and a crash after so many bytes or cuts. */
+/* A single file that cannot be replaced by rename. Writing crashes after `budget` bytes or truncations. */
 struct disk {
     struct buf file;
     int64_t budget;
-    bool full; /* the budget is room: what is too much fails, and the server goes on */
+    bool full; /* the budget is the disk's size: writes beyond it fail without a crash */
 };
 
 static bool disk_read(void *owner, const char *path, struct buf *out, bool *absent, struct conf_error *err) {
@@ -47,7 +47,7 @@ static bool disk_patch(void *owner, const char *path, struct slice bytes, int64_
     return true;
 }
 
-static struct conf_files door_of(struct disk *d) {
+static struct conf_files files_of(struct disk *d) {
     return (struct conf_files){.owner = d, .read = disk_read, .replace = disk_replace, .patch = disk_patch};
 }
 
@@ -56,7 +56,7 @@ static void put(struct disk *d, const char *text) {
     buf_append_str(&d->file, text);
 }
 
-/* Without comments and empty lines. */
+/* The text without comments and empty lines. */
 static char *meaning_of(const char *text) {
     struct buf out = {0};
     while (*text) {
@@ -64,16 +64,16 @@ static char *meaning_of(const char *text) {
         if (len && *text != '#') buf_printf(&out, "%.*s\n", (int)len, text);
         text += len + (text[len] == '\n');
     }
-    return (char *)buf_cstr(&out); /* for mem_free, or "" of no memory */
+    return (char *)buf_cstr(&out); /* free with mem_free; "" is not allocated */
 }
 
 static void check_reads_as_one_of(struct disk *d, const char *a, const char *b, const char *c) {
     const char *const allowed[] = {a, b, c};
-    struct conf_files door = door_of(d);
+    struct conf_files files = files_of(d);
     struct buf text = {0};
     struct conf_error err;
     bool absent, known = false;
-    assert_true(conf_file_read(&door, "x", &text, &absent, &err));
+    assert_true(conf_file_read(&files, "x", &text, &absent, &err));
     char *seen = meaning_of(buf_cstr(&text));
     for (int i = 0; i < 3; i++) {
         char *wanted = meaning_of(allowed[i]);
@@ -98,16 +98,16 @@ static void a_crash_at_any_moment(void **state) {
             bool done = false;
             for (int64_t budget = 0; !done; budget++) {
                 struct disk d = {.budget = budget};
-                struct conf_files door = door_of(&d);
+                struct conf_files files = files_of(&d);
                 struct conf_error err;
                 put(&d, texts[from]);
-                done = conf_file_replace(&door, "x", slice_of(texts[to]), &err);
+                done = conf_file_replace(&files, "x", slice_of(texts[to]), &err);
                 check_reads_as_one_of(&d, texts[from], texts[to], texts[to]);
                 if (done) assert_string_equal(buf_cstr(&d.file), texts[to]);
-                /* The next replacement finds what this one left, and is cut off as well. */
+                /* A second replacement starts from what this one left, and crashes too. */
                 for (int64_t second = 0; !done && second < 400; second += 7) {
                     struct disk again = {.budget = second};
-                    struct conf_files other = door_of(&again);
+                    struct conf_files other = files_of(&again);
                     buf_append_slice(&again.file, buf_slice(&d.file));
                     bool whole = conf_file_replace(&other, "x", slice_of(texts[2]), &err);
                     check_reads_as_one_of(&again, texts[from], texts[to], texts[2]);
@@ -120,30 +120,30 @@ static void a_crash_at_any_moment(void **state) {
     }
 }
 
-static void a_full_disk_leaves_it_as_it_was(void **state) {
+static void a_full_disk_leaves_the_file_unchanged(void **state) {
     struct disk d = {.budget = 100, .full = true};
-    struct conf_files door = door_of(&d);
+    struct conf_files files = files_of(&d);
     struct conf_error err;
     put(&d, texts[0]);
-    assert_false(conf_file_replace(&door, "x", slice_of(texts[1]), &err));
+    assert_false(conf_file_replace(&files, "x", slice_of(texts[1]), &err));
     assert_string_equal(err.text, "No space left on device");
     assert_string_equal(buf_cstr(&d.file), texts[0]);
     buf_deinit(&d.file);
 }
 
-static void an_empty_text_replaces_one(void **state) {
+static void the_new_text_may_be_empty(void **state) {
     struct disk d = {.budget = 100};
-    struct conf_files door = door_of(&d);
+    struct conf_files files = files_of(&d);
     struct conf_error err;
     put(&d, texts[0]);
-    assert_true(conf_file_replace(&door, "x", SLICE(""), &err));
+    assert_true(conf_file_replace(&files, "x", SLICE(""), &err));
     assert_int_equal(d.file.len, 0);
     check_reads_as_one_of(&d, "", "", "");
     buf_deinit(&d.file);
 }
 
-/* Somebody edited the copy, or made one up: it is text like any other. */
-static void a_copy_that_is_not_whole_does_not_count(void **state) {
+/* An edited or forged copy is treated as ordinary text. */
+static void an_incomplete_copy_is_ignored(void **state) {
     static const char *const made_up[] = {
         "port 1\n# The end of 7 bytes with the checksum 0000000000000000.\n",
         "# The end of 99999999999999999999999 bytes with the checksum 0.\n",
@@ -162,9 +162,9 @@ static void a_copy_that_is_not_whole_does_not_count(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_crash_at_any_moment),
-        cmocka_unit_test(a_full_disk_leaves_it_as_it_was),
-        cmocka_unit_test(an_empty_text_replaces_one),
-        cmocka_unit_test(a_copy_that_is_not_whole_does_not_count),
+        cmocka_unit_test(a_full_disk_leaves_the_file_unchanged),
+        cmocka_unit_test(the_new_text_may_be_empty),
+        cmocka_unit_test(an_incomplete_copy_is_ignored),
     };
     return cmocka_run_group_tests_name("files that are written over", tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The index of promises against a look at every pattern. */
+/* Compares the promise index with matching every pattern in turn, and tests the option's syntax. */
 #include "common/base/buf.h"
 #include "common/base/glob.h"
 #include "server/exec/promises.h"
@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *const whats[] = {"synced", "replicas 1", "replicas 3"};
+static const char *const requirements[] = {"synced", "replicas 1", "replicas 3"};
 static const unsigned lines[] = {PROMISE_SYNCED, PROMISE_REPLICAS, PROMISE_REPLICAS + 2};
 
 /* "a*", "ab", "?b*", "*", "[ab]c" … */
-static void draw_pattern(struct rng *rng, char *out) {
+static void random_pattern(struct rng *rng, char *out) {
     static const char *const ends[] = {"*", "*", "*", "", "?", "*a", "[ab]"};
     char begin[4];
     size_t len = rng_below(rng, 4);
@@ -19,7 +19,7 @@ static void draw_pattern(struct rng *rng, char *out) {
     if (out[0] == 0) strcpy(out, "a");
 }
 
-static void finds_what_every_pattern_says(void **state) {
+static void index_agrees_with_glob_matching(void **state) {
     struct rng rng = test_rng();
     for (int round = 0; round < test_rounds(300); round++) {
         struct promises promises = {0};
@@ -32,9 +32,9 @@ static void finds_what_every_pattern_says(void **state) {
             struct slice words[3];
             char what[16];
             int word_count = 0;
-            draw_pattern(&rng, patterns[i]);
+            random_pattern(&rng, patterns[i]);
             chosen[i] = (unsigned)rng_below(&rng, 3);
-            strcpy(what, whats[chosen[i]]);
+            strcpy(what, requirements[chosen[i]]);
             words[word_count++] = slice_of(patterns[i]);
             for (char *word = strtok(what, " "); word; word = strtok(NULL, " "))
                 words[word_count++] = slice_of(word);
@@ -56,7 +56,7 @@ static void finds_what_every_pattern_says(void **state) {
     }
 }
 
-static void is_said_as_it_was_written(void **state) {
+static void option_prints_as_it_was_parsed(void **state) {
     struct promises promises = {0}, other = {0};
     struct conf_error err = {0};
     struct buf out = {0};
@@ -73,7 +73,7 @@ static void is_said_as_it_was_written(void **state) {
 }
 
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(finds_what_every_pattern_says),
-                                       cmocka_unit_test(is_said_as_it_was_written)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(index_agrees_with_glob_matching),
+                                       cmocka_unit_test(option_prints_as_it_was_parsed)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

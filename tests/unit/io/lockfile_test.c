@@ -1,4 +1,4 @@
-/* Names that belong to one process at a time. */
+/* Lock files: a path belongs to one process at a time. */
 #include "common/base/mem.h"
 #include "common/io/io_file.h"
 #include "common/io/io_lockfile.h"
@@ -17,7 +17,7 @@
 static char folder[64], path[96], lock[96];
 
 static int setup(void **state) {
-    strcpy(folder, "/tmp/torc-claim-XXXXXX");
+    strcpy(folder, "/tmp/torc-lock-XXXXXX");
     if (mkdtemp(folder) == NULL) return -1;
     snprintf(path, sizeof(path), "%s/data", folder);
     snprintf(lock, sizeof(lock), "%s/.data.lock", folder);
@@ -38,7 +38,7 @@ static struct io *real(void) {
     return io;
 }
 
-static void the_second_hears_of_the_first(void **state) {
+static void a_busy_lock_names_its_holder(void **state) {
     struct io *io = real();
     struct io_lockfile first = {0}, second = {0};
     struct buf other = {0};
@@ -59,18 +59,18 @@ static void the_second_hears_of_the_first(void **state) {
     io_destroy(&io);
 }
 
-/* A process that is killed leaves its lock's file, and it is in nobody's way. */
-static void the_kernel_lets_go(void **state) {
+/* A killed process leaves its lock file behind, which does not block the next process. */
+static void the_kernel_releases_a_dead_process_lock(void **state) {
     int ready[2];
     assert_int_equal(pipe(ready), 0);
     fflush(stdout);
     pid_t pid = fork();
     assert_true(pid >= 0);
     struct io *io = real();
-    struct io_lockfile claim = {0};
+    struct io_lockfile lockfile = {0};
     struct buf other = {0};
     if (pid == 0) {
-        char held = io_lockfile_acquire(&claim, io, path, "the child", &other) == IO_LOCKFILE_ACQUIRED;
+        char held = io_lockfile_acquire(&lockfile, io, path, "the child", &other) == IO_LOCKFILE_ACQUIRED;
         if (write(ready[1], &held, 1) != 1) _exit(1);
         for (;;)
             pause();
@@ -78,22 +78,22 @@ static void the_kernel_lets_go(void **state) {
     char held = 0;
     assert_int_equal(read(ready[0], &held, 1), 1);
     assert_true(held);
-    assert_int_equal(io_lockfile_acquire(&claim, io, path, "the parent", &other), IO_LOCKFILE_BUSY);
+    assert_int_equal(io_lockfile_acquire(&lockfile, io, path, "the parent", &other), IO_LOCKFILE_BUSY);
     assert_string_equal(buf_cstr(&other), "the child");
     kill(pid, SIGKILL);
     assert_int_equal(waitpid(pid, NULL, 0), pid);
     assert_int_equal(access(lock, F_OK), 0);
     buf_clear(&other);
-    assert_int_equal(io_lockfile_acquire(&claim, io, path, "the parent", &other), IO_LOCKFILE_ACQUIRED);
-    io_lockfile_release(&claim);
+    assert_int_equal(io_lockfile_acquire(&lockfile, io, path, "the parent", &other), IO_LOCKFILE_ACQUIRED);
+    io_lockfile_release(&lockfile);
     close(ready[0]);
     close(ready[1]);
     buf_deinit(&other);
     io_destroy(&io);
 }
 
-/* Whoever takes the folder away takes the claim with it. */
-static void a_lock_that_lost_its_name_holds_nothing(void **state) {
+/* A lock whose file was removed no longer protects the path. */
+static void a_lock_whose_file_was_removed_is_not_held(void **state) {
     struct io *io = real();
     struct io_lockfile first = {0}, second = {0};
     struct buf other = {0};
@@ -101,21 +101,21 @@ static void a_lock_that_lost_its_name_holds_nothing(void **state) {
     assert_int_equal(unlink(lock), 0);
     assert_false(io_lockfile_holds(&first, path));
     assert_int_equal(io_lockfile_acquire(&second, io, path, "b", &other), IO_LOCKFILE_ACQUIRED);
-    io_lockfile_release(&first); /* not the second's file */
+    io_lockfile_release(&first); /* must not delete the second holder's file */
     assert_true(io_lockfile_holds(&second, path));
     io_lockfile_release(&second);
     buf_deinit(&other);
     io_destroy(&io);
 }
 
-static void where_there_is_no_folder_nobody_is_kept_out(void **state) {
+static void locking_is_unavailable_without_a_directory(void **state) {
     struct io *io = real();
-    struct io_lockfile claim = {0};
+    struct io_lockfile lockfile = {0};
     struct buf other = {0};
-    assert_int_equal(io_lockfile_acquire(&claim, io, "/no/such/folder/data", "a", &other),
+    assert_int_equal(io_lockfile_acquire(&lockfile, io, "/no/such/folder/data", "a", &other),
                      IO_LOCKFILE_UNAVAILABLE);
     assert_string_equal(buf_cstr(&other), strerror(ENOENT));
-    assert_null(claim.io);
+    assert_null(lockfile.io);
     buf_deinit(&other);
     io_destroy(&io);
 }
@@ -142,10 +142,10 @@ static void a_simulated_disk_does_the_same(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_second_hears_of_the_first, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_kernel_lets_go, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_lock_that_lost_its_name_holds_nothing, setup, teardown),
-        cmocka_unit_test_setup_teardown(where_there_is_no_folder_nobody_is_kept_out, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_busy_lock_names_its_holder, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_kernel_releases_a_dead_process_lock, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_lock_whose_file_was_removed_is_not_held, setup, teardown),
+        cmocka_unit_test_setup_teardown(locking_is_unavailable_without_a_directory, setup, teardown),
         cmocka_unit_test(a_simulated_disk_does_the_same),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* What only TLS has: the bounds of handshakes, and what records cost. In a simulated world, whose seconds
- * take no time. What it shares with other streams is in stream_test.c. */
+/* Behaviour specific to TLS streams: handshake limits and record batching. Runs in simulated time.
+ * stream_test.c covers what TLS shares with plain streams. */
 #include "common/io/io_tls_int.h"
 #include "common/io/sim.h"
 #include "tests/unit/io/io_fixture.h"
@@ -10,7 +10,7 @@ enum { SECOND_US = 1000000, ENDS_MAX = IO_TLS_HANDSHAKES_MAX + 8 };
 
 struct end {
     struct io_stream stream;
-    struct io_buf held; /* the first bytes that came */
+    struct io_buf held; /* the first bytes received */
     bool connected, over;
     int error;
 };
@@ -84,7 +84,7 @@ static void finish(void) {
     sim_destroy(&world);
 }
 
-/* Without a context they are in clear text, and silent. */
+/* Without a context the clients connect in plain text and send nothing. */
 static void connect_some(int count, struct io_tls_context *context) {
     struct io_addr addr = fixture_addr("127.0.0.1", 7000);
     for (int i = 0; i < count; i++)
@@ -92,7 +92,7 @@ static void connect_some(int count, struct io_tls_context *context) {
     run_for(SECOND_US);
 }
 
-static void all_say(char *text) {
+static void all_send(char *text) {
     for (int i = 0; i < client_count; i++)
         io_stream_send(&clients[i].stream, &(struct iovec){text, strlen(text)}, 1);
     run_for(SECOND_US);
@@ -122,7 +122,7 @@ static void short_parts_share_a_record(void **state) {
 static void short_messages_share_a_buffer(void **state) {
     begin((struct sim_config){.seed = 1});
     connect_some(4, fixture_tls());
-    all_say("hello");
+    all_send("hello");
     for (int i = 0; i < 4; i++) {
         assert_int_equal(servers[i].held.id, servers[0].held.id);
         assert_memory_equal(servers[i].held.bytes, "hello", 5);
@@ -130,10 +130,10 @@ static void short_messages_share_a_buffer(void **state) {
     finish();
 }
 
-static void a_handshake_has_ten_seconds(void **state) {
+static void a_handshake_times_out_after_ten_seconds(void **state) {
     begin((struct sim_config){.seed = 1});
     connect_some(1, NULL);
-    all_say("\x16\x03"); /* the beginning of a record */
+    all_send("\x16\x03"); /* the beginning of a record */
     connect_some(1, NULL);
     run_for((int64_t)6 * SECOND_US);
     assert_int_equal(servers_over(), 0);
@@ -143,10 +143,10 @@ static void a_handshake_has_ten_seconds(void **state) {
     finish();
 }
 
-static void waiting_for_helpers_does_not_count(void **state) {
+static void waiting_for_helpers_extends_the_deadline(void **state) {
     begin((struct sim_config){.seed = 1, .job_max_us = 30 * SECOND_US});
     connect_some(20, NULL);
-    all_say("\x16");
+    all_send("\x16");
     run_for((int64_t)9 * SECOND_US);
     assert_in_range(servers_over(), 0, 3); /* those whose step took less than a second */
     run_for((int64_t)31 * SECOND_US);
@@ -154,7 +154,7 @@ static void waiting_for_helpers_does_not_count(void **state) {
     finish();
 }
 
-static void of_too_many_handshakes_the_oldest_ends(void **state) {
+static void the_oldest_of_too_many_handshakes_is_evicted(void **state) {
     begin((struct sim_config){.seed = 1});
     connect_some(IO_TLS_HANDSHAKES_MAX, NULL);
     assert_true(server_count >= 5000);
@@ -166,12 +166,12 @@ static void of_too_many_handshakes_the_oldest_ends(void **state) {
     finish();
 }
 
-/* Among them those whose connection breaks before the alert is sent. */
-static void every_failed_handshake_is_told(void **state) {
+/* Also when the connection is reset before the alert is sent. */
+static void every_failed_handshake_is_reported(void **state) {
     begin((struct sim_config){.seed = 1, .resets_per_million = 300000});
     connect_some(100, NULL);
-    all_say("\x16\x03\x01\x7f\x7f"); /* a record that is too long */
-    all_say("more");
+    all_send("\x16\x03\x01\x7f\x7f"); /* a record that is too long */
+    all_send("more");
     assert_int_equal(servers_over(), 100);
     finish();
 }
@@ -180,10 +180,10 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(short_parts_share_a_record),
         cmocka_unit_test(short_messages_share_a_buffer),
-        cmocka_unit_test(a_handshake_has_ten_seconds),
-        cmocka_unit_test(waiting_for_helpers_does_not_count),
-        cmocka_unit_test(of_too_many_handshakes_the_oldest_ends),
-        cmocka_unit_test(every_failed_handshake_is_told),
+        cmocka_unit_test(a_handshake_times_out_after_ten_seconds),
+        cmocka_unit_test(waiting_for_helpers_extends_the_deadline),
+        cmocka_unit_test(the_oldest_of_too_many_handshakes_is_evicted),
+        cmocka_unit_test(every_failed_handshake_is_reported),
     };
     int failed = cmocka_run_group_tests_name("io tls", tests, NULL, NULL);
     fixture_tls_end();

@@ -1,12 +1,12 @@
-/* A disk that takes nothing while a snapshot is made, and clients that go on writing: nobody is refused,
- * nobody waits long, and the snapshot is there in the end. */
+/* The disk stalls during a snapshot while clients keep writing: no write is rejected or delayed for long, and
+ * the snapshot is saved in the end. */
 #include "tests/unit/support/test.h"
 #include "tests/unit/support/world.h"
 #include <stdio.h>
 #include <string.h>
 
-#define KEYS    8000
-#define PATIENT 2000000 /* µs */
+#define KEYS         8000
+#define REPLY_MAX_US 2000000 /* longest acceptable wait for a reply */
 
 static char *const words[] = {"--port",
                               "7000",
@@ -23,14 +23,14 @@ static char *const words[] = {"--port",
                               "--snapshot-buffer-max",
                               "32mb"};
 
-/* Overwrites key `i`; how long the reply takes. */
+/* Overwrites key `i` and returns how long the reply took. */
 static int64_t write_key(struct world *w, int i) {
     char text[64];
     int64_t began_us = sim_now_us(w->sim);
     int len = snprintf(text, sizeof(text), "SET key:%d new\r\n", i);
     struct iovec part = {text, (size_t)len};
     io_stream_send(&w->peers[0].stream, &part, 1);
-    while (w->peers[0].in.len < 5 && sim_now_us(w->sim) < began_us + 10 * PATIENT && sim_step(w->sim)) {
+    while (w->peers[0].in.len < 5 && sim_now_us(w->sim) < began_us + 10 * REPLY_MAX_US && sim_step(w->sim)) {
     }
     assert_string_equal(buf_cstr(&w->peers[0].in), "+OK\r\n");
     buf_clear(&w->peers[0].in);
@@ -58,8 +58,8 @@ static void a_disk_that_pauses_delays_writes_a_little(void **state) {
             ended_us = sim_now_us(w->sim);
         }
     }
-    assert_true(longest_us < PATIENT);
-    /* 32 MB at once, and nearly as much again within half a minute. */
+    assert_true(longest_us < REPLY_MAX_US);
+    /* 32 MB are accepted at once, and nearly as much again over half a minute. */
     assert_true(ended > 4000);
     assert_true(ended_us - began_us > 25000000);
     assert_true(p->stats.last_ok);
@@ -71,7 +71,7 @@ static void a_disk_that_pauses_delays_writes_a_little(void **state) {
     world_destroy(&w);
 }
 
-/* It has to be in memory once to be saved, however little the buffers may take. */
+/* An element must be buffered once to be saved, however small the buffer limit is. */
 static void an_element_larger_than_the_buffers_is_saved(void **state) {
     struct world *w = world_create(sizeof(words) / sizeof(words[0]), words);
     world_settle(w);
@@ -93,7 +93,7 @@ static void an_element_larger_than_the_buffers_is_saved(void **state) {
     world_say(w, 0, "SAVE\r\n");
     world_expect(w, 0, "+OK\r\n");
     assert_int_equal(w->server->persist.stats.saves, 1);
-    /* So it is by a rewrite, of either kind. */
+    /* The same holds for an AOF rewrite, in either format. */
     for (int preamble = 0; preamble < 2; preamble++) {
         const struct aof *a = &w->server->aof;
         world_say(w, 0,

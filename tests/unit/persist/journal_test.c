@@ -1,4 +1,4 @@
-/* What the lines of groups say, which is all that a start has to go by. */
+/* The header lines of journal groups, which are all that a restart can rely on. */
 #include "common/io/sim.h"
 #include "server/persist/journal.h"
 #include "tests/unit/support/test.h"
@@ -9,7 +9,7 @@ static uint64_t stream_offset;
 static void ignore(void *owner) {}
 static void ignore_failure(void *owner, int error, bool broken) {}
 
-static void tell_point(void *owner, struct stream_point *out) {
+static void get_point(void *owner, struct stream_point *out) {
     *out = (struct stream_point){
         .id = "0123456789012345678901234567890123456789", .offset = stream_offset, .db = 1};
 }
@@ -19,7 +19,7 @@ static const struct journal_events events = {.moved = ignore,
                                              .recovered = ignore,
                                              .sealed = ignore,
                                              .rotated = ignore,
-                                             .point = tell_point};
+                                             .point = get_point};
 
 static void turn(void *io) {
     io_turn(io, -1);
@@ -46,8 +46,8 @@ static void last_group(struct io *io, int fd, struct aof_group *group) {
     assert_true(aof_group_parse((struct slice){line, (size_t)(end - line)}, group));
 }
 
-/* Replicas were pinged, which moves the stream and is no record. What was written next was in
- * database 0 after a restart. */
+/* A PING to replicas advances the replication stream without a journal record. Regression test: the next
+ * write used to end up in database 0 after a restart. */
 static void a_group_that_begins_with_a_point_stays_in_its_database(void **state) {
     struct io_config config = {.engine = IO_ENGINE_SIM};
     struct sim_world *world = config.world = sim_create(&(struct sim_config){.seed = 1});

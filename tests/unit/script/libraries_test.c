@@ -1,4 +1,4 @@
-/* The libraries that scripts have: what an expression gives, as Redis's would. */
+/* The Lua libraries: each expression must give the same result as in Redis. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "server/script/libraries.h"
@@ -16,7 +16,7 @@ struct example {
     const char *code, *result;
 };
 
-/* Results as text: bytes that cannot be printed as \xNN, an error as what it says. */
+/* Compares results as text: unprintable bytes as \xNN, an error as its message. */
 static void try_all(const struct example *examples, size_t count) {
     struct mem_account account = {0}, *outer = mem_account_enter(&account);
     struct vm *vm = vm_create(NULL, NULL, 1, open_libraries);
@@ -95,8 +95,8 @@ static void bits(void **state) {
         {"bit.tohex(1, -2147483648)", "00000001"}, {"bit.lshift(1, 31)", "-2147483648"});
 }
 
-/* As Redis writes them, whatever the seed of LuaJIT's hashes. */
-static void keys_have_an_order(void **state) {
+/* Keys are written in Redis's order, whatever LuaJIT's hash seed is. */
+static void key_order_is_deterministic(void **state) {
     for (int start = 0; start < 5; start++)
         TRY({"cjson.encode({x = nil, y = 5, z = {a = 1, b = 2, c = 3}})",
              "{\\\"y\\\":5,\\\"z\\\":{\\\"a\\\":1,\\\"c\\\":3,\\\"b\\\":2}}"},
@@ -109,8 +109,9 @@ static void keys_have_an_order(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(json),     cmocka_unit_test(messagepack), cmocka_unit_test(structs),
-        cmocka_unit_test(patterns), cmocka_unit_test(bits),        cmocka_unit_test(keys_have_an_order),
+        cmocka_unit_test(json),    cmocka_unit_test(messagepack),
+        cmocka_unit_test(structs), cmocka_unit_test(patterns),
+        cmocka_unit_test(bits),    cmocka_unit_test(key_order_is_deterministic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

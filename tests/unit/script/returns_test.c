@@ -1,4 +1,4 @@
-/* Which returns get parentheses, so that LuaJIT remembers where a call came from. */
+/* Which returns are parenthesised so that LuaJIT keeps the caller's frame. */
 #include "server/script/returns.h"
 #include "tests/unit/support/test.h"
 
@@ -9,7 +9,7 @@ static const char *keep(const char *script) {
     return buf_cstr(&out);
 }
 
-static void a_script_returns_one_value(void **state) {
+static void top_level_calls_are_wrapped(void **state) {
     assert_string_equal(keep("return f(1)"), "return( f(1))");
     assert_string_equal(keep("if x then return f(1) else return g{2} end"),
                         "if x then return( f(1)) else return( g{2}) end");
@@ -17,7 +17,7 @@ static void a_script_returns_one_value(void **state) {
     assert_string_equal(keep("return f\n'text'"), "return( f\n'text')");
 }
 
-static void a_function_returns_what_it_likes(void **state) {
+static void functions_wrap_only_builtin_calls(void **state) {
     assert_string_equal(keep("local function f() return f() end"), "local function f() return f() end");
     assert_string_equal(keep("local function f() return redis.call('get', k) end"),
                         "local function f() return( redis.call('get', k)) end");
@@ -28,7 +28,7 @@ static void a_function_returns_what_it_likes(void **state) {
                         "function f() return redis.call('get', k) .. g() end");
 }
 
-static void other_returns_stay(void **state) {
+static void other_returns_are_unchanged(void **state) {
     static const char *const scripts[] = {
         "return",           "return 1",           "return f(1), 2",
         "return a.b",       "return 'f(1)' .. x", "return [[ return f() ]] .. [==[ ]] f() ]==] .. x",
@@ -41,9 +41,9 @@ static void other_returns_stay(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_script_returns_one_value),
-        cmocka_unit_test(a_function_returns_what_it_likes),
-        cmocka_unit_test(other_returns_stay),
+        cmocka_unit_test(top_level_calls_are_wrapped),
+        cmocka_unit_test(functions_wrap_only_builtin_calls),
+        cmocka_unit_test(other_returns_are_unchanged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

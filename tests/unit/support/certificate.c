@@ -1,3 +1,4 @@
+/* Generates a P-256 key and a self-signed certificate for it. */
 #include "tests/unit/support/certificate.h"
 #include "common/base/panic.h"
 #include <openssl/pem.h>

@@ -1,10 +1,10 @@
-/* A key and a certificate that signs itself, for tests of TLS. */
+/* A key and a self-signed certificate for TLS tests. */
 #ifndef TORC_TESTS_CERTIFICATE_H
 #define TORC_TESTS_CERTIFICATE_H
 
 #include <stdio.h>
 
-/* In PEM, one behind the other. Valid from a minute ago on, for a day. */
+/* Writes both in PEM format. The certificate is valid from a minute ago, for a day. */
 void certificate_write(FILE *file);
 
 #endif

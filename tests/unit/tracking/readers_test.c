@@ -1,4 +1,4 @@
-/* Who read which key: what is added is found once, and counted exactly. */
+/* The tracking table: each reader of a key is stored once, and the totals are exact. */
 #include "common/base/mem.h"
 #include "common/tracking/readers.h"
 #include "tests/unit/support/test.h"
@@ -66,7 +66,7 @@ static void test_a_walk_may_take_every_entry(void **state) {
     deinit(&t);
 }
 
-static void test_readers_that_have_gone_make_room(void **state) {
+static void test_disconnected_readers_are_pruned(void **state) {
     struct readers_table t;
     unsigned stayed = 0;
     init(&t, 0);
@@ -81,7 +81,7 @@ static void test_readers_that_have_gone_make_room(void **state) {
     deinit(&t);
 }
 
-static void test_what_is_cleared_is_freed_in_steps(void **state) {
+static void test_cleared_tables_are_freed_in_steps(void **state) {
     struct readers_table t;
     init(&t, 1000);
     readers_clear(&t);
@@ -98,8 +98,8 @@ int main(void) {
         cmocka_unit_test(test_readers_are_sorted_and_counted),
         cmocka_unit_test(test_a_table_shrinks_as_keys_leave),
         cmocka_unit_test(test_a_walk_may_take_every_entry),
-        cmocka_unit_test(test_readers_that_have_gone_make_room),
-        cmocka_unit_test(test_what_is_cleared_is_freed_in_steps),
+        cmocka_unit_test(test_disconnected_readers_are_pruned),
+        cmocka_unit_test(test_cleared_tables_are_freed_in_steps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

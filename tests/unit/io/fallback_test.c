@@ -1,4 +1,5 @@
-/* What a sandbox refuses while everything runs: io finds another way, and says so once. */
+/* System calls that a sandbox starts to reject at run time: io falls back to another method, and reports that
+ * once. */
 #include "common/io/io_int.h"
 #include "tests/unit/io/io_fixture.h"
 #include <errno.h>
@@ -20,10 +21,10 @@ static void on_done(struct io_file_op *op) {
     over = true;
 }
 
-/* One block, written as a group of the append-only file is; its errno. */
+/* Writes one block the way the append-only file writes a group. Returns the errno. */
 static int write_block(struct io *io, int fd, char letter, int64_t offset) {
-    static char room[2 * IO_DIRECT_BLOCK];
-    char *block = room + IO_DIRECT_BLOCK - (uintptr_t)room % IO_DIRECT_BLOCK;
+    static char storage[2 * IO_DIRECT_BLOCK];
+    char *block = storage + IO_DIRECT_BLOCK - (uintptr_t)storage % IO_DIRECT_BLOCK;
     struct iovec part = {block, IO_DIRECT_BLOCK};
     struct io_file_op op;
     memset(block, letter, IO_DIRECT_BLOCK);
@@ -49,7 +50,7 @@ static int open_file(struct io *io, int flags) {
     return fd;
 }
 
-/* Every pwritev2 with flags fails, as gVisor has it; in helper threads, too. */
+/* Makes every pwritev2 with flags fail, as under gVisor; in helper threads too. */
 static bool refuse_sync_writes(void) {
     struct sock_filter filter[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
@@ -72,18 +73,18 @@ static int in_a_sandbox(void) {
     if (fd < 0) fd = open_file(io, 0);
     bool before = write_block(io, fd, 'a', 0) == 0 && io_disk_refusal(io) == NULL;
     if (!refuse_sync_writes()) return 77;
-    bool after = true, told = false;
+    bool after = true, reported = false;
     for (int i = 1; i < 4; i++) {
         after &= write_block(io, fd, (char)('a' + i), i * IO_DIRECT_BLOCK) == 0;
         const char *refusal = io_disk_refusal(io);
-        if (refusal) told = !told && strstr(refusal, "RWF_DSYNC");
+        if (refusal) reported = !reported && strstr(refusal, "RWF_DSYNC");
     }
     io_disk_close(io, fd);
     io_destroy(&io);
-    return before && after && told ? 0 : 1;
+    return before && after && reported ? 0 : 1;
 }
 
-static void a_write_that_cannot_be_durable_is_synced(void **state) {
+static void rejected_sync_writes_fall_back_to_fsync(void **state) {
     fflush(stdout);
     pid_t pid = fork();
     assert_true(pid >= 0);
@@ -95,7 +96,7 @@ static void a_write_that_cannot_be_durable_is_synced(void **state) {
     assert_int_equal(WEXITSTATUS(status), 0);
 }
 
-/* --- a ring that does no files any more --- */
+/* --- io_uring rejects file operations --- */
 
 static int refused_with;
 
@@ -103,7 +104,7 @@ static void refuse(struct io *io, struct io_file_op *op) {
     io_file_stepped(op, -refused_with);
 }
 
-static void helpers_do_what_the_ring_refuses(void **state) {
+static void helper_threads_take_over_rejected_file_operations(void **state) {
     static const int errors[] = {EINVAL, EOPNOTSUPP, EPERM, ENOSYS};
     for (unsigned e = 0; e < 4; e++) {
         struct io_config config = {.engine = IO_ENGINE_EPOLL};
@@ -133,7 +134,7 @@ static void helpers_do_what_the_ring_refuses(void **state) {
         assert_null(io_disk_refusal(io));
         assert_int_equal(write_block(io, fd, 'x', 0), 0);
         io_disk_close(io, fd);
-        /* What helpers cannot do either has failed, and says nothing about the system. */
+        /* If the helper threads fail too, it is an ordinary I/O error and not a restriction of the system. */
         over = false;
         part = (struct iovec){bytes, 4};
         io_file_write(io, &op, fd, &part, 1, 0, on_done);
@@ -144,7 +145,7 @@ static void helpers_do_what_the_ring_refuses(void **state) {
     }
 }
 
-/* --- a ring that is refused as a whole --- */
+/* --- io_uring is rejected altogether --- */
 
 static struct {
     struct io_stream stream, peer;
@@ -208,16 +209,16 @@ static int with_a_ring_that_goes(void) {
     connect_and_send(io, &addr);
     int fd = open_file(io, 0);
     if (!refuse_the_ring()) return 77;
-    assert_int_equal(write_block(io, fd, 'a', 0), 0); /* begun on the ring, and done all the same */
+    assert_int_equal(write_block(io, fd, 'a', 0), 0); /* starts on the ring, and still completes */
     TURN_UNTIL(io, seen.closed == 2);
     assert_int_equal(seen.ended, 2);
     assert_int_equal(io_engine(io), IO_ENGINE_EPOLL);
     assert_non_null(strstr(io_engine_reason(io), "io_uring is refused since it ran"));
-    const char *told = NULL;
+    const char *reported = NULL;
     for (const char *refusal; (refusal = io_disk_refusal(io));)
-        if (strstr(refusal, "epoll takes its place")) told = refusal;
-    assert_non_null(told);
-    connect_and_send(io, &addr); /* the listener is the same */
+        if (strstr(refusal, "epoll takes its place")) reported = refusal;
+    assert_non_null(reported);
+    connect_and_send(io, &addr); /* the listener survived the switch */
     assert_int_equal(write_block(io, fd, 'b', IO_DIRECT_BLOCK), 0);
     io_stream_close(&seen.peer);
     io_stream_close(&seen.stream);
@@ -229,7 +230,7 @@ static int with_a_ring_that_goes(void) {
     return 0;
 }
 
-static void epoll_takes_the_place_of_a_ring_that_goes(void **state) {
+static void epoll_replaces_a_rejected_ring(void **state) {
     fflush(stdout);
     pid_t pid = fork();
     assert_true(pid >= 0);
@@ -243,9 +244,9 @@ static void epoll_takes_the_place_of_a_ring_that_goes(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_write_that_cannot_be_durable_is_synced),
-        cmocka_unit_test(helpers_do_what_the_ring_refuses),
-        cmocka_unit_test(epoll_takes_the_place_of_a_ring_that_goes),
+        cmocka_unit_test(rejected_sync_writes_fall_back_to_fsync),
+        cmocka_unit_test(helper_threads_take_over_rejected_file_operations),
+        cmocka_unit_test(epoll_replaces_a_rejected_ring),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
