@@ -19,10 +19,9 @@ static bool take_line(void *owner, const struct slice *words, int count, struct 
  * acl-pubsub-default. */
 static bool settle_lines(void *owner, struct conf_error *err) {
     struct acl_registry *r = owner;
-    bool ok =
-        r->conf.file == NULL ||
-        conf_fail(err, "There are users here, and an ACL file by 'aclfile': only one of them can be right. "
-                       "Move the users into that file, or leave 'aclfile' out");
+    bool ok = r->conf.file == NULL ||
+              conf_fail(err, "Users are defined both by 'user' lines and by 'aclfile': only one of them can "
+                             "be right. Move the users into the ACL file, or remove 'aclfile'");
     struct slice *words = mem_alloc((r->lines.count + 1) * sizeof(*words));
     users_clear(&r->declared);
     for (size_t i = 0; i < r->lines.count && ok;) {
@@ -156,8 +155,7 @@ static void warn_of_requirepass(const struct acl_registry *r) {
     struct buf password = {0};
     conf_print(r->options, "requirepass", &password);
     if (password.len && (r->first->any_password || !acl_user_accepts(r->first, buf_slice(&password))))
-        log_warning(r->parts.log, "The password of requirepass does not count: the line of the user default "
-                                  "says something else");
+        log_warning(r->parts.log, "requirepass is ignored: the 'user default' line sets different passwords");
     buf_deinit(&password);
 }
 

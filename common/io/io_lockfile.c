@@ -39,7 +39,7 @@ static void write_name(struct io_lockfile *lockfile, const char *self) {
 static void read_name(struct io *io, int fd, struct buf *out) {
     char name[NAME_BYTES];
     ssize_t len = io_disk_read(io, fd, name, sizeof(name), 0);
-    if (len <= 0) buf_append_str(out, "a process that could not leave its name");
+    if (len <= 0) buf_append_str(out, "an unidentified process");
     for (ssize_t i = 0; i < len; i++)
         buf_append_char(out, name[i] >= ' ' && name[i] < 127 ? name[i] : '?');
 }

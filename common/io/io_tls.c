@@ -239,9 +239,9 @@ static void advance_destination(struct io_tls *t, int n) {
 static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
     const struct io_bufs *bufs = &t->front->io->bufs;
     char *to = bufs->slots[id].base + bufs->slots[id].used;
-    uint32_t room = bufs->bytes - bufs->slots[id].used;
-    while (*len < room) {
-        int n = SSL_read(t->ssl, to + *len, (int)(room - *len));
+    uint32_t capacity = bufs->bytes - bufs->slots[id].used;
+    while (*len < capacity) {
+        int n = SSL_read(t->ssl, to + *len, (int)(capacity - *len));
         if (n <= 0) return failure_of(t, n);
         *len += (uint32_t)n;
         if (!SSL_has_pending(t->ssl) && io_tls_bio_unread(&t->bio) == 0) return SSL_ERROR_WANT_READ;

@@ -33,11 +33,10 @@ static void on_reply(struct link_user *user, struct slice text) {
     peer_of(user)->up = true;
     if (text.len == 0 || text.ptr[0] != '-' || b->logged_error) return;
     b->logged_error = true; /* every message would get the same error */
-    log_warning(
-        b->log,
-        "%s:%d does not take messages of this server: %.*s. masterauth is the password for servers of "
-        "the cluster",
-        peer_of(user)->host, peer_of(user)->port, (int)text.len, text.ptr);
+    log_warning(b->log,
+                "Cluster member %s:%d rejects pub/sub messages from this server: %.*s. Members log in to "
+                "each other with masterauth",
+                peer_of(user)->host, peer_of(user)->port, (int)text.len, text.ptr);
 }
 
 static void send_more(struct peer *p) {

@@ -101,14 +101,15 @@ static bool move(struct aof *a, struct aof_place *to, struct conf_error *err) {
         return conf_fail(err, "%s holds another append only file: move it away, or choose another folder",
                          to->folder);
     if (error < 0)
-        return conf_fail(err, "the append only file cannot follow to %s: %s", to->folder, strerror(-error));
+        return conf_fail(err, "the append only file cannot be moved to %s: %s", to->folder, strerror(-error));
     error = forward_manifest(&a->place, to);
     if (error < 0)
-        log_warning(a->parts.log, "The manifest in %s cannot be made a link to that in %s: %s. Remove it.",
+        log_warning(a->parts.log,
+                    "The manifest in %s cannot be replaced by a link to the manifest in %s: %s. Remove it.",
                     a->place.folder, to->folder, strerror(-error));
     unlink_files(&a->place, &a->manifest);
     log_notice(a->parts.log,
-               "The append only file follows dir to %s. What was written before stays in %s until the next "
+               "The append only file moved to %s with dir. Its existing files stay in %s until the next "
                "rewrite.",
                to->folder, a->place.folder);
     struct aof_place old = a->place;
@@ -168,7 +169,7 @@ bool aof_follow_dir(struct aof *a, struct conf_error *err) {
     if (busy) aof_rewrite_abort(a, "dir changes");
     if (busy)
         return conf_fail(err,
-                         "a rewrite of the append only file was under way, and is being ended: try again");
+                         "a rewrite of the append only file was running and is being aborted: try again");
     struct aof_place to;
     aof_place_init(&to, a->parts.io, *a->parts.dir, a->conf.folder_name, a->conf.file_name);
     bool ok = a->state == AOF_ON ? move_locked(a, &to, err) : move_while_off(a, &to, err);

@@ -34,9 +34,8 @@ static bool read_manifest(struct aof *a) {
     bool ok = error == -ENOENT && !aof_place_is_lost(&a->place, &target);
     if (target.len)
         log_warning(a->parts.log,
-                    "Fatal error: the append only file moved to %s with dir, and is not there. Bring that "
-                    "folder back, "
-                    "or remove the link %s/%s to go on without.",
+                    "Fatal error: the append only file moved to %s with dir, and is not there. Restore that "
+                    "folder, or remove the link %s/%s to start without its data.",
                     buf_cstr(&target), a->place.folder, a->place.manifest);
     buf_deinit(&target);
     if (error == 0) {
@@ -152,13 +151,13 @@ static bool rebuild_manifest(struct aof *a) {
             "manifest back, or move the files away that do not belong to the latest one.",
             a->place.folder, a->place.manifest, buf_cstr(&s.names));
     else if (s.bases)
-        log_warning(a->parts.log, "The manifest %s/%s is gone. It is made anew of what is there: %s.",
+        log_warning(a->parts.log, "The manifest %s/%s is gone. It was rebuilt from these files: %s.",
                     a->place.folder, a->place.manifest, buf_cstr(&s.names));
     else if (s.found.incr_count)
-        log_warning(a->parts.log,
-                    "No manifest names %s in %s, and they cannot be loaded without a base. They stay as they "
-                    "are.",
-                    buf_cstr(&s.names), a->place.folder);
+        log_warning(
+            a->parts.log,
+            "No manifest names %s in %s, and they cannot be loaded without a base. They are left untouched.",
+            buf_cstr(&s.names), a->place.folder);
     if (ok && s.bases == 0) aof_manifest_drop_files(&s.found, 0);
     if (ok) aof_manifest_take(a, &s.found);
     if (ok && s.bases) {
@@ -335,11 +334,10 @@ static bool start_without_files(struct aof *a) {
     /* From here on, memory and its snapshots diverge from these files. */
     if (same) p->least_era = ++files.origin.era;
     if (later) {
-        log_notice(
-            a->parts.log,
-            "The append only file in %s is later than the snapshot of the same data: it is loaded, and not "
-            "written any more, since appendonly is no",
-            a->place.folder);
+        log_notice(a->parts.log,
+                   "The append only file in %s is newer than the snapshot of the same data: it is loaded, "
+                   "but no longer written because appendonly is no",
+                   a->place.folder);
         a->reloading = true;
         a->was_on = false;
         return begin_load(a, &files.origin);

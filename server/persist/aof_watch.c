@@ -99,11 +99,10 @@ static void preserve_foreign_files(struct aof *a) {
 }
 
 void aof_is_lost(struct aof *a) {
-    log_warning(
-        a->parts.log,
-        "The append only file in %s was moved, deleted or replaced while it was written. It is written anew "
-        "from memory; replies to writes wait for that.",
-        a->place.folder);
+    log_warning(a->parts.log,
+                "The append only file in %s was moved, deleted or replaced while it was written. It is being "
+                "rewritten from memory; replies to writes wait until that is done.",
+                a->place.folder);
     aof_unpublish(a);
     aof_rewrite_abort(a, "the files were moved");
     preserve_foreign_files(a);

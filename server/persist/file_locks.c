@@ -19,8 +19,8 @@ void file_locks_deinit(struct file_locks *locks) {
 static void log_unavailable_once(struct file_locks *locks, const char *path, const char *reason) {
     if (locks->logged_unavailable) return;
     locks->logged_unavailable = true;
-    log_notice(locks->log, "%s cannot be locked (%s): other servers are not kept from writing it, too", path,
-               reason);
+    log_notice(locks->log, "%s cannot be locked (%s): nothing prevents another server from writing to it",
+               path, reason);
 }
 
 bool file_locks_acquire(struct file_locks *locks, struct io_lockfile *lock, const char *folder,

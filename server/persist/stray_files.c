@@ -36,10 +36,9 @@ void stray_files_log(struct io *io, struct logger *log, const char *folder) {
     struct stray_list o = {.io = io, .folder = folder};
     io_disk_list(io, folder, visit_entry, &o);
     if (o.count)
-        log_notice(
-            log,
-            "The server begins empty. There is data under other names in %s (dbfilename, appenddirname and "
-            "appendfilename choose): %s%s",
-            folder, buf_cstr(&o.names), o.count > NAMES_MAX ? ", …" : "");
+        log_notice(log,
+                   "The server starts empty. There is data under other names in %s (see dbfilename, "
+                   "appenddirname and appendfilename): %s%s",
+                   folder, buf_cstr(&o.names), o.count > NAMES_MAX ? ", …" : "");
     buf_deinit(&o.names);
 }

@@ -502,7 +502,7 @@ static void breakpoint(void *owner) {
     d->reason = "redis.breakpoint() called";
 }
 
-static void tell(void *owner, lua_State *L) {
+static void on_debug(void *owner, lua_State *L) {
     struct debugger *d = owner;
     struct buf text = {0};
     buf_printf(&text, "<debug> line %d: ", d->line);
@@ -518,7 +518,7 @@ static void tell(void *owner, lua_State *L) {
 
 void debugger_init(struct debugger *d, struct runner *runner, lua_CFunction open) {
     *d = (struct debugger){.runner = runner, .open = open, .shown_max = SHOWN_MAX};
-    d->watch = (struct run_watch){.owner = d, .end = end, .breakpoint = breakpoint, .tell = tell};
+    d->watch = (struct run_watch){.owner = d, .end = end, .breakpoint = breakpoint, .on_debug = on_debug};
 }
 
 void debugger_deinit(struct debugger *d) {

@@ -33,8 +33,8 @@ struct eval {
     uint64_t evicted;
     struct debugger debugger;
     /* Whether replicas accept scripts in the replication stream; set at boot. */
-    bool (*tells)(const void *owner);
-    const void *tells_owner;
+    bool (*replicates)(const void *owner);
+    const void *replicates_owner;
     struct eval_script *by_hash[EVAL_CACHE_SLOTS]; /* by text hash, to avoid computing the digest */
     struct eval_script *found; /* the script of the current command; NULL: not looked up */
     const char *found_by;

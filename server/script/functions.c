@@ -404,8 +404,7 @@ static void recompile_all(struct functions *f) {
             put_in(&f->set, l);
         } else {
             if (l) free_library(f, l);
-            log_warning(f->runner->parts.log,
-                        "A library of functions that came with the data cannot be used: %s",
+            log_warning(f->runner->parts.log, "A function library from the loaded data failed to load: %s",
                         buf_cstr(&error));
         }
         buf_deinit(&error);

@@ -104,7 +104,7 @@ static int redis_breakpoint(lua_State *L) {
 
 static int redis_debug(lua_State *L) {
     const struct run_watch *watch = runner_of(L)->watch;
-    if (watch) watch->tell(watch->owner, L);
+    if (watch) watch->on_debug(watch->owner, L);
     return 0;
 }
 

@@ -46,7 +46,7 @@ struct run_watch {
     void *owner;
     void (*end)(void *owner); /* the script has finished; its reply is written next */
     void (*breakpoint)(void *owner);
-    void (*tell)(void *owner, lua_State *L); /* logs the arguments of redis.debug */
+    void (*on_debug)(void *owner, lua_State *L); /* logs the arguments of redis.debug */
 };
 
 /* Runs one script at a time. */

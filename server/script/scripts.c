@@ -76,7 +76,7 @@ static void take_script(void *owner, struct slice text, bool loaded) {
     struct scripts *s = owner;
     struct buf error = {0};
     if (eval_load(&s->eval, text, loaded, &error) == NULL)
-        log_warning(s->runner.parts.log, "A script that came with the data cannot be used: %s",
+        log_warning(s->runner.parts.log, "A script from the loaded data failed to compile: %s",
                     buf_cstr(&error));
     buf_deinit(&error);
 }

@@ -1,5 +1,5 @@
-# No start, save or rewrite puts less in the place of more: what a start finds, which of it is loaded, and what becomes of
-# the rest.
+# No start, save or rewrite may lose data that is on disk. These tests cover which files a start loads, and what happens to
+# the others.
 
 set ::points "100000 1"
 
@@ -8,13 +8,13 @@ proc names_in {folder} { lsort [glob -nocomplain -tails -directory $folder *] }
 proc manifest {folder} { string trim [server::read_whole [parts $folder]/appendonly.aof.manifest] }
 proc keys_now {} { wait_done_loading r; lsort [r keys *] }
 
-# The most that the process has had, in kilobytes.
+# The peak memory of the process, in kilobytes.
 proc most_memory {pid} {
     regexp {VmHWM:\s+(\d+)} [server::read_whole /proc/$pid/status] -> kb
     return $kb
 }
 
-# A server on this folder for the time of the body; it ends as by SIGTERM, or killed.
+# Runs the body with a server on this folder. The server is then stopped as by SIGTERM, unless the body killed it.
 proc with_server {folder options body} {
     uplevel 1 [list start_server [list overrides [list dir $folder save $::points {*}$options]] $body]
 }
@@ -24,7 +24,7 @@ proc kill_it {} {
     wait_for_condition 500 10 { ![process::alive [srv pid]] } else { fail "it still lives" }
 }
 
-# A snapshot of strings, in the database of the tests, as Redis writes it, which knows nothing of where its data comes from.
+# Builds a snapshot of strings in the tests' database as Redis writes it, that is, without an origin.
 proc write_snapshot {path names} {
     set file [open $path wb]
     puts -nonewline $file "REDIS0010\xfe\x09\xfb[binary format cc [llength $names] 0]"
@@ -58,7 +58,7 @@ tags {external:skip torc} {
         }
     } {} {}
 
-    test "appendonly changes between starts: the latest of the same data is loaded" {
+    test "When appendonly changes between starts, the newest copy of the data is loaded" {
         set folder [tmpdir starts]
         set kept {}
         foreach {appendonly key end} {
@@ -73,21 +73,21 @@ tags {external:skip torc} {
                     kill_it
                 }
             }
-            # only what is written without appendonly, and then killed, is nowhere
+            # a key is lost only if the server ran without appendonly and was killed
             if {$appendonly || $end eq "stop"} { lappend kept $key }
         }
         assert_equal {appendonlydir dump.rdb} [names_in $folder]
         assert_equal 3 [llength [names_in [parts $folder]]]
     } {} {}
 
-    test "A manifest that is gone is made anew, if there is no doubt about it" {
+    test "A missing manifest is rebuilt if the files are unambiguous" {
         set folder [tmpdir starts]
         with_server $folder {appendonly yes save {}} { r set a 1; r bgrewriteaof; waitForBgrewriteaof r; r set b 1 }
         set said [manifest $folder]
         file delete [parts $folder]/appendonly.aof.manifest
         with_server $folder {appendonly yes save {}} {
             assert_equal {a b} [keys_now]
-            verify_log_message 0 "*appendonly.aof.manifest is gone. It is made anew*" 0
+            verify_log_message 0 "*appendonly.aof.manifest is gone. It was rebuilt*" 0
         }
         assert_equal $said [manifest $folder]
         file delete [parts $folder]/appendonly.aof.manifest
@@ -98,7 +98,7 @@ tags {external:skip torc} {
         assert_match "*several files could be the base: appendonly.aof.2.base.rdb, *" [server::read_whole $folder/out]
     } {} {}
 
-    test "Increments without a base stay as they are" {
+    test "Incremental files without a base are left untouched" {
         set folder [tmpdir starts]
         write_bytes [parts $folder]/appendonly.aof.1.incr.aof [format_command sadd lost 1]
         with_server $folder {appendonly yes} {
@@ -110,7 +110,7 @@ tags {external:skip torc} {
         assert_match "*appendonly.aof.2.incr.aof*" [manifest $folder]
     } {} {}
 
-    test "Data under other names is told of" {
+    test "Data files under other names are reported" {
         set folder [tmpdir starts]
         with_server $folder {appendonly yes} { r set a 1 }
         with_server $folder {appendonly yes appenddirname other dbfilename other.rdb} {
@@ -125,7 +125,7 @@ tags {external:skip torc} {
         }
     } {} {}
 
-    test "An append-only file that was not loaded outlives that a new one is begun" {
+    test "An append-only file that was not loaded is kept when a new one is created" {
         set folder [tmpdir starts]
         with_server $folder {appendonly yes save {}} { r set a 1 }
         with_server $folder {save {}} {
@@ -140,7 +140,7 @@ tags {external:skip torc} {
         with_server $folder {appendonly yes save {}} { assert_equal a [keys_now] }
     } {} {}
 
-    test "What aof-load-damaged passes over is kept" {
+    test "Data that aof-load-damaged skips is kept" {
         set folder [tmpdir starts]
         with_server $folder {appendonly yes appendfsync always save {}} { foreach key {a b c} { r set $key 1 } }
         set path [parts $folder]/appendonly.aof.1.incr.aof
@@ -155,7 +155,7 @@ tags {external:skip torc} {
         assert_equal 1 [file exists $path]
     } {} {}
 
-    test "A snapshot of other data is kept when the first one is saved in its place" {
+    test "A snapshot of other data is kept when the first save replaces it" {
         set folder [tmpdir starts]
         write_snapshot $folder/other.rdb {x y}
         with_server $folder {} {
@@ -167,7 +167,7 @@ tags {external:skip torc} {
             r save
             r config set dbfilename dump.rdb
             r save
-            # somebody puts a file there while the server runs
+            # a file appears there while the server runs
             write_snapshot $folder/dump.rdb {z}
         }
         set kept [lsort [glob $folder/*.old-*]]
@@ -179,7 +179,7 @@ tags {external:skip torc} {
         assert_equal {dump.rdb other.rdb} [names_in $folder]
     } {} {}
 
-    test "A snapshot beside an append-only file that holds as much is replaced" {
+    test "A snapshot is replaced if the append-only file contains all of it" {
         foreach {names count} {{a b} 0 {a b c} 1} {
             set folder [tmpdir starts]
             write_bytes [parts $folder]/appendonly.aof.1.incr.aof [format_command select 9][format_command mset a 1 b 1]
@@ -193,7 +193,7 @@ tags {external:skip torc} {
     } {} {}
 }
 
-# What a start on this folder that must fail says.
+# Returns the log of a start on this folder, which must fail.
 proc failed_start {folder args} {
     set words [list $::server_binary --port [port::take] --dir $folder --save "" {*}$args]
     set pid [process::start $words $folder $folder/out $folder/err]
@@ -203,7 +203,7 @@ proc failed_start {folder args} {
 }
 
 tags {external:skip torc} {
-    test "Each failure names its own cause, and who can help" {
+    test "Each load failure names its cause and the remedy" {
         set folder [tmpdir starts]
         foreach {bytes said} {
             "REDIS0099\xff12345678"                 {*a newer server made it*The file is sound*}
@@ -223,9 +223,9 @@ tags {external:skip torc} {
         assert_equal {} [names_in [parts $folder]]
     } {} {}
 
-    test "What Redis tolerates in a snapshot is loaded, and told" {
+    test "Irregularities that Redis tolerates in a snapshot are loaded and logged" {
         set folder [tmpdir starts]
-        # a key twice, a hash with a field twice, an intset out of order, and something behind the end
+        # a duplicate key, a duplicate hash field, an unsorted intset, and bytes after the end
         write_bytes $folder/dump.rdb [string cat "REDIS0010\xfe\x09\x00\x01a\x011\x00\x01a\x012" \
             "\x10\x01h\x0f\x0f\x00\x00\x00\x04\x00\x01\x01\x07\x01\x01\x01\x08\x01\xff" \
             "\x0b\x01s\x0c\x02\x00\x00\x00\x02\x00\x00\x00\x02\x00\x01\x00" "\xff" [string repeat \x00 8] "more"]
