@@ -7,10 +7,6 @@
 #include "sentinel/register/register_int.h"
 #include "sentinel/register/rules.h"
 
-#define RECOVER_US                                                                                           \
-    1000000 /* an accepted value not known to be chosen triggers recovery after one to two times this delay  \
-             */
-
 void node_send(struct register_node *r, const char *to, uint64_t required_seq, struct message *m) {
     must(required_seq <= r->state_seq);
     /* These two replies commit the acceptor, so they must wait for its current state to be stored. */

@@ -10,8 +10,7 @@
 #include "sentinel/register/register_int.h"
 #include "sentinel/register/rules.h"
 
-#define POLL_US    1000000 /* interval of polling the other members, in case a CHOSEN message was lost */
-#define RECOVER_US 1000000
+#define POLL_US 1000000 /* interval of polling the other members, in case a CHOSEN message was lost */
 
 /* --- lifecycle --- */
 

@@ -11,6 +11,9 @@
 #include "sentinel/register/outbox.h"
 #include "sentinel/register/register.h"
 
+/* An accepted value that is not known to be chosen triggers recovery after one to two times this delay. */
+#define RECOVER_US 1000000
+
 /* The proposer's phases. A rejection by enough acceptors, or a timeout, leads to BACKOFF.
  *
  *      register_change ─► PREPARING ─► (PROBING) ─► ACCEPTING ─► IDLE
@@ -20,7 +23,7 @@ struct proposer {
     enum { PROPOSER_IDLE, PROPOSER_BACKOFF, PROPOSER_PREPARING, PROPOSER_PROBING, PROPOSER_ACCEPTING } phase;
     register_change_fn *change; /* NULL during recovery, which only resolves values in doubt */
     void *owner;
-    uint64_t change_id; /* identifies this change; the low bits count the calls of `change` */
+    uint64_t change_id; /* identifies this change; the low bits count the values that `change` produced */
     unsigned run;       /* the call of `change` that produced `proposed` */
     bool in_doubt;      /* an acceptor may hold a value of ours, and it is unknown whether that was chosen */
     enum register_result result; /* the result to report once `proposed` is chosen */
