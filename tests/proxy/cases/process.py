@@ -14,6 +14,18 @@ from checks import equal, refused, test
 from world import PATIENCE_S, Process, free_ports, wait_until
 
 
+def wait_until_ready(proxy):
+    """A proxy ignores SIGUSR2 until all its threads listen, but answers PING as soon as one of them does."""
+    wait_until(lambda: "Ready to accept connections" in proxy.said(), "all threads of the proxy listen")
+
+
+def wait_for_successor(pid, old):
+    """Returns the new process's id. Both processes accept for a moment, so asking again could give the old one."""
+    seen = []
+    wait_until(lambda: seen.append(pid()) or seen[-1] not in (None, old), "another process serves")
+    return seen[-1]
+
+
 @test
 def a_map_is_loaded_again_without_dropping_anybody(world):
     with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
@@ -31,6 +43,7 @@ def a_map_is_loaded_again_without_dropping_anybody(world):
         world.client().flushall()
         write(("0-16383", None, None))
         proxy = Process("reload-proxy", [world.proxy.command[0], path], port, folder)
+        wait_until_ready(proxy)
         clients = [redis.Redis(port=port, socket_timeout=PATIENCE_S, single_connection_client=True) for _ in range(8)]
         stop, failures, rounds = threading.Event(), [], [0] * 8
 
@@ -198,6 +211,7 @@ def a_restart_hands_the_sockets_over(world):
         proxy = Process("restart-proxy", [world.proxy.command[0], "--port", str(port), "--bind", "127.0.0.1", "--threads", "2",
                                           "--io-engine", world.engine, "--metrics-port", str(metrics),
                                           "--shard", "a", "127.0.0.1:%d" % world.servers[0].port, "0-16383"], port, folder)
+        wait_until_ready(proxy)
         pid = lambda: redis.Redis(port=port, socket_timeout=PATIENCE_S).info("server")["process_id"]
         old = redis.Redis(port=port, socket_timeout=PATIENCE_S, single_connection_client=True)
         stop, failures, connects = threading.Event(), [], [0]
@@ -220,8 +234,7 @@ def a_restart_hands_the_sockets_over(world):
             first = pid()
             equal(first, proxy.process.pid)
             proxy.process.send_signal(signal.SIGUSR2)
-            wait_until(lambda: pid() != first, "another process serves")
-            fresh = pid()
+            fresh = wait_for_successor(pid, first)
             wait_until(lambda: [pid() for _ in range(20)] == [fresh] * 20, "the old one accepts nobody")
             before = connects[0]
             wait_until(lambda: failures or connects[0] > before + 200, "clients go on connecting")
@@ -272,6 +285,7 @@ def a_restart_follows_the_configuration(world):
 
         write(first, 1)
         proxy = Process("configured-proxy", [world.proxy.command[0], path], first, folder)
+        wait_until_ready(proxy)
         log = lambda: open(proxy.log.name).read()
         serving, port = proxy.process.pid, first
         try:
@@ -282,9 +296,7 @@ def a_restart_follows_the_configuration(world):
             for port, threads in ((first, 2), (first, 1), (second, 1)):  # one more, one less, somewhere else
                 write(port, threads)
                 os.kill(serving, signal.SIGUSR2)
-                before = serving
-                wait_until(lambda: pid(port) not in (None, before), "another process serves")
-                serving = pid(port)
+                serving = wait_for_successor(lambda: pid(port), serving)
                 wait_until(lambda: [pid(port) for _ in range(20)] == [serving] * 20, "it serves alone")
             equal(pid(first), None)
         finally:
@@ -305,11 +317,12 @@ def a_restart_runs_the_program_that_lies_there_now(world):
         pid = lambda: proxy.client().info("server")["process_id"]
         shutil.copy(program, program + ".new")
         os.rename(program + ".new", program)
+        wait_until_ready(proxy)
         proxy.process.send_signal(signal.SIGUSR2)
         try:
             wait_until(lambda: pid() != proxy.process.pid, "another process serves")
+            equal(proxy.process.wait(PATIENCE_S), 0)  # until it exits, the old process may answer too
             equal(os.readlink("/proc/%d/exe" % pid()), program)
-            equal(proxy.process.wait(PATIENCE_S), 0)
             assert "Received SIGQUIT" in proxy.said()
         finally:
             os.kill(pid(), signal.SIGTERM)
@@ -320,7 +333,7 @@ def is_served(port):
     try:
         socket.create_connection(("127.0.0.1", port)).close()
         return True
-    except ConnectionRefusedError:
+    except (ConnectionRefusedError, ConnectionResetError):  # reset: the listener closed during the handshake
         return False
 
 
@@ -340,6 +353,7 @@ def process_1_stays_and_another_one_serves(world):
 
         write(100)
         container = Process("container", [*inside, world.proxy.command[0], path], port, folder)
+        wait_until_ready(container)
         try:
             with open("/proc/%d/task/%d/children" % (container.process.pid, container.process.pid)) as f:
                 first = int(f.read())
