@@ -265,6 +265,7 @@ static void on_tick(struct io_timer *timer) {
     bootstrap_tick(&s->bootstrap);
     if (!second) return;
     find_own_address(s);
+    shared_settings_retry(&s->monitored);
     clients_tick(&s->clients);
     tls_look_at_files(&s->options.tls);
     scripts_tick(&s->events.scripts);

@@ -86,7 +86,7 @@ static bool apply(void *arg, struct record *r, struct buf *why) {
 }
 
 /* Clears the bits of the values that reached the record. The rest is proposed again when the record next
- * changes. */
+ * changes, or by shared_settings_retry. */
 static void applied(void *arg, const char *why_not) {
     struct change *change = arg;
     const struct monitored *mon = change->monitored;
@@ -121,6 +121,14 @@ void shared_settings_publish(struct monitored *mon, struct group_settings *g, st
     for (unsigned i = 0; i < OPTIONS; i++) {
         if (!slice_is(option, options[i].name)) continue;
         g->unpublished |= 1u << i;
+        if (record_group(controller_record(mon->controller), slice_of(g->name))) propose(mon, g);
+    }
+}
+
+void shared_settings_retry(struct monitored *mon) {
+    LIST_FOR(at, next, &mon->settings->groups) {
+        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        if (g->unpublished == 0 || g->publishing) continue;
         if (record_group(controller_record(mon->controller), slice_of(g->name))) propose(mon, g);
     }
 }

@@ -8,6 +8,8 @@
 
 /* Call after `option` was set locally. If it is a shared setting, it is proposed for the record. */
 void shared_settings_publish(struct monitored *mon, struct group_settings *g, struct slice option);
+/* Call once a second. Proposes again the values whose change failed, for example by a timeout. */
+void shared_settings_retry(struct monitored *mon);
 /* Call when the record changed. Returns true if that changed a setting of `g`. */
 bool shared_settings_apply(struct monitored *mon, struct group_settings *g,
                            const struct record_group *recorded);

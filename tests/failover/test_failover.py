@@ -253,6 +253,15 @@ def test_concurrent_settings_at_different_sentinels_all_take_effect(deployment):
             wait_until(lambda wanted=wanted: recorded() == wanted, "the record has %s" % wanted)
 
 
+def test_setting_is_recorded_after_its_first_attempt_timed_out(deployment):
+    """SENTINEL SET answers OK before the record has the value. The sentinel must keep trying, even if no other change follows."""
+    first, *others = deployment.sentinels
+    with others[0].paused(), others[1].paused():
+        first.run("SENTINEL", "SET", GROUP, "parallel-syncs", 7)
+        time.sleep(6)  # a sentinel gives up a change of the record after five seconds
+    wait_until(lambda: all(s.client().sentinel_master(GROUP)["parallel-syncs"] == 7 for s in others), "all sentinels have it")
+
+
 def test_sentinel_enforces_acl_users(deployment):
     """A user can be limited to subcommands and channels, and cannot log in after it is deleted."""
     sentinel = deployment.sentinels[0]
