@@ -371,7 +371,7 @@ def test_fence_survives_a_restart(sandbox):
     assert group.status(1)["state"] == "fenced"
     group.promote(0)
     group.wait_until_settled()
-    wait_until(lambda: group.client(1).get("a") == "1", "the replica has the write")
+    assert group.client(1).get("a") == "1"
 
 
 # --- acknowledgements ---
