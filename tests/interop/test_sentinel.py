@@ -17,9 +17,9 @@ class RedisSentinelGroup:
         first = self.servers[0]
         for server in self.servers[1:]:
             server.client().replicaof(first.host, first.port)
-        self.sentinels = [sandbox.redis_sentinel(redis_server, "sentinel monitor %s %s %d 2" % (GROUP, first.host, first.port),
-                                                 "sentinel down-after-milliseconds %s 500" % GROUP,
-                                                 "sentinel failover-timeout %s 1000" % GROUP) for _ in range(3)]
+        config = ["sentinel monitor %s %s %d 2" % (GROUP, first.host, first.port),
+                  "sentinel down-after-milliseconds %s 500" % GROUP, "sentinel failover-timeout %s 1000" % GROUP]
+        self.sentinels = [sandbox.sentinel(program=redis_server, config=config) for _ in range(3)]
         wait_until(self.can_fail_over, "all sentinels know each other and both replicas")
         self.proxy = sandbox.proxy("--threads", 2, "--sentinels", ",".join(sentinel.address for sentinel in self.sentinels),
                                    "--shard", "one", "@" + GROUP, "0-16383")

@@ -126,21 +126,18 @@ class Server(Node):
 
 
 class Sentinel(Node):
-    """torc-sentinel."""
+    """torc-sentinel, or redis-server in sentinel mode. `config` has the lines of a configuration file, which the sentinel
+    rewrites. Redis cannot start without one."""
+
+    def __init__(self, *arguments, config=None, **settings):
+        super().__init__(*arguments, **settings)
+        self.config_path = self.folder / "sentinel.conf"
+        if config is not None:
+            self.config_path.write_text("".join(line + "\n" for line in config))
 
     def leading_arguments(self):
-        return ["--dir", self.folder, *(["--tls-replication", "yes"] if self.tls else [])]
-
-
-class RedisSentinel(Node):
-    """Redis's own Sentinel, which needs a configuration file that it can rewrite."""
-
-    @property
-    def config_path(self):
-        return self.folder / "sentinel.conf"
-
-    def leading_arguments(self):
-        return [self.config_path, "--sentinel", "--dir", self.folder]
+        return [*([self.config_path] if self.config_path.exists() else []), *([] if self.is_torc else ["--sentinel"]),
+                "--dir", self.folder, *(["--tls-replication", "yes"] if self.tls else [])]
 
 
 class Proxy(Node):

@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 from . import ports
-from .nodes import Proxy, RedisSentinel, Sentinel, Server
+from .nodes import Proxy, Sentinel, Server
 from .process import Process
 from .wait import TIMEOUT_S
 
@@ -43,16 +43,11 @@ class Sandbox:
     def server(self, *options, program=None, **settings):
         return self.node(Server, "server", program or self.server_program, options, **settings)
 
-    def sentinel(self, *options, **settings):
-        return self.node(Sentinel, "sentinel", self.program("torc-sentinel"), options, **settings)
+    def sentinel(self, *options, program=None, **settings):
+        return self.node(Sentinel, "sentinel", program or self.program("torc-sentinel"), options, **settings)
 
     def proxy(self, *options, **settings):
         return self.node(Proxy, "proxy", self.program("torc-proxy"), options, **settings)
-
-    def redis_sentinel(self, program, *config_lines):
-        sentinel = self.node(RedisSentinel, "redis-sentinel", program, (), start=False)
-        sentinel.config_path.write_text("".join(line + "\n" for line in config_lines))
-        return sentinel.start()
 
     def node(self, node_class, kind, program, options, start=True, **settings):
         node = self.add(node_class(self, self.unique_name(kind), program, options, **settings))

@@ -170,9 +170,9 @@ def test_redis_sentinel_fails_over_a_group_of_torc(sandbox, start, rng, redis_se
     write(old, fill(rng))
     for replica in others:
         replica.node.follow(old.node)
-    sentinel = sandbox.redis_sentinel(redis_server, "sentinel monitor %s 127.0.0.1 %d 1" % (GROUP, old.node.port),
-                                      "sentinel down-after-milliseconds %s 500" % GROUP,
-                                      "sentinel failover-timeout %s 5000" % GROUP).client()
+    config = ["sentinel monitor %s 127.0.0.1 %d 1" % (GROUP, old.node.port), "sentinel down-after-milliseconds %s 500" % GROUP,
+              "sentinel failover-timeout %s 5000" % GROUP]
+    sentinel = sandbox.sentinel(program=redis_server, config=config).client()
     wait_until(lambda: sentinel.sentinel_master(GROUP)["num-slaves"] == 2, "Sentinel knows both replicas")
     wait_until_same(old, *others)
     with old.node.paused():
