@@ -2,6 +2,7 @@
 #include "server/guard/guard.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
 #include "server/guard/guard_int.h"
 
@@ -11,7 +12,7 @@
 
 static bool is_shut(void *owner) {
     const struct guard *g = owner;
-    return g->state == MEMBER_FENCED && repl_is_replica(g->parts.repl);
+    return g->state == GUARD_FENCED_REPLICA;
 }
 
 /* In words that libraries know: they ask again. */
@@ -22,7 +23,7 @@ static const char *check_shut(void *owner, const struct call *call) {
 
 static bool holds_all(void *owner) {
     const struct guard *g = owner;
-    return g->lapsed || guard_is_held(g);
+    return guard_state_holds_commands(g->state);
 }
 
 static void on_dismissal(struct io_timer *timer) {
@@ -90,31 +91,41 @@ static void keep_what_changed(struct guard *g) {
     guard_store_write(&g->store);
 }
 
-/* What a link brings: it is complete, or all had to be dropped for it. */
-void guard_poll(struct guard *g) {
-    struct uplink *u = &g->parts.repl->uplink;
-    BOARD_PUT(g->heartbeat.board.turn_since_us, io_elapsed_us(g->parts.io));
-    if (g->asleep) return;
-    if (unlikely(g->postponed)) guard_apply_record(g);
-    keep_what_changed(g);
-    if (g->state == MEMBER_LEADING) guard_check_lease(g, false); /* without one no command runs */
-    if (u->state == UPLINK_NONE) return;
-    if (u->bare) g->data_complete = g->joined = false;
-    if (uplink_caught_up(u) && !(g->joined && g->joined_epoch == u->epoch)) {
-        g->joined = g->data_complete = true;
-        g->joined_epoch = u->epoch;
-        g->state = MEMBER_JOINING; /* and no longer fenced */
+/* Notes what the replication link did to the data: it was dropped for a full sync, or it has caught up. */
+static void track_replica_progress(struct guard *g) {
+    const struct uplink *u = &g->parts.repl->uplink;
+    if (u->bare) {
+        g->data_complete = false;
+        g->caught_up_epoch = GUARD_NO_EPOCH;
+    }
+    if (uplink_caught_up(u) && g->caught_up_epoch != (int64_t)u->epoch) {
+        g->data_complete = true;
+        g->caught_up_epoch = (int64_t)u->epoch;
+        if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);
+        guard_state_change(&g->state, GUARD_JOINING); /* a fenced replica serves reads again */
         log_notice(g->parts.log, "This replica has all that its primary had, in epoch %llu",
                    (unsigned long long)u->epoch);
     }
+    guard_update_replica_state(g);
 }
 
-/* One that refused its own epoch is its primary all the same, until there is another. */
+void guard_poll(struct guard *g) {
+    BOARD_PUT(g->heartbeat.board.turn_since_us, io_elapsed_us(g->parts.io));
+    if (g->state == GUARD_LOADING) return;
+    if (unlikely(g->deferred_by_script)) guard_apply_record(g);
+    if (unlikely(g->state == GUARD_UNMANAGED)) return; /* that record removed this server */
+    keep_what_changed(g);
+    if (guard_is_primary(g)) guard_check_lease(g, false); /* no command runs without a lease */
+    if (repl_is_replica(g->parts.repl)) track_replica_progress(g);
+}
+
+/* A primary that has fenced its own epoch still reports "leading" until the record names a successor: it has
+ * all the data, so the sentinels may confirm it in the next epoch. */
 enum member_state guard_member_state(const struct guard *g) {
-    bool stopped = g->state == MEMBER_FENCED && g->epoch && g->group->epoch == g->epoch;
-    if (stopped && strcmp(g->group->primary, g->store.now.member) == 0) return MEMBER_LEADING;
-    if (g->state != MEMBER_JOINING) return g->state;
-    return g->joined && g->joined_epoch >= g->group->epoch ? MEMBER_FOLLOWING : MEMBER_JOINING;
+    enum member_state reported = guard_state_reported(g->state);
+    bool fenced_own_epoch = reported == MEMBER_FENCED && g->epoch && g->group->epoch == g->epoch;
+    if (fenced_own_epoch && strcmp(g->group->primary, g->store.now.member) == 0) return MEMBER_LEADING;
+    return reported;
 }
 
 /* --- life --- */
@@ -140,7 +151,7 @@ static void on_renewed(void *owner) {}
 
 void guard_register_options(struct guard *g, struct conf *conf) {
     static const struct conf_option options[] = {
-        CONF_OPT_BOOL("primary-needs-lease", struct guard, needs_lease, "yes"),
+        CONF_OPT_BOOL("primary-needs-lease", struct guard, option_needs_lease, "yes"),
     };
     conf_register(conf, options, CONF_COUNT(options), g, g);
     announcer_register_options(&g->announcer, conf);
@@ -153,8 +164,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->store.files = parts->files;
     g->store.done = on_kept;
     g->store.owner = g;
-    g->asleep = true;
-    g->state = MEMBER_FREE;
+    g->caught_up_epoch = GUARD_NO_EPOCH;
     io_timer_init(&g->dismissal, on_dismissal);
     heartbeat_init(&g->heartbeat, parts->io, parts->log);
     g->heartbeat.run_id = parts->run_id;
@@ -182,7 +192,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     parts->repl->membership.stay = guard_cancel_handover;
     parts->repl->membership.owner = g;
     if (!ok || g->group == NULL) return ok;
-    g->state = MEMBER_FENCED;
+    guard_state_change(&g->state, GUARD_LOADING);
     guard_set_membership(g);
     parts->keyspace->follows = true; /* what is due while the files are loaded is the primary's to remove */
     log_notice(parts->log, "This server is a member of '%s', which sentinels manage: it waits for them",
@@ -201,19 +211,22 @@ static bool has_all(const struct guard *g) {
 }
 
 void guard_ready(struct guard *g) {
-    g->asleep = false;
+    bool managed = guard_state_is_managed(g->state);
+    must(guard_state_is_loading(g->state));
+    must(!managed || repl_is_replica(g->parts.repl)); /* a restarted member never resumes as a primary */
+    guard_state_change(&g->state, managed ? GUARD_FENCED_REPLICA : GUARD_UNMANAGED);
     if (g->store.next.member[0] == 0) return;
-    if (g->state != MEMBER_FREE) g->data_complete = has_all(g);
+    if (managed) g->data_complete = has_all(g);
     g->store.next.clean = false;  /* from here on they may lack something again */
     guard_store_write(&g->store); /* then it takes its role */
 }
 
 void guard_freeze_role(struct guard *g) {
-    g->ends = true;
+    g->server_stopping = true;
 }
 
 void guard_mark_clean_shutdown(struct guard *g) {
-    if (g->state == MEMBER_FREE || !g->data_complete) return;
+    if (!guard_state_is_managed(g->state) || !g->data_complete) return;
     g->store.next.clean = true;
     g->store.next.clean_offset = g->parts.repl->stream.applied;
     guard_store_write_now(&g->store);
@@ -240,7 +253,7 @@ void guard_follow_dir(struct guard *g) {
 
 static void write_info(struct buf *out, void *module) {
     const struct guard *g = module;
-    if (g->state == MEMBER_FREE) return;
+    if (!guard_state_is_managed(g->state)) return;
     buf_printf(out, "guard_group:%s\r\nguard_state:%s\r\nguard_epoch:%llu\r\nguard_record_version:%llu\r\n",
                g->group ? g->group->name : "", member_state_name(guard_member_state(g)),
                (unsigned long long)guard_min_epoch(g), (unsigned long long)g->record.version);

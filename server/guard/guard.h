@@ -9,10 +9,10 @@
 #ifndef TORC_GUARD_GUARD_H
 #define TORC_GUARD_GUARD_H
 
-#include "common/record/member_state.h"
 #include "server/cluster/cluster.h"
 #include "server/guard/announcer.h"
 #include "server/guard/heartbeat.h"
+#include "server/guard/state.h"
 #include "server/guard/store.h"
 #include "server/repl/repl.h"
 
@@ -42,6 +42,8 @@ struct guard_parts {
     void *owner;
 };
 
+#define GUARD_NO_EPOCH (-1)
+
 struct guard;
 struct guard_waiter {
     struct session *session; /* borrowed */
@@ -54,17 +56,25 @@ struct guard {
     struct guard_store store;
     struct guard_waiter *waiters; /* owned */
     unsigned waiter_count;
-    struct record record;             /* the one that it acts on */
-    const struct record_group *group; /* its own in that; NULL: it is free */
-    enum member_state state;          /* JOINING also stands for FOLLOWING: guard_state tells */
-    uint64_t epoch;                   /* that it leads, or led until it was fenced */
-    bool data_complete;               /* it has all that it ever acknowledged */
-    bool joined;                      /* it has had all that its primary had … */
-    uint64_t joined_epoch;            /* … of this epoch */
-    bool ends;        /* the server does: what reaches the disk now counts from the next start on */
-    bool asleep;      /* while the files are loaded it takes no role */
-    int acks;         /* that clients wait for since the last record */
-    bool postponed;   /* a script is running: it becomes what it is to be when that ends */
+    struct record record; /* the record in force: always one that is on the disk */
+    /* This server's group in `record`. Invariant: it is not NULL in a managed state. */
+    const struct record_group *group;
+    enum guard_state state; /* changed only by guard_state_change */
+    /* The epoch in which it is the primary, or was until it was fenced. Invariants: it never decreases while
+     * the server stays in its group; a primary's is the group's, and is not below the stored fence once that
+     * has been applied. */
+    uint64_t epoch;
+
+    /* Facts about the data. They outlast changes of state. */
+    bool data_complete;      /* it holds every write that this server ever acknowledged */
+    int64_t caught_up_epoch; /* the last epoch in which it caught up with its primary, or GUARD_NO_EPOCH */
+
+    /* Reasons why the stored record has not been applied, in any state. */
+    bool deferred_by_script; /* a script has yielded; the record is applied when the script ends */
+    bool server_stopping;    /* a record that is stored now takes effect at the next start */
+
+    int acks; /* that clients wait for since the last record */
+
     int64_t tried_us; /* when it last wrote by itself: a disk that refuses is not asked in each turn */
     struct exec_gate gate;
     struct exec_hold hold;
@@ -75,14 +85,14 @@ struct guard {
     uint64_t satisfied; /* version of the record up to which all that it acknowledged is held as asked … */
     uint64_t owed;      /* … and up to where in the stream that is still to come true */
     uint64_t leaving;   /* the epoch in which it asked for a successor; 0: it does not */
-    bool needs_lease;   /* the option: else it answers without one, as Redis does */
-    bool lapsed;        /* it leads, and its lease is over: replies and commands wait */
+    bool option_needs_lease; /* the option: else it answers without one, as Redis does */
+
     int64_t replicas_until_us; /* the lease that all replicas give together */
     int64_t replicas_asked_us;
 };
 
 static inline bool guard_is_primary(const struct guard *g) {
-    return g->state == MEMBER_LEADING;
+    return guard_state_is_primary(g->state);
 }
 
 /* Before loading; `g` is zero-initialised and outlives the conf. */
@@ -96,13 +106,13 @@ void guard_poll(struct guard *g);
 void guard_check_lease(struct guard *g, bool ran); /* ran: commands of this turn have */
 void guard_publish(struct guard *g);
 static inline void guard_turn_begin(struct guard *g) {
-    if (unlikely(g->state != MEMBER_FREE)) guard_poll(g);
+    if (unlikely(guard_state_is_managed(g->state))) guard_poll(g);
 }
 static inline void guard_before_replies(struct guard *g) {
-    if (unlikely(g->state == MEMBER_LEADING)) guard_check_lease(g, true);
+    if (unlikely(guard_is_primary(g))) guard_check_lease(g, true);
 }
 static inline void guard_turn_end(struct guard *g) {
-    if (unlikely(g->state != MEMBER_FREE)) guard_publish(g);
+    if (unlikely(guard_state_is_managed(g->state))) guard_publish(g);
 }
 /* Asks the sentinels to give its role to another member, the one at that address if one is named; or no
  * longer. NULL, or why that cannot be. */

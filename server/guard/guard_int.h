@@ -12,16 +12,18 @@ void guard_apply_record(struct guard *g);
 void guard_set_membership(struct guard *g);
 /* No command of clients runs any more under its epoch; the stream goes on to flow. */
 void guard_fence(struct guard *g);
-/* It was fenced as a primary, and still has its stream. */
-bool guard_is_held(const struct guard *g);
+
 /* Drops the link to an earlier primary, or ends to be one. */
 void guard_detach(struct guard *g, uint64_t epoch);
+/* Moves a replica between GUARD_JOINING and GUARD_FOLLOWING, after `caught_up_epoch` or the group's epoch has
+ * changed. */
+void guard_update_replica_state(struct guard *g);
 /* Whether a replica's word counts for what is promised. */
 bool guard_replica_counts(const struct guard *g, const struct replica *replica);
 /* --- lease_check.c --- */
 int64_t guard_lease_ms(const struct guard *g); /* that are left; -1: for ever */
-/* It leads no more: what waits for its lease waits for nothing. */
-void guard_end_lease(struct guard *g);
+/* The server has lost its role while replies were withheld: they become UNCONFIRMED errors. */
+void guard_fail_withheld_replies(struct guard *g);
 
 /* As it tells sentinels: whether it is the primary, and of which epoch it is that, or follows it. */
 bool guard_reports_primary(const struct guard *g);

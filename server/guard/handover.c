@@ -11,13 +11,13 @@ static bool has_heir(const struct guard *g) {
 }
 
 bool guard_can_hand_over(const struct guard *g) {
-    return g->state == MEMBER_LEADING && BOARD_GET(g->heartbeat.board.watchers) && has_heir(g);
+    return guard_is_primary(g) && BOARD_GET(g->heartbeat.board.watchers) && has_heir(g);
 }
 
 const char *guard_request_handover(void *guard, const char *host, int port) {
     struct guard *g = guard;
     const struct record_member *heir = NULL;
-    if (g->state != MEMBER_LEADING) return "ERR FAILOVER is not valid when server is a replica.";
+    if (!guard_is_primary(g)) return "ERR FAILOVER is not valid when server is a replica.";
     if (host && port > 0 && port <= UINT16_MAX) heir = record_member_at(g->group, host, (uint16_t)port);
     if (host && (heir == NULL || heir == record_primary(g->group)))
         return "ERR FAILOVER target HOST and PORT is not a replica.";

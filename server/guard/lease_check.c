@@ -7,6 +7,7 @@
  *
  * Usually sentinels renew it. Where their majority is silent, the replicas are asked: while all that could
  * take its place answer this primary, nobody has. */
+#include "common/base/panic.h"
 #include "server/guard/guard_int.h"
 #include "server/guard/lease.h"
 
@@ -38,45 +39,59 @@ static void count_replicas(struct guard *g, int64_t now_us) {
     replicas_force_acks(&g->parts.repl->replicas);
 }
 
-/* While it is over no command runs that would tell of data: so only the replies of the turn in which it ended
- * have to wait. */
-static void lapse(struct guard *g, bool lapsed, bool ran) {
-    bool fresh = lapsed && ran && !g->lapsed;
-    if (lapsed != g->lapsed) __atomic_store_n(&g->heartbeat.board.waits, lapsed, __ATOMIC_SEQ_CST);
-    if (lapsed != g->lapsed || !ran) g->parts.withhold(g->parts.owner, lapsed, fresh);
-    g->lapsed = lapsed;
+/* No data command runs while the lease is expired, so the only replies to withhold are those of the turn in
+ * which it expired. */
+static void set_expired(struct guard *g, bool expired, bool ran) {
+    bool changed = expired != (g->state == GUARD_PRIMARY_EXPIRED);
+    if (changed) {
+        guard_state_change(&g->state, expired ? GUARD_PRIMARY_EXPIRED : GUARD_PRIMARY);
+        __atomic_store_n(&g->heartbeat.board.waits, expired, __ATOMIC_SEQ_CST);
+    }
+    if (changed || !ran) g->parts.withhold(g->parts.owner, expired, changed && expired && ran);
 }
 
 void guard_check_lease(struct guard *g, bool ran) {
+    must(guard_is_primary(g));
     int64_t now_us = io_elapsed_us(g->parts.io), until_us = BOARD_GET(g->heartbeat.board.lease_until_us);
-    if (!g->needs_lease) {
-        lapse(g, false, ran);
+    if (!g->option_needs_lease) {
+        set_expired(g, false, ran);
         return;
     }
     if (unlikely(until_us - now_us < ASK_REPLICAS_US)) {
         count_replicas(g, now_us);
         if (g->replicas_until_us > until_us) until_us = g->replicas_until_us;
     }
-    lapse(g, until_us <= now_us, ran);
+    set_expired(g, until_us <= now_us, ran);
 }
 
 int64_t guard_lease_ms(const struct guard *g) {
     int64_t now_us = io_elapsed_us(g->parts.io), until_us = BOARD_GET(g->heartbeat.board.lease_until_us);
-    if (g->state != MEMBER_LEADING) return 0;
+    if (!guard_is_primary(g)) return 0;
     if (g->replicas_until_us == INT64_MAX) return -1;
     if (g->replicas_until_us > until_us) until_us = g->replicas_until_us;
     return until_us > now_us ? (until_us - now_us) / 1000 : 0;
 }
 
-void guard_end_lease(struct guard *g) {
-    if (g->lapsed) g->parts.withheld_failed(g->parts.owner, over_text);
-    lapse(g, false, true);
+void guard_fail_withheld_replies(struct guard *g) {
+    g->parts.withheld_failed(g->parts.owner, over_text);
+    __atomic_store_n(&g->heartbeat.board.waits, false, __ATOMIC_SEQ_CST);
+    g->parts.withhold(g->parts.owner, false, false);
 }
 
 /* --- what watchers see --- */
 
+/* The invariants that guard.h states, checked at the end of each turn. */
+static void check_invariants(const struct guard *g) {
+    must(g->group || !guard_state_is_managed(g->state));
+    must(BOARD_GET(g->heartbeat.board.waits) == guard_state_withholds_replies(g->state));
+    if (!guard_is_primary(g)) return;
+    must(g->epoch == g->group->epoch);
+    must(g->epoch >= g->store.now.fence_epoch || g->deferred_by_script || g->server_stopping);
+}
+
 void guard_publish(struct guard *g) {
     struct heartbeat_board *b = &g->heartbeat.board;
+    check_invariants(g);
     BOARD_PUT(b->leads, guard_reports_primary(g));
     BOARD_PUT(b->epoch, guard_epoch(g));
     BOARD_PUT(b->version, guard_satisfied_version(g));

@@ -9,6 +9,7 @@
  *
  * Epochs are never resumed: a primary that restarted may have forgotten what made it the one to be chosen. */
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "server/guard/guard_int.h"
 
 #define DISMISSAL_US 50000 /* what was held back is answered first */
@@ -35,30 +36,40 @@ static void hold_still(struct guard *g, bool still) {
 }
 
 void guard_fence(struct guard *g) {
-    if (g->state == MEMBER_FENCED) return;
-    bool led = g->state == MEMBER_LEADING;
-    g->state = MEMBER_FENCED;
-    if (led) {
-        hold_still(g, true);
-        log_notice(g->parts.log, "Epoch %llu is over for this primary: clients wait for the next one",
-                   (unsigned long long)g->epoch);
+    if (guard_state_reported(g->state) == MEMBER_FENCED) return;
+    if (!guard_is_primary(g)) {
+        bool standalone = g->state == GUARD_UNMANAGED && !repl_is_replica(g->parts.repl);
+        guard_state_change(&g->state, standalone ? GUARD_FENCED_PRIMARY : GUARD_FENCED_REPLICA);
+        return;
     }
+    guard_state_change(&g->state, g->state == GUARD_PRIMARY ? GUARD_FENCED_PRIMARY : GUARD_FENCED_EXPIRED);
+    hold_still(g, true);
+    log_notice(g->parts.log, "Epoch %llu is over for this primary: clients wait for the next one",
+               (unsigned long long)g->epoch);
 }
 
 /* --- roles --- */
 
-/* A primary that was fenced, and still has its stream. */
-bool guard_is_held(const struct guard *g) {
-    return g->state == MEMBER_FENCED && !repl_is_replica(g->parts.repl);
+static bool is_or_was_primary(const struct guard *g) {
+    return guard_is_primary(g) || guard_state_is_fenced_primary(g->state);
+}
+
+void guard_update_replica_state(struct guard *g) {
+    if (g->state != GUARD_JOINING && g->state != GUARD_FOLLOWING) return;
+    bool caught_up = g->caught_up_epoch >= (int64_t)g->group->epoch;
+    guard_state_change(&g->state, caught_up ? GUARD_FOLLOWING : GUARD_JOINING);
 }
 
 static void lead(struct guard *g) {
     struct repl *r = g->parts.repl;
     uint64_t epoch = g->group->epoch;
-    if (g->state == MEMBER_LEADING && epoch == g->epoch) return;
-    if (guard_is_held(g)) hold_still(g, false);
+    must(epoch >= g->store.now.fence_epoch);
+    must(epoch >= g->epoch);
+    if (guard_is_primary(g) && epoch == g->epoch) return;
+    if (guard_state_is_fenced_primary(g->state)) hold_still(g, false);
     g->epoch = epoch;
-    g->state = MEMBER_LEADING;
+    guard_state_change(&g->state,
+                       guard_state_withholds_replies(g->state) ? GUARD_PRIMARY_EXPIRED : GUARD_PRIMARY);
     g->data_complete = true; /* what it has is what there is */
     if (epoch)
         repl_promote(r, epoch);
@@ -77,14 +88,16 @@ static bool is_linked(const struct guard *g, const struct record_member *primary
 
 static void follow(struct guard *g, const struct record_member *primary) {
     struct repl *r = g->parts.repl;
-    bool led = !repl_is_replica(r), held = guard_is_held(g);
+    bool led = !repl_is_replica(r), held = guard_state_is_fenced_primary(g->state);
+    bool withheld = guard_state_withholds_replies(g->state);
     if (!led && is_linked(g, primary)) return;
-    bool joins = g->state == MEMBER_FREE; /* somebody wants it to have this group's data */
+    bool joins = g->state == GUARD_UNMANAGED; /* somebody wants it to have this group's data */
     if (joins) g->data_complete = false;
-    if (g->state != MEMBER_FENCED || held) g->state = MEMBER_JOINING; /* else the link lifts the fence */
+    /* A fenced replica stays fenced until it has caught up. */
+    if (g->state != GUARD_FENCED_REPLICA) guard_state_change(&g->state, GUARD_JOINING);
     repl_set_primary(r, primary->host, primary->port, joins || r->uplink.ordered);
     if (held) hold_still(g, false);
-    if (led) guard_end_lease(g);
+    if (withheld) guard_fail_withheld_replies(g);
     if (led && !cluster_enabled(g->parts.cluster)) /* else MOVED tells them */
         io_timer_set(g->parts.io, &g->dismissal, io_now_us(g->parts.io) + DISMISSAL_US);
     log_notice(g->parts.log, "REPLICAOF %s:%d enabled (sentinels made it the primary of '%s', epoch %llu)",
@@ -94,24 +107,24 @@ static void follow(struct guard *g, const struct record_member *primary) {
 /* A primary that was taken out while another one has its place must not take writes beside it. */
 static void be_free(struct guard *g, const struct record_group *was) {
     struct repl *r = g->parts.repl;
-    if (g->state == MEMBER_FREE) return;
+    if (g->state == GUARD_UNMANAGED) return;
     bool leads_alone = g->group == NULL && g->epoch && !repl_is_replica(r);
     const struct record_group *left = leads_alone ? record_group(&g->record, slice_of(was->name)) : NULL;
     const struct record_member *heir = left ? record_primary(left) : NULL;
-    bool held = guard_is_held(g);
+    bool held = guard_state_is_fenced_primary(g->state);
     repl_clear_membership(r);
     if (heir) repl_set_primary(r, heir->host, heir->port, false);
     if (held) hold_still(g, false);
-    guard_end_lease(g);
+    if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);
     log_notice(g->parts.log, "No sentinels manage this server any more");
-    g->state = MEMBER_FREE;
+    guard_state_change(&g->state, GUARD_UNMANAGED);
     g->epoch = g->leaving = g->satisfied = 0;
-    g->joined = false;
+    g->caught_up_epoch = GUARD_NO_EPOCH;
 }
 
 static bool may_lead(const struct guard *g) {
-    bool goes_on = (g->state == MEMBER_LEADING || guard_is_held(g)) && g->epoch == g->group->epoch;
-    return goes_on || record_may_lead(g->group, g->parts.run_id, g->state != MEMBER_FREE);
+    bool goes_on = is_or_was_primary(g) && g->epoch == g->group->epoch;
+    return goes_on || record_may_lead(g->group, g->parts.run_id, guard_state_is_managed(g->state));
 }
 
 void guard_set_membership(struct guard *g) {
@@ -133,6 +146,7 @@ static void take_role(struct guard *g, const struct record_group *was) {
     uplink_retry_now(&r->uplink);
     if (!is_primary(g)) {
         follow(g, record_primary(g->group));
+        guard_update_replica_state(g);
         return;
     }
     bool may = may_lead(g), stopped = g->group->epoch < g->store.now.fence_epoch;
@@ -140,7 +154,7 @@ static void take_role(struct guard *g, const struct record_group *was) {
         lead(g);
         return;
     }
-    if (g->state == MEMBER_FREE) g->data_complete = false; /* another run led: this one lost its disk */
+    if (g->state == GUARD_UNMANAGED) g->data_complete = false; /* another run led: this one lost its disk */
     guard_fence(g);
     if (may) g->epoch = g->group->epoch;
 }
@@ -157,8 +171,8 @@ static void tell_watchers(struct guard *g) {
 void guard_apply_record(struct guard *g) {
     struct slice text = buf_slice(&g->store.now.record);
     bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
-    g->postponed = exec_has_yielded(g->parts.exec);
-    if (g->postponed || g->asleep || g->ends) return;
+    g->deferred_by_script = exec_has_yielded(g->parts.exec);
+    if (g->deferred_by_script || guard_state_is_loading(g->state) || g->server_stopping) return;
     struct record_group was = g->group ? *g->group : (struct record_group){0};
     if (fresh) {
         struct buf error = {0};
@@ -180,6 +194,7 @@ void guard_apply_record(struct guard *g) {
 }
 
 void guard_detach(struct guard *g, uint64_t epoch) {
+    must(epoch <= g->store.now.fence_epoch); /* else a restart could link to the old primary again */
     struct repl *r = g->parts.repl;
     if (g->group && g->group->epoch >= epoch) return; /* who asks comes late: there is that primary already */
     bool leads = !repl_is_replica(r);
@@ -200,7 +215,7 @@ bool guard_replica_counts(const struct guard *g, const struct replica *replica) 
 
 uint64_t guard_satisfied_version(struct guard *g) {
     struct replicas *replicas = &g->parts.repl->replicas;
-    unsigned acks = g->state == MEMBER_LEADING ? record_acks(g->group) : 0;
+    unsigned acks = guard_is_primary(g) ? record_acks(g->group) : 0;
     if (likely(g->satisfied == g->record.version) || g->group == NULL) return g->satisfied;
     if (acks && replicas_quorum_offset(replicas, acks) < g->owed)
         replicas_request_acks(replicas);
@@ -211,7 +226,7 @@ uint64_t guard_satisfied_version(struct guard *g) {
 
 /* One that was fenced still owes them for what it has not answered. */
 int guard_acks(const struct guard *g) {
-    if (g->asleep || (g->state != MEMBER_LEADING && !guard_is_held(g))) return 0;
+    if (!is_or_was_primary(g)) return 0;
     unsigned acks = record_acks(g->group);
     return acks > PROMISE_REPLICAS_MAX ? PROMISE_REPLICAS_MAX : (int)acks;
 }
