@@ -586,7 +586,7 @@ bool aof_apply_appendonly(void *owner, struct conf_error *err) {
         return true;
     }
     if (a->state == AOF_OFF || a->state == AOF_STOPPING) return true;
-    if (a->rewrite) log_notice(a->parts.log, "Killing running AOF rewrite child: appendonly is off");
+    if (a->rewrite) log_notice(a->parts.log, "Aborting the running AOF rewrite: appendonly is off");
     aof_rewrite_abort(a, "appendonly was turned off");
     a->state = AOF_STOPPING;
     a->rewrite_wanted = false;

@@ -18,7 +18,6 @@
 #include "server/persist/snapshot.h"
 #include "server/persist/stray_files.h"
 #include <errno.h>
-#include <unistd.h>
 
 #define RETRY_US         5000000    /* after a BGSAVE that failed */
 #define PUT_OFF_US       1000000    /* after one that was too slow */
@@ -369,7 +368,7 @@ static void begin_task(struct persist *p) {
     conf.known = &p->known;
     p->snapshot_takes_lock = p->lock.io == NULL;
     if (p->snapshot_takes_lock) conf.lock_holder = buf_cstr(&p->locks.self);
-    if (p->task == PERSIST_BGSAVE) log_notice(p->log, "Background saving started by pid %d", (int)getpid());
+    if (p->task == PERSIST_BGSAVE) log_notice(p->log, "Background saving started");
     p->snapshot = snapshot_begin(&conf, task_done, p);
 }
 

@@ -5,7 +5,6 @@
 #include "server/keyspace/walk.h"
 #include "server/repl/shared_chunk.h"
 #include <stdio.h>
-#include <unistd.h>
 
 #define UNSENT_MAX   ((size_t)4 << 20) /* of pieces: the walk rests beyond it */
 #define BEHIND_LEAST ((int64_t)16 << 20)
@@ -86,7 +85,7 @@ static void complete(struct full_sync *f, struct replica *replica, void *arg) {
         replica->state = REPLICA_LOADING;
         f->loads = true;
         log_notice(f->parts.log,
-                   "Streamed replica with replica %s succeeded (socket). Waiting for REPLCONF ACK from "
+                   "Streamed RDB transfer with replica %s succeeded (socket). Waiting for REPLCONF ACK from "
                    "replica to enable streaming",
                    name);
     } else {
@@ -100,7 +99,7 @@ static void ended(struct full_sync *f, const char *error) {
         log_warning(f->parts.log, "Background transfer error: %s", error);
         each(f, REPLICA_SYNCING, disconnect, NULL);
     } else {
-        log_notice(f->parts.log, "Diskless rdb transfer, done reading from pipe, %u replicas still up.",
+        log_notice(f->parts.log, "Full sync: the snapshot is complete, %u replicas still up.",
                    count_in(f, REPLICA_SYNCING));
         each(f, REPLICA_SYNCING, complete, NULL);
         log_notice(f->parts.log, "Background RDB transfer terminated with success");
@@ -216,7 +215,7 @@ static void begin(struct full_sync *f) {
     } else {
         f->spool = spool_begin(&conf, &f->spool_events);
     }
-    log_notice(parts->log, "Background RDB transfer started by pid %d", (int)getpid());
+    log_notice(parts->log, "Background RDB transfer started");
 }
 
 static void abort_it(struct full_sync *f, const char *reason) {
@@ -243,8 +242,7 @@ void full_sync_turn(struct full_sync *f) {
     if (unlikely(full_sync_active(f))) {
         const char *reason = persist_must_end(f->parts.persist);
         if (count_in(f, REPLICA_SYNCING) == 0 && !f->aborted) {
-            log_notice(f->parts.log,
-                       "Diskless rdb transfer, last replica dropped, killing fork child: nobody needs it");
+            log_notice(f->parts.log, "Full sync: the last replica dropped, aborting the snapshot.");
             abort_it(f, "no replica waits for it any more");
         } else if (reason && f->snapshot) {
             abort_it(f, reason);
