@@ -1,10 +1,16 @@
-/* See beacon.h. */
+/* The address announcer. A managed server that no sentinel watches may have come back at an address that
+ * the record does not know, so it contacts the record's sentinels in turn:
+ *
+ *      no heartbeat reply for a second ─► next sentinel ─► SENTINEL ANNOUNCE <group> <member> <host> <port>
+ *
+ * An announcement is only a hint. The sentinel connects to the address, checks which member is there, and
+ * only then changes the record. */
 #include "server/guard/announcer.h"
 #include <stdio.h>
 
-#define LOOK_US       250000
-#define UNWATCHED_US  1000000 /* without a word of any sentinel */
-#define PATIENCE_US   1000000 /* for one call */
+#define CHECK_US      250000
+#define UNWATCHED_US  1000000 /* silence of all sentinels after which it announces */
+#define TIMEOUT_US    1000000 /* for one announcement */
 #define WARN_AGAIN_US 60000000
 
 static void on_answer(void *owner, struct slice reply) {
@@ -49,12 +55,12 @@ static bool is_watched(const struct announcer *b) {
     return heard_us && io_elapsed_us(b->caller.io) - heard_us < UNWATCHED_US;
 }
 
-static void on_look(struct io_timer *timer) {
+static void on_check(struct io_timer *timer) {
     struct announcer *b = LIST_OWNER(timer, struct announcer, timer);
     const struct uplink_parts *link = b->parts.link;
     const struct record *r = b->parts.record;
     bool managed = repl_is_managed(link->membership);
-    if (!managed || io_now_us(link->io) - b->caller.began_us >= PATIENCE_US) resp_client_close(&b->caller);
+    if (!managed || io_now_us(link->io) - b->caller.began_us >= TIMEOUT_US) resp_client_close(&b->caller);
     if (!managed) return;
     announcer_begin(b);
     if (is_watched(b) || !resp_client_is_idle(&b->caller) || r->sentinel_count == 0) return;
@@ -62,7 +68,7 @@ static void on_look(struct io_timer *timer) {
     resp_client_open(&b->caller, s->host, s->port, true, &b->login, link->conf->encrypted ? link->tls : NULL);
 }
 
-/* --- life --- */
+/* --- start and stop --- */
 
 void announcer_register_options(struct announcer *b, struct conf *conf) {
     static const struct conf_option options[] = {
@@ -76,12 +82,12 @@ void announcer_init(struct announcer *b, const struct announcer_parts *parts) {
     b->parts = *parts;
     resp_pool_init(&b->pool);
     resp_client_init(&b->caller, parts->link->io, &b->pool, &resp_client_ops, b);
-    io_timer_init(&b->timer, on_look);
+    io_timer_init(&b->timer, on_check);
 }
 
 void announcer_begin(struct announcer *b) {
     struct io *io = b->caller.io;
-    if (!b->stopped && !io_timer_is_set(&b->timer)) io_timer_set(io, &b->timer, io_now_us(io) + LOOK_US);
+    if (!b->stopped && !io_timer_is_set(&b->timer)) io_timer_set(io, &b->timer, io_now_us(io) + CHECK_US);
 }
 
 bool announcer_stop(struct announcer *b) {

@@ -1,9 +1,4 @@
-/* A managed server that no sentinel watches tells them where it is: it may have another address than the
- * record knows.
- *
- *      nobody watches ─► the next sentinel of the record ─► SENTINEL ANNOUNCE <group> <member> <host> <port>
- *
- * That decides nothing. The sentinel connects, asks who is there, and only then changes the record. */
+/* Tells the sentinels this server's address when none of them watches it. */
 #ifndef TORC_GUARD_ANNOUNCER_H
 #define TORC_GUARD_ANNOUNCER_H
 
@@ -15,26 +10,27 @@
 struct announcer_parts {
     const struct record *record;
     const struct heartbeat *heartbeat;
-    const struct uplink_parts *link; /* it connects, and names itself, as it does to a primary */
+    /* The announcer uses the TLS and announce settings of the replication link. */
+    const struct uplink_parts *link;
 };
 
 struct announcer {
     struct announcer_parts parts;
-    struct resp_credentials login; /* options */
+    struct resp_credentials login; /* sentinel-user, sentinel-password */
     struct resp_pool pool;
     struct resp_client caller;
     struct io_timer timer;
-    unsigned calls;    /* so far; sentinels take turns */
-    int64_t warned_us; /* of a refusal; 0: never */
+    unsigned calls;    /* connections so far; selects the next sentinel */
+    int64_t warned_us; /* when an error reply was last logged; 0: never */
     bool stopped;
 };
 
-/* Before loading; `b` is zero-initialised and outlives the conf. */
+/* Call before the configuration is loaded. `b` is zero-initialised and outlives the conf. */
 void announcer_register_options(struct announcer *b, struct conf *conf);
 void announcer_init(struct announcer *b, const struct announcer_parts *parts);
-/* The server is managed: it looks now and then, for as long as that lasts. */
+/* Starts the periodic check, which repeats for as long as the server is managed. */
 void announcer_begin(struct announcer *b);
-/* False while a connection is closing. */
+/* Call until it returns true: a connection may still be closing. */
 bool announcer_stop(struct announcer *b);
 void announcer_deinit(struct announcer *b);
 

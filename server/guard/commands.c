@@ -1,4 +1,14 @@
-/* GUARD: what sentinels say to a server. What has to last is answered once it is on the disk. */
+/* The GUARD commands, which sentinels send to a server.
+ *
+ *      ADOPT   store a newer record and take the role that it gives
+ *      FOUND   store the bootstrap record of a deployment; the first one wins
+ *      REFUSE  store a fence: never link to, or serve as, a primary below this epoch
+ *      DETACH  drop the link to a fenced primary, and report how much data this server has
+ *      WATCH   turn this connection into a heartbeat connection
+ *      STATUS  report the guard's state
+ *
+ * A command that changes the durable state blocks its session, and gets its reply once the change is on
+ * the disk. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -20,7 +30,7 @@ static void answer_ok(struct guard *g, struct session *s) {
 
 /* --- the record --- */
 
-static bool take_id(struct call *call, int arg) {
+static bool parse_id(struct call *call, int arg) {
     struct slice id = call->argv[arg];
     bool ok = id.len == RECORD_ID_LEN;
     for (size_t i = 0; ok && i < id.len; i++)
@@ -37,17 +47,20 @@ static bool read_record(struct call *call, int arg, struct record *r) {
     return ok;
 }
 
-/* An address may be another server's by now. */
-static bool is_meant(struct call *call, const struct durable_state *durable, const struct record *r) {
+/* Whether the command is addressed to this member: its address may have belonged to another server. If
+ * not, the error is replied. */
+static bool is_addressed_here(struct call *call, const struct durable_state *durable,
+                              const struct record *r) {
     const struct guard *g = call->module;
     if (durable->member[0] == 0 || slice_eq(call->argv[2], slice_of(durable->member))) return true;
     if (record_group_of(r, slice_of(durable->member)) == NULL && record_same_deployment(r, &g->record))
-        return true; /* it was taken out, and comes anew */
+        return true; /* it was removed, and is added again under a new id */
     resp_errorf(call->reply, "OTHER %s", durable->member);
     return false;
 }
 
-/* Whether it was taken out of the group that is kept, and never heard of that. `group`: its next one. */
+/* Whether this server was removed from its stored group without ever receiving that record. `group` is the
+ * group that it joins now. */
 static bool has_left(const struct durable_state *durable, struct slice member,
                      const struct record_group *group) {
     if (durable->member[0] == 0) return false;
@@ -62,7 +75,7 @@ static bool has_left(const struct durable_state *durable, struct slice member,
     return left;
 }
 
-/* The next group counts its own epochs. */
+/* Epochs belong to a group, so the fence does not carry over to the next one. */
 static void forget_group(struct durable_state *durable) {
     durable->member[0] = 0;
     durable->fence_epoch = durable->primary_epoch = 0;
@@ -72,15 +85,17 @@ static void forget_group(struct durable_state *durable) {
 static void adopt(struct call *call, const struct record *r) {
     struct guard *g = call->module;
     struct durable_state *next = &g->store.next;
-    bool compares =
-        next->member[0] || record_same_deployment(r, &g->record); /* each deployment counts its own */
-    uint64_t version = compares && next->record.len ? record_version(buf_slice(&next->record)) : 0;
-    if (!is_meant(call, next, r)) return;
+    bool comparable =
+        /* Versions of different deployments cannot be compared. */
+        next->member[0] || record_same_deployment(r, &g->record);
+    uint64_t version = comparable && next->record.len ? record_version(buf_slice(&next->record)) : 0;
+    if (!is_addressed_here(call, next, r)) return;
     if (r->version < version) {
         resp_errorf(call->reply, "STALE %llu", (unsigned long long)version);
         return;
     }
-    /* It may be another excerpt of the same record: what concerns this server is in each. */
+    /* The text may be a different excerpt of the same version. Every excerpt has all that concerns this
+     * server. */
     bool same = r->version == version && slice_eq(call->argv[2], slice_of(next->member));
     if (same && g->store.wanted == g->store.written) {
         resp_ok(call->reply);
@@ -91,8 +106,8 @@ static void adopt(struct call *call, const struct record *r) {
         if (group == NULL || has_left(next, call->argv[2], group)) forget_group(next);
         buf_clear(&next->record);
         buf_append_slice(&next->record, call->argv[3]);
-        bool names = group && slice_eq(call->argv[2], slice_of(group->primary));
-        if (names && record_may_lead(group, g->parts.run_id, next->member[0] != 0))
+        bool named_primary = group && slice_eq(call->argv[2], slice_of(group->primary));
+        if (named_primary && record_may_lead(group, g->parts.run_id, next->member[0] != 0))
             next->primary_epoch = group->epoch;
         if (group) memcpy(next->member, call->argv[2].ptr, RECORD_ID_LEN);
     }
@@ -101,40 +116,42 @@ static void adopt(struct call *call, const struct record *r) {
 
 static void cmd_guard_adopt(struct call *call) {
     struct record r = {0};
-    if (!take_id(call, 2) || !read_record(call, 3, &r)) return;
+    if (!parse_id(call, 2) || !read_record(call, 3, &r)) return;
     adopt(call, &r);
     record_deinit(&r);
 }
 
-/* A managed server belongs to a deployment, whoever founded that: who is late joins by its record. */
-static const struct buf *founding_of(const struct durable_state *k) {
+/* The reply to GUARD FOUND. A managed server without a bootstrap record already belongs to a deployment,
+ * and a sentinel that comes late joins it through the current record. */
+static const struct buf *bootstrap_of(const struct durable_state *k) {
     return k->bootstrap.len || k->member[0] == 0 ? &k->bootstrap : &k->record;
 }
 
-static void answer_founding(struct guard *g, struct session *s) {
-    resp_bulk_slice(&s->reply, buf_slice(founding_of(&g->store.now)));
+static void answer_bootstrap(struct guard *g, struct session *s) {
+    resp_bulk_slice(&s->reply, buf_slice(bootstrap_of(&g->store.now)));
 }
 
-/* The first that comes founds the deployment; the others hear of it. */
+/* The first record that arrives bootstraps the deployment. Later callers get that record as their reply. */
 static void cmd_guard_found(struct call *call) {
     struct guard *g = call->module;
     struct durable_state *next = &g->store.next;
     struct record r = {0};
     if (!read_record(call, 2, &r)) return;
     record_deinit(&r);
-    if (founding_of(&g->store.now)->len) {
-        answer_founding(g, call->session);
+    if (bootstrap_of(&g->store.now)->len) {
+        answer_bootstrap(g, call->session);
         return;
     }
-    bool first = founding_of(next)->len == 0;
+    bool first = bootstrap_of(next)->len == 0;
     if (first) buf_append_slice(&next->bootstrap, call->argv[2]);
-    wait_for_disk(call, first ? guard_store_write(&g->store) : g->store.wanted, answer_founding);
+    wait_for_disk(call, first ? guard_store_write(&g->store) : g->store.wanted, answer_bootstrap);
 }
 
-/* --- a failover --- */
+/* --- failover --- */
 
-/* The group is this server's, as far as it knows of one; false: the error was replied. */
-static bool take_epoch(struct call *call, uint64_t *epoch) {
+/* Parses <group> <epoch>. If this server has a group, it must be that one. On failure the error is
+ * replied. */
+static bool parse_epoch(struct call *call, uint64_t *epoch) {
     const struct guard *g = call->module;
     int64_t number;
     if (g->group && !slice_eq(call->argv[2], slice_of(g->group->name))) {
@@ -147,7 +164,9 @@ static bool take_epoch(struct call *call, uint64_t *epoch) {
     return true;
 }
 
-static void answer_refused(struct guard *g, struct session *s) {
+/* Replies with the stored fence and the age in milliseconds of the last lease request that this server may
+ * have granted. The sentinel computes the end of the old primary's lease from that age. */
+static void answer_fence(struct guard *g, struct session *s) {
     const struct repl *r = g->parts.repl;
     int64_t age_us = repl_is_replica(r) ? io_now_us(g->parts.io) - r->uplink.asked_us : 0;
     resp_array(&s->reply, 2);
@@ -158,17 +177,18 @@ static void answer_refused(struct guard *g, struct session *s) {
 static void cmd_guard_refuse(struct call *call) {
     struct guard *g = call->module;
     uint64_t epoch;
-    if (!take_epoch(call, &epoch)) return;
+    if (!parse_epoch(call, &epoch)) return;
     if (epoch <= g->store.now.fence_epoch) {
-        answer_refused(g, call->session);
+        answer_fence(g, call->session);
         return;
     }
-    bool asked = epoch <= g->store.next.fence_epoch;
-    if (!asked) g->store.next.fence_epoch = epoch;
-    wait_for_disk(call, asked ? g->store.wanted : guard_store_write(&g->store), answer_refused);
+    bool already_pending = epoch <= g->store.next.fence_epoch;
+    wait_for_disk(call, already_pending ? g->store.wanted : guard_store_raise_fence(&g->store, epoch),
+                  answer_fence);
 }
 
-/* What this server has: 0 nothing that is whole; 1 all that it ever acknowledged; 2 a state of its past. */
+/* How complete the data is, for GUARD DETACH. 0: there is no consistent data set. 1: it has every write
+ * that it ever acknowledged. 2: it is consistent, but may be older than that. */
 static int completeness(const struct guard *g) {
     if (g->parts.repl->uplink.bare || g->parts.persist->loading) return 0;
     return g->data_complete && g->group ? 1 : 2; /* without a record it may have lost its disk */
@@ -178,7 +198,7 @@ static void cmd_guard_detach(struct call *call) {
     struct guard *g = call->module;
     const struct repl_stream *stream = &g->parts.repl->stream;
     uint64_t epoch;
-    if (!take_epoch(call, &epoch)) return;
+    if (!parse_epoch(call, &epoch)) return;
     if (epoch > g->store.now.fence_epoch) {
         resp_error(call->reply, "ERR GUARD REFUSE comes first");
         return;
@@ -189,7 +209,7 @@ static void cmd_guard_detach(struct call *call) {
         return;
     }
     if (g->group &&
-        guard_epoch(g) >= epoch) { /* the question is late: there is a primary, and this may be it */
+        guard_epoch(g) >= epoch) { /* a late request: that epoch has its primary, which may be this server */
         resp_errorf(call->reply, "STALE This server is in epoch %llu", (unsigned long long)guard_epoch(g));
         return;
     }
@@ -201,7 +221,7 @@ static void cmd_guard_detach(struct call *call) {
     resp_bulk_cstr(call->reply, g->parts.run_id);
 }
 
-/* --- watching --- */
+/* --- heartbeat connections --- */
 
 struct watch_request {
     struct guard *guard;
@@ -216,14 +236,14 @@ static void begin_watching(void *arg, struct io_socket socket) {
 
 static void cmd_guard_watch(struct call *call) {
     struct guard *g = call->module;
-    if (!take_id(call, 2)) return;
+    if (!parse_id(call, 2)) return;
     struct watch_request *request = mem_zalloc(sizeof(*request));
     request->guard = g;
     memcpy(request->id, call->argv[2].ptr, RECORD_ID_LEN);
     g->parts.give_away(call->session, begin_watching, request);
 }
 
-/* --- how it is --- */
+/* --- status --- */
 
 static void put_text(struct resp_writer *w, const char *name, const char *value) {
     resp_bulk_cstr(w, name);
@@ -242,7 +262,7 @@ static void cmd_guard_status(struct call *call) {
     resp_map(w, 13);
     put_text(w, "member-id", g->store.now.member);
     put_text(w, "group", g->group ? g->group->name : "");
-    put_number(w, "dropped", g->group == NULL && g->record.group_count); /* its group goes on without it */
+    put_number(w, "dropped", g->group == NULL && g->record.group_count); /* it was removed from its group */
     put_number(w, "version", g->record.version);
     put_number(w, "epoch", guard_epoch(g));
     put_number(w, "refused", g->store.now.fence_epoch);
@@ -252,13 +272,14 @@ static void cmd_guard_status(struct call *call) {
     put_number(w, "offset", r->stream.applied);
     put_number(w, "lease-ms", (uint64_t)guard_lease_ms(g));
     put_text(w, "run-id", g->parts.run_id);
-    put_number(w, "turn-ms", 0); /* it is not long, or this would have waited: BEAT tells of those that are */
+    put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
 }
 
-/* --- all of them --- */
+/* --- dispatch --- */
 
 static void cmd_guard(struct call *call) {
-    /* What it was told of data before must not leave as if it had asked for none. */
+    /* Replies to a peer are never withheld. Do not mark a session as one while earlier replies, which may
+     * reveal data, are still in its buffer. */
     if (resp_writer_bytes(call->reply) == 0) call->session->flags |= SESSION_PEER;
     switch (call->spec->id) {
     case CMD_GUARD_ADOPT: cmd_guard_adopt(call); break;

@@ -1,4 +1,11 @@
-/* See guard.h: its life, and who hears nothing meanwhile. */
+/* Start and stop of the guard, its work at the beginning of each turn, and the gates that block clients.
+ *
+ *      guard_start ─► the data is loaded ─► guard_ready ─► turns ─► guard_stop ─► guard_mark_clean_shutdown
+ *
+ * Every change is first written to torc.guard. Only the completion of that write (on_stored) applies it
+ * and replies to the sentinel. A fenced replica rejects data commands with an error, because it may take
+ * long to catch up. A primary that is fenced or has no lease holds them instead, because it soon learns
+ * its new role. */
 #include "server/guard/guard.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -8,20 +15,20 @@
 
 #define RETRY_US 50000
 
-/* --- what clients get --- */
+/* --- gates for clients --- */
 
-static bool is_shut(void *owner) {
+static bool is_fenced_replica(void *owner) {
     const struct guard *g = owner;
     return g->state == GUARD_FENCED_REPLICA;
 }
 
-/* In words that libraries know: they ask again. */
-static const char *check_shut(void *owner, const struct call *call) {
+/* The error begins with LOADING, because client libraries know that prefix and retry. */
+static const char *reject_data_commands(void *owner, const struct call *call) {
     if ((call->command_flags & COMMAND_LOADING) || call->spec->id == CMD_PING) return NULL;
     return "LOADING this server has restarted, and waits for its sentinels to say whether it is up to date";
 }
 
-static bool holds_all(void *owner) {
+static bool holds_commands(void *owner) {
     const struct guard *g = owner;
     return guard_state_holds_commands(g->state);
 }
@@ -31,7 +38,7 @@ static void on_dismissal(struct io_timer *timer) {
     if (repl_is_replica(g->parts.repl)) g->parts.dismiss(g->parts.owner);
 }
 
-/* --- clients that wait for the disk --- */
+/* --- commands that wait for the disk --- */
 
 static void session_gone(void *owner, struct session *s) {
     struct guard *g = owner;
@@ -59,13 +66,14 @@ static void answer_waiters(struct guard *g, const char *error) {
     }
 }
 
-static void on_kept(void *owner, const char *error) {
+static void on_stored(void *owner, const char *error) {
     struct guard *g = owner;
     if (error)
         log_warning(g->parts.log, "What sentinels ask for cannot be kept on the disk: %s", error);
     else
         guard_apply_record(g);
-    g->parts.repl->membership.epoch = guard_min_epoch(g); /* also while that has to wait */
+    /* The fence holds even while the record is deferred. */
+    g->parts.repl->membership.epoch = guard_min_epoch(g);
     answer_waiters(g, error);
 }
 
@@ -76,19 +84,23 @@ static bool syncs_first(const struct guard *g) {
     return conf->appendonly && conf->fsync == JOURNAL_SYNC_ALWAYS;
 }
 
-/* What is to be kept though nobody asks for it: a primary that is further than what was agreed here, and
- * whether a restart will have forgotten something. */
-static void keep_what_changed(struct guard *g) {
+/* Stores two facts without a request from a sentinel: a fence at the epoch of a newer primary that the
+ * link has met, and whether writes are synced before they are acknowledged, which the next start needs to
+ * know. */
+static void store_local_changes(struct guard *g) {
     struct durable_state *next = &g->store.next;
-    uint64_t met = g->parts.repl->uplink.met_epoch;
-    bool syncs = syncs_first(g), further = met > guard_min_epoch(g) && met > next->fence_epoch;
+    uint64_t met_epoch = g->parts.repl->uplink.met_epoch;
+    bool syncs = syncs_first(g),
+         newer_primary = met_epoch > guard_min_epoch(g) && met_epoch > next->fence_epoch;
     int64_t now_us = io_now_us(g->parts.io);
-    if (likely(!further && syncs == next->synced)) return;
-    if (g->store.busy || now_us - g->tried_us < RETRY_US) return;
-    g->tried_us = now_us;
-    if (further) next->fence_epoch = met;
+    if (likely(!newer_primary && syncs == next->synced)) return;
+    if (g->store.busy || now_us - g->last_write_us < RETRY_US) return;
+    g->last_write_us = now_us;
     next->synced = syncs;
-    guard_store_write(&g->store);
+    if (newer_primary)
+        guard_store_raise_fence(&g->store, met_epoch);
+    else
+        guard_store_write(&g->store);
 }
 
 /* Notes what the replication link did to the data: it was dropped for a full sync, or it has caught up. */
@@ -114,7 +126,7 @@ void guard_poll(struct guard *g) {
     if (g->state == GUARD_LOADING) return;
     if (unlikely(g->deferred_by_script)) guard_apply_record(g);
     if (unlikely(g->state == GUARD_UNMANAGED)) return; /* that record removed this server */
-    keep_what_changed(g);
+    store_local_changes(g);
     if (guard_is_primary(g)) guard_check_lease(g, false); /* no command runs without a lease */
     if (repl_is_replica(g->parts.repl)) track_replica_progress(g);
 }
@@ -128,7 +140,7 @@ enum member_state guard_member_state(const struct guard *g) {
     return reported;
 }
 
-/* --- life --- */
+/* --- role, start and stop --- */
 
 bool guard_reports_primary(const struct guard *g) {
     return guard_member_state(g) == MEMBER_LEADING || !repl_is_replica(g->parts.repl);
@@ -138,7 +150,7 @@ uint64_t guard_epoch(const struct guard *g) {
     return guard_reports_primary(g) ? g->epoch : g->parts.repl->uplink.epoch;
 }
 
-static bool counts(void *owner, const struct replica *replica) {
+static bool replica_counts(void *owner, const struct replica *replica) {
     return guard_replica_counts(owner, replica);
 }
 
@@ -146,7 +158,7 @@ static bool never(void *owner) {
     return false;
 }
 
-/* The turn that this begins looks at the lease. */
+/* Nothing to do: waking the loop is enough, because the turn that follows checks the lease. */
 static void on_renewed(void *owner) {}
 
 void guard_register_options(struct guard *g, struct conf *conf) {
@@ -162,7 +174,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->parts = *parts;
     g->store.io = parts->io;
     g->store.files = parts->files;
-    g->store.done = on_kept;
+    g->store.done = on_stored;
     g->store.owner = g;
     g->caught_up_epoch = GUARD_NO_EPOCH;
     io_timer_init(&g->dismissal, on_dismissal);
@@ -172,13 +184,14 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->heartbeat.owner = g;
     announcer_init(&g->announcer,
                    &(struct announcer_parts){&g->record, &g->heartbeat, &parts->repl->uplink.parts});
-    g->gate = (struct exec_gate){.name = "guard", .owner = g, .active = is_shut, .check = check_shut};
-    g->hold = (struct exec_hold){.owner = g, .active = holds_all};
+    g->gate = (struct exec_gate){
+        .name = "guard", .owner = g, .active = is_fenced_replica, .check = reject_data_commands};
+    g->hold = (struct exec_hold){.owner = g, .active = holds_commands};
     g->observer = (struct exec_observer){.owner = g, .active = never, .gone = session_gone};
     exec_add_gate(parts->exec, &g->gate);
     exec_add_hold(parts->exec, &g->hold);
     exec_add_observer(parts->exec, &g->observer);
-    parts->repl->replicas.counts = counts;
+    parts->repl->replicas.replica_counts = replica_counts;
     parts->repl->replicas.counts_owner = g;
     bool ok = guard_store_open(&g->store, *parts->dir, &error);
     if (ok && g->store.now.record.len) ok = record_parse(&g->record, buf_slice(&g->store.now.record), &error);
@@ -194,20 +207,22 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     if (!ok || g->group == NULL) return ok;
     guard_state_change(&g->state, GUARD_LOADING);
     guard_set_membership(g);
-    parts->keyspace->follows = true; /* what is due while the files are loaded is the primary's to remove */
+    parts->keyspace->follows = true; /* only the primary may expire keys, also during loading */
     log_notice(parts->log, "This server is a member of '%s', which sentinels manage: it waits for them",
                g->group->name);
     return true;
 }
 
-/* Whether the files have all that this server ever acknowledged. */
-static bool has_all(const struct guard *g) {
+/* Whether the loaded files hold every write that this server ever acknowledged. */
+static bool files_are_complete(const struct guard *g) {
     const struct durable_state *k = &g->store.now;
     if (k->clean && g->parts.repl->stream.applied == k->clean_offset) return true;
-    /* A replica says that it has a write before it is synced. What it had is, once it has led: so its stream
-     * has an entry of that epoch. */
-    bool led = k->primary_epoch && k->primary_epoch == stream_epoch_of(slice_of(g->parts.repl->stream.id));
-    return led && k->synced && syncs_first(g);
+    /* A replica acknowledges a write before it syncs it, so `appendfsync always` proves nothing for a
+     * replica. It does for a former primary whose stream has an entry of its own epoch: syncing that entry
+     * synced all that came before. */
+    bool was_primary =
+        k->primary_epoch && k->primary_epoch == stream_epoch_of(slice_of(g->parts.repl->stream.id));
+    return was_primary && k->synced && syncs_first(g);
 }
 
 void guard_ready(struct guard *g) {
@@ -216,9 +231,9 @@ void guard_ready(struct guard *g) {
     must(!managed || repl_is_replica(g->parts.repl)); /* a restarted member never resumes as a primary */
     guard_state_change(&g->state, managed ? GUARD_FENCED_REPLICA : GUARD_UNMANAGED);
     if (g->store.next.member[0] == 0) return;
-    if (managed) g->data_complete = has_all(g);
-    g->store.next.clean = false;  /* from here on they may lack something again */
-    guard_store_write(&g->store); /* then it takes its role */
+    if (managed) g->data_complete = files_are_complete(g);
+    g->store.next.clean = false;  /* a crash from now on may lose writes */
+    guard_store_write(&g->store); /* on_stored then applies the record */
 }
 
 void guard_freeze_role(struct guard *g) {

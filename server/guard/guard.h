@@ -1,11 +1,11 @@
-/* A server in the hands of sentinels: they agree on a record of who is primary (common/record), and the
- * server acts on nothing else.
+/* The guard: the part of a server that sentinels manage. The sentinels agree on a record that names the
+ * primary of each group (common/record), and a managed server takes its role from that record alone.
  *
- *      GUARD ADOPT ─► record ─► kept on the disk ─► FREE, LEADING an epoch, or following who does
- *      GUARD REFUSE ─► kept ─► no link to an earlier primary any more, and no reply as one
- *      GUARD WATCH ─► heartbeat.h: a thread of its own that sentinels ask whether this server lives
+ *      GUARD ADOPT  ─► the record is stored ─► the server becomes primary, replica or unmanaged (roles.c)
+ *      GUARD REFUSE ─► the fence is stored  ─► no new link to an earlier primary, and no reply as one
+ *      GUARD WATCH  ─► the connection moves to the heartbeat thread (heartbeat.h)
  *
- * A server that nobody manages has none of it but the commands. */
+ * An unmanaged server has the GUARD commands and pays for nothing else. */
 #ifndef TORC_GUARD_GUARD_H
 #define TORC_GUARD_GUARD_H
 
@@ -28,15 +28,16 @@ struct guard_parts {
     struct aof *aof;
     const struct conf_files *files;
     const char *const *dir;
-    const char *run_id; /* of INFO: another one after each start */
-    /* So many replicas must have a write before it is acknowledged (guard_acks). */
+    const char *run_id; /* INFO's run_id, which changes with each start */
+    /* Called when the result of guard_acks has changed. */
     void (*acks_changed)(void *owner);
-    /* This is no primary any more: its clients connect anew, and find the one that is. */
+    /* Disconnects the clients of a demoted primary, so that they look for the new one. */
     void (*dismiss)(void *owner);
-    /* This session's connection is a sentinel's: `taken` gets its socket, or -1. */
+    /* Detaches a sentinel's connection from its session. `taken` receives the socket, or -1. */
     void (*give_away)(struct session *s, void (*taken)(void *arg, struct io_socket socket), void *arg);
-    /* Replies that tell of data wait: those of this turn, if `fresh`, and those that did before. What waits
-     * may become an error. */
+    /* Starts or stops withholding replies that reveal data. If `fresh`, that includes the replies of this
+     * turn; otherwise only those that were already withheld. `withheld_failed` replaces withheld replies
+     * by an error. */
     void (*withhold)(void *owner, bool on, bool fresh);
     void (*withheld_failed)(void *owner, const char *error);
     void *owner;
@@ -45,9 +46,10 @@ struct guard_parts {
 #define GUARD_NO_EPOCH (-1)
 
 struct guard;
+/* A GUARD command whose reply waits for the disk. */
 struct guard_waiter {
     struct session *session; /* borrowed */
-    uint64_t write;          /* of the keeper, that its answer waits for */
+    uint64_t write;          /* number of the store write that the reply waits for */
     void (*answer)(struct guard *g, struct session *s);
 };
 
@@ -73,21 +75,23 @@ struct guard {
     bool deferred_by_script; /* a script has yielded; the record is applied when the script ends */
     bool server_stopping;    /* a record that is stored now takes effect at the next start */
 
-    int acks; /* that clients wait for since the last record */
+    int acks; /* guard_acks as of the last record */
 
-    int64_t tried_us; /* when it last wrote by itself: a disk that refuses is not asked in each turn */
+    int64_t last_write_us; /* last write on its own initiative; limits retries on a failing disk */
     struct exec_gate gate;
     struct exec_hold hold;
     struct exec_observer observer;
     struct io_timer dismissal;
     struct heartbeat heartbeat;
     struct announcer announcer;
-    uint64_t satisfied; /* version of the record up to which all that it acknowledged is held as asked … */
-    uint64_t owed;      /* … and up to where in the stream that is still to come true */
-    uint64_t leaving;   /* the epoch in which it asked for a successor; 0: it does not */
-    bool option_needs_lease; /* the option: else it answers without one, as Redis does */
+    /* The result of guard_satisfied_version, and the stream offset that enough replicas must acknowledge
+     * before it can advance to the current record. */
+    uint64_t satisfied_version;
+    uint64_t owed_offset;
+    uint64_t handover_epoch; /* the epoch in which it requested a handover; 0: none */
+    bool option_needs_lease; /* primary-needs-lease; if off, it replies without a lease, as Redis does */
 
-    int64_t replicas_until_us; /* the lease that all replicas give together */
+    int64_t replicas_until_us; /* end of the lease that all replicas grant together */
     int64_t replicas_asked_us;
 };
 
@@ -95,15 +99,17 @@ static inline bool guard_is_primary(const struct guard *g) {
     return guard_state_is_primary(g->state);
 }
 
-/* Before loading; `g` is zero-initialised and outlives the conf. */
+/* Call before the configuration is loaded. `g` is zero-initialised and outlives the conf. */
 void guard_register_options(struct guard *g, struct conf *conf);
-/* Reads torc.guard, before the data is loaded. False: the reason was logged, the server must not start. */
+/* Reads torc.guard, before the data is loaded. On failure it logs the reason, and the server must not
+ * start. */
 bool guard_start(struct guard *g, const struct guard_parts *parts);
-/* The data is there: takes the role that the record gives it. */
+/* Call once the data is loaded. The server then takes the role that the record gives it. */
 void guard_ready(struct guard *g);
-/* Each turn: before the requests, before replies are sent, and at its end. */
+/* The three hooks of a turn: before the requests, before replies are sent, and at the end. The server
+ * calls the inline wrappers below. */
 void guard_poll(struct guard *g);
-void guard_check_lease(struct guard *g, bool ran); /* ran: commands of this turn have */
+void guard_check_lease(struct guard *g, bool ran); /* `ran`: this turn has run commands */
 void guard_publish(struct guard *g);
 static inline void guard_turn_begin(struct guard *g) {
     if (unlikely(guard_state_is_managed(g->state))) guard_poll(g);
@@ -114,30 +120,32 @@ static inline void guard_before_replies(struct guard *g) {
 static inline void guard_turn_end(struct guard *g) {
     if (unlikely(guard_state_is_managed(g->state))) guard_publish(g);
 }
-/* Asks the sentinels to give its role to another member, the one at that address if one is named; or no
- * longer. NULL, or why that cannot be. */
+/* Asks the sentinels to promote another member (the one at host:port, if `host` is not NULL), or withdraws
+ * that request. Both return NULL or an error reply. */
 const char *guard_request_handover(void *guard, const char *host, int port);
 const char *guard_cancel_handover(void *guard);
-/* It leads, and sentinels watch it. */
+/* Whether it is the primary, is watched by a sentinel, and has a replica that could take over. */
 bool guard_can_hand_over(const struct guard *g);
-/* The server begins to end: it takes no other role any more. */
+/* Call when shutdown begins. The server takes no new role from then on. */
 void guard_freeze_role(struct guard *g);
-/* The files of this server are complete, and it ends. */
+/* Call when the data files are complete at shutdown. Stores that the shutdown was clean. */
 void guard_mark_clean_shutdown(struct guard *g);
-/* False while the disk has something of it. */
+/* Call until it returns true: a write of torc.guard or a connection may still be open. */
 bool guard_stop(struct guard *g);
 void guard_deinit(struct guard *g);
 
-/* CONFIG SET dir. */
+/* Writes torc.guard to the new folder after CONFIG SET dir. */
 void guard_follow_dir(struct guard *g);
 
+/* The state that heartbeats, GUARD STATUS and INFO report. */
 enum member_state guard_member_state(const struct guard *g);
-/* Replicas that must have a write before it is acknowledged; 0: the configuration alone says so. */
+/* How many replicas the record requires to have a write before it is acknowledged. With 0, only the
+ * server's own configuration applies. */
 int guard_acks(const struct guard *g);
 
 void guard_register_info(struct guard *g, struct info_registry *registry);
 
-/* GUARD; module: the guard. */
+/* The GUARD subcommands. Their module is the guard. */
 extern const struct command_binding guard_bindings[];
 
 #endif

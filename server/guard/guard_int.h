@@ -1,38 +1,37 @@
-/* What the files of guard share. */
+/* Functions that the files of the guard share with each other and with the simulation. */
 #ifndef TORC_GUARD_INT_H
 #define TORC_GUARD_INT_H
 
 #include "server/guard/guard.h"
 
 /* --- roles.c --- */
-/* Takes the record that is kept for the one that it acts on, and does what that, and what was refused, say of
- * this server. */
+/* Puts the stored record into force, and takes the role that it and the stored fence give this server. */
 void guard_apply_record(struct guard *g);
-/* It has a group: its links say so, and it looks after being watched. */
+/* Passes the server's member id, group and epoch to replication, and starts the announcer. */
 void guard_set_membership(struct guard *g);
-/* No command of clients runs any more under its epoch; the stream goes on to flow. */
+/* Stops serving clients in the current epoch. Replicas still receive what is in the stream. */
 void guard_fence(struct guard *g);
 
-/* Drops the link to an earlier primary, or ends to be one. */
+/* Drops the link to a primary below `epoch`, or fences this server if it is that primary. */
 void guard_detach(struct guard *g, uint64_t epoch);
 /* Moves a replica between GUARD_JOINING and GUARD_FOLLOWING, after `caught_up_epoch` or the group's epoch has
  * changed. */
 void guard_update_replica_state(struct guard *g);
-/* Whether a replica's word counts for what is promised. */
+/* Whether this replica's acknowledgements count towards the quorum. */
 bool guard_replica_counts(const struct guard *g, const struct replica *replica);
 /* --- lease_check.c --- */
-int64_t guard_lease_ms(const struct guard *g); /* that are left; -1: for ever */
+int64_t guard_lease_ms(const struct guard *g); /* time left on the lease; -1: it never expires */
 /* The server has lost its role while replies were withheld: they become UNCONFIRMED errors. */
 void guard_fail_withheld_replies(struct guard *g);
 
-/* As it tells sentinels: whether it is the primary, and of which epoch it is that, or follows it. */
+/* The role that is reported to sentinels, and the epoch in which the server is the primary or follows one. */
 bool guard_reports_primary(const struct guard *g);
 uint64_t guard_epoch(const struct guard *g);
-/* The epoch below which nobody is followed. */
+/* The lowest epoch whose primary this server may link to: the greater of the record's epoch and the fence. */
 uint64_t guard_min_epoch(const struct guard *g);
 
-/* The latest version of the record that this server not only follows: all that it ever acknowledged is where
- * that wants it. */
+/* The latest record version whose quorum is satisfied: every write that this server ever acknowledged is
+ * on as many replicas as that version requires. */
 uint64_t guard_satisfied_version(struct guard *g);
 
 #endif

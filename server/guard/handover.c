@@ -1,8 +1,9 @@
-/* A primary that wants to go: SIGTERM and FAILOVER ask the sentinels, who give its role to another member. It
- * serves until they fence it, so nothing is lost and no client waits for long. */
+/* Planned handover, for SIGTERM and FAILOVER. The primary sends BYE on its heartbeat connections, and the
+ * sentinels promote another member; STAY withdraws the request. The primary keeps serving until they fence
+ * it, so no write is lost and no client waits for long. */
 #include "server/guard/guard_int.h"
 
-static bool has_heir(const struct guard *g) {
+static bool has_candidate(const struct guard *g) {
     LIST_FOR(at, next, &g->parts.repl->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->state == REPLICA_ONLINE && guard_replica_counts(g, replica)) return true;
@@ -11,28 +12,29 @@ static bool has_heir(const struct guard *g) {
 }
 
 bool guard_can_hand_over(const struct guard *g) {
-    return guard_is_primary(g) && BOARD_GET(g->heartbeat.board.watchers) && has_heir(g);
+    return guard_is_primary(g) && BOARD_GET(g->heartbeat.board.watchers) && has_candidate(g);
 }
 
 const char *guard_request_handover(void *guard, const char *host, int port) {
     struct guard *g = guard;
-    const struct record_member *heir = NULL;
+    const struct record_member *candidate = NULL;
     if (!guard_is_primary(g)) return "ERR FAILOVER is not valid when server is a replica.";
-    if (host && port > 0 && port <= UINT16_MAX) heir = record_member_at(g->group, host, (uint16_t)port);
-    if (host && (heir == NULL || heir == record_primary(g->group)))
+    if (host && port > 0 && port <= UINT16_MAX) candidate = record_member_at(g->group, host, (uint16_t)port);
+    if (host && (candidate == NULL || candidate == record_primary(g->group)))
         return "ERR FAILOVER target HOST and PORT is not a replica.";
-    if (BOARD_GET(g->heartbeat.board.watchers) && !has_heir(g))
+    if (BOARD_GET(g->heartbeat.board.watchers) && !has_candidate(g))
         return "ERR FAILOVER requires connected replicas.";
-    if (!heartbeat_broadcast(&g->heartbeat, "BYE", heir ? heir->id : "-"))
+    if (!heartbeat_broadcast(&g->heartbeat, "BYE", candidate ? candidate->id : "-"))
         return "ERR No sentinel watches this server now, and only they can change the primary";
-    g->leaving = g->epoch;
+    g->handover_epoch = g->epoch;
     log_notice(g->parts.log, "The sentinels are asked to hand the role of this primary over");
     return NULL;
 }
 
 const char *guard_cancel_handover(void *guard) {
     struct guard *g = guard;
-    bool leaves = g->leaving == g->epoch && guard_member_state(g) == MEMBER_LEADING;
-    g->leaving = 0;
-    return leaves && heartbeat_broadcast(&g->heartbeat, "STAY", "-") ? NULL : "ERR No failover in progress.";
+    bool requested = g->handover_epoch == g->epoch && guard_member_state(g) == MEMBER_LEADING;
+    g->handover_epoch = 0;
+    return requested && heartbeat_broadcast(&g->heartbeat, "STAY", "-") ? NULL
+                                                                        : "ERR No failover in progress.";
 }

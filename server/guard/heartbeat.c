@@ -1,8 +1,17 @@
-/* See heartbeat.h.
+/* The heartbeat thread.
  *
- * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run>`. Answers name it by
- * its number: RENEWED <seq> <configuration>, SEEN <seq>, REFUSED <epoch>. Of the last 32 it is known when
- * they were sent. A primary gets an answer to each, a replica to some. */
+ *      data thread                                         heartbeat thread
+ *      GUARD WATCH: socket, voters ─ heartbeat_message ─►   BEAT every 100 ms ─► sentinel
+ *      epoch, offset, start of the turn ──── board ─────►      RENEWED ◄───────────┘
+ *      replies may be sent until ◄────────── board ──────── the lease ◄─┘
+ *
+ * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run>`. The replies are
+ * `RENEWED <seq> <configuration>`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets a reply to every
+ * heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept, because a renewal
+ * counts from when its heartbeat was sent.
+ *
+ * A renewal counts only if the record lists the sentinel, and both know the same sentinel configuration. A
+ * simulated server has no threads, so there this code runs in the server's own loop. */
 #include "server/guard/heartbeat.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -14,12 +23,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#define BEAT_US    100000
-#define BEATS_KEPT 32
-#define UNHEARD_US 1000000  /* between beats, for a sentinel that does not answer */
-#define SILENCE_US 30000000 /* of a sentinel: its machine may be gone without a word */
-#define INPUT_MAX  4096
-#define MAGIC      0x57415443u
+#define BEAT_US      100000
+#define BEATS_KEPT   32
+#define THROTTLED_US 1000000  /* interval of heartbeats to a sentinel that does not reply */
+#define SILENCE_US   30000000 /* a sentinel that is silent this long is dropped: its host may be gone */
+#define INPUT_MAX    4096
+#define MAGIC        0x57415443u
 
 struct sentinel {
     uint32_t magic;
@@ -29,25 +38,26 @@ struct sentinel {
     char id[RECORD_ID_LEN + 1];
     uint64_t seq;
     int64_t sent_us[BEATS_KEPT];
-    int64_t heard_us;   /* when it last said anything */
-    int64_t owed_us;    /* when the oldest beat of a primary left that it has not answered; 0: none did */
-    int64_t renewed_us; /* when the question was asked that it answered last by RENEWED */
+    int64_t heard_us;      /* when it last sent anything */
+    int64_t unanswered_us; /* send time of the oldest unanswered heartbeat as a primary; 0: none */
+    int64_t renewed_us;    /* send time of the last heartbeat that it answered with RENEWED */
     struct resp_parser parser;
     struct resp_arena arena;
     struct buf input, out, sending;
 };
 
-/* --- from thread to thread --- */
+/* --- messages between the threads --- */
 
-static void push(struct heartbeat_stack *stack, struct heartbeat_message *call) {
+static void push(struct heartbeat_stack *stack, struct heartbeat_message *message) {
     struct heartbeat_message *top = __atomic_load_n(&stack->top, __ATOMIC_RELAXED);
     do {
-        call->next = top;
-    } while (!__atomic_compare_exchange_n(&stack->top, &top, call, true, __ATOMIC_SEQ_CST, __ATOMIC_RELAXED));
+        message->next = top;
+    } while (
+        !__atomic_compare_exchange_n(&stack->top, &top, message, true, __ATOMIC_SEQ_CST, __ATOMIC_RELAXED));
     if (__atomic_load_n(&stack->open, __ATOMIC_SEQ_CST)) io_waker_fire(&stack->waker);
 }
 
-/* In the order in which they were pushed. */
+/* Takes all messages, in the order in which they were pushed. */
 static struct heartbeat_message *take_all(struct heartbeat_stack *stack) {
     struct heartbeat_message *top = __atomic_exchange_n(&stack->top, NULL, __ATOMIC_SEQ_CST),
                              *in_order = NULL;
@@ -67,7 +77,7 @@ static void open_stack(struct heartbeat_stack *stack, struct io *io, void (*on_w
 
 /* --- the lease --- */
 
-static void count_lease(struct heartbeat *w) {
+static void update_lease(struct heartbeat *w) {
     int64_t asked_us[RECORD_SENTINELS_MAX] = {0};
     LIST_FOR(it, tmp, &w->sentinels) {
         const struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
@@ -80,7 +90,7 @@ static void count_lease(struct heartbeat *w) {
     if (BOARD_GET(w->board.waits) && until_us > io_elapsed_us(w->io)) io_waker_fire(&w->lease_waker);
 }
 
-/* --- what sentinels hear --- */
+/* --- sending --- */
 
 static void flush(struct sentinel *s) {
     if (s->out.len == 0 || io_stream_sending(&s->stream)) return;
@@ -91,7 +101,7 @@ static void flush(struct sentinel *s) {
     io_stream_send(&s->stream, &(struct iovec){s->sending.ptr, s->sending.len}, 1);
 }
 
-static void say(struct sentinel *s, const char *const *words, int count) {
+static void send_command(struct sentinel *s, const char *const *words, int count) {
     struct slice argv[9];
     must(count <= 9);
     for (int i = 0; i < count; i++)
@@ -100,20 +110,20 @@ static void say(struct sentinel *s, const char *const *words, int count) {
     flush(s);
 }
 
-/* A primary that hears no sentinel is soon none any more: where it is heard all the same, beats would keep it
- * in its place. */
-static bool is_unheard(const struct sentinel *s, int64_t now_us) {
-    return s->owed_us && now_us - s->owed_us >= LEASE_US - BEAT_US &&
-           now_us - s->sent_us[s->seq % BEATS_KEPT] < UNHEARD_US;
+/* Whether to skip this heartbeat. A primary that receives no replies soon loses its lease. If only the
+ * replies are lost, its heartbeats would keep the sentinels from replacing it, so it sends few of them. */
+static bool is_throttled(const struct sentinel *s, int64_t now_us) {
+    return s->unanswered_us && now_us - s->unanswered_us >= LEASE_US - BEAT_US &&
+           now_us - s->sent_us[s->seq % BEATS_KEPT] < THROTTLED_US;
 }
 
-/* One that does not read gets no more until it does. */
+/* A sentinel that does not read gets no further heartbeat until it does. */
 static void beat(struct sentinel *s, int64_t now_us) {
     const struct heartbeat_board *b = &s->heartbeat->board;
-    bool leads = BOARD_GET(b->leads);
-    if (!leads) s->owed_us = 0;
-    if (io_stream_closing(&s->stream) || io_stream_sending(&s->stream) || is_unheard(s, now_us)) return;
-    if (leads && s->owed_us == 0) s->owed_us = now_us;
+    bool primary = BOARD_GET(b->primary);
+    if (!primary) s->unanswered_us = 0;
+    if (io_stream_closing(&s->stream) || io_stream_sending(&s->stream) || is_throttled(s, now_us)) return;
+    if (primary && s->unanswered_us == 0) s->unanswered_us = now_us;
     char seq[24], epoch[24], version[24], offset[24], turn_ms[24];
     int64_t since_us = BOARD_GET(b->turn_since_us);
     enum member_state state = (enum member_state)BOARD_GET(b->state);
@@ -126,14 +136,14 @@ static void beat(struct sentinel *s, int64_t now_us) {
              since_us && now_us > since_us ? (long long)(now_us - since_us) / 1000 : 0);
     const char *const words[] = {"BEAT",
                                  seq,
-                                 leads ? "primary" : "replica",
+                                 primary ? "primary" : "replica",
                                  epoch,
                                  version,
                                  offset,
                                  turn_ms,
                                  member_state_name(state),
                                  s->heartbeat->run_id};
-    say(s, words, 9);
+    send_command(s, words, 9);
 }
 
 static void beat_all(struct heartbeat *w) {
@@ -164,23 +174,23 @@ static void on_beat(struct io_timer *timer) {
     if (!list_empty(&w->sentinels)) io_timer_set(w->io, timer, io_now_us(w->io) + BEAT_US);
 }
 
-/* --- what they say --- */
+/* --- receiving --- */
 
-static bool take_number(const struct resp_command *command, unsigned at, uint64_t *out) {
+static bool parse_number(const struct resp_command *command, unsigned at, uint64_t *out) {
     return command->argc > at && num_parse_uint64(command->argv[at].ptr, command->argv[at].len, out);
 }
 
-static bool hear(struct sentinel *s, const struct resp_command *command) {
+static bool handle_reply(struct sentinel *s, const struct resp_command *command) {
     struct slice word = command->argv[0];
     uint64_t number, configuration;
-    if (!take_number(command, 1, &number)) return false;
+    if (!parse_number(command, 1, &number)) return false;
     if (slice_is(word, "seen") || slice_is(word, "refused")) return true;
-    if (!slice_is(word, "renewed") || !take_number(command, 2, &configuration)) return false;
+    if (!slice_is(word, "renewed") || !parse_number(command, 2, &configuration)) return false;
     if (number > s->seq || s->seq - number >= BEATS_KEPT) return number <= s->seq; /* too late to count */
     if (!lease_counts(configuration, s->heartbeat->voters.configuration)) return true;
     int64_t asked_us = s->sent_us[number % BEATS_KEPT];
     if (asked_us > s->renewed_us) s->renewed_us = asked_us;
-    count_lease(s->heartbeat);
+    update_lease(s->heartbeat);
     return true;
 }
 
@@ -195,7 +205,7 @@ static void on_recv(struct io_stream *stream, struct io_buf buf) {
     buf_append(&s->input, buf.bytes, buf.len);
     io_buf_return(stream->io, buf);
     s->heard_us = io_elapsed_us(stream->io);
-    s->owed_us = 0;
+    s->unanswered_us = 0;
     BOARD_PUT(s->heartbeat->board.heard_us, s->heard_us);
     size_t at = 0;
     bool ok = true;
@@ -206,13 +216,13 @@ static void on_recv(struct io_stream *stream, struct io_buf buf) {
             resp_parse(&s->parser, &s->arena, s->input.ptr + at, s->input.len - at, &consumed, &command);
         at += consumed;
         if (result == RESP_MORE) break;
-        ok = result == RESP_OK && hear(s, &command);
+        ok = result == RESP_OK && handle_reply(s, &command);
         if (!ok) break;
     }
     resp_arena_reset(&s->arena);
     if (at) memmove(s->input.ptr, s->input.ptr + at, s->input.len - at);
     s->input.len -= at;
-    if (!ok || s->input.len > INPUT_MAX) drop(s, "it says what nobody understands");
+    if (!ok || s->input.len > INPUT_MAX) drop(s, "it sent an invalid reply");
 }
 
 static void on_eof(struct io_stream *stream, int error) {
@@ -240,29 +250,29 @@ static void on_closed(struct io_stream *stream) {
 static const struct io_stream_ops stream_ops = {
     .on_recv = on_recv, .on_eof = on_eof, .on_sent = on_sent, .on_closed = on_closed};
 
-static void add(struct heartbeat *w, const struct heartbeat_message *call) {
+static void add(struct heartbeat *w, const struct heartbeat_message *message) {
     struct sentinel *s = mem_zalloc(sizeof(*s));
     s->magic = MAGIC;
     s->heartbeat = w;
     s->heard_us = io_elapsed_us(w->io);
-    memcpy(s->id, call->id, sizeof(s->id));
+    memcpy(s->id, message->id, sizeof(s->id));
     resp_parser_init(&s->parser);
     resp_arena_init(&s->arena);
     list_append(&w->sentinels, &s->link);
     BOARD_PUT(w->board.watchers, w->board.watchers + 1);
-    io_stream_take(w->io, &s->stream, &stream_ops, call->socket);
+    io_stream_take(w->io, &s->stream, &stream_ops, message->socket);
     log_notice(w->log, "The sentinel %.8s watches this server", s->id);
     beat(s, io_elapsed_us(w->io));
     if (!io_timer_is_set(&w->beat)) io_timer_set(w->io, &w->beat, io_now_us(w->io) + BEAT_US);
 }
 
-/* --- calls --- */
+/* --- messages from the data thread --- */
 
-static void say_all(struct heartbeat *w, const struct heartbeat_message *call) {
-    const char *const words[] = {call->word, call->id};
+static void broadcast(struct heartbeat *w, const struct heartbeat_message *message) {
+    const char *const words[] = {message->word, message->id};
     LIST_FOR(it, tmp, &w->sentinels) {
         struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
-        if (!io_stream_closing(&s->stream)) say(s, words, 2);
+        if (!io_stream_closing(&s->stream)) send_command(s, words, 2);
     }
 }
 
@@ -274,25 +284,25 @@ static void stop(struct heartbeat *w) {
     }
 }
 
-static void do_call(struct heartbeat *w, const struct heartbeat_message *call) {
-    switch (call->what) {
-    case HEARTBEAT_SOCKET: add(w, call); break;
+static void handle_message(struct heartbeat *w, const struct heartbeat_message *message) {
+    switch (message->kind) {
+    case HEARTBEAT_SOCKET: add(w, message); break;
     case HEARTBEAT_VOTERS:
-        w->voters = call->voters;
-        count_lease(w);
+        w->voters = message->voters;
+        update_lease(w);
         break;
     case HEARTBEAT_BEAT: beat_all(w); break;
-    case HEARTBEAT_BROADCAST: say_all(w, call); break;
+    case HEARTBEAT_BROADCAST: broadcast(w, message); break;
     case HEARTBEAT_STOP: stop(w); break;
     }
 }
 
-static void on_calls(struct io_waker *waker) {
+static void on_messages(struct io_waker *waker) {
     struct heartbeat *w = LIST_OWNER(waker, struct heartbeat, in.waker);
-    for (struct heartbeat_message *call = take_all(&w->in), *next; call; call = next) {
-        next = call->next;
-        do_call(w, call);
-        push(&w->out, call);
+    for (struct heartbeat_message *message = take_all(&w->in), *next; message; message = next) {
+        next = message->next;
+        handle_message(w, message);
+        push(&w->out, message);
     }
 }
 
@@ -301,8 +311,9 @@ static void on_calls(struct io_waker *waker) {
 static void begin(struct heartbeat *w) {
     list_init(&w->sentinels);
     io_timer_init(&w->beat, on_beat);
-    open_stack(&w->in, w->io, on_calls);
-    if (__atomic_load_n(&w->in.top, __ATOMIC_SEQ_CST)) io_waker_fire(&w->in.waker); /* they came before */
+    open_stack(&w->in, w->io, on_messages);
+    /* Messages that were pushed before the waker existed. */
+    if (__atomic_load_n(&w->in.top, __ATOMIC_SEQ_CST)) io_waker_fire(&w->in.waker);
 }
 
 static void run(void *owner) {
@@ -319,16 +330,16 @@ static void run(void *owner) {
     __atomic_store_n(&w->in.open, false, __ATOMIC_SEQ_CST);
     io_destroy(&w->io);
     __atomic_store_n(&w->ended, true, __ATOMIC_SEQ_CST);
-    io_waker_fire(&w->out.waker); /* it waits for that */
+    io_waker_fire(&w->out.waker); /* the data thread waits for `ended` */
 }
 
 /* --- the data thread's side --- */
 
 static void on_done(struct io_waker *waker) {
     struct heartbeat *w = LIST_OWNER(waker, struct heartbeat, out.waker);
-    for (struct heartbeat_message *call = take_all(&w->out), *next; call; call = next) {
-        next = call->next;
-        mem_free_sized(call, sizeof(*call));
+    for (struct heartbeat_message *message = take_all(&w->out), *next; message; message = next) {
+        next = message->next;
+        mem_free_sized(message, sizeof(*message));
     }
 }
 
@@ -357,18 +368,18 @@ static void start(struct heartbeat *w) {
     if (error) panic("Sentinels cannot watch this server: no thread: %s", strerror(error));
 }
 
-static struct heartbeat_message *call_of(enum heartbeat_kind what) {
-    struct heartbeat_message *call = mem_zalloc(sizeof(*call));
-    call->what = what;
-    return call;
+static struct heartbeat_message *new_message(enum heartbeat_kind kind) {
+    struct heartbeat_message *message = mem_zalloc(sizeof(*message));
+    message->kind = kind;
+    return message;
 }
 
 void heartbeat_add(struct heartbeat *w, struct io_socket socket, const char *id) {
-    struct heartbeat_message *call = call_of(HEARTBEAT_SOCKET);
+    struct heartbeat_message *message = new_message(HEARTBEAT_SOCKET);
     if (!w->started) start(w);
-    call->socket = socket;
-    snprintf(call->id, sizeof(call->id), "%s", id);
-    push(&w->in, call);
+    message->socket = socket;
+    snprintf(message->id, sizeof(message->id), "%s", id);
+    push(&w->in, message);
 }
 
 void heartbeat_set_voters(struct heartbeat *w, const struct heartbeat_voters *voters) {
@@ -376,43 +387,43 @@ void heartbeat_set_voters(struct heartbeat *w, const struct heartbeat_voters *vo
         w->voters = *voters;
         return;
     }
-    struct heartbeat_message *call = call_of(HEARTBEAT_VOTERS);
-    call->voters = *voters;
-    push(&w->in, call);
+    struct heartbeat_message *message = new_message(HEARTBEAT_VOTERS);
+    message->voters = *voters;
+    push(&w->in, message);
 }
 
 void heartbeat_send_now(struct heartbeat *w) {
-    if (w->started) push(&w->in, call_of(HEARTBEAT_BEAT));
+    if (w->started) push(&w->in, new_message(HEARTBEAT_BEAT));
 }
 
 bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *id) {
     if (BOARD_GET(w->board.watchers) == 0) return false;
-    struct heartbeat_message *call = call_of(HEARTBEAT_BROADCAST);
-    call->word = word;
-    snprintf(call->id, sizeof(call->id), "%s", id);
-    push(&w->in, call);
+    struct heartbeat_message *message = new_message(HEARTBEAT_BROADCAST);
+    message->word = word;
+    snprintf(message->id, sizeof(message->id), "%s", id);
+    push(&w->in, message);
     return true;
 }
 
-static void free_calls(struct heartbeat_stack *stack) {
-    for (struct heartbeat_message *call = take_all(stack), *next; call; call = next) {
-        next = call->next;
-        mem_free_sized(call, sizeof(*call));
+static void free_messages(struct heartbeat_stack *stack) {
+    for (struct heartbeat_message *message = take_all(stack), *next; message; message = next) {
+        next = message->next;
+        mem_free_sized(message, sizeof(*message));
     }
 }
 
 bool heartbeat_stop(struct heartbeat *w) {
     if (w->data_io == NULL) return true;
     if (w->started && !w->joined) {
-        if (!w->leaving) push(&w->in, call_of(HEARTBEAT_STOP));
-        w->leaving = true;
+        if (!w->stop_sent) push(&w->in, new_message(HEARTBEAT_STOP));
+        w->stop_sent = true;
         if (!w->threaded) w->ended = w->stopping && list_empty(&w->sentinels);
         if (!__atomic_load_n(&w->ended, __ATOMIC_SEQ_CST)) return false;
         if (w->threaded) io_thread_join(&w->thread);
         w->joined = true;
     }
     w->started = false;
-    free_calls(&w->in);
-    free_calls(&w->out);
+    free_messages(&w->in);
+    free_messages(&w->out);
     return true;
 }

@@ -1,13 +1,5 @@
-/* The watchers: sentinels that ask whether this server lives, on a thread and a loop of their own, so that a
- * long command is no death.
- *
- *      data thread                                    watchers' thread
- *      GUARD WATCH ─► socket, terms ─ heartbeat_message ─►   BEAT each 100 ms ─► sentinel
- *      the board: epoch, offset, turn   ─ atomic ─►     └─ RENEWED ◄───────┘
- *      replies leave until  ◄─ atomic ─ the lease ◄───────┘
- *
- * What the sentinel says counts for the lease if it is one of the record, and knows the same set of
- * sentinels. A simulated server has no threads: there the watchers live in its own loop. */
+/* Heartbeats to the sentinels that watch this server. They run on a thread and an event loop of their own,
+ * so that a long command does not look like a failure. heartbeat.c describes the protocol. */
 #ifndef TORC_GUARD_HEARTBEAT_H
 #define TORC_GUARD_HEARTBEAT_H
 
@@ -17,24 +9,25 @@
 #include "common/io/io_thread.h"
 #include "common/record/record.h"
 
-/* Who counts, from the record. */
+/* The sentinels whose renewals count for the lease, from the record. */
 struct heartbeat_voters {
     uint64_t configuration;
     unsigned count;
     char sentinels[RECORD_SENTINELS_MAX][RECORD_ID_LEN + 1];
 };
 
-/* What each thread shows the other: every number by itself, without locks. */
+/* State that the two threads share. Each field has one writer and is read atomically by itself, without
+ * locks. */
 struct heartbeat_board {
-    /* the data thread's */
+    /* Written by the data thread. */
     uint64_t epoch, version, offset;
     uint32_t state;        /* enum member_state */
-    bool leads;            /* it writes the stream */
-    int64_t turn_since_us; /* when the turn under way began; 0: it sleeps */
-    bool waits;            /* replies wait for the lease */
-    /* the watchers' */
+    bool primary;          /* it reports the role "primary" */
+    int64_t turn_since_us; /* when the current turn began; 0: the loop is idle */
+    bool waits;            /* replies are withheld until the lease is renewed */
+    /* Written by the heartbeat thread. */
     int64_t lease_until_us;
-    int64_t heard_us; /* of any sentinel; 0: never */
+    int64_t heard_us; /* when any sentinel last replied; 0: never */
     unsigned watchers;
 };
 #define BOARD_PUT(field, value) __atomic_store_n(&(field), (value), __ATOMIC_RELAXED)
@@ -48,12 +41,13 @@ enum heartbeat_kind {
     HEARTBEAT_STOP
 };
 
-/* In one hand at a time: made by the data thread, done by the watchers', given back and freed. */
+/* A request to the heartbeat thread. One thread owns it at a time: the data thread allocates it, the
+ * heartbeat thread handles and returns it, and the data thread frees it. */
 struct heartbeat_message {
     struct heartbeat_message *next;
-    enum heartbeat_kind what;
+    enum heartbeat_kind kind;
     struct io_socket socket;
-    char id[RECORD_ID_LEN + 1]; /* of the sentinel; of a member, or "-" */
+    char id[RECORD_ID_LEN + 1]; /* SOCKET: the sentinel's id; BROADCAST: a member's id, or "-" */
     const char *word;           /* BYE, STAY */
     struct heartbeat_voters voters;
 };
@@ -68,15 +62,15 @@ struct heartbeat {
     struct io *data_io; /* borrowed, as is the log */
     struct logger *log;
     const char *run_id;           /* borrowed */
-    void (*renewed)(void *owner); /* on the data thread: replies waited for the lease, and it is there */
+    void (*renewed)(void *owner); /* called on the data thread when an expired lease has been renewed */
     void *owner;
     struct heartbeat_board board;
     struct heartbeat_stack in, out;
     struct io_waker lease_waker;
     struct io_thread thread;
-    bool started, threaded, leaving, joined;
+    bool started, threaded, stop_sent, joined;
     bool ended; /* atomic */
-    /* the watchers' own */
+    /* Private to the heartbeat thread. */
     bool stopping;
     struct io *io;
     struct mem_account account;
@@ -86,14 +80,15 @@ struct heartbeat {
 };
 
 void heartbeat_init(struct heartbeat *w, struct io *io, struct logger *log);
-/* All by the data thread. A socket of a sentinel: it is watched by it from now on. */
+/* All functions are called by the data thread. This one takes the socket of a sentinel, which receives
+ * heartbeats from now on. */
 void heartbeat_add(struct heartbeat *w, struct io_socket socket, const char *id);
 void heartbeat_set_voters(struct heartbeat *w, const struct heartbeat_voters *voters);
-/* Something has changed that sentinels want to know at once. */
+/* Sends a heartbeat at once, because the server's state has changed. */
 void heartbeat_send_now(struct heartbeat *w);
-/* Says a word to all of them, with a member's id; false: nobody listens. */
+/* Sends `word` and a member id to all connected sentinels. Returns false if there is none. */
 bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *id);
-/* True when nothing is left of it. */
+/* Call until it returns true: then the thread has ended and all connections are closed. */
 bool heartbeat_stop(struct heartbeat *w);
 
 #endif

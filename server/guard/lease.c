@@ -1,11 +1,13 @@
-/* See lease.h. */
+/* Lease arithmetic. A renewal counts from when the primary sent its request, not from when the reply
+ * arrived. A sentinel or replica stops renewing before it fences the primary, so the lease always ends
+ * within LEASE_US of the fence, however late a reply is delivered. */
 #include "server/guard/lease.h"
 
 bool lease_counts(uint64_t told, uint64_t known) {
     return told == known;
 }
 
-/* The latest moment that at least `quorum` of them have reached; 0: so many have not answered. */
+/* The latest time that at least `quorum` of the entries have reached; 0 if fewer have replied. */
 static int64_t reached_by(const int64_t *asked_us, unsigned count, unsigned quorum) {
     int64_t best_us = 0;
     for (unsigned i = 0; i < count; i++) {

@@ -1,8 +1,7 @@
-/* For how long a primary may answer: while a majority of the sentinels has renewed it within 400 ms, or every
- * replica that could take its place. A renewal answers a question, and counts from when that was asked:
- * whoever refuses this primary later has stopped to renew it before.
+/* Computes when a primary's lease ends. A primary may reply while a majority of the sentinels, or every
+ * replica that could replace it, has renewed its lease within LEASE_US.
  *
- * Times are those of io_elapsed_us; 0 is none. */
+ * Times are those of io_elapsed_us, and 0 means never. */
 #ifndef TORC_GUARD_LEASE_H
 #define TORC_GUARD_LEASE_H
 
@@ -10,12 +9,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Of a renewal, the configuration of the sentinels that it was given under, and the one that this server
- * knows: majorities of two of them need not meet. */
+/* Whether a renewal that was granted under the sentinel configuration `told` counts for a server that
+ * knows `known`. Majorities of two different configurations need not overlap. */
 bool lease_counts(uint64_t told, uint64_t known);
-/* `asked_us`: of each sentinel, when the question was asked that it answered last. */
+/* The end of the lease that a majority grants. `asked_us` holds, for each sentinel, when the last request
+ * that it granted was sent. */
 int64_t lease_of_majority(const int64_t *asked_us, unsigned count);
-/* The same, where each has to have answered; nobody there: for ever (INT64_MAX). */
+/* The end of the lease that requires all `count` grants. With a count of 0 it never ends (INT64_MAX). */
 int64_t lease_of_all(const int64_t *asked_us, unsigned count);
 
 #endif

@@ -1,23 +1,25 @@
-/* A primary's lease, as the data thread sees it.
+/* The primary's lease, as the data thread enforces it. Each turn checks it twice:
  *
- *      turn ─► is there a lease? ─ yes ─► commands run ─► is there still one? ─ yes ─► replies leave
- *                   └─ no: they wait                          └─ no: those of this turn wait
- *      renewed ─► all go on             another primary ─► commands are run by what this is then, and replies
- *                                                          that waited become UNCONFIRMED
+ *      turn ─► lease valid? ─ yes ─► commands run ─► still valid? ─ yes ─► replies are sent
+ *                   └─ no: commands are held              └─ no: this turn's replies are withheld
  *
- * Usually sentinels renew it. Where their majority is silent, the replicas are asked: while all that could
- * take its place answer this primary, nobody has. */
+ * A renewal releases both. If another server becomes the primary instead, held commands run in this
+ * server's new role, and withheld replies become UNCONFIRMED errors.
+ *
+ * Normally the sentinels renew the lease. When their majority is silent, the primary asks its replicas: as
+ * long as every replica that could replace it still acknowledges it, none of them has been promoted. */
 #include "common/base/panic.h"
 #include "server/guard/guard_int.h"
 #include "server/guard/lease.h"
 
-#define ASK_REPLICAS_US 250000 /* before the sentinels' lease is over */
+#define ASK_REPLICAS_US 250000 /* replicas are asked when less than this is left of the lease */
 #define ASK_AGAIN_US    100000
 
-static const char over_text[] =
+static const char unconfirmed_error[] =
     "UNCONFIRMED this server is no primary any more: the write may be lost, or survive";
 
-/* When this member was last asked for its word and gave it; 0: never, or it refuses. */
+/* When the last GETACK that this member answered was sent; 0 if there is none, or if the member has fenced
+ * this epoch. */
 static int64_t renewed_by(const struct guard *g, const struct record_member *m) {
     LIST_FOR(at, next, &g->parts.repl->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
@@ -27,7 +29,7 @@ static int64_t renewed_by(const struct guard *g, const struct record_member *m) 
     return 0;
 }
 
-static void count_replicas(struct guard *g, int64_t now_us) {
+static void update_replica_lease(struct guard *g, int64_t now_us) {
     int64_t asked_us[RECORD_MEMBERS_MAX] = {0};
     unsigned count = 0;
     for (unsigned i = 0; i < g->group->member_count; i++)
@@ -58,7 +60,7 @@ void guard_check_lease(struct guard *g, bool ran) {
         return;
     }
     if (unlikely(until_us - now_us < ASK_REPLICAS_US)) {
-        count_replicas(g, now_us);
+        update_replica_lease(g, now_us);
         if (g->replicas_until_us > until_us) until_us = g->replicas_until_us;
     }
     set_expired(g, until_us <= now_us, ran);
@@ -73,12 +75,12 @@ int64_t guard_lease_ms(const struct guard *g) {
 }
 
 void guard_fail_withheld_replies(struct guard *g) {
-    g->parts.withheld_failed(g->parts.owner, over_text);
+    g->parts.withheld_failed(g->parts.owner, unconfirmed_error);
     __atomic_store_n(&g->heartbeat.board.waits, false, __ATOMIC_SEQ_CST);
     g->parts.withhold(g->parts.owner, false, false);
 }
 
-/* --- what watchers see --- */
+/* --- state for the heartbeat thread --- */
 
 /* The invariants that guard.h states, checked at the end of each turn. */
 static void check_invariants(const struct guard *g) {
@@ -92,7 +94,7 @@ static void check_invariants(const struct guard *g) {
 void guard_publish(struct guard *g) {
     struct heartbeat_board *b = &g->heartbeat.board;
     check_invariants(g);
-    BOARD_PUT(b->leads, guard_reports_primary(g));
+    BOARD_PUT(b->primary, guard_reports_primary(g));
     BOARD_PUT(b->epoch, guard_epoch(g));
     BOARD_PUT(b->version, guard_satisfied_version(g));
     BOARD_PUT(b->offset, g->parts.repl->stream.applied);

@@ -1,20 +1,23 @@
-/* From the record to what this server is.
+/* Derives this server's role from the record. state.c has the drawing of the states.
  *
- *      the record names ─► it becomes
- *      nobody of it        FREE, and stays what it was; a primary whose group has another one follows that
- *      it as primary of e  LEADING, if its run is meant: a new name for its stream, and a first entry in it.
- *                          If it refused e meanwhile, the same, but stopped: it tells nobody anything
- *                          FENCED, if another run is: it waits for a later epoch
- *      another one         JOINING ─► FOLLOWING
+ *      the record names               the server becomes
+ *      it in no group                 unmanaged, in the role that it had; but a primary whose group has
+ *                                     another primary now replicates from that one
+ *      it as primary of epoch e       the primary, if the record means this run of the process: its stream
+ *                                     gets a new replication id and a first entry.
+ *                                     Fenced, if it has fenced e meanwhile, or if the record means another
+ *                                     run. It then waits for a later epoch
+ *      another member as primary      a replica: joining, then following
  *
- * Epochs are never resumed: a primary that restarted may have forgotten what made it the one to be chosen. */
+ * A restarted primary never resumes its epoch, because it may have lost the writes for which it was
+ * chosen. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/guard/guard_int.h"
 
-#define DISMISSAL_US 50000 /* what was held back is answered first */
+#define DISMISSAL_US 50000 /* delay before clients are disconnected, so that held commands get replies */
 
-static bool is_primary(const struct guard *g) {
+static bool is_named_primary(const struct guard *g) {
     return strcmp(g->group->primary, g->store.now.member) == 0;
 }
 
@@ -23,16 +26,16 @@ uint64_t guard_min_epoch(const struct guard *g) {
     return g->group && g->group->epoch > fence_epoch ? g->group->epoch : fence_epoch;
 }
 
-/* --- who may hear what --- */
+/* --- fencing --- */
 
-/* A primary whose time is over keeps its data as it is: nothing expires, nothing is evicted, and its stream
- * ends with a last question, which replicas answer for all that is not acknowledged yet. So it can go on from
- * there as a replica. */
-static void hold_still(struct guard *g, bool still) {
+/* A fenced primary freezes its data: no key expires and none is evicted. Its stream ends with a last
+ * GETACK, so that replicas acknowledge the writes that still wait for them. Because nothing is appended
+ * after that, it can later continue from this offset as a replica. */
+static void freeze_data(struct guard *g, bool frozen) {
     struct replicas *replicas = &g->parts.repl->replicas;
-    exec_keep_still(g->parts.exec, still);
-    if (still) replicas_force_acks(replicas);
-    replicas->silent = still;
+    exec_keep_still(g->parts.exec, frozen);
+    if (frozen) replicas_force_acks(replicas);
+    replicas->silent = frozen;
 }
 
 void guard_fence(struct guard *g) {
@@ -43,7 +46,7 @@ void guard_fence(struct guard *g) {
         return;
     }
     guard_state_change(&g->state, g->state == GUARD_PRIMARY ? GUARD_FENCED_PRIMARY : GUARD_FENCED_EXPIRED);
-    hold_still(g, true);
+    freeze_data(g, true);
     log_notice(g->parts.log, "Epoch %llu is over for this primary: clients wait for the next one",
                (unsigned long long)g->epoch);
 }
@@ -60,17 +63,17 @@ void guard_update_replica_state(struct guard *g) {
     guard_state_change(&g->state, caught_up ? GUARD_FOLLOWING : GUARD_JOINING);
 }
 
-static void lead(struct guard *g) {
+static void become_primary(struct guard *g) {
     struct repl *r = g->parts.repl;
     uint64_t epoch = g->group->epoch;
     must(epoch >= g->store.now.fence_epoch);
     must(epoch >= g->epoch);
     if (guard_is_primary(g) && epoch == g->epoch) return;
-    if (guard_state_is_fenced_primary(g->state)) hold_still(g, false);
+    if (guard_state_is_fenced_primary(g->state)) freeze_data(g, false);
     g->epoch = epoch;
     guard_state_change(&g->state,
                        guard_state_withholds_replies(g->state) ? GUARD_PRIMARY_EXPIRED : GUARD_PRIMARY);
-    g->data_complete = true; /* what it has is what there is */
+    g->data_complete = true; /* a primary's data is complete by definition */
     if (epoch)
         repl_promote(r, epoch);
     else if (repl_is_replica(r))
@@ -79,52 +82,55 @@ static void lead(struct guard *g) {
                g->group->name, (unsigned long long)epoch);
 }
 
-/* A link outlives the refusal of its epoch: GUARD DETACH ends it. */
+/* Whether the link already goes to this primary. A fence does not end an existing link; GUARD DETACH does. */
 static bool is_linked(const struct guard *g, const struct record_member *primary) {
     const struct uplink *u = &g->parts.repl->uplink;
     if (u->host == NULL || strcasecmp(u->host, primary->host) != 0 || u->port != primary->port) return false;
     return u->state >= UPLINK_LOADING && u->named && u->epoch >= g->group->epoch;
 }
 
-static void follow(struct guard *g, const struct record_member *primary) {
+static void become_replica(struct guard *g, const struct record_member *primary) {
     struct repl *r = g->parts.repl;
-    bool led = !repl_is_replica(r), held = guard_state_is_fenced_primary(g->state);
+    bool was_primary = !repl_is_replica(r), was_fenced_primary = guard_state_is_fenced_primary(g->state);
     bool withheld = guard_state_withholds_replies(g->state);
-    if (!led && is_linked(g, primary)) return;
-    bool joins = g->state == GUARD_UNMANAGED; /* somebody wants it to have this group's data */
+    if (!was_primary && is_linked(g, primary)) return;
+    /* An operator added it, so the group's data may replace its own. */
+    bool joins = g->state == GUARD_UNMANAGED;
     if (joins) g->data_complete = false;
     /* A fenced replica stays fenced until it has caught up. */
     if (g->state != GUARD_FENCED_REPLICA) guard_state_change(&g->state, GUARD_JOINING);
     repl_set_primary(r, primary->host, primary->port, joins || r->uplink.ordered);
-    if (held) hold_still(g, false);
+    if (was_fenced_primary) freeze_data(g, false);
     if (withheld) guard_fail_withheld_replies(g);
-    if (led && !cluster_enabled(g->parts.cluster)) /* else MOVED tells them */
+    if (was_primary &&
+        !cluster_enabled(g->parts.cluster)) /* cluster clients are redirected by MOVED instead */
         io_timer_set(g->parts.io, &g->dismissal, io_now_us(g->parts.io) + DISMISSAL_US);
     log_notice(g->parts.log, "REPLICAOF %s:%d enabled (sentinels made it the primary of '%s', epoch %llu)",
                primary->host, primary->port, g->group->name, (unsigned long long)g->group->epoch);
 }
 
-/* A primary that was taken out while another one has its place must not take writes beside it. */
-static void be_free(struct guard *g, const struct record_group *was) {
+/* Leaves the group `was`. A removed primary must not take writes beside its successor, so it becomes a
+ * replica of that one. */
+static void become_unmanaged(struct guard *g, const struct record_group *was) {
     struct repl *r = g->parts.repl;
     if (g->state == GUARD_UNMANAGED) return;
-    bool leads_alone = g->group == NULL && g->epoch && !repl_is_replica(r);
-    const struct record_group *left = leads_alone ? record_group(&g->record, slice_of(was->name)) : NULL;
-    const struct record_member *heir = left ? record_primary(left) : NULL;
-    bool held = guard_state_is_fenced_primary(g->state);
+    bool removed_primary = g->group == NULL && g->epoch && !repl_is_replica(r);
+    const struct record_group *left = removed_primary ? record_group(&g->record, slice_of(was->name)) : NULL;
+    const struct record_member *successor = left ? record_primary(left) : NULL;
+    bool was_fenced_primary = guard_state_is_fenced_primary(g->state);
     repl_clear_membership(r);
-    if (heir) repl_set_primary(r, heir->host, heir->port, false);
-    if (held) hold_still(g, false);
+    if (successor) repl_set_primary(r, successor->host, successor->port, false);
+    if (was_fenced_primary) freeze_data(g, false);
     if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);
     log_notice(g->parts.log, "No sentinels manage this server any more");
     guard_state_change(&g->state, GUARD_UNMANAGED);
-    g->epoch = g->leaving = g->satisfied = 0;
+    g->epoch = g->handover_epoch = g->satisfied_version = 0;
     g->caught_up_epoch = GUARD_NO_EPOCH;
 }
 
 static bool may_lead(const struct guard *g) {
-    bool goes_on = is_or_was_primary(g) && g->epoch == g->group->epoch;
-    return goes_on || record_may_lead(g->group, g->parts.run_id, guard_state_is_managed(g->state));
+    bool same_epoch = is_or_was_primary(g) && g->epoch == g->group->epoch;
+    return same_epoch || record_may_lead(g->group, g->parts.run_id, guard_state_is_managed(g->state));
 }
 
 void guard_set_membership(struct guard *g) {
@@ -135,31 +141,33 @@ void guard_set_membership(struct guard *g) {
     announcer_begin(&g->announcer);
 }
 
-/* `was`: name and epoch of its group until now. It may have left that and joined another meanwhile. */
+/* `was` is the server's group before this record. The server may have left that group and joined another
+ * in between. */
 static void take_role(struct guard *g, const struct record_group *was) {
     struct repl *r = g->parts.repl;
     bool same_id = strcmp(r->membership.member, g->store.now.member) == 0;
-    if (g->group == NULL || !same_id || !record_continues(was, g->group)) be_free(g, was);
+    if (g->group == NULL || !same_id || !record_continues(was, g->group)) become_unmanaged(g, was);
     if (g->group == NULL) return;
     guard_set_membership(g);
     r->membership.acks = record_acks(g->group);
     uplink_retry_now(&r->uplink);
-    if (!is_primary(g)) {
-        follow(g, record_primary(g->group));
+    if (!is_named_primary(g)) {
+        become_replica(g, record_primary(g->group));
         guard_update_replica_state(g);
         return;
     }
-    bool may = may_lead(g), stopped = g->group->epoch < g->store.now.fence_epoch;
-    if (may && !stopped) {
-        lead(g);
+    bool entitled = may_lead(g), epoch_fenced = g->group->epoch < g->store.now.fence_epoch;
+    if (entitled && !epoch_fenced) {
+        become_primary(g);
         return;
     }
-    if (g->state == GUARD_UNMANAGED) g->data_complete = false; /* another run led: this one lost its disk */
+    /* Another run was the primary: this server lost its disk. */
+    if (g->state == GUARD_UNMANAGED) g->data_complete = false;
     guard_fence(g);
-    if (may) g->epoch = g->group->epoch;
+    if (entitled) g->epoch = g->group->epoch;
 }
 
-static void tell_watchers(struct guard *g) {
+static void update_voters(struct guard *g) {
     struct heartbeat_voters voters = {.configuration = g->record.configuration,
                                       .count = g->record.sentinel_count};
     for (unsigned i = 0; i < voters.count; i++)
@@ -167,7 +175,7 @@ static void tell_watchers(struct guard *g) {
     heartbeat_set_voters(&g->heartbeat, &voters);
 }
 
-/* Between units only: a script may have one open. */
+/* The role may change only between units of writing, and a yielded script may have one open. */
 void guard_apply_record(struct guard *g) {
     struct slice text = buf_slice(&g->store.now.record);
     bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
@@ -176,11 +184,11 @@ void guard_apply_record(struct guard *g) {
     struct record_group was = g->group ? *g->group : (struct record_group){0};
     if (fresh) {
         struct buf error = {0};
-        if (!record_parse(&g->record, text, &error)) /* it was read before it was kept */
+        if (!record_parse(&g->record, text, &error)) /* it was validated before it was stored */
             log_warning(g->parts.log, "The record of the sentinels cannot be read: %s", buf_cstr(&error));
         buf_deinit(&error);
-        g->owed = g->parts.repl->stream.applied;
-        tell_watchers(g);
+        g->owed_offset = g->parts.repl->stream.applied;
+        update_voters(g);
     }
     g->group = record_group_of(&g->record, slice_of(g->store.now.member));
     take_role(g, &was);
@@ -196,15 +204,15 @@ void guard_apply_record(struct guard *g) {
 void guard_detach(struct guard *g, uint64_t epoch) {
     must(epoch <= g->store.now.fence_epoch); /* else a restart could link to the old primary again */
     struct repl *r = g->parts.repl;
-    if (g->group && g->group->epoch >= epoch) return; /* who asks comes late: there is that primary already */
-    bool leads = !repl_is_replica(r);
-    if (leads && g->group)
+    if (g->group && g->group->epoch >= epoch) return; /* a late request: that epoch already has its primary */
+    bool primary = !repl_is_replica(r);
+    if (primary && g->group)
         guard_fence(g);
-    else if (!leads && (r->uplink.epoch < epoch || r->uplink.state < UPLINK_LOADING))
+    else if (!primary && (r->uplink.epoch < epoch || r->uplink.state < UPLINK_LOADING))
         repl_wait_for_primary(r);
 }
 
-/* --- what replicas have --- */
+/* --- the quorum of replicas --- */
 
 bool guard_replica_counts(const struct guard *g, const struct replica *replica) {
     if (g->group == NULL) return true;
@@ -216,15 +224,15 @@ bool guard_replica_counts(const struct guard *g, const struct replica *replica) 
 uint64_t guard_satisfied_version(struct guard *g) {
     struct replicas *replicas = &g->parts.repl->replicas;
     unsigned acks = guard_is_primary(g) ? record_acks(g->group) : 0;
-    if (likely(g->satisfied == g->record.version) || g->group == NULL) return g->satisfied;
-    if (acks && replicas_quorum_offset(replicas, acks) < g->owed)
+    if (likely(g->satisfied_version == g->record.version) || g->group == NULL) return g->satisfied_version;
+    if (acks && replicas_quorum_offset(replicas, acks) < g->owed_offset)
         replicas_request_acks(replicas);
     else
-        g->satisfied = g->record.version;
-    return g->satisfied;
+        g->satisfied_version = g->record.version;
+    return g->satisfied_version;
 }
 
-/* One that was fenced still owes them for what it has not answered. */
+/* A fenced primary still needs the acknowledgements, for the writes that it has not replied to yet. */
 int guard_acks(const struct guard *g) {
     if (!is_or_was_primary(g)) return 0;
     unsigned acks = record_acks(g->group);

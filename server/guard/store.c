@@ -1,16 +1,23 @@
-/* See kept.h. The file's lines, in the words of redis.conf:
+/* The guard's durable state. Callers change `next` and request a write; the guard acts only on `now`.
+ *
+ *      next ─ guard_store_write ─► a helper thread writes and syncs ─► now ─► done()
+ *
+ * Changes that are requested during a write go into the following one. If a write fails, `next` is reset
+ * to `now`, and all pending requests fail.
+ *
+ * The file has the syntax of redis.conf:
  *
  *      member <id>
- *      refused <epoch>
- *      led <epoch>
+ *      refused <epoch>       the fence
+ *      led <epoch>           the last epoch as the primary
  *      synced yes
  *      clean <offset>
- *      founding "<text>"
- *      record "<text>"
- */
+ *      founding "<text>"     the bootstrap record
+ *      record "<text>" */
 #include "server/guard/store.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "common/conf/conf_words.h"
 
 #define FILE_NAME "torc.guard"
@@ -53,7 +60,7 @@ void durable_state_print(const struct durable_state *k, struct buf *out) {
     put_text(out, "record", &k->record);
 }
 
-static bool take_line(struct durable_state *k, const struct conf_line *line) {
+static bool parse_line(struct durable_state *k, const struct conf_line *line) {
     if (line->count != 2) return false;
     struct slice name = line->word[0], value = line->word[1];
     if (slice_is(name, "refused")) return num_parse_uint64(value.ptr, value.len, &k->fence_epoch);
@@ -80,7 +87,7 @@ bool durable_state_parse(struct durable_state *k, struct slice text, struct buf 
         size_t len = end ? (size_t)(end - text.ptr) : text.len;
         struct conf_line line = {0};
         bool ok = (len && text.ptr[0] == '#') || conf_line_split((struct slice){text.ptr, len}, &line);
-        ok = ok && (line.count == 0 || take_line(k, &line));
+        ok = ok && (line.count == 0 || parse_line(k, &line));
         conf_line_deinit(&line);
         if (!ok) {
             buf_printf(error, "line %u is none of its own", number);
@@ -118,7 +125,7 @@ bool guard_store_open(struct guard_store *k, const char *dir, struct buf *error)
 void guard_store_deinit(struct guard_store *k) {
     durable_state_deinit(&k->now);
     durable_state_deinit(&k->next);
-    durable_state_deinit(&k->taken);
+    durable_state_deinit(&k->in_flight);
     buf_deinit(&k->text);
     for (int i = 0; i < 2; i++) {
         buf_deinit(&k->folders[i]);
@@ -126,7 +133,7 @@ void guard_store_deinit(struct guard_store *k) {
     }
 }
 
-/* The folder of now counts; that of the start may be gone. */
+/* Only the write to the current folder must succeed: the startup folder may be gone. */
 static bool write_file(struct guard_store *k) {
     struct conf_error ignored;
     if (!conf_file_replace(k->files, buf_cstr(&k->paths[0]), buf_slice(&k->text), &k->error)) return false;
@@ -140,9 +147,9 @@ static void prepare(struct guard_store *k) {
     path_in(&k->folders[moved], &k->paths[0]);
     buf_clear(&k->paths[1]);
     if (moved) path_in(&k->folders[0], &k->paths[1]);
-    durable_state_copy(&k->taken, &k->next);
+    durable_state_copy(&k->in_flight, &k->next);
     buf_clear(&k->text);
-    durable_state_print(&k->taken, &k->text);
+    durable_state_print(&k->in_flight, &k->text);
 }
 
 static void work(struct io_job *job) {
@@ -150,23 +157,25 @@ static void work(struct io_job *job) {
     k->ok = write_file(k);
 }
 
-static void begin(struct guard_store *k);
+static void start_write(struct guard_store *k);
 
 static void finished(struct io_job *job) {
     struct guard_store *k = LIST_OWNER(job, struct guard_store, job);
+    must(k->busy && k->written < k->writing && k->writing <= k->wanted);
     k->busy = false;
     if (k->ok) {
         k->written = k->writing;
-        durable_state_copy(&k->now, &k->taken);
-    } else { /* what came meanwhile was built on what is not there */
+        durable_state_copy(&k->now, &k->in_flight);
+    } else { /* later changes were based on the state that was not stored */
         k->written = k->wanted;
         durable_state_copy(&k->next, &k->now);
     }
-    if (k->wanted != k->written) begin(k);
+    if (k->wanted != k->written) start_write(k);
     k->done(k->owner, k->ok ? NULL : k->error.text);
 }
 
-static void begin(struct guard_store *k) {
+static void start_write(struct guard_store *k) {
+    must(!k->busy); /* two writes at once could reach the disk in either order */
     k->busy = true;
     k->writing = k->wanted;
     prepare(k);
@@ -175,8 +184,14 @@ static void begin(struct guard_store *k) {
 
 uint64_t guard_store_write(struct guard_store *k) {
     k->wanted++;
-    if (!k->busy) begin(k);
+    if (!k->busy) start_write(k);
     return k->wanted;
+}
+
+uint64_t guard_store_raise_fence(struct guard_store *k, uint64_t epoch) {
+    must(epoch > k->next.fence_epoch);
+    k->next.fence_epoch = epoch;
+    return guard_store_write(k);
 }
 
 void guard_store_write_now(struct guard_store *k) {
