@@ -190,7 +190,7 @@ static void cmd_guard_refuse(struct call *call) {
 /* How complete the data is, for GUARD DETACH. 0: there is no consistent data set. 1: it has every write
  * that it ever acknowledged. 2: it is consistent, but may be older than that. */
 static int completeness(const struct guard *g) {
-    if (g->parts.repl->uplink.bare || g->parts.persist->loading) return 0;
+    if (g->parts.repl->uplink.old_data_dropped || g->parts.persist->loading) return 0;
     return g->data_complete && g->group ? 1 : 2; /* without a record it may have lost its disk */
 }
 

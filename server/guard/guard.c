@@ -89,16 +89,16 @@ static bool syncs_first(const struct guard *g) {
  * know. */
 static void store_local_changes(struct guard *g) {
     struct durable_state *next = &g->store.next;
-    uint64_t met_epoch = g->parts.repl->uplink.met_epoch;
+    uint64_t newer_epoch = g->parts.repl->uplink.newer_epoch;
     bool syncs = syncs_first(g),
-         newer_primary = met_epoch > guard_min_epoch(g) && met_epoch > next->fence_epoch;
+         newer_primary = newer_epoch > guard_min_epoch(g) && newer_epoch > next->fence_epoch;
     int64_t now_us = io_now_us(g->parts.io);
     if (likely(!newer_primary && syncs == next->synced)) return;
     if (g->store.busy || now_us - g->last_write_us < RETRY_US) return;
     g->last_write_us = now_us;
     next->synced = syncs;
     if (newer_primary)
-        guard_store_raise_fence(&g->store, met_epoch);
+        guard_store_raise_fence(&g->store, newer_epoch);
     else
         guard_store_write(&g->store);
 }
@@ -106,7 +106,7 @@ static void store_local_changes(struct guard *g) {
 /* Notes what the replication link did to the data: it was dropped for a full sync, or it has caught up. */
 static void track_replica_progress(struct guard *g) {
     const struct uplink *u = &g->parts.repl->uplink;
-    if (u->bare) {
+    if (u->old_data_dropped) {
         g->data_complete = false;
         g->caught_up_epoch = GUARD_NO_EPOCH;
     }
@@ -191,7 +191,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     exec_add_gate(parts->exec, &g->gate);
     exec_add_hold(parts->exec, &g->hold);
     exec_add_observer(parts->exec, &g->observer);
-    parts->repl->replicas.replica_counts = replica_counts;
+    parts->repl->replicas.counts = replica_counts;
     parts->repl->replicas.counts_owner = g;
     bool ok = guard_store_open(&g->store, *parts->dir, &error);
     if (ok && g->store.now.record.len) ok = record_parse(&g->record, buf_slice(&g->store.now.record), &error);
@@ -201,8 +201,8 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     buf_deinit(&error);
     g->group = record_group_of(&g->record, slice_of(g->store.now.member));
     g->data_complete = true;
-    parts->repl->membership.leave = guard_request_handover;
-    parts->repl->membership.stay = guard_cancel_handover;
+    parts->repl->membership.request_handover = guard_request_handover;
+    parts->repl->membership.cancel_handover = guard_cancel_handover;
     parts->repl->membership.owner = g;
     if (!ok || g->group == NULL) return ok;
     guard_state_change(&g->state, GUARD_LOADING);

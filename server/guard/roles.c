@@ -86,7 +86,7 @@ static void become_primary(struct guard *g) {
 static bool is_linked(const struct guard *g, const struct record_member *primary) {
     const struct uplink *u = &g->parts.repl->uplink;
     if (u->host == NULL || strcasecmp(u->host, primary->host) != 0 || u->port != primary->port) return false;
-    return u->state >= UPLINK_LOADING && u->named && u->epoch >= g->group->epoch;
+    return u->state >= UPLINK_LOADING && u->sent_member_id && u->epoch >= g->group->epoch;
 }
 
 static void become_replica(struct guard *g, const struct record_member *primary) {
@@ -99,7 +99,7 @@ static void become_replica(struct guard *g, const struct record_member *primary)
     if (joins) g->data_complete = false;
     /* A fenced replica stays fenced until it has caught up. */
     if (g->state != GUARD_FENCED_REPLICA) guard_state_change(&g->state, GUARD_JOINING);
-    repl_set_primary(r, primary->host, primary->port, joins || r->uplink.ordered);
+    repl_set_primary(r, primary->host, primary->port, joins || r->uplink.by_operator);
     if (was_fenced_primary) freeze_data(g, false);
     if (withheld) guard_fail_withheld_replies(g);
     if (was_primary &&

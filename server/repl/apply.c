@@ -1,7 +1,11 @@
-/* See apply.h.
+/* Executes the primary's stream. Commands are parsed from the backlog and run in batches, like those of
+ * clients.
  *
- * Offsets move only behind whole transactions: what a connection leaves unfinished comes again, from there.
- */
+ *      backlog ─► input ─► requests ─► exec_batch ─► applied: the end of the last complete transaction
+ *
+ * The applied offset never lies inside a transaction. If the link is lost in the middle of one, the
+ * primary sends all of it again. The stream is untrusted input: it may change data, and nothing else
+ * (is_allowed). */
 #include "server/repl/apply.h"
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
@@ -13,7 +17,7 @@
 #include "server/repl/options.h"
 #include <stdio.h>
 
-#define ERRORS_TOLD 100 /* one by one; then each thousandth */
+#define ERRORS_LOGGED 100 /* errors that are logged one by one; after that, every thousandth */
 
 #define BATCH       256
 #define PIECE_BYTES ((size_t)128 << 10)
@@ -27,7 +31,7 @@ void apply_init(struct apply *a, const struct apply_parts *parts) {
     a->starved = true;
 }
 
-static void forget(struct apply *a) {
+static void discard_input(struct apply *a) {
     exec_session_discard(a->parts.exec, &a->session);
     resp_parser_deinit(&a->parser);
     resp_parser_init(&a->parser);
@@ -39,7 +43,7 @@ static void forget(struct apply *a) {
 
 void apply_deinit(struct apply *a) {
     if (a->parts.exec == NULL) return;
-    forget(a);
+    discard_input(a);
     exec_session_gone(a->parts.exec, &a->session);
     session_deinit(&a->session);
     resp_parser_deinit(&a->parser);
@@ -48,7 +52,7 @@ void apply_deinit(struct apply *a) {
 }
 
 void apply_begin(struct apply *a) {
-    forget(a);
+    discard_input(a);
     struct repl_stream *stream = a->parts.stream;
     int db = stream->db < 0 ? 0 : stream->db;
     a->taken = stream->applied;
@@ -59,14 +63,14 @@ void apply_begin(struct apply *a) {
 }
 
 void apply_end(struct apply *a) {
-    forget(a);
+    discard_input(a);
     backlog_cut(&a->parts.stream->backlog, a->parts.stream->applied);
     a->taken = a->parts.stream->applied;
 }
 
-/* --- cutting --- */
+/* --- parsing --- */
 
-/* The next piece of the backlog, behind what is left of the one before. False: there is none. */
+/* Appends more of the backlog to the unparsed input. Returns false if there is no more. */
 static bool take_more(struct apply *a) {
     const struct backlog *b = &a->parts.stream->backlog;
     if (a->taken == b->end) return false;
@@ -75,37 +79,37 @@ static bool take_more(struct apply *a) {
         a->input.len -= a->at;
         a->at = 0;
     }
-    size_t room =
-        a->input.len < PIECE_BYTES ? PIECE_BYTES : a->input.len; /* a long argument: twice as much */
-    while (room && a->taken != b->end) {
+    size_t wanted =
+        a->input.len < PIECE_BYTES ? PIECE_BYTES : a->input.len; /* the input doubles for a long argument */
+    while (wanted && a->taken != b->end) {
         struct slice piece = backlog_at(b, a->taken);
-        if (piece.len > room) piece.len = room;
+        if (piece.len > wanted) piece.len = wanted;
         buf_append_slice(&a->input, piece);
         a->taken += piece.len;
-        room -= piece.len;
+        wanted -= piece.len;
     }
     return true;
 }
 
 struct batch {
     struct exec_request requests[BATCH];
-    size_t ends[BATCH]; /* of each in the input */
+    size_t ends[BATCH]; /* where each request ends in the input */
     size_t count;
-    char name[STREAM_ID_LEN + 1]; /* that the last one gives the stream; "": none */
-    struct slice script[3];       /* words of the last one, if it brings a script */
+    char name[STREAM_ID_LEN + 1]; /* the replication id that the last request sets; "": none */
+    struct slice script[3];       /* arguments of the last request, if it carries a script */
 };
 
-/* "PING <id>": the first entry of a primary that took over, or that goes on under another epoch. What stands
- * before it was written under the name that there was. */
-static bool names_stream(const struct resp_command *command, char *name) {
+/* Recognises "PING <id>", the first entry that a primary writes in a new epoch. All earlier entries belong
+ * to the previous replication id. */
+static bool sets_replication_id(const struct resp_command *command, char *name) {
     if (command->argc != 2 || !slice_is(command->argv[0], "ping")) return false;
     if (command->argv[1].len != STREAM_ID_LEN || stream_epoch_of(command->argv[1]) == 0) return false;
     memcpy(name, command->argv[1].ptr, STREAM_ID_LEN);
     return true;
 }
 
-/* Then it becomes SCRIPT LOAD. */
-static bool brings_script(const struct resp_command *command, struct slice words[3]) {
+/* Recognises a PING that carries a script, and turns it into SCRIPT LOAD. */
+static bool carries_script(const struct resp_command *command, struct slice words[3]) {
     const struct slice mark = SLICE(SCRIPT_MESSAGE);
     if (command->argc != 2 || !slice_is(command->argv[0], "ping")) return false;
     struct slice text = command->argv[1];
@@ -116,9 +120,9 @@ static bool brings_script(const struct resp_command *command, struct slice words
     return true;
 }
 
-/* Nothing but what changes data, and what belongs to the stream itself: a primary may not end this server,
- * subscribe it or have it wait. */
-static bool belongs_there(const struct command_spec *spec) {
+/* Only writes and the stream's own commands are allowed. A primary must not be able to shut this server
+ * down, subscribe it to a channel or block it. */
+static bool is_allowed(const struct command_spec *spec) {
     switch (spec->id) {
     case CMD_SELECT:
     case CMD_MULTI:
@@ -126,13 +130,13 @@ static bool belongs_there(const struct command_spec *spec) {
     case CMD_DISCARD:
     case CMD_PING:
     case CMD_REPLCONF:
-    case CMD_SCRIPT_LOAD: /* of a Redis before 7, whose scripts come as they were called */
+    case CMD_SCRIPT_LOAD: /* Redis before 7 replicates scripts, not their effects */
     case CMD_SCRIPT_FLUSH: return true;
     default: return spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE);
     }
 }
 
-static void note_foreign(struct apply *a, struct slice name) {
+static void log_forbidden(struct apply *a, struct slice name) {
     if (a->errors++ % 1000 == 0)
         log_warning(a->parts.log, "The primary sent '%.*s', which has no place in its stream: it is not run",
                     name.len < 64 ? (int)name.len : 64, name.ptr);
@@ -140,17 +144,17 @@ static void note_foreign(struct apply *a, struct slice name) {
 
 static bool accept(struct apply *a, const struct resp_command *command) {
     const struct command_spec *spec = command_lookup(command->argv[0].ptr, command->argv[0].len);
-    if (spec == NULL) return true; /* dispatch says so */
+    if (spec == NULL) return true; /* dispatch reports the unknown command */
     if (spec->sub_count && command->argc > 1) {
         const struct command_spec *sub = command_lookup_sub(spec, command->argv[1].ptr, command->argv[1].len);
         if (sub) spec = sub;
     }
-    if (belongs_there(spec)) return true;
-    note_foreign(a, command->argv[0]);
+    if (is_allowed(spec)) return true;
+    log_forbidden(a, command->argv[0]);
     return false;
 }
 
-static void cut(struct apply *a, struct batch *batch) {
+static void parse_batch(struct apply *a, struct batch *batch) {
     size_t at = a->at;
     batch->count = 0;
     memset(batch->name, 0, sizeof(batch->name));
@@ -171,8 +175,8 @@ static void cut(struct apply *a, struct batch *batch) {
         batch->ends[batch->count] = at;
         batch->requests[batch->count++] = (struct exec_request){
             .session = runs ? &a->session : NULL, .argv = command.argv, .argc = (int)command.argc};
-        if (unlikely(names_stream(&command, batch->name))) return;
-        if (unlikely(brings_script(&command, batch->script))) {
+        if (unlikely(sets_replication_id(&command, batch->name))) return;
+        if (unlikely(carries_script(&command, batch->script))) {
             batch->requests[batch->count - 1].argv = batch->script;
             batch->requests[batch->count - 1].argc = 3;
             return;
@@ -182,7 +186,7 @@ static void cut(struct apply *a, struct batch *batch) {
 
 /* --- running --- */
 
-/* Of replies that nobody takes, the line that is one. */
+/* Finds the last error line in the discarded replies. */
 static struct slice error_in(struct slice replies) {
     struct slice error = replies;
     for (size_t i = 1; i < replies.len; i++)
@@ -191,10 +195,10 @@ static struct slice error_in(struct slice replies) {
     return error;
 }
 
-static void look_at_errors(struct apply *a, uint32_t before) {
+static void report_errors(struct apply *a, uint32_t before) {
     struct resp_writer *w = &a->session.reply;
     if (likely(w->error_count == before)) return;
-    if (a->errors++ < ERRORS_TOLD || a->errors % 1000 == 0) {
+    if (a->errors++ < ERRORS_LOGGED || a->errors % 1000 == 0) {
         struct buf reply = {0};
         resp_writer_move(w, &reply);
         struct slice error = error_in(buf_slice(&reply));
@@ -213,8 +217,8 @@ static bool is_word(const struct exec_request *r, const char *word) {
     return r->argc && slice_is(r->argv[0], word);
 }
 
-/* Where the last whole transaction of the first `done` requests ends; 0: none does. */
-static size_t whole_end(const struct batch *batch, size_t done, bool in_multi) {
+/* The end of the last complete transaction among the first `done` requests; 0 if there is none. */
+static size_t last_complete_end(const struct batch *batch, size_t done, bool in_multi) {
     size_t end = 0;
     for (size_t i = 0; i < done; i++) {
         const struct exec_request *r = &batch->requests[i];
@@ -232,16 +236,17 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
     struct repl_stream *stream = a->parts.stream;
     uint32_t errors = a->session.reply.error_count;
     bool in_multi = a->session.flags & SESSION_MULTI;
-    uint64_t base = a->taken - a->input.len; /* of the stream: where the input begins */
-    ks->expire_on_access = false;            /* what is due here is there until the primary says otherwise */
+    uint64_t base = a->taken - a->input.len; /* stream offset of the input's first byte */
+    ks->expire_on_access = false;            /* an expired key exists until the primary deletes it */
     size_t done = exec_batch(a->parts.exec, batch->requests, batch->count, until);
     ks->expire_on_access = true;
-    look_at_errors(a, errors);
+    report_errors(a, errors);
     if (a->session.reply.first) resp_writer_deinit(&a->session.reply);
     while (done && !batch->requests[done - 1].done)
         done--;
-    size_t end = whole_end(batch, done, in_multi);
+    size_t end = last_complete_end(batch, done, in_multi);
     if (end) {
+        must(base + end >= stream->applied); /* offsets only grow */
         stream->applied = base + end;
         stream->db = a->session.db_index;
         ks->unit.stream_position = stream->applied;
@@ -251,10 +256,10 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
     if (done == batch->count) {
         if (likely(batch->name[0] == 0) || strcmp(batch->name, stream->id) == 0) return;
         repl_stream_set_id_at(stream, batch->name, base + begin);
-        a->renamed = true;
+        a->id_changed = true;
         return;
     }
-    /* The rest is cut once more, from its first byte. */
+    /* The batch was cut short, so the remaining requests will be parsed again. */
     resp_parser_deinit(&a->parser);
     resp_parser_init(&a->parser);
     a->parser.bulk_len_max = INT64_MAX;
@@ -269,7 +274,7 @@ void apply_run(struct apply *a, int64_t budget_us) {
     struct batch *batch = mem_alloc(sizeof(*batch));
     do {
         if (a->starved && !take_more(a)) break;
-        cut(a, batch);
+        parse_batch(a, batch);
         if (batch->count) run(a, batch, until);
         resp_arena_reset(&a->arena);
     } while (!a->broken && clock_cycles() < until);

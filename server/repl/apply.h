@@ -1,7 +1,4 @@
-/* Runs the stream of a primary: commands are cut out of the backlog and run in batches, like those of
- * clients.
- *
- *      backlog ─ taken ─► input ─► requests ─► exec_batch ─► applied: behind the last whole transaction */
+/* Executes the replication stream that a replica receives from its primary. */
 #ifndef TORC_REPL_APPLY_H
 #define TORC_REPL_APPLY_H
 
@@ -18,7 +15,7 @@ struct apply_parts {
     struct persist *persist;
     struct repl_stream *stream;
     struct resp_pool *pool;
-    const int *error_behavior; /* enum repl_error_behavior, of a replica that nobody else writes to */
+    const int *error_behavior; /* enum repl_error_behavior; applies only to a read-only replica */
     const bool *read_only;
 };
 
@@ -27,23 +24,23 @@ struct apply {
     struct session session;
     struct resp_parser parser;
     struct resp_arena arena;
-    struct buf input; /* of the backlog, [at, len) not yet run */
+    struct buf input; /* bytes copied from the backlog; [at, len) has not been executed yet */
     size_t at;
-    uint64_t taken;  /* of the stream: where `input` ends */
-    bool starved;    /* what is there holds no whole command */
-    bool broken;     /* it is no stream of commands */
-    bool ack_wanted; /* REPLCONF GETACK came */
-    bool renamed;    /* the stream has another name from `applied` on */
+    uint64_t taken;  /* stream offset of the end of `input`; invariant: applied <= taken <= backlog.end */
+    bool starved;    /* `input` holds no complete command */
+    bool broken;     /* the stream has a protocol error */
+    bool ack_wanted; /* a REPLCONF GETACK was executed */
+    bool id_changed; /* an entry has changed the replication id */
     uint64_t errors;
 };
 
 void apply_init(struct apply *a, const struct apply_parts *parts);
 void apply_deinit(struct apply *a);
-/* Begins at feed->applied, with the database that the stream has selected there. */
+/* Starts at the stream's applied offset, with the database that is selected there. */
 void apply_begin(struct apply *a);
-/* Forgets what is not whole: the connection it came by is gone. */
+/* Call when the link is lost. Discards all that was not applied, such as an unfinished transaction. */
 void apply_end(struct apply *a);
-/* Runs what is there, for at most about so long. */
+/* Executes the commands that have arrived, for about `budget_us` at most. */
 void apply_run(struct apply *a, int64_t budget_us);
 static inline bool apply_has_work(const struct apply *a) {
     bool waits = a->broken || exec_is_paused(a->parts.exec);

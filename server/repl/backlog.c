@@ -1,4 +1,11 @@
-/* See backlog.h. */
+/* The backlog is a linked list of reference-counted blocks.
+ *
+ *      │ block │ block │ block │ … end: the offset after the last byte
+ *        ▲ first         ▲ last, being filled
+ *
+ * The backlog holds one reference to each block, and a connection holds another while it sends bytes of
+ * that block (backlog_lend). All replicas therefore share one copy, and a block lives until the slowest
+ * has been sent its bytes. */
 #include "server/repl/backlog.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -12,7 +19,7 @@ struct backlog_block {
     size_t *memory; /* the backlog's */
     uint64_t start; /* offset of its first byte */
     size_t len, cap;
-    unsigned holds;
+    unsigned refs;
     char bytes[];
 };
 
@@ -24,25 +31,25 @@ static size_t memory_of(const struct backlog_block *block) {
     return mem_good_size(sizeof(*block) + block->cap);
 }
 
-static void let_go(void *owner) {
+static void release(void *owner) {
     struct backlog_block *block = owner;
-    must(block->holds > 0);
-    if (--block->holds) return;
+    must(block->refs > 0);
+    if (--block->refs) return;
     *block->memory -= memory_of(block);
     mem_free_sized(block, sizeof(*block) + block->cap);
 }
 
-static void hold(void *owner) {
-    ((struct backlog_block *)owner)->holds++;
+static void retain(void *owner) {
+    ((struct backlog_block *)owner)->refs++;
 }
 
-static const struct resp_lender lender = {hold, let_go};
+static const struct resp_lender lender = {retain, release};
 
 static void drop_first(struct backlog *b) {
     struct backlog_block *block = b->first;
     b->first = block->next;
     if (b->first == NULL) b->last = NULL;
-    let_go(block);
+    release(block);
 }
 
 void backlog_clear(struct backlog *b) {
@@ -55,8 +62,8 @@ void backlog_begin(struct backlog *b, uint64_t offset) {
     b->end = offset;
 }
 
-/* Large enough for what asks for it; otherwise a sixteenth of what is kept, or waits for replicas, so that
- * trimming is exact to that. */
+/* A new block holds at least `least` bytes. Normally it is a sixteenth of the backlog's size (or of its
+ * memory, if slow replicas have made that larger), which is then the precision of trimming. */
 static void add_block(struct backlog *b, size_t least) {
     size_t cap = (*b->memory > b->size ? *b->memory : b->size) / 16;
     if (cap < BLOCK_MIN) cap = BLOCK_MIN;
@@ -64,7 +71,7 @@ static void add_block(struct backlog *b, size_t least) {
     if (cap < least) cap = least;
     cap = mem_good_size(sizeof(struct backlog_block) + cap) - sizeof(struct backlog_block);
     struct backlog_block *block = mem_alloc(sizeof(*block) + cap);
-    *block = (struct backlog_block){.memory = b->memory, .start = b->end, .cap = cap, .holds = 1};
+    *block = (struct backlog_block){.memory = b->memory, .start = b->end, .cap = cap, .refs = 1};
     *b->memory += memory_of(block);
     if (b->last)
         b->last->next = block;
@@ -87,10 +94,10 @@ void backlog_commit(struct backlog *b, size_t len) {
 void backlog_append(struct backlog *b, const void *bytes, size_t len) {
     const char *at = bytes;
     while (len) {
-        char *room = backlog_reserve(b, 1);
+        char *space = backlog_reserve(b, 1);
         size_t part = b->last->cap - b->last->len;
         if (part > len) part = len;
-        memcpy(room, at, part);
+        memcpy(space, at, part);
         backlog_commit(b, part);
         at += part;
         len -= part;
@@ -101,10 +108,10 @@ uint64_t backlog_start(const struct backlog *b) {
     return b->first ? b->first->start : b->end;
 }
 
-/* The block of that offset, or the last one, if it is the end. */
+/* The block that holds `offset`; the last block if `offset` is the end. */
 static struct backlog_block *find(const struct backlog *b, uint64_t offset) {
     must(b->first && offset >= b->first->start && offset <= b->end);
-    if (offset >= b->last->start) return b->last; /* most are about the end */
+    if (offset >= b->last->start) return b->last; /* the common case */
     struct backlog_block *block = b->first;
     while (offset >= block->start + block->len)
         block = block->next;
@@ -112,20 +119,21 @@ static struct backlog_block *find(const struct backlog *b, uint64_t offset) {
 }
 
 void backlog_cut(struct backlog *b, uint64_t offset) {
+    must(offset <= b->end);
     if (offset == b->end) return;
     if (offset <= backlog_start(b)) {
         backlog_begin(b, offset);
         return;
     }
-    struct backlog_block *block = find(b, offset), *behind = block->next;
+    struct backlog_block *block = find(b, offset), *rest = block->next;
     block->len = offset - block->start;
     block->next = NULL;
     b->last = block;
     b->end = offset;
-    while (behind) {
-        struct backlog_block *next = behind->next;
-        let_go(behind);
-        behind = next;
+    while (rest) {
+        struct backlog_block *next = rest->next;
+        release(rest);
+        rest = next;
     }
 }
 
@@ -137,6 +145,7 @@ struct slice backlog_at(const struct backlog *b, uint64_t offset) {
 }
 
 void backlog_lend(struct backlog *b, uint64_t from, uint64_t to, struct resp_writer *w) {
+    must(from <= to && to <= b->end);
     if (from == to) return;
     for (struct backlog_block *block = find(b, from); from < to; block = block->next) {
         size_t at = from - block->start, len = block->len - at;

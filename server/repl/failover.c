@@ -1,4 +1,11 @@
-/* See failover.h. */
+/* FAILOVER, as in Redis.
+ *
+ *      FAILOVER ─► WAITING: writes are paused until the target has the whole stream, or the timeout passes
+ *               ─► IN_PROGRESS: this server replicates from the target and sends it PSYNC … FAILOVER
+ *                     ├─ accepted: the roles are exchanged
+ *                     └─ rejected: this server is the primary again
+ *
+ * On a managed server only the sentinels may change the primary, so the request is forwarded to them. */
 #include "server/repl/failover.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -8,8 +15,8 @@
 const char *failover_state_name(enum failover_state state) {
     switch (state) {
     case FAILOVER_NONE: return "no-failover";
-    case FAILOVER_WAITS: return "waiting-for-sync";
-    case FAILOVER_HANDS_OVER: return "failover-in-progress";
+    case FAILOVER_WAITING: return "waiting-for-sync";
+    case FAILOVER_IN_PROGRESS: return "failover-in-progress";
     }
     return "";
 }
@@ -28,8 +35,8 @@ void failover_deinit(struct failover *f) {
 void failover_abort(struct failover *f, const char *why) {
     if (f->state == FAILOVER_NONE) return;
     log_notice(f->parts.log, "Aborting failover: %s", why);
-    bool followed = f->state == FAILOVER_HANDS_OVER;
-    if (followed) f->parts.follow(f->parts.owner, NULL, 0);
+    bool demoted = f->state == FAILOVER_IN_PROGRESS;
+    if (demoted) f->parts.follow(f->parts.owner, NULL, 0);
     end(f);
 }
 
@@ -48,9 +55,9 @@ static struct replica *find(struct failover *f, const char *host, int port) {
 
 static void hand_over(struct failover *f, const char *host, int port) {
     log_notice(f->parts.log, "Failover target is synced, failing over.");
-    f->state = FAILOVER_HANDS_OVER;
+    f->state = FAILOVER_IN_PROGRESS;
     f->parts.follow(f->parts.owner, host, port);
-    f->parts.uplink->hands_over = true;
+    f->parts.uplink->failover_requested = true;
 }
 
 static void wait_for_target(struct failover *f) {
@@ -77,12 +84,12 @@ static void wait_for_target(struct failover *f) {
 }
 
 void failover_turn(struct failover *f) {
-    if (f->state == FAILOVER_WAITS) {
+    if (f->state == FAILOVER_WAITING) {
         wait_for_target(f);
-    } else if (f->parts.uplink->rejected) {
+    } else if (f->parts.uplink->failover_rejected) {
         failover_abort(f, "Failover target rejected psync request");
     } else if (f->parts.uplink->state == UPLINK_UP || f->parts.uplink->state == UPLINK_LOADING) {
-        f->parts.uplink->hands_over = false;
+        f->parts.uplink->failover_requested = false;
         log_notice(f->parts.log, "Failover finished: this server is a replica now");
         end(f);
     }
@@ -122,7 +129,7 @@ static bool parse(struct call *call, struct request *q) {
     return true;
 }
 
-static const char *refusal(struct failover *f, const struct request *q, const char *host) {
+static const char *check_request(struct failover *f, const struct request *q, const char *host) {
     if (f->state != FAILOVER_NONE) return "ERR FAILOVER already in progress.";
     if (f->parts.keyspace->follows) return "ERR FAILOVER is not valid when server is a replica.";
     if (f->parts.replicas->count == 0) return "ERR FAILOVER requires connected replicas.";
@@ -135,11 +142,12 @@ static const char *refusal(struct failover *f, const struct request *q, const ch
     return NULL;
 }
 
-/* Where sentinels say who is primary, they are asked; they wait for the replica, whatever the timeout. */
-static void pass_on(struct call *call, const struct request *q, const char *host) {
+/* Forwards the request to the sentinels. They wait for the replica themselves, so TIMEOUT is ignored. */
+static void forward_to_sentinels(struct call *call, const struct request *q, const char *host) {
     const struct repl_membership *membership = ((struct failover *)call->module)->parts.membership;
-    const char *error = q->abort ? membership->stay(membership->owner)
-                                 : membership->leave(membership->owner, q->host ? host : NULL, (int)q->port);
+    const char *error =
+        q->abort ? membership->cancel_handover(membership->owner)
+                 : membership->request_handover(membership->owner, q->host ? host : NULL, (int)q->port);
     if (error)
         resp_error(call->reply, error);
     else
@@ -153,7 +161,7 @@ static void cmd_failover(struct call *call) {
     if (repl_is_managed(f->parts.membership)) {
         if (!parse(call, &q)) return;
         if (q.host) snprintf(host, sizeof(host), "%.*s", (int)q.host->len, q.host->ptr);
-        pass_on(call, &q, host);
+        forward_to_sentinels(call, &q, host);
         return;
     }
     if (f->parts.clustered) {
@@ -171,13 +179,13 @@ static void cmd_failover(struct call *call) {
         return;
     }
     if (q.host) snprintf(host, sizeof(host), "%.*s", (int)q.host->len, q.host->ptr);
-    const char *error = refusal(f, &q, host);
+    const char *error = check_request(f, &q, host);
     if (error) {
         resp_error(call->reply, error);
         return;
     }
     log_notice(f->parts.log, "FAILOVER requested to %s.", q.host ? host : "any replica");
-    f->state = FAILOVER_WAITS;
+    f->state = FAILOVER_WAITING;
     f->host = q.host ? mem_strdup(host) : NULL;
     f->port = (int)q.port;
     f->forced = q.force;

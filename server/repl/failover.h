@@ -1,15 +1,11 @@
-/* FAILOVER: this primary hands its role to a replica, and no write is lost.
- *
- *      FAILOVER ─► WAITS: writes pause, until the chosen replica has everything, or the time is over
- *               └► HANDS_OVER: we follow it, and ask it to lead (PSYNC … FAILOVER) ─► it does: done
- *                                                                                └─► it will not: we lead on */
+/* The FAILOVER command: a primary hands its role to a replica without losing a write. */
 #ifndef TORC_REPL_FAILOVER_H
 #define TORC_REPL_FAILOVER_H
 
 #include "server/repl/membership.h"
 #include "server/repl/uplink.h"
 
-enum failover_state { FAILOVER_NONE, FAILOVER_WAITS, FAILOVER_HANDS_OVER };
+enum failover_state { FAILOVER_NONE, FAILOVER_WAITING, FAILOVER_IN_PROGRESS };
 
 struct failover_parts {
     struct logger *log;
@@ -20,7 +16,7 @@ struct failover_parts {
     struct uplink *uplink;
     const struct repl_membership *membership;
     bool clustered;
-    /* Follows that server, or nobody. */
+    /* Makes this server a replica of host:port, or a primary if `host` is NULL. */
     void (*follow)(void *owner, const char *host, int port);
     void *owner;
 };
@@ -28,19 +24,19 @@ struct failover_parts {
 struct failover {
     struct failover_parts parts; /* all borrowed */
     enum failover_state state;
-    char *host; /* owned; NULL: whoever is there first */
+    char *host; /* the target, owned; NULL: the first replica that catches up */
     int port;
     bool forced;
-    int64_t until_ms; /* 0: however long it takes */
+    int64_t until_ms; /* deadline; 0: none */
 };
 
-/* At the end of a turn while it is under way. */
+/* Call at the end of each turn while a failover is in progress. */
 void failover_turn(struct failover *f);
 void failover_abort(struct failover *f, const char *why);
 void failover_deinit(struct failover *f);
-const char *failover_state_name(enum failover_state state); /* as INFO calls it */
+const char *failover_state_name(enum failover_state state); /* INFO's master_failover_state */
 
-/* FAILOVER; module: the failover. */
+/* FAILOVER. Its module is the struct failover. */
 extern const struct command_binding failover_bindings[];
 
 #endif

@@ -1,4 +1,20 @@
-/* See full_sync.h. */
+/* Full syncs, as the primary sends them.
+ *
+ *      keyspace walk ─► snapshot (server/persist) ─► shared chunks ─┬─► replica
+ *                                                                   └─► replica
+ *
+ * The walk pauses while the slowest replica has too much left to receive. Writes that happen meanwhile go
+ * into the replication stream. A Torc replica receives them at once, in frames between those of the
+ * snapshot, and buffers them until it has loaded; so nothing accumulates here, however fast clients write.
+ *
+ * A Redis replica can take the stream only after it has loaded the snapshot. Until then the stream waits
+ * in the backlog, and backpressure slows down writes before it grows too large. While the snapshot is
+ * sent, the allowance grows with the part that is done. While the replica loads, writes continue at a rate
+ * that never uses up the rest (server/persist/backpressure.h).
+ *
+ *      to Torc:    $FRAMES ─ S<len> snapshot bytes ─ L<len> stream bytes ─ S… ─ L… ─ E ─ the stream
+ *      to Redis:   $EOF:<mark> ─ the snapshot ─ <mark> ─ the stream, after the first REPLCONF ACK
+ *      to others:  $<length> ─ the snapshot, written to a file first (spool.h) ─ the stream */
 #include "server/repl/full_sync.h"
 #include "common/base/panic.h"
 #include "common/io/io_stream.h"
@@ -6,10 +22,10 @@
 #include "server/repl/shared_chunk.h"
 #include <stdio.h>
 
-#define UNSENT_MAX   ((size_t)4 << 20) /* of pieces: the walk rests beyond it */
-#define BEHIND_LEAST ((int64_t)16 << 20)
+#define UNSENT_MAX    ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
+#define LAG_MAX_FLOOR ((int64_t)16 << 20)
 
-/* --- who takes part --- */
+/* --- the replicas of a full sync --- */
 
 static unsigned count_in(const struct full_sync *f, enum replica_state state) {
     unsigned count = 0;
@@ -28,8 +44,8 @@ static void each(struct full_sync *f, enum replica_state state,
     }
 }
 
-static bool streams(const struct replica *replica) {
-    return replica->knows_eof || replica->knows_frames;
+static bool accepts_diskless(const struct replica *replica) {
+    return replica->capa_eof || replica->capa_frames;
 }
 
 static void write_to(const struct replica *replica, const char *bytes, size_t len) {
@@ -37,36 +53,36 @@ static void write_to(const struct replica *replica, const char *bytes, size_t le
     session_output_pending(replica->session);
 }
 
-/* --- pieces --- */
+/* --- snapshot chunks --- */
 
-static void send_piece(struct full_sync *f, struct replica *replica, void *arg) {
-    struct shared_chunk *piece = arg;
+static void send_chunk(struct full_sync *f, struct replica *replica, void *arg) {
+    struct shared_chunk *chunk = arg;
     char head[32];
-    if (replica->knows_frames && f->spool == NULL)
-        write_to(replica, head, (size_t)snprintf(head, sizeof(head), "S%zu\r\n", shared_chunk_len(piece)));
-    shared_chunk_lend(piece, &replica->session->reply);
-    replica->unsent += shared_chunk_len(piece); /* a buffer that is refilled as it drains has made progress */
+    if (replica->capa_frames && f->spool == NULL)
+        write_to(replica, head, (size_t)snprintf(head, sizeof(head), "S%zu\r\n", shared_chunk_len(chunk)));
+    shared_chunk_lend(chunk, &replica->session->reply);
+    replica->unsent += shared_chunk_len(chunk); /* a buffer that is refilled as it drains has made progress */
     session_output_pending(replica->session);
 }
 
 static void take(void *owner, struct buf *bytes) {
     struct full_sync *f = owner;
-    struct shared_chunk *piece = shared_chunk_create(bytes, &f->parts.persist->buffers, &f->unsent);
-    each(f, REPLICA_SYNCING, send_piece, piece);
-    shared_chunk_release(piece);
+    struct shared_chunk *chunk = shared_chunk_create(bytes, &f->parts.persist->buffers, &f->unsent);
+    each(f, REPLICA_SYNCING, send_chunk, chunk);
+    shared_chunk_release(chunk);
 }
 
 static bool ready(void *owner) {
     return ((const struct full_sync *)owner)->unsent < UNSENT_MAX;
 }
 
-/* --- the end --- */
+/* --- completion --- */
 
 static void disconnect(struct full_sync *f, struct replica *replica, void *arg) {
     session_close(replica->session, false);
 }
 
-static void goes_online(struct full_sync *f, struct replica *replica) {
+static void set_online(struct full_sync *f, struct replica *replica) {
     char name[IO_ADDR_TEXT_MAX + 16];
     replica->state = REPLICA_ONLINE;
     replica->acked_us = io_now_us(f->parts.io);
@@ -77,19 +93,19 @@ static void goes_online(struct full_sync *f, struct replica *replica) {
 static void complete(struct full_sync *f, struct replica *replica, void *arg) {
     char name[IO_ADDR_TEXT_MAX + 16];
     replica_name(f->parts.replicas, replica, name);
-    if (f->spool == NULL && replica->knows_frames) {
+    if (f->spool == NULL && replica->capa_frames) {
         write_to(replica, "E\r\n", 3);
-        goes_online(f, replica);
+        set_online(f, replica);
     } else if (f->spool == NULL) {
         write_to(replica, f->mark, 40);
         replica->state = REPLICA_LOADING;
-        f->loads = true;
+        f->any_loading = true;
         log_notice(f->parts.log,
                    "Streamed RDB transfer with replica %s succeeded (socket). Waiting for REPLCONF ACK from "
                    "replica to enable streaming",
                    name);
     } else {
-        goes_online(f, replica);
+        set_online(f, replica);
     }
     if (replica->snapshot_only) session_close(replica->session, true);
 }
@@ -115,76 +131,78 @@ static void snapshot_done(void *owner, const char *error) {
     ended(owner, error);
 }
 
-/* --- writes are slowed down for who can take them only behind the snapshot --- */
+/* --- backpressure, for replicas that take the stream only after the snapshot --- */
 
-static void note_behind(struct full_sync *f, struct replica *replica, void *arg) {
-    uint64_t *behind = arg, missing = f->parts.stream->applied - replica->sent;
-    if (!replica->knows_frames && missing > *behind) *behind = missing;
+static void note_lag(struct full_sync *f, struct replica *replica, void *arg) {
+    uint64_t *lag = arg, missing = f->parts.stream->applied - replica->sent;
+    if (!replica->capa_frames && missing > *lag) *lag = missing;
 }
 
-/* Twice as much is never reached. All of it is given to the connection at once, which must bear that. */
-static int64_t behind_max(const struct full_sync *f) {
+/* The lag at which writes are slowed down. The lag never reaches twice this value. All of it is later
+ * added to the connection at once, so it must stay below the output limit. */
+static int64_t lag_max(const struct full_sync *f) {
     int64_t max = persist_buffer_max(f->parts.persist), output = (int64_t)f->parts.output_max(f->parts.net);
-    if (max < BEHIND_LEAST) max = BEHIND_LEAST;
+    if (max < LAG_MAX_FLOOR) max = LAG_MAX_FLOOR;
     return output && output / 10 * 4 < max ? output / 10 * 4 : max;
 }
 
-static bool waits_too_much(struct full_sync *f) {
-    uint64_t behind = 0;
-    each(f, REPLICA_SYNCING, note_behind, &behind);
+static bool syncing_lag_too_high(struct full_sync *f) {
+    uint64_t lag = 0;
+    each(f, REPLICA_SYNCING, note_lag, &lag);
     size_t total = 1, keys = f->snapshot ? snapshot_keys(f->snapshot, &total) : 0;
     double part = total ? (double)keys / (double)total : 1;
-    return (double)behind > (double)behind_max(f) * (0.25 + 0.75 * part);
+    return (double)lag > (double)lag_max(f) * (0.25 + 0.75 * part);
 }
 
-static int64_t loaders_miss(struct full_sync *f) {
-    uint64_t behind = 0;
-    each(f, REPLICA_LOADING, note_behind, &behind);
-    return (int64_t)behind;
+static int64_t loading_lag(struct full_sync *f) {
+    uint64_t lag = 0;
+    each(f, REPLICA_LOADING, note_lag, &lag);
+    return (int64_t)lag;
 }
 
 static bool has_backpressure(void *owner) {
     struct full_sync *f = owner;
-    if (unlikely(f->loads) && backpressure_blocks_writes(&f->backpressure, loaders_miss(f), behind_max(f)))
+    if (unlikely(f->any_loading) && backpressure_blocks_writes(&f->backpressure, loading_lag(f), lag_max(f)))
         return true;
-    return unlikely(full_sync_active(f)) && waits_too_much(f);
+    return unlikely(full_sync_active(f)) && syncing_lag_too_high(f);
 }
 
-static void look_at_loaders(struct full_sync *f) {
-    backpressure_update(&f->backpressure, loaders_miss(f), behind_max(f));
-    f->loads = count_in(f, REPLICA_LOADING) > 0;
+static void update_backpressure(struct full_sync *f) {
+    backpressure_update(&f->backpressure, loading_lag(f), lag_max(f));
+    f->any_loading = count_in(f, REPLICA_LOADING) > 0;
 }
 
 static bool holds(void *owner, const struct database *db, struct slice key) {
     return true;
 }
 
-/* --- the beginning --- */
+/* --- start --- */
 
-static void say_length(struct full_sync *f, struct replica *replica, void *arg) {
+static void send_length(struct full_sync *f, struct replica *replica, void *arg) {
     char head[32];
     write_to(replica, head, (size_t)snprintf(head, sizeof(head), "$%lld\r\n", *(const long long *)arg));
 }
 
 static void length_known(void *owner, int64_t bytes) {
     long long length = bytes;
-    each(owner, REPLICA_SYNCING, say_length, &length);
+    each(owner, REPLICA_SYNCING, send_length, &length);
 }
 
-/* Everybody who can take part now has the same place in the stream. */
+/* Adds a waiting replica to this full sync, if it accepts the format. All of them start at the same
+ * offset. */
 static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
     bool streamed = *(const bool *)arg;
     const struct repl_stream *stream = f->parts.stream;
     char line[128];
     int len = 0;
-    if (streams(replica) != streamed) return;
+    if (accepts_diskless(replica) != streamed) return;
     replica->state = REPLICA_SYNCING;
     replica->sent = stream->applied;
     replica->moved_us = io_now_us(f->parts.io);
-    if (replica->knows_psync)
+    if (replica->used_psync)
         len = snprintf(line, sizeof(line), "+FULLRESYNC %s %llu\r\n", stream->id,
                        (unsigned long long)stream->applied);
-    if (streamed && replica->knows_frames)
+    if (streamed && replica->capa_frames)
         len += snprintf(line + len, sizeof(line) - (size_t)len, "$FRAMES\r\n");
     else if (streamed)
         len += snprintf(line + len, sizeof(line) - (size_t)len, "$EOF:%s\r\n", f->mark);
@@ -195,9 +213,10 @@ static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
 static void begin(struct full_sync *f) {
     const struct full_sync_parts *parts = &f->parts;
     bool streamed = false;
+    must(!full_sync_active(f));
     LIST_FOR(at, next, &parts->replicas->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        streamed |= replica->state == REPLICA_WAITING && streams(replica);
+        streamed |= replica->state == REPLICA_WAITING && accepts_diskless(replica);
     }
     if (!parts->stream->follows) parts->stream->db = -1; /* the replicas begin with database 0 */
     rng_hex(&parts->keyspace->rng, f->mark, 40);
@@ -218,7 +237,7 @@ static void begin(struct full_sync *f) {
     log_notice(parts->log, "Background RDB transfer started");
 }
 
-static void abort_it(struct full_sync *f, const char *reason) {
+static void abort_sync(struct full_sync *f, const char *reason) {
     if (f->aborted) return;
     f->aborted = true;
     if (f->snapshot)
@@ -227,8 +246,9 @@ static void abort_it(struct full_sync *f, const char *reason) {
         spool_abort(f->spool, reason);
 }
 
-/* More of them may come soon: a snapshot is for all who are there when it begins. */
-static bool is_time(struct full_sync *f, unsigned waiting) {
+/* Whether the delay is over. A snapshot serves only the replicas that wait when it starts, so it pays to
+ * wait for more. */
+static bool delay_is_over(struct full_sync *f, unsigned waiting) {
     int64_t now_us = io_now_us(f->parts.io);
     if (f->since_us == 0) f->since_us = now_us;
     int max = *f->parts.replicas_max;
@@ -237,15 +257,15 @@ static bool is_time(struct full_sync *f, unsigned waiting) {
 }
 
 void full_sync_turn(struct full_sync *f) {
-    if (unlikely(f->loads) || unlikely(f->backpressure.bytes)) look_at_loaders(f);
+    if (unlikely(f->any_loading) || unlikely(f->backpressure.bytes)) update_backpressure(f);
     if (unlikely(f->spool != NULL)) spool_turn(f->spool);
     if (unlikely(full_sync_active(f))) {
         const char *reason = persist_must_end(f->parts.persist);
         if (count_in(f, REPLICA_SYNCING) == 0 && !f->aborted) {
             log_notice(f->parts.log, "Full sync: the last replica dropped, aborting the snapshot.");
-            abort_it(f, "no replica waits for it any more");
+            abort_sync(f, "no replica waits for it any more");
         } else if (reason && f->snapshot) {
-            abort_it(f, reason);
+            abort_sync(f, reason);
         }
         return;
     }
@@ -258,24 +278,24 @@ void full_sync_turn(struct full_sync *f) {
         f->since_us = 0;
         return;
     }
-    if (!is_time(f, waiting) || !persist_is_idle(f->parts.persist)) return;
+    if (!delay_is_over(f, waiting) || !persist_is_idle(f->parts.persist)) return;
     f->since_us = 0;
     begin(f);
 }
 
-/* --- while it lasts --- */
+/* --- timeouts and keepalives --- */
 
 static void keep_alive(struct full_sync *f, struct replica *replica, void *arg) {
     write_to(replica, "\n", 1);
 }
 
-static void look_at_progress(struct full_sync *f, struct replica *replica, void *arg) {
+static void check_progress(struct full_sync *f, struct replica *replica, void *arg) {
     int64_t now_us = io_now_us(f->parts.io);
     size_t unsent = f->parts.replicas->parts.unsent(replica->session);
     if (unsent < replica->unsent || unsent == 0) replica->moved_us = now_us;
     replica->unsent = unsent;
-    replica->owed = replica->knows_frames ? 0 : f->parts.stream->applied - replica->sent;
-    session_output_pending(replica->session); /* its limit is looked at */
+    replica->owed = replica->capa_frames ? 0 : f->parts.stream->applied - replica->sent;
+    session_output_pending(replica->session); /* has its output limit checked */
     if (now_us - replica->moved_us <= (int64_t)*f->parts.timeout_s * 1000000) return;
     char name[IO_ADDR_TEXT_MAX + 16];
     log_warning(f->parts.log, "Disconnecting timedout replica (full sync): %s",
@@ -285,10 +305,10 @@ static void look_at_progress(struct full_sync *f, struct replica *replica, void 
 
 void full_sync_cron(struct full_sync *f) {
     each(f, REPLICA_WAITING, keep_alive, NULL);
-    each(f, REPLICA_SYNCING, look_at_progress, NULL);
+    each(f, REPLICA_SYNCING, check_progress, NULL);
 }
 
-/* --- life --- */
+/* --- setup and shutdown --- */
 
 void full_sync_init(struct full_sync *f, const struct full_sync_parts *parts, struct exec *exec) {
     f->parts = *parts;
@@ -304,6 +324,6 @@ void full_sync_deinit(struct full_sync *f) {
 }
 
 bool full_sync_stop(struct full_sync *f) {
-    if (full_sync_active(f)) abort_it(f, "the server ends");
+    if (full_sync_active(f)) abort_sync(f, "the server ends");
     return !full_sync_active(f);
 }

@@ -1,4 +1,5 @@
-/* INFO's lines of replication, and ROLE. */
+/* The replication fields of INFO, and the ROLE command. Names and formats are those of Redis, where
+ * offsets of the backlog count from 1. */
 #include "server/repl/repl.h"
 
 #define LINE(...) buf_printf(out, __VA_ARGS__)

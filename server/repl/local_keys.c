@@ -1,4 +1,5 @@
-/* See own_keys.h. */
+/* An observer adds each key that a client leaves with a TTL to a set. Once a second the set is scanned:
+ * expired keys are deleted, and keys that are gone or have lost their TTL leave the set. */
 #include "server/repl/local_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/keys.h"
@@ -8,7 +9,8 @@ static struct slice name_of(struct slice known) {
     return (struct slice){known.ptr + sizeof(int), known.len - sizeof(int)};
 }
 
-/* What the primary's stream changes is its own: then nothing expires on access. */
+/* Changes by the primary's stream are ignored. They are recognised by `expire_on_access`, which is off
+ * while the stream runs. */
 static void changed(void *owner, const struct change *change) {
     struct local_keys *o = owner;
     struct keyspace *ks = o->keyspace;

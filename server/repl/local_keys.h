@@ -1,5 +1,5 @@
-/* Keys with a deadline that clients gave to a replica that lets them write. Its primary does not know them,
- * so they are this server's to expire. */
+/* Keys with a TTL that clients wrote to a writable replica. The primary does not know them, so the replica
+ * must expire them itself. */
 #ifndef TORC_REPL_LOCAL_KEYS_H
 #define TORC_REPL_LOCAL_KEYS_H
 
@@ -8,14 +8,14 @@
 struct local_keys {
     struct keyspace *keyspace; /* borrowed */
     struct unit_observer observer;
-    struct map keys; /* number of the database and name → itself */
+    struct map keys; /* a set of database index + key name */
 };
 
 void local_keys_init(struct local_keys *o, struct keyspace *ks);
 void local_keys_deinit(struct local_keys *o);
-/* Whether clients write to a replica now. */
+/* Turns tracking on while this server is a writable replica. */
 void local_keys_watch(struct local_keys *o, bool on);
-/* Each second: deletes those that are due. */
+/* Call each second. Deletes the keys that have expired. */
 void local_keys_expire(struct local_keys *o);
 
 #endif

@@ -1,19 +1,19 @@
-/* What sentinels have agreed about this server, as far as its links are concerned. Zero: it has none, and
- * follows whom it is told to, as Redis does. */
+/* What replication needs to know about this server's membership in a group that sentinels manage. The
+ * guard fills it in. On an unmanaged server it is empty, and REPLICAOF chooses the primary, as in Redis. */
 #ifndef TORC_REPL_MEMBERSHIP_H
 #define TORC_REPL_MEMBERSHIP_H
 
 #include "common/record/record.h"
 
 struct repl_membership {
-    char member[RECORD_ID_LEN + 1]; /* who it is among the members of its group; "": nobody manages it */
+    char member[RECORD_ID_LEN + 1]; /* this server's member id; "": it is not managed */
     char group[RECORD_NAME_MAX + 1];
-    uint64_t epoch; /* of the only primary that it links to */
+    uint64_t epoch; /* it links only to the primary of this epoch */
     unsigned acks;  /* replicas that must have a write before it is acknowledged */
-    /* Asks them for another primary, at that address if one is named, or no longer: NULL, or why that cannot
-     * be. Set at boot. */
-    const char *(*leave)(void *owner, const char *host, int port);
-    const char *(*stay)(void *owner);
+    /* Set at boot. They ask the sentinels to promote another member (the one at host:port, if given), or
+     * withdraw that request. Both return NULL or an error reply. */
+    const char *(*request_handover)(void *owner, const char *host, int port);
+    const char *(*cancel_handover)(void *owner);
     void *owner;
 };
 

@@ -1,15 +1,16 @@
-/* See room.h. */
+/* Finds the memory limit. A replica uses it to decide whether the data of a full sync fits beside its old
+ * data. */
 #include "server/repl/memory_limit.h"
 #include "common/base/num.h"
 #include "common/io/io_file.h"
 #include <fcntl.h>
 #include <unistd.h>
 
-/* Where a container finds its own limit: version 2 and version 1 of control groups. */
+/* A container's memory limit, under cgroup v2 and cgroup v1. */
 static const char *const limits[] = {"/sys/fs/cgroup/memory.max",
                                      "/sys/fs/cgroup/memory/memory.limit_in_bytes"};
 
-/* UINT64_MAX: none. */
+/* Returns UINT64_MAX if the file is missing or sets no limit. */
 static uint64_t read_limit(struct io *io, const char *path) {
     char text[32];
     int64_t limit;

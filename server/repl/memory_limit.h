@@ -1,10 +1,10 @@
-/* How much memory there is for this server: the machine's, or less where its control group has a limit. */
+/* The memory available to this server: the machine's, or the limit of its control group if that is lower. */
 #ifndef TORC_REPL_MEMORY_LIMIT_H
 #define TORC_REPL_MEMORY_LIMIT_H
 
 #include "common/io/io.h"
 
-/* Reads two small files of the kernel. */
+/* Reads two small files of the kernel, synchronously. */
 uint64_t memory_limit_bytes(struct io *io);
 
 #endif

@@ -1,4 +1,5 @@
-/* See options.h. */
+/* The table of replication options, with the names, aliases and defaults that they have in Redis. Most are
+ * read where they are used; those with `.apply` also take effect at once through repl_conf.changed. */
 #include "server/repl/options.h"
 #include <limits.h>
 
@@ -19,7 +20,7 @@ static void raise_backlog(void *owner, void *value) {
     if (*bytes < 16384) *bytes = 16384;
 }
 
-static bool tell(void *owner, struct conf_error *err) {
+static bool notify_changed(void *owner, struct conf_error *err) {
     const struct repl_conf *options = owner;
     if (options->changed) options->changed(options->owner);
     return true;
@@ -32,7 +33,8 @@ static const struct conf_option options[] = {
     CONF_OPT_STRING("masteruser", FIELD, auth_user, NULL, .flags = CONF_SENSITIVE),
     CONF_OPT_STRING("bind-source-addr", FIELD, source_address, NULL),
     CONF_OPT_BOOL("replica-serve-stale-data", FIELD, serves_stale, "yes", ALIAS("slave-serve-stale-data")),
-    CONF_OPT_BOOL("replica-read-only", FIELD, read_only, "yes", ALIAS("slave-read-only"), .apply = tell),
+    CONF_OPT_BOOL("replica-read-only", FIELD, read_only, "yes", ALIAS("slave-read-only"),
+                  .apply = notify_changed),
     CONF_OPT_BOOL("replica-follows-empty-primary", FIELD, empties_with_primary, "no"),
     CONF_OPT_BOOL("repl-diskless-sync", FIELD, diskless, "yes"),
     CONF_OPT_INT("repl-diskless-sync-delay", FIELD, sync_delay_s, 0, INT_MAX, "5"),
@@ -43,14 +45,14 @@ static const struct conf_option options[] = {
     CONF_OPT_BOOL("tls-replication", FIELD, encrypted, "no"),
     CONF_OPT_INT("repl-timeout", FIELD, timeout_s, 1, INT_MAX, "60"),
     CONF_OPT_MEMORY("repl-backlog-size", FIELD, backlog_size, 1, INT64_MAX, "1mb", .adjust = raise_backlog,
-                    .apply = tell),
+                    .apply = notify_changed),
     CONF_OPT_INT64("repl-backlog-ttl", FIELD, backlog_ttl_s, 0, INT64_MAX, "3600"),
     CONF_OPT_INT("replica-priority", FIELD, priority, 0, INT_MAX, "100", ALIAS("slave-priority")),
     CONF_OPT_BOOL("replica-announced", FIELD, announced, "yes"),
     CONF_OPT_STRING("replica-announce-ip", FIELD, announce_host, NULL, ALIAS("slave-announce-ip")),
     CONF_OPT_INT("replica-announce-port", FIELD, announce_port, 0, 65535, "0", ALIAS("slave-announce-port")),
     CONF_OPT_BOOL("replica-ignore-maxmemory", FIELD, ignores_maxmemory, "yes",
-                  ALIAS("slave-ignore-maxmemory"), .apply = tell),
+                  ALIAS("slave-ignore-maxmemory"), .apply = notify_changed),
     CONF_OPT_INT("min-replicas-to-write", FIELD, min_to_write, 0, INT_MAX, "0", ALIAS("min-slaves-to-write")),
     CONF_OPT_INT("min-replicas-max-lag", FIELD, max_lag_s, 0, INT_MAX, "10", ALIAS("min-slaves-max-lag")),
     CONF_OPT_INT("shutdown-timeout", FIELD, shutdown_timeout_s, 0, INT_MAX, "10"),

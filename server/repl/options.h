@@ -1,4 +1,4 @@
-/* Options of replication, by the names that they have in Redis. */
+/* The replication options. options.c maps them to their names in redis.conf. */
 #ifndef TORC_REPL_OPTIONS_H
 #define TORC_REPL_OPTIONS_H
 
@@ -8,7 +8,8 @@ enum repl_load_mode { REPL_LOAD_DISABLED, REPL_LOAD_ON_EMPTY, REPL_LOAD_SWAPDB }
 enum repl_error_behavior { REPL_ERRORS_IGNORE, REPL_ERRORS_PANIC, REPL_ERRORS_PANIC_ON_REPLICAS };
 
 struct repl_conf {
-    void (*changed)(void *owner); /* by CONFIG SET, of what somebody has to hear; set at boot */
+    /* Set at boot; called when CONFIG SET changes an option that has side effects. */
+    void (*changed)(void *owner);
     void *owner;
     struct conf_primary primary; /* replicaof */
     char *auth_user, *source_address;
@@ -26,11 +27,11 @@ struct repl_conf {
     int64_t backlog_ttl_s;
     int min_to_write, max_lag_s;
     int error_behavior;
-    int shutdown_timeout_s; /* before the end, replicas are waited for */
+    int shutdown_timeout_s; /* how long a shutdown waits for lagging replicas */
 };
 
 struct conf;
-/* Before loading. `options` is zero-initialised and outlives the conf. */
+/* Call before the configuration is loaded. `options` is zero-initialised and outlives the conf. */
 void repl_options_register(struct repl_conf *options, struct conf *conf);
 
 #endif

@@ -1,8 +1,17 @@
-/* See repl.h: roles, and what each turn and second does. */
+/* Ties the parts of replication together: changes of role, the gates that reject commands, and the work of
+ * each turn and each second.
+ *
+ *      clients ─► unit of writing ─► stream ─► replicas             a primary
+ *      uplink ─► stream ─► apply ─► unit of writing                 a replica
+ *                  └─► its own replicas                             a chain
+ *
+ * Each part is a struct of its own and borrows only the parts that it needs. Only this file knows them
+ * all. */
 #include "server/repl/repl.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include <string.h>
 
 #define SECOND_US 1000000
@@ -11,7 +20,7 @@
 
 void repl_update_role(struct repl *r) {
     struct keyspace *ks = r->parts.keyspace;
-    if (ks == NULL) return; /* it is the file that sets an option */
+    if (ks == NULL) return; /* the configuration file is being read */
     ks->follows = repl_is_replica(r);
     local_keys_watch(&r->local_keys, ks->follows && !r->conf.read_only);
     log_set_role(r->parts.log, ks->follows ? 'S' : 'M');
@@ -20,40 +29,41 @@ void repl_update_role(struct repl *r) {
 
 static const char unblocked_text[] =
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
-static const char gone_text[] =
+static const char unconfirmed_text[] =
     "UNCONFIRMED this server is no primary any more: the write may be lost, or survive";
 
-/* Who waits for a key that only clients could change waits for nothing now. */
+/* A blocked write command can no longer run on a replica. Blocked reads may keep waiting. */
 static const char *why_unblocked(void *owner, const struct call *call) {
     return call->command_flags & COMMAND_WRITE ? unblocked_text : NULL;
 }
 
-/* What clients wait for, a replica cannot give. */
-static void let_clients_go(struct repl *r) {
+/* On demotion, fails the clients that wait for something that only a primary can provide. */
+static void fail_waiting_clients(struct repl *r) {
     exec_refuse_waiting(r->parts.exec, why_unblocked, r);
     waits_fail_all(&r->waits, unblocked_text);
-    durability_fail_replica_waits(exec_durability(r->parts.exec), gone_text);
+    durability_fail_replica_waits(exec_durability(r->parts.exec), unconfirmed_text);
 }
 
-void repl_set_primary(struct repl *r, const char *host, int port, bool ordered) {
-    bool followed = repl_is_replica(r);
+void repl_set_primary(struct repl *r, const char *host, int port, bool by_operator) {
+    bool was_replica = repl_is_replica(r);
     conf_string_set(&r->conf.primary.host, host);
     r->conf.primary.port = host ? port : 0;
     if (host) {
-        if (!followed) repl_stream_become_replica(&r->stream);
-        uplink_follow(&r->uplink, host, port, ordered);
-        if (!followed) let_clients_go(r);
-    } else if (followed) {
+        if (!was_replica) repl_stream_become_replica(&r->stream);
+        uplink_follow(&r->uplink, host, port, by_operator);
+        if (!was_replica) fail_waiting_clients(r);
+    } else if (was_replica) {
         uplink_leave(&r->uplink);
         repl_stream_become_primary(&r->stream);
         repl_promises_changed(r);
-        replicas_disconnect(&r->replicas); /* they come again, and hear the new name */
+        replicas_disconnect(&r->replicas); /* they reconnect and learn the new id */
     }
     repl_update_role(r);
 }
 
 void repl_promote(struct repl *r, uint64_t epoch) {
     struct repl_stream *stream = &r->stream;
+    must(epoch > 0 && epoch == r->membership.epoch); /* the record's epoch, and not a fenced one */
     stream->epoch = epoch;
     if (repl_is_replica(r)) {
         conf_string_set(&r->conf.primary.host, NULL);
@@ -65,7 +75,8 @@ void repl_promote(struct repl *r, uint64_t epoch) {
     } else {
         repl_stream_start(stream);
     }
-    /* Who has this entry has all that came before (apply.c). */
+    /* The first entry of the epoch. A replica that has it also has all earlier entries, and takes the new
+     * id there (apply.c). */
     const struct slice words[] = {SLICE("PING"), slice_of(stream->id)};
     repl_stream_append_control(stream, words, 2);
     aof_note_point(r->parts.aof);
@@ -74,18 +85,18 @@ void repl_promote(struct repl *r, uint64_t epoch) {
 }
 
 void repl_wait_for_primary(struct repl *r) {
-    bool followed = repl_is_replica(r);
-    if (!followed) repl_stream_become_replica(&r->stream);
+    bool was_replica = repl_is_replica(r);
+    if (!was_replica) repl_stream_become_replica(&r->stream);
     uplink_suspend(&r->uplink);
-    if (!followed) let_clients_go(r);
+    if (!was_replica) fail_waiting_clients(r);
     repl_update_role(r);
 }
 
 void repl_clear_membership(struct repl *r) {
     r->membership.member[0] = 0;
     r->membership.epoch = r->membership.acks = 0;
-    r->stream.epoch = r->uplink.epoch = r->uplink.met_epoch = 0; /* the next group counts its own */
-    r->uplink.named = false;
+    r->stream.epoch = r->uplink.epoch = r->uplink.newer_epoch = 0; /* epochs belong to a group */
+    r->uplink.sent_member_id = false;
 }
 
 static void follow(void *owner, const char *host, int port) {
@@ -153,7 +164,7 @@ static bool any_replica(void *owner) {
     return ((const struct repl *)owner)->replicas.count > 0;
 }
 
-/* A replica's connection is no client's. */
+/* A replica may not read or write keys on its replication connection. */
 static const char *check_replica(void *owner, const struct call *call) {
     struct repl *r = owner;
     struct session *s = call->session;
@@ -193,31 +204,32 @@ static const char *check_stale(void *owner, const struct call *call) {
     return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
 }
 
-static bool is_alone(void *owner) {
+static bool lacks_replicas(void *owner) {
     const struct repl *r = owner;
     if (repl_is_replica(r) || r->conf.min_to_write == 0 || r->conf.max_lag_s == 0) return false;
     return replicas_good(&r->replicas, r->conf.max_lag_s) < (unsigned)r->conf.min_to_write;
 }
 
-static const char *check_alone(void *owner, const struct call *call) {
+static const char *check_min_replicas(void *owner, const struct call *call) {
     if (!(call->command_flags & COMMAND_WRITE)) return NULL;
     return "NOREPLICAS Not enough good replicas to write.";
 }
 
 static void add_gates(struct repl *r) {
-    r->guard =
+    r->replica_gate =
         (struct exec_gate){.name = "replica", .owner = r, .active = any_replica, .check = check_replica};
     r->read_only =
         (struct exec_gate){.name = "read-only", .owner = r, .active = is_read_only, .check = check_read_only};
     r->stale = (struct exec_gate){.name = "stale", .owner = r, .active = is_stale, .check = check_stale};
-    r->alone = (struct exec_gate){.name = "replicas", .owner = r, .active = is_alone, .check = check_alone};
-    exec_add_gate(r->parts.exec, &r->guard);
+    r->min_replicas = (struct exec_gate){
+        .name = "replicas", .owner = r, .active = lacks_replicas, .check = check_min_replicas};
+    exec_add_gate(r->parts.exec, &r->replica_gate);
     exec_add_gate(r->parts.exec, &r->stale);
-    exec_add_gate(r->parts.exec, &r->alone);
+    exec_add_gate(r->parts.exec, &r->min_replicas);
     exec_add_gate(r->parts.exec, &r->read_only);
 }
 
-/* --- what others need to know --- */
+/* --- callbacks for other modules --- */
 
 static void replicas_changed(void *owner) {
     ((struct repl *)owner)->waits.acks_changed = true;
@@ -227,8 +239,9 @@ static void replaced(void *owner) {
     aof_begin_anew(((struct repl *)owner)->parts.aof);
 }
 
-/* The journal's positions and the stream's offsets grow side by side. One pair of them is remembered at a
- * time; when the journal is safe up to there, so is the stream. */
+/* Finds the stream offset that is on the disk. Journal positions and stream offsets grow together, so one
+ * pair of them is marked at a time: once the journal is synced to the marked position, the marked offset
+ * is durable. */
 static bool durable(void *owner, uint64_t *offset) {
     struct repl *r = owner;
     const struct aof *a = r->parts.aof;
@@ -247,7 +260,7 @@ static void tell_point(void *owner, struct stream_point *point) {
     repl_stream_point(owner, point);
 }
 
-/* At the start of a primary: its replicas still have the key, and must hear that it is gone. */
+/* A key expired while a primary loaded its data. Its replicas still have the key, so they are sent a DEL. */
 static void key_expired(void *owner, const struct stream_point *point, int db_index, struct slice key) {
     struct repl *r = LIST_OWNER(owner, struct repl, stream);
     if (point->id[0] == 0 || r->conf.primary.host || repl_is_managed(&r->membership)) return;
@@ -256,7 +269,7 @@ static void key_expired(void *owner, const struct stream_point *point, int db_in
     r->stream.sink.append(&r->stream, db_index, words, 2);
 }
 
-/* --- promises of replicas --- */
+/* --- writes that wait for replicas --- */
 
 static struct durability *durability_of(const struct repl *r) {
     return exec_durability(r->parts.exec);
@@ -282,15 +295,15 @@ static void advance_durability(struct repl *r) {
 }
 
 void repl_promises_changed(struct repl *r) {
-    /* What nobody counts, nobody can have. Before the data is there, its files tell where the stream stands.
-     */
+    /* Replica acknowledgements need offsets, so start the replication stream now. During loading it is too
+     * early: the files say where the stream continues. */
     if (r->ready && promises_replicas(r) && !r->stream.follows) repl_stream_start(&r->stream);
 }
 
-/* --- time --- */
+/* --- each second --- */
 
 static void ping_replicas(struct repl *r, int64_t now_us) {
-    if (r->replicas.count == 0) r->pinged_us = now_us; /* the first one has just heard from us */
+    if (r->replicas.count == 0) r->pinged_us = now_us; /* the period starts when the first replica connects */
     if (r->replicas.count == 0 || r->stream.follows || r->failover.state != FAILOVER_NONE) return;
     if (r->parts.keyspace->paused || now_us - r->pinged_us < (int64_t)r->conf.ping_period_s * SECOND_US)
         return;
@@ -303,7 +316,7 @@ static void drop_silent(struct repl *r, int64_t now_us) {
     LIST_FOR(at, next, &r->replicas.all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
         char name[IO_ADDR_TEXT_MAX + 16];
-        if (replica->state != REPLICA_ONLINE || !replica->knows_psync) continue;
+        if (replica->state != REPLICA_ONLINE || !replica->used_psync) continue;
         if (now_us - replica->acked_us <= (int64_t)r->conf.timeout_s * SECOND_US) continue;
         log_warning(r->parts.log, "Disconnecting timedout replica (streaming sync): %s",
                     replica_name(&r->replicas, replica, name));
@@ -311,8 +324,8 @@ static void drop_silent(struct repl *r, int64_t now_us) {
     }
 }
 
-/* Nobody has replicated for so long that nobody will go on from where it stopped. */
-static void forget_stream(struct repl *r, int64_t now_us) {
+/* Frees the backlog when there has been no replica for repl-backlog-ttl. */
+static void expire_backlog(struct repl *r, int64_t now_us) {
     if (!r->stream.active || r->stream.follows || r->replicas.count || r->conf.backlog_ttl_s == 0) return;
     if (promises_replicas(r) || repl_is_managed(&r->membership)) return;
     if (now_us - r->replicas.alone_since_us <= r->conf.backlog_ttl_s * SECOND_US) return;
@@ -329,7 +342,7 @@ static void on_second(struct io_timer *timer) {
     full_sync_cron(&r->full_sync);
     ping_replicas(r, now_us);
     drop_silent(r, now_us);
-    forget_stream(r, now_us);
+    expire_backlog(r, now_us);
     io_timer_set(r->parts.io, timer, now_us - now_us % SECOND_US + SECOND_US);
 }
 
@@ -342,7 +355,7 @@ void repl_run(struct repl *r, int64_t budget_us) {
 bool repl_replicates_scripts(const void *owner) {
     const struct repl *r = owner;
     LIST_FOR(it, tmp, &r->replicas.all) {
-        if (LIST_OWNER(it, const struct replica, link)->knows_frames) return true;
+        if (LIST_OWNER(it, const struct replica, link)->capa_frames) return true;
     }
     return false;
 }
@@ -359,9 +372,10 @@ void repl_propagate(struct repl *r) {
     full_sync_turn(&r->full_sync);
     replicas_send_stream(&r->replicas);
     backlog_trim(&r->stream.backlog, replicas_oldest_needed(&r->replicas));
+    must_slow(backlog_has(&r->stream.backlog, r->stream.applied));
 }
 
-/* --- life --- */
+/* --- start and stop --- */
 
 void repl_register_options(struct repl *r, struct conf *conf) {
     r->conf.changed = options_changed;
@@ -434,7 +448,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
     parts->persist->tell_point = tell_point;
     parts->persist->key_expired = key_expired;
     parts->persist->stream = &r->stream;
-    /* Also while the files are loaded. */
+    /* A replica must not expire keys, not even while it loads its files. */
     if (r->conf.primary.host || repl_is_managed(&r->membership)) parts->keyspace->follows = true;
     r->pinged_us = io_now_us(parts->io);
     io_timer_init(&r->second, on_second);
@@ -448,7 +462,7 @@ void repl_ready(struct repl *r) {
     if (host || managed) r->stream.follows = true;
     if (point->id[0] && !r->stream.active) repl_stream_restore(&r->stream, point);
     if (managed)
-        repl_wait_for_primary(r); /* as it stands: sentinels say what it is */
+        repl_wait_for_primary(r); /* the sentinels will give it a role */
     else if (host)
         repl_set_primary(r, host, r->conf.primary.port, false);
     repl_promises_changed(r);

@@ -1,10 +1,5 @@
-/* Replication: this server as a primary, as a replica, and as both in a chain.
- *
- *      clients ─► unit ─► stream ─► replicas                 primary
- *      uplink ─► stream ─► apply ─► unit …                   replica
- *                  └─► replicas of its own                   chain
- *
- * For boot. The modules are structs of their own: feed.h, replicas.h, full_sync.h, uplink.h, apply.h. */
+/* Replication: this server as a primary, as a replica, or as both in a chain. This is the interface for
+ * server/boot.c and the guard. repl.c shows how the parts fit together. */
 #ifndef TORC_REPL_REPL_H
 #define TORC_REPL_REPL_H
 
@@ -29,7 +24,7 @@ struct repl_parts {
     struct tls_options *tls;
     bool clustered; /* cluster-enabled */
     int (*port)(void *net);
-    uint64_t (*output_max)(void *net); /* of a replica's connection; 0: there is no limit */
+    uint64_t (*output_max)(void *net); /* the hard output limit of a replica; 0: none */
     void *net;
     char *(*address)(const struct session *s, char *out);
     size_t (*unsent)(const struct session *s);
@@ -42,7 +37,7 @@ struct repl_stats {
 
 struct repl {
     struct repl_conf conf;
-    struct repl_membership membership; /* set by who manages it, before it leads or follows */
+    struct repl_membership membership; /* set by the guard before it changes the role */
     struct repl_parts parts;
     struct repl_stream stream;
     struct replicas replicas;
@@ -52,54 +47,57 @@ struct repl {
     struct waits waits;
     struct local_keys local_keys;
     struct failover failover;
-    struct exec_gate guard, read_only, stale, alone; /* who may not run what */
+    struct exec_gate replica_gate, read_only, stale, min_replicas; /* gates that reject commands */
     struct repl_stats stats;
-    bool ready; /* the data at the start is there */
+    bool ready; /* the data has been loaded at startup */
     struct io_timer second;
     int64_t pinged_us;
-    uint64_t durable_position, durable_offset; /* of the journal, and of the stream then: see repl_durable */
+    uint64_t durable_position, durable_offset; /* pairs of journal position and stream offset */
     uint64_t marked_position, marked_offset;
 };
 
-void repl_register_options(struct repl *r, struct conf *conf); /* before loading; `r` is zero-initialised */
+/* Before the options are loaded; `r` is zeroed. */
+void repl_register_options(struct repl *r, struct conf *conf);
 void repl_start(struct repl *r, const struct repl_parts *parts);
-/* The data at the start is there: goes on where it stands, and follows whom the file names. */
+/* Call once the data is loaded. Restores the stream's id and offset, and connects to the configured
+ * primary. */
 void repl_ready(struct repl *r);
-/* It is promised that replicas have writes, or no longer. */
+/* Call when the number of replicas that must acknowledge writes has changed. */
 void repl_promises_changed(struct repl *r);
-/* Each turn, before the requests: runs what the primary sent, for at most so long. */
+/* Call each turn, before the requests. Executes what the primary sent, for about `budget_us` at most. */
 void repl_run(struct repl *r, int64_t budget_us);
 bool repl_has_work(const struct repl *r);
-/* Whether a replica follows that takes scripts from the stream (persist/script_store.h). `owner`: the repl.
- */
+/* Whether a connected replica takes scripts from the stream (server/persist/script_store.h). `owner` is
+ * the struct repl. */
 bool repl_replicates_scripts(const void *owner);
-/* Each turn, behind the requests and before replies are sent. */
+/* Call each turn, after the requests and before replies are sent. Sends new writes to the replicas and
+ * processes their acknowledgements. */
 void repl_propagate(struct repl *r);
-bool repl_stop(struct repl *r); /* until it returns true */
+bool repl_stop(struct repl *r); /* call until it returns true */
 void repl_deinit(struct repl *r);
 
 static inline bool repl_is_replica(const struct repl *r) {
     return r->uplink.state != UPLINK_NONE;
 }
-/* Follows a primary, or nobody (host NULL), as REPLICAOF does. */
-void repl_set_primary(struct repl *r, const char *host, int port, bool ordered);
+/* Replicates from host:port, or becomes a primary if `host` is NULL, as REPLICAOF does. */
+void repl_set_primary(struct repl *r, const char *host, int port, bool by_operator);
 
-/* The same by the word of sentinels, under whose epoch its stream gets a new name with a first entry. It may
- * lead already. */
+/* Makes this server the primary of `epoch`, by order of the sentinels. The stream gets a new id that
+ * encodes the epoch, and a first entry. The server may be a primary already. */
 void repl_promote(struct repl *r, uint64_t epoch);
-/* Is a replica that follows nobody until it is told whom. */
+/* Makes this server a replica without a link, until it is given a primary. */
 void repl_wait_for_primary(struct repl *r);
-/* Gone from the hands of sentinels, it stays what it is. */
+/* Call when sentinels no longer manage this server. Its role stays as it is. */
 void repl_clear_membership(struct repl *r);
 
-/* After an option that goes with it changed. */
+/* Applies the role, and the options that depend on it, to the keyspace and the log. */
 void repl_update_role(struct repl *r);
 void repl_cmd_role(struct call *call);
 
 void repl_register_info(struct repl *r, struct info_registry *registry);
 void repl_reset_stats(void *repl);
 
-/* PSYNC SYNC REPLCONF; REPLICAOF SLAVEOF ROLE; module: the repl. */
+/* REPLICAOF, SLAVEOF and ROLE; PSYNC, SYNC and REPLCONF. Their module is the struct repl. */
 extern const struct command_binding repl_bindings[], sync_bindings[];
 
 #endif

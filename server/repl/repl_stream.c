@@ -1,4 +1,12 @@
-/* See feed.h. */
+/* The replication stream.
+ *
+ *      primary:  unit of writing ─► commands ─► backlog ─► replicas           applied = the backlog's end
+ *      replica:  the primary's bytes ─► backlog ─► apply.c ─► applied ─► its own replicas
+ *
+ * An offset counts bytes. An id and an offset together identify one state of the data for ever, so a
+ * replica with the same id and a lower offset needs only the bytes in between. A server whose history may
+ * diverge (after a promotion or a restart) therefore takes a new id, and remembers up to which offset the
+ * old one is valid. */
 #include "server/repl/repl_stream.h"
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
@@ -6,11 +14,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#define AT_ONCE_MAX ((size_t)16 << 10) /* longer records are written piece by piece */
+#define AT_ONCE_MAX ((size_t)16 << 10) /* longer commands are appended argument by argument */
 
-/* --- records --- */
+/* --- commands --- */
 
-static void put_pieces(struct backlog *b, const struct slice *argv, int argc) {
+static void put_large(struct backlog *b, const struct slice *argv, int argc) {
     char head[AOF_HEAD_MAX];
     backlog_append(b, head, aof_write_head(head, '*', (uint64_t)argc));
     for (int i = 0; i < argc; i++) {
@@ -21,12 +29,12 @@ static void put_pieces(struct backlog *b, const struct slice *argv, int argc) {
 }
 
 static void put(struct backlog *b, const struct slice *argv, int argc) {
-    size_t room = aof_command_room(argv, argc);
-    if (unlikely(room > AT_ONCE_MAX)) {
-        put_pieces(b, argv, argc);
+    size_t bytes_max = aof_command_room(argv, argc);
+    if (unlikely(bytes_max > AT_ONCE_MAX)) {
+        put_large(b, argv, argc);
         return;
     }
-    char *at = backlog_reserve(b, room);
+    char *at = backlog_reserve(b, bytes_max);
     backlog_commit(b, (size_t)(aof_write_command(at, argv, argc) - at));
 }
 
@@ -39,6 +47,7 @@ static void put_select(struct repl_stream *s, int db) {
 
 static uint64_t append(void *owner, int db_index, const struct slice *argv, int argc) {
     struct repl_stream *s = owner;
+    must_slow(s->applied == s->backlog.end);
     if (unlikely(db_index >= 0 && db_index != s->db)) put_select(s, db_index);
     put(&s->backlog, argv, argc);
     return s->applied = s->backlog.end;
@@ -49,13 +58,13 @@ void repl_stream_append_control(struct repl_stream *s, const struct slice *argv,
     append(s, -1, argv, argc);
 }
 
-static void listen(struct repl_stream *s) {
-    bool leads = s->active && !s->follows;
-    unit_set_stream(s->keyspace, leads ? &s->sink : NULL);
+static void update_sink(struct repl_stream *s) {
+    bool primary = s->active && !s->follows;
+    unit_set_stream(s->keyspace, primary ? &s->sink : NULL);
     s->keyspace->unit.stream_position = s->applied;
 }
 
-/* --- names --- */
+/* --- replication ids --- */
 
 _Static_assert(STREAM_ID_LEN == STREAM_EPOCH_ID_LEN, "ids with and without an epoch look alike");
 
@@ -68,19 +77,19 @@ static void new_id(struct repl_stream *s) {
     s->id[STREAM_ID_LEN] = 0;
 }
 
-static void keep_past(struct repl_stream *s) {
+static void keep_previous_id(struct repl_stream *s) {
     memcpy(s->previous_id, s->id, sizeof(s->previous_id));
     s->previous_end = s->applied;
 }
 
 void repl_stream_shift_id(struct repl_stream *s) {
-    keep_past(s);
+    keep_previous_id(s);
     new_id(s);
 }
 
 void repl_stream_set_id_at(struct repl_stream *s, const char *id, uint64_t begin) {
     if (strcmp(s->id, id) == 0) return;
-    keep_past(s);
+    keep_previous_id(s);
     s->previous_end = begin;
     memcpy(s->id, id, sizeof(s->id));
 }
@@ -94,7 +103,7 @@ void repl_stream_reset_id(struct repl_stream *s) {
     s->previous_id[0] = 0;
 }
 
-/* --- life --- */
+/* --- start, stop and roles --- */
 
 void repl_stream_init(struct repl_stream *s, struct keyspace *ks, size_t size) {
     *s = (struct repl_stream){.keyspace = ks, .db = -1};
@@ -112,7 +121,7 @@ static void activate(struct repl_stream *s, uint64_t offset) {
     s->applied = offset;
     s->db = -1;
     backlog_begin(&s->backlog, offset);
-    listen(s);
+    update_sink(s);
 }
 
 void repl_stream_start(struct repl_stream *s) {
@@ -127,7 +136,7 @@ void repl_stream_stop(struct repl_stream *s) {
     new_id(s);
     s->previous_id[0] = 0;
     backlog_begin(&s->backlog, s->applied);
-    listen(s);
+    update_sink(s);
 }
 
 void repl_stream_restore(struct repl_stream *s, const struct stream_point *point) {
@@ -140,10 +149,10 @@ void repl_stream_restore(struct repl_stream *s, const struct stream_point *point
 }
 
 void repl_stream_become_replica(struct repl_stream *s) {
-    if (!s->active) activate(s, s->applied); /* under the name that it has: nobody else knows it */
+    if (!s->active) activate(s, s->applied); /* keeps its id, which no other server knows */
     s->follows = true;
     s->epoch = 0;
-    listen(s);
+    update_sink(s);
 }
 
 void repl_stream_become_primary(struct repl_stream *s) {
@@ -151,7 +160,7 @@ void repl_stream_become_primary(struct repl_stream *s) {
     backlog_cut(&s->backlog, s->applied);
     s->db = -1;
     repl_stream_shift_id(s);
-    listen(s);
+    update_sink(s);
 }
 
 void repl_stream_replace(struct repl_stream *s, const char *id, struct backlog *fresh, uint64_t offset) {
@@ -165,7 +174,7 @@ void repl_stream_replace(struct repl_stream *s, const char *id, struct backlog *
     s->db = -1;
 }
 
-/* --- asking --- */
+/* --- queries --- */
 
 bool repl_stream_can_continue(const struct repl_stream *s, struct slice id, uint64_t offset) {
     if (!s->active || offset > s->applied || !backlog_has(&s->backlog, offset)) return false;

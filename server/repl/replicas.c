@@ -1,7 +1,14 @@
-/* See replicas.h.
+/* The primary's view of its replicas.
  *
- * Commands of a replica are answered by nothing: whatever one of them replied would be taken for a part of
- * the stream. So the observer takes replies back and ends the connection, as Redis does. */
+ *      HANDSHAKE ─ PSYNC ─┬─ the backlog has all that it lacks ──────────────────────► ONLINE
+ *                         └─► WAITING ─► SYNCING (full_sync.c) ─┬─ framed ───────────► ONLINE
+ *                                                               └─► LOADING ─ ACK ───► ONLINE
+ *
+ * A replica is an ordinary connection whose session has SESSION_REPLICA. Once per turn, the new part of
+ * the stream is lent to its output from the backlog.
+ *
+ * A replica's commands get no replies, because it would take a reply for a part of the stream. If it sends
+ * a command that has one, the observer closes the connection, as Redis does. */
 #include "server/repl/replicas.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -9,16 +16,16 @@
 #include "common/io/io_stream.h"
 #include <stdio.h>
 
-#define FRAME_MIN                                                                                            \
-    (32 * 1024) /* of the stream, unless all before it has left: its head takes a chunk of output */
+/* The smallest stream frame while earlier output is unsent: each frame's header takes a chunk of output. */
+#define FRAME_MIN (32 * 1024)
 
-/* --- replies that nobody may see --- */
+/* --- commands that a replica may not send --- */
 
 static bool any_replica(void *owner) {
     return ((const struct replicas *)owner)->count > 0;
 }
 
-static bool may_answer(const struct call *call) {
+static bool may_reply(const struct call *call) {
     switch (call->spec->id) {
     case CMD_PSYNC:
     case CMD_SYNC:
@@ -30,7 +37,7 @@ static bool may_answer(const struct call *call) {
 static void after_command(void *owner, const struct call *call, int64_t took_us) {
     const struct replicas *r = owner;
     struct session *s = call->session;
-    if (!(s->flags & SESSION_REPLICA) || (s->flags & SESSION_CLOSE_NOW) || may_answer(call)) return;
+    if (!(s->flags & SESSION_REPLICA) || (s->flags & SESSION_CLOSE_NOW) || may_reply(call)) return;
     struct buf line = {0};
     r->parts.describe(s, &line);
     log_warning(r->parts.log, "Replica generated a reply to command '%s', disconnecting it: %s",
@@ -39,7 +46,7 @@ static void after_command(void *owner, const struct call *call, int64_t took_us)
     session_close(s, false);
 }
 
-/* --- life --- */
+/* --- connecting and acknowledging --- */
 
 static void gone(void *owner, struct session *s) {
     struct replicas *r = owner;
@@ -50,6 +57,7 @@ static void gone(void *owner, struct session *s) {
     if (replica->state != REPLICA_HANDSHAKE) {
         char name[IO_ADDR_TEXT_MAX + 16];
         log_notice(r->parts.log, "Connection with replica %s lost.", replica_name(r, replica, name));
+        must(r->count > 0);
         if (--r->count == 0) r->alone_since_us = io_now_us(r->parts.io);
     }
     mem_free(replica->announced_host);
@@ -81,7 +89,7 @@ void replicas_add(struct replicas *r, struct replica *replica, enum replica_stat
     replica->sent = sent;
     replica->acked_us = replica->moved_us = io_now_us(r->parts.io);
     replica->session->flags |= SESSION_REPLICA;
-    list_remove(&replica->link); /* behind those that came before it */
+    list_remove(&replica->link); /* keeps the list in order of PSYNC */
     list_append(&r->all, &replica->link);
     r->count++;
     r->changed(r->owner);
@@ -96,7 +104,7 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
         log_notice(r->parts.log, "Synchronization with replica %s succeeded", replica_name(r, replica, name));
     }
     if (offset > r->parts.stream->applied)
-        offset = r->parts.stream->applied; /* nobody has more than there is */
+        offset = r->parts.stream->applied; /* do not trust an ACK beyond the stream */
     if (offset > replica->acked) replica->acked = offset;
     if (replica->asked && offset >= replica->asked) {
         replica->renewed_us = replica->asked_us;
@@ -104,17 +112,18 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
     }
     if (has_durable && durable > replica->durable)
         replica->durable = durable < replica->acked ? durable : replica->acked;
+    must(replica->durable <= replica->acked);
     r->changed(r->owner);
 }
 
 /* --- the stream --- */
 
-static void hand_out(struct replicas *r, struct replica *replica) {
+static void send_stream(struct replicas *r, struct replica *replica) {
     struct repl_stream *stream = r->parts.stream;
     struct resp_writer *w = &replica->session->reply;
     uint64_t end = stream->applied;
     if (replica->sent == end) return;
-    if (replica->state == REPLICA_SYNCING && replica->knows_frames) {
+    if (replica->state == REPLICA_SYNCING && replica->capa_frames) {
         char head[32];
         if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return;
         int len = snprintf(head, sizeof(head), "L%llu\r\n", (unsigned long long)(end - replica->sent));
@@ -122,6 +131,7 @@ static void hand_out(struct replicas *r, struct replica *replica) {
     } else if (replica->state != REPLICA_ONLINE) {
         return;
     }
+    must(replica->sent < end && backlog_has(&stream->backlog, replica->sent));
     replica->owed = 0;
     backlog_lend(&stream->backlog, replica->sent, end, w);
     r->bytes_out += end - replica->sent;
@@ -134,7 +144,7 @@ void replicas_send_stream(struct replicas *r) {
     LIST_FOR(at, next, &r->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->state >= REPLICA_SYNCING && !(replica->session->flags & SESSION_CLOSE_NOW))
-            hand_out(r, replica);
+            send_stream(r, replica);
     }
 }
 
@@ -143,18 +153,17 @@ void replicas_force_acks(struct replicas *r) {
     const struct slice words[] = {SLICE("REPLCONF"), SLICE("GETACK"), SLICE("*")};
     if (r->count == 0 || stream->follows || r->silent) return;
     repl_stream_append_control(stream, words, 3);
-    r->told = stream->applied;
+    r->getack_offset = stream->applied;
     LIST_FOR(at, next, &r->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->asked)
-            continue; /* the earlier question is still open, and its answer counts from then */
+        if (replica->asked) continue; /* its next ACK counts from the earlier GETACK */
         replica->asked = stream->applied;
         replica->asked_us = io_elapsed_us(r->parts.io);
     }
 }
 
 void replicas_request_acks(struct replicas *r) {
-    if (r->told != r->parts.stream->applied) replicas_force_acks(r);
+    if (r->getack_offset != r->parts.stream->applied) replicas_force_acks(r);
 }
 
 void replicas_disconnect(struct replicas *r) {
@@ -164,7 +173,7 @@ void replicas_disconnect(struct replicas *r) {
     }
 }
 
-/* --- asking --- */
+/* --- queries --- */
 
 unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable) {
     unsigned count = 0;
@@ -238,7 +247,7 @@ char *replica_host(const struct replicas *r, const struct replica *replica, char
     char *address = r->parts.address(replica->session, out), *port = strrchr(address, ':');
     if (port) *port = 0;
     size_t len = strlen(address);
-    if (address[0] == '[' && address[len - 1] == ']') { /* of IPv6 */
+    if (address[0] == '[' && address[len - 1] == ']') { /* an IPv6 address */
         memmove(address, address + 1, len - 2);
         address[len - 2] = 0;
     }

@@ -1,11 +1,4 @@
-/* The replicas that follow this server, and what each has.
- *
- *      PSYNC ──┬─ all that it misses is in the backlog ───────────────────────► ONLINE
- *              └─► WAITS ─► SYNCING (full_sync.h) ─┬─ frames ─────────────────► ONLINE
- *                                                  └─► LOADING, until its ACK ─► ONLINE
- *
- * A replica is an ordinary connection whose session has SESSION_REPLICA. What it is sent of the stream is
- * lent to its output from the backlog, once per turn. */
+/* The replicas that are connected to this server, and how much of the stream each has acknowledged. */
 #ifndef TORC_REPL_REPLICAS_H
 #define TORC_REPL_REPLICAS_H
 
@@ -14,31 +7,33 @@
 #include "server/repl/repl_stream.h"
 
 enum replica_state {
-    REPLICA_HANDSHAKE, /* it has said something by REPLCONF */
-    REPLICA_WAITING,   /* for a full sync */
+    REPLICA_HANDSHAKE, /* it has sent REPLCONF, but not yet PSYNC */
+    REPLICA_WAITING,   /* it waits for a full sync to start */
     REPLICA_SYNCING,
-    REPLICA_LOADING, /* it has all of the snapshot: the stream waits for its word */
+    REPLICA_LOADING, /* it was sent the whole snapshot; the stream waits for its first ACK */
     REPLICA_ONLINE,
 };
 
 struct replica {
     struct link link;
-    struct session *session; /* borrowed: it goes first */
+    struct session *session; /* borrowed; the replica is freed when its session ends */
     enum replica_state state;
-    uint64_t sent;           /* of the stream */
-    uint64_t acked, durable; /* what it says that it has, and has on its disk */
-    int64_t acked_us;        /* when it said so last */
-    int64_t moved_us;        /* when its connection last took something of the snapshot */
-    size_t unsent;           /* of its output when it was last looked at, and the pieces since */
-    uint64_t owed;           /* of the stream, that has to wait until it has the snapshot */
+    uint64_t sent; /* the offset up to which it was sent the stream; invariant: sent <= the applied offset */
+    /* The offsets that it has acknowledged as applied and as synced to its disk. Invariants: both only
+     * grow, and durable <= acked <= the applied offset. */
+    uint64_t acked, durable;
+    int64_t acked_us; /* time of its last ACK */
+    int64_t moved_us; /* when its connection last made progress with the snapshot */
+    size_t unsent;    /* its unsent output at the last check, plus the chunks added since */
+    uint64_t owed;    /* stream bytes that wait for the end of its snapshot */
     int port;
-    char *member;                 /* owned: who it is among the members of its group; NULL: it did not say */
-    uint64_t epoch;               /* of the only primary that it links to, as it said with that */
-    uint64_t asked;               /* of the stream: where it was last asked for its word … */
-    int64_t asked_us, renewed_us; /* … and when; when it was asked what it has answered */
-    char *announced_host;         /* owned; NULL: its connection tells */
-    bool knows_eof, knows_psync, knows_psync2, knows_frames; /* knows_psync: it did not come by SYNC */
-    bool snapshot_only;                                      /* redis-cli --rdb: it goes when it has that */
+    char *member;                 /* its member id, owned; NULL: it sent none */
+    uint64_t epoch;               /* it links only to the primary of this epoch, by its own report */
+    uint64_t asked;               /* offset of the oldest GETACK that it has not answered; 0: none */
+    int64_t asked_us, renewed_us; /* when that GETACK was sent, and when the last answered one was */
+    char *announced_host;         /* owned; NULL: the connection's address is used */
+    bool capa_eof, used_psync, capa_psync2, capa_frames; /* used_psync: it sent PSYNC, not SYNC */
+    bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
     bool functions_only;
 };
 
@@ -47,8 +42,7 @@ struct replicas_parts {
     struct logger *log;
     struct exec *exec;
     struct repl_stream *stream;
-    /* About the connection of a session: its address, the bytes that wait to be sent, its line in CLIENT
-     * LIST. */
+    /* For a session's connection: its address, the number of unsent bytes, and its line in CLIENT LIST. */
     char *(*address)(const struct session *s, char *out);
     size_t (*unsent)(const struct session *s);
     void (*describe)(const struct session *s, struct buf *out);
@@ -57,47 +51,48 @@ struct replicas_parts {
 struct replicas {
     struct replicas_parts parts; /* all borrowed */
     struct link all;
-    unsigned count; /* beyond GREETING */
+    unsigned count; /* replicas past REPLICA_HANDSHAKE */
     struct exec_observer observer;
-    int64_t alone_since_us; /* nobody replicates since then */
-    uint64_t told;          /* of the stream, by the latest GETACK */
+    int64_t alone_since_us; /* when the last replica disconnected */
+    uint64_t getack_offset; /* offset after the latest GETACK */
     uint64_t bytes_out;
-    bool silent; /* nothing is added to the stream for their sake */
-    /* Whether what this one has counts for what is promised; NULL: it does. */
+    bool silent; /* no GETACK is appended: the stream of a fenced primary is frozen */
+    /* Whether a replica's acknowledgements count towards the quorum. If NULL, all do. */
     bool (*counts)(void *owner, const struct replica *replica);
     void *counts_owner;
-    /* Somebody's acks or number changed; set at boot. */
+    /* Set at boot. Called when a replica comes, goes or acknowledges. */
     void (*changed)(void *owner);
     void *owner;
 };
 
 void replicas_init(struct replicas *r, const struct replicas_parts *parts);
-/* What the session is as a replica, made on first use. */
+/* The session's replica struct, which is created on first use. */
 struct replica *replicas_of(struct replicas *r, struct session *s);
-/* From now on it is one. */
+/* Ends the handshake: the session is a replica from now on. */
 void replicas_add(struct replicas *r, struct replica *replica, enum replica_state state, uint64_t sent);
 void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, bool has_durable,
                   uint64_t durable);
 
-/* At the end of a turn: hands out what is new in the stream. */
+/* Call at the end of a turn. Sends the new part of the stream. */
 void replicas_send_stream(struct replicas *r);
-/* Asks all of them how far they are, if one may not have told. */
+/* Appends REPLCONF GETACK, unless the stream has not grown since the last one. */
 void replicas_request_acks(struct replicas *r);
-/* … in any case: that they answer at all is what matters. */
+/* Appends REPLCONF GETACK even then, because the replies renew the primary's lease. */
 void replicas_force_acks(struct replicas *r);
-/* Closes all connections: they come again and hear what has changed. */
+/* Disconnects all replicas. They reconnect, and so learn of a new replication id. */
 void replicas_disconnect(struct replicas *r);
 
-/* How many online replicas have all up to there; on their disks, too. */
+/* How many online replicas have acknowledged `offset`; if `durable`, as synced to their disks. */
 unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable);
-/* Up to where at least `count` online ones have everything; 0: so many are not there. */
+/* The highest offset that at least `count` online replicas of the quorum have acknowledged; 0 if there are
+ * fewer. */
 uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count);
-/* How many online ones have said something within so many seconds. */
+/* How many online replicas have sent an ACK within `max_lag_s`. */
 unsigned replicas_good(const struct replicas *r, int max_lag_s);
-/* The lowest offset that somebody may still have to be sent from the backlog. */
+/* The lowest offset that a replica may still have to be sent from the backlog. */
 uint64_t replicas_oldest_needed(const struct replicas *r);
 const char *replica_state_name(enum replica_state state);
-/* "127.0.0.1:6380": where it listens. */
+/* The address at which the replica listens, such as "127.0.0.1:6380". */
 char *replica_name(const struct replicas *r, const struct replica *replica, char *out);
 char *replica_host(const struct replicas *r, const struct replica *replica, char *out);
 

@@ -1,4 +1,4 @@
-/* Bytes that several connections are sent, in memory once: freed when the last of them has taken them. */
+/* A reference-counted buffer that is sent to several connections without being copied. */
 #ifndef TORC_REPL_SHARED_CHUNK_H
 #define TORC_REPL_SHARED_CHUNK_H
 
@@ -8,11 +8,11 @@
 
 struct shared_chunk;
 
-/* Takes the bytes, which are charged to `account`, and adds their number to *unsent until they are freed. The
- * caller holds it until piece_release. */
+/* Takes `bytes`, which are charged to `account`, and adds their length to *unsent until they are freed.
+ * The caller holds one reference until shared_chunk_release. */
 struct shared_chunk *shared_chunk_create(struct buf *bytes, struct mem_account *account, size_t *unsent);
-size_t shared_chunk_len(const struct shared_chunk *piece);
-void shared_chunk_lend(struct shared_chunk *piece, struct resp_writer *w);
-void shared_chunk_release(struct shared_chunk *piece);
+size_t shared_chunk_len(const struct shared_chunk *chunk);
+void shared_chunk_lend(struct shared_chunk *chunk, struct resp_writer *w);
+void shared_chunk_release(struct shared_chunk *chunk);
 
 #endif

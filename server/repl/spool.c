@@ -1,5 +1,10 @@
-/* See spool.h. */
+/* The snapshot is saved to a temporary file in `dir`, which a helper thread then reads back in chunks.
+ *
+ *      snapshot ─► temp-sync-<pid>.rdb ─► length() ─► read ─► take() ─► read … ─► done()
+ *
+ * One read is in flight at a time, and the next starts only when the replicas are ready for more. */
 #include "server/repl/spool.h"
+#include "common/base/panic.h"
 #include "common/io/io_file.h"
 #include "common/io/io_job.h"
 #include <errno.h>
@@ -11,15 +16,15 @@
 #define READ_BYTES ((size_t)512 << 10)
 
 struct spool {
-    struct io_job job; /* first: jobs come back by it */
+    struct io_job job; /* must be first: callbacks cast the job to the spool */
     struct io *io;
     const struct spool_events *events;
     struct mem_account *account;
-    struct snapshot *snapshot; /* while the file is made */
+    struct snapshot *snapshot; /* while the file is written */
     char *path;                /* owned */
     int fd, error;
     int64_t size, read_to;
-    struct buf piece; /* the job's while it is out */
+    struct buf chunk; /* belongs to the helper thread while `job_out` */
     bool job_out, opened;
     char aborted[160];
 };
@@ -29,7 +34,7 @@ static void finish(struct spool *s) {
     char error[sizeof(s->aborted)];
     memcpy(error, s->aborted, sizeof(error));
     if (s->fd >= 0) io_disk_close(s->io, s->fd);
-    buf_deinit(&s->piece);
+    buf_deinit(&s->chunk);
     mem_free(s->path);
     mem_free_sized(s, sizeof(*s));
     events->done(events->owner, error[0] ? error : NULL);
@@ -39,7 +44,7 @@ static void fail(struct spool *s, const char *reason) {
     if (s->aborted[0] == 0) snprintf(s->aborted, sizeof(s->aborted), "%s", reason);
 }
 
-/* Its name goes at once: what is open stays readable, and nothing is left if we end. */
+/* The file is unlinked as soon as it is open: it stays readable, and a crash leaves nothing behind. */
 static void open_file(struct spool *s) {
     s->fd = io_disk_open(s->io, s->path, O_RDONLY | O_CLOEXEC, 0);
     s->size = s->fd < 0 ? s->fd : io_disk_size(s->io, s->fd);
@@ -54,10 +59,10 @@ static void work(struct io_job *job) {
         return;
     }
     size_t len = s->size - s->read_to < (int64_t)READ_BYTES ? (size_t)(s->size - s->read_to) : READ_BYTES;
-    buf_reserve(&s->piece, len);
-    ssize_t got = io_disk_read(s->io, s->fd, s->piece.ptr, len, s->read_to);
+    buf_reserve(&s->chunk, len);
+    ssize_t got = io_disk_read(s->io, s->fd, s->chunk.ptr, len, s->read_to);
     s->error = got == (ssize_t)len ? 0 : got < 0 ? (int)got : -EIO;
-    s->piece.len = len;
+    s->chunk.len = len;
 }
 
 static void done(struct io_job *job) {
@@ -72,9 +77,9 @@ static void done(struct io_job *job) {
         s->opened = true;
         s->events->length(s->events->owner, s->size);
     } else {
-        s->read_to += (int64_t)s->piece.len;
-        s->events->take(s->events->owner, &s->piece);
-        buf_deinit(&s->piece);
+        s->read_to += (int64_t)s->chunk.len;
+        s->events->take(s->events->owner, &s->chunk);
+        buf_deinit(&s->chunk);
     }
     if (s->read_to == s->size)
         finish(s);
@@ -84,6 +89,7 @@ static void done(struct io_job *job) {
 
 static void submit(struct spool *s) {
     struct mem_account *outer = mem_account_enter(s->account);
+    must(!s->job_out);
     s->job_out = true;
     io_job_submit(s->io, &s->job, IO_LANE_DISK, work, done);
     mem_account_enter(outer);

@@ -1,5 +1,10 @@
-/* What a replica says to its primary: REPLCONF, PSYNC, SYNC. And what a primary says within its stream:
- * REPLCONF GETACK. */
+/* The replication handshake on the primary's side: REPLCONF, PSYNC and SYNC.
+ *
+ *      REPLCONF listening-port, capa, member, group … ─► PSYNC <id> <offset> ─┬─► +CONTINUE
+ *                                                                             └─► a full sync (full_sync.c)
+ *
+ * REPLCONF also carries a replica's ACK, and the GETACK that a primary sends in its stream. All arguments
+ * are untrusted. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -9,40 +14,40 @@
 
 /* --- REPLCONF --- */
 
-static bool take_ability(struct replica *replica, struct slice name) {
-    if (slice_is(name, "eof")) replica->knows_eof = true;
-    if (slice_is(name, "psync2")) replica->knows_psync2 = true;
-    if (slice_is(name, "frames")) replica->knows_frames = true;
-    return true; /* what we do not know, nobody will use */
+static bool parse_capability(struct replica *replica, struct slice name) {
+    if (slice_is(name, "eof")) replica->capa_eof = true;
+    if (slice_is(name, "psync2")) replica->capa_psync2 = true;
+    if (slice_is(name, "frames")) replica->capa_frames = true;
+    return true; /* unknown capabilities are ignored */
 }
 
-static bool take_offset(struct slice word, uint64_t *out) {
+static bool parse_offset(struct slice word, uint64_t *out) {
     int64_t offset;
     if (!num_parse_int64(word.ptr, word.len, &offset) || offset < 0) return false;
     *out = (uint64_t)offset;
     return true;
 }
 
-/* ACK <offset> [FACK <offset on disk> [EPOCH <of the only primary that it links to>]]: never answered. */
-static void take_ack(struct call *call) {
+/* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to>]]. It gets no reply. */
+static void handle_ack(struct call *call) {
     struct repl *r = call->module;
     struct replica *replica = call->session->replica;
     uint64_t offset, durable = 0;
-    if (replica == NULL || replica->state < REPLICA_SYNCING || !take_offset(call->argv[2], &offset)) return;
+    if (replica == NULL || replica->state < REPLICA_SYNCING || !parse_offset(call->argv[2], &offset)) return;
     bool has_durable =
-        call->argc > 4 && slice_is(call->argv[3], "fack") && take_offset(call->argv[4], &durable);
-    if (call->argc > 6 && slice_is(call->argv[5], "epoch")) take_offset(call->argv[6], &replica->epoch);
+        call->argc > 4 && slice_is(call->argv[3], "fack") && parse_offset(call->argv[4], &durable);
+    if (call->argc > 6 && slice_is(call->argv[5], "epoch")) parse_offset(call->argv[6], &replica->epoch);
     replicas_ack(&r->replicas, replica, offset, has_durable, durable);
 }
 
-static bool take_filter(struct call *call, struct replica *replica, struct slice what) {
+static bool parse_filter(struct call *call, struct replica *replica, struct slice what) {
     replica->functions_only = slice_is(what, "functions");
     if (what.len == 0 || replica->functions_only) return true;
     resp_errorf(call->reply, "ERR Unsupported rdb-filter-only option: %.*s", (int)what.len, what.ptr);
     return false;
 }
 
-static bool take_host(struct call *call, struct replica *replica, struct slice host) {
+static bool parse_host(struct call *call, struct replica *replica, struct slice host) {
     if (host.len >= 256) {
         resp_errorf(call->reply,
                     "ERR REPLCONF ip-address provided by replica instance is too long: %zu bytes", host.len);
@@ -53,8 +58,8 @@ static bool take_host(struct call *call, struct replica *replica, struct slice h
     return true;
 }
 
-/* Who it is for the sentinels of both. */
-static bool take_member(struct call *call, struct replica *replica, struct slice id) {
+/* The replica's member id in the sentinels' record. */
+static bool parse_member(struct call *call, struct replica *replica, struct slice id) {
     if (id.len != RECORD_ID_LEN) {
         resp_error(call->reply, "ERR REPLCONF member is no id of a member");
         return false;
@@ -64,9 +69,10 @@ static bool take_member(struct call *call, struct replica *replica, struct slice
     return true;
 }
 
-/* This server may have the address that the primary of another group had. Or the name of its stream may tell
- * an epoch of a group that it has left: the replica would refuse all earlier ones of its own for good. */
-static bool take_group(struct call *call, const struct repl *r, struct slice group) {
+/* Rejects a managed replica in two cases. This server may belong to another group and merely have the
+ * address of the replica's primary. Or its replication id may encode an epoch of a group that it has left,
+ * and the replica would then fence all lower epochs of its own group for ever. */
+static bool check_group(struct call *call, const struct repl *r, struct slice group) {
     const struct repl_membership *membership = &r->membership;
     if (repl_is_managed(membership) && !slice_eq(group, slice_of(membership->group))) {
         resp_errorf(call->reply, "OTHER This server is a member of '%s'", membership->group);
@@ -77,8 +83,8 @@ static bool take_group(struct call *call, const struct repl *r, struct slice gro
     return false;
 }
 
-/* One pair of words; false: the error was replied. */
-static bool take_pair(struct call *call, int at) {
+/* Handles one option and its value. On failure the error is replied. */
+static bool handle_option(struct call *call, int at) {
     struct repl *r = call->module;
     struct slice name = call->argv[at], value = call->argv[at + 1];
     struct replica *replica = replicas_of(&r->replicas, call->session);
@@ -88,22 +94,22 @@ static bool take_pair(struct call *call, int at) {
         replica->port = (int)number;
         return true;
     }
-    if (slice_is(name, "ip-address")) return take_host(call, replica, value);
-    if (slice_is(name, "capa")) return take_ability(replica, value);
-    if (slice_is(name, "rdb-filter-only")) return take_filter(call, replica, value);
+    if (slice_is(name, "ip-address")) return parse_host(call, replica, value);
+    if (slice_is(name, "capa")) return parse_capability(replica, value);
+    if (slice_is(name, "rdb-filter-only")) return parse_filter(call, replica, value);
     if (slice_is(name, "rdb-only")) {
         if (!call_int64_range(call, at + 1, 0, 1, &number, NULL)) return false;
         replica->snapshot_only = number;
         return true;
     }
-    if (slice_is(name, "member")) return take_member(call, replica, value);
-    if (slice_is(name, "group")) return take_group(call, r, value);
+    if (slice_is(name, "member")) return parse_member(call, replica, value);
+    if (slice_is(name, "group")) return check_group(call, r, value);
     if (slice_is(name, "epoch")) {
         if (!call_int64_range(call, at + 1, 0, INT64_MAX, &number, NULL)) return false;
         replica->epoch = (uint64_t)number;
         return true;
     }
-    if (slice_is(name, "version")) return true; /* of a Valkey: it changes nothing */
+    if (slice_is(name, "version")) return true; /* sent by Valkey; ignored */
     resp_errorf(call->reply, "ERR Unrecognized REPLCONF option: %.*s", name.len < 128 ? (int)name.len : 128,
                 name.ptr);
     return false;
@@ -116,7 +122,7 @@ static void cmd_replconf(struct call *call) {
         return;
     }
     if (call->argc > 2 && slice_is(call->argv[1], "ack")) {
-        take_ack(call);
+        handle_ack(call);
         return;
     }
     if (call->argc > 2 && slice_is(call->argv[1], "getack")) {
@@ -124,7 +130,7 @@ static void cmd_replconf(struct call *call) {
         return;
     }
     for (int i = 1; i < call->argc; i += 2)
-        if (!take_pair(call, i)) return;
+        if (!handle_option(call, i)) return;
     resp_ok(call->reply);
 }
 
@@ -134,8 +140,9 @@ static const char *name_of(struct repl *r, struct session *s, char *out) {
     return replica_name(&r->replicas, replicas_of(&r->replicas, s), out);
 }
 
-/* The primary that follows us from now on, in a FAILOVER, asks us to lead. */
-static bool takes_over(struct call *call) {
+/* Handles PSYNC … FAILOVER, by which the former primary asks this replica to take over. Returns false if
+ * it replied with an error. */
+static bool handle_failover(struct call *call) {
     struct repl *r = call->module;
     char name[IO_ADDR_TEXT_MAX + 16];
     if (call->spec->id != CMD_PSYNC || call->argc < 4 || !slice_is(call->argv[3], "failover")) return true;
@@ -159,17 +166,17 @@ static bool takes_over(struct call *call) {
     return true;
 }
 
-static bool try_to_continue(struct call *call, struct replica *replica, int64_t wanted) {
+static bool try_partial_resync(struct call *call, struct replica *replica, int64_t wanted) {
     struct repl *r = call->module;
     struct repl_stream *stream = &r->stream;
     char name[IO_ADDR_TEXT_MAX + 16];
     if (wanted < 1 || !repl_stream_can_continue(stream, call->argv[1], (uint64_t)wanted - 1)) return false;
     uint64_t offset = (uint64_t)wanted - 1;
     char line[96];
-    int len = replica->member         ? snprintf(line, sizeof(line), "+CONTINUE %s %llu\r\n", stream->id,
-                                                 (unsigned long long)stream->applied)
-              : replica->knows_psync2 ? snprintf(line, sizeof(line), "+CONTINUE %s\r\n", stream->id)
-                                      : snprintf(line, sizeof(line), "+CONTINUE\r\n");
+    int len = replica->member        ? snprintf(line, sizeof(line), "+CONTINUE %s %llu\r\n", stream->id,
+                                                (unsigned long long)stream->applied)
+              : replica->capa_psync2 ? snprintf(line, sizeof(line), "+CONTINUE %s\r\n", stream->id)
+                                     : snprintf(line, sizeof(line), "+CONTINUE\r\n");
     resp_raw(call->reply, line, (size_t)len);
     replicas_add(&r->replicas, replica, REPLICA_ONLINE, offset);
     log_notice(r->parts.log,
@@ -180,7 +187,7 @@ static bool try_to_continue(struct call *call, struct replica *replica, int64_t 
     return true;
 }
 
-static void refuse_to_continue(struct call *call, int64_t wanted) {
+static void note_full_resync(struct call *call, int64_t wanted) {
     struct repl *r = call->module;
     char name[IO_ADDR_TEXT_MAX + 16];
     struct slice id = call->argv[1];
@@ -203,14 +210,14 @@ static void refuse_to_continue(struct call *call, int64_t wanted) {
             r->stream.previous_id[0] ? r->stream.previous_id : "0000000000000000000000000000000000000000");
 }
 
-static const char *refusal(const struct repl *r) {
+static const char *sync_error(const struct repl *r) {
     if (r->failover.state != FAILOVER_NONE) return "NOMASTERLINK Can't SYNC while failing over";
     if (repl_is_replica(r) && r->uplink.state != UPLINK_UP)
         return "NOMASTERLINK Can't SYNC while not connected with my master";
     return NULL;
 }
 
-/* redis-cli --functions-rdb: that is all it wants. */
+/* Serves redis-cli --functions-rdb, which wants only the function libraries. */
 static void send_functions(struct call *call) {
     const struct repl *r = call->module;
     struct buf rdb = {0};
@@ -230,8 +237,8 @@ static void cmd_sync(struct call *call) {
     struct repl *r = call->module;
     char name[IO_ADDR_TEXT_MAX + 16];
     if (call->session->flags & SESSION_REPLICA) return;
-    if (!takes_over(call)) return;
-    const char *error = refusal(r);
+    if (!handle_failover(call)) return;
+    const char *error = sync_error(r);
     if (error) {
         resp_error(call->reply, error);
         return;
@@ -244,17 +251,17 @@ static void cmd_sync(struct call *call) {
     }
     if (call->spec->id == CMD_PSYNC) {
         int64_t wanted;
-        replica->knows_psync = true;
+        replica->used_psync = true;
         if (!call_int64(call, 2, &wanted)) {
             log_warning(r->parts.log, "Replica %s asks for synchronization but with a wrong offset",
                         name_of(r, call->session, name));
             return;
         }
-        if (try_to_continue(call, replica, wanted)) {
+        if (try_partial_resync(call, replica, wanted)) {
             r->stats.partial_ok++;
             return;
         }
-        refuse_to_continue(call, wanted);
+        note_full_resync(call, wanted);
     }
     r->stats.full++;
     if (!r->stream.active) {

@@ -1,4 +1,10 @@
-/* See transfer.h. */
+/* The snapshot is loaded into a shadow keyspace, and stream bytes that arrive with it are buffered.
+ *
+ *      bytes ─► header ─┬─ $FRAMES      ─► S: snapshot, L: stream, E ─┐
+ *                       ├─ $EOF:<mark>  ─► snapshot, mark ────────────┼─► complete; the stream follows
+ *                       └─ $<length>    ─► that many bytes ───────────┘
+ *
+ * Malformed input fails the transfer, and leaves the data that is being served untouched. */
 #include "server/repl/transfer.h"
 #include "common/base/num.h"
 #include <stdio.h>
@@ -25,7 +31,8 @@ static void fail(struct transfer *t, const char *what) {
 
 /* --- lines --- */
 
-/* Takes bytes up to the end of a line; true: the line is whole, in t->head without its end. */
+/* Consumes bytes up to the end of a line. Returns true once t->head holds the whole line, without its
+ * terminator. */
 static bool take_line(struct transfer *t, const char **at, const char *end) {
     while (*at < end) {
         char c = *(*at)++;
@@ -43,7 +50,7 @@ static bool take_line(struct transfer *t, const char **at, const char *end) {
 
 static void read_header(struct transfer *t) {
     struct slice line = buf_slice(&t->head);
-    if (line.len == 0) return; /* it is alive, and not ready yet */
+    if (line.len == 0) return; /* a keepalive: the snapshot has not started yet */
     if (slice_eq(line, SLICE("$FRAMES"))) {
         t->form = TRANSFER_FRAMED;
     } else if (line.len == 45 && memcmp(line.ptr, "$EOF:", 5) == 0) {
@@ -100,7 +107,7 @@ static const char *add_counted(struct transfer *t, const char *at, const char *e
     return at + len;
 }
 
-/* Behind the end, which only its reader knows, stands the mark. */
+/* The mark follows the snapshot, and only the RDB parser knows where the snapshot ends. */
 static const char *add_marked(struct transfer *t, const char *at, const char *end) {
     size_t len = (size_t)(end - at);
     if (!t->read) {

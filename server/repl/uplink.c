@@ -1,8 +1,15 @@
-/* See uplink.h.
+/* The link from a replica to its primary.
  *
- * Each connection is an object of its own, which lives until its last callback; the uplink lets go of it and
- * may have the next one at once. The greeting is sent in two pieces: everything that has to be said first,
- * and PSYNC once all of that was answered, so that a wrong password costs the primary no snapshot. */
+ *      DOWN ─► LOOKING_UP ─► CONNECTING ─► HANDSHAKE ─► PSYNC ─┬─ +CONTINUE ──────────────► UP
+ *       ▲                                                      └─ +FULLRESYNC ─► LOADING ─► UP
+ *       └──────── any error or timeout; the delay before a retry grows to one second ───────┘
+ *
+ * While UP, the bytes that arrive go into the backlog unchanged, and apply.c executes them from there.
+ * While LOADING, the new data is loaded beside the data that clients are served from (transfer.c).
+ *
+ * Each connection is a separate object that lives until its last callback, so the uplink can abandon one
+ * and open the next at once. The handshake is sent in two batches: first everything but PSYNC, and PSYNC
+ * once all of that was answered. A wrong password then costs the primary no snapshot. */
 #include "server/repl/uplink.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -16,32 +23,30 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SECOND_US 1000000
-#define HURRY_US                                                                                             \
-    20000 /* before the second try, where a new primary is on its way; then twice as long each               \
-           */
+#define SECOND_US  1000000
 #define LINE_BYTES 4096
-#define AHEAD_MAX                                                                                            \
-    ((uint64_t)8 << 20) /* of the stream that nobody has looked at: then the connection rests                \
-                         */
-#define MAGIC 0x55504c4bu
+/* A managed replica's first retry delay. It doubles with each failure. */
+#define FIRST_RETRY_US 20000
+/* The connection stops reading while more than this of the stream waits to be parsed. */
+#define AHEAD_MAX ((uint64_t)8 << 20)
+#define MAGIC     0x55504c4bu
 
-enum question { ASK_PING, ASK_AUTH, ASK_PORT, ASK_ADDRESS, ASK_ABILITIES, ASK_MEMBER, ASK_GROUP, ASK_PSYNC };
+enum step { STEP_PING, STEP_AUTH, STEP_PORT, STEP_ADDRESS, STEP_CAPA, STEP_MEMBER, STEP_GROUP, STEP_PSYNC };
 
 struct connection {
     uint32_t magic;
     struct io_stream stream;
-    struct io_job job;     /* looks the name up */
-    struct uplink *uplink; /* borrowed; it may have let go: see `dropped` */
+    struct io_job job;     /* resolves the host name */
+    struct uplink *uplink; /* borrowed; if `dropped`, it has abandoned this connection */
     bool dropped, opened, looking_up;
     char *host; /* owned */
     int port, lookup_error;
     struct io_addr addr;
-    struct buf line;         /* of an answer, not whole yet */
-    struct buf out, sending; /* what is to be sent, and what is */
-    enum question asked[8];  /* not answered yet */
+    struct buf line;         /* an incomplete reply line */
+    struct buf out, sending; /* output that is queued, and output that is being sent */
+    enum step asked[8];      /* handshake requests that await a reply */
     unsigned asked_first, asked_count;
-    bool foreign; /* the primary knows no members: it is no Torc, and its ids tell no epoch */
+    bool foreign; /* the primary is not Torc: it knows no members, and its ids encode no epoch */
 };
 
 /* --- sending --- */
@@ -56,7 +61,7 @@ static void flush(struct connection *c) {
     io_stream_send(&c->stream, &(struct iovec){c->sending.ptr, c->sending.len}, 1);
 }
 
-static void say(struct connection *c, int argc, ...) {
+static void queue_command(struct connection *c, int argc, ...) {
     struct slice argv[12];
     must(argc <= 12);
     va_list args;
@@ -67,12 +72,12 @@ static void say(struct connection *c, int argc, ...) {
     aof_put_command(&c->out, argv, argc);
 }
 
-static void ask(struct connection *c, enum question question) {
+static void expect_reply(struct connection *c, enum step step) {
     must(c->asked_count < sizeof(c->asked) / sizeof(*c->asked));
-    c->asked[c->asked_count++] = question;
+    c->asked[c->asked_count++] = step;
 }
 
-/* --- ends --- */
+/* --- disconnecting --- */
 
 static void free_connection(struct connection *c) {
     c->uplink->closing--;
@@ -84,13 +89,13 @@ static void free_connection(struct connection *c) {
     mem_free_sized(c, sizeof(*c));
 }
 
-static void let_go(struct uplink *u) {
+static void abandon_connection(struct uplink *u) {
     struct connection *c = u->connection;
     if (c == NULL) return;
     u->connection = NULL;
     u->closing++;
     c->dropped = true;
-    if (c->looking_up) return; /* its job comes back */
+    if (c->looking_up) return; /* looked_up frees it */
     if (c->opened)
         io_stream_close(&c->stream);
     else
@@ -107,36 +112,36 @@ static void end_loading(struct uplink *u) {
     transfer_end(&u->transfer);
     u->async = false;
     u->parts.persist->loading_shadow = false;
-    if (u->bare) u->parts.persist->loading = false;
-    u->bare = false;
+    if (u->old_data_dropped) u->parts.persist->loading = false;
+    u->old_data_dropped = false;
 }
 
-/* Whatever there is of a link goes. */
-static void cut_off(struct uplink *u) {
-    bool bare = u->bare;
+/* Ends the connection and whatever it had in progress. */
+static void disconnect(struct uplink *u) {
+    bool old_data_dropped = u->old_data_dropped;
     io_timer_cancel(u->parts.io, &u->retry);
     end_loading(u);
-    if (bare) u->parts.replaced(u->parts.owner);
+    if (old_data_dropped) u->parts.replaced(u->parts.owner);
     if (u->state == UPLINK_UP) {
         apply_end(u->parts.apply);
         u->down_since_us = io_now_us(u->parts.io);
     }
-    let_go(u);
+    abandon_connection(u);
 }
 
 static void go_down(struct uplink *u) {
     int64_t now_us = io_now_us(u->parts.io), lasted_us = now_us - u->began_us;
     bool was_up = u->state == UPLINK_UP;
-    cut_off(u);
+    disconnect(u);
     set_state(u, UPLINK_DOWN);
-    int64_t pause_us = was_up && lasted_us > SECOND_US ? 0 : u->patience_us;
-    u->patience_us = 2 * u->patience_us < SECOND_US ? 2 * u->patience_us : SECOND_US;
+    int64_t pause_us = was_up && lasted_us > SECOND_US ? 0 : u->retry_delay_us;
+    u->retry_delay_us = 2 * u->retry_delay_us < SECOND_US ? 2 * u->retry_delay_us : SECOND_US;
     io_timer_set(u->parts.io, &u->retry, now_us + pause_us);
 }
 
-/* Sentinels tell a replica of its primary before or after that hears of it itself. */
-static int64_t first_patience_us(const struct uplink *u) {
-    return repl_is_managed(u->parts.membership) ? HURRY_US : SECOND_US;
+/* A managed replica may hear of a promotion before the new primary does, so it retries quickly. */
+static int64_t first_retry_delay_us(const struct uplink *u) {
+    return repl_is_managed(u->parts.membership) ? FIRST_RETRY_US : SECOND_US;
 }
 
 void uplink_drop(struct uplink *u, const char *why) {
@@ -146,58 +151,58 @@ void uplink_drop(struct uplink *u, const char *why) {
     go_down(u);
 }
 
-/* --- the greeting --- */
+/* --- the handshake --- */
 
-static void greet(struct connection *c) {
+static void send_handshake(struct connection *c) {
     struct uplink *u = c->uplink;
     const struct repl_conf *conf = u->parts.conf;
     char port[16];
     log_notice(u->parts.log, "Non blocking connect for SYNC fired the event.");
     set_state(u, UPLINK_HANDSHAKE);
-    say(c, 1, "PING");
-    ask(c, ASK_PING);
+    queue_command(c, 1, "PING");
+    expect_reply(c, STEP_PING);
     if (conf->auth_password.bytes) {
         struct slice words[3] = {SLICE("AUTH")};
         int count = 1;
         if (conf->auth_user) words[count++] = slice_of(conf->auth_user);
         words[count++] = (struct slice){conf->auth_password.bytes, conf->auth_password.len};
         aof_put_command(&c->out, words, count);
-        ask(c, ASK_AUTH);
+        expect_reply(c, STEP_AUTH);
     }
     int own = conf->announce_port ? conf->announce_port : u->parts.port(u->parts.port_owner);
     snprintf(port, sizeof(port), "%d", own);
-    say(c, 3, "REPLCONF", "listening-port", port);
-    ask(c, ASK_PORT);
+    queue_command(c, 3, "REPLCONF", "listening-port", port);
+    expect_reply(c, STEP_PORT);
     if (conf->announce_host) {
-        say(c, 3, "REPLCONF", "ip-address", conf->announce_host);
-        ask(c, ASK_ADDRESS);
+        queue_command(c, 3, "REPLCONF", "ip-address", conf->announce_host);
+        expect_reply(c, STEP_ADDRESS);
     }
-    say(c, 7, "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "frames");
-    ask(c, ASK_ABILITIES);
-    u->named = repl_is_managed(u->parts.membership);
-    if (u->named) {
+    queue_command(c, 7, "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "frames");
+    expect_reply(c, STEP_CAPA);
+    u->sent_member_id = repl_is_managed(u->parts.membership);
+    if (u->sent_member_id) {
         char epoch[24];
         snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
-        say(c, 5, "REPLCONF", "member", u->parts.membership->member, "epoch", epoch);
-        ask(c, ASK_MEMBER);
-        say(c, 3, "REPLCONF", "group", u->parts.membership->group);
-        ask(c, ASK_GROUP);
+        queue_command(c, 5, "REPLCONF", "member", u->parts.membership->member, "epoch", epoch);
+        expect_reply(c, STEP_MEMBER);
+        queue_command(c, 3, "REPLCONF", "group", u->parts.membership->group);
+        expect_reply(c, STEP_GROUP);
     }
     flush(c);
 }
 
-static void ask_for_stream(struct connection *c) {
+static void send_psync(struct connection *c) {
     struct uplink *u = c->uplink;
     const struct repl_stream *stream = u->parts.stream;
     char offset[24];
     set_state(u, UPLINK_PSYNC);
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)stream->applied + 1);
     log_notice(u->parts.log, "Trying a partial resynchronization (request %s:%s).", stream->id, offset);
-    if (u->hands_over)
-        say(c, 4, "PSYNC", stream->id, offset, "FAILOVER");
+    if (u->failover_requested)
+        queue_command(c, 4, "PSYNC", stream->id, offset, "FAILOVER");
     else
-        say(c, 3, "PSYNC", stream->id, offset);
-    ask(c, ASK_PSYNC);
+        queue_command(c, 3, "PSYNC", stream->id, offset);
+    expect_reply(c, STEP_PSYNC);
     flush(c);
 }
 
@@ -208,11 +213,17 @@ static bool begins(struct slice line, const char *word) {
 
 #define TEXT(s) (int)((s).len < 200 ? (s).len : 200), (s).ptr
 
+/* Fencing rests on this: a managed replica takes data only from the primary of its own epoch. */
+static void must_be_agreed(const struct uplink *u) {
+    must(!repl_is_managed(u->parts.membership) || u->epoch == u->parts.membership->epoch);
+}
+
 static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     const struct uplink_parts *parts = &u->parts;
+    must_be_agreed(u);
     memcpy(u->id, id.ptr, STREAM_ID_LEN);
     u->offset = offset;
-    u->asked_us = io_now_us(parts->io); /* the snapshot answers questions that were asked before it */
+    u->asked_us = io_now_us(parts->io); /* the ACK of the snapshot also answers earlier GETACKs */
     log_notice(parts->log, "Full resync from master: %s:%llu", u->id, (unsigned long long)offset);
     struct rdb_receiver_conf conf = {.keyspace = parts->keyspace,
                                      .log = parts->log,
@@ -222,7 +233,7 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
                                      .scripts = &parts->persist->scripts,
                                      .owner = parts->persist};
     set_state(u, UPLINK_LOADING);
-    u->loads_on = u->weighed = false;
+    u->load_has_work = u->memory_checked = false;
     persist_forget_arrived(parts->persist);
     transfer_begin(&u->transfer, &conf, offset, parts->stream->backlog.size, &parts->stream->memory);
     u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
@@ -231,32 +242,34 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
 }
 
-/* A name that tells a later epoch holds from its first entry on, which is still to come (apply.c): what
- * stands before it was written by the primary before. */
-static bool is_to_come(const struct repl_stream *stream, struct slice id) {
+/* Whether `id` encodes a later epoch. Such an id is taken only when its first entry is applied (apply.c),
+ * because the entries before it were written by the previous primary. */
+static bool is_later_epoch(const struct repl_stream *stream, struct slice id) {
     return stream_epoch_of(id) > stream_epoch_of(slice_of(stream->id));
 }
 
-static void go_on(struct uplink *u, struct slice id, uint64_t goal) {
+static void continue_stream(struct uplink *u, struct slice id, uint64_t goal) {
     struct repl_stream *stream = u->parts.stream;
+    must_be_agreed(u);
     log_notice(u->parts.log, "Successful partial resynchronization with master.");
     u->goal = goal;
-    u->patience_us = first_patience_us(u);
-    if (id.len == STREAM_ID_LEN && !slice_is(id, stream->id) && !is_to_come(stream, id)) {
+    u->retry_delay_us = first_retry_delay_us(u);
+    if (id.len == STREAM_ID_LEN && !slice_is(id, stream->id) && !is_later_epoch(stream, id)) {
         char text[STREAM_ID_LEN + 1];
         memcpy(text, id.ptr, STREAM_ID_LEN);
         text[STREAM_ID_LEN] = 0;
         log_notice(u->parts.log, "Master replication ID changed to %s", text);
         repl_stream_set_id(stream, text);
-        replicas_disconnect(u->parts.replicas); /* they come again, and hear the new name */
+        replicas_disconnect(u->parts.replicas); /* they reconnect and learn the new id */
     }
     set_state(u, UPLINK_UP);
-    u->ordered = false;
+    u->by_operator = false;
     apply_begin(u->parts.apply);
 }
 
-/* Whether it is the primary that sentinels have agreed on. One of an earlier epoch is none any more; one of a
- * later epoch is followed once that has been kept, so that the earlier ones are refused for good. */
+/* Whether this is the primary of the epoch that the sentinels agreed on; if not, the link goes down. A
+ * primary of an earlier epoch has been replaced. One of a later epoch is followed only after the guard has
+ * stored that epoch as its fence, so that no restart can lead back to an earlier one. */
 static bool is_agreed(struct uplink *u, struct slice id) {
     const struct repl_membership *membership = u->parts.membership;
     if (!repl_is_managed(membership)) return true;
@@ -264,25 +277,26 @@ static bool is_agreed(struct uplink *u, struct slice id) {
     if (epoch == 0 && u->connection->foreign) epoch = membership->epoch;
     u->epoch = epoch;
     if (epoch == membership->epoch) return true;
-    if (epoch > membership->epoch) u->met_epoch = epoch;
+    if (epoch > membership->epoch) u->newer_epoch = epoch;
     log_notice(u->parts.log, "The master is of epoch %llu, and this replica follows epoch %llu: trying again",
                (unsigned long long)epoch, (unsigned long long)membership->epoch);
     go_down(u);
     return false;
 }
 
-/* "+FULLRESYNC <id> <offset>", "+CONTINUE [<id> [<end>]]". False: the link is down. */
-static bool answered_psync(struct uplink *u, struct slice line) {
+/* Handles "+FULLRESYNC <id> <offset>" and "+CONTINUE [<id> [<end>]]". Returns false if the link went down. */
+static bool handle_psync_reply(struct uplink *u, struct slice line) {
     struct slice id = {line.ptr, 0};
     if (begins(line, "+CONTINUE")) {
         uint64_t goal = u->parts.stream->applied;
         if (line.len > 10) id = (struct slice){line.ptr + 10, line.len - 10};
-        if (id.len > STREAM_ID_LEN + 1 && id.ptr[STREAM_ID_LEN] == ' ') { /* to a member of its group */
+        /* Only group members are sent <end>. */
+        if (id.len > STREAM_ID_LEN + 1 && id.ptr[STREAM_ID_LEN] == ' ') {
             (void)num_parse_uint64(id.ptr + STREAM_ID_LEN + 1, id.len - STREAM_ID_LEN - 1, &goal);
             id.len = STREAM_ID_LEN;
         }
         if (!is_agreed(u, id)) return false;
-        go_on(u, id, goal);
+        continue_stream(u, id, goal);
         return true;
     }
     if (begins(line, "+FULLRESYNC ") && line.len > 12 + STREAM_ID_LEN + 1) {
@@ -299,64 +313,66 @@ static bool answered_psync(struct uplink *u, struct slice line) {
                    TEXT(line));
     else
         log_warning(u->parts.log, "Unexpected reply to PSYNC from master: %.*s", TEXT(line));
-    u->rejected = u->hands_over;
+    u->failover_rejected = u->failover_requested;
     go_down(u);
     return false;
 }
 
-static bool refused(struct uplink *u, const char *what, struct slice line) {
+static bool fail_handshake(struct uplink *u, const char *what, struct slice line) {
     log_warning(u->parts.log, "%s: '%.*s'", what, TEXT(line));
     go_down(u);
     return false;
 }
 
-static bool may_be_asked_on(struct slice line) {
+static bool is_valid_ping_reply(struct slice line) {
     return line.ptr[0] == '+' || begins(line, "-NOAUTH") || begins(line, "-NOPERM") ||
            begins(line, "-ERR operation not permitted");
 }
 
-static bool answered(struct connection *c, struct slice line) {
+static bool handle_reply(struct connection *c, struct slice line) {
     struct uplink *u = c->uplink;
     if (c->asked_first == c->asked_count)
-        return refused(u, "Error in protocol from the master, which answers what it was not asked", line);
+        return fail_handshake(u, "Error in protocol from the master, which answers what it was not asked",
+                              line);
     bool error = line.ptr[0] == '-';
     switch (c->asked[c->asked_first++]) {
-    case ASK_PING:
-        if (!may_be_asked_on(line)) return refused(u, "Error reply to PING from master", line);
+    case STEP_PING:
+        if (!is_valid_ping_reply(line)) return fail_handshake(u, "Error reply to PING from master", line);
         log_notice(u->parts.log, "Master replied to PING, replication can continue...");
         break;
-    case ASK_AUTH:
-        if (error) return refused(u, "Unable to AUTH to MASTER", line);
+    case STEP_AUTH:
+        if (error) return fail_handshake(u, "Unable to AUTH to MASTER", line);
         break;
-    case ASK_PORT:
+    case STEP_PORT:
         if (error)
             log_notice(u->parts.log,
                        "(Non critical) Master does not understand REPLCONF listening-port: %.*s", TEXT(line));
         break;
-    case ASK_ADDRESS:
+    case STEP_ADDRESS:
         if (error)
             log_notice(u->parts.log, "(Non critical) Master does not understand REPLCONF ip-address: %.*s",
                        TEXT(line));
         break;
-    case ASK_ABILITIES:
+    case STEP_CAPA:
         if (error)
             log_notice(u->parts.log, "(Non critical) Master does not understand REPLCONF capa: %.*s",
                        TEXT(line));
         break;
-    case ASK_MEMBER: c->foreign = error; break;
-    case ASK_GROUP:
-        if (begins(line, "-OTHER ")) return refused(u, "Another server has the address of the master", line);
-        if (begins(line, "-TRYAGAIN ")) return refused(u, "The master cannot be followed yet", line);
+    case STEP_MEMBER: c->foreign = error; break;
+    case STEP_GROUP:
+        if (begins(line, "-OTHER "))
+            return fail_handshake(u, "Another server has the address of the master", line);
+        if (begins(line, "-TRYAGAIN ")) return fail_handshake(u, "The master cannot be followed yet", line);
         break;
-    case ASK_PSYNC: return answered_psync(u, line);
+    case STEP_PSYNC: return handle_psync_reply(u, line);
     }
-    if (c->asked_first == c->asked_count) ask_for_stream(c);
+    if (c->asked_first == c->asked_count) send_psync(c);
     return true;
 }
 
-/* --- what comes --- */
+/* --- receiving --- */
 
-static void take(struct uplink *u, struct connection *c, const char *at, size_t len) {
+static void receive(struct uplink *u, struct connection *c, const char *at, size_t len) {
     while (len && u->connection == c) {
         if (u->state == UPLINK_UP) {
             struct repl_stream *stream = u->parts.stream;
@@ -367,7 +383,7 @@ static void take(struct uplink *u, struct connection *c, const char *at, size_t 
         if (u->state == UPLINK_LOADING) {
             uint64_t before = u->transfer.bytes;
             transfer_add(&u->transfer, at, len);
-            u->loads_on = true;
+            u->load_has_work = true;
             if (before == 0 && u->transfer.bytes) log_notice(u->parts.log, "Loading DB in memory");
             if (transfer_is_full(&u->transfer)) io_stream_recv_pause(&c->stream);
             return;
@@ -381,7 +397,7 @@ static void take(struct uplink *u, struct connection *c, const char *at, size_t 
         struct slice line = buf_slice(&c->line);
         while (line.len && (line.ptr[line.len - 1] == '\n' || line.ptr[line.len - 1] == '\r'))
             line.len--;
-        if (line.len && !answered(c, line)) return; /* empty ones only say that it lives */
+        if (line.len && !handle_reply(c, line)) return; /* empty lines are keepalives */
         buf_clear(&c->line);
     }
 }
@@ -397,7 +413,7 @@ static void on_recv(struct io_stream *stream, struct io_buf buf) {
     struct uplink *u = c->uplink;
     u->bytes_in += buf.len;
     u->heard_us = io_now_us(u->parts.io);
-    take(u, c, buf.bytes, buf.len);
+    receive(u, c, buf.bytes, buf.len);
     io_buf_return(u->parts.io, buf);
 }
 
@@ -407,7 +423,7 @@ static void on_eof(struct io_stream *stream, int error) {
     char why[160];
     if (u->state == UPLINK_LOADING && !error) {
         snprintf(why, sizeof(why), "I/O error trying to sync with MASTER: connection lost");
-        if (u->transfer.ended) return; /* all of it came */
+        if (u->transfer.ended) return; /* the transfer is complete */
     } else {
         snprintf(why, sizeof(why), "Connection with the master ended: %s",
                  error ? strerror(error) : "it closed the connection");
@@ -425,7 +441,7 @@ static void on_sent(struct io_stream *stream, size_t bytes, int error) {
 static void on_connected(struct io_stream *stream, int error) {
     struct connection *c = of_stream(stream);
     if (error == 0) {
-        greet(c);
+        send_handshake(c);
         return;
     }
     const char *more = io_stream_tls_error(stream);
@@ -483,7 +499,7 @@ static void looked_up(struct io_job *job) {
     }
 }
 
-/* A name is looked up each time: it may have moved. */
+/* The host name is resolved for each attempt, because its address may have changed. */
 static void begin(struct uplink *u) {
     struct connection *c = u->connection = mem_zalloc(sizeof(*c));
     c->magic = MAGIC;
@@ -505,12 +521,12 @@ static void on_retry(struct io_timer *timer) {
     if (u->state == UPLINK_DOWN && u->host) begin(u);
 }
 
-/* --- orders --- */
+/* --- control --- */
 
 void uplink_init(struct uplink *u, const struct uplink_parts *parts) {
     u->parts = *parts;
     u->down_since_us = io_now_us(parts->io);
-    u->asked_us = u->down_since_us; /* the run before may have been asked until now */
+    u->asked_us = u->down_since_us; /* the previous run may have renewed a lease until now */
     io_timer_init(&u->retry, on_retry);
 }
 
@@ -519,32 +535,32 @@ void uplink_deinit(struct uplink *u) {
     u->host = NULL;
 }
 
-void uplink_follow(struct uplink *u, const char *host, int port, bool ordered) {
+void uplink_follow(struct uplink *u, const char *host, int port, bool by_operator) {
     char *copy = mem_strdup(host);
-    cut_off(u);
+    disconnect(u);
     mem_free(u->host);
     u->host = copy;
     u->port = port;
-    u->ordered = ordered;
-    u->rejected = false;
-    u->patience_us = first_patience_us(u);
+    u->by_operator = by_operator;
+    u->failover_rejected = false;
+    u->retry_delay_us = first_retry_delay_us(u);
     set_state(u, UPLINK_DOWN);
     io_timer_set(u->parts.io, &u->retry, io_now_us(u->parts.io));
 }
 
 void uplink_leave(struct uplink *u) {
-    cut_off(u);
+    disconnect(u);
     mem_free(u->host);
     u->host = NULL;
     u->port = 0;
-    u->hands_over = false;
+    u->failover_requested = false;
     set_state(u, UPLINK_NONE);
 }
 
 void uplink_suspend(struct uplink *u) {
-    cut_off(u);
+    disconnect(u);
     if (u->host == NULL) u->host = mem_strdup("");
-    u->hands_over = false;
+    u->failover_requested = false;
     set_state(u, UPLINK_DOWN);
 }
 
@@ -555,8 +571,8 @@ void uplink_retry_now(struct uplink *u) {
 
 bool uplink_stop(struct uplink *u) {
     if (u->state != UPLINK_NONE) {
-        u->bare = false; /* `loading` stays: the files keep what they have */
-        cut_off(u);
+        u->old_data_dropped = false; /* `loading` stays set, so the files are not overwritten */
+        disconnect(u);
         set_state(u, UPLINK_NONE);
     }
     return u->closing == 0;
@@ -564,29 +580,31 @@ bool uplink_stop(struct uplink *u) {
 
 /* --- the end of a full sync --- */
 
-/* A primary that lost its data would take ours, too. */
-static bool comes_empty(const struct uplink *u) {
+/* Whether the primary is empty and has an unknown history. It may have lost its files, and following it
+ * would destroy this copy too. */
+static bool primary_lost_data(const struct uplink *u) {
     const struct keyspace *ks = u->parts.keyspace;
-    if (u->ordered || u->parts.conf->empties_with_primary || rdb_receiver_keys(u->transfer.receiver))
+    if (u->by_operator || u->parts.conf->empties_with_primary || rdb_receiver_keys(u->transfer.receiver))
         return false;
-    if (slice_is(slice_of(u->id), u->parts.stream->id)) return false; /* a FLUSHALL that we missed */
+    /* The same history: a FLUSHALL was missed. */
+    if (slice_is(slice_of(u->id), u->parts.stream->id)) return false;
     return keyspace_count(ks) > 0;
 }
 
-static void refuse_emptiness(struct uplink *u) {
-    struct buf orders = {0};
+static void reject_empty_primary(struct uplink *u) {
+    struct buf advice = {0};
     if (repl_is_managed(u->parts.membership))
-        buf_append_str(&orders, "'torc-ctl remove' sets it free with its data; 'torc-ctl add' then");
+        buf_append_str(&advice, "'torc-ctl remove' sets it free with its data; 'torc-ctl add' then");
     else
-        buf_printf(&orders, "REPLICAOF NO ONE makes it the primary; REPLICAOF %s %d", u->host, u->port);
+        buf_printf(&advice, "REPLICAOF NO ONE makes it the primary; REPLICAOF %s %d", u->host, u->port);
     log_warning(
         u->parts.log,
         "The master %s:%d has no data, and a history that this replica never followed: it may have lost "
         "its files. This replica KEEPS its %zu keys and waits for an order. %s makes it follow, and empties "
         "it",
-        u->host, u->port, keyspace_count(u->parts.keyspace), buf_cstr(&orders));
-    buf_deinit(&orders);
-    cut_off(u);
+        u->host, u->port, keyspace_count(u->parts.keyspace), buf_cstr(&advice));
+    buf_deinit(&advice);
+    disconnect(u);
     set_state(u, UPLINK_REFUSED);
 }
 
@@ -599,16 +617,16 @@ static void send_ack(struct uplink *u) {
     snprintf(on_disk, sizeof(on_disk), "%llu", (unsigned long long)durable);
     if (repl_is_managed(u->parts.membership) && !c->foreign) {
         snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
-        say(c, 7, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch);
+        queue_command(c, 7, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch);
     } else if (durable) {
-        say(c, 5, "REPLCONF", "ACK", offset, "FACK", on_disk);
+        queue_command(c, 5, "REPLCONF", "ACK", offset, "FACK", on_disk);
     } else {
-        say(c, 3, "REPLCONF", "ACK", offset);
+        queue_command(c, 3, "REPLCONF", "ACK", offset);
     }
     flush(c);
 }
 
-static void serve_what_came(struct uplink *u) {
+static void finish_full_sync(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     struct transfer *t = &u->transfer;
     struct shadow *shadow = rdb_receiver_take(t->receiver);
@@ -624,31 +642,31 @@ static void serve_what_came(struct uplink *u) {
     parts->keyspace->dirty++;
     end_loading(u);
     set_state(u, UPLINK_UP);
-    u->ordered = false;
+    u->by_operator = false;
     u->goal = u->offset;
-    u->patience_us = first_patience_us(u);
+    u->retry_delay_us = first_retry_delay_us(u);
     apply_begin(parts->apply);
     parts->replaced(parts->owner);
     io_stream_recv_resume(&u->connection->stream);
     send_ack(u);
 }
 
-/* Where both sets of data do not fit into memory, the old one goes first. Its files stay as they are until
- * the link ends in one way or the other. */
-static void weigh(struct uplink *u) {
+/* Drops the old data if it does not fit into memory beside the new. The files keep the old data until the
+ * transfer succeeds or fails. */
+static void check_memory(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
-    uint64_t coming = rdb_receiver_used_mem(u->transfer.receiver),
+    uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
              here = (uint64_t)parts->keyspace->account->used;
-    if (u->weighed || rdb_receiver_keys(u->transfer.receiver) == 0) return;
-    u->weighed = true;
+    if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
+    u->memory_checked = true;
     uint64_t total = memory_limit_bytes(parts->io);
-    if (keyspace_count(parts->keyspace) == 0 || coming + here <= total - total / 16) return;
+    if (keyspace_count(parts->keyspace) == 0 || incoming + here <= total - total / 16) return;
     log_warning(
         parts->log,
         "The master's data (%llu MB) does not fit into memory beside what is served (%llu MB): the old "
         "data is dropped now, and clients wait for the new",
-        (unsigned long long)(coming >> 20), (unsigned long long)(here >> 20));
-    u->bare = parts->persist->loading = true;
+        (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
+    u->old_data_dropped = parts->persist->loading = true;
     key_flush_all(parts->keyspace);
     repl_stream_reset_id(parts->stream);
     replicas_disconnect(parts->replicas);
@@ -659,17 +677,17 @@ static bool load(struct uplink *u, int64_t until_us) {
     do {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
-    weigh(u);
+    check_memory(u);
     if (state == TRANSFER_FAILED) {
         log_warning(u->parts.log, "Internal error in RDB reading: %s", u->transfer.error);
         uplink_drop(u, "Failed trying to load the MASTER synchronization DB, check server logs.");
         return false;
     }
     if (state == TRANSFER_COMPLETE) {
-        if (comes_empty(u))
-            refuse_emptiness(u);
+        if (primary_lost_data(u))
+            reject_empty_primary(u);
         else
-            serve_what_came(u);
+            finish_full_sync(u);
         return false;
     }
     if (io_stream_recv_paused(&u->connection->stream) && !transfer_is_full(&u->transfer))
@@ -681,7 +699,7 @@ static bool load(struct uplink *u, int64_t until_us) {
 
 void uplink_turn(struct uplink *u, int64_t budget_us) {
     if (u->state == UPLINK_LOADING) {
-        u->loads_on = load(u, io_now_us(u->parts.io) + (budget_us ? budget_us : 1000));
+        u->load_has_work = load(u, io_now_us(u->parts.io) + (budget_us ? budget_us : 1000));
     } else if (u->state == UPLINK_UP) {
         struct apply *a = u->parts.apply;
         apply_run(a, budget_us);
@@ -691,15 +709,15 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
             send_ack(u);
         }
         a->ack_wanted = false;
-        if (unlikely(a->renamed)) {
+        if (unlikely(a->id_changed)) {
             log_notice(u->parts.log, "Master replication ID changed to %s", u->parts.stream->id);
-            replicas_disconnect(u->parts.replicas); /* they come again, and hear the new name */
+            replicas_disconnect(u->parts.replicas); /* they reconnect and learn the new id */
         }
-        a->renamed = false;
+        a->id_changed = false;
         if (io_stream_recv_paused(&u->connection->stream) && stream->backlog.end - a->taken <= AHEAD_MAX / 2)
             io_stream_recv_resume(&u->connection->stream);
         if (a->broken) {
-            repl_stream_reset_id(u->parts.stream); /* all of it has to come again */
+            repl_stream_reset_id(u->parts.stream); /* forces a full sync */
             uplink_drop(u, "Protocol error from master: its stream is not made of commands");
         }
     }
@@ -707,14 +725,14 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
 
 bool uplink_has_work(const struct uplink *u) {
     if (u->state == UPLINK_UP) return apply_has_work(u->parts.apply);
-    return u->state == UPLINK_LOADING && u->loads_on;
+    return u->state == UPLINK_LOADING && u->load_has_work;
 }
 
 void uplink_cron(struct uplink *u) {
     int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
-    int64_t patience_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;
+    int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;
     if (u->state == UPLINK_UP) send_ack(u);
-    if (u->state < UPLINK_LOOKING_UP || u->state > UPLINK_UP || quiet_us <= patience_us) return;
+    if (u->state < UPLINK_LOOKING_UP || u->state > UPLINK_UP || quiet_us <= timeout_us) return;
     if (u->state == UPLINK_UP)
         uplink_drop(u, "MASTER timeout: no data nor PING received...");
     else if (u->state == UPLINK_LOADING)
@@ -724,7 +742,7 @@ void uplink_cron(struct uplink *u) {
         uplink_drop(u, "Timeout connecting to the MASTER...");
 }
 
-/* --- asking --- */
+/* --- queries --- */
 
 const char *uplink_state_name(enum uplink_state state) {
     switch (state) {

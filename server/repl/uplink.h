@@ -1,11 +1,4 @@
-/* The link to the primary that this server follows.
- *
- *      DOWN ─► LOOKING_UP ─► CONNECTING ─► GREETING ─► ASKING (PSYNC) ─┬─ +CONTINUE ──────────────► UP
- *       ▲                                                              └─ +FULLRESYNC ─► LOADING ─► UP
- *       └────────────── any failure, or silence: once more, at once and then each second ──────────┘
- *
- * UP: what arrives goes into the stream's backlog as it is, and is run from there (apply.h).
- * LOADING: the data that comes is read beside that which clients are served from (transfer.h). */
+/* A replica's link to its primary. uplink.c has the drawing of its states. */
 #ifndef TORC_REPL_UPLINK_H
 #define TORC_REPL_UPLINK_H
 
@@ -28,7 +21,7 @@ enum uplink_state {
     UPLINK_PSYNC,
     UPLINK_LOADING,
     UPLINK_UP,
-    UPLINK_REFUSED, /* the primary came back empty: somebody has to say what to do */
+    UPLINK_REFUSED, /* the primary came back empty, and the link waits for an operator */
 };
 
 struct uplink_parts {
@@ -42,11 +35,11 @@ struct uplink_parts {
     const struct repl_conf *conf;
     const struct repl_membership *membership;
     struct tls_options *tls;
-    int (*port)(void *owner); /* where clients reach this server */
+    int (*port)(void *owner); /* the port at which clients reach this server */
     void *port_owner;
-    /* All data was replaced by another's: the append-only file has to begin anew. */
+    /* Called when a full sync has replaced all data, so that the append-only file is rewritten. */
     void (*replaced)(void *owner);
-    /* How much of the stream is on this server's disk; false: nothing is kept there. */
+    /* Gets the stream offset that is on this server's disk. Returns false if there is no append-only file. */
     bool (*durable)(void *owner, uint64_t *offset);
     void *owner;
 };
@@ -54,56 +47,57 @@ struct uplink_parts {
 struct uplink {
     struct uplink_parts parts; /* all borrowed */
     enum uplink_state state;
-    char *host; /* owned; NULL: nobody is followed */
+    char *host; /* owned; NULL on a primary */
     int port;
-    bool ordered;        /* to follow this primary, whatever it holds: by REPLICAOF, not by a file */
-    bool hands_over;     /* FAILOVER: the one that we follow is asked to lead */
-    bool rejected;       /* … and would not */
-    bool named;          /* the primary was told which member of its group this is */
-    uint64_t epoch;      /* of the primary that it links to, where that has any */
-    int64_t asked_us;    /* no question of a primary that we have answered was asked later */
-    uint64_t met_epoch;  /* of a primary that is further than our terms: they may follow; 0: none */
-    int64_t patience_us; /* before the next try */
-    uint64_t goal;       /* what its primary had when the link came up */
+    bool by_operator;        /* an operator chose this primary, so it is followed even if it is empty */
+    bool failover_requested; /* FAILOVER: PSYNC asks the target to become the primary */
+    bool failover_rejected;  /* the target rejected that */
+    bool sent_member_id;     /* the handshake included this server's member id */
+    uint64_t epoch; /* the primary's epoch; invariant: a managed link comes up only in membership.epoch */
+    /* Latest time at which a lease request that this replica acknowledged can have been sent. */
+    int64_t asked_us;
+    uint64_t newer_epoch;   /* a primary's epoch above membership.epoch, for the guard to store; 0: none */
+    int64_t retry_delay_us; /* delay before the next attempt */
+    uint64_t goal;          /* the primary's offset when the link came up */
     struct connection *connection; /* owned; NULL: none */
-    unsigned closing;              /* connections that are on their way out */
+    unsigned closing;              /* connections that are still closing */
     struct io_timer retry;
-    int64_t began_us;                /* of the state */
-    int64_t heard_us, down_since_us; /* when something came last; since when it is not UP */
-    char id[STREAM_ID_LEN + 1];      /* of the full sync under way */
+    int64_t began_us;                /* when the current state began */
+    int64_t heard_us, down_since_us; /* when data last arrived; when the link went down */
+    char id[STREAM_ID_LEN + 1];      /* replication id and offset of the full sync in progress */
     uint64_t offset;
     struct transfer transfer;
-    bool loads_on; /* it can go on at once */
-    bool async;    /* it brings a later state of what is served here */
-    bool weighed;  /* whether it fits beside what is served is known … */
-    bool bare;     /* … and it does not, so that is gone */
+    bool load_has_work;    /* the transfer has more to do at once */
+    bool async;            /* the full sync brings a later state of the same stream */
+    bool memory_checked;   /* it was checked whether the new data fits beside the old */
+    bool old_data_dropped; /* it did not fit, so the old data was dropped */
     uint64_t bytes_in, bytes_out, keys_loaded;
 };
 
 void uplink_init(struct uplink *u, const struct uplink_parts *parts);
 void uplink_deinit(struct uplink *u);
-/* Follows a primary from now on. `ordered`: a person said so. */
-void uplink_follow(struct uplink *u, const char *host, int port, bool ordered);
-void uplink_leave(struct uplink *u); /* follows nobody */
-/* Stays a replica, without a link, until it is told whom to follow. */
+/* Starts to replicate from this primary. `by_operator`: it comes from a command, not from a file. */
+void uplink_follow(struct uplink *u, const char *host, int port, bool by_operator);
+void uplink_leave(struct uplink *u); /* stops replicating */
+/* Drops the link, but stays a replica until uplink_follow names a primary. */
 void uplink_suspend(struct uplink *u);
-/* Tries again at once, if it waits for that. */
+/* Skips the delay before the next attempt, if one is scheduled. */
 void uplink_retry_now(struct uplink *u);
-/* Ends the connection; it comes again at once. */
+/* Closes the connection and schedules the next attempt. `why` is logged unless it is NULL. */
 void uplink_drop(struct uplink *u, const char *why);
-/* Whether the link has brought all that its primary had when it came up. */
+/* Whether this replica has applied all that its primary had when the link came up. */
 static inline bool uplink_caught_up(const struct uplink *u) {
     return u->state == UPLINK_UP && u->parts.stream->applied >= u->goal;
 }
-/* Reads and runs what came, for at most about so long. */
+/* Loads or executes what has arrived, for about `budget_us` at most. */
 void uplink_turn(struct uplink *u, int64_t budget_us);
 /* Whether uplink_turn has something to do. */
 bool uplink_has_work(const struct uplink *u);
 void uplink_cron(struct uplink *u); /* each second */
-/* False until the last connection is gone. */
+/* Call until it returns true: connections may still be closing. */
 bool uplink_stop(struct uplink *u);
-const char *uplink_state_name(enum uplink_state state); /* as ROLE calls it */
-/* Both ends of the connection, "?:0" without one. */
+const char *uplink_state_name(enum uplink_state state); /* as in the reply of ROLE */
+/* The addresses of both ends of the connection, or "?:0" if there is none. */
 void uplink_addresses(const struct uplink *u, char *peer, char *local);
 
 #endif

@@ -1,5 +1,9 @@
-/* See wait.h. What a session waits for is all that was written before its last command, by whomever; so a
- * proxy learns the truth of its client's writes on a connection of its own, behind a PING there. */
+/* WAIT and WAITAOF.
+ *
+ *      WAIT ─► blocked, and listed in `sessions` ─► an ACK or an fsync ─► the command runs again
+ *
+ * A session waits for all writes before its last command, including those of other clients. A proxy can
+ * therefore wait for a client's writes on a separate connection, by sending a PING there first. */
 #include "server/repl/wait.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -9,7 +13,7 @@ static const char no_replica[] = " cannot be used with replica instances. Please
                                  "replicas are just local and are not "
                                  "propagated.";
 
-/* --- who waits --- */
+/* --- the waiting sessions --- */
 
 static int find(const struct waits *w, const struct session *s) {
     for (int i = 0; i < w->count; i++)
@@ -35,7 +39,7 @@ static void park(struct call *call, int64_t until_ms, void (*answer)(void *owner
     call_block(call, &(struct block){.until_ms = until_ms, .timed_out = answer, .owner = w});
     if (!(call->session->flags & SESSION_BLOCKED)) return;
     remember(w, call->session);
-    w->asks = true;
+    w->wants_acks = true;
 }
 
 /* --- WAIT --- */
@@ -114,15 +118,15 @@ static bool has_changed(struct waits *w) {
 
 void waits_turn(struct waits *w) {
     if (likely(w->count == 0)) return;
-    if (w->asks && !w->parts.keyspace->paused) {
+    if (w->wants_acks && !w->parts.keyspace->paused) {
         replicas_request_acks(w->parts.replicas);
-        w->asks = false;
+        w->wants_acks = false;
     }
     if (!has_changed(w)) return;
     for (int i = 0; i < w->count;) {
         struct session *s = w->sessions[i];
         exec_try_again(w->parts.exec, s);
-        /* It may have gone by what ran. */
+        /* Running the command may have closed the session and removed it from the list. */
         if (i < w->count && w->sessions[i] == s && !(s->flags & SESSION_BLOCKED)) forget(w, i);
         if (i < w->count && w->sessions[i] == s) i++;
     }

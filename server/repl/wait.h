@@ -1,6 +1,4 @@
-/* WAIT and WAITAOF: sessions that want to know when their writes are on so many replicas, or disks.
- *
- *      WAIT ─► parked, and on `sessions` ─► a replica said more, or the disk has more ─► run once more */
+/* WAIT and WAITAOF: a client blocks until its writes have reached enough replicas or disks. */
 #ifndef TORC_REPL_WAIT_H
 #define TORC_REPL_WAIT_H
 
@@ -17,10 +15,10 @@ struct waits_parts {
 
 struct waits {
     struct waits_parts parts;  /* all borrowed */
-    struct session **sessions; /* borrowed, one by one */
+    struct session **sessions; /* the blocked sessions, each borrowed */
     int count, cap;
-    bool acks_changed; /* since they were looked at */
-    bool asks;         /* replicas are to be asked how far they are */
+    bool acks_changed; /* since the sessions were last checked */
+    bool wants_acks;   /* a GETACK is to be sent */
     uint64_t synced;
     bool was_on;
     struct exec_observer observer;
@@ -28,13 +26,13 @@ struct waits {
 
 void waits_init(struct waits *w, const struct waits_parts *parts);
 void waits_deinit(struct waits *w);
-/* At the end of a turn: answers those whose writes are where they want them. */
+/* Call at the end of a turn. Replies to the sessions whose condition is now met. */
 void waits_turn(struct waits *w);
 
-/* Answers all of them by an error. */
+/* Replies to all waiting sessions with an error. */
 void waits_fail_all(struct waits *w, const char *error);
 
-/* WAIT WAITAOF; module: the waits. */
+/* WAIT and WAITAOF. Their module is the struct waits. */
 extern const struct command_binding wait_bindings[];
 
 #endif

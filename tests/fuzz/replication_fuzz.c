@@ -1,9 +1,9 @@
-/* What a hostile primary may send to a replica, and a hostile replica to its primary: a whole server in a
- * simulated world, and one peer that says the input.
+/* Fuzzes what a primary may send to a replica, and a replica to its primary. A whole server runs in the
+ * simulator, and one peer sends it the input.
  *
- * An input is who the peer is (one byte: an entry of `openings`), how many bytes it says at a time (one
- * byte), and what it says once the opening is through. Then it is silent, is taken for dead, and the server
- * must still serve a client. */
+ * The first byte selects the peer's role and opening (an entry of `openings`). The second sets how many
+ * bytes it sends at a time. The rest is sent after the opening. The peer then falls silent until it times
+ * out, and the server must still serve a client. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io_stream.h"
@@ -23,8 +23,8 @@ enum { SERVER_PORT = 7000, PEER_PORT = 7001, SIZE_MAX_BYTES = 8192, PIECES_MAX =
     { literal, sizeof(literal) - 1 }
 
 struct opening {
-    bool leads;       /* a primary, which answers the greeting, and says this to PSYNC */
-    struct slice say; /* a replica says it at once */
+    bool is_primary;   /* the peer is a primary: it answers the handshake, and replies `text` to PSYNC */
+    struct slice text; /* a peer that is a replica sends this at once */
 };
 
 static const struct opening openings[] = {
@@ -45,26 +45,26 @@ static const struct opening openings[] = {
 };
 enum { OPENINGS = sizeof(openings) / sizeof(openings[0]) };
 
-struct stage;
+struct harness;
 
 /* One connection with the server. */
-struct talk {
-    struct stage *stage;
+struct connection {
+    struct harness *harness;
     struct io_stream stream;
-    struct buf heard;
-    size_t read; /* of `heard`, that the greeting was looked for in */
-    bool open, speaks;
+    struct buf received;
+    size_t read; /* bytes of `received` when the handshake was answered */
+    bool open, sending_input;
 };
 
-struct stage {
+struct harness {
     struct mem_account *outside;
     struct sim_world *sim;
-    struct io *io; /* of the peer and of the client */
+    struct io *io; /* the loop of the peer and the client */
     struct server *server;
     struct io_listener listener;
     const struct opening *opening;
-    struct talk peer, client;
-    const uint8_t *rest; /* of the input */
+    struct connection peer, client;
+    const uint8_t *rest; /* the input that is not sent yet */
     size_t left, piece;
     unsigned pieces;
 };
@@ -72,14 +72,14 @@ struct stage {
 /* --- the server --- */
 
 static void server_runs(void *owner) {
-    struct stage *s = owner;
+    struct harness *s = owner;
     server_turn(s->server);
     mem_account_enter(s->outside);
 }
 
 static void drop_log(void *owner, enum log_level level, const char *line, size_t len) {}
 
-static void start(struct stage *s) {
+static void start(struct harness *s) {
     static const uint64_t seed = 1;
     char *argv[] = {"--port",
                     "7000",
@@ -95,7 +95,7 @@ static void start(struct stage *s) {
                     "16384",
                     "--replicaof",
                     "127.0.0.1 7001"};
-    int argc = (int)(sizeof(argv) / sizeof(*argv)) - (s->opening->leads ? 0 : 2);
+    int argc = (int)(sizeof(argv) / sizeof(*argv)) - (s->opening->is_primary ? 0 : 2);
     struct logger log = {.level = LOG_LEVEL_NOTICE, .role = 'M', .sink = drop_log};
     struct server_setup setup = {.world = s->sim, .seed = &seed, .log = &log};
     struct buf message = {0};
@@ -107,7 +107,7 @@ static void start(struct stage *s) {
     mem_account_enter(s->outside);
 }
 
-static void stop(struct stage *s) {
+static void stop(struct harness *s) {
     sim_set_turn(s->server->io, NULL, NULL);
     system_shutdown(&s->server->system, NULL, SHUTDOWN_NOSAVE | SHUTDOWN_NOW | SHUTDOWN_FORCE);
     while (server_turn(s->server))
@@ -115,7 +115,7 @@ static void stop(struct stage *s) {
     server_destroy(&s->server);
 }
 
-static void run_for(struct stage *s, int64_t us) {
+static void run_for(struct harness *s, int64_t us) {
     int64_t until_us = sim_now_us(s->sim) + us;
     while (sim_now_us(s->sim) < until_us && sim_step(s->sim)) {
     }
@@ -123,54 +123,54 @@ static void run_for(struct stage *s, int64_t us) {
 
 /* --- the peer --- */
 
-static struct talk *talk_of(struct io_stream *stream) {
-    return LIST_OWNER(stream, struct talk, stream);
+static struct connection *connection_of(struct io_stream *stream) {
+    return LIST_OWNER(stream, struct connection, stream);
 }
 
-static void say(struct talk *t, const void *bytes, size_t len) {
+static void send_bytes(struct connection *t, const void *bytes, size_t len) {
     if (len && t->open && !io_stream_closing(&t->stream) && !io_stream_sending(&t->stream))
         io_stream_send(&t->stream, &(struct iovec){(void *)(uintptr_t)bytes, len}, 1);
 }
 
-/* The next piece of the input. */
-static void go_on(struct talk *t) {
-    struct stage *s = t->stage;
+/* Sends the next piece of the input. */
+static void send_next(struct connection *t) {
+    struct harness *s = t->harness;
     size_t len = s->left < s->piece ? s->left : s->piece;
-    if (!t->speaks || len == 0) return;
+    if (!t->sending_input || len == 0) return;
     if (++s->pieces == PIECES_MAX) len = s->left;
     s->rest += len;
     s->left -= len;
-    say(t, s->rest - len, len);
+    send_bytes(t, s->rest - len, len);
 }
 
-static void open_up(struct talk *t) {
-    t->speaks = true;
-    if (t->stage->opening->say.len)
-        say(t, t->stage->opening->say.ptr, t->stage->opening->say.len);
+static void send_opening(struct connection *t) {
+    t->sending_input = true;
+    if (t->harness->opening->text.len)
+        send_bytes(t, t->harness->opening->text.ptr, t->harness->opening->text.len);
     else
-        go_on(t);
+        send_next(t);
 }
 
-/* As a primary answers what a replica asks before PSYNC; to which it says its opening. */
-static void greet(struct talk *t) {
+/* Answers the replica's handshake as a primary would, and replies to PSYNC with the opening. */
+static void answer_handshake(struct connection *t) {
     static const char answers[] = "+PONG\r\n+OK\r\n+OK\r\n";
-    if (memmem(t->heard.ptr, t->heard.len, "PSYNC", 5)) {
-        open_up(t);
+    if (memmem(t->received.ptr, t->received.len, "PSYNC", 5)) {
+        send_opening(t);
     } else if (t->read == 0) {
-        t->read = t->heard.len;
-        say(t, answers, strlen(answers));
+        t->read = t->received.len;
+        send_bytes(t, answers, strlen(answers));
     }
 }
 
 static void on_recv(struct io_stream *stream, struct io_buf bytes) {
-    struct talk *t = talk_of(stream);
-    if (t->heard.len < 4096) buf_append(&t->heard, bytes.bytes, bytes.len);
+    struct connection *t = connection_of(stream);
+    if (t->received.len < 4096) buf_append(&t->received, bytes.bytes, bytes.len);
     io_buf_return(stream->io, bytes);
-    if (t == &t->stage->peer && t->stage->opening->leads && !t->speaks) greet(t);
+    if (t == &t->harness->peer && t->harness->opening->is_primary && !t->sending_input) answer_handshake(t);
 }
 
 static void on_sent(struct io_stream *stream, size_t bytes, int error) {
-    if (error == 0) go_on(talk_of(stream));
+    if (error == 0) send_next(connection_of(stream));
 }
 
 static void on_eof(struct io_stream *stream, int error) {
@@ -178,17 +178,17 @@ static void on_eof(struct io_stream *stream, int error) {
 }
 
 static void on_closed(struct io_stream *stream) {
-    talk_of(stream)->open = false;
+    connection_of(stream)->open = false;
 }
 
 static void on_connected(struct io_stream *stream, int error) {
-    struct talk *t = talk_of(stream);
+    struct connection *t = connection_of(stream);
     if (error)
         io_stream_close(stream);
-    else if (t == &t->stage->peer)
-        open_up(t);
+    else if (t == &t->harness->peer)
+        send_opening(t);
     else
-        say(t, "SET a 1\r\nPING\r\n", 15);
+        send_bytes(t, "SET a 1\r\nPING\r\n", 15);
 }
 
 static const struct io_stream_ops ops = {.on_connected = on_connected,
@@ -197,10 +197,11 @@ static const struct io_stream_ops ops = {.on_connected = on_connected,
                                          .on_eof = on_eof,
                                          .on_closed = on_closed};
 
-/* The server comes again after each failure: its first connection has the whole input. */
+/* The server reconnects after each failure. Only its first connection is accepted, and gets the whole
+ * input. */
 static void on_accept(struct io_listener *listener, int socket) {
-    struct stage *s = LIST_OWNER(listener, struct stage, listener);
-    if (s->peer.open || s->peer.speaks) {
+    struct harness *s = LIST_OWNER(listener, struct harness, listener);
+    if (s->peer.open || s->peer.sending_input) {
         io_socket_refuse(s->io, socket, "", 0);
         return;
     }
@@ -208,57 +209,57 @@ static void on_accept(struct io_listener *listener, int socket) {
     io_stream_open(s->io, &s->peer.stream, &ops, socket, false);
 }
 
-static void come(struct talk *t) {
+static void connect_to_server(struct connection *t) {
     struct io_addr addr;
     must(io_addr_parse(&addr, "127.0.0.1", SERVER_PORT));
     t->open = true;
-    io_stream_connect(t->stage->io, &t->stream, &ops, &addr, NULL);
+    io_stream_connect(t->harness->io, &t->stream, &ops, &addr, NULL);
 }
 
-static void leave(struct talk *t) {
+static void disconnect(struct connection *t) {
     if (t->open && !io_stream_closing(&t->stream)) io_stream_close(&t->stream);
     while (t->open)
-        run_for(t->stage, 1000);
-    buf_deinit(&t->heard);
+        run_for(t->harness, 1000);
+    buf_deinit(&t->received);
 }
 
 static void peers_run(void *owner) {
-    io_turn(((struct stage *)owner)->io, 2000);
+    io_turn(((struct harness *)owner)->io, 2000);
 }
 
 /* --- an input --- */
 
-static void must_serve(struct stage *s) {
-    come(&s->client);
+static void must_serve(struct harness *s) {
+    connect_to_server(&s->client);
     run_for(s, 3000000);
-    if (s->client.heard.len == 0) panic("a client is not served any more");
-    leave(&s->client);
+    if (s->client.received.len == 0) panic("a client is not served any more");
+    disconnect(&s->client);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (size < 2 || size > SIZE_MAX_BYTES) return 0;
     char error[160];
-    struct stage *s = mem_zalloc(sizeof(*s));
+    struct harness *s = mem_zalloc(sizeof(*s));
     s->outside = mem_account_current();
     s->opening = &openings[data[0] % OPENINGS];
     s->piece = data[1] < 200 ? 1u + data[1] * 4u : SIZE_MAX_BYTES;
     s->rest = data + 2;
     s->left = size - 2;
-    s->peer.stage = s->client.stage = s;
+    s->peer.harness = s->client.harness = s;
     s->sim = sim_create(&(struct sim_config){.seed = 1, .job_max_us = 500});
     s->io = io_create(&(struct io_config){.engine = IO_ENGINE_SIM, .world = s->sim}, error);
     sim_set_turn(s->io, peers_run, s);
-    if (s->opening->leads) {
+    if (s->opening->is_primary) {
         struct io_listen_options options = {0};
         must(io_addr_parse(&options.addr, "127.0.0.1", PEER_PORT));
         must(io_listen(s->io, &s->listener, &options, on_accept) == 0);
     }
     start(s);
-    if (!s->opening->leads) come(&s->peer);
+    if (!s->opening->is_primary) connect_to_server(&s->peer);
     run_for(s, 500000);
     must_serve(s);
-    leave(&s->peer);
-    if (s->opening->leads) io_listener_close(&s->listener, NULL);
+    disconnect(&s->peer);
+    if (s->opening->is_primary) io_listener_close(&s->listener, NULL);
     stop(s);
     run_for(s, 10000);
     sim_set_turn(s->io, NULL, NULL);

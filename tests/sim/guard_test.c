@@ -1,5 +1,5 @@
-/* A managed server in a simulated world: without threads its sentinels are answered by its own loop, and
- * leases run on the world's clock. */
+/* One managed server in the simulator, with a scripted sentinel. Heartbeats run in the server's own loop,
+ * and leases run on the simulated clock. */
 #include "common/base/mem.h"
 #include "common/io/io_stream.h"
 #include "common/io/sim.h"
@@ -12,7 +12,7 @@
 #define MEMBER   "0000000000000000000000000000000000000001"
 #define SENTINEL "00000000000000000000000000000000000000aa"
 
-struct talk {
+struct peer {
     struct io_stream stream;
     struct buf in, out;
     bool renews; /* answers heartbeats */
@@ -21,7 +21,7 @@ struct talk {
 
 struct world {
     struct sim_world *sim;
-    struct io *io; /* of those who talk to the server */
+    struct io *io; /* the loop of the clients and the sentinel */
     struct server *server;
     struct mem_account *outside;
 };
@@ -36,14 +36,14 @@ static void on_connected(struct io_stream *s, int error) {
     assert_int_equal(error, 0);
 }
 
-static void say(struct talk *t, const char *text) {
+static void send_text(struct peer *t, const char *text) {
     buf_clear(&t->out);
     buf_append_str(&t->out, text);
     io_stream_send(&t->stream, &(struct iovec){t->out.ptr, t->out.len}, 1);
 }
 
-/* Of "*9 $4 BEAT $1 7 …" the number. */
-static void renew(struct talk *t) {
+/* Replies RENEWED to a primary's heartbeat. Its sequence number follows BEAT: "*9 $4 BEAT $1 7 …". */
+static void renew(struct peer *t) {
     const char *beat = strstr(buf_cstr(&t->in), "BEAT\r\n");
     unsigned seq;
     char answer[64];
@@ -51,18 +51,18 @@ static void renew(struct talk *t) {
     if (sscanf(beat, "BEAT\r\n$%*u\r\n%u\r\n", &seq) != 1 || strstr(beat, "leading") == NULL) return;
     buf_clear(&t->in);
     snprintf(answer, sizeof(answer), "RENEWED %u 1\r\n", seq);
-    say(t, answer);
+    send_text(t, answer);
 }
 
 static void on_recv(struct io_stream *s, struct io_buf bytes) {
-    struct talk *t = LIST_OWNER(s, struct talk, stream);
+    struct peer *t = LIST_OWNER(s, struct peer, stream);
     buf_append(&t->in, bytes.bytes, bytes.len);
     io_buf_return(s->io, bytes);
     renew(t);
 }
 
 static void on_closed(struct io_stream *s) {
-    LIST_OWNER(s, struct talk, stream)->closed++;
+    LIST_OWNER(s, struct peer, stream)->closed++;
 }
 
 static const struct io_stream_ops ops = {
@@ -76,14 +76,14 @@ static void run(struct world *w, int64_t us) {
     sim_run_until(w->sim, sim_now_us(w->sim) + us);
 }
 
-static void reach(struct world *w, struct talk *t) {
+static void connect_peer(struct world *w, struct peer *t) {
     struct io_addr addr;
     assert_true(io_addr_parse(&addr, "127.0.0.1", PORT));
     io_stream_connect(w->io, &t->stream, &ops, &addr, NULL);
     run(w, 10000);
 }
 
-static void adopt(struct talk *t) {
+static void adopt(struct peer *t) {
     struct buf text = {0}, record = {0};
     buf_printf(&record,
                "version 1\nconfiguration 1\nsentinel " SENTINEL " 127.0.0.1:1\n"
@@ -92,7 +92,7 @@ static void adopt(struct talk *t) {
                PORT);
     buf_printf(&text, "*4\r\n$5\r\nGUARD\r\n$5\r\nADOPT\r\n$40\r\n" MEMBER "\r\n$%zu\r\n%s\r\n", record.len,
                buf_cstr(&record));
-    say(t, buf_cstr(&text));
+    send_text(t, buf_cstr(&text));
     buf_deinit(&text);
     buf_deinit(&record);
 }
@@ -121,7 +121,7 @@ static void shut_down(struct world *w) {
         sim_step(w->sim);
 }
 
-static void end(struct world *w, struct talk **talks, int count) {
+static void end(struct world *w, struct peer **talks, int count) {
     for (int i = 0; i < count; i++) {
         io_stream_close(&talks[i]->stream);
         run(w, 10000);
@@ -135,52 +135,51 @@ static void end(struct world *w, struct talk **talks, int count) {
     sim_destroy(&w->sim);
 }
 
-static void a_lease_runs_on_the_clock_of_the_world(void **state) {
+static void commands_wait_while_the_lease_is_expired(void **state) {
     struct world w;
-    struct talk sentinel = {.renews = true}, orders = {0}, client = {0};
+    struct peer sentinel = {.renews = true}, admin = {0}, client = {0};
     begin(&w);
-    reach(&w, &sentinel);
-    reach(&w, &orders);
-    reach(&w, &client);
-    say(&sentinel, "GUARD WATCH " SENTINEL "\r\n");
+    connect_peer(&w, &sentinel);
+    connect_peer(&w, &admin);
+    connect_peer(&w, &client);
+    send_text(&sentinel, "GUARD WATCH " SENTINEL "\r\n");
     run(&w, 10000);
-    adopt(&orders);
+    adopt(&admin);
     run(&w, 100000);
-    assert_string_equal(buf_cstr(&orders.in), "+OK\r\n");
-    say(&client, "INCR n\r\n");
+    assert_string_equal(buf_cstr(&admin.in), "+OK\r\n");
+    send_text(&client, "INCR n\r\n");
     run(&w, 50000);
     assert_string_equal(buf_cstr(&client.in), ":1\r\n");
     sentinel.renews = false;
     run(&w, 500000);
-    say(&client, "INCR n\r\n");
+    send_text(&client, "INCR n\r\n");
     run(&w, 1000000);
     assert_string_equal(buf_cstr(&client.in), ":1\r\n");
     sentinel.renews = true;
-    renew(&sentinel); /* too late to count: the next question comes soon */
+    renew(&sentinel); /* too old to count, but it prompts the next heartbeat */
     run(&w, 150000);
     assert_string_equal(buf_cstr(&client.in), ":1\r\n:2\r\n");
-    end(&w, (struct talk *[]){&sentinel, &orders, &client}, 3);
+    end(&w, (struct peer *[]){&sentinel, &admin, &client}, 3);
 }
 
-static void a_replica_that_ends_while_its_promotion_is_written_does_not_lead(void **state) {
+static void a_promotion_stored_during_shutdown_is_not_applied(void **state) {
     struct world w;
-    struct talk orders = {0};
+    struct peer admin = {0};
     begin(&w);
-    reach(&w, &orders);
-    say(&orders, "REPLICAOF 127.0.0.1 2\r\n");
+    connect_peer(&w, &admin);
+    send_text(&admin, "REPLICAOF 127.0.0.1 2\r\n");
     run(&w, 10000);
-    adopt(&orders);
+    adopt(&admin);
     while (!w.server->guard.store.busy)
         sim_step(w.sim);
     shut_down(&w);
     assert_string_equal(w.server->guard.store.now.member, MEMBER);
     assert_false(guard_is_primary(&w.server->guard));
-    end(&w, (struct talk *[]){&orders}, 1);
+    end(&w, (struct peer *[]){&admin}, 1);
 }
 
 int main(void) {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_lease_runs_on_the_clock_of_the_world),
-        cmocka_unit_test(a_replica_that_ends_while_its_promotion_is_written_does_not_lead)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(commands_wait_while_the_lease_is_expired),
+                                       cmocka_unit_test(a_promotion_stored_during_shutdown_is_not_applied)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

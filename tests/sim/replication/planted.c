@@ -1,4 +1,5 @@
-/* See planted.h. */
+/* The wrappers that plant the bugs of planted.h. Each behaves as the real function unless its bug is
+ * selected. */
 #include "tests/sim/replication/planted.h"
 #include "server/repl/apply.h"
 #include "server/repl/replicas.h"
@@ -30,7 +31,7 @@ void __wrap_apply_begin(struct apply *a) {
     a->session.db_index = 0;
 }
 
-/* How many have it, with those behind the middle one. */
+/* Counts the replicas that have `offset`, and wrongly includes the sub-replica. */
 static unsigned count_all(const struct replicas *r, uint64_t offset) {
     unsigned count = 0;
     LIST_FOR(at, next, &r->all) {

@@ -1,19 +1,19 @@
-/* Bugs for replication_test to find: functions of server/repl that do a little less or more than they should
- * (the linker puts these around them). */
+/* Bugs that replication_test must find. Each wraps a function of server/repl (with the linker's --wrap)
+ * and breaks one rule. */
 #ifndef TORC_TESTS_SIM_REPLICATION_PLANTED_H
 #define TORC_TESTS_SIM_REPLICATION_PLANTED_H
 
 enum plant {
     PLANT_NONE,
-    PLANT_REUSED_OFFSET,    /* a primary that lost some of its stream goes on under the old name */
-    PLANT_HALF_TRANSACTION, /* a replica says that it has what a cut left unfinished */
-    PLANT_LOST_SELECT,      /* it forgets with each cut which database the stream has selected */
-    PLANT_EARLY_ACK,        /* what was sent to replicas is believed to be there */
-    PLANT_SUB_REPLICA,      /* one that follows a replica counts as if it followed the primary */
+    PLANT_REUSED_OFFSET,    /* a primary that lost part of its stream keeps its replication id */
+    PLANT_HALF_TRANSACTION, /* a replica counts an unfinished transaction as applied */
+    PLANT_LOST_SELECT,      /* a replica forgets the selected database when it reconnects */
+    PLANT_EARLY_ACK,        /* writes count as acknowledged as soon as they are sent */
+    PLANT_SUB_REPLICA,      /* a sub-replica counts towards the quorum */
     PLANTS
 };
 
 extern enum plant planted;
-extern int planted_middle; /* port of the server that has such a one behind it */
+extern int planted_middle; /* port of the replica that has a sub-replica */
 
 #endif

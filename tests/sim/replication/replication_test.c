@@ -1,5 +1,5 @@
-/* What replicas are for, in simulated worlds (world.h), and that planted bugs (planted.h) do not escape these
- * tests. */
+/* Checks in the simulator (world.h) that replicas converge and acknowledged writes survive, and that these
+ * checks find the planted bugs (planted.h). */
 #include "common/io/io_file.h"
 #include "tests/sim/replication/planted.h"
 #include "tests/sim/replication/world.h"
@@ -7,23 +7,23 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-#define PLANTED_SEEDS 100 /* within so many worlds a bug must show */
+#define PLANTED_SEEDS 100 /* each bug must be found within this many seeds */
 #ifdef TORC_SANITIZED
 #define SEEDS 1 /* a sanitized build is ten times slower */
 #else
 #define SEEDS 4
 #endif
 
-static void live(uint64_t seed, int acks, struct world_result *result) {
+static void run_seed(uint64_t seed, int acks, struct world_result *result) {
     struct world *w = world_begin(seed, (unsigned)acks);
-    world_suffer(w);
+    world_inject_faults(w);
     world_end(w, result->failure);
 }
 
 static uint64_t trace_of(uint64_t seed) {
     char failure[FAILURE_MAX];
     struct world *w = world_begin(seed, 1);
-    world_suffer(w);
+    world_inject_faults(w);
     uint64_t trace = sim_trace(w->sim);
     world_end(w, failure);
     return trace;
@@ -38,21 +38,21 @@ static void a_seed_replays_to_the_byte(void **state) {
     assert_true(trace_of(2) != first);
 }
 
-static void what_is_synced_survives(void **state) {
-    seeds_run(live, 0, SEEDS, NULL);
+static void synced_writes_survive(void **state) {
+    seeds_run(run_seed, 0, SEEDS, NULL);
 }
 
-static void what_a_replica_has_survives(void **state) {
-    seeds_run(live, 1, SEEDS, NULL);
+static void writes_on_one_replica_survive_a_loss(void **state) {
+    seeds_run(run_seed, 1, SEEDS, NULL);
 }
 
-static void what_two_replicas_have_survives_two_losses(void **state) {
-    seeds_run(live, 2, SEEDS, NULL);
+static void writes_on_two_replicas_survive_two_losses(void **state) {
+    seeds_run(run_seed, 2, SEEDS, NULL);
 }
 
-/* A replica whose old data and new data do not fit into memory together serves nothing until the new is
- * whole. */
-static void old_data_goes_where_both_do_not_fit(void **state) {
+/* If the old and the new data do not fit into memory together, a replica drops the old data and serves
+ * nothing until the full sync is complete. */
+static void old_data_is_dropped_if_both_sets_do_not_fit(void **state) {
     struct world *w = world_begin(1, 0);
     world_run(w, 1000000);
     struct io *machine = w->nodes[1].server->io;
@@ -63,7 +63,7 @@ static void old_data_goes_where_both_do_not_fit(void **state) {
     repl_set_primary(world_repl(w, 1), NULL, 0, true);
     world_run(w, 1000000);
     assert_true(keyspace_count(&w->nodes[1].server->keyspace) > 0);
-    repl_set_primary(world_repl(w, 1), "127.0.0.1", w->nodes[0].port, true); /* where the leader is */
+    repl_set_primary(world_repl(w, 1), "127.0.0.1", w->nodes[0].port, true); /* node 0 is the primary */
     bool dropped = false;
     for (int i = 0; i < 200000 && !dropped && sim_step(w->sim); i++)
         dropped = w->nodes[1].server->persist.loading;
@@ -89,7 +89,7 @@ static void planted_bugs_are_found(void **state) {
     if (getenv("TORC_SIM_SEED")) skip();
     for (size_t i = 0; i < sizeof(bugs) / sizeof(*bugs); i++) {
         planted = bugs[i].plant;
-        uint64_t seed = seeds_find_failure(live, bugs[i].acks, PLANTED_SEEDS);
+        uint64_t seed = seeds_find_failure(run_seed, bugs[i].acks, PLANTED_SEEDS);
         planted = PLANT_NONE;
         if (seed == 0) fail_msg("plant %d is not found", bugs[i].plant);
     }
@@ -98,11 +98,11 @@ static void planted_bugs_are_found(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_seed_replays_to_the_byte),
-        cmocka_unit_test(what_is_synced_survives),
-        cmocka_unit_test(what_a_replica_has_survives),
-        cmocka_unit_test(what_two_replicas_have_survives_two_losses),
+        cmocka_unit_test(synced_writes_survive),
+        cmocka_unit_test(writes_on_one_replica_survive_a_loss),
+        cmocka_unit_test(writes_on_two_replicas_survive_two_losses),
         cmocka_unit_test(planted_bugs_are_found),
-        cmocka_unit_test(old_data_goes_where_both_do_not_fit),
+        cmocka_unit_test(old_data_is_dropped_if_both_sets_do_not_fit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* See world.h. */
+/* The servers, writers, checks and faults of the replication simulation (world.h). There are no sentinels:
+ * the test itself promotes the replica with the highest offset. */
 #include "tests/sim/replication/world.h"
 #include "common/base/mem.h"
 #include "server/keyspace/database.h"
@@ -21,8 +22,8 @@ static void start(struct world *w, int i) {
                                    "--repl-backlog-size",
                                    "16384",
                                    NULL};
-    const struct machine *primary = i == w->leader ? NULL : &w->nodes[world_followed(w, i)];
-    machine_start(&w->nodes[i], rng_next(&w->rng), primary, options);
+    const struct machine *upstream = i == w->primary ? NULL : &w->nodes[world_followed(w, i)];
+    machine_start(&w->nodes[i], rng_next(&w->rng), upstream, options);
 }
 
 struct repl *world_repl(struct world *w, int node) {
@@ -30,21 +31,21 @@ struct repl *world_repl(struct world *w, int node) {
 }
 
 int world_followed(const struct world *w, int node) {
-    return node == w->tail ? w->middle : w->leader;
+    return node == w->tail ? w->middle : w->primary;
 }
 
-/* The tail follows another replica, and is nobody's heir. */
+/* The tail replicates from another replica, and is never promoted. */
 static void choose_tail(struct world *w) {
-    w->tail = (w->leader + 1 + (int)rng_below(&w->rng, NODES - 1)) % NODES;
+    w->tail = (w->primary + 1 + (int)rng_below(&w->rng, NODES - 1)) % NODES;
     do
         w->middle = (int)rng_below(&w->rng, NODES);
-    while (w->middle == w->leader || w->middle == w->tail);
+    while (w->middle == w->primary || w->middle == w->tail);
     planted_middle = w->nodes[w->middle].port;
 }
 
 /* --- writers --- */
 
-static void say_next(struct writer *wr);
+static void send_next(struct writer *wr);
 
 static struct writer *writer_of(struct io_stream *s) {
     return LIST_OWNER(s, struct writer, stream);
@@ -56,10 +57,11 @@ static void on_connected(struct io_stream *s, int error) {
     if (error)
         io_stream_close(s);
     else
-        say_next(wr);
+        send_next(wr);
 }
 
-/* The reply to what was written, behind those to what led up to it; NULL: not all of it is there. */
+/* The reply to the write itself, after those to SELECT, MULTI and queued commands; NULL if it is
+ * incomplete. */
 static const char *answer_of(const struct writer *wr) {
     int before = wr->number == TRANSACTIONS ? 6 : 1;
     const char *at = wr->in.ptr, *end = at + wr->in.len;
@@ -79,7 +81,7 @@ static void on_recv(struct io_stream *s, struct io_buf bytes) {
     if (*answer != '-') wr->acked = wr->next;
     wr->busy = false;
     buf_clear(&wr->in);
-    if (!io_stream_closing(s)) say_next(wr);
+    if (!io_stream_closing(s)) send_next(wr);
 }
 
 static void on_eof(struct io_stream *s, int error) {
@@ -95,7 +97,7 @@ static void on_closed(struct io_stream *s) {
 static const struct io_stream_ops writer_ops = {
     .on_connected = on_connected, .on_recv = on_recv, .on_eof = on_eof, .on_closed = on_closed};
 
-static void say_next(struct writer *wr) {
+static void send_next(struct writer *wr) {
     if (wr->world->quiet || wr->busy || io_stream_sending(&wr->stream) || io_stream_closing(&wr->stream))
         return;
     buf_clear(&wr->out);
@@ -110,17 +112,17 @@ static void say_next(struct writer *wr) {
     io_stream_send(&wr->stream, &(struct iovec){wr->out.ptr, wr->out.len}, 1);
 }
 
-static void look_after(struct writer *wr) {
+static void drive_writer(struct writer *wr) {
     struct io_addr addr;
     char host[32];
     struct world *w = wr->world;
     if (wr->open) {
-        if (wr->up) say_next(wr);
+        if (wr->up) send_next(wr);
         return;
     }
     if (w->quiet) return;
-    snprintf(host, sizeof(host), "127.0.0.%u", w->nodes[w->leader].place);
-    assert_true(io_addr_parse(&addr, host, (uint16_t)w->nodes[w->leader].port));
+    snprintf(host, sizeof(host), "127.0.0.%u", w->nodes[w->primary].place);
+    assert_true(io_addr_parse(&addr, host, (uint16_t)w->nodes[w->primary].port));
     wr->open = true;
     io_stream_connect(w->io, &wr->stream, &writer_ops, &addr, NULL);
 }
@@ -129,29 +131,29 @@ static void writers_turn(void *owner) {
     struct world *w = owner;
     io_turn(w->io, 2000);
     for (int i = 0; i < WRITERS; i++)
-        look_after(&w->writers[i]);
+        drive_writer(&w->writers[i]);
 }
 
-/* --- what must be true --- */
+/* --- checks --- */
 
-/* Its data is all there, and has a place in a stream. */
+/* Whether the server's data is loaded and has a stream offset. */
 static bool is_settled(const struct repl *r) {
     return r->stream.active && !r->parts.persist->loading;
 }
 
-struct picture {
+struct cached_digest {
     bool taken;
     unsigned char digest[DIGEST_BYTES];
 };
 
-static const unsigned char *picture_of(struct world *w, int node, struct picture *p) {
+static const unsigned char *digest_of(struct world *w, int node, struct cached_digest *p) {
     if (!p->taken) digest_keyspace(&w->nodes[node].server->keyspace, p->digest);
     p->taken = true;
     return p->digest;
 }
 
 static void compare(struct world *w) {
-    struct picture pictures[NODES] = {0};
+    struct cached_digest digests[NODES] = {0};
     for (int a = 0; a < NODES; a++) {
         for (int b = a + 1; b < NODES; b++) {
             if (w->nodes[a].server == NULL || w->nodes[b].server == NULL) continue;
@@ -160,7 +162,7 @@ static void compare(struct world *w) {
                 strcmp(x->stream.id, y->stream.id) != 0)
                 continue;
             w->compared++;
-            if (memcmp(picture_of(w, a, &pictures[a]), picture_of(w, b, &pictures[b]), DIGEST_BYTES) != 0 &&
+            if (memcmp(digest_of(w, a, &digests[a]), digest_of(w, b, &digests[b]), DIGEST_BYTES) != 0 &&
                 w->failure[0] == 0)
                 snprintf(w->failure, sizeof(w->failure), "%d and %d differ at offset %llu of %s",
                          x->parts.port(x->parts.net), y->parts.port(y->parts.net),
@@ -177,16 +179,17 @@ void world_run(struct world *w, int64_t us) {
 }
 
 static bool all_follow(struct world *w) {
-    const struct repl *leader = world_repl(w, w->leader);
+    const struct repl *primary = world_repl(w, w->primary);
     for (int i = 0; i < NODES; i++) {
         const struct repl *r = world_repl(w, i);
-        if (i == w->leader) continue;
-        if (r->uplink.state != UPLINK_UP || r->stream.applied != leader->stream.applied) return false;
+        if (i == w->primary) continue;
+        if (r->uplink.state != UPLINK_UP || r->stream.applied != primary->stream.applied) return false;
     }
-    return leader->parts.persist->loading == false;
+    return primary->parts.persist->loading == false;
 }
 
-/* Writers rest meanwhile: under their load hardly ever two are at the same offset. */
+/* Waits until all replicas have caught up. The writers pause, because under load two servers are rarely at
+ * the same offset. */
 static void settle(struct world *w) {
     w->quiet = true;
     for (int i = 0; i < 6000 && !all_follow(w); i++)
@@ -198,7 +201,7 @@ static void settle(struct world *w) {
 
 static int value_of(struct world *w, int writer, const char *name) {
     struct slice key = slice_of(name);
-    struct keyspace *ks = &w->nodes[w->leader].server->keyspace;
+    struct keyspace *ks = &w->nodes[w->primary].server->keyspace;
     const struct entry *e =
         database_find(keyspace_database(ks, writer), key, hash_slice(&ks->secret, key)).entry;
     int64_t value = 0;
@@ -206,8 +209,8 @@ static int value_of(struct world *w, int writer, const char *name) {
     return (int)value;
 }
 
-/* What was acknowledged is there. */
-static void look_for(struct world *w, const struct writer *wr) {
+/* Checks that the primary has the writer's last acknowledged value. */
+static void check_acked_write(struct world *w, const struct writer *wr) {
     char name[16];
     snprintf(name, sizeof(name), "w%d", wr->number);
     int there = value_of(w, wr->number, name);
@@ -217,38 +220,39 @@ static void look_for(struct world *w, const struct writer *wr) {
                  wr->number, wr->acked, there);
 }
 
-/* --- what happens --- */
+/* --- faults --- */
 
-static void follow(struct world *w, int leader) {
-    w->leader = leader;
+static void promote(struct world *w, int primary) {
+    w->primary = primary;
     choose_tail(w);
-    repl_set_primary(world_repl(w, leader), NULL, 0, true);
+    repl_set_primary(world_repl(w, primary), NULL, 0, true);
     for (int i = 0; i < NODES; i++) {
-        const struct machine *primary = &w->nodes[world_followed(w, i)];
+        const struct machine *upstream = &w->nodes[world_followed(w, i)];
         char host[32];
-        snprintf(host, sizeof(host), "127.0.0.%u", primary->place);
-        if (i != leader) repl_set_primary(world_repl(w, i), host, primary->port, true);
+        snprintf(host, sizeof(host), "127.0.0.%u", upstream->place);
+        if (i != primary) repl_set_primary(world_repl(w, i), host, upstream->port, true);
     }
     for (int i = 0; i < WRITERS; i++)
         if (w->writers[i].open && !io_stream_closing(&w->writers[i].stream))
             io_stream_close(&w->writers[i].stream);
 }
 
-static int heir_of(struct world *w) {
+static int best_candidate(struct world *w) {
     int best = -1;
     for (int i = 0; i < NODES; i++) {
-        if (i == w->leader || i == w->tail || w->nodes[i].server == NULL) continue;
+        if (i == w->primary || i == w->tail || w->nodes[i].server == NULL) continue;
         if (best < 0 || world_repl(w, i)->stream.applied > world_repl(w, best)->stream.applied) best = i;
     }
     return best;
 }
 
-/* As many servers as have to have each write are gone for good, the leader among them: who has most takes its
- * place, which is what acknowledgements are for. */
-static void lose_leader(struct world *w) {
-    int lost = w->leader, other = -1;
-    bool hang = rng_below(&w->rng, 2); /* the others do, for a while: nothing may be promised in their name */
-    for (int i = 0; i < NODES && hang; i++) /* but one of them, and who is behind it, may not */
+/* Wipes `acks` servers, the primary among them, and promotes the replica with the highest offset. It must
+ * have every acknowledged write. */
+static void lose_primary(struct world *w) {
+    int lost = w->primary, other = -1;
+    /* Sometimes the replicas hang first. No write may be acknowledged on their behalf meanwhile. */
+    bool hang = rng_below(&w->rng, 2);
+    for (int i = 0; i < NODES && hang; i++) /* with acks 2, the middle and the tail keep running */
         if (i != lost && !(w->acks == 2 && (i == w->middle || i == w->tail)))
             machine_pause(&w->nodes[i], true);
     if (hang) world_run(w, 20000);
@@ -256,13 +260,13 @@ static void lose_leader(struct world *w) {
     if (w->acks == 2) machine_stop(&w->nodes[other = w->middle], END_WIPED);
     for (int i = 0; i < NODES; i++)
         machine_pause(&w->nodes[i], false);
-    w->leader = heir_of(w);
+    w->primary = best_candidate(w);
     w->tail = -1;
     start(w, lost);
     if (other >= 0) start(w, other);
-    follow(w, w->leader);
+    promote(w, w->primary);
     for (int i = 0; i < WRITERS; i++)
-        look_for(w, &w->writers[i]);
+        check_acked_write(w, &w->writers[i]);
 }
 
 static void restart(struct world *w, int i, enum machine_end how) {
@@ -271,8 +275,8 @@ static void restart(struct world *w, int i, enum machine_end how) {
     start(w, i);
 }
 
-/* From one place to another, the writers' among them, nothing goes or all takes its time. */
-static void trouble_a_link(struct world *w) {
+/* Cuts or delays the link between two random locations, which may include the writers'. */
+static void disturb_link(struct world *w) {
     unsigned from = 1 + (unsigned)rng_below(&w->rng, PLACES), to = 1 + (unsigned)rng_below(&w->rng, PLACES);
     if (from == to) return;
     if (rng_below(&w->rng, 4) == 0) {
@@ -281,10 +285,10 @@ static void trouble_a_link(struct world *w) {
     }
     sim_link_cut(w->sim, from, to, true);
     if (rng_below(&w->rng, 2)) sim_link_cut(w->sim, to, from, true);
-    if (rng_below(&w->rng, 4) == 0) world_run(w, 4000000); /* until somebody gives up */
+    if (rng_below(&w->rng, 4) == 0) world_run(w, 4000000); /* long enough for a timeout */
 }
 
-static void mend_links(struct world *w) {
+static void repair_links(struct world *w) {
     for (unsigned from = 1; from <= PLACES; from++) {
         for (unsigned to = 1; to <= PLACES; to++) {
             if (from == to) continue;
@@ -294,30 +298,30 @@ static void mend_links(struct world *w) {
     }
 }
 
-static void something_happens(struct world *w) {
-    int any = rng_below(&w->rng, 3) ? (int)rng_below(&w->rng, NODES) : w->leader;
-    bool leads = any == w->leader;
+static void inject_fault(struct world *w) {
+    int any = rng_below(&w->rng, 3) ? (int)rng_below(&w->rng, NODES) : w->primary;
+    bool is_primary = any == w->primary;
     switch (rng_below(&w->rng, 8)) {
     case 0: uplink_drop(&world_repl(w, any)->uplink, NULL); break;
     case 1:
-        if (!leads && world_repl(w, any)->uplink.state == UPLINK_UP)
+        if (!is_primary && world_repl(w, any)->uplink.state == UPLINK_UP)
             replicas_disconnect(&world_repl(w, any)->replicas);
         break;
     case 2: restart(w, any, END_CLEAN); break;
     case 3: restart(w, any, END_KILLED); break;
-    case 4: /* with `everysec` a power cut may take what no disk was promised to have */
-        if (!leads || w->acks == 0) restart(w, any, END_POWER);
+    case 4: /* with `everysec`, a power cut may legitimately lose the primary's writes */
+        if (!is_primary || w->acks == 0) restart(w, any, END_POWER);
         break;
-    case 5: trouble_a_link(w); break;
-    case 6: mend_links(w); break;
+    case 5: disturb_link(w); break;
+    case 6: repair_links(w); break;
     default:
-        mend_links(w);
+        repair_links(w);
         settle(w);
         world_run(w, (int64_t)rng_below(&w->rng, 50000));
         if (w->acks)
-            lose_leader(w);
+            lose_primary(w);
         else
-            follow(w, any);
+            promote(w, any);
     }
 }
 
@@ -328,7 +332,7 @@ struct world *world_begin(uint64_t seed, unsigned acks) {
     char error[160];
     rng_seed(&w->rng, seed);
     w->acks = acks;
-    /* In every other world transactions arrive in pieces. */
+    /* With odd seeds, transactions arrive in several segments. */
     w->sim = sim_create(
         &(struct sim_config){.seed = seed, .job_max_us = 500, .segment_bytes_max = seed % 2 ? 100 : 0});
     for (int i = 0; i < NODES; i++)
@@ -344,22 +348,22 @@ struct world *world_begin(uint64_t seed, unsigned acks) {
     return w;
 }
 
-void world_suffer(struct world *w) {
+void world_inject_faults(struct world *w) {
     for (int i = 0; i < EVENTS && w->failure[0] == 0; i++) {
         world_run(w, 50000 + (int64_t)rng_below(&w->rng, 800000));
-        something_happens(w);
+        inject_fault(w);
     }
 }
 
 void world_end(struct world *w, char *failure) {
-    mend_links(w);
+    repair_links(w);
     settle(w);
-    world_run(w, 500000); /* writers write again, and stop for good */
+    world_run(w, 500000); /* a last round of writes */
     settle(w);
     w->quiet = true;
     compare(w);
     for (int i = 0; i < WRITERS; i++)
-        look_for(w, &w->writers[i]);
+        check_acked_write(w, &w->writers[i]);
 
     for (int i = 0; i < WRITERS; i++)
         if (w->writers[i].open && !io_stream_closing(&w->writers[i].stream))

@@ -1,12 +1,11 @@
-/* A primary, its replicas, one that follows a replica, and their clients in a simulated world: links are cut
- * and slow, servers crash, lose syncs or whole disks, and change roles.
+/* A simulated primary with two replicas, one sub-replica and writing clients. Links are cut and delayed;
+ * servers crash, lose unsynced writes or whole disks, and change roles.
  *
- *      writer n ─► SELECT n ─► SET w<n> 1, 2, 3 … ─► leader ─┬─► replica
- *                                                            └─► middle ─► tail
+ *      writer n ─► SELECT n ─► SET w<n> 1, 2, 3 … ─► primary ─┬─► replica
+ *                                                             └─► middle ─► tail
  *
- * Checked at every moment: two servers that are at the same offset of the same stream hold the same data. And
- * at the end, when all is well again: everybody holds the same, and of each writer's keys at least what was
- * acknowledged, where that was promised. */
+ * Throughout a run, two servers at the same offset of the same stream must hold the same data. At the end,
+ * when the faults have stopped, all servers must hold the same data, including every acknowledged write. */
 #ifndef TORC_TESTS_SIM_REPLICATION_WORLD_H
 #define TORC_TESTS_SIM_REPLICATION_WORLD_H
 
@@ -15,7 +14,7 @@
 #include "tests/sim/seeds.h"
 
 #define NODES        4
-#define PLACES       (NODES + 1) /* of the network: the last one is the writers' */
+#define PLACES       (NODES + 1) /* network locations; the last one is the writers' */
 #define WRITERS      3
 #define TRANSACTIONS 2 /* the writer that writes two keys at once */
 #define EVENTS       12
@@ -24,7 +23,7 @@ struct writer {
     struct world *world;
     struct io_stream stream;
     struct buf out, in;
-    int number, next, acked; /* what it writes next; the highest that it was told to be done */
+    int number, next, acked; /* its database; the last value sent; the last value acknowledged */
     bool open, up, busy, leaving;
 };
 
@@ -34,24 +33,25 @@ struct world {
     struct io *io; /* of the writers */
     struct machine nodes[NODES];
     struct writer writers[WRITERS];
-    int leader, middle, tail; /* tail: follows the middle one, the others the leader; -1: nobody */
-    unsigned acks;            /* writes are told once so many replicas have them */
-    bool quiet;               /* no more load */
+    int primary, middle,
+        tail;      /* the tail replicates from the middle, the others from the primary; -1: none */
+    unsigned acks; /* replicas that must have a write before it is acknowledged */
+    bool quiet;    /* the writers pause */
     int compared;
     char failure[FAILURE_MAX];
 };
 
-/* All is well, and writers write. A seed is a world, its servers' chances included. */
+/* Starts the servers and the writers. The seed determines the whole run, including the servers' random
+ * numbers. */
 struct world *world_begin(uint64_t seed, unsigned acks);
-/* Something happens to somebody, again and again. */
-void world_suffer(struct world *w);
-/* All come to rest, and are compared. What was wrong, if something was, goes to `failure` (of FAILURE_MAX
- * bytes).
- */
+/* Injects EVENTS random faults. */
+void world_inject_faults(struct world *w);
+/* Repairs the links, waits until the servers converge and compares them. The first violation, if any, is
+ * copied to `trouble` (TROUBLE bytes). */
 void world_end(struct world *w, char *failure);
 
 void world_run(struct world *w, int64_t us);
 struct repl *world_repl(struct world *w, int node);
-int world_followed(const struct world *w, int node); /* by that one */
+int world_followed(const struct world *w, int node); /* the node that `node` replicates from */
 
 #endif

@@ -1,4 +1,4 @@
-# GUARD: what sentinels say to a server. How leases and failovers work is tested by tests/guard.
+# GUARD: the commands that sentinels send to a server. Leases and failovers are tested in tests/guard.
 
 proc member {n} { format %040x $n }
 
@@ -14,7 +14,7 @@ proc guard_record {version epoch primary args} {
 proc guard_field {client name} { dict get [$client guard status] $name }
 
 start_server {tags {guard torc external:skip}} {
-    test "GUARD of a server that nobody manages" {
+    test "GUARD of an unmanaged server" {
         assert_equal {free {} 0 primary} [list [guard_field r state] [guard_field r group] [guard_field r refused] \
             [guard_field r role]]
         assert_replies [list \
@@ -28,7 +28,7 @@ start_server {tags {guard torc external:skip}} {
         assert_match "*GUARD <subcommand>*" [lindex [r guard help] 0]
     }
 
-    test "A primary alone needs nobody's word" {
+    test "A primary without replicas needs no lease renewal" {
         r set before 1
         assert_equal OK [r guard adopt [member 1] [guard_record 1 1 1 [srv port]]]
         assert_equal {leading g 1 -1} [list [guard_field r state] [guard_field r group] [guard_field r last-epoch] \
@@ -40,12 +40,12 @@ start_server {tags {guard torc external:skip}} {
         assert_error "OTHER [member 1]" {r guard adopt [member 2] [guard_record 2 1 1 [srv port] 2]}
     }
 
-    test "Sentinels alone say whom it follows" {
+    test "Only sentinels choose the primary of a managed server" {
         assert_error "ERR REPLICAOF not allowed*" {r replicaof no one}
         assert_error "ERR No sentinel watches*" {r failover}
     }
 
-    test "What it refused ends its time as a primary, and the next epoch begins another" {
+    test "A fence stops a primary until it is confirmed in the next epoch" {
         assert_equal 2 [lindex [r guard refuse g 2] 0]
         set waiting [redis_deferring_client]
         $waiting set after 1
@@ -59,7 +59,7 @@ start_server {tags {guard torc external:skip}} {
         $waiting close
     }
 
-    test "What it agreed to follows dir, and is found by a start with either" {
+    test "torc.guard is written to both the old and the new dir" {
         set other [file join [srv folder] other]
         file mkdir $other
         r config set dir $other
@@ -70,7 +70,7 @@ start_server {tags {guard torc external:skip}} {
         r config set dir [srv folder]
     }
 
-    test "Taken out of the record it is free again" {
+    test "A server that is removed from the record is unmanaged again" {
         assert_equal OK [r guard adopt [member 1] "version 3\nconfiguration 1\nsentinel [member 100] 127.0.0.1:1\n"]
         assert_equal free [guard_field r state]
         assert_equal 1 [r get after]

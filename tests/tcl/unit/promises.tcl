@@ -1,4 +1,4 @@
-# What a reply waits for: replicas that have the write, or the disk, for all keys or for some.
+# Promises: the reply to a write waits for replicas or for the disk, for all keys or for those that match a pattern.
 
 set options [list tags {repl external:skip torc} overrides {save "" repl-diskless-sync-delay 0}]
 
@@ -8,14 +8,14 @@ start_server $options {
         set replica [srv 0 client]
         $primary config set min-replicas-ack-timeout 300
 
-        test "min-replicas-ack without a replica: the write stays, and is not promised" {
+        test "min-replicas-ack without a replica: the write is applied, but not confirmed" {
             $primary config set min-replicas-ack 1
             assert_error "UNCONFIRMED not enough replicas have acknowledged this in time*" {$primary set a 1}
             $primary config set min-replicas-ack 0
             assert_equal 1 [$primary get a]
         }
 
-        test "With one it is told at once" {
+        test "With a replica the write is confirmed at once" {
             $replica replicaof 127.0.0.1 [srv -1 port]
             wait_for_sync $replica
             $primary config set min-replicas-ack 1
@@ -25,7 +25,7 @@ start_server $options {
             }
         }
 
-        test "A replica that hangs holds up writes and who reads them, and nobody else" {
+        test "A stalled replica delays only writes and the clients that read them" {
             set writer [redis_deferring_client -1]
             set reader [redis_deferring_client -1]
             $primary config set min-replicas-ack-timeout 60000

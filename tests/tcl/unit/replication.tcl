@@ -1,5 +1,5 @@
-# Two servers of one kind: roles, what replicas refuse, the stream, WAIT, FAILOVER. What travels between kinds is
-# tests/interop/exchange/test_replication.py.
+# Two servers of the same kind: roles, read-only replicas, the stream, WAIT and FAILOVER. Replication between Torc and Redis
+# is tested in tests/interop/exchange/test_replication.py.
 
 set options [list tags {repl external:skip} overrides {save "" repl-diskless-sync-delay 0 enable-debug-command yes}]
 
@@ -27,7 +27,7 @@ start_server $options {
             }
         }
 
-        test "A replica takes all, then follows" {
+        test "A replica does a full sync, then follows the stream" {
             $primary set before 1
             $primary rpush list a b c
             $replica set "of the replica" gone
@@ -44,7 +44,7 @@ start_server $options {
             assert_equal 1 [status $primary connected_slaves]
         }
 
-        test "It refuses writes, and keeps none of its own" {
+        test "A replica rejects writes and keeps none of its own" {
             assert_error "READONLY You can't write against a read only replica." {$replica set a b}
             assert_error "READONLY*" {$replica flushall}
             $replica config set replica-read-only no
@@ -54,7 +54,7 @@ start_server $options {
             assert_equal "" [$primary get own]
         }
 
-        test "What waits for a replica that does not read takes hardly more than its bytes" {
+        test "The stream queued for a stalled replica has little memory overhead" {
             pause_process [srv 0 pid]
             $primary set large [string repeat x 20000000] ;# more than sockets hold
             set before [status $primary used_memory]
@@ -66,7 +66,7 @@ start_server $options {
             assert_lessthan $grown 4000000
         }
 
-        test "Nor does it when requests keep coming, so that several turns are sent together" {
+        test "The overhead stays small when several turns are sent together" {
             pause_process [srv 0 pid]
             $primary set large [string repeat x 20000000]
             set writer [redis_deferring_client -1]
@@ -98,14 +98,14 @@ start_server $options {
             assert_equal [$primary dbsize] [expr {[$replica dbsize] - 1}]
         }
 
-        test "WAIT counts who has it" {
+        test "WAIT counts the replicas that have the write" {
             $primary set w 1
             assert_equal 1 [$primary wait 1 5000]
             assert_equal 1 [$primary wait 5 50]
             assert_error "ERR WAIT cannot be used with replica instances*" {$replica wait 0 0}
         }
 
-        test "A link that breaks costs what was missed, and no more" {
+        test "A broken link needs only a partial resync" {
             set full [status $primary sync_full]
             $replica client kill type master
             $primary set missed 1
@@ -116,7 +116,7 @@ start_server $options {
             assert_morethan [status $primary sync_partial_ok] 0
         }
 
-        test "min-replicas-to-write refuses without them" {
+        test "min-replicas-to-write rejects writes without enough replicas" {
             $primary config set min-replicas-to-write 2
             assert_error "NOREPLICAS Not enough good replicas to write." {$primary set a b}
             $primary config set min-replicas-to-write 0
@@ -132,7 +132,7 @@ start_server $options {
             $replica set led 1
             wait_for_ofs_sync $replica $primary
             assert_equal 1 [$primary get led]
-            assert_equal 0 [status $replica sync_full] ;# nobody started anew
+            assert_equal 0 [status $replica sync_full] ;# no full sync was needed
         }
     }
 }
@@ -154,7 +154,7 @@ start_server {tags {pubsub repl}} {
             $client close
         }
 
-        test "A paused replica takes no changes, and then all" {
+        test "A paused replica applies no writes until the pause ends" {
             r client pause 100000 write
             r -1 set k v
             wait_for_condition 50 100 {[s slave_read_repl_offset] == [s -1 master_repl_offset]} else { fail "it does not listen" }
@@ -166,7 +166,7 @@ start_server {tags {pubsub repl}} {
 }
 
 start_server {overrides {repl-backlog-size 16384 repl-diskless-sync-delay 0} tags {repl torc}} {
-    test "What waits for a replica evicts no key, not even in the turn that wrote it" {
+    test "The stream queued for a replica causes no eviction, even in the turn that wrote it" {
         set stream [attach_to_replication_stream]
         set script {for i = 1, 3000 do redis.call('set', 'k', ARGV[1]) end}
         r eval $script 0 x
@@ -184,7 +184,7 @@ start_server {overrides {repl-backlog-size 16384 repl-diskless-sync-delay 0} tag
 
 start_server [list tags {repl torc external:skip} overrides {save "" repl-diskless-sync-delay 0}] {
     start_server {overrides {save ""}} {
-        test "The stream beside a copy that is not read takes hardly more than its bytes" {
+        test "The stream queued during a stalled full sync has little memory overhead" {
             set primary [srv -1 client]
             $primary debug populate 1000
             $primary config set rdb-key-save-delay 1000000

@@ -1,9 +1,9 @@
-/* What a managed server keeps, as text and back. */
+/* The text format of torc.guard, the durable state of a managed server. */
 #include "server/guard/store.h"
 #include "tests/unit/support/test.h"
 #include <string.h>
 
-static void it_reads_what_it_writes(void **state) {
+static void the_state_survives_printing_and_parsing(void **state) {
     struct durable_state k = {.fence_epoch = 7, .synced = true, .clean = true, .clean_offset = 99},
                          same = {0};
     struct buf text = {0}, again = {0}, error = {0};
@@ -21,7 +21,7 @@ static void it_reads_what_it_writes(void **state) {
     buf_deinit(&again);
 }
 
-static void what_it_did_not_write_is_refused(void **state) {
+static void malformed_lines_are_rejected(void **state) {
     static const char *const texts[] = {"member abc\n", "refused x\n",     "refused\n",
                                         "nonsense 1\n", "record \"open\n", "refused 1 2\n"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++) {
@@ -35,7 +35,7 @@ static void what_it_did_not_write_is_refused(void **state) {
 }
 
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(it_reads_what_it_writes),
-                                       cmocka_unit_test(what_it_did_not_write_is_refused)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(the_state_survives_printing_and_parsing),
+                                       cmocka_unit_test(malformed_lines_are_rejected)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,4 @@
-/* The backlog against a plain array: what is kept is what was appended, however it is cut, trimmed and lent.
- */
+/* Compares the backlog with a plain array, under random appends, cuts, trims and loans to connections. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "server/repl/backlog.h"
@@ -12,7 +11,7 @@
 struct model {
     struct backlog backlog;
     size_t memory;
-    char *bytes; /* all that was ever appended and not cut, from offset 0 on */
+    char *bytes; /* every byte that was appended and not cut, from offset 0 */
 };
 
 static void check(const struct model *m, uint64_t from) {
@@ -37,7 +36,7 @@ static void append(struct model *m, struct rng *rng) {
     }
 }
 
-/* Bytes that a connection was lent outlive their block's place in the backlog. */
+/* Bytes that were lent to a connection stay valid after their block is trimmed. */
 static void lend(struct model *m, struct rng *rng, struct resp_pool *pool) {
     struct resp_writer writer;
     struct buf sent = {0};

@@ -1,4 +1,4 @@
-/* Which replicas a full sync takes for stalled. Their connection is a number: the bytes that wait in it. */
+/* How a full sync detects stalled replicas. The connection is mocked by its number of unsent bytes. */
 #include "server/repl/full_sync.h"
 #include "tests/unit/support/test.h"
 #include "tests/unit/support/world.h"
@@ -16,8 +16,8 @@ static void a_buffer_that_is_refilled_as_it_drains_is_progress(void **state) {
     struct replicas replicas = {.parts.unsent = always_full};
     struct full_sync sync = s->repl.full_sync;
     struct mem_account *before = mem_account_enter(&s->persist.buffers);
-    struct buf piece = {0};
-    buf_append_str(&piece, "of the snapshot");
+    struct buf chunk = {0};
+    buf_append_str(&chunk, "of the snapshot");
     mem_account_enter(&s->account);
     session_init(&session, 1, NULL, &s->pool, NULL, 0);
     list_init(&replicas.all);
@@ -26,7 +26,7 @@ static void a_buffer_that_is_refilled_as_it_drains_is_progress(void **state) {
     int64_t now_us = io_now_us(s->io);
 
     replica.moved_us = now_us - 1;
-    sync.target.take(&sync, &piece);
+    sync.target.take(&sync, &chunk);
     full_sync_cron(&sync);
     assert_int_equal(replica.moved_us, now_us);
 
