@@ -77,3 +77,26 @@ start_server {tags {guard torc external:skip}} {
         assert_equal OK [r replicaof no one]
     }
 }
+
+start_server {tags {guard torc external:skip} overrides {repl-diskless-sync-delay 0}} {
+    start_server {overrides {busy-reply-threshold 1}} {
+        test "A replica that is removed while a script runs becomes unmanaged when the script ends" {
+            set record [guard_record 1 1 1 [srv -1 port] [srv port]]
+            assert_equal OK [r -1 guard adopt [member 1] $record]
+            assert_equal OK [r guard adopt [member 2] $record]
+            wait_for_condition 500 20 {[guard_field r state] eq "following"} else { fail "it does not follow" }
+            set without [guard_record 2 1 1 [srv -1 port]]
+            set script [redis_deferring_client]
+            $script eval {while true do end} 0
+            wait_for_condition 500 20 {[catch {r ping} error] && [string match BUSY* $error]} else {
+                fail "the script does not run"
+            }
+            assert_equal OK [r guard adopt [member 2] $without]
+            r script kill
+            assert_error "*killed*" {$script read}
+            wait_for_condition 500 20 {[guard_field r state] eq "free"} else { fail "it is still managed" }
+            assert_equal replica [guard_field r role]
+            $script close
+        }
+    }
+}
