@@ -200,7 +200,7 @@ static bool take_key(struct reader *r, const yaml_event_t *name) {
     size_t i = 0, line = name->start_mark.line;
     while (i < KEYS && !slice_is(text_of(name), keys[i].name))
         i++;
-    if (i == KEYS) return fail_at(r, line, (const char *)name->data.scalar.value, "is no key of a pool");
+    if (i == KEYS) return fail_at(r, line, (const char *)name->data.scalar.value, "is not a key of a pool");
     if (!next(r, &value)) return false;
     bool ok;
     r->seen |= 1u << i;
@@ -227,14 +227,14 @@ static bool take_pool(struct reader *r, const char *name, size_t line) {
     for (;;) {
         if (!next(r, &event)) return false;
         bool over = event.type == YAML_MAPPING_END_EVENT;
-        bool ok =
-            over || (event.type == YAML_SCALAR_EVENT ? take_key(r, &event)
-                                                     : fail_at(r, event.start_mark.line, name, "is no pool"));
+        bool ok = over || (event.type == YAML_SCALAR_EVENT
+                               ? take_key(r, &event)
+                               : fail_at(r, event.start_mark.line, name, "is not a pool"));
         yaml_event_delete(&event);
         if (!ok) return false;
         if (over) break;
     }
-    if (!was_seen(r, LISTEN)) return fail_at(r, line, name, "says nowhere to listen");
+    if (!was_seen(r, LISTEN)) return fail_at(r, line, name, "has no 'listen' key");
     if (!was_seen(r, SERVERS)) return fail_at(r, line, name, "has no servers");
     if (!was_seen(r, PROTOCOL))
         return fail_at(r, line, name, "is memcached's (no redis: true), which is not spoken");
@@ -264,10 +264,10 @@ static bool take_file(struct reader *r, const char *wanted, struct buf *names) {
                 if (names) buf_append(names, name, strlen(name) + 1);
                 ok = inside.type == YAML_MAPPING_START_EVENT
                          ? take_pool(r, name, event.start_mark.line)
-                         : fail_at(r, event.start_mark.line, name, "is no pool");
+                         : fail_at(r, event.start_mark.line, name, "is not a pool");
                 yaml_event_delete(&inside);
             } else if (depth != 1) {
-                fail_at(r, event.start_mark.line, name, "is no pool");
+                fail_at(r, event.start_mark.line, name, "is not a pool");
             }
         }
         yaml_event_delete(&event);

@@ -617,7 +617,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     if (b->state < BACKEND_UP && now_us - b->first->sent_us > timeout_us) {
         /* The connection was not established in time, so nothing has been sent. */
         upstream_note_down(u, b->state == BACKEND_RESOLVING ? "its name is not found"
-                                                            : "it does not take connections");
+                                                            : "it does not accept connections");
         backend_close(b, u->down_why);
         return;
     }

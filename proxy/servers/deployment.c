@@ -136,7 +136,7 @@ static bool propose(struct deployment *d, struct slice text, bool configured) {
         return false;
     }
     if (d->last.version == 0)
-        log_notice(t->log, "The sentinels tell of %u groups of servers", record_proposal->record.group_count);
+        log_notice(t->log, "The sentinels report %u groups of servers", record_proposal->record.group_count);
     d->last.version = record_proposal->record.version;
     d->last.sentinel_count = record_proposal->record.sentinel_count;
     memcpy(d->last.sentinels, record_proposal->record.sentinels, sizeof(d->last.sentinels));

@@ -91,7 +91,7 @@ static void answered(struct request *r) {
     if (inval_conn->backend == NULL) {
         if (inval_conn->asked == 0) inval_conn_free(inval_conn);
     } else if (is_error) {
-        backend_close(inval_conn->backend, "it does not know client tracking");
+        backend_close(inval_conn->backend, "it rejected client tracking");
     } else if (inval_conn->asked == 0 && !inval_conn->ready) {
         inval_conn->ready = true;
         if (inval_conn->fresh) report_lost(tc, inval_conn->upstream); /* earlier reads were not tracked */

@@ -130,7 +130,7 @@ static bool take_value(struct topology *t, const char *name, struct slice value,
         int left = count - i, take = left < 3 ? left : 3;
         if (left > 3 && is_address(words[i + 3])) take = 2;
         ok = take >= 2 ? map_lines_take(t, name, words + i, take, err)
-                       : conf_fail(err, "'%.*s' stands alone", (int)words[i].len, words[i].ptr);
+                       : conf_fail(err, "'%.*s' has no address", (int)words[i].len, words[i].ptr);
         i += take;
     }
     mem_free(words);
@@ -152,7 +152,7 @@ struct topology *map_lines_set(const struct topology *now, const struct slice *p
         buf_deinit(&kept);
     }
     if (ok && fresh->is_pool != now->is_pool && fresh->shard_count)
-        ok = conf_fail(err, "slots become a pool, or a pool slots, with a restart only");
+        ok = conf_fail(err, "switching between slots and a pool needs a restart");
     const struct topology *failed = fresh;
     if (!ok) topology_return(&failed);
     return ok ? fresh : NULL;

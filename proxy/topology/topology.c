@@ -219,7 +219,7 @@ bool topology_add_replica(struct topology *t, struct slice name, struct slice ad
     if (number == TOPOLOGY_NONE)
         return conf_fail(err, "there is no shard '%.*s'; its line comes first", (int)name.len, name.ptr);
     struct topology_shard *shard = &t->shards[number];
-    if (shard->group) return conf_fail(err, "the replicas of shard '%s' are told by Sentinel", shard->name);
+    if (shard->group) return conf_fail(err, "the replicas of shard '%s' come from Sentinel", shard->name);
     if (shard->replica_count == TOPOLOGY_REPLICAS_MAX)
         return conf_fail(err, "more than %d replicas of shard '%s'", TOPOLOGY_REPLICAS_MAX, shard->name);
     if (!check_address(address, err)) return false;

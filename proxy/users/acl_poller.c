@@ -160,8 +160,8 @@ static void log_refusal(struct acl_poller *c, unsigned shard, const struct buf *
     if (c->refusal_logged) return;
     c->refusal_logged = true;
     log_warning(thread_of(c)->log,
-                "Shard '%s' at %s does not tell its users: clients log in as the default user alone, by the "
-                "proxy's requirepass. It said: %.*s",
+                "Shard '%s' at %s does not list its users: clients log in as the default user alone, by the "
+                "proxy's requirepass. Its reply: %.*s",
                 of->name, of->primary.at, (int)(reply->len - 3 < 200 ? reply->len - 3 : 200), reply->ptr + 1);
 }
 

@@ -365,7 +365,7 @@ def the_map_is_set_and_written(world):
                      ("is shard 'one' already", "one %s 0-99 two %s" % (at[0], at[0])),
                      ("there is a shard 'one' already", "one %s one %s" % (at[0], at[1])), ("there is no shard", ""),
                      ("not host:port", "one nowhere 0-16383"), ("are not slots", "one %s 0-16384" % at[0]),
-                     ("stands alone", "one %s 0-16382 two %s 16383 three" % (at[0], at[1])))
+                     ("has no address", "one %s 0-16382 two %s 16383 three" % (at[0], at[1])))
             for why, value in wrong:
                 refused(why, r.config_set, "shard", value)
             refused("there is no shard 'nine'", r.config_set, "replica", "nine " + at[1])

@@ -108,8 +108,8 @@ def a_server_that_takes_no_connections(world):
                                           "--shard", "a", "%s:%d" % at, "0-16383"], port, folder)
         try:
             r = redis.Redis(port=port, socket_timeout=PATIENCE_S)
-            refused("does not take connections", r.set, "a", 1)
-            refused("does not take connections", r.set, "a", 2)
+            refused("does not accept connections", r.set, "a", 1)
+            refused("does not accept connections", r.set, "a", 2)
         finally:
             for s in crowd:
                 s.close()

@@ -383,7 +383,7 @@ def servers_without_acls_leave_only_the_default_user(world):
         refused("WRONGPASS", r.execute_command, "AUTH", "somebody", "gate")
         times = asked.count(b"ACL")
         wait_until(lambda: asked.count(b"ACL") > times + 1, "the proxy asks again")
-        equal(proxy.said().count("does not tell its users"), 1)
+        equal(proxy.said().count("does not list its users"), 1)
 
 
 @test
