@@ -2,9 +2,12 @@
 
 Steps start in the order of their list, as soon as the builds that they need are done and their kind allows it."""
 import enum
+import glob
 import os
 from dataclasses import dataclass
 from typing import Optional
+
+from repo import ROOT
 
 CORES = len(os.sched_getaffinity(0))
 HOUR = 3600
@@ -64,6 +67,17 @@ PROGRAMS, DEBUG, ASAN, RELEASE = ("build-programs",), ("build-debug",), ("build-
 NPM = ("build-npm",)
 REDIS = "redis-server"
 
+
+def pytest_files() -> list[Step]:
+    """A step for each pytest file outside tests/interop: tests/failover/test_cuts.py is `failover-cuts`."""
+    steps = []
+    for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
+        folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
+        if folder != "interop":
+            steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, RELEASE))
+    return steps
+
+
 BUILD_PROGRAMS = build("programs", "debug", "programs")
 BUILD_DEBUG = build("debug", "debug", "unit-programs sim-programs")
 BUILD_RELEASE = build("release", "release", "programs")
@@ -76,6 +90,7 @@ TEST = [
     BUILD_PROGRAMS,
     BUILD_NPM,
     waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --engine io_uring --seed 1", PROGRAMS),
+    waits("quick-processes", "pytest-3 -m quick --build build/debug", PROGRAMS + NPM, REDIS),
     waits("quick-proxy", "tests/proxy/run --build build/debug", PROGRAMS, REDIS),
     waits("quick-crash", "tests/crash/run --server build/debug/torc-server --rounds 3", PROGRAMS),
     waits("quick-clients", "tests/interop/run --server build/debug/torc-server", PROGRAMS + NPM),
@@ -109,18 +124,10 @@ TEST_FULL = [
     waits("interop-encrypted", "pytest-3 tests/interop/encrypted", RELEASE + NPM, REDIS),
     waits("interop-guided", "pytest-3 tests/interop/guided", RELEASE + NPM),
     waits("interop-guided-redis", "pytest-3 tests/interop/guided --server /usr/bin/redis-server", RELEASE + NPM, REDIS),
-    waits("failover", "pytest-3 tests/failover/test_failover.py", RELEASE),
-    waits("failover-cuts", "pytest-3 tests/failover/test_cuts.py", RELEASE),
-    waits("failover-moves", "pytest-3 tests/failover/test_moves.py", RELEASE),
-    waits("failover-events", "pytest-3 tests/failover/test_events.py", RELEASE, REDIS),
-    waits("failover-orders", "pytest-3 tests/failover/test_orders.py", RELEASE),
-    waits("failover-names", "pytest-3 tests/failover/test_names.py", RELEASE),
-    waits("failover-encrypted", "pytest-3 tests/failover/test_encrypted.py", RELEASE),
-    waits("failover-cluster", "pytest-3 tests/failover/test_cluster.py", RELEASE),
+    *pytest_files(),
     waits("exchange", "tests/interop/exchange/run --server build/release/torc-server", RELEASE, REDIS),
     waits("exchange-aof", "tests/interop/exchange/aof --server build/release/torc-server", RELEASE, REDIS),
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE, REDIS),
-    waits("guard", "pytest-3 tests/guard", RELEASE),
     alone("proxy", "tests/proxy/run", RELEASE, tool=REDIS),
     alone("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     alone("proxy-tcl", "tests/proxy/tcl", RELEASE),

@@ -2,9 +2,7 @@
 
 The range lies below the kernel's ephemeral ports, so no outgoing connection takes a port during a restart, and below the ports
 of the Tcl suites. Test processes exclude each other by binding an abstract Unix socket named after the port. The kernel frees
-that name when the process ends, however it ends.
-
-This file imports nothing of its package, so a runner without redis-py can put this folder on its path and `import ports`."""
+that name when the process ends, however it ends."""
 import random
 import socket
 

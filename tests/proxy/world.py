@@ -2,15 +2,18 @@
 
 import contextlib
 import os
-import random
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 
 import redis
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib.ports import claim
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 SLOTS = ("0-5460", "5461-10922", "10923-16383")
@@ -27,18 +30,8 @@ def wait_until(condition, what, patience_s=PATIENCE_S):
 
 
 def free_ports(count, in_a_row=False):
-    """Ports on which something can listen. They lie below those that the kernel gives to outgoing connections, which a busy
-    test has hundreds of: one of them would take the port before its server does."""
-    while True:
-        first = random.randrange(10000, 32768 - count)
-        ports = range(first, first + count) if in_a_row else random.sample(range(10000, 32768), count)
-        with contextlib.ExitStack() as stack:
-            try:
-                for port in ports:
-                    stack.enter_context(socket.socket()).bind(("127.0.0.1", port))
-                return list(ports)
-            except OSError:
-                continue
+    """Ports that are reserved until this process ends, so that tests which run beside it do not take them."""
+    return claim(count) if in_a_row else [claim()[0] for _ in range(count)]
 
 
 @contextlib.contextmanager
