@@ -200,9 +200,9 @@ $(REPLICATION_SIM): $(call obj,$(addprefix tests/sim/replication/,planted.c worl
 # Servers, sentinels and a proxy in one program: they have names in common, so all but the servers show only what the test
 # asks of them.
 FAILOVER_SIM := $(OUT)/tests/sim/failover/failover_test
-$(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
+$(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) cluster_take_record guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
 	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority record_acks record_may_lead record_version repl_promote) $(PROXY_LIBS)
-$(FAILOVER_SIM): $(call obj,$(addprefix tests/sim/failover/,clients.c planted.c stories.c world.c)) \
+$(FAILOVER_SIM): $(call obj,$(filter-out %_test.c %/proxy.c %/sentinel.c,$(wildcard tests/sim/failover/*.c))) \
 	$(addprefix $(OUT)/tests/sim/failover/,sentinel-whole.o proxy-whole.o)
 $(OUT)/tests/sim/failover/sentinel-whole.o: $(call obj,tests/sim/failover/sentinel.c) $(SENTINEL_LIB)
 $(OUT)/tests/sim/failover/proxy-whole.o: $(call obj,tests/sim/failover/proxy.c tests/sim/proxy/program.c) $(PROXY_LIB)

@@ -4,15 +4,15 @@
 #include <sys/resource.h>
 #include <sys/types.h>
 
-static const struct sim_world *inside;
+static const struct sim_world *clock_world;
 
 void fake_process_use_clock(const struct sim_world *world) {
-    inside = world;
+    clock_world = world;
 }
 
 int64_t __wrap_clock_monotonic_us(void);
 int64_t __wrap_clock_monotonic_us(void) {
-    return inside ? sim_now_us(inside) : 0;
+    return clock_world ? sim_now_us(clock_world) : 0;
 }
 
 int64_t __wrap_clock_thread_cpu_us(void);
@@ -20,7 +20,7 @@ int64_t __wrap_clock_thread_cpu_us(void) {
     return 0;
 }
 
-/* So many that no command takes any time. */
+/* A rate so high that every command appears to take no time. */
 double __wrap_clock_cycles_per_us(void);
 double __wrap_clock_cycles_per_us(void) {
     return 1e18;

@@ -1,11 +1,11 @@
-/* What servers tell of the machine and the process that they are in, which would make two runs of one seed
- * differ: a simulated world has its own (the linker puts these in place of the real ones). */
+/* Replacements for what a server reads from its real process: clocks, CPU time, the pid and memory figures.
+ * The real values would make two runs of one seed differ. The linker substitutes these functions. */
 #ifndef TORC_TESTS_SIM_FAKE_PROCESS_H
 #define TORC_TESTS_SIM_FAKE_PROCESS_H
 
 #include "common/io/sim.h"
 
-/* Clocks are this world's from now on; NULL: they stand still. */
+/* Makes the monotonic clock follow this world. With NULL it stays at zero. */
 void fake_process_use_clock(const struct sim_world *world);
 
 #endif

@@ -1,5 +1,5 @@
-/* Links of the simulated network: what is sent over one that is cut arrives when it is whole again, each
- * direction by itself. */
+/* Links of the simulated network: data sent over a cut link arrives once the link is restored, and each
+ * direction is cut separately. */
 #include "common/base/buf.h"
 #include "common/io/io_stream.h"
 #include "common/io/sim.h"
@@ -20,7 +20,7 @@ struct end {
 
 static struct sim_world *world;
 static struct io_listener listener;
-static struct end near, far; /* who connects, and who is connected to */
+static struct end near, far; /* the client and the server */
 
 static struct end *end_of(struct io_stream *s) {
     return LIST_OWNER(s, struct end, stream);
@@ -62,20 +62,20 @@ static void run_ms(int ms) {
     sim_run_until(world, sim_now_us(world) + ms * 1000);
 }
 
-static void say(struct end *e, const char *text) {
+static void send_text(struct end *e, const char *text) {
     io_stream_send(&e->stream, &(struct iovec){(void *)(uintptr_t)text, strlen(text)}, 1);
-    sim_stop(e->io, false); /* its next turn is now */
+    sim_stop(e->io, false); /* makes its next turn due */
     run_ms(10);
 }
 
-static void ask_to_connect(void) {
+static void start_connect(void) {
     struct io_addr addr;
     assert_true(io_addr_parse(&addr, "127.0.0.3", PORT));
     io_stream_connect(near.io, &near.stream, &ops, &addr, NULL);
     run_ms(10);
 }
 
-static int begin(void **state) {
+static int set_up(void **state) {
     char error[160];
     struct io_config config = {.engine = IO_ENGINE_SIM};
     struct io_listen_options options = {0};
@@ -101,7 +101,7 @@ static void close_end(struct end *e) {
 
 static void listener_closed(struct io_listener *l) {}
 
-static int end(void **state) {
+static int tear_down(void **state) {
     if (near.stream.io) close_end(&near);
     if (far.stream.io) close_end(&far);
     io_listener_close(&listener, listener_closed);
@@ -114,12 +114,12 @@ static int end(void **state) {
     return 0;
 }
 
-static void each_direction_is_cut_by_itself(void **state) {
-    ask_to_connect();
+static void each_direction_is_cut_separately(void **state) {
+    start_connect();
     sim_link_cut(world, HERE, THERE, true);
-    say(&near, "one ");
-    say(&near, "two");
-    say(&far, "back");
+    send_text(&near, "one ");
+    send_text(&near, "two");
+    send_text(&far, "back");
     assert_int_equal(far.in.len, 0);
     assert_string_equal(buf_cstr(&near.in), "back");
     sim_link_cut(world, HERE, THERE, false);
@@ -127,11 +127,11 @@ static void each_direction_is_cut_by_itself(void **state) {
     assert_string_equal(buf_cstr(&far.in), "one two");
 }
 
-static void who_hears_nobody_falls_silent(void **state) {
-    ask_to_connect();
+static void a_sender_without_tcp_acks_stalls(void **state) {
+    start_connect();
     sim_link_cut(world, THERE, HERE, true);
     for (int i = 0; i < 30; i++)
-        say(&near, "x");
+        send_text(&near, "x");
     assert_in_range(far.in.len, 1, 10);
     sim_link_cut(world, THERE, HERE, false);
     run_ms(10);
@@ -139,28 +139,28 @@ static void who_hears_nobody_falls_silent(void **state) {
 }
 
 static void a_slow_link_keeps_the_order(void **state) {
-    ask_to_connect();
+    start_connect();
     sim_link_delay(world, HERE, THERE, 50000);
-    say(&near, "one ");
+    send_text(&near, "one ");
     sim_link_delay(world, HERE, THERE, 0);
-    say(&near, "two");
+    send_text(&near, "two");
     assert_int_equal(far.in.len, 0);
     run_ms(50);
     assert_string_equal(buf_cstr(&far.in), "one two");
 }
 
-static void to_connect_takes_both_directions(void **state) {
+static void connecting_needs_both_directions(void **state) {
     sim_link_cut(world, THERE, HERE, true);
-    ask_to_connect();
+    start_connect();
     assert_false(near.connected || far.connected);
     sim_link_cut(world, THERE, HERE, false);
     run_ms(10);
     assert_true(near.connected && far.connected);
 }
 
-static void who_waits_for_a_link_can_give_up(void **state) {
+static void a_waiting_connect_can_be_cancelled(void **state) {
     sim_link_cut(world, HERE, THERE, true);
-    ask_to_connect();
+    start_connect();
     close_end(&near);
     assert_false(near.connected);
     sim_link_cut(world, HERE, THERE, false);
@@ -168,7 +168,7 @@ static void who_waits_for_a_link_can_give_up(void **state) {
     assert_false(far.connected);
 }
 
-static void even_before_the_first_word_has_arrived(void **state) {
+static void a_connect_can_be_cancelled_at_once(void **state) {
     struct io_addr addr;
     sim_link_cut(world, HERE, THERE, true);
     assert_true(io_addr_parse(&addr, "127.0.0.3", PORT));
@@ -176,8 +176,8 @@ static void even_before_the_first_word_has_arrived(void **state) {
     close_end(&near);
 }
 
-/* Nor is an address refused where nobody listens, as long as nobody can be asked. */
-static void a_refusal_travels_too(void **state) {
+/* ECONNREFUSED is a packet too, so it cannot cross a cut link. */
+static void connection_refused_waits_for_the_link(void **state) {
     struct io_addr addr;
     sim_link_cut(world, THERE, HERE, true);
     assert_true(io_addr_parse(&addr, "127.0.0.3", PORT + 1));
@@ -189,12 +189,12 @@ static void a_refusal_travels_too(void **state) {
     assert_int_equal(near.error, ECONNREFUSED);
 }
 
-static void a_machine_without_cables_hears_nobody(void **state) {
-    ask_to_connect();
+static void an_unplugged_machine_is_unreachable(void **state) {
+    start_connect();
     sim_link_cut(world, HERE, THERE, true);
     sim_unplug(world, THERE, true);
-    say(&near, "one");
-    say(&far, "back");
+    send_text(&near, "one");
+    send_text(&far, "back");
     sim_link_cut(world, HERE, THERE, false);
     run_ms(10);
     assert_int_equal(near.in.len + far.in.len, 0);
@@ -204,11 +204,11 @@ static void a_machine_without_cables_hears_nobody(void **state) {
     assert_string_equal(buf_cstr(&near.in), "back");
 }
 
-static void the_end_of_a_connection_is_not_heard_before(void **state) {
-    ask_to_connect();
+static void a_close_waits_for_the_link(void **state) {
+    start_connect();
     sim_link_cut(world, HERE, THERE, true);
     close_end(&near);
-    say(&far, "is anybody there?");
+    send_text(&far, "ping");
     assert_false(far.eof);
     assert_int_equal(far.error, 0);
     sim_link_cut(world, HERE, THERE, false);
@@ -218,15 +218,15 @@ static void the_end_of_a_connection_is_not_heard_before(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(each_direction_is_cut_by_itself, begin, end),
-        cmocka_unit_test_setup_teardown(who_hears_nobody_falls_silent, begin, end),
-        cmocka_unit_test_setup_teardown(a_slow_link_keeps_the_order, begin, end),
-        cmocka_unit_test_setup_teardown(to_connect_takes_both_directions, begin, end),
-        cmocka_unit_test_setup_teardown(who_waits_for_a_link_can_give_up, begin, end),
-        cmocka_unit_test_setup_teardown(even_before_the_first_word_has_arrived, begin, end),
-        cmocka_unit_test_setup_teardown(a_refusal_travels_too, begin, end),
-        cmocka_unit_test_setup_teardown(a_machine_without_cables_hears_nobody, begin, end),
-        cmocka_unit_test_setup_teardown(the_end_of_a_connection_is_not_heard_before, begin, end),
+        cmocka_unit_test_setup_teardown(each_direction_is_cut_separately, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_sender_without_tcp_acks_stalls, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_slow_link_keeps_the_order, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(connecting_needs_both_directions, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_waiting_connect_can_be_cancelled, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_connect_can_be_cancelled_at_once, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(connection_refused_waits_for_the_link, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_unplugged_machine_is_unreachable, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_close_waits_for_the_link, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

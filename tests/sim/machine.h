@@ -1,5 +1,5 @@
-/* A machine with a torc-server in a simulated world. Servers come and go; the disk, the address and the port
- * stay. TORC_TEST_LOG=1 shows the servers' logs. */
+/* A machine that runs a torc-server in a simulated world. The process can stop and restart; the disk and the
+ * address stay. TORC_TEST_LOG=1 shows the servers' logs. */
 #ifndef TORC_TESTS_SIM_MACHINE_H
 #define TORC_TESTS_SIM_MACHINE_H
 
@@ -7,25 +7,26 @@
 #include "server/server.h"
 
 struct machine {
-    struct sim_world *sim;       /* borrowed */
-    struct mem_account *outside; /* charged whenever no server runs */
-    struct io *disk;             /* holds it while none does */
-    struct server *server;       /* NULL: none does */
-    unsigned place;              /* in the network: 127.0.0.<place> */
+    struct sim_world *sim;            /* borrowed */
+    struct mem_account *test_account; /* charged for allocations outside the server's turns */
+    struct io *disk;                  /* holds the disk while no server runs */
+    struct server *server;            /* NULL while it is stopped */
+    unsigned host;                    /* the address is 127.0.0.<host> */
     int port;
     bool paused;
 };
 
 enum machine_end {
     END_CLEAN,
-    END_KILLED, /* what it has written is there */
-    END_POWER,  /* what it has synced is there. Nobody hears of it until a server starts here again */
-    END_WIPED,  /* nothing is there */
+    END_KILLED, /* everything written survives */
+    END_POWER,  /* only synced data survives, and the machine is unreachable until its next start */
+    END_WIPED,  /* the disk is lost */
 };
 
-void machine_init(struct machine *m, struct sim_world *sim, unsigned place, int port);
-void machine_deinit(struct machine *m); /* no server runs */
-/* `primary`: whom it follows; NULL: nobody. `options`: names and values; the last one is NULL. */
+void machine_init(struct machine *m, struct sim_world *sim, unsigned host, int port);
+void machine_deinit(struct machine *m); /* the server must be stopped */
+/* Starts a replica of `primary`, or a primary if that is NULL. `options` holds names and values, then NULL.
+ */
 void machine_start(struct machine *m, uint64_t seed, const struct machine *primary,
                    const char *const *options);
 void machine_stop(struct machine *m, enum machine_end how);

@@ -1,10 +1,12 @@
-/* Many worlds, one for each seed, each in a process of its own: so one that crashes or never ends has a seed,
- * too.
+/* Runs one world per seed, each in a child process, so that even a crash or a hang is reported with its seed.
  *
- *      TORC_SIM_SEED=7      that one alone, in this process
- *      TORC_SIM_SEEDS=1000  so many, from TORC_SIM_FIRST (1) on
- *      TORC_SIM_JOBS=2      so many at a time
- *      TORC_SIM_ALL=1       goes on behind one that failed, and names all that did */
+ *      TORC_SIM_SEED=7      runs only this seed, without a child process
+ *      TORC_SIM_SEEDS=1000  runs this many seeds, starting at TORC_SIM_FIRST (1)
+ *      TORC_SIM_JOBS=2      runs this many at a time
+ *      TORC_SIM_ALL=1       continues after a failure, and reports all of them
+ *
+ * A failing world prints the command that replays it. That command selects the test by the name of the
+ * calling function, so call seeds_run and seeds_run_scenario directly from the cmocka test. */
 #ifndef TORC_TESTS_SIM_SEEDS_H
 #define TORC_TESTS_SIM_SEEDS_H
 
@@ -14,19 +16,22 @@
 #define FAILURE_MAX 300
 
 struct world_result {
-    char failure[FAILURE_MAX]; /* what was wrong; "": nothing */
-    uint32_t noted;            /* what else the test wants to know, added up over all worlds */
+    char failure[FAILURE_MAX]; /* "" if the world passed */
+    uint32_t noted;            /* a count of the test's choice, summed over all worlds */
 };
 
-/* `how`: of the test that runs it. */
-typedef void (*seeds_world)(uint64_t seed, int how, struct world_result *result);
+/* Runs one world. The meaning of `variant` is up to the test. */
+typedef void (*seeds_world)(uint64_t seed, int variant, struct world_result *result);
 
-/* Fails the test if one ends in trouble. Returns what was noted; *count, unless NULL, gets the number of
- * worlds. */
-uint64_t seeds_run(seeds_world world, int how, unsigned usual, uint64_t *count);
-/* The same with a twentieth of them, for worlds that follow a script and leave little to chance. */
-void seeds_run_scenario(seeds_world world, int how);
-/* For planted bugs: the first seed, of so many, whose world ends in trouble; 0: none does. */
-uint64_t seeds_find_failure(seeds_world world, int how, unsigned within);
+/* Fails the test if any world fails. Returns the sum of `noted`, and stores the number of worlds in *count
+ * unless that is NULL. */
+#define seeds_run(...) seeds_run_in(__func__, __VA_ARGS__)
+uint64_t seeds_run_in(const char *test, seeds_world world, int variant, unsigned default_seeds,
+                      uint64_t *count);
+/* The same with about a twentieth of the seeds, for scripted worlds that leave little to chance. */
+#define seeds_run_scenario(...) seeds_run_scenario_in(__func__, __VA_ARGS__)
+void seeds_run_scenario_in(const char *test, seeds_world world, int variant);
+/* For planted bugs: returns a seed up to `last_seed` whose world fails, or 0 if all pass. */
+uint64_t seeds_find_failure(seeds_world world, int variant, unsigned last_seed);
 
 #endif

@@ -1,8 +1,7 @@
-/* Real servers and sentinels in simulated worlds (world.h). TORC_SIM_SEED replays one, TORC_SIM_SEEDS runs so
- * many, TORC_TEST_LOG=1 shows their logs. */
+/* Real servers, sentinels and a proxy in simulated worlds (world.h). seeds.h explains how to replay one. */
+#include "tests/sim/failover/faults.h"
 #include "tests/sim/failover/planted.h"
-#include "tests/sim/failover/stories.h"
-#include "tests/sim/failover/world.h"
+#include "tests/sim/failover/scenarios.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>
 
@@ -12,137 +11,190 @@
 #define SEEDS 4
 #endif
 
-#define PLANTED_SEEDS 60 /* within so many worlds a bug must show */
+#define PLANTED_SEEDS 60 /* a planted bug must be found within this many worlds */
+#define FAULTS        12 /* in a world with one shard */
+#define COUNT(array)  (sizeof(array) / sizeof(*(array)))
+
+static void skip_if_sanitized(void) {
+#ifdef TORC_SANITIZED
+    skip();
+#endif
+}
+
+/* --- failover times --- */
+
+static void assert_replaced_within(struct world *w, int primary, int64_t gap_max_us) {
+    char failure[FAILURE_MAX];
+    print_message("no write was acknowledged for %lld ms\n", (long long)w->longest_gap_us / 1000);
+    assert_int_not_equal(world_primary(w, 0), -1);
+    assert_int_not_equal(world_primary(w, 0), primary);
+    assert_true(w->longest_gap_us < gap_max_us);
+    world_destroy(w, failure);
+    assert_string_equal(failure, "");
+}
 
 static void a_dead_primary_is_replaced(void **state) {
-    char failure[FAILURE_MAX];
-    struct world *w = world_begin(1, PROMISE_ONE_PRIMARY);
-    int primary = world_primary(w);
-    if (w->failure[0] == 0) {
-        world_stop(w, primary, END_KILLED);
-        world_run(w, 2000000);
-        assert_int_not_equal(world_primary(w), primary);
-        print_message("nobody was answered for %lld ms\n", (long long)w->longest_gap_us / 1000);
-        assert_true(w->longest_gap_us < 1000000);
-    }
-    world_end(w, failure);
-    assert_string_equal(failure, "");
+    struct world *w = world_create(1, (struct world_config){LEASES_ONLY, 1, false});
+    int primary = world_primary(w, 0);
+    assert_string_equal(w->failure, "");
+    world_stop_server(w, primary, END_KILLED);
+    world_run(w, 2000000);
+    assert_replaced_within(w, primary, 1000000);
 }
 
-/* It is heard at first, and hears nobody but its clients. */
-static void a_deaf_primary_is_replaced(void **state) {
-    char failure[FAILURE_MAX];
-    struct world *w = world_begin(1, PROMISE_ONE_PRIMARY);
-    int primary = world_primary(w);
-    for (unsigned place = 1; place <= PLACES && w->failure[0] == 0; place++)
-        if (place != PLACE_CLIENTS && place != w->machines[primary].place)
-            sim_link_cut(w->sim, place, w->machines[primary].place, true);
+/* Its heartbeats still arrive at first, but it receives packets only from clients. */
+static void a_primary_that_receives_nothing_is_replaced(void **state) {
+    struct world *w = world_create(1, (struct world_config){LEASES_ONLY, 1, false});
+    int primary = world_primary(w, 0);
+    assert_string_equal(w->failure, "");
+    for (unsigned host = 1; host <= w->host_count; host++)
+        if (host != HOST_CLIENTS) world_cut(w, host, w->servers[primary].host);
     world_run(w, 5000000);
-    print_message("nobody was answered for %lld ms\n", (long long)w->longest_gap_us / 1000);
-    assert_int_not_equal(world_primary(w), primary);
-    assert_true(w->longest_gap_us < 1500000);
-    world_end(w, failure);
-    assert_string_equal(failure, "");
+    assert_replaced_within(w, primary, 1500000);
 }
 
-/* What is noted: an operator was needed though servers sync first. Else two that crash together can prove
- * nothing. */
-static void live(uint64_t seed, int promise, struct world_result *result) {
-    struct world *w = world_begin(seed, (enum world_promise)promise);
-    world_suffer(w, 12);
-    result->noted = w->forced && w->synced;
-    world_end(w, result->failure);
+/* --- random faults --- */
+
+/* Counts a world that needed a forced failover despite appendfsync always. With everysec that is expected:
+ * two servers that crash together cannot prove that their data is complete. */
+static void run_random_faults(uint64_t seed, struct world_config config, struct world_result *result) {
+    struct world *w = world_create(seed, config);
+    faults_inject(w, config.shards > 1 ? FAULTS * 3 / 2 : FAULTS);
+    world_recover(w);
+    result->noted = w->forced && w->fsync_always;
+    world_destroy(w, result->failure);
+}
+
+/* The seed picks the layout. Their number is odd, so that each meets both fsync policies. */
+static void any_layout(uint64_t seed, int safeguards, struct world_result *result) {
+    static const struct world_config layouts[] = {{.shards = 1},
+                                                  {.shards = 2, .cluster = true},
+                                                  {.shards = 1},
+                                                  {.shards = 1, .cluster = true},
+                                                  {.shards = 3, .cluster = true}};
+    struct world_config config = layouts[(seed + (uint64_t)safeguards) % COUNT(layouts)];
+    config.safeguards = (enum safeguards)safeguards;
+    run_random_faults(seed, config, result);
+}
+
+static void one_group(uint64_t seed, int safeguards, struct world_result *result) {
+    run_random_faults(seed, (struct world_config){(enum safeguards)safeguards, 1, false}, result);
+}
+
+static void two_shards(uint64_t seed, int safeguards, struct world_result *result) {
+    run_random_faults(seed, (struct world_config){(enum safeguards)safeguards, 2, true}, result);
 }
 
 static uint64_t trace_of(uint64_t seed) {
     char failure[FAILURE_MAX];
-    struct world *w = world_begin(seed, PROMISE_ALL);
-    world_suffer(w, 6);
+    struct world *w = world_create(seed, (struct world_config){ACKS_AND_LEASES, 2, true});
+    faults_inject(w, 4);
     uint64_t trace = sim_trace(w->sim);
-    world_end(w, failure);
+    world_destroy(w, failure);
     return trace;
 }
 
 static void a_seed_replays_to_the_byte(void **state) {
-#ifdef TORC_SANITIZED
-    skip();
-#endif
+    skip_if_sanitized();
     uint64_t first = trace_of(1);
     assert_true(trace_of(1) == first);
     assert_true(trace_of(2) != first);
 }
 
-static void nothing_is_lost(void **state) {
-    uint64_t count, forced = seeds_run(live, PROMISE_ALL, SEEDS, &count);
+static void random_faults_with_acks_and_leases(void **state) {
+    uint64_t count, forced = seeds_run(any_layout, ACKS_AND_LEASES, SEEDS, &count);
     if (forced)
-        print_message("an operator was needed in %llu of %llu worlds\n", (unsigned long long)forced,
+        print_message("%llu of %llu worlds needed a forced failover\n", (unsigned long long)forced,
                       (unsigned long long)count);
     assert_true(forced <= 1 + count / 20);
 }
 
-static void one_answers_at_a_time(void **state) {
-    seeds_run(live, PROMISE_ONE_PRIMARY, SEEDS, NULL);
+static void random_faults_with_leases_only(void **state) {
+    seeds_run(any_layout, LEASES_ONLY, SEEDS, NULL);
 }
 
-static void clocks_keep_no_write(void **state) {
-    seeds_run(live, PROMISE_WRITES, SEEDS, NULL);
+static void random_faults_with_acks_only(void **state) {
+    seeds_run(any_layout, ACKS_ONLY, SEEDS, NULL);
 }
 
-static void stories_end_well(void **state) {
-#ifdef TORC_SANITIZED
-    skip();
-#endif
-    seeds_run_scenario(story_restart_between, PROMISE_WRITES);
-    seeds_run_scenario(story_crash_together, PROMISE_ALL);
-    seeds_run_scenario(story_minority, PROMISE_ALL);
-    seeds_run_scenario(story_late_renewals, PROMISE_ALL);
-    seeds_run_scenario(story_stranger, PROMISE_ALL);
-    seeds_run_scenario(story_ask_for_more, PROMISE_ALL);
-    seeds_run_scenario(story_late_record, PROMISE_WRITES);
-    seeds_run_scenario(story_new_sentinels, PROMISE_ONE_PRIMARY);
-    seeds_run_scenario(story_long_turn, PROMISE_ONE_PRIMARY);
-}
+/* --- scenarios --- */
+
+#define SCENARIO_TEST(name, safeguards)                                                                      \
+    static void name(void **state) {                                                                         \
+        skip_if_sanitized();                                                                                 \
+        seeds_run_scenario(scenario_##name, safeguards);                                                     \
+    }
+
+SCENARIO_TEST(restart_during_failover, ACKS_ONLY)
+SCENARIO_TEST(crash_together, ACKS_AND_LEASES)
+SCENARIO_TEST(minority, ACKS_AND_LEASES)
+SCENARIO_TEST(late_renewals, ACKS_AND_LEASES)
+SCENARIO_TEST(unknown_replica, ACKS_AND_LEASES)
+SCENARIO_TEST(more_acks, ACKS_AND_LEASES)
+SCENARIO_TEST(late_record, ACKS_ONLY)
+SCENARIO_TEST(new_sentinels, LEASES_ONLY)
+SCENARIO_TEST(long_turn, LEASES_ONLY)
+SCENARIO_TEST(emptied_shard, ACKS_AND_LEASES)
+SCENARIO_TEST(isolated_former_owner, ACKS_AND_LEASES)
+
+/* --- planted bugs --- */
 
 static void planted_bugs_are_found(void **state) {
     static const struct {
         enum plant plant;
-        enum world_promise promise;
+        enum safeguards safeguards;
         seeds_world world;
-    } bugs[] = {{PLANT_ANY_RUN, PROMISE_ALL, live},
-                {PLANT_NO_LEASE, PROMISE_ALL, live},
-                {PLANT_LINKED_REPLICAS, PROMISE_ALL, live},
-                {PLANT_FORGOTTEN_REFUSAL, PROMISE_WRITES, story_restart_between},
-                {PLANT_REFUSED_LINK, PROMISE_WRITES, story_restart_between},
-                {PLANT_NO_FIRST_ENTRY, PROMISE_WRITES, live},
-                {PLANT_NO_ACKS, PROMISE_WRITES, live},
-                {PLANT_ANY_REPLICA, PROMISE_ALL, story_stranger},
-                {PLANT_SATISFIED, PROMISE_ALL, story_ask_for_more},
-                {PLANT_OLD_RECORD, PROMISE_WRITES, story_late_record},
-                {PLANT_WHOLE, PROMISE_ALL, story_crash_together},
-                {PLANT_ONE_SENTINEL, PROMISE_ALL, story_minority},
-                {PLANT_LATE_RENEWAL, PROMISE_ALL, story_late_renewals},
-                {PLANT_ANY_NUMBER, PROMISE_ONE_PRIMARY, story_new_sentinels},
-                {PLANT_LONG_TURN, PROMISE_ONE_PRIMARY, story_long_turn}};
+    } bugs[] = {{PLANT_ANY_RUN, ACKS_AND_LEASES, one_group},
+                {PLANT_NO_LEASE, ACKS_AND_LEASES, one_group},
+                {PLANT_LINKED_REPLICAS, ACKS_AND_LEASES, one_group},
+                {PLANT_FORGOTTEN_FENCE, ACKS_ONLY, scenario_restart_during_failover},
+                {PLANT_FENCED_LINK, ACKS_ONLY, scenario_restart_during_failover},
+                {PLANT_NO_FIRST_ENTRY, ACKS_ONLY, one_group},
+                {PLANT_NO_ACKS, ACKS_ONLY, one_group},
+                {PLANT_ANY_REPLICA, ACKS_AND_LEASES, scenario_unknown_replica},
+                {PLANT_EARLY_SATISFIED, ACKS_AND_LEASES, scenario_more_acks},
+                {PLANT_OLD_RECORD, ACKS_ONLY, scenario_late_record},
+                {PLANT_CLAIMS_COMPLETE, ACKS_AND_LEASES, scenario_crash_together},
+                {PLANT_ONE_SENTINEL, ACKS_AND_LEASES, scenario_minority},
+                {PLANT_LATE_RENEWAL, ACKS_AND_LEASES, scenario_late_renewals},
+                {PLANT_ANY_CONFIGURATION, LEASES_ONLY, scenario_new_sentinels},
+                {PLANT_LONG_TURN, LEASES_ONLY, scenario_long_turn},
+                {PLANT_EMPTIED_KEEPS_MAP, ACKS_AND_LEASES, scenario_emptied_shard},
+                {PLANT_EMPTIED_KEEPS_MAP, ACKS_AND_LEASES, two_shards},
+                {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, scenario_isolated_former_owner},
+                {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, two_shards}};
     if (getenv("TORC_SIM_SEED")) skip();
-#ifdef TORC_SANITIZED
-    skip();
-#endif
+    skip_if_sanitized();
     const char *only = getenv("TORC_SIM_PLANT");
-    for (size_t i = 0; i < sizeof(bugs) / sizeof(*bugs); i++) {
+    for (size_t i = 0; i < COUNT(bugs); i++) {
         if (only && atoi(only) != (int)bugs[i].plant) continue;
         planted = bugs[i].plant;
-        if (seeds_find_failure(bugs[i].world, bugs[i].promise, PLANTED_SEEDS) == 0)
-            fail_msg("plant %d is not found", planted);
+        if (seeds_find_failure(bugs[i].world, bugs[i].safeguards, PLANTED_SEEDS) == 0)
+            fail_msg("TORC_SIM_PLANT=%d: the planted bug is not found", planted);
     }
     planted = PLANT_NONE;
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_dead_primary_is_replaced), cmocka_unit_test(a_deaf_primary_is_replaced),
-        cmocka_unit_test(a_seed_replays_to_the_byte), cmocka_unit_test(nothing_is_lost),
-        cmocka_unit_test(one_answers_at_a_time),      cmocka_unit_test(clocks_keep_no_write),
-        cmocka_unit_test(stories_end_well),           cmocka_unit_test(planted_bugs_are_found),
+        cmocka_unit_test(a_dead_primary_is_replaced),
+        cmocka_unit_test(a_primary_that_receives_nothing_is_replaced),
+        cmocka_unit_test(a_seed_replays_to_the_byte),
+        cmocka_unit_test(random_faults_with_acks_and_leases),
+        cmocka_unit_test(random_faults_with_leases_only),
+        cmocka_unit_test(random_faults_with_acks_only),
+        cmocka_unit_test(restart_during_failover),
+        cmocka_unit_test(crash_together),
+        cmocka_unit_test(minority),
+        cmocka_unit_test(late_renewals),
+        cmocka_unit_test(unknown_replica),
+        cmocka_unit_test(more_acks),
+        cmocka_unit_test(late_record),
+        cmocka_unit_test(new_sentinels),
+        cmocka_unit_test(long_turn),
+        cmocka_unit_test(emptied_shard),
+        cmocka_unit_test(isolated_former_owner),
+        cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 
 enum plant planted;
 const struct sim_world *planted_world;
-void (*planted_pause)(struct guard *g);
+void (*planted_after_lease_check)(struct guard *g);
 
 bool __real_record_may_lead(const struct record_group *g, const char *run, bool managed);
 bool __wrap_record_may_lead(const struct record_group *g, const char *run, bool managed);
@@ -39,10 +39,10 @@ int64_t __wrap_lease_of_all(const int64_t *asked_us, unsigned count) {
     return __real_lease_of_all(linked_us, linked);
 }
 
-bool __real_lease_counts(uint64_t told, uint64_t known);
-bool __wrap_lease_counts(uint64_t told, uint64_t known);
-bool __wrap_lease_counts(uint64_t told, uint64_t known) {
-    return planted == PLANT_ANY_NUMBER || __real_lease_counts(told, known);
+bool __real_lease_counts(uint64_t renewed_under, uint64_t known);
+bool __wrap_lease_counts(uint64_t renewed_under, uint64_t known);
+bool __wrap_lease_counts(uint64_t renewed_under, uint64_t known) {
+    return planted == PLANT_ANY_CONFIGURATION || __real_lease_counts(renewed_under, known);
 }
 
 void __real_guard_poll(struct guard *g);
@@ -50,7 +50,7 @@ void __wrap_guard_poll(struct guard *g);
 void __wrap_guard_poll(struct guard *g) {
     __real_guard_poll(g);
     const struct server *s = LIST_OWNER(g, struct server, guard);
-    if (planted_pause && !list_empty(&s->net->input)) planted_pause(g);
+    if (planted_after_lease_check && !list_empty(&s->net->input)) planted_after_lease_check(g);
 }
 
 void __real_guard_check_lease(struct guard *g, bool ran);
@@ -59,24 +59,24 @@ void __wrap_guard_check_lease(struct guard *g, bool ran) {
     if (planted != PLANT_LONG_TURN || !ran) __real_guard_check_lease(g, ran);
 }
 
-/* --- refusals --- */
+/* --- fencing --- */
 
 bool __real_guard_store_open(struct guard_store *k, const char *dir, struct buf *error);
 bool __wrap_guard_store_open(struct guard_store *k, const char *dir, struct buf *error);
 bool __wrap_guard_store_open(struct guard_store *k, const char *dir, struct buf *error) {
     bool ok = __real_guard_store_open(k, dir, error);
-    if (planted == PLANT_FORGOTTEN_REFUSAL) k->now.fence_epoch = k->next.fence_epoch = 0;
+    if (planted == PLANT_FORGOTTEN_FENCE) k->now.fence_epoch = k->next.fence_epoch = 0;
     return ok;
 }
 
 uint64_t __real_guard_min_epoch(const struct guard *g);
 uint64_t __wrap_guard_min_epoch(const struct guard *g);
 uint64_t __wrap_guard_min_epoch(const struct guard *g) {
-    if (planted == PLANT_REFUSED_LINK) return g->group ? g->group->epoch : 0;
+    if (planted == PLANT_FENCED_LINK) return g->group ? g->group->epoch : 0;
     return __real_guard_min_epoch(g);
 }
 
-/* --- what primaries write, and know --- */
+/* --- replication and records --- */
 
 void __real_repl_promote(struct repl *r, uint64_t epoch);
 void __wrap_repl_promote(struct repl *r, uint64_t epoch);
@@ -91,7 +91,7 @@ void __real_guard_ready(struct guard *g);
 void __wrap_guard_ready(struct guard *g);
 void __wrap_guard_ready(struct guard *g) {
     __real_guard_ready(g);
-    if (planted == PLANT_WHOLE) g->data_complete = true;
+    if (planted == PLANT_CLAIMS_COMPLETE) g->data_complete = true;
 }
 
 unsigned __real_record_acks(const struct record_group *g);
@@ -109,12 +109,26 @@ bool __wrap_guard_replica_counts(const struct guard *g, const struct replica *re
 uint64_t __real_guard_satisfied_version(struct guard *g);
 uint64_t __wrap_guard_satisfied_version(struct guard *g);
 uint64_t __wrap_guard_satisfied_version(struct guard *g) {
-    return planted == PLANT_SATISFIED ? g->record.version : __real_guard_satisfied_version(g);
+    return planted == PLANT_EARLY_SATISFIED ? g->record.version : __real_guard_satisfied_version(g);
 }
 
-/* Sentinels and the proxy ask the real one (Makefile). */
+/* Only servers call this wrapper: the Makefile binds sentinels and the proxy to the real function. */
 uint64_t __real_record_version(struct slice text);
 uint64_t __wrap_record_version(struct slice text);
 uint64_t __wrap_record_version(struct slice text) {
     return planted == PLANT_OLD_RECORD ? 0 : __real_record_version(text);
+}
+
+/* --- slots --- */
+
+void __real_cluster_take_record(struct cluster *c, const struct record *r, const struct record_group *group,
+                                const char *member);
+void __wrap_cluster_take_record(struct cluster *c, const struct record *r, const struct record_group *group,
+                                const char *member);
+void __wrap_cluster_take_record(struct cluster *c, const struct record *r, const struct record_group *group,
+                                const char *member) {
+    struct record seen = *r; /* a shallow copy, so `group` still points into it */
+    if (planted == PLANT_EMPTIED_KEEPS_MAP && group->slots == 0) return;
+    if (planted == PLANT_NO_RELEASE_WAIT) seen.releaser = NULL;
+    __real_cluster_take_record(c, &seen, group, member);
 }

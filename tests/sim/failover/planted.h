@@ -1,6 +1,5 @@
-/* Bugs for failover_test to find: each takes one rule away that the server keeps so that sentinels can rely
- * on it (the linker puts these functions around its own). Those of the sentinels are in
- * tests/sim/sentinel/planted.h; tests/sim/README.md has a table of all rules. */
+/* Bugs that failover_test must find. Each removes one rule that servers follow, through a function that the
+ * linker wraps around the real one. tests/sim/README.md lists all rules, including the sentinels'. */
 #ifndef TORC_TESTS_SIM_FAILOVER_PLANTED_H
 #define TORC_TESTS_SIM_FAILOVER_PLANTED_H
 
@@ -10,28 +9,29 @@ struct guard;
 
 enum plant {
     PLANT_NONE,
-    PLANT_ANY_RUN,           /* one that came back leads again, if the record names it */
-    PLANT_NO_LEASE,          /* a primary answers though nobody has renewed it */
-    PLANT_ONE_SENTINEL,      /* any sentinel's word is enough for that */
-    PLANT_LINKED_REPLICAS,   /* … or that of all replicas that are linked, whoever else there is */
-    PLANT_LATE_RENEWAL,      /* a renewal counts from when it came, and not from when it was asked for */
-    PLANT_ANY_NUMBER,        /* … whichever set of sentinels it was given under */
-    PLANT_LONG_TURN,         /* nobody looks at the lease between a turn's commands and their replies */
-    PLANT_FORGOTTEN_REFUSAL, /* a restart lifts what was refused */
-    PLANT_REFUSED_LINK,      /* a replica links to a primary that it refused */
-    PLANT_NO_FIRST_ENTRY,    /* a new primary does not mark its stream with its epoch */
-    PLANT_WHOLE,             /* a server that came back says that it has all it ever acknowledged */
-    PLANT_NO_ACKS,           /* writes are acknowledged before the replicas have them */
-    PLANT_ANY_REPLICA,       /* … or when one has them that no record names */
-    PLANT_SATISFIED,         /* a primary says at once that all it acknowledged is held as a change asks */
-    PLANT_OLD_RECORD,        /* an older record takes the place of a newer one */
+    PLANT_ANY_RUN,           /* a restarted primary resumes its epoch */
+    PLANT_NO_LEASE,          /* a primary answers without a lease */
+    PLANT_ONE_SENTINEL,      /* one sentinel's renewal is enough */
+    PLANT_LINKED_REPLICAS,   /* the connected replicas can renew without the others */
+    PLANT_LATE_RENEWAL,      /* a renewal counts from its arrival, not from its request */
+    PLANT_ANY_CONFIGURATION, /* a renewal under another set of sentinels counts */
+    PLANT_LONG_TURN,         /* the lease is not checked between commands and replies */
+    PLANT_FORGOTTEN_FENCE,   /* a restart lifts the fence */
+    PLANT_FENCED_LINK,       /* a replica connects to a primary that it has fenced */
+    PLANT_NO_FIRST_ENTRY,    /* a new primary does not write its epoch into its stream */
+    PLANT_CLAIMS_COMPLETE,   /* a restarted server always reports complete data */
+    PLANT_NO_ACKS,           /* writes are acknowledged before replicas have them */
+    PLANT_ANY_REPLICA,       /* acks of replicas outside the record count */
+    PLANT_EARLY_SATISFIED,   /* a primary reports at once that it satisfies a new record */
+    PLANT_OLD_RECORD,        /* an older record replaces a newer one */
+    PLANT_EMPTIED_KEEPS_MAP, /* a group without slots keeps its previous slot map */
+    PLANT_NO_RELEASE_WAIT,   /* a new owner serves slots that are not released yet */
     PLANTS
 };
 
 extern enum plant planted;
-extern const struct sim_world *planted_world; /* whose clock they see */
-/* No bug, but what may happen in a turn that has commands, behind its first look at the lease; NULL: nothing.
- */
-extern void (*planted_pause)(struct guard *g);
+extern const struct sim_world *planted_world; /* for its clock */
+/* Not a bug: a hook that runs after the first lease check of each turn that has commands. May be NULL. */
+extern void (*planted_after_lease_check)(struct guard *g);
 
 #endif

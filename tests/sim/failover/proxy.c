@@ -4,7 +4,7 @@
 
 struct sim_proxy {
     struct program program;
-    char *words[8]; /* of its command line */
+    char *argv[8]; /* owned */
 };
 
 struct sim_proxy *sim_proxy_start(struct sim_world *world, const char *sentinels) {
@@ -12,8 +12,8 @@ struct sim_proxy *sim_proxy_start(struct sim_world *world, const char *sentinels
                                  "--sentinels-map", "",        "--sentinels", sentinels};
     struct sim_proxy *p = mem_zalloc(sizeof(*p));
     for (int i = 0; i < 8; i++)
-        p->words[i] = mem_strndup(words[i], strlen(words[i]));
-    program_start(&p->program, world, 8, p->words);
+        p->argv[i] = mem_strdup(words[i]);
+    program_start(&p->program, world, 8, p->argv);
     return p;
 }
 
@@ -23,7 +23,7 @@ void sim_proxy_stop(struct sim_proxy **proxy) {
     program_close(&p->program);
     program_deinit(&p->program);
     for (int i = 0; i < 8; i++)
-        mem_free(p->words[i]);
+        mem_free(p->argv[i]);
     mem_free_sized(p, sizeof(*p));
 }
 

@@ -1,5 +1,5 @@
-/* A torc-proxy in a simulated world, which knows the sentinels and nothing else. Servers and proxies have
- * names in common, so this is all that a test of both sees of one. */
+/* A torc-proxy in a simulated world, configured only with the sentinels' addresses. Servers and proxies share
+ * symbol names, so the whole proxy is linked into one object that exports only these functions. */
 #ifndef TORC_TESTS_SIM_FAILOVER_PROXY_H
 #define TORC_TESTS_SIM_FAILOVER_PROXY_H
 

@@ -1,79 +1,117 @@
-/* Real servers, real sentinels and a real proxy in one simulated world, and clients that count (clients.h).
+/* Real servers, sentinels and a proxy in one simulated world, with clients that check them.
  *
- *      places:  1 2 3 servers   4 5 6 sentinels   7 clients   8 the proxy       between any two a link
+ *      hosts:  1 2 3 sentinels   4 all clients   5 the proxy   6 7 8 shard 0   9 10 11 shard 1   …
  *
- * What must be true: no increment that was acknowledged is lost, and none is made twice; nobody reads less
- * than what somebody had heard before; no primary answers once a later one has. And when all is well again,
- * everybody is answered within PEACE_US, and every server follows, wherever it has moved.
- *
- * Without acks a primary that crashes may take what it acknowledged with it; without leases one that is
- * replaced may go on to answer who reads. The rest holds. */
+ * Any two hosts have a link in each direction. A test creates a world, injects faults (faults.h), lets it
+ * recover and destroys it. The checkers (checker.h) watch all the time, and the first failure is kept. */
 #ifndef TORC_TESTS_SIM_FAILOVER_WORLD_H
 #define TORC_TESTS_SIM_FAILOVER_WORLD_H
 
+#include "common/base/list.h"
 #include "common/base/rng.h"
-#include "tests/sim/failover/clients.h"
 #include "tests/sim/failover/proxy.h"
 #include "tests/sim/failover/sentinel.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/seeds.h"
 
-#define SERVERS       3
 #define SENTINELS     3
-#define PLACE_CLIENTS (SERVERS + SENTINELS + 1)
-#define PLACE_PROXY   (PLACE_CLIENTS + 1)
-#define PLACES        PLACE_PROXY
+#define SHARDS_MAX    3
+#define SHARD_SERVERS 3
+#define SERVERS_MAX   (SHARDS_MAX * SHARD_SERVERS)
 
-enum world_promise {
-    PROMISE_ONE_PRIMARY, /* no acks, but leases */
-    PROMISE_ALL,
-    PROMISE_WRITES, /* a replica has each write; no leases, so that clocks play no part */
+#define HOST_CLIENTS      (SENTINELS + 1)
+#define HOST_PROXY        (SENTINELS + 2)
+#define HOST_FIRST_SERVER (SENTINELS + 3)
+
+/* The protection that a deployment is configured with, which decides what the checkers may demand. */
+enum safeguards {
+    LEASES_ONLY,     /* a primary that crashes may lose acknowledged writes */
+    ACKS_AND_LEASES, /* every guarantee holds */
+    ACKS_ONLY,       /* clocks play no part, but a deposed primary may still answer reads */
 };
 
-struct guardian {
-    struct sim_sentinel *sentinel;
+struct world_config {
+    enum safeguards safeguards;
+    int shards;   /* 1 to SHARDS_MAX */
+    bool cluster; /* servers have cluster-enabled; required for more than one shard */
+};
+
+/* A sentinel's machine. The process comes and goes; the disk and the address stay. */
+struct sentinel_host {
+    struct sim_sentinel *process; /* NULL while it is stopped */
     struct buf disk;
-    unsigned place;
+    unsigned host;
     int port;
 };
 
 struct world {
+    struct world_config config;
     struct rng rng;
     struct sim_world *sim;
-    struct io *io; /* of the clients */
-    struct machine machines[SERVERS];
-    struct guardian guardians[SENTINELS];
-    uint64_t wiped; /* the configuration of sentinels in which one of them lost its disk last */
+    struct machine servers[SERVERS_MAX]; /* shard by shard */
+    int server_count;
+    struct sentinel_host sentinels[SENTINELS];
     struct sim_proxy *proxy;
     bool proxy_paused;
-    struct client clients[CLIENTS];
-    unsigned acks;       /* replicas that have what writers are told */
-    bool leased;         /* primaries answer only while they are renewed */
-    bool careful;        /* nobody crashes, so no write may be lost, though none waits for replicas */
-    int64_t patience_us; /* of who looks for the primary by itself */
-    bool synced;         /* servers sync before they answer */
-    uint64_t epoch;      /* the latest in which anybody was answered */
-    uint64_t answers, reads;
-    int64_t answered_us, longest_gap_us;
-    bool quiet;
-    bool forced; /* in the end an operator had to choose, since all had crashed and none could prove its data
-                  */
+    unsigned host_count; /* a scenario may use the next number for a machine of its own */
+
+    unsigned acks;                /* replicas that have a write before it is acknowledged */
+    bool leases;                  /* primary-needs-lease */
+    bool fsync_always;            /* otherwise everysec */
+    bool no_crashes;              /* set by a scenario: no write may be lost, even without acks */
+    uint64_t wiped_configuration; /* the set of sentinels in which one last lost its disk */
+
+    struct io *client_io;
+    struct link clients;                     /* of struct client */
+    int64_t client_timeout_us;               /* for direct connections to servers */
+    bool stopping;                           /* clients send nothing more */
+    struct operator_client *operator_client; /* owned; NULL without cluster mode */
+    struct counters *counters;               /* owned */
+    struct slot_owners *slot_owners;         /* owned; NULL without cluster mode */
+
+    int64_t last_ack_us, longest_gap_us; /* of acknowledged increments */
+    bool forced;                         /* recovery needed a forced failover */
     char failure[FAILURE_MAX];
 };
 
-/* All is recorded, and clients are answered. */
-struct world *world_begin(uint64_t seed, enum world_promise promise);
+/* Returns once the deployment is recorded and all clients are being answered. */
+struct world *world_create(uint64_t seed, struct world_config config);
 void world_run(struct world *w, int64_t us);
-int world_primary(const struct world *w); /* -1: nobody leads */
-void world_stop(struct world *w, int server, enum machine_end how);
-void world_start(struct world *w, int server);
-/* Something happens to somebody, again and again, and then nothing any more. */
-void world_suffer(struct world *w, int events);
-/* What was wrong, if something was, goes to `failure` (of FAILURE_MAX bytes). */
-void world_end(struct world *w, char *failure);
+/* Ends all faults, waits until every checker has seen full service, and runs the final checks. */
+void world_recover(struct world *w);
+/* Copies the first failure, or "", to `failure` (FAILURE_MAX bytes). */
+void world_destroy(struct world *w, char *failure);
 
-/* Only the first trouble is told. */
-void world_blame(struct world *w, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-void world_note_answer(struct world *w);
+/* Notes a failure. Only the first one is kept. */
+void world_fail(struct world *w, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Prints a line among the programs' logs if TORC_TEST_LOG is set. */
+void world_log(const struct world *w, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* --- servers, by their index in w->servers --- */
+
+static inline int world_shard_of(int server) {
+    return server / SHARD_SERVERS;
+}
+/* The next server of the same shard, in a circle. */
+static inline int world_next_in_shard(int server) {
+    return world_shard_of(server) * SHARD_SERVERS + (server + 1) % SHARD_SERVERS;
+}
+const char *world_group_name(int shard);
+/* The shard's primary of the highest epoch; -1 if it has none. */
+int world_primary(const struct world *w, int shard);
+
+/* --- processes and links; each call does nothing if the state is already as asked --- */
+
+void world_start_server(struct world *w, int server);
+void world_stop_server(struct world *w, int server, enum machine_end how);
+void world_pause_server(struct world *w, int server, bool paused);
+void world_start_sentinel(struct world *w, struct sentinel_host *s);
+void world_stop_sentinel(struct world *w, struct sentinel_host *s);
+void world_pause_proxy(struct world *w, bool paused);
+void world_cut(struct world *w, unsigned from, unsigned to); /* in this direction only */
+void world_cut_both(struct world *w, unsigned a, unsigned b);
+void world_cut_shard_from_sentinels(struct world *w, int shard);
+/* Restores all links, resumes the proxy and starts every stopped process. Paused servers stay paused. */
+void world_heal(struct world *w);
 
 #endif

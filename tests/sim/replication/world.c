@@ -121,7 +121,7 @@ static void drive_writer(struct writer *wr) {
         return;
     }
     if (w->quiet) return;
-    snprintf(host, sizeof(host), "127.0.0.%u", w->nodes[w->primary].place);
+    snprintf(host, sizeof(host), "127.0.0.%u", w->nodes[w->primary].host);
     assert_true(io_addr_parse(&addr, host, (uint16_t)w->nodes[w->primary].port));
     wr->open = true;
     io_stream_connect(w->io, &wr->stream, &writer_ops, &addr, NULL);
@@ -229,7 +229,7 @@ static void promote(struct world *w, int primary) {
     for (int i = 0; i < NODES; i++) {
         const struct machine *upstream = &w->nodes[world_followed(w, i)];
         char host[32];
-        snprintf(host, sizeof(host), "127.0.0.%u", upstream->place);
+        snprintf(host, sizeof(host), "127.0.0.%u", upstream->host);
         if (i != primary) repl_set_primary(world_repl(w, i), host, upstream->port, true);
     }
     for (int i = 0; i < WRITERS; i++)

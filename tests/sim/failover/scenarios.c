@@ -1,0 +1,252 @@
+/* See scenarios.h. */
+#include "tests/sim/failover/scenarios.h"
+#include "common/base/mem.h"
+#include "server/guard/guard_int.h"
+#include "tests/sim/failover/counters.h"
+#include "tests/sim/failover/operator.h"
+#include "tests/sim/failover/planted.h"
+#include "tests/sim/fake_process.h"
+
+/* A world with one group, and its servers. */
+struct group {
+    struct world *w;
+    int primary, first, second; /* the seed decides which replica is the first */
+};
+
+static struct group create_group(uint64_t seed, int safeguards) {
+    struct group g = {.w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 1, false})};
+    g.primary = world_primary(g.w, 0);
+    g.first = (g.primary + 1 + (int)(seed % 2)) % SHARD_SERVERS;
+    g.second = (g.primary + 2 - (int)(seed % 2)) % SHARD_SERVERS;
+    return g;
+}
+
+/* Worlds with even seeds use appendfsync everysec. */
+static uint64_t with_everysec(uint64_t seed) {
+    return seed - seed % 2;
+}
+
+static void finish(struct world *w, struct world_result *result) {
+    world_recover(w);
+    world_destroy(w, result->failure);
+}
+
+static unsigned host_of(const struct group *g, int server) {
+    return g->w->servers[server].host;
+}
+
+static void cut_servers(const struct group *g, int a, int b) {
+    world_cut_both(g->w, host_of(g, a), host_of(g, b));
+}
+
+static void set_acks(const struct sentinel_host *s, unsigned acks) {
+    sim_sentinel_set_acks(s->process, world_group_name(0), acks);
+}
+
+static bool is_detached(const struct group *g, int server) {
+    const struct server *s = g->w->servers[server].server;
+    return s->guard.store.now.fence_epoch > s->guard.group->epoch && s->repl.uplink.state < UPLINK_LOADING;
+}
+
+void scenario_restart_during_failover(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    for (int i = 0; i < SENTINELS && g.w->failure[0] == 0; i++) {
+        unsigned host = g.w->sentinels[i].host;
+        world_cut_both(g.w, host, host_of(&g, g.primary));
+        sim_link_delay(g.w->sim, host, host_of(&g, g.first), 100000);
+        sim_link_delay(g.w->sim, host, host_of(&g, g.second), 100000);
+    }
+    for (int i = 0; i < 5000 && !(is_detached(&g, g.first) && is_detached(&g, g.second)); i++)
+        world_run(g.w, 1000);
+    if (!is_detached(&g, g.first) || !is_detached(&g, g.second)) world_fail(g.w, "no failover begins");
+    world_stop_server(g.w, g.first, END_KILLED);
+    world_start_server(g.w, g.first);
+    world_run(g.w, 2000000);
+    finish(g.w, result);
+}
+
+void scenario_crash_together(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(with_everysec(seed), safeguards);
+    cut_servers(&g, g.primary, g.second);
+    world_run(g.w, 500000);
+    world_stop_server(g.w, g.primary, END_POWER);
+    world_stop_server(g.w, g.first, END_POWER);
+    world_start_server(g.w, g.first);
+    world_run(g.w, 3000000);
+    finish(g.w, result);
+}
+
+void scenario_minority(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    unsigned minority[] = {host_of(&g, g.primary), g.w->sentinels[0].host};
+    unsigned majority[] = {host_of(&g, g.first), host_of(&g, g.second), g.w->sentinels[1].host,
+                           g.w->sentinels[2].host};
+    for (int i = 0; i < 2; i++)
+        for (int k = 0; k < 4; k++)
+            world_cut_both(g.w, minority[i], majority[k]);
+    world_run(g.w, 3000000);
+    finish(g.w, result);
+}
+
+void scenario_late_renewals(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    unsigned primary = host_of(&g, g.primary);
+    for (int i = 0; i < SENTINELS; i++)
+        sim_link_delay(g.w->sim, g.w->sentinels[i].host, primary, 2000000);
+    world_run(g.w, 2500000);
+    for (unsigned host = 1; host <= g.w->host_count; host++)
+        if (host != HOST_CLIENTS) world_cut_both(g.w, host, primary);
+    world_run(g.w, 3000000);
+    finish(g.w, result);
+}
+
+void scenario_unknown_replica(uint64_t seed, int safeguards, struct world_result *result) {
+    static const char *const options[] = {"--appendfsync", "everysec", NULL};
+    struct group g = create_group(seed, safeguards);
+    struct machine unknown;
+    machine_init(&unknown, g.w->sim, g.w->host_count + 1, 7099);
+    for (int i = 0; i < SENTINELS; i++)
+        world_cut_both(g.w, g.w->sentinels[i].host, unknown.host);
+    machine_start(&unknown, seed, &g.w->servers[g.primary], options);
+    world_run(g.w, 1000000);
+    cut_servers(&g, g.primary, g.first);
+    cut_servers(&g, g.primary, g.second);
+    world_run(g.w, 300000);
+    machine_stop(&unknown, END_CLEAN);
+    machine_deinit(&unknown);
+    fake_process_use_clock(g.w->sim); /* machine_deinit has stopped it */
+    world_stop_server(g.w, g.primary, END_KILLED);
+    world_run(g.w, 3000000);
+    finish(g.w, result);
+}
+
+void scenario_more_acks(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    cut_servers(&g, g.primary, g.second);
+    world_run(g.w, 300000);
+    set_acks(&g.w->sentinels[0], 2);
+    world_run(g.w, 1000000);
+    world_stop_server(g.w, g.primary, END_KILLED);
+    world_stop_server(g.w, g.first, END_KILLED);
+    world_run(g.w, 3000000);
+    finish(g.w, result);
+}
+
+void scenario_late_record(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    const struct sentinel_host *late = &g.w->sentinels[0];
+    unsigned primary = host_of(&g, g.primary);
+    world_cut(g.w, late->host, primary);
+    set_acks(late, 0);
+    world_run(g.w, 200000);
+    for (unsigned host = 1; host <= g.w->host_count; host++)
+        world_cut_both(g.w, host, late->host);
+    set_acks(&g.w->sentinels[1], 1);
+    world_run(g.w, 2000000);
+    for (unsigned host = 1; host <= g.w->host_count; host++)
+        if (host != HOST_CLIENTS && host != HOST_PROXY) world_cut_both(g.w, host, primary);
+    sim_link_cut(g.w->sim, late->host, primary, false);
+    sim_link_cut(g.w->sim, primary, late->host, false);
+    world_run(g.w, 3000000);
+    finish(g.w, result);
+}
+
+/* A fourth sentinel joins. Only `removed` and `last` still reach the primary. Once `last` has learned of the
+ * removal, it is cut off from the others too. With everysec the primary keeps serving on a stalled disk. */
+void scenario_new_sentinels(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(with_everysec(seed), safeguards);
+    struct world *w = g.w;
+    struct io *primary = w->servers[g.primary].server->io;
+    struct sentinel_host *first = &w->sentinels[0], *removed = &w->sentinels[1], *last = &w->sentinels[2];
+    struct sentinel_host fourth = {.host = w->host_count + 1, .port = SENTINEL_FIRST_PORT + SENTINELS};
+    sim_disk_stand_still(primary, true);
+    world_start_sentinel(w, &fourth);
+    sim_sentinel_join(fourth.process, first->host, first->port);
+    for (int i = 0; i < 200 && sim_sentinel_count(last->process) == SENTINELS; i++)
+        world_run(w, 50000);
+    uint64_t configuration = sim_sentinel_configuration(last->process);
+    const unsigned far_side[] = {first->host, fourth.host, host_of(&g, g.first), host_of(&g, g.second)};
+    for (int i = 0; i < 4; i++) {
+        world_cut_both(w, far_side[i], host_of(&g, g.primary));
+        world_cut_both(w, far_side[i], removed->host);
+    }
+    world_cut_both(w, last->host, removed->host);
+    sim_sentinel_remove(first->process, removed->process);
+    for (int i = 0; i < 5000 && sim_sentinel_configuration(last->process) == configuration; i++)
+        world_run(w, 1000);
+    if (sim_sentinel_configuration(last->process) == configuration) world_fail(w, "no sentinel is removed");
+    for (int i = 0; i < 4; i++)
+        world_cut_both(w, far_side[i], last->host);
+    world_run(w, 3000000);
+    sim_disk_stand_still(primary, false);
+    world_recover(w);
+    world_stop_sentinel(w, &fourth);
+    world_destroy(w, result->failure);
+    buf_deinit(&fourth.disk);
+}
+
+static struct group long_turn_group;
+
+/* Runs inside the primary's turn, and lets the rest of the world go on for two seconds. */
+static void pause_within_turn(struct guard *guard) {
+    const struct group *g = &long_turn_group;
+    struct machine *m = &g->w->servers[g->primary];
+    if (guard != &m->server->guard || !counters_write_is_pending(g->w, g->primary)) return;
+    planted_after_lease_check = NULL;
+    struct mem_account *own = mem_account_enter(m->test_account);
+    machine_pause(m, true);
+    world_run(g->w, 2000000);
+    machine_pause(m, false);
+    io_now_refresh(m->server->io);
+    mem_account_enter(own);
+}
+
+void scenario_long_turn(uint64_t seed, int safeguards, struct world_result *result) {
+    long_turn_group = create_group(seed, safeguards);
+    struct world *w = long_turn_group.w;
+    w->no_crashes = true;
+    w->client_timeout_us = 5000000;
+    planted_after_lease_check = pause_within_turn;
+    world_run(w, 4000000);
+    if (planted_after_lease_check) world_fail(w, "the primary was never paused");
+    planted_after_lease_check = NULL;
+    finish(w, result);
+}
+
+/* --- several shards --- */
+
+/* Waits until the operator's moves are recorded, and then leaves the probes time to try all servers. */
+static void run_moves(struct world *w) {
+    for (int i = 0; i < 200 && !operator_is_idle(w); i++)
+        world_run(w, 50000);
+    if (!operator_is_idle(w)) world_fail(w, "the sentinels do not confirm a change of slots");
+    world_run(w, 500000);
+}
+
+void scenario_emptied_shard(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 2, true});
+    operator_empty_last_shard(w, 0);
+    run_moves(w);
+    int primary = world_primary(w, 1);
+    if (primary >= 0) {
+        world_stop_server(w, primary, END_KILLED);
+        world_start_server(w, primary);
+    }
+    world_run(w, 1000000);
+    operator_move_range(w, operator_range_count(w) - 1, 1);
+    run_moves(w);
+    finish(w, result);
+}
+
+void scenario_isolated_former_owner(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 3, true});
+    const int shard = 2, home_range = shard;
+    world_cut_shard_from_sentinels(w, shard);
+    operator_move_range(w, home_range, 0);
+    run_moves(w);
+    operator_move_range(w, home_range, 1);
+    run_moves(w);
+    world_heal(w);
+    world_run(w, 1000000);
+    finish(w, result);
+}
