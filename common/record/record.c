@@ -95,6 +95,9 @@ static void print_slots(const struct record *r, struct buf *out) {
 static void print_head(const struct record *r, struct buf *out) {
     buf_printf(out, "version %llu\nconfiguration %llu\n", (unsigned long long)r->version,
                (unsigned long long)r->configuration);
+    if (r->generation.counter)
+        buf_printf(out, "generation %llu %llu\n", (unsigned long long)r->generation.counter,
+                   (unsigned long long)r->generation.nonce);
     for (unsigned i = 0; i < r->sentinel_count; i++) {
         const struct record_sentinel *s = &r->sentinels[i];
         buf_printf(out, "sentinel %s ", s->id);
@@ -170,6 +173,11 @@ int64_t record_setting_number(const struct record_group *g, const char *name, in
 }
 
 /* --- derived facts --- */
+
+int record_compare(const struct record *a, const struct record *b) {
+    int order = generation_compare(a->generation, b->generation);
+    return order ? order : (a->version > b->version) - (a->version < b->version);
+}
 
 bool record_same_deployment(const struct record *a, const struct record *b) {
     for (unsigned i = 0; i < a->sentinel_count; i++)

@@ -4,6 +4,7 @@
  *
  *      version 12
  *      configuration 3
+ *      generation <counter> <random number>       absent until the register is first rebuilt
  *      sentinel <id> <host:port>
  *      group <name> epoch 5 primary <member-id> [run <run-id>] acks 1 changed 12 [coming 2]
  *      member <group> <member-id> <host:port> [away] [leaving]
@@ -31,6 +32,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/slice.h"
+#include "common/record/generation.h"
 #include "common/slots/slot_map.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -79,6 +81,7 @@ struct record_group {
 struct record {
     uint64_t version;       /* raised by every change; 0 means that there is no record */
     uint64_t configuration; /* the register's configuration number (its member set) */
+    struct generation generation;
     struct record_sentinel sentinels[RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
     struct record_group *groups; /* owned */
@@ -123,6 +126,10 @@ bool record_is_id(struct slice text);
 bool record_is_name(struct slice text);
 
 /* --- derived facts --- */
+
+/* Orders two records of one deployment by generation, then by version. Negative, zero or positive, as `a` is
+ * older than, the same as or newer than `b`. */
+int record_compare(const struct record *a, const struct record *b);
 
 /* Whether two records belong to the same deployment, judged by their having a sentinel in common. */
 bool record_same_deployment(const struct record *a, const struct record *b);

@@ -108,6 +108,14 @@ static bool at_end(struct reader *r, struct slice rest) {
 
 /* --- lines --- */
 
+/* generation <counter> <random number> */
+static bool take_generation(struct reader *r, struct slice rest) {
+    struct generation *g = &r->record->generation;
+    if (take_number(&rest, &g->counter) && g->counter && take_number(&rest, &g->nonce))
+        return at_end(r, rest);
+    return fail(r, "a generation must be a counter above 0 and a number");
+}
+
 /* sentinel <id> <host:port> */
 static bool take_sentinel(struct reader *r, struct slice rest) {
     struct record *record = r->record;
@@ -257,6 +265,7 @@ static bool take_line(struct reader *r, struct slice line) {
     if (slice_eq(word, SLICE("configuration")))
         return (take_number(&rest, &r->record->configuration) && at_end(r, rest)) ||
                fail(r, "the configuration must be a number");
+    if (slice_eq(word, SLICE("generation"))) return take_generation(r, rest);
     if (slice_eq(word, SLICE("sentinel"))) return take_sentinel(r, rest);
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
