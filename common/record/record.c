@@ -95,6 +95,7 @@ static void print_slots(const struct record *r, struct buf *out) {
 static void print_head(const struct record *r, struct buf *out) {
     buf_printf(out, "version %llu\nconfiguration %llu\n", (unsigned long long)r->version,
                (unsigned long long)r->configuration);
+    if (r->deployment) buf_printf(out, "deployment %016llx\n", (unsigned long long)r->deployment);
     if (r->generation.counter)
         buf_printf(out, "generation %llu %llu\n", (unsigned long long)r->generation.counter,
                    (unsigned long long)r->generation.nonce);

@@ -4,6 +4,7 @@
  *
  *      version 12
  *      configuration 3
+ *      deployment <16 hex digits>
  *      generation <counter> <random number>       absent until the register is first rebuilt
  *      sentinel <id> <host:port>
  *      group <name> epoch 5 primary <member-id> [run <run-id>] acks 1 changed 12 [coming 2]
@@ -37,12 +38,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define RECORD_ID_LEN        40
-#define RECORD_NAME_MAX      SLOT_MAP_NAME_MAX
-#define RECORD_HOST_MAX      SLOT_MAP_HOST_MAX
-#define RECORD_SENTINELS_MAX 15
-#define RECORD_GROUPS_MAX    8192
-#define RECORD_MEMBERS_MAX   64 /* per group */
+#define RECORD_ID_LEN         40
+#define RECORD_DEPLOYMENT_LEN 16
+#define RECORD_NAME_MAX       SLOT_MAP_NAME_MAX
+#define RECORD_HOST_MAX       SLOT_MAP_HOST_MAX
+#define RECORD_SENTINELS_MAX  15
+#define RECORD_GROUPS_MAX     8192
+#define RECORD_MEMBERS_MAX    64 /* per group */
 
 struct record_sentinel {
     char id[RECORD_ID_LEN + 1];
@@ -82,6 +84,7 @@ struct record {
     uint64_t version;       /* raised by every change; 0 means that there is no record */
     uint64_t configuration; /* the register's configuration number (its member set) */
     struct generation generation;
+    uint64_t deployment; /* never changes once set; 0 in a record that only older releases have written */
     struct record_sentinel sentinels[RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
     struct record_group *groups; /* owned */
@@ -122,6 +125,8 @@ const char *record_setting(const struct record_group *g, const char *name);
 int64_t record_setting_number(const struct record_group *g, const char *name, int64_t fallback);
 
 bool record_is_id(struct slice text);
+/* Parses a deployment id, which is printed with "%016llx". Returns 0 if the text is not one. */
+uint64_t record_parse_deployment(struct slice text);
 /* A name is printable and has no spaces, commas, quotes or backslashes, so it never needs quoting. */
 bool record_is_name(struct slice text);
 
@@ -131,7 +136,8 @@ bool record_is_name(struct slice text);
  * older than, the same as or newer than `b`. */
 int record_compare(const struct record *a, const struct record *b);
 
-/* Whether two records belong to the same deployment, judged by their having a sentinel in common. */
+/* Whether two records belong to the same deployment. If both have a deployment id, the ids decide. Otherwise
+ * they must have a sentinel in common. */
 bool record_same_deployment(const struct record *a, const struct record *b);
 
 /* Whether `after` is a later state of the group `before`, rather than a different group or one that was

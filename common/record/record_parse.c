@@ -60,6 +60,17 @@ bool record_is_id(struct slice text) {
     return true;
 }
 
+uint64_t record_parse_deployment(struct slice text) {
+    uint64_t id = 0;
+    if (text.len != RECORD_DEPLOYMENT_LEN) return 0;
+    for (size_t i = 0; i < text.len; i++) {
+        char c = text.ptr[i];
+        if (!isdigit((unsigned char)c) && (c < 'a' || c > 'f')) return 0;
+        id = id << 4 | (uint64_t)(c <= '9' ? c - '0' : c - 'a' + 10);
+    }
+    return id;
+}
+
 bool record_is_name(struct slice text) {
     if (text.len == 0 || text.len > RECORD_NAME_MAX || text.ptr[0] == '#') return false;
     for (size_t i = 0; i < text.len; i++) {
@@ -114,6 +125,15 @@ static bool take_generation(struct reader *r, struct slice rest) {
     if (take_number(&rest, &g->counter) && g->counter && take_number(&rest, &g->nonce))
         return at_end(r, rest);
     return fail(r, "a generation must be a counter above 0 and a number");
+}
+
+/* deployment <id> */
+static bool take_deployment(struct reader *r, struct slice rest) {
+    if (r->record->deployment) return fail(r, "duplicate deployment id");
+    r->record->deployment = record_parse_deployment(next_word(&rest));
+    if (r->record->deployment == 0)
+        return fail(r, "a deployment id must be %d hex digits, not all 0", RECORD_DEPLOYMENT_LEN);
+    return at_end(r, rest);
 }
 
 /* sentinel <id> <host:port> */
@@ -266,6 +286,7 @@ static bool take_line(struct reader *r, struct slice line) {
         return (take_number(&rest, &r->record->configuration) && at_end(r, rest)) ||
                fail(r, "the configuration must be a number");
     if (slice_eq(word, SLICE("generation"))) return take_generation(r, rest);
+    if (slice_eq(word, SLICE("deployment"))) return take_deployment(r, rest);
     if (slice_eq(word, SLICE("sentinel"))) return take_sentinel(r, rest);
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);

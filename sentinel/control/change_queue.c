@@ -7,6 +7,8 @@
 #include "common/base/panic.h"
 #include "sentinel/control/controller_int.h"
 
+#define DEPLOYMENT_ID_TIMEOUT_US 1000000
+
 static void finish(struct pending_change *p, const char *why_not) {
     p->done(p->arg, why_not);
     buf_deinit(&p->why);
@@ -52,6 +54,7 @@ static bool change(void *owner, struct slice found, struct buf *value, struct re
     }
     if (applied) {
         c->run++; /* the register counts only the calls that produce a value */
+        if (r.deployment == 0) r.deployment = register_deployment(c->reg);
         update_members(c, &r, members);
         record_print(&r, value);
     }
@@ -99,7 +102,19 @@ void change_queue_done(struct controller *c, enum register_result result, unsign
     submit(c);
 }
 
+/* Every change writes the deployment id into a record that lacks one, so this one only raises the version. */
+static bool add_deployment_id(void *arg, struct record *r, struct buf *why) {
+    if (r->deployment) return false;
+    r->version++;
+    return true;
+}
+
+static void deployment_id_done(void *arg, const char *why_not) {} /* the next tick tries again */
+
 void change_queue_tick(struct controller *c) {
+    bool from_older_release = c->record.group_count && c->record.deployment == 0;
+    if (from_older_release && c->pending_count == 0 && register_is_member(c->reg))
+        change_queue_add(c, add_deployment_id, deployment_id_done, NULL, DEPLOYMENT_ID_TIMEOUT_US);
     submit(c);
 }
 

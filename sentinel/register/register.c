@@ -285,6 +285,10 @@ const char *register_id(const struct register_node *r) {
     return r->acceptor.id;
 }
 
+uint64_t register_deployment(const struct register_node *r) {
+    return r->acceptor.deployment;
+}
+
 struct slice register_value(const struct register_node *r) {
     const struct register_value *v = r->learned.value;
     return v ? (struct slice){v->bytes, v->len} : (struct slice){0};

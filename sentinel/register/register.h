@@ -107,6 +107,8 @@ bool register_next(struct register_node *r, struct register_out *out);
 /* --- queries --- */
 
 const char *register_id(const struct register_node *r);
+/* The random id that register_bootstrap gave to the register, or 0 if this node belongs to none. */
+uint64_t register_deployment(const struct register_node *r);
 /* The newest chosen value that this node has learned, or empty if none. Borrowed until the next call. */
 struct slice register_value(const struct register_node *r);
 /* The id of the sentinel whose ballot chose that value, or "" for a configuration's initial value. */
