@@ -7,10 +7,11 @@
  * Every input updates what is known about one sentinel or member and then calls `advance`, which runs the
  * current phase's step function. A step function enters the next phase if it can, and returns the time at
  * which it wants to run again. Unanswered requests are repeated, so any message may be lost. */
+#include "sentinel/failover/failover.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "sentinel/failover/failover_int.h"
 #include "sentinel/failover/rules.h"
+#include "sentinel/failover/state.h"
 #include <string.h>
 
 #define RETRY_US            100000 /* interval for repeating unanswered requests */

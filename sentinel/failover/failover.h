@@ -21,14 +21,9 @@
 
 #include "common/record/lease.h"
 #include "common/record/record.h"
+#include "sentinel/failover/kind.h"
 #include "sentinel/failover/observed_state.h"
 #include "sentinel/record/promotion.h"
-
-enum failover_kind {
-    FAILOVER_UNPLANNED, /* the primary is down, or restarted and cannot resume its epoch */
-    FAILOVER_PLANNED,   /* the primary is up and hands over its role */
-    FAILOVER_FORCED,    /* like UNPLANNED but needs no replica quorum: an operator accepts data loss */
-};
 
 struct failover;
 

@@ -2,7 +2,7 @@
  * time. */
 #include "sentinel/failover/rules.h"
 #include "common/base/panic.h"
-#include "sentinel/failover/failover_int.h"
+#include "sentinel/failover/state.h"
 #include <string.h>
 
 bool rule_renews(uint64_t fence_epoch, uint64_t epoch) {

@@ -7,7 +7,8 @@
 #ifndef TORC_TESTS_FAILOVER_WORLD_H
 #define TORC_TESTS_FAILOVER_WORLD_H
 
-#include "sentinel/failover/failover_int.h"
+#include "sentinel/failover/failover.h"
+#include "sentinel/failover/state.h"
 #include "tests/sim/sentinel/explore.h"
 
 #define FAILOVER_MESSAGES 1024

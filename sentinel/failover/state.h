@@ -1,9 +1,11 @@
-/* Internals of a failover, shared with its tests. The state is a single allocation that owns no other
+/* The state of a failover, for this folder and its tests. It is a single allocation that owns no other
  * memory, so the model checker can copy it. */
-#ifndef TORC_SENTINEL_FAILOVER_INT_H
-#define TORC_SENTINEL_FAILOVER_INT_H
+#ifndef TORC_SENTINEL_FAILOVER_STATE_H
+#define TORC_SENTINEL_FAILOVER_STATE_H
 
-#include "sentinel/failover/failover.h"
+#include "sentinel/failover/kind.h"
+#include "sentinel/failover/observed_state.h"
+#include "sentinel/record/promotion.h"
 
 struct failover_sentinel {
     char id[RECORD_ID_LEN + 1];
