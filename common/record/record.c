@@ -181,6 +181,7 @@ int record_compare(const struct record *a, const struct record *b) {
 }
 
 bool record_same_deployment(const struct record *a, const struct record *b) {
+    if (a->deployment && b->deployment) return a->deployment == b->deployment;
     for (unsigned i = 0; i < a->sentinel_count; i++)
         if (record_sentinel(b, slice_of(a->sentinels[i].id))) return true;
     return false;
