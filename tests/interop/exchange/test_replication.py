@@ -170,17 +170,19 @@ def test_redis_sentinel_fails_over_a_group_of_torc(sandbox, start, rng, redis_se
     write(old, fill(rng))
     for replica in others:
         replica.node.follow(old.node)
+    wait_until_same(old, *others)  # DEBUG DIGEST can block for so long that Sentinel would fail over
     config = ["sentinel monitor %s 127.0.0.1 %d 1" % (GROUP, old.node.port), "sentinel down-after-milliseconds %s 500" % GROUP,
               "sentinel failover-timeout %s 5000" % GROUP]
-    sentinel = sandbox.sentinel(program=redis_server, config=config).client()
+    sentinel_node = sandbox.sentinel(program=redis_server, config=config)
+    sentinel = sentinel_node.client()
     wait_until(lambda: sentinel.sentinel_master(GROUP)["num-slaves"] == 2, "Sentinel knows both replicas")
-    wait_until_same(old, *others)
     with old.node.paused():
         wait_until(lambda: sentinel.sentinel_master(GROUP)["port"] != old.node.port, "Sentinel names a new primary")
     new = next(server for server in others if server.node.port == sentinel.sentinel_master(GROUP)["port"])
     replicas = [server for server in (old, *others) if server is not new]
     for replica in replicas:
         wait_until(lambda r=replica: r.node.follows(new.node), "the replica follows the new primary")
+    sentinel_node.stop()
     for server in (new, *replicas):
         server.reconnect()  # Sentinel disconnects the clients of every server that it reconfigures
     change(rng, new)
