@@ -102,25 +102,24 @@ void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const s
 
 /* --- requests that take long: scripts --- */
 
-/* Enables yielding: the event loop will call exec_resume_yielded in each turn while a request is suspended.
- */
+/* Enables yielding. The event loop must then call exec_resume_yielded while a request is suspended. */
 void exec_allow_yield(struct exec *x);
-/* By a script that has run for long: whether it can; and does so. Returns when it may go on. */
+/* For a slow script: whether it may yield, and the yield itself, which returns when it is resumed. */
 bool exec_may_yield(const struct exec *x);
 void exec_yield(struct exec *x);
-/* By a script that is debugged: yields until its session sends something, whose words these are; until
- * the next call. False: it will send nothing more, or exec_stop_listening was called. */
+/* For the script debugger: yields until the session sends a request, whose arguments stay valid until the
+ * next call. Returns false if the session will send no more, or exec_stop_listening was called. */
 bool exec_listen(struct exec *x, const struct slice **argv, int *argc);
 void exec_stop_listening(struct exec *x);
-/* By the loop: whether there is one. It goes on, until it is done or yields again. Meanwhile nothing
- * else may change data, and no snapshot may begin. */
+/* For the event loop: whether a request is suspended. exec_resume_yielded runs it until it ends or yields
+ * again. Meanwhile nothing else may change data, and no snapshot may begin. */
 bool exec_has_yielded(const struct exec *x);
-/* Then it need not go on: it only waits for its session. */
+/* The suspended request is in exec_listen, so it need not be resumed. */
 bool exec_is_listening(const struct exec *x);
-/* Its session has gone: it ends as soon as it goes on, and should before anybody is told to be patient. */
+/* The request listens to a session that has closed. It should be resumed before other clients get BUSY. */
 bool exec_listener_is_orphaned(const struct exec *x);
 void exec_resume_yielded(struct exec *x);
-/* Whose it is: that session must stay. */
+/* Whether the suspended request is this session's. The session must then not be freed. */
 bool exec_session_has_yielded(const struct exec *x, const struct session *s);
 
 /* Commands queued by MULTI, and the memory they take. */
