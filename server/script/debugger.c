@@ -283,6 +283,10 @@ static void evaluate(struct debugger *d, const struct slice *argv, int argc) {
     struct evaluation e = {d, buf_slice(&code), d->L};
     lua_State *L = d->console->L;
     r->vm = d->console; /* interrupts now go to this VM */
+    /* The alarm fires once and is set again only when its interrupt is handled. So a pending interrupt must
+     * move to the VM that runs next, or that VM could never be stopped. */
+    __atomic_signal_fence(__ATOMIC_SEQ_CST);
+    if (scripts->interrupted) vm_interrupt(d->console);
     vm_enter(r->vm);
     if (lua_cpcall(L, evaluate_there, &e) != 0) {
         if (lua_istable(L, -1)) lua_getfield(L, -1, "err");
@@ -290,7 +294,11 @@ static void evaluate(struct debugger *d, const struct slice *argv, int argc) {
         output(d, "<error> %s", error ? error : "?");
     }
     r->vm = scripts;
-    if (d->console->interrupted) vm_clear_interrupt(d->console, L, 0);
+    __atomic_signal_fence(__ATOMIC_SEQ_CST);
+    if (d->console->interrupted) {
+        vm_clear_interrupt(d->console, L, 0);
+        vm_interrupt(scripts);
+    }
     lua_settop(L, VM_SLOTS);
     buf_deinit(&code);
 }

@@ -50,6 +50,7 @@ start_server {tags {scripting}} {
     test "Code from the debugging client yields, and can be killed too" {
         set other [redis_client]
         set rd [debugged "local x = 1\nreturn x" 0]
+        after 30 ;# busy-reply-threshold passes while the script is stopped
         assert_equal {{<retval> 3}} [ask $rd eval 1 + 2]
         assert_match "*nonexistent global variable 'x'*" [ask $rd eval x]
         assert_match "*boom*" [ask $rd eval error('boom')]
