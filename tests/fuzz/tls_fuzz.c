@@ -305,7 +305,7 @@ static void begin(struct stage *s, uint8_t versions) {
 static void check(const struct stage *s, bool agreed) {
     if (s->received.len > s->wrote.len || memcmp(s->received.ptr ? s->received.ptr : "",
                                                  s->wrote.ptr ? s->wrote.ptr : "", s->received.len) != 0)
-        panic("the server heard what nobody wrote");
+        panic("the server received bytes that the client did not write");
     if (s->harmed || !agreed) return;
     if (s->received.len != s->wrote.len) panic("%zu of %zu bytes came", s->received.len, s->wrote.len);
     if (s->back.len != s->wrote.len || (s->back.len && memcmp(s->back.ptr, s->wrote.ptr, s->back.len) != 0))

@@ -4,7 +4,7 @@
 proc begin_slow {text args} {
     set rd [redis_deferring_client]
     $rd eval $text {*}$args
-    wait_for_condition 100 50 {[catch {r ping} e] && [string match "BUSY*" $e]} else { fail "nobody is told that a script runs" }
+    wait_for_condition 100 50 {[catch {r ping} e] && [string match "BUSY*" $e]} else { fail "no client gets BUSY" }
     return $rd
 }
 

@@ -201,7 +201,7 @@ start_server {tags {tracking torc}} {
     foreach {how script} {
         "its limit is lowered" {r config set tracking-table-max-keys 1}
         "all data is flushed" {r flushall}
-        "nobody tracks any more" {r client tracking off}
+        "the last client stops tracking" {r client tracking off}
     } {
         test "The tracking table's memory is freed when $how" {
             r config set tracking-table-max-keys 0
