@@ -77,7 +77,9 @@ static void run(struct client *c, const struct resp_command *command) {
     c->active_us = io_now_us(cs->io);
     snprintf(c->last, sizeof(c->last), "%.*s", slice_shown(command->argv[0]), command->argv[0].ptr);
     cs->commands++;
+    c->flags |= CLIENT_RUNNING;
     cs->run(&call);
+    c->flags &= ~(uint32_t)CLIENT_RUNNING;
     if (skips || c->flags & CLIENT_REPLY_OFF) resp_truncate(call.reply, begin);
     client_mark_dirty(c);
 }
@@ -114,7 +116,8 @@ void client_unblock(struct client *c) {
     must(c->flags & CLIENT_BLOCKED); /* each deferred command gets exactly one reply */
     c->flags &= ~(uint32_t)CLIENT_BLOCKED;
     client_mark_dirty(c);
-    run_all(c);
+    /* A command that blocks may complete before it returns. Its caller then continues with the input. */
+    if (!(c->flags & CLIENT_RUNNING)) run_all(c);
 }
 
 static void on_recv(struct io_stream *s, struct io_buf buf) {

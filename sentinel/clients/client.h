@@ -26,6 +26,7 @@ enum client_flag {
     CLIENT_REPLY_SKIP = 1 << 5, /* CLIENT REPLY SKIP: drop the next reply */
     CLIENT_IS_PEER = 1 << 6,    /* another sentinel; exempt from the idle timeout */
     CLIENT_BLOCKED = 1 << 7,    /* waits for the reply to one command; no further command runs meanwhile */
+    CLIENT_RUNNING = 1 << 8,    /* one of its commands is on the call stack */
 };
 
 struct client {

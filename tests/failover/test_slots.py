@@ -77,3 +77,14 @@ def test_a_group_can_trade_slots_for_as_many_others(deployment):
     deployment.order("slots", "two", "")
     deployment.order("slots", "one", "8192-16383")
     wait_until(lambda: [entry[:2] for entry in one.run("CLUSTER", "SLOTS")] == [[8192, 16383]], "it has the new slots")
+
+
+@pytest.mark.quick
+def test_a_change_that_fails_at_once_is_answered_once(sandbox):
+    """A sentinel outside any deployment rejects the change while it is still running the command."""
+    pipeline = sandbox.sentinel().client().pipeline(transaction=False)
+    pipeline.execute_command("SENTINEL", "SLOTS", "one", ALL_SLOTS)
+    pipeline.ping()
+    error, pong = pipeline.execute(raise_on_error=False)
+    assert isinstance(error, redis.ResponseError) and "deployment" in str(error)
+    assert pong is True
