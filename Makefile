@@ -175,7 +175,7 @@ $(OUT)/torc-sentinel: $(call obj,sentinel/main.c) $(SENTINEL_LIB) $(COMMON_LIB)
 $(OUT)/torc-check: $(call obj,utils/torc-check.c utils/check_rdb.c utils/salvage.c) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link)
 
-$(OUT)/torc-ctl: $(call obj,utils/torc-ctl.c utils/ctl_view.c utils/ctl_link.c) $(SENTINEL_LIB) $(COMMON_LIB)
+$(OUT)/torc-ctl: $(call obj,utils/torc-ctl.c $(wildcard utils/ctl_*.c)) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link)
 
 # build/torc-server is the release build, whatever else was built.

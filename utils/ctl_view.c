@@ -14,10 +14,11 @@ static void problem(struct view *v, const char *fmt, ...) __attribute__((format(
 static void problem(struct view *v, const char *fmt, ...) {
     va_list args;
     va_start(args, fmt);
-    buf_vprintf(&v->problems, fmt, args);
+    struct buf text = {0};
+    buf_vprintf(&text, fmt, args);
     va_end(args);
-    buf_append_char(&v->problems, '\n');
-    v->problem_count++;
+    findings_add(&v->findings, FINDING_PROBLEM, NULL, "%s", buf_cstr(&text));
+    buf_deinit(&text);
 }
 
 static int64_t number_field(struct slice reply, const char *name) {
@@ -114,7 +115,7 @@ static bool check_group(struct view *v, struct ctl_link *l, const struct record_
             buf_deinit(&status);
         }
     }
-    if (replicas == 0)
+    if (replicas == 0 && g->member_count > 1)
         problem(v, "%s has no replica: if its primary fails, no failover is possible.", g->name);
     if (record_acks(g) > replicas)
         problem(v, "%s takes no writes: each write needs %u replicas, and %u are reachable.", g->name,
@@ -177,7 +178,14 @@ bool view_fetch(struct view *v, struct ctl_link *l) {
         return false;
     }
     buf_append_slice(&v->text, text.text);
-    if (v->text.len && !record_parse(&v->record, buf_slice(&v->text), &v->problems)) return false;
+    struct buf error = {0};
+    bool parsed = v->text.len == 0 || record_parse(&v->record, buf_slice(&v->text), &error);
+    if (!parsed) snprintf(l->why, sizeof(l->why), "its record is invalid: %s", buf_cstr(&error));
+    buf_deinit(&error);
+    if (!parsed) return false;
+    reply = ctl_command(l, "SENTINEL", "HEALTH", NULL);
+    if (reply == NULL) return false;
+    findings_read(&v->findings, buf_slice(reply));
     unsigned members = 0, at_member = 0;
     for (unsigned i = 0; i < v->record.group_count; i++)
         members += v->record.groups[i].member_count;
@@ -194,7 +202,7 @@ bool view_fetch(struct view *v, struct ctl_link *l) {
 void view_deinit(struct view *v) {
     record_deinit(&v->record);
     buf_deinit(&v->text);
-    buf_deinit(&v->problems);
+    findings_deinit(&v->findings);
     mem_free(v->members);
     mem_free(v->sentinel_down);
 }
@@ -222,6 +230,15 @@ static void print_member(const struct record_member *member, const struct member
     buf_printf(out, "%s%s\n", m->down ? "  does not answer" : "", m->away ? "  full sync in progress" : "");
 }
 
+static void print_findings(const struct findings *found, bool notices, struct buf *out) {
+    for (unsigned i = 0; i < found->count; i++) {
+        const struct finding *f = &found->all[i];
+        if ((f->kind == FINDING_NOTICE) != notices) continue;
+        buf_printf(out, "%s%s\n", notices ? "Notice: " : "", f->text);
+        if (f->fix[0]) buf_printf(out, "  %s\n", f->fix);
+    }
+}
+
 void view_print(const struct view *v, struct buf *out) {
     const struct record *r = &v->record;
     const struct member_view *m = v->members;
@@ -239,10 +256,9 @@ void view_print(const struct view *v, struct buf *out) {
     for (unsigned i = 0; i < r->sentinel_count; i++)
         buf_printf(out, "  %s:%u%s\n", r->sentinels[i].host, r->sentinels[i].port,
                    v->sentinel_down[i] ? "  does not answer" : "");
-    if (v->problem_count)
-        buf_append_slice(out, buf_slice(&v->problems));
-    else
-        buf_append_str(out, "Nothing is wrong.\n");
+    print_findings(&v->findings, true, out);
+    print_findings(&v->findings, false, out);
+    if (v->findings.problem_count == 0) buf_append_str(out, "Nothing is wrong.\n");
 }
 
 static void print_text(struct buf *out, const char *text) {
@@ -271,6 +287,34 @@ static void print_members_json(const struct record_group *g, const struct member
     }
 }
 
+/* One string for each notice, or for each problem: its text and its fix. */
+static void print_lines_json(const struct findings *found, bool notices, struct buf *out) {
+    const char *separator = "";
+    for (unsigned i = 0; i < found->count; i++) {
+        const struct finding *f = &found->all[i];
+        struct buf line = {0};
+        if ((f->kind == FINDING_NOTICE) != notices) continue;
+        buf_printf(&line, "%s%s%s", f->text, f->fix[0] ? " " : "", f->fix);
+        buf_append_str(out, separator);
+        print_text(out, buf_cstr(&line));
+        buf_deinit(&line);
+        separator = ", ";
+    }
+}
+
+static void print_findings_json(const struct findings *found, struct buf *out) {
+    for (unsigned i = 0; i < found->count; i++) {
+        const struct finding *f = &found->all[i];
+        buf_printf(out, "%s{\"kind\": \"%s\", \"group\": ", i ? ", " : "", finding_kind_name(f->kind));
+        print_text(out, f->group);
+        buf_append_str(out, ", \"text\": ");
+        print_text(out, f->text);
+        buf_append_str(out, ", \"fix\": ");
+        print_text(out, f->fix);
+        buf_append_char(out, '}');
+    }
+}
+
 void view_print_json(const struct view *v, struct buf *out) {
     const struct record *r = &v->record;
     const struct member_view *m = v->members;
@@ -295,14 +339,10 @@ void view_print_json(const struct view *v, struct buf *out) {
                    v->sentinel_down[i] ? "false" : "true");
     }
     buf_append_str(out, "], \"problems\": [");
-    const char *line = v->problems.ptr, *end = line + v->problems.len;
-    for (bool first = true; line && line < end; first = false) {
-        const char *stop = memchr(line, '\n', (size_t)(end - line));
-        char *text = mem_strndup(line, (size_t)(stop - line));
-        if (!first) buf_append_str(out, ", ");
-        print_text(out, text);
-        mem_free(text);
-        line = stop + 1;
-    }
+    print_lines_json(&v->findings, false, out);
+    buf_append_str(out, "], \"notices\": [");
+    print_lines_json(&v->findings, true, out);
+    buf_append_str(out, "], \"findings\": [");
+    print_findings_json(&v->findings, out);
     buf_append_str(out, "]}\n");
 }

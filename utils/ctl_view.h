@@ -4,6 +4,7 @@
 #define TORC_CTL_VIEW_H
 
 #include "common/record/record.h"
+#include "sentinel/health/findings.h"
 #include "utils/ctl_link.h"
 
 struct member_view {
@@ -16,8 +17,7 @@ struct view {
     struct buf text;             /* the record as text */
     struct member_view *members; /* owned; members of all groups, in the record's order */
     bool *sentinel_down;         /* owned; in the record's order */
-    struct buf problems;         /* one problem per line */
-    unsigned problem_count;
+    struct findings findings;
 };
 
 /* Queries the sentinel that `l` is connected to. On failure, returns false and sets l->why. */

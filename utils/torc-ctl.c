@@ -95,7 +95,7 @@ static int show(struct ctl *c, bool fail_on_problems) {
     else if (ok)
         view_print(&v, &out);
     fputs(buf_cstr(&out), stdout);
-    int code = !ok || (fail_on_problems && v.problem_count);
+    int code = !ok || (fail_on_problems && v.findings.problem_count);
     if (!ok) fail("the deployment cannot be shown", c->link.why);
     view_deinit(&v);
     buf_deinit(&out);

@@ -1,0 +1,53 @@
+/* The lists of checks, and the checks that the record exists and names each monitored group. */
+#include "sentinel/health/health.h"
+
+static void check_record(const struct health *h, struct findings *out) {
+    if (h->record->group_count || h->monitored->settings->count) return;
+    findings_add(out, FINDING_NO_FAILOVER, NULL, "This sentinel monitors no group.");
+    findings_fix(out, "Run 'torc-ctl create', or 'torc-ctl recover' if the sentinels have lost their state.");
+}
+
+static void check_replica_count(const struct health *h, const struct record_group *g, struct findings *out) {
+    if (g->member_count > 1) return;
+    findings_add(out, FINDING_NO_FAILOVER, g->name,
+                 "%s has no replica: if its primary fails, no failover is possible.", g->name);
+    findings_fix(out, "Start another server and run 'torc-ctl add %s HOST:PORT'.", g->name);
+}
+
+static health_deployment_check *const deployment_checks[] = {
+    check_record,
+};
+
+static health_group_check *const group_checks[] = {
+    check_replica_count,
+};
+
+struct health health_of(const struct monitored *monitored, const struct peers *peers) {
+    return (struct health){.controller = monitored->controller,
+                           .record = controller_record(monitored->controller),
+                           .monitored = monitored,
+                           .peers = peers,
+                           .now_us = watch_now_us(&monitored->watch)};
+}
+
+void health_check_deployment(const struct health *h, struct findings *out) {
+    for (size_t i = 0; i < sizeof(deployment_checks) / sizeof(deployment_checks[0]); i++)
+        deployment_checks[i](h, out);
+}
+
+void health_check_group(const struct health *h, const struct group_settings *g, struct findings *out) {
+    const struct record_group *recorded = record_group(h->record, slice_of(g->name));
+    if (recorded == NULL) {
+        findings_add(out, FINDING_NO_FAILOVER, g->name, "The sentinels have no record of %s.", g->name);
+        findings_fix(out, "Start its primary, %s:%u, or run 'torc-ctl recover'.", g->host, g->port);
+        return;
+    }
+    for (size_t i = 0; i < sizeof(group_checks) / sizeof(group_checks[0]); i++)
+        group_checks[i](h, recorded, out);
+}
+
+void health_check_all(const struct health *h, struct findings *out) {
+    LIST_FOR(at, next, &h->monitored->settings->groups)
+    health_check_group(h, LIST_OWNER(at, struct group_settings, link), out);
+    health_check_deployment(h, out);
+}

@@ -1,0 +1,32 @@
+/* This sentinel's checks of the deployment, behind SENTINEL HEALTH, CKQUORUM and the status in INFO.
+ *
+ * A check reads what the sentinel already knows, and does no I/O. To add one, write a function with one of
+ * the two signatures below and list it in health.c. */
+#ifndef TORC_SENTINEL_HEALTH_H
+#define TORC_SENTINEL_HEALTH_H
+
+#include "sentinel/health/findings.h"
+#include "sentinel/members/monitored.h"
+#include "sentinel/peers/peers.h"
+
+/* What a check may read. All borrowed. */
+struct health {
+    const struct controller *controller;
+    const struct record *record;
+    const struct monitored *monitored;
+    const struct peers *peers;
+    int64_t now_us; /* on the watch_now_us clock */
+};
+
+typedef void health_deployment_check(const struct health *h, struct findings *out);
+typedef void health_group_check(const struct health *h, const struct record_group *g, struct findings *out);
+
+struct health health_of(const struct monitored *monitored, const struct peers *peers);
+/* The findings that concern all groups, such as those about the sentinels. */
+void health_check_deployment(const struct health *h, struct findings *out);
+/* The findings about one monitored group, which may be missing from the record. */
+void health_check_group(const struct health *h, const struct group_settings *g, struct findings *out);
+/* Both of the above, for every group. */
+void health_check_all(const struct health *h, struct findings *out);
+
+#endif
