@@ -136,8 +136,19 @@ static void planned_failover(struct world *w, int server) {
     if (s) sim_sentinel_planned_failover(s, world_group_name(world_shard_of(server)));
 }
 
+static int random_movable_range(struct world *w) {
+    return w->config.shards - 1 + random_below(w, SPARE_RANGES + 1);
+}
+
 static void move_slots(struct world *w, int server) {
-    operator_move_range(w, w->config.shards - 1 + random_below(w, SPARE_RANGES + 1), world_shard_of(server));
+    operator_move_range(w, random_movable_range(w), world_shard_of(server));
+}
+
+/* The former owner keeps its lease, and does not learn of the move until its links are restored. */
+static void move_slots_from_isolated_shard(struct world *w, int server) {
+    int range = random_movable_range(w), owner = operator_latest_owner(w, range);
+    world_cut_shard_from_sentinels(w, owner);
+    operator_move_range(w, range, (owner + 1) % w->config.shards);
 }
 
 static void empty_last_shard(struct world *w, int server) {
@@ -161,10 +172,11 @@ static const struct fault {
     {partition, 6, 1},
     {break_server_links, 3, 1},
     {break_any_links, 3, 1},
-    {cut_shard_from_sentinels, 3, 2},
+    {cut_shard_from_sentinels, 2, 2},
     {heal, 6, 1},
     {planned_failover, 3, 1},
-    {move_slots, 15, 2},
+    {move_slots, 12, 2},
+    {move_slots_from_isolated_shard, 4, 2},
     {empty_last_shard, 6, 2},
 };
 
