@@ -33,7 +33,7 @@ test("messages come", async () => {
   await assert.rejects(ear.subscribe("others"), /NOPERM/);
 });
 
-test("without a certificate nobody gets in", async () => {
+test("a client without a certificate is refused", async () => {
   const stranger = new Redis({ ...options, tls: { ca: tls.ca, checkServerIdentity: tls.checkServerIdentity }, lazyConnect: true });
   stranger.on("error", () => {});
   await assert.rejects(stranger.connect().then(() => stranger.ping()));

@@ -1,4 +1,4 @@
-// redlock: one at a time, and a lock that nobody gives back ends by itself.
+// redlock: one holder at a time, and a lock that is never released expires.
 // needs: EVAL "return 1" 0
 "use strict";
 const Redlock = require("redlock");
