@@ -399,6 +399,11 @@ int main(int argc, char **argv) {
             return asked ? 0 : 2;
         }
     }
+    const struct tls_conf *tls = &c.link.tls.conf;
+    if (!c.link.use_tls && (tls->ca_file || tls->client_cert_file || tls->client_key_file)) {
+        fputs("torc-ctl: --cacert, --cert and --key need --tls\n", stderr);
+        return 2;
+    }
     if (at == argc) {
         fputs(usage, stderr);
         return 2;

@@ -9,7 +9,10 @@
  *
  * Each step of the handshake runs on a helper thread, which owns the SSL object meanwhile (WORKING). Bytes
  * that arrive during a step wait in `early`. Closing the front closes the wire, and everything is freed when
- * both the wire and the helper have finished. */
+ * both the wire and the helper have finished.
+ *
+ * Where the context allows plaintext, a client whose first byte does not begin a handshake is ESTABLISHED
+ * without an SSL object, and its bytes pass through the bio unchanged. */
 #include "common/io/io_tls.h"
 #include "common/base/buf.h"
 #include "common/base/panic.h"
@@ -17,6 +20,7 @@
 #include "common/io/io_tls_int.h"
 #include <errno.h>
 #include <openssl/err.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -48,6 +52,8 @@ struct io_tls {
     struct io_tls_bio bio;
     uint32_t state;                              /* accessed only by the loop's thread */
     bool connects;                               /* we are the TLS client */
+    char *host;                                  /* owned; the peer as it was configured, if `connects` */
+    struct io_addr peer;                         /* for the log; a reset socket no longer tells it */
     int wire_error, result;                      /* errno of the wire; result of the last handshake step */
     int64_t opened_us, step_began_us, waited_us; /* waited_us: total time of all handshake steps */
     struct io_job job;
@@ -56,7 +62,7 @@ struct io_tls {
     struct buf early;
     struct link waits;  /* in the loop's list of pending handshakes */
     struct buf sending; /* the bytes that the wire is sending */
-    char why[160];
+    char why[192];
 };
 
 static struct io_tls *of_wire(struct io_stream *wire) {
@@ -67,6 +73,16 @@ static bool is_closing(const struct io_tls *t) {
     return t->front->state & S_CLOSING;
 }
 
+static bool is_plaintext(const struct io_tls *t) {
+    return t->state & ESTABLISHED && t->ssl == NULL;
+}
+
+static void log_failure(struct io_tls *t, const char *why) {
+    char peer[IO_ADDR_TEXT_MAX] = "an unknown address";
+    if (t->peer.len) io_addr_text(&t->peer, peer);
+    io_tls_log_failure(t->context, t->connects, peer, why, t->front->io->now_us);
+}
+
 static void schedule(struct io_tls *t, int64_t in_us) {
     io_timer_set(t->front->io, &t->timer, t->front->io->now_us + in_us);
 }
@@ -74,9 +90,10 @@ static void schedule(struct io_tls *t, int64_t in_us) {
 /* Returns the SSL_ERROR_ code for an OpenSSL call that returned `result`. The thread's error queue is cleared
  * after each failure instead of before each call, which would add noticeably to the cost of a record. */
 static int failure_of(struct io_tls *t, int result) {
+    if (unlikely(t->ssl == NULL)) return SSL_ERROR_WANT_READ;
     if (SSL_want_read(t->ssl) && BIO_should_read(SSL_get_rbio(t->ssl))) return SSL_ERROR_WANT_READ;
     int code = SSL_get_error(t->ssl, result);
-    if (code == SSL_ERROR_SSL) ERR_error_string_n(ERR_peek_last_error(), t->why, sizeof(t->why));
+    if (code == SSL_ERROR_SSL) io_tls_explain_connection(t->ssl, t->why, sizeof(t->why));
     ERR_clear_error();
     return code;
 }
@@ -114,6 +131,7 @@ static void finish(struct io_tls *t) {
     io_tls_context_release(t->context);
     buf_deinit(&t->early);
     buf_deinit(&t->sending);
+    mem_free(t->host);
     mem_free_sized(t, sizeof(*t));
     front->magic = IO_DEAD_MAGIC;
     front->fd = -1;
@@ -167,7 +185,9 @@ static void encrypt(struct io_tls *t) {
     char scratch[RECORD_BYTES];
     while (front->iov_count && t->bio.out.len < PIECE_BYTES) {
         struct slice record = next_record(front, scratch);
-        if (record.len && SSL_write(t->ssl, record.ptr, (int)record.len) <= 0) {
+        if (unlikely(t->ssl == NULL)) {
+            buf_append_slice(&t->bio.out, record);
+        } else if (record.len && SSL_write(t->ssl, record.ptr, (int)record.len) <= 0) {
             ERR_clear_error();
             t->state |= UNWRITABLE;
             schedule(t, 0); /* on_sent must not be called from within io_stream_send */
@@ -225,6 +245,12 @@ void io_tls_send(struct io_stream *s) {
 
 /* --- the receiving side --- */
 
+/* Like SSL_read. */
+static int read_some(struct io_tls *t, char *to, int capacity) {
+    if (unlikely(t->ssl == NULL)) return (int)io_tls_bio_read(&t->bio, to, (size_t)capacity);
+    return SSL_read(t->ssl, to, capacity);
+}
+
 static void advance_destination(struct io_tls *t, int n) {
     struct io_stream *front = t->front;
     front->into += n;
@@ -241,10 +267,11 @@ static int fill_buffer(struct io_tls *t, uint32_t id, uint32_t *len) {
     char *to = bufs->slots[id].base + bufs->slots[id].used;
     uint32_t capacity = bufs->bytes - bufs->slots[id].used;
     while (*len < capacity) {
-        int n = SSL_read(t->ssl, to + *len, (int)(capacity - *len));
+        int n = read_some(t, to + *len, (int)(capacity - *len));
         if (n <= 0) return failure_of(t, n);
         *len += (uint32_t)n;
-        if (!SSL_has_pending(t->ssl) && io_tls_bio_unread(&t->bio) == 0) return SSL_ERROR_WANT_READ;
+        if (io_tls_bio_unread(&t->bio) == 0 && !(t->ssl && SSL_has_pending(t->ssl)))
+            return SSL_ERROR_WANT_READ;
     }
     return SSL_ERROR_NONE;
 }
@@ -257,8 +284,7 @@ static int deliver_some(struct io_tls *t, size_t *delivered) {
     struct io_stream *front = t->front;
     struct io *io = front->io;
     if (front->into) {
-        int n =
-            SSL_read(t->ssl, front->into, front->into_left < INT32_MAX ? (int)front->into_left : INT32_MAX);
+        int n = read_some(t, front->into, front->into_left < INT32_MAX ? (int)front->into_left : INT32_MAX);
         if (n <= 0) return failure_of(t, n);
         *delivered += (size_t)n;
         advance_destination(t, n);
@@ -285,6 +311,7 @@ static void received_all(struct io_tls *t, int why) {
     if (why == SSL_ERROR_ZERO_RETURN) {
         io_stream_ended(t->front, 0);
     } else if (why != SSL_ERROR_WANT_READ) {
+        if (*t->why) log_failure(t, t->why); /* TLS 1.3 refuses a client's certificate after the handshake */
         io_stream_ended(t->front, EPROTO);
     } else if (t->state & WIRE_EOF) {
         io_stream_ended(t->front, t->wire_error);
@@ -328,6 +355,8 @@ static void report_failure(struct io_tls *t) {
     t->state |= FAILED | REPORTED | UNWRITABLE;
     io_timer_cancel(front->io, &t->timer);
     end_wait(t);
+    /* A client that only connects, such as a health check, leaves no reason and is not logged. */
+    if (!(t->state & WORKING) && *t->why) log_failure(t, t->why);
     if (t->connects) {
         front->state = (front->state & ~(uint32_t)S_CONNECTING) | S_BROKEN;
         front->io->callbacks++;
@@ -348,6 +377,9 @@ static void fail(struct io_tls *t) {
 
 static void time_out(struct io_tls *t) {
     t->wire_error = ETIMEDOUT;
+    if (t->connects && !(t->state & WORKING) && t->ssl && *t->why == '\0')
+        snprintf(t->why, sizeof(t->why),
+                 "no answer to the handshake (the peer may not use TLS on this port)");
     report_failure(t);
 }
 
@@ -371,7 +403,7 @@ static void on_helper(struct io_job *job) {
     struct io_tls *t = LIST_OWNER(job, struct io_tls, job);
     if (__atomic_load_n(&t->abandoned, __ATOMIC_RELAXED)) return;
     if (t->ssl == NULL) {
-        t->ssl = io_tls_context_create_ssl(t->context, t->connects);
+        t->ssl = io_tls_context_create_ssl(t->context, t->host);
         io_tls_bio_attach(&t->bio, t->ssl);
     }
     int done = SSL_do_handshake(t->ssl);
@@ -428,12 +460,25 @@ static void step(struct io_tls *t) {
 
 /* --- the wire's receiving side --- */
 
+/* Whether no handshake has begun, and none is required. */
+static bool may_stay_plaintext(const struct io_tls *t) {
+    return t->context->allows_plaintext && !t->connects && !(t->state & (WORKING | FAILED)) && t->ssl == NULL;
+}
+
+static void begin_or_continue_handshake(struct io_tls *t) {
+    must(t->bio.lent.len == 0);
+    if (may_stay_plaintext(t) && t->bio.kept.ptr[t->bio.kept_at] != SSL3_RT_HANDSHAKE)
+        on_established(t);
+    else
+        step(t);
+}
+
 static void process_input(struct io_tls *t) {
     if (is_closing(t) || t->state & (WORKING | FAILED)) return;
     if (t->state & ESTABLISHED)
         deliver(t);
     else if (io_tls_bio_unread(&t->bio))
-        step(t);
+        begin_or_continue_handshake(t);
     else if (t->state & WIRE_EOF)
         fail(t);
 }
@@ -482,7 +527,10 @@ static void on_timer(struct io_timer *timer) {
         if (!is_closing(t)) update_flow_control(t);
         return;
     }
-    if (!(t->state & WORKING) || t->state & EVICTED) time_out(t); /* else on_stepped decides */
+    if (may_stay_plaintext(t)) /* an idle connection of a pool; a TLS client would have spoken */
+        on_established(t);
+    else if (!(t->state & WORKING) || t->state & EVICTED)
+        time_out(t); /* else on_stepped decides */
 }
 
 static void on_wire_released(struct io_stream *wire, struct io_socket socket) {
@@ -536,16 +584,19 @@ void io_stream_open_tls(struct io *io, struct io_stream *s, const struct io_stre
     struct io_tls *t = create(io, s, ops, context, false);
     io_stream_open(io, &t->wire, &wire_ops, socket, false);
     s->fd = socket;
+    if (context->log && !io_stream_peer(&t->wire, &t->peer)) t->peer.len = 0;
 }
 
 void io_stream_connect_tls(struct io *io, struct io_stream *s, const struct io_stream_ops *ops,
-                           const struct io_addr *addr, const struct io_addr *from,
+                           const char *host, const struct io_addr *addr, const struct io_addr *from,
                            struct io_tls_context *context) {
     if (context == NULL) {
         io_stream_connect(io, s, ops, addr, from);
         return;
     }
     struct io_tls *t = create(io, s, ops, context, true);
+    t->host = mem_strdup(host);
+    t->peer = *addr;
     s->state |= S_CONNECTING;
     io_stream_connect(io, &t->wire, &wire_ops, addr, from);
 }
@@ -555,7 +606,7 @@ const char *io_stream_tls_error(const struct io_stream *s) {
 }
 
 bool io_stream_is_tls(const struct io_stream *s) {
-    return s->state & S_TLS;
+    return s->state & S_TLS && !is_plaintext(s->tls);
 }
 
 void io_tls_pause(struct io_stream *s) {
@@ -574,7 +625,7 @@ void io_tls_more(struct io_stream *s) {
 /* Queues close_notify, also after the peer's FIN: OpenSSL drops a session from its cache if it ends without
  * one. */
 static void queue_close_notify(struct io_tls *t) {
-    if (!(t->state & ESTABLISHED) || SSL_get_shutdown(t->ssl) & SSL_SENT_SHUTDOWN) return;
+    if (!(t->state & ESTABLISHED) || is_plaintext(t) || SSL_get_shutdown(t->ssl) & SSL_SENT_SHUTDOWN) return;
     if (SSL_shutdown(t->ssl) < 0) ERR_clear_error();
 }
 

@@ -10,11 +10,12 @@
 #ifndef TORC_IO_TLS_H
 #define TORC_IO_TLS_H
 
+#include "common/base/log.h"
 #include "common/io/io_stream.h"
 
 enum io_tls_clients { IO_TLS_CLIENT_CERT_NONE, IO_TLS_CLIENT_CERT_REQUIRED, IO_TLS_CLIENT_CERT_OPTIONAL };
 
-/* File paths may be NULL. The files are read when the context is created, and no pointer is kept. */
+/* File paths may be NULL. The files are read when the context is created, and only `log` is kept. */
 struct io_tls_settings {
     const char *cert_file, *key_file, *key_password;                      /* required to accept connections */
     const char *client_cert_file, *client_key_file, *client_key_password; /* for outgoing connections */
@@ -24,6 +25,8 @@ struct io_tls_settings {
     bool prefer_server_ciphers, session_caching;
     long session_cache_size, session_timeout_s;
     enum io_tls_clients clients; /* whether clients must present a certificate */
+    bool allows_plaintext; /* an accepted connection that does not begin with a handshake stays plaintext */
+    struct logger *log;    /* borrowed; gets the reasons of failed connections; may be NULL */
 };
 
 struct io_tls_context;
@@ -36,14 +39,15 @@ bool io_tls_context_accepts(const struct io_tls_context *context);
 
 /* Like io_stream_open and io_stream_connect, and identical to them if `context` is NULL. on_connected is
  * called after the handshake. TLS failures, including those of the handshake, are reported as EPROTO;
- * io_stream_tls_error has the details. */
+ * io_stream_tls_error has the details. `host` is the name or address that `addr` came from, and is copied. A
+ * name is sent to the peer (SNI). Without a configured CA, the peer's certificate must be made for `host`. */
 void io_stream_open_tls(struct io *io, struct io_stream *s, const struct io_stream_ops *ops, int socket,
                         struct io_tls_context *context);
 void io_stream_connect_tls(struct io *io, struct io_stream *s, const struct io_stream_ops *ops,
-                           const struct io_addr *addr, const struct io_addr *from,
+                           const char *host, const struct io_addr *addr, const struct io_addr *from,
                            struct io_tls_context *context);
-/* OpenSSL's text for the failure, or "" if there is none. Borrowed until the stream is closed. */
+/* The reason for the failure, or "" if there is none. Borrowed until the stream is closed. */
 const char *io_stream_tls_error(const struct io_stream *s);
-bool io_stream_is_tls(const struct io_stream *s);
+bool io_stream_is_tls(const struct io_stream *s); /* false also for a plaintext client of a TLS listener */
 
 #endif

@@ -27,6 +27,11 @@ static size_t read_lent(struct io_tls_bio *bio, char *to, size_t capacity) {
     return len;
 }
 
+size_t io_tls_bio_read(struct io_tls_bio *bio, char *to, size_t capacity) {
+    if (unlikely(bio->kept.len)) return read_kept(bio, to, capacity);
+    return bio->lent.len ? read_lent(bio, to, capacity) : 0;
+}
+
 static int on_read(BIO *handle, char *to, size_t capacity, size_t *len) {
     struct io_tls_bio *bio = BIO_get_data(handle);
     if (io_tls_bio_unread(bio) == 0) {
@@ -35,7 +40,7 @@ static int on_read(BIO *handle, char *to, size_t capacity, size_t *len) {
         return 0;
     }
     BIO_clear_retry_flags(handle);
-    *len = unlikely(bio->kept.len) ? read_kept(bio, to, capacity) : read_lent(bio, to, capacity);
+    *len = io_tls_bio_read(bio, to, capacity);
     return 1;
 }
 

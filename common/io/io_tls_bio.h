@@ -19,6 +19,8 @@ struct io_tls_bio {
 
 /* Makes `ssl` read and write through `bio`, which is borrowed for as long as `ssl` lives. */
 void io_tls_bio_attach(struct io_tls_bio *bio, SSL *ssl);
+/* Takes up to `capacity` bytes of the input, and returns their number. */
+size_t io_tls_bio_read(struct io_tls_bio *bio, char *to, size_t capacity);
 /* Copies what is left of `lent`, so that its memory can be returned. */
 void io_tls_bio_keep(struct io_tls_bio *bio);
 void io_tls_bio_deinit(struct io_tls_bio *bio);

@@ -2,24 +2,33 @@
  * them. */
 #include "common/base/mem.h"
 #include "common/io/io_tls_int.h"
+#include <errno.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 static bool fail(char *error, const char *what, const char *file) {
-    char why[256] = "";
-    unsigned long code = ERR_peek_last_error();
-    if (code) ERR_error_string_n(code, why, sizeof(why));
+    char why[256];
+    io_tls_explain_setup(why, sizeof(why));
     snprintf(error, IO_TLS_ERROR_MAX, "%s%s%s%s%s", what, file ? " " : "", file ? file : "", *why ? ": " : "",
              why);
     ERR_clear_error();
     return false;
 }
 
-static int give_password(char *out, int capacity, int writing, void *password) {
-    if (password == NULL) return -1; /* or OpenSSL would ask the terminal */
-    int len = snprintf(out, (size_t)capacity, "%s", (const char *)password);
+struct key_password {
+    const char *text; /* NULL: none is configured */
+    bool asked;       /* the key is encrypted */
+};
+
+static int give_password(char *out, int capacity, int writing, void *owner) {
+    struct key_password *password = owner;
+    password->asked = true;
+    if (password->text == NULL) return -1; /* or OpenSSL would ask the terminal */
+    int len = snprintf(out, (size_t)capacity, "%s", password->text);
     return len < capacity ? len : -1;
 }
 
@@ -53,14 +62,26 @@ static bool allow_protocols(SSL_CTX *ctx, const char *words, char *error) {
 
 /* --- files --- */
 
+static bool load_key(SSL_CTX *ctx, const char *key, const char *password_text, char *error) {
+    struct key_password password = {password_text, false};
+    BIO *file = BIO_new_file(key, "r");
+    EVP_PKEY *loaded = file ? PEM_read_bio_PrivateKey(file, NULL, give_password, &password) : NULL;
+    BIO_free(file);
+    if (loaded == NULL && password.asked) {
+        snprintf(error, IO_TLS_ERROR_MAX, "Failed to load private key: %s: it is encrypted, and %s", key,
+                 password_text ? "the configured password does not decrypt it" : "no password is configured");
+        ERR_clear_error();
+        return false;
+    }
+    bool used = loaded && SSL_CTX_use_PrivateKey(ctx, loaded) == 1;
+    EVP_PKEY_free(loaded);
+    return used || fail(error, "Failed to load private key:", key);
+}
+
 static bool load_pair(SSL_CTX *ctx, const char *cert, const char *key, const char *password, char *error) {
-    SSL_CTX_set_default_passwd_cb(ctx, give_password);
-    SSL_CTX_set_default_passwd_cb_userdata(ctx, (void *)password);
     if (SSL_CTX_use_certificate_chain_file(ctx, cert) <= 0)
         return fail(error, "Failed to load certificate:", cert);
-    if (SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) <= 0)
-        return fail(error, "Failed to load private key:", key);
-    SSL_CTX_set_default_passwd_cb_userdata(ctx, NULL);
+    if (!load_key(ctx, key, password, error)) return false;
     return SSL_CTX_check_private_key(ctx) == 1 ||
            fail(error, "This certificate belongs to another key:", cert);
 }
@@ -80,6 +101,10 @@ static bool load_dh(SSL_CTX *ctx, const char *path, char *error) {
  * NULL. */
 static bool load_cas(SSL_CTX *connects, SSL_CTX *accepts, const struct io_tls_settings *s, char *error) {
     if (!s->ca_file && !s->ca_dir) return true;
+    if (s->ca_dir && access(s->ca_dir, X_OK) != 0) { /* OpenSSL would not look before the first handshake */
+        ERR_raise(ERR_LIB_SYS, errno);
+        return fail(error, "Failed to configure CA certificate(s) of", s->ca_dir);
+    }
     if (SSL_CTX_load_verify_locations(connects, s->ca_file, s->ca_dir) <= 0)
         return fail(error, "Failed to configure CA certificate(s) of", s->ca_file ? s->ca_file : s->ca_dir);
     if (accepts) SSL_CTX_set1_cert_store(accepts, SSL_CTX_get_cert_store(connects));
@@ -164,8 +189,12 @@ struct io_tls_context *io_tls_context_create(const struct io_tls_settings *s, ch
     }
     ERR_clear_error(); /* connections rely on an empty error queue */
     struct io_tls_context *context = mem_alloc(sizeof(*context));
-    *context = (struct io_tls_context){
-        .users = 1, .accepts = accepts, .connects = connects, .trusts_system = !s->ca_file && !s->ca_dir};
+    *context = (struct io_tls_context){.users = 1,
+                                       .accepts = accepts,
+                                       .connects = connects,
+                                       .trusts_system = !s->ca_file && !s->ca_dir,
+                                       .allows_plaintext = s->allows_plaintext,
+                                       .log = s->log};
     return context;
 }
 
@@ -185,17 +214,32 @@ bool io_tls_context_accepts(const struct io_tls_context *context) {
     return context->accepts != NULL;
 }
 
-SSL *io_tls_context_create_ssl(const struct io_tls_context *context, bool connects) {
+/* A public CA signs certificates for every domain's owner, so its signature means nothing without the name.
+ * If the name cannot be set, no CA is trusted and the handshake fails. */
+static void trust_system_for(SSL *ssl, const char *host, bool is_address) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    SSL *ssl = SSL_new(connects ? context->connects : context->accepts);
+    X509_VERIFY_PARAM *checks = SSL_get0_param(ssl);
+    X509_VERIFY_PARAM_set_hostflags(checks, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    if (is_address ? !X509_VERIFY_PARAM_set1_ip_asc(checks, host)
+                   : *host == '\0' || !X509_VERIFY_PARAM_set1_host(checks, host, 0))
+        return;
+    pthread_once(&once, load_system_cas);
+    SSL_set1_verify_cert_store(ssl, system_cas);
+}
+
+SSL *io_tls_context_create_ssl(const struct io_tls_context *context, const char *host) {
+    SSL *ssl = SSL_new(host ? context->connects : context->accepts);
     must(ssl != NULL);
-    if (connects)
-        SSL_set_connect_state(ssl);
-    else
+    if (host == NULL) {
         SSL_set_accept_state(ssl);
-    if (connects && context->trusts_system) {
-        pthread_once(&once, load_system_cas);
-        SSL_set1_verify_cert_store(ssl, system_cas);
+        return ssl;
     }
+    struct io_addr addr;
+    bool is_address = io_addr_parse(&addr, host, 0);
+    SSL_set_connect_state(ssl);
+    /* RFC 6066 allows neither addresses nor paths of Unix sockets as server names. */
+    if (!is_address && *host != '/') SSL_set_tlsext_host_name(ssl, host);
+    if (context->trusts_system) trust_system_for(ssl, host, is_address);
+    ERR_clear_error();
     return ssl;
 }

@@ -10,14 +10,27 @@
  * for 5,000 clients that reconnect at once, and well below the default maxclients. */
 #define IO_TLS_HANDSHAKES_MAX 6000
 
+#define IO_TLS_LOGGED_SLOTS 64
+
 struct io_tls_context {
     int users; /* atomic reference count: the creator, and connections on any thread */
     SSL_CTX *accepts, *connects;
     bool trusts_system; /* no CA is configured: servers are verified against the system's CAs */
+    bool allows_plaintext;
+    struct logger *log;                          /* borrowed; may be NULL */
+    int64_t quiet_until_us[IO_TLS_LOGGED_SLOTS]; /* atomic; by the hash of a failure that was logged */
 };
 
-/* The caller frees the result with SSL_free. May read files, so call it on a helper thread. */
-SSL *io_tls_context_create_ssl(const struct io_tls_context *context, bool connects);
+/* The caller frees the result with SSL_free. May read files, so call it on a helper thread. `host` is the
+ * peer of an outgoing connection, and NULL for an accepted one. */
+SSL *io_tls_context_create_ssl(const struct io_tls_context *context, const char *host);
+
+/* Explaining failures (io_tls_error.c). The first two describe the thread's OpenSSL error queue. */
+void io_tls_explain_setup(char *out, size_t capacity);
+void io_tls_explain_connection(const SSL *ssl, char *out, size_t capacity);
+/* Logs why a connection failed, unless the same failure was logged within the last minute. */
+void io_tls_log_failure(struct io_tls_context *context, bool connects, const char *peer, const char *why,
+                        int64_t now_us);
 
 /* The operations that io_stream.c delegates for a stream with S_TLS. */
 void io_tls_send(struct io_stream *s); /* s->iov is set */

@@ -91,7 +91,8 @@ static void on_closed(struct io_stream *s) {
 }
 
 static void on_eof(struct io_stream *s, int error) {
-    fail(client_of(s), error ? strerror(error) : "the connection was closed", error);
+    const char *more = io_stream_tls_error(s);
+    fail(client_of(s), *more ? more : error ? strerror(error) : "the connection was closed", error);
 }
 
 /* --- input --- */
@@ -236,7 +237,7 @@ static void connect_to(struct resp_client *c) {
     }
     c->state = RESP_CLIENT_CONNECTING;
     outlet_init(&c->out, c->pool, false);
-    io_stream_connect_tls(c->io, &c->stream, &stream_ops, &c->addr, NULL, context);
+    io_stream_connect_tls(c->io, &c->stream, &stream_ops, c->host, &c->addr, NULL, context);
 }
 
 /* If the lookup fails, the last address that the name resolved to is used. */
@@ -281,6 +282,7 @@ void resp_client_open(struct resp_client *c, const char *host, uint16_t port, bo
     must(c->magic == MAGIC && c->count == 0);
     c->login = login;
     c->tls = tls;
+    snprintf(c->host, sizeof(c->host), "%s", host);
     c->began_us = io_now_us(c->io);
     if (io_addr_parse(&c->addr, host, port)) {
         connect_to(c);

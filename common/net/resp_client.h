@@ -48,6 +48,7 @@ struct resp_client {
     bool expects_pushes;                  /* input beyond the pending replies goes to ops->push */
     const struct resp_credentials *login; /* borrowed */
     struct tls_options *tls;              /* borrowed */
+    char host[LOOKUP_HOST_MAX + 1];       /* as it was given, for TLS */
     struct lookup lookup;
     struct io_addr resolved; /* last successful result of the lookup; len 0: none */
     struct io_addr addr;

@@ -13,6 +13,7 @@
 struct tls_reload {
     struct io_thread thread;
     struct tls_conf conf; /* a copy that owns its strings */
+    struct logger *log;
     struct mem_account account;
     struct io_tls_context *context; /* NULL on failure; see `error` */
     char error[IO_TLS_ERROR_MAX];
@@ -50,7 +51,7 @@ static bool has_no_certificate(struct conf_error *err) {
     return conf_fail(err, "No tls-cert-file configured!");
 }
 
-static struct io_tls_context *create_context(const struct tls_conf *c, char *error) {
+static struct io_tls_context *create_context(const struct tls_conf *c, struct logger *log, char *error) {
     struct io_tls_settings settings = {.cert_file = c->cert_file,
                                        .key_file = c->key_file,
                                        .key_password = c->key_password,
@@ -67,7 +68,9 @@ static struct io_tls_context *create_context(const struct tls_conf *c, char *err
                                        .session_caching = c->session_caching,
                                        .session_cache_size = c->session_cache_size,
                                        .session_timeout_s = c->session_timeout_s,
-                                       .clients = (enum io_tls_clients)c->clients};
+                                       .clients = (enum io_tls_clients)c->clients,
+                                       .allows_plaintext = c->allows_plaintext,
+                                       .log = log};
     return io_tls_context_create(&settings, error);
 }
 
@@ -78,7 +81,7 @@ static bool loses_certificate(const struct tls_options *tls, const struct io_tls
 static bool renew(struct tls_options *tls, struct conf_error *err) {
     char error[IO_TLS_ERROR_MAX];
     uint64_t files = hash_files(&tls->conf);
-    struct io_tls_context *context = create_context(&tls->conf, error);
+    struct io_tls_context *context = create_context(&tls->conf, tls->log, error);
     if (context == NULL) return conf_fail(err, "%.400s", error);
     if (loses_certificate(tls, context)) {
         io_tls_context_release(context);
@@ -127,7 +130,7 @@ static void free_string(char **text) {
 static void reload_run(void *owner) {
     struct tls_reload *r = owner;
     mem_account_enter(&r->account);
-    r->context = create_context(&r->conf, r->error);
+    r->context = create_context(&r->conf, r->log, r->error);
     __atomic_store_n(&r->done, true, __ATOMIC_RELEASE);
 }
 
@@ -144,6 +147,7 @@ static void reload_begin(struct tls_options *tls, uint64_t files) {
     must(tls->reload == NULL);
     struct tls_reload *r = tls->reload = mem_zalloc(sizeof(*r));
     r->conf = tls->conf;
+    r->log = tls->log;
     each_string(&r->conf, copy_string);
     if (io_thread_start(&r->thread, reload_run, r) == 0)
         tls->files = files;
@@ -217,6 +221,7 @@ static const struct conf_option options[] = {
     CONF_OPT_STRING("tls-ca-cert-file", FIELD, ca_file, NULL, READS_FILE),
     CONF_OPT_STRING("tls-ca-cert-dir", FIELD, ca_dir, NULL, READS_FILE),
     CONF_OPT_ENUM("tls-auth-clients", FIELD, clients, clients, "yes", .apply = apply),
+    CONF_OPT_BOOL("tls-allow-plaintext", FIELD, allows_plaintext, "no", .apply = apply),
     CONF_OPT_STRING("tls-protocols", FIELD, protocols, NULL, .apply = apply),
     CONF_OPT_STRING("tls-ciphers", FIELD, ciphers, NULL, .apply = apply),
     CONF_OPT_STRING("tls-ciphersuites", FIELD, ciphersuites, NULL, .apply = apply),
@@ -228,7 +233,9 @@ static const struct conf_option options[] = {
 
 static bool apply_cluster(void *owner, struct conf_error *err) {
     struct tls_options *tls = owner;
-    return !tls->conf.cluster || tls_to_connect(tls, err);
+    if (tls->conf.cluster && tls_to_connect(tls, err) == NULL) return false;
+    if (tls->cluster_changed) tls->cluster_changed(tls->cluster_owner);
+    return true;
 }
 
 void tls_register_cluster_option(struct tls_options *tls, struct conf *conf) {

@@ -12,7 +12,7 @@
 struct tls_conf {
     char *cert_file, *key_file, *key_password, *client_cert_file, *client_key_file, *client_key_password;
     char *ca_file, *ca_dir, *dh_file, *protocols, *ciphers, *ciphersuites;
-    bool prefer_server_ciphers, session_caching;
+    bool prefer_server_ciphers, session_caching, allows_plaintext;
     int session_cache_size, session_timeout_s, clients;
     bool cluster; /* tls-cluster: TLS between servers, other than replication; servers only */
 };
@@ -20,10 +20,12 @@ struct tls_conf {
 struct tls_options {
     struct tls_conf conf;
     struct logger *log;
-    struct io_tls_context *context; /* NULL until first needed */
-    uint64_t files;                 /* fingerprint of the files' metadata at the last load */
-    struct tls_reload *reload;      /* owned; the background reload in progress, or NULL */
-    bool batching;                  /* between tls_begin_changes and tls_end_changes */
+    struct io_tls_context *context;       /* NULL until first needed */
+    uint64_t files;                       /* fingerprint of the files' metadata at the last load */
+    struct tls_reload *reload;            /* owned; the background reload in progress, or NULL */
+    bool batching;                        /* between tls_begin_changes and tls_end_changes */
+    void (*cluster_changed)(void *owner); /* called when CONFIG SET changes tls-cluster; may be NULL */
+    void *cluster_owner;
 };
 
 /* Declares the options; call it before loading the configuration. All arguments are borrowed. */

@@ -424,7 +424,7 @@ static void connect_to(struct backend *b) {
     b->opened = true;
     const struct proxy_options *conf = u->thread->conf;
     bool encrypted = u->is_sentinel ? conf->sentinel_tls : conf->server_tls;
-    io_stream_connect_tls(u->thread->io, &b->stream, &backend_ops, &u->addr, NULL,
+    io_stream_connect_tls(u->thread->io, &b->stream, &backend_ops, u->lookup.host, &u->addr, NULL,
                           encrypted ? conf->tls.context : NULL);
 }
 

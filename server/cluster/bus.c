@@ -1,5 +1,6 @@
 /* Forwards PUBLISH to the other cluster members (see bus.h). Each member has one outgoing link, opened when
- * the member appears in the slot map. After a failure the next message reopens it. */
+ * the member appears in the slot map. After a failure the next message reopens it. When
+ * tls-cluster changes, a link is replaced as soon as all its messages are answered, so that none is lost. */
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
 #include "server/persist/aof_format.h"
@@ -16,10 +17,11 @@ struct peer {
     struct migrate_link *link; /* NULL: none */
     char host[SLOT_MAP_HOST_MAX + 1];
     uint16_t port;
-    bool known;         /* mark used by bus_follow: the new map lists it */
-    bool up;            /* it has replied on this link */
-    int64_t failed_us;  /* when the last connection attempt failed; 0: it did not */
-    struct buf waiting; /* commands queued while the link is still sending */
+    bool known;                       /* mark used by bus_follow: the new map lists it */
+    bool up;                          /* it has replied on this link */
+    int64_t failed_us;                /* when the last connection attempt failed; 0: it did not */
+    struct buf waiting;               /* commands queued while the link is still sending */
+    size_t waiting_count, unanswered; /* commands in `waiting`; commands that were given to the link */
 };
 
 static struct peer *peer_of(struct link_user *user) {
@@ -28,9 +30,12 @@ static struct peer *peer_of(struct link_user *user) {
 
 /* --- the link --- */
 
+static void send_more(struct peer *p);
+
 static void on_reply(struct link_user *user, struct slice text) {
     struct bus *b = peer_of(user)->bus;
     peer_of(user)->up = true;
+    if (peer_of(user)->unanswered && --peer_of(user)->unanswered == 0) send_more(peer_of(user));
     if (text.len == 0 || text.ptr[0] != '-' || b->logged_error) return;
     b->logged_error = true; /* every message would get the same error */
     log_warning(b->log,
@@ -39,8 +44,19 @@ static void on_reply(struct link_user *user, struct slice text) {
                 peer_of(user)->host, peer_of(user)->port, (int)text.len, text.ptr);
 }
 
+static void open_link(struct peer *p);
+
 static void send_more(struct peer *p) {
-    if (p->link && p->waiting.len && !link_is_sending(p->link)) link_send(p->link, &p->waiting);
+    if (p->link == NULL) return;
+    if (!p->link->refused && (p->link->context != NULL) != p->bus->tls->conf.cluster) {
+        if (p->unanswered) return;
+        link_close(p->link);
+        open_link(p);
+    }
+    if (p->waiting.len == 0 || link_is_sending(p->link)) return;
+    p->unanswered += p->waiting_count;
+    p->waiting_count = 0;
+    link_send(p->link, &p->waiting);
 }
 
 static void on_progress(struct link_user *user) {
@@ -52,6 +68,7 @@ static void on_failed(struct link_user *user, const char *doing) {
     p->link = NULL;
     p->failed_us = p->up ? 0 : io_now_us(p->bus->io);
     p->up = false;
+    p->waiting_count = 0;
     buf_deinit(&p->waiting);
 }
 
@@ -65,15 +82,27 @@ static void send_handshake(struct peer *p) {
     words[count++] = password;
     if (password.len) aof_put_command(&handshake, words, count);
     aof_put_command(&handshake, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER")}, 2);
+    p->unanswered = password.len ? 2 : 1;
     link_send(p->link, &handshake);
     p->bus->sent++;
 }
 
-static void ensure_link(struct peer *p) {
+static void open_link(struct peer *p) {
     struct bus *b = p->bus;
-    if (p->link || (p->failed_us && io_now_us(b->io) - p->failed_us < RETRY_US)) return;
+    p->up = false;
     p->link = link_open(b->io, b->tls, &b->links, slice_of(p->host), p->port, &p->user);
     send_handshake(p);
+}
+
+static void ensure_link(struct peer *p) {
+    if (p->link == NULL && !(p->failed_us && io_now_us(p->bus->io) - p->failed_us < RETRY_US)) open_link(p);
+}
+
+static void on_tls_changed(void *owner) {
+    struct bus *b = owner;
+    LIST_FOR(at, next, &b->peers) {
+        send_more(LIST_OWNER(at, struct peer, at));
+    }
 }
 
 /* --- the peers --- */
@@ -106,6 +135,8 @@ void bus_init(struct bus *b) {
 
 void bus_follow(struct bus *b, const struct slot_map *map, int self) {
     if (b->io == NULL) return;
+    b->tls->cluster_changed = on_tls_changed;
+    b->tls->cluster_owner = b;
     for (unsigned i = 0; i < map->member_count; i++)
         if ((int)i != self) find_or_add(b, &map->members[i])->known = true;
     LIST_FOR(at, next, &b->peers) {
@@ -126,6 +157,7 @@ void bus_publish(struct bus *b, struct slice channel, struct slice message) {
         ensure_link(p);
         if (p->link == NULL || p->waiting.len > WAITING_MAX) continue;
         aof_put_command(&p->waiting, words, 4);
+        p->waiting_count++;
         b->sent++;
         send_more(p);
     }

@@ -74,10 +74,12 @@ static size_t greatest(const size_t *values) {
 static void write_clients(struct buf *out, void *module) {
     struct net *net = module;
     const struct waiting *waiting = &net->keyspace->waiting;
-    size_t blocked = 0;
+    size_t blocked = 0, plaintext = 0;
     LIST_FOR(it, tmp, &net->clients) {
         const struct client *c = LIST_OWNER(it, struct client, all);
         blocked += (c->session.flags & (SESSION_BLOCKED | SESSION_PAUSED)) != 0;
+        plaintext += !(c->state & CLIENT_CLOSED) && !(c->session.flags & SESSION_UNIX) &&
+                     !io_stream_is_tls(&c->stream);
         net_note_peaks(net, c->run_bytes ? c->run_bytes : client_query_bytes(c), client_output_bytes(c));
     }
     buf_printf(out, "connected_clients:%zu\r\n", net->live_count - *net->parts.replica_count);
@@ -90,6 +92,7 @@ static void write_clients(struct buf *out, void *module) {
     buf_printf(out, "clients_in_timeout_table:%u\r\n", waiting->timeout_count);
     buf_printf(out, "total_blocking_keys:%zu\r\n", waiting->key_count);
     buf_printf(out, "total_blocking_keys_on_nokey:%zu\r\n", waiting->when_gone_count);
+    if (net->conf.tls_port) buf_printf(out, "plaintext_connections:%zu\r\n", plaintext);
 }
 
 /* The head of the section. */

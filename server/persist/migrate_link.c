@@ -130,7 +130,7 @@ static void connect_to(struct migrate_link *l) {
                                              .on_sent = on_sent,
                                              .on_closed = on_closed};
     l->open = true;
-    io_stream_connect_tls(l->io, &l->stream, &ops, &l->addr, NULL, l->context);
+    io_stream_connect_tls(l->io, &l->stream, &ops, l->host, &l->addr, NULL, l->context);
 }
 
 static void resolve_work(struct io_job *job) {

@@ -476,7 +476,7 @@ static void connect_to(struct connection *c) {
     }
     set_state(u, UPLINK_CONNECTING);
     c->opened = true;
-    io_stream_connect_tls(u->parts.io, &c->stream, &stream_ops, &c->addr, bound ? &from : NULL, tls);
+    io_stream_connect_tls(u->parts.io, &c->stream, &stream_ops, c->host, &c->addr, bound ? &from : NULL, tls);
     log_notice(u->parts.log, "MASTER <-> REPLICA sync started");
 }
 

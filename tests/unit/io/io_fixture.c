@@ -67,7 +67,7 @@ void fixture_stream_connect(void **state, struct io *io, struct io_stream *s, co
                             const struct io_addr *addr) {
     const struct fixture_engine *wanted = *state;
     if (wanted->encrypted)
-        io_stream_connect_tls(io, s, ops, addr, NULL, fixture_tls());
+        io_stream_connect_tls(io, s, ops, "localhost", addr, NULL, fixture_tls());
     else
         io_stream_connect(io, s, ops, addr, NULL);
 }

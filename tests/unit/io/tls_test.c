@@ -88,7 +88,7 @@ static void finish(void) {
 static void connect_some(int count, struct io_tls_context *context) {
     struct io_addr addr = fixture_addr("127.0.0.1", 7000);
     for (int i = 0; i < count; i++)
-        io_stream_connect_tls(io, &clients[client_count++].stream, &ops, &addr, NULL, context);
+        io_stream_connect_tls(io, &clients[client_count++].stream, &ops, "localhost", &addr, NULL, context);
     run_for(SECOND_US);
 }
 
