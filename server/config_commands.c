@@ -5,6 +5,7 @@
 #include "server/config_commands.h"
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
+#include "common/base/syscall_filter.h"
 #include "common/commands/command.h"
 #include "common/commands/describe.h"
 #include "common/conf/conf_posix.h"
@@ -97,7 +98,7 @@ static int64_t write_new(struct io *io, const char *path, const char *old_path, 
     mode_t mode = known ? old.st_mode & 0777 : 0644;
     int fd = io_disk_open(io, path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
     if (fd < 0) return fd;
-    if (known) (void)!chown(path, old.st_uid, old.st_gid); /* root gives it back, others own it anyway */
+    if (known) syscall_filter_copy_owner(path, &old);
     (void)chmod(path, mode); /* whatever the umask is; a simulated file has none */
     int64_t code = io_disk_write(io, fd, content.ptr, content.len, 0);
     if (code >= 0) code = io_disk_sync(io, fd, false);

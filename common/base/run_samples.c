@@ -1,6 +1,7 @@
 /* A sample is a record of fixed size in a ring that the kernel writes and we empty by moving its tail; how
  * far its head came tells their number. */
 #include "common/base/run_samples.h"
+#include "common/base/syscall_filter.h"
 #include <errno.h>
 #include <linux/perf_event.h>
 #include <sys/mman.h>
@@ -27,6 +28,10 @@ bool run_samples_start(struct run_samples *s) {
         .sample_type = PERF_SAMPLE_TIME,
         .wakeup_events = UINT32_MAX, /* nobody polls it */
     };
+    if (syscall_filter_is_active()) {
+        errno = EPERM;
+        return false;
+    }
     int fd = (int)syscall(SYS_perf_event_open, &attr, 0, -1, -1, PERF_FLAG_FD_CLOEXEC);
     if (fd < 0) return false;
     void *ring = mmap(NULL, ring_bytes(), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);

@@ -4,6 +4,7 @@
  *
  * so that a crash leaves the old file or the new one. */
 #include "common/conf/conf_posix.h"
+#include "common/base/syscall_filter.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -81,8 +82,8 @@ static bool posix_replace(void *owner, const char *path, struct slice content, s
     bool ok = fd >= 0 || fail_errno(err);
     bool created = ok;
     ok = ok && write_fd(fd, content, err);
-    if (ok && known) (void)!fchown(fd, old.st_uid, old.st_gid); /* root gives it back, others own it anyway */
-    ok = ok && (fchmod(fd, mode) == 0 || fail_errno(err));      /* whatever the umask is */
+    if (ok && known) syscall_filter_copy_owner(buf_cstr(&temporary), &old);
+    ok = ok && (fchmod(fd, mode) == 0 || fail_errno(err)); /* whatever the umask is */
     if (fd >= 0) close(fd);
     ok = ok && (rename(buf_cstr(&temporary), path) == 0 || fail_errno(err));
     if (created && !ok) unlink(buf_cstr(&temporary));

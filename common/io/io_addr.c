@@ -167,7 +167,15 @@ void io_own_addrs_free(struct ifaddrs *own) {
     if (own) freeifaddrs(own);
 }
 
+/* The kernel sends to one of its own addresses from that same address. */
+static bool routes_to_itself(const struct io_addr *addr) {
+    struct io_addr from;
+    return io_addr_toward(addr, &from) && same_ip((const struct sockaddr *)&from.sa, &addr->sa);
+}
+
+/* getifaddrs needs a netlink socket, which systemd's RestrictAddressFamilies may forbid. */
 bool io_addr_is_own(const struct io_addr *addr, const struct ifaddrs *own) {
+    if (own == NULL) return io_addr_is_loopback(addr) || routes_to_itself(addr);
     while (own && !same_ip(own->ifa_addr, &addr->sa))
         own = own->ifa_next;
     return own || io_addr_is_loopback(addr);

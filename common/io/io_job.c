@@ -11,6 +11,7 @@
 #include "common/io/io_job.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/base/syscall_filter.h"
 #include "common/io/io_int.h"
 #include <sys/resource.h>
 
@@ -98,6 +99,7 @@ static struct io_job *wait_for_job(struct helper *h) {
 /* Where cores are short, those who are connected go before those who want to be. On Linux a priority is the
  * calling thread's alone. */
 static void give_way(void) {
+    if (syscall_filter_is_active()) return;
     (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + KEYS_NICER_BY);
 }
 
