@@ -28,11 +28,25 @@ static void set_all(struct allowed *a, bool allow) {
     if (allow) memset(a->bits, 0xff, sizeof(a->bits));
 }
 
+/* A category can deny the commands between Torc's programs, but never grants them. */
+static void grant_by_category(struct allowed *a, const struct command_spec *spec) {
+    if (!(spec->flags & COMMAND_INTERNAL)) set_bit(a, spec->id, true);
+    for (unsigned i = 0; i < spec->sub_count; i++)
+        if (!(command_by_id(spec->sub_first + i)->flags & COMMAND_INTERNAL))
+            set_bit(a, spec->sub_first + i, true);
+}
+
 static bool set_category(struct allowed *a, struct slice name, bool allow) {
     for (unsigned bit = 0; acl_category_name(bit); bit++) {
         if (!slice_is(name, acl_category_name(bit))) continue;
-        for (unsigned id = 0; id < command_ids_end(); id++)
-            if (command_by_id(id)->acl >> bit & 1) set_command(a, command_by_id(id), allow);
+        for (unsigned id = 0; id < command_ids_end(); id++) {
+            const struct command_spec *spec = command_by_id(id);
+            if (!(spec->acl >> bit & 1)) continue;
+            if (allow)
+                grant_by_category(a, spec);
+            else
+                set_command(a, spec, false);
+        }
         return true;
     }
     return false;

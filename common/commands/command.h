@@ -36,9 +36,11 @@ enum command_flag {
     COMMAND_MOVABLEKEYS = 1 << 17, /* derived: first_key..last_key does not tell all keys */
     COMMAND_ALLOW_BUSY = 1 << 18,
     COMMAND_MAY_REPLICATE = 1 << 19, /* no write, yet replicas may hear of it; not told to clients */
+    COMMAND_INTERNAL = 1 << 20,      /* between Torc's programs: no ACL category but @all grants it */
 };
 
-#define COMMAND_FLAGS_HIDDEN COMMAND_MAY_REPLICATE /* those that COMMAND does not show */
+#define COMMAND_FLAGS_HIDDEN (COMMAND_MAY_REPLICATE | COMMAND_INTERNAL) /* those that COMMAND does not show  \
+                                                                         */
 
 /* ACL categories, in the order in which ACL CAT and COMMAND INFO print them. */
 enum acl_category {

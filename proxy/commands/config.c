@@ -69,7 +69,8 @@ struct job {
     struct request *whole;
     uint16_t id; /* of the command */
     uint8_t proto;
-    struct slice *words; /* owned, with their bytes: patterns, or names and values, for the config context */
+    bool hides_passwords; /* the client gave no password, and must not learn one that the servers accept */
+    struct slice *words;  /* owned, with their bytes: patterns, or names and values, for the config context */
     int count;
     struct buf shards;            /* what a server said */
     struct buf reply;             /* what the config context said */
@@ -92,6 +93,7 @@ static struct job *job_new(const struct client *c, const struct command_spec *sp
     struct job *job = mem_zalloc(sizeof(*job));
     job->id = spec->id;
     job->proto = c->out.writer.proto;
+    job->hides_passwords = c->thread->conf->server_password && access_is_anonymous(c);
     job->words = slices_copy(words, count);
     job->count = count;
     return job;
@@ -211,6 +213,14 @@ static bool visit(void *member, struct crew_call *call) {
     return true;
 }
 
+static bool is_password_option(struct slice name) {
+    static const char *const names[] = {"server-password", "sentinel-password", "requirepass",
+                                        "masterauth",      "tls-key-file-pass", "tls-client-key-file-pass"};
+    for (size_t i = 0; i < CONF_COUNT(names); i++)
+        if (slice_is(name, names[i])) return true;
+    return false;
+}
+
 /* The config context's pairs, then those of the servers whose names the proxy does not own. */
 static void merge_pairs(const struct job *job, struct buf *out) {
     const struct buf *parts[] = {&job->reply, &job->map, &job->shards};
@@ -224,9 +234,12 @@ static void merge_pairs(const struct job *job, struct buf *out) {
         for (int64_t k = 0; k + 1 < head.count; k += 2) {
             const char *start = at;
             if (!resp_token_next(&at, end, &name) || !strchr("+$", name.type)) break;
+            const char *value = at;
             if (!resp_value_skip(&at, end)) break;
             if (parts[i] == &job->shards && proxy_option_known(name.text)) continue;
-            buf_append(&body, start, (size_t)(at - start));
+            bool hidden = job->hides_passwords && is_password_option(name.text);
+            buf_append(&body, start, (size_t)((hidden ? value : at) - start));
+            if (hidden) buf_append_str(&body, "$0\r\n\r\n");
             pairs++;
         }
     }

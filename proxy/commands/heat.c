@@ -61,7 +61,7 @@ static struct slice shown(struct slice name) {
     return (struct slice){name.ptr, name.len < NAME_SHOWN ? name.len : NAME_SHOWN};
 }
 
-void heat_write_info(const struct servers *s, struct metrics_totals *t, struct buf *out) {
+void heat_write_info(const struct servers *s, struct metrics_totals *t, bool names_keys, struct buf *out) {
     uint16_t order[HEAT_TOP];
     struct hot_key_found found[HEAT_TOP];
     double all = requests_of_all(t);
@@ -77,7 +77,7 @@ void heat_write_info(const struct servers *s, struct metrics_totals *t, struct b
                    i, order[i], shard_of(s, order[i]), r->requests, r->requests / all, r->bytes_in,
                    r->bytes_out);
     }
-    count = hot_keys(s->thread, t, found, HEAT_TOP);
+    count = names_keys ? hot_keys(s->thread, t, found, HEAT_TOP) : 0;
     for (size_t i = 0; i < count; i++) {
         buf_printf(out, "hot_key%zu:db=%d,shard=%s,hits=%llu,key=", i, found[i].db_index,
                    shard_of_key(s, found[i].name), (unsigned long long)found[i].uses);

@@ -17,7 +17,7 @@ void heat_sample(struct commands *c, int db, const struct command_spec *spec, co
                  int argc);
 
 /* Write the INFO section and the Prometheus metrics. */
-void heat_write_info(const struct servers *s, struct metrics_totals *t, struct buf *out);
+void heat_write_info(const struct servers *s, struct metrics_totals *t, bool names_keys, struct buf *out);
 void heat_write_metrics(const struct servers *s, struct metrics_totals *t, struct buf *out);
 
 /* CLUSTER SLOT-STATS and MEMORY HOTKEYS. Both queue their own reply. */

@@ -15,6 +15,7 @@
 #include "proxy/commands/heat.h"
 #include "proxy/commands/process_info.h"
 #include "proxy/commands/shard_info.h"
+#include "proxy/users/access.h"
 #include <stdio.h>
 
 struct page {
@@ -22,6 +23,7 @@ struct page {
     const struct thread *thread;
     struct metrics_totals *t;
     const struct shard_info *servers; /* NULL: they were not asked */
+    bool names_keys;                  /* the client may see the names of keys */
 };
 
 static void write_cluster(const struct page *p, struct buf *out) {
@@ -106,7 +108,7 @@ static void write_latencystats(const struct page *p, struct buf *out) {
 }
 
 static void write_heat(const struct page *p, struct buf *out) {
-    heat_write_info(p->of->servers, p->t, out);
+    heat_write_info(p->of->servers, p->t, p->names_keys, out);
 }
 
 static const struct section {
@@ -153,11 +155,13 @@ struct waiting {
     int count;
     struct slice *names;        /* owned, with their bytes */
     struct shard_info *servers; /* owned; NULL: not asked */
+    bool names_keys;
 };
 
 /* The names behind the first `skip` words. */
 static struct waiting *waiting_new(struct local_call *call, int skip) {
     struct waiting *wait = mem_zalloc(sizeof(*wait));
+    wait->names_keys = access_may_list_keys(call->client);
     wait->count = call->argc - skip;
     wait->names = slices_copy(call->argv + skip, wait->count);
     return wait;
@@ -174,7 +178,8 @@ static void waiting_end(struct metrics_totals *t, struct waiting *wait) {
 
 static void info_ready(struct metrics_totals *t) {
     struct waiting *wait = t->owner;
-    struct page page = {t->call.origin->members[CREW_COMMANDS], t->call.origin, t, wait->servers};
+    struct page page = {t->call.origin->members[CREW_COMMANDS], t->call.origin, t, wait->servers,
+                        wait->names_keys};
     struct buf text = {0};
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
         if (!wanted(&sections[i], wait->names, wait->count)) continue;

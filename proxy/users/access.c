@@ -98,6 +98,18 @@ bool access_needs_no_password(const struct client *c) {
     return user && user_entry_needs_no_password(user);
 }
 
+bool access_is_anonymous(const struct client *c) {
+    return c->clients->is_open && strcmp(c->user_name, "default") == 0;
+}
+
+bool access_may_list_keys(const struct client *c) {
+    const struct slice argv[] = {SLICE("MEMORY"), SLICE("HOTKEYS")};
+    const struct acl_user *by;
+    return !(c->flags & CLIENT_RESTRICTED) ||
+           user_entry_check(c->user, command_by_id(CMD_MEMORY_HOTKEYS), argv, 2, &by).denied ==
+               DENIED_NOTHING;
+}
+
 bool access_awaits_users(const struct client *c) {
     return servers_define_default(c->clients) && c->clients->access->user_table == NULL;
 }

@@ -45,6 +45,11 @@ const char *access_login_error(const struct client *c);
 /* True if the default user has no password. */
 bool access_needs_no_password(const struct client *c);
 
+/* True if the client is served without having given a password. */
+bool access_is_anonymous(const struct client *c);
+/* True if the client may see the names of all keys, as MEMORY HOTKEYS shows them. Logs no denial. */
+bool access_may_list_keys(const struct client *c);
+
 /* Returns the error if a restricted client may not run the command, else NULL. The text is valid until the
  * next call. */
 const char *access_refusal(struct client *c, const struct command_spec *spec, const struct slice *argv,

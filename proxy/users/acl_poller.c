@@ -36,6 +36,7 @@ struct acl_poller {
     bool refusal_logged; /* a shard's refusal to list its users has been logged */
     int64_t disputed_us; /* since when shards disagree; 0: they do not */
     bool dispute_logged; /* the disagreement has been logged */
+    bool bypass_logged;  /* it has been logged that clients bypass the servers' default user */
 };
 
 struct publication {
@@ -128,6 +129,26 @@ static void log_dispute(struct acl_poller *c) {
         m->name);
 }
 
+/* Whether clients that do not log in get the rights of a named server-user. */
+static bool lends_server_user(const struct acl_poller *c) {
+    const struct proxy_options *conf = thread_of(c)->conf;
+    return conf->default_user == DEFAULT_USER_PROXY && conf->requirepass == NULL && conf->server_user;
+}
+
+/* Warns, once, if those clients would be refused or restricted by the servers. */
+static void log_bypass(struct acl_poller *c) {
+    const struct user_entry *user = c->user_table ? user_table_find(c->user_table, SLICE("default")) : NULL;
+    bool bypassed =
+        lends_server_user(c) && user && !(user->unrestricted && user_entry_needs_no_password(user));
+    if (bypassed && !c->bypass_logged)
+        log_warning(
+            thread_of(c)->log,
+            "The servers disable or restrict the user 'default', but this proxy serves clients without a "
+            "login, with all rights of the user '%s'. Set 'default-user servers' or 'requirepass'",
+            thread_of(c)->conf->server_user);
+    c->bypass_logged = bypassed;
+}
+
 static void end_round(struct acl_poller *c) {
     must(c->polling && !c->publishing);
     c->polling = false;
@@ -137,6 +158,7 @@ static void end_round(struct acl_poller *c) {
     c->changed = false;
     if (changed) make_user_table(c);
     log_dispute(c);
+    log_bypass(c);
     if (changed)
         publish(c);
     else
@@ -261,7 +283,8 @@ static bool is_due(const struct acl_poller *c, int64_t now_us) {
 
 void acl_poller_tend(struct clients *clients, int64_t now_us) {
     struct acl_poller *c = clients->acl_poller;
-    if (c == NULL || !c->active || c->publishing || clients->thread->closing) return;
+    if (c == NULL || !(c->active || lends_server_user(c)) || c->publishing || clients->thread->closing)
+        return;
     if (c->polling && now_us - c->began_us > ROUND_MAX_US)
         end_round(c);
     else if (!c->polling && is_due(c, now_us))

@@ -5,7 +5,9 @@
  *      ACL SETUSER … ──┼─► round: ACL LIST to each shard ─► if changed, a new table (access.h) ─► waiters
  *      a failed login ─┘
  *
- * It is inactive until first needed, so a proxy whose clients all use its own default user never polls.
+ * It is inactive until first needed, so a proxy whose clients all use its own default user never polls,
+ * unless it has a server-user and no password: it then polls to warn if that bypasses the servers' default
+ * user.
  *
  * A waiter that arrives during a round waits for the next one, which is sure to see any earlier change.
  * Failed logins start only a few rounds per second, however many there are. */

@@ -59,6 +59,7 @@ struct listener_slot {
     struct io_listener listener;
     struct clients *clients;
     bool encrypted;
+    bool remote; /* its address is not a loopback address */
 };
 #define LISTENERS_MAX 32
 

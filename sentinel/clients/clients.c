@@ -75,6 +75,7 @@ static bool open_listener(struct clients *cs, const char *word, int at_port, boo
     slot->encrypted = encrypted;
     int error = unknown ? 0 : io_listen(cs->io, &slot->listener, &options, on_accept);
     if (unknown == 0 && error == 0) {
+        slot->remote = !io_addr_is_loopback(&options.addr);
         cs->listener_count++;
         cs->listeners_open++;
         return true;
@@ -91,6 +92,19 @@ static bool open_listeners(struct clients *cs, int port, bool encrypted) {
     return true;
 }
 
+/* A client certificate counts as a password. */
+static void warn_if_open(const struct clients *cs) {
+    const struct tls_conf *tls = &cs->tls->conf;
+    bool asks_certificate = tls->clients == IO_TLS_CLIENT_CERT_REQUIRED && !tls->allows_plaintext;
+    if (cs->conf->protected_mode || !acl_registry_is_open(cs->users)) return;
+    for (unsigned i = 0; i < cs->listener_count; i++) {
+        if (!cs->listeners[i].remote || (cs->listeners[i].encrypted && asks_certificate)) continue;
+        log_warning(cs->log, "Other hosts can reach this sentinel without a password, and so can fail over, "
+                             "reconfigure or remove its groups. Set 'requirepass', or restrict 'bind'");
+        return;
+    }
+}
+
 bool clients_listen(struct clients *cs) {
     struct conf_error err;
     if (cs->conf->port == 0 && cs->conf->tls_port == 0) return true;
@@ -100,6 +114,7 @@ bool clients_listen(struct clients *cs) {
     }
     if (!open_listeners(cs, cs->conf->port, false) || !open_listeners(cs, cs->conf->tls_port, true))
         return false;
+    warn_if_open(cs);
     if (cs->listener_count == 0)
         log_warning(cs->log, "Cannot listen: none of the 'bind' addresses is available");
     return cs->listener_count > 0;

@@ -3,6 +3,7 @@
 #include "common/base/panic.h"
 #include "sentinel/commands/commands.h"
 #include <stdio.h>
+#include <string.h>
 
 #define NAME_MAX_LEN 48
 
@@ -39,14 +40,17 @@ static void add_subcommands(struct table *t, struct command_spec *container,
     for (; from->name; from++, container->sub_count++) {
         char name[NAME_MAX_LEN];
         snprintf(name, sizeof(name), "%s|%s", container->name, from->name);
-        add(t, name, from->arity, from->arguments, from->summary)->parent = container->id;
+        struct command_spec *spec = add(t, name, from->arity, from->arguments, from->summary);
+        spec->parent = container->id;
+        if (strcmp(from->name, "announce") == 0) spec->flags |= COMMAND_INTERNAL; /* sent by servers */
     }
 }
 
 void commands_declare(void) {
     static struct table t;
     if (t.count) return;
-    add(&t, "peer", 5, "id host port message", "Carries a message from another sentinel.");
+    add(&t, "peer", 5, "id host port message", "Carries a message from another sentinel.")->flags |=
+        COMMAND_INTERNAL;
     struct command_spec *sentinel = add(&t, "sentinel", -2, NULL, "A container for Sentinel commands.");
     sentinel->sub_first = (uint16_t)(CMD_COUNT + t.count);
     add_subcommands(&t, sentinel, sentinel_commands);

@@ -3,6 +3,7 @@
  * What would edit a cluster by gossip (MEET, ADDSLOTS, FAILOVER …) is refused: the map has one source, and
  * that is whoever sends SETMAP. Only a server that is alone edits its own slots (single_node.c). */
 #include "commands/command_ids.h"
+#include "common/acl/rights.h"
 #include "common/commands/describe.h"
 #include "server/cluster/cluster_int.h"
 
@@ -72,6 +73,16 @@ static void cmd_cluster_edit_slots(struct call *call) {
     buf_deinit(&text);
 }
 
+/* The other members log in as this server would, and forward the messages of all channels. Any other user is
+ * bound by its channel rules, as in PUBLISH. */
+static bool may_deliver(const struct cluster *c, const struct session *s, struct slice channel) {
+    const char *members_user = NULL;
+    struct slice password;
+    if (!(s->flags & SESSION_RESTRICTED) || rights_keep_channel(s->user, channel, false)) return true;
+    c->parts.credentials(c->parts.owner, &members_user, &password);
+    return password.len && strcmp(s->user->name, members_user ? members_user : "default") == 0;
+}
+
 /* A message that was published at another server: for the subscribers of this one. Without one it only says
  * who is there. */
 static void cmd_cluster_deliver(struct call *call) {
@@ -79,6 +90,10 @@ static void cmd_cluster_deliver(struct call *call) {
     if (!cluster_is_on(call)) return;
     if (call->argc == 3) {
         call_error_arity(call);
+        return;
+    }
+    if (call->argc > 2 && !may_deliver(c, call->session, call->argv[2])) {
+        resp_error(call->reply, "NOPERM No permissions to access a channel");
         return;
     }
     c->bus.received++;

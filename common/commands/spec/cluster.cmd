@@ -77,7 +77,7 @@ CLUSTER DELIVER -2
   status      built
   summary     Hand on a message that was published at another server
   since       7.2.0
-  flags       pubsub loading stale
+  flags       admin noscript pubsub loading stale internal
   complexity  O(N) where N is the number of subscribers of this server
   syscmd
   route       refused

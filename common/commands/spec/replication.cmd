@@ -25,7 +25,7 @@ GUARD ADOPT 4
   status      built
   summary     Hand this server the record that says who is primary, unless it has a newer one
   since       7.2.0
-  flags       admin noscript loading stale no_multi allow_busy
+  flags       admin noscript loading stale no_multi allow_busy internal
   complexity  O(N) where N is the number of groups
   route       refused
   args
@@ -37,7 +37,7 @@ GUARD DETACH 4
   status      built
   summary     End the link to an earlier primary, or being one, and tell how far the data goes
   since       7.2.0
-  flags       admin noscript loading stale no_multi allow_busy
+  flags       admin noscript loading stale no_multi allow_busy internal
   complexity  O(1)
   route       refused
   args
@@ -49,7 +49,7 @@ GUARD FOUND 3
   status      built
   summary     Keep this record of a deployment's founding, or hear of the one that there is
   since       7.2.0
-  flags       admin noscript loading stale no_multi allow_busy
+  flags       admin noscript loading stale no_multi allow_busy internal
   complexity  O(N) where N is the number of groups
   route       refused
   args
@@ -69,7 +69,7 @@ GUARD REFUSE 4
   status      built
   summary     Follow and be no primary of an earlier epoch from now on
   since       7.2.0
-  flags       admin noscript loading stale no_multi allow_busy
+  flags       admin noscript loading stale no_multi allow_busy internal
   complexity  O(1)
   route       refused
   args
@@ -90,7 +90,7 @@ GUARD WATCH 3
   status      built
   summary     Use this connection for heartbeats from now on, and for nothing else
   since       7.2.0
-  flags       admin noscript loading stale no_multi allow_busy
+  flags       admin noscript loading stale no_multi allow_busy internal
   complexity  O(1)
   route       refused
   args

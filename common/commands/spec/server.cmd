@@ -519,6 +519,7 @@ MEMORY BIGKEYS -2
   summary     The keys that use most memory, known without a scan
   since       7.2.0
   flags       readonly
+  acl         keyspace dangerous
   tips        nondeterministic_output
   complexity  O(1): at most 64 keys of each type are known
   route       all-shards:concat
@@ -550,6 +551,7 @@ MEMORY HOTKEYS -2
   summary     The keys that are used most
   since       7.2.0
   flags       readonly
+  acl         keyspace dangerous
   tips        nondeterministic_output
   complexity  O(1): at most 128 keys are counted
   route       local
