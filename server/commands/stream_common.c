@@ -147,6 +147,7 @@ bool stream_answer_one(struct resp_writer *w, const struct stream *s, struct str
 
 void stream_group_changed(struct call *call, const struct key_ref *ref, const char *event) {
     key_changed_more(call, 1);
+    unit_outdated(call->keyspace, ref->db, ref->name);
     if (event) unit_event(call->keyspace, ref->db, ref->name, NOTIFY_STREAM, event);
 }
 

@@ -188,6 +188,7 @@ static void cmd_xack(struct call *call) {
         acked += stream_nack_remove(g, id);
     }
     key_changed_more(call, acked);
+    if (acked) unit_outdated(call->keyspace, ref.db, ref.name);
 
     resp_int(call->reply, (int64_t)acked);
 }

@@ -203,6 +203,7 @@ static size_t give_new(const struct group_read *g, const struct read_request *r,
     resp_deferred_fill(call->reply, header, RESP_ARRAY, given);
     stream_journal_position(call, g->ref->name, g->group);
     key_changed_more(call, given);
+    unit_outdated(call->keyspace, g->ref->db, g->ref->name);
     return given;
 }
 
@@ -227,6 +228,7 @@ static void give_history(const struct group_read *g, const struct read_request *
         stream_journal_claim(call, g->ref->name, g->group, c.id, nack);
         key_changed_more(call, 1);
     }
+    if (given) unit_outdated(call->keyspace, g->ref->db, g->ref->name);
     resp_deferred_fill(call->reply, header, RESP_ARRAY, given);
 }
 

@@ -107,6 +107,7 @@ bool key_expire_fields(struct keyspace *ks, struct database *db, struct entry_at
 
     ks->stats.expired_subkeys += count;
     unit_event(ks, db, gone.key, NOTIFY_HASH, "hexpired");
+    unit_event(ks, db, gone.key, NOTIFY_EXPIRED, NULL); /* for client caches, as when a key expires */
     if (unlikely(ks->watched.count)) watch_key_changed(ks, db, gone.key);
     if (hash_count(e)) return more;
     unit_event(ks, db, gone.key, NOTIFY_GENERIC, "del");

@@ -105,6 +105,10 @@ void unit_emptied(struct keyspace *ks);
 /* An event without a change (keymiss). */
 void unit_event(struct keyspace *ks, struct database *db, struct slice key, uint32_t class,
                 const char *event);
+/* A change that only client caches hear of, not WATCH or blocked clients: one of a stream's groups. */
+static inline void unit_outdated(struct keyspace *ks, struct database *db, struct slice key) {
+    unit_event(ks, db, key, NOTIFY_ANY_CHANGE, NULL);
+}
 
 /* The journal gets this instead of the command as it was sent (several calls: several records). */
 void unit_journal(struct call *call, const struct slice *argv, int argc);
