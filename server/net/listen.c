@@ -270,10 +270,25 @@ bool net_listen(struct net *net) {
     return false;
 }
 
+/* When `port` and `tls-port` trade their numbers, the sockets stay open, so that no client is turned away. */
+static bool swap_protocols(struct net *net) {
+    const struct conf_words *bind = &net->conf.bind;
+    if (net->conf.port != net->bound_tls_port || net->conf.tls_port != net->bound_port ||
+        bind->count != net->bound.count)
+        return false;
+    for (int i = 0; i < bind->count; i++)
+        if (strcmp(bind->item[i], net->bound.item[i]) != 0) return false;
+    for (unsigned i = 0; i < NET_LISTENERS_MAX; i++)
+        if (net->listeners[i] && !net->listeners[i]->is_unix) net->listeners[i]->is_tls ^= true;
+    remember_bound(net);
+    return true;
+}
+
 bool net_relisten(struct net *net, struct conf_error *err) {
     if (!net->started || net->closing) return true;
     if (!certificates_fit(net))
         return conf_fail(err, "Unable to update TLS configuration. Check server logs.");
+    if (swap_protocols(net)) return true;
     close_tcp(net);
     if (open_tcp(net, &net->conf.bind, net->conf.port, net->conf.tls_port, true)) {
         net->listen_keepalive_s = net->conf.tcp_keepalive_s;
