@@ -39,8 +39,8 @@ enum command_flag {
     COMMAND_INTERNAL = 1 << 20,      /* between Torc's programs: no ACL category but @all grants it */
 };
 
-#define COMMAND_FLAGS_HIDDEN (COMMAND_MAY_REPLICATE | COMMAND_INTERNAL) /* those that COMMAND does not show  \
-                                                                         */
+/* The flags that COMMAND does not show. */
+#define COMMAND_FLAGS_HIDDEN (COMMAND_MAY_REPLICATE | COMMAND_INTERNAL)
 
 /* ACL categories, in the order in which ACL CAT and COMMAND INFO print them. */
 enum acl_category {
