@@ -97,6 +97,8 @@ static struct slice read_state(struct controller *c, struct slice state) {
 static void store(struct controller *c) {
     if (c->is_storing || c->now_us < c->store_us) return;
     struct buf reg = {0};
+    /* A fence is restored only if the record beside it has its group. */
+    if (c->stored_seq != c->state_seq) register_store_learned(c->reg);
     c->register_storing = register_to_store(c->reg, &reg);
     if (c->register_storing) {
         buf_deinit(&c->register_state);

@@ -59,6 +59,11 @@ bool register_bootstrap(struct register_node *r, struct slice value, int64_t now
 
 static const char state_magic[8] = "TREGSTA1";
 
+void register_store_learned(struct register_node *r) {
+    r->state_seq += r->unsaved;
+    r->unsaved = false;
+}
+
 bool register_to_store(struct register_node *r, struct buf *state) {
     if (r->storing_seq || r->stored_seq == r->state_seq) return false;
     const struct acceptor *a = &r->acceptor;
@@ -261,8 +266,7 @@ void register_tick(struct register_node *r, int64_t now_us) {
     }
     if (now_us < r->poll_us) return;
     r->poll_us = now_us + POLL_US;
-    r->state_seq += r->unsaved;
-    r->unsaved = false;
+    register_store_learned(r);
     struct message poll = {.kind = MESSAGE_POLL, .ballot = r->learned.ballot};
     for (unsigned i = 0; i < r->acceptor.members.count; i++)
         if (strcmp(r->acceptor.members.id[i], r->acceptor.id) != 0)

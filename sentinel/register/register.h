@@ -90,6 +90,8 @@ int64_t register_wakes_at(const struct register_node *r); /* time of the next ti
 /* If there is state to store, appends it to *state and returns true. It then returns false until
  * register_stored is called, so that the next write covers everything that changed in between. */
 bool register_to_store(struct register_node *r, struct buf *state);
+/* Makes register_to_store offer a newly learned value now. Otherwise that may take a second. */
+void register_store_learned(struct register_node *r);
 /* Reports that the write has finished. After a failure (`ok` false) the state is offered again, and
  * messages that depend on it stay held. */
 void register_stored(struct register_node *r, bool ok, int64_t now_us);
