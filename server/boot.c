@@ -202,6 +202,7 @@ static const char *promises_changed(void *owner) {
         return "'promise <pattern> synced' needs the append-only file: set appendonly yes first";
     int acks = guard_acks(&s->guard), own = s->exec_conf.replicas_ack;
     durability_configure(durability, &s->exec_conf.promises, acks > own ? acks : own);
+    guard_set_promises(&s->guard, &s->exec_conf.promises, own);
     repl_promises_changed(&s->repl);
     return NULL;
 }

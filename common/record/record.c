@@ -205,12 +205,22 @@ bool record_ack_counts(const struct record_group *g, const struct record_member 
 
 /* With R replicas, any N that acknowledged a write and any F that fence overlap if N + F > R. Replicas
  * that are away still count in R, although they can do neither. */
-unsigned record_fence_quorum(const struct record_group *g) {
+unsigned record_election_acks(const struct record_group *g) {
+    if (g->acks) return g->acks;
+    int64_t promised = record_setting_number(g, RECORD_PROMISED, 0);
+    return promised > 0 && promised < RECORD_MEMBERS_MAX ? (unsigned)promised : 0;
+}
+
+unsigned record_fence_quorum_for(const struct record_group *g, unsigned acks) {
     unsigned replicas = g->member_count - 1;
-    if (g->acks == 0) return 0;
-    unsigned quorum = replicas > g->acks ? replicas - g->acks + 1 : 1;
-    must(g->acks + quorum > replicas);
+    if (acks == 0) return 0;
+    unsigned quorum = replicas > acks ? replicas - acks + 1 : 1;
+    must(acks + quorum > replicas);
     return quorum;
+}
+
+unsigned record_fence_quorum(const struct record_group *g) {
+    return record_fence_quorum_for(g, record_election_acks(g));
 }
 
 /* Each group's slots as the members of `self` must route them. */

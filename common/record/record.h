@@ -46,6 +46,12 @@
 #define RECORD_GROUPS_MAX     8192
 #define RECORD_MEMBERS_MAX    64 /* per group */
 
+/* Settings that the sentinels maintain themselves. */
+#define RECORD_PROMISED "promised-replicas" /* the fewest replicas that the primary promises for a write */
+/* "<epoch> <offset> crash|forced": that epoch began at that offset, without proof that its primary had every
+ * acknowledged write. */
+#define RECORD_POSSIBLE_LOSS "possible-loss"
+
 struct record_sentinel {
     char id[RECORD_ID_LEN + 1];
     char host[RECORD_HOST_MAX + 1]; /* a host name or an IP address (IPv6 without brackets) */
@@ -153,9 +159,14 @@ unsigned record_acks(const struct record_group *g);
 /* Whether this member is eligible, so that its acknowledgement counts towards record_acks. */
 bool record_ack_counts(const struct record_group *g, const struct record_member *m);
 /* How many replicas must fence the old primary and report their position before one of them is promoted.
- * Any set of that size includes a replica with every acknowledged write. Returns 0 if `acks` is 0, where
- * writes have no such guarantee. */
+ * Any set of that size includes a replica with every acknowledged write. Returns 0 if
+ * record_election_acks is 0, where writes have no such guarantee. */
 unsigned record_fence_quorum(const struct record_group *g);
+/* The same for writes that are on `acks` replicas. */
+unsigned record_fence_quorum_for(const struct record_group *g, unsigned acks);
+/* The number of replicas on which a failover expects acknowledged writes: `acks`, or without that what the
+ * primary's own configuration promises. */
+unsigned record_election_acks(const struct record_group *g);
 
 /* Builds the slot map for a member of `self` (or NULL): the groups that have slots, and `self`, which may
  * have none. A slot of `self` that another group is still releasing is mapped to that group. The map's epoch

@@ -202,9 +202,7 @@ static void cmd_failover(struct call *call) {
     const struct server *primary = monitored_primary(ctx->monitored, g);
     bool alive = primary && primary->id[0] && !controller_is_sdown(ctx->controller, primary->id);
     enum failover_kind kind = alive ? FAILOVER_PLANNED : FAILOVER_UNPLANNED;
-    if (forced &&
-        !(alive && controller_observed_state(ctx->controller, primary->id)->state == MEMBER_LEADING))
-        kind = FAILOVER_FORCED;
+    if (forced) kind = FAILOVER_FORCED;
     if (kind != FAILOVER_FORCED && controller_in_failover(ctx->controller, g->name))
         resp_error(call->reply, "INPROG Failover already in progress");
     else if (count_replicas(ctx, g) == 0)

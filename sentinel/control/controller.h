@@ -126,6 +126,8 @@ int64_t controller_last_heard_us(const struct controller *c, const char *member_
 bool controller_is_sdown(const struct controller *c, const char *member_id);
 bool controller_is_odown(const struct controller *c, const char *group); /* a quorum sees its primary down */
 bool controller_in_failover(const struct controller *c, const char *group);
+/* The time that needless failovers have added to the group's down-after-milliseconds (stalls.h). */
+int64_t controller_extra_down_after_us(const struct controller *c, const char *group);
 /* The id of the sentinel whose proposal chose the group's primary, or "" if unknown. */
 const char *controller_promoter(const struct controller *c, const char *group);
 /* Whether this sentinel has recently heard from a majority of sentinels, counting itself. */

@@ -4,6 +4,7 @@
  *      change_queue.c   batches changes of the record
  *      watch.c          members' observed state, failure detection, lease renewal, repairs
  *      coordinator.c    starts failovers and carries out their actions; this sentinel's fences
+ *      stalls.c         extra time for a primary after needless failovers
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H
@@ -11,6 +12,7 @@
 #include "common/base/map.h"
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
+#include "sentinel/control/stalls.h"
 #include "sentinel/register/register.h"
 
 enum reconf { RECONF_DUE, RECONF_SENT, RECONF_IN_PROGRESS, RECONF_DONE };
@@ -25,7 +27,9 @@ struct watched_member {
     int64_t fenced_us;   /* since when it has been MEMBER_FENCED, or 0 */
     int64_t mismatch_us; /* since when its state and the record have disagreed, or 0 */
     bool heard, down;
-    enum reconf reconf; /* the last +slave-reconf event emitted for it */
+    bool was_linked;       /* it was linked to the primary at that primary's last heartbeat */
+    uint64_t silent_epoch; /* the epoch in which it was the primary and is down by silence, or 0 */
+    enum reconf reconf;    /* the last +slave-reconf event emitted for it */
 };
 
 /* Which events have been emitted for a group's latest failover. */
@@ -45,6 +49,11 @@ struct watched_group {
     int64_t down_after_us, timeout_us; /* down-after-milliseconds and failover-timeout */
     int64_t voted_us;
     int64_t promoted_us; /* when this sentinel learned of the current epoch */
+    /* The last heartbeat of a serving primary, and its time. `linked` and `down_us` are filled in when a
+     * failover starts. */
+    struct last_heartbeat last;
+    int64_t last_us;
+    struct stalls stalls;
     struct report report;
     unsigned quorum;
     /* Leases of primaries below this epoch are never renewed again. Invariants: it never decreases, and it

@@ -41,15 +41,18 @@ static void begin(struct controller *c, struct watched_group *w, enum failover_k
                   const char *target) {
     const struct record_group *g = watch_record_group(c, w);
     struct observed_state *observed = mem_alloc(w->member_count * sizeof(*observed));
+    struct last_heartbeat last = w->last;
+    last.down_us = w->last_us + w->down_after_us;
     for (unsigned i = 0; i < w->member_count; i++) {
+        last.linked |= (uint64_t)w->members[i]->was_linked << i;
         observed[i] = w->members[i]->observed;
         if (w->members[i]->down) observed[i].state = MEMBER_SILENT;
     }
     must(w->failover == NULL && register_is_member(c->reg));
     must(w->member_count == g->member_count);
     report_begin(c, w);
-    w->failover = failover_create(kind, &c->record, g, observed, target, register_configuration_since(c->reg),
-                                  c->now_us);
+    w->failover = failover_create(kind, &c->record, g, observed, &last, target,
+                                  register_configuration_since(c->reg), c->now_us);
     mem_free(observed);
 }
 
@@ -172,6 +175,12 @@ static bool has_candidate(const struct controller *c, const struct watched_group
     return false;
 }
 
+static bool has_live_replica(const struct controller *c, const struct watched_group *w) {
+    for (unsigned i = 0; i < w->member_count; i++)
+        if (w->members[i] != watch_primary(c, w) && !w->members[i]->down) return true;
+    return false;
+}
+
 bool controller_failover(struct controller *c, const char *group, enum failover_kind kind, const char *target,
                          int64_t now_us, struct buf *why) {
     struct watched_group *w = watch_group(c, group);
@@ -184,6 +193,9 @@ bool controller_failover(struct controller *c, const char *group, enum failover_
         reason = "a failover of this group is in progress";
     else if (kind == FAILOVER_PLANNED && !has_candidate(c, w, target))
         reason = target ? "that member is down or does not have all data" : "no replica has all data";
+    else if (kind == FAILOVER_FORCED && !watch_primary(c, w)->down &&
+             watch_primary(c, w)->observed.state == MEMBER_LEADING && !has_live_replica(c, w))
+        reason = "every replica is down";
     if (reason) {
         buf_append_str(why, reason);
         return false;

@@ -16,7 +16,8 @@
 #define TIMEOUT_MS     180000
 #define PUSH_RETRY_US  1000000
 #define VOTE_REPEAT_US 1000000
-#define BEHIND_US      3000000 /* time that a new primary gets to start its epoch */
+#define BEHIND_US      3000000                        /* time that a new primary gets to start its epoch */
+#define LOSS_NOTE_US   (24 * 3600 * (int64_t)1000000) /* how long the record mentions a possible loss */
 #define STAGGER_US     100000
 
 /* --- mirroring the record's groups and members --- */
@@ -100,12 +101,12 @@ static bool same_sentinels(const struct record *a, const struct record *b) {
     return true;
 }
 
-/* Whether a member has lost its data and its fences. This matters only in groups with acks. */
+/* Whether a member has lost its data and its fences. This matters only in groups that elect with a quorum. */
 static bool lost_its_disk(const struct controller *c, const struct watched_group *w,
                           const struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
     const struct observed_state *s = &m->observed;
-    return g->acks && s->guarded && s->state == MEMBER_FREE && s->version == 0 &&
+    return record_election_acks(g) && s->guarded && s->state == MEMBER_FREE && s->version == 0 &&
            !g->members[m->index].away &&
            (m != watch_primary(c, w) || (g->run[0] && strcmp(g->run, s->run) != 0));
 }
@@ -165,6 +166,7 @@ void watch_record(struct controller *c, const struct record *before) {
         if (!same && (g->slots || g->release_version)) map = true;
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
+        if (w->last_us == 0) w->last_us = c->now_us;
         w->down_after_us = setting_us(g, "down-after-milliseconds", DOWN_AFTER_MS);
         w->timeout_us = setting_us(g, "failover-timeout", TIMEOUT_MS);
         w->quorum = (unsigned)record_setting_number(g, "quorum", c->record.sentinel_count / 2 + 1);
@@ -275,7 +277,9 @@ enum repair_kind {
     REPAIR_COMMIT_PENDING,
     REPAIR_REPLACE,
     REPAIR_READMIT,
-    REPAIR_RELEASE
+    REPAIR_RELEASE,
+    REPAIR_PROMISED,
+    REPAIR_FORGET_LOSS
 };
 
 struct repair {
@@ -284,6 +288,7 @@ struct repair {
     char group[RECORD_NAME_MAX + 1], member[RECORD_ID_LEN + 1];
     char id[RECORD_ID_LEN + 1]; /* the run id to record, or the replacement member's id */
     uint64_t epoch, version;
+    unsigned promised;
 };
 
 static bool apply_repair(void *arg, struct record *r, struct buf *why) {
@@ -294,6 +299,8 @@ static bool apply_repair(void *arg, struct record *r, struct buf *why) {
     case REPAIR_REPLACE: return record_replace_member(r, x->group, x->member, x->id, why);
     case REPAIR_READMIT: return record_readmit_member(r, x->group, x->member, x->epoch, why);
     case REPAIR_RELEASE: return record_confirm_release(r, x->group, x->epoch, x->version, why);
+    case REPAIR_PROMISED: return record_set_promised(r, x->group, x->epoch, x->promised, why);
+    case REPAIR_FORGET_LOSS: return record_set(r, x->group, RECORD_POSSIBLE_LOSS, NULL, why);
     case REPAIR_NONE: break;
     }
     return false;
@@ -311,6 +318,7 @@ static void repair(struct controller *c, struct watched_group *w, const struct w
     struct repair *x = mem_zalloc(sizeof(*x));
     *x = (struct repair){.controller = c,
                          .kind = kind,
+                         .promised = m->observed.promised,
                          .epoch = watch_record_group(c, w)->epoch,
                          .version = m->observed.version};
     /* Redis takes no record, so there is no confirmation to wait for: only proxies route its slots. */
@@ -339,6 +347,9 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
     if (s->state != MEMBER_LEADING || s->epoch != g->epoch) return REPAIR_NONE;
     if (g->run[0] == '\0') return REPAIR_RUN;
     if (g->release_version && s->version >= g->release_version) return REPAIR_RELEASE;
+    if (s->promised != record_setting_number(g, RECORD_PROMISED, 0)) return REPAIR_PROMISED;
+    int64_t stable_us = c->now_us - (w->promoted_us ? w->promoted_us : c->started_us);
+    if (stable_us > LOSS_NOTE_US && record_setting(g, RECORD_POSSIBLE_LOSS)) return REPAIR_FORGET_LOSS;
     bool coming = g->coming > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         coming |= g->members[i].leaving;
@@ -437,6 +448,40 @@ static bool is_unusable(const struct controller *c, const struct watched_group *
     return able && able >= record_fence_quorum(watch_record_group(c, w));
 }
 
+/* The configured limit on a member's silence. */
+static int64_t silence_limit_us(const struct watched_group *w, const struct watched_member *m) {
+    return (m->observed.guarded ? BEAT_US : 0) + w->down_after_us;
+}
+
+/* Learns from the silence that a report ends. Call it before the report replaces the observed state. */
+static void note_silence(struct controller *c, struct watched_group *w, struct watched_member *m,
+                         const struct observed_state *next) {
+    uint64_t epoch = m->silent_epoch;
+    int64_t silence_us = c->now_us - m->heard_us, limit_us = silence_limit_us(w, m);
+    bool is_primary = m == watch_primary(c, w);
+    m->silent_epoch = 0;
+    if (!m->heard || silence_us <= limit_us || strcmp(m->observed.run, next->run) != 0) return;
+    if (epoch && (w->down_since_us || w->fence_epoch > epoch || watch_record_group(c, w)->epoch > epoch))
+        stalls_returned(&w->stalls, silence_us, limit_us, !is_primary, c->now_us);
+    else if (is_primary && !m->down && stalls_extra_us(&w->stalls, c->now_us))
+        stalls_outlasted(&w->stalls, c->now_us);
+}
+
+/* Remembers a serving primary's position and linked replicas, for the failover that may follow. */
+static void note_heartbeat(const struct controller *c, struct watched_group *w,
+                           const struct watched_member *p) {
+    const struct observed_state *s = &p->observed;
+    if (s->guarded ? s->state != MEMBER_LEADING : s->is_replica) return;
+    w->last = (struct last_heartbeat){.epoch = s->epoch, .offset = s->offset, .promised = s->promised};
+    w->last_us = c->now_us;
+    for (unsigned i = 0; i < w->member_count; i++) {
+        struct watched_member *m = w->members[i];
+        /* A hung primary goes on sending heartbeats after a failover has detached its replicas. */
+        if (w->fence_epoch > watch_record_group(c, w)->epoch && m->was_linked && !m->down) continue;
+        m->was_linked = m != p && !m->down && m->observed.state == MEMBER_FOLLOWING && !m->observed.link_down;
+    }
+}
+
 struct controller_answer controller_member_observed(struct controller *c, const char *member_id,
                                                     const struct observed_state *observed, int64_t now_us) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
@@ -448,9 +493,11 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     else if (m->fenced_us == 0 || m->observed.epoch != observed->epoch)
         m->fenced_us = now_us;
     report_observed_state(c, w, m, observed);
+    note_silence(c, w, m, observed);
     m->observed = *observed;
     m->heard_us = now_us;
     m->heard = true;
+    if (m == watch_primary(c, w)) note_heartbeat(c, w, m);
     if (m != watch_primary(c, w) || !is_behind(watch_record_group(c, w), observed))
         m->behind_us = 0;
     else if (m->behind_us == 0)
@@ -487,8 +534,11 @@ static void sweep(struct controller *c, int64_t gap_us) {
         for (unsigned j = 0; j < w->member_count; j++) {
             struct watched_member *m = w->members[j];
             m->heard_us += slept_us;
-            int64_t due_us = m->heard_us + (m->observed.guarded ? BEAT_US : 0);
-            if (!m->down && c->now_us > due_us + w->down_after_us) set_down(c, m, true);
+            bool is_primary = m == watch_primary(c, w);
+            int64_t extra_us = is_primary ? stalls_extra_us(&w->stalls, c->now_us) : 0;
+            if (m->down || c->now_us - m->heard_us <= silence_limit_us(w, m) + extra_us) continue;
+            if (is_primary) m->silent_epoch = watch_record_group(c, w)->epoch;
+            set_down(c, m, true);
         }
         vote(c, w);
         report_reconfiguration(c, w);
@@ -537,6 +587,11 @@ bool controller_is_sdown(const struct controller *c, const char *member_id) {
 bool controller_is_odown(const struct controller *c, const char *group) {
     const struct watched_group *w = watch_group(c, group);
     return w && w->down_since_us;
+}
+
+int64_t controller_extra_down_after_us(const struct controller *c, const char *group) {
+    const struct watched_group *w = watch_group(c, group);
+    return w ? stalls_extra_us(&w->stalls, c->now_us) : 0;
 }
 
 bool controller_in_failover(const struct controller *c, const char *group) {

@@ -17,6 +17,7 @@
 #define RETRY_US            100000 /* interval for repeating unanswered requests */
 #define STRAGGLER_WAIT_US   200000 /* extra wait for further reports once there are enough */
 #define LONG_WAIT_US        5000000 /* the same wait, before keeping an old primary that may have lost writes */
+#define FORCED_STOP_US      500000  /* time that a primary gets to stop before a forced failover ignores it */
 #define HANDOVER_TIMEOUT_US 2000000 /* limit on each wait of a planned handover */
 
 /* --- member state --- */
@@ -45,6 +46,7 @@ static void observe(struct failover_member *m, const struct observed_state *s) {
     must(m->fenced || !m->reported);
     m->state = s->state;
     m->guarded = s->guarded;
+    m->has_record = s->guarded && s->version > 0;
     m->epoch = s->epoch;
     m->offset = s->offset;
     m->priority = s->priority;
@@ -136,7 +138,8 @@ static bool is_better(const struct failover *f, const struct failover_member *a,
     return strcmp(a->id, b->id) < 0;
 }
 
-static const struct failover_member *best_candidate(const struct failover *f,
+/* With `complete_only`, members that may have lost writes are no candidates. */
+static const struct failover_member *best_candidate(const struct failover *f, bool complete_only,
                                                     struct member_position *best_data) {
     const struct failover_member *chosen = NULL;
     for (unsigned i = 0; i < f->member_count; i++) {
@@ -144,7 +147,7 @@ static const struct failover_member *best_candidate(const struct failover *f,
         struct member_position data;
         if (!position_of(m, &data) || data.completeness == DATA_NONE) continue;
         if (data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
-        if (f->fence_quorum && f->kind != FAILOVER_FORCED && data.completeness != DATA_COMPLETE) continue;
+        if (complete_only && data.completeness != DATA_COMPLETE) continue;
         if (m->priority == 0 && f->fence_quorum == 0 && !is_primary(f, m)) continue;
         if (chosen && !is_better(f, m, &data, chosen, best_data)) continue;
         chosen = m;
@@ -156,7 +159,7 @@ static const struct failover_member *best_candidate(const struct failover *f,
 /* Whether enough members have reported to choose safely. selection_deadline_us decides how long to wait
  * for the rest. */
 static bool has_report_quorum(const struct failover *f) {
-    if (f->fence_quorum == 0 || f->kind == FAILOVER_FORCED) return true;
+    if (f->fence_quorum == 0) return true;
     unsigned count = 0;
     struct member_position data;
     if (position_of(&f->members[f->primary], &data) && data.completeness == DATA_COMPLETE) return true;
@@ -165,6 +168,34 @@ static bool has_report_quorum(const struct failover *f) {
         count += !is_primary(f, m) && !m->away && position_of(m, &data) && data.completeness == DATA_COMPLETE;
     }
     return rule_enough_reported(count, f->fence_quorum);
+}
+
+/* Whether every member that can hold an acknowledged write has reported. No better copy can turn up then,
+ * even if crashes have left too few members that can prove their data complete. */
+static bool all_are_back(const struct failover *f) {
+    unsigned members = 0, back = 0;
+    for (unsigned i = 0; i < f->member_count; i++) {
+        const struct failover_member *m = &f->members[i];
+        struct member_position data;
+        if (m->away) continue;
+        members++;
+        back += position_of(m, &data) && rule_is_back(&data, m->has_record);
+    }
+    return rule_all_back(back, members);
+}
+
+/* Without a fence quorum, nothing proves that `chosen` is recent. If it may be stale, this is how long the
+ * old primary gets to return with its data. */
+static int64_t stale_deadline_us(const struct failover *f, const struct failover_member *chosen,
+                                 const struct member_position *data) {
+    const struct failover_member *p = &f->members[f->primary];
+    bool was_linked = f->last.linked >> (chosen - f->members) & 1;
+    if (f->fence_quorum || f->kind != FAILOVER_UNPLANNED || chosen == p) return 0;
+    if (rule_is_current(data, was_linked, &f->last)) return 0;
+    if (p->state != MEMBER_FENCED) return f->last.down_us;
+    if (p->reported)
+        return p->data.completeness == DATA_NONE ? INT64_MAX : 0; /* it is loading, or has lost */
+    return f->last.down_us > f->phase_us + LONG_WAIT_US ? f->last.down_us : f->phase_us + LONG_WAIT_US;
 }
 
 /* Whether a candidate has lost its data or never received this group's. A stream without an epoch does not
@@ -249,18 +280,25 @@ static int64_t step_announce(struct failover *f, int64_t now_us) {
     return f->began_us + HANDOVER_TIMEOUT_US;
 }
 
+static void give_up_handover(struct failover *f, int64_t now_us) {
+    f->kind = f->forced ? FAILOVER_FORCED : FAILOVER_UNPLANNED;
+    enter_phase(f, PHASE_FENCE, now_us);
+}
+
 static int64_t step_stop_primary(struct failover *f, int64_t now_us) {
     struct failover_member *p = &f->members[f->primary];
+    int64_t until_us = f->forced ? f->phase_us + FORCED_STOP_US : f->began_us + HANDOVER_TIMEOUT_US;
     if (p->state != MEMBER_LEADING ||
         (p->reported && !rule_knows_stream_end(&p->data, f->primary_run))) { /* it died or restarted */
-        f->kind = FAILOVER_UNPLANNED;
-        enter_phase(f, PHASE_FENCE, now_us);
+        give_up_handover(f, now_us);
     } else if (p->reported) {
         enter_phase(f, PHASE_CATCH_UP, now_us);
-    } else if (now_us >= f->began_us + HANDOVER_TIMEOUT_US) {
+    } else if (now_us >= until_us && f->forced) {
+        give_up_handover(f, now_us);
+    } else if (now_us >= until_us) {
         failover_confirm(f, now_us);
     }
-    return f->began_us + HANDOVER_TIMEOUT_US;
+    return now_us < until_us ? until_us : INT64_MAX;
 }
 
 /* Whether a handover may pick this replica: it is the named target, or it has the best priority. */
@@ -277,8 +315,7 @@ static bool is_handover_candidate(const struct failover *f, const struct failove
 static int64_t step_catch_up(struct failover *f, int64_t now_us) {
     const struct failover_member *p = &f->members[f->primary], *chosen = NULL;
     if (p->state != MEMBER_LEADING) {
-        f->kind = FAILOVER_UNPLANNED;
-        enter_phase(f, PHASE_FENCE, now_us);
+        give_up_handover(f, now_us);
         return now_us;
     }
     for (unsigned i = 0; i < f->member_count; i++) {
@@ -312,14 +349,22 @@ static int64_t step_fence(struct failover *f, int64_t now_us) {
 
 static int64_t step_detach(struct failover *f, int64_t now_us) {
     struct member_position data;
-    const struct failover_member *chosen = best_candidate(f, &data);
-    if (chosen == NULL || !has_report_quorum(f)) {
+    bool forced = f->kind == FAILOVER_FORCED, quorum = has_report_quorum(f);
+    bool proven = f->fence_quorum && quorum && !forced;
+    const struct failover_member *chosen = best_candidate(f, proven, &data);
+    if (chosen == NULL || !(quorum || forced || all_are_back(f))) {
         f->phase_us = now_us; /* after an outage members return together; time the wait from the first */
         return INT64_MAX;
     }
-    int64_t until_us = selection_deadline_us(f, chosen, &data);
+    int64_t until_us = selection_deadline_us(f, chosen, &data),
+            stale_us = stale_deadline_us(f, chosen, &data);
+    if (stale_us > until_us) until_us = stale_us;
     if (now_us < until_us) return until_us;
-    if (f->fence_quorum && f->kind != FAILOVER_FORCED) rule_assert_promotable(f, &data);
+    if (proven) rule_assert_promotable(f, &data);
+    if (!quorum) {
+        f->promotion.loss = forced ? LOSS_FORCED : LOSS_CRASH;
+        f->promotion.offset = data.offset;
+    }
     propose(f, chosen, data.run, now_us);
     return until_us;
 }
@@ -337,10 +382,15 @@ static int64_t advance_phase(struct failover *f, int64_t now_us) {
     return INT64_MAX;
 }
 
+/* A member that is still loading its files reports no data, and is asked again. */
+static bool has_final_report(const struct failover_member *m) {
+    return m->reported && m->data.completeness != DATA_NONE;
+}
+
 /* Whether the current phase still needs a reply from this member. */
 static bool is_awaited(const struct failover *f, const struct failover_member *m) {
     const struct failover_member *p = &f->members[f->primary];
-    if (!m->guarded || m->reported) return false;
+    if (!m->guarded || has_final_report(m)) return false;
     switch (f->phase) {
     case PHASE_ANNOUNCE: return false;
     case PHASE_STOP_PRIMARY: return m == p;
@@ -355,9 +405,11 @@ static bool is_awaited(const struct failover *f, const struct failover_member *m
     return false;
 }
 
-static void schedule_requests(struct failover *f) {
+static void schedule_requests(struct failover *f, int64_t now_us) {
+    /* Other sentinels take a hung primary for healthy, and would confirm it. Each request holds them off. */
+    bool insists = f->forced && f->phase < PHASE_PROPOSE && now_us < f->began_us + LONG_WAIT_US;
     for (unsigned i = 0; i < f->sentinel_count; i++)
-        f->sentinels[i].request_due = f->phase <= PHASE_FENCE && !f->sentinels[i].fenced;
+        f->sentinels[i].request_due = insists || (f->phase <= PHASE_FENCE && !f->sentinels[i].fenced);
     for (unsigned i = 0; i < f->member_count; i++)
         f->members[i].request_due = is_awaited(f, &f->members[i]);
     f->propose = f->phase == PHASE_PROPOSE;
@@ -371,7 +423,7 @@ static void advance(struct failover *f, int64_t now_us) {
     } while (f->phase != before);
     if (now_us >= f->retry_us) {
         f->retry_us = now_us + (f->phase == PHASE_PROPOSE ? 10 * RETRY_US : RETRY_US);
-        schedule_requests(f);
+        schedule_requests(f, now_us);
     }
     if (f->retry_us < f->due_us) f->due_us = f->retry_us;
     if (f->phase == PHASE_END) f->due_us = INT64_MAX;
@@ -381,14 +433,17 @@ static void advance(struct failover *f, int64_t now_us) {
 
 struct failover *failover_create(enum failover_kind kind, const struct record *r,
                                  const struct record_group *g, const struct observed_state *observed,
-                                 const char *target, int64_t configuration_since_us, int64_t now_us) {
+                                 const struct last_heartbeat *last, const char *target,
+                                 int64_t configuration_since_us, int64_t now_us) {
     struct failover *f = mem_zalloc(sizeof(*f) + g->member_count * sizeof(f->members[0]));
     f->kind = kind;
     f->promotion = (struct record_promotion){
         .epoch = g->epoch, .changed = g->changed, .configuration = r->configuration};
     memcpy(f->promotion.group, g->name, sizeof(g->name));
     if (target) memcpy(f->target, target, strlen(target) + 1);
-    f->fence_quorum = record_fence_quorum(g);
+    f->forced = kind == FAILOVER_FORCED;
+    f->last = *last;
+    f->fence_quorum = rule_fence_quorum(g, last->promised);
     f->configuration_since_us = configuration_since_us;
     f->began_us = now_us;
     for (; f->sentinel_count < r->sentinel_count; f->sentinel_count++)
@@ -405,7 +460,8 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         memcpy(f->primary_run, m->run, sizeof(f->primary_run));
     }
     must(strcmp(f->members[f->primary].id, g->primary) == 0);
-    bool planned = kind == FAILOVER_PLANNED && f->members[f->primary].guarded;
+    if (f->forced && f->members[f->primary].state == MEMBER_LEADING) f->kind = FAILOVER_PLANNED;
+    bool planned = f->kind == FAILOVER_PLANNED && f->members[f->primary].guarded;
     enter_phase(f, planned ? PHASE_ANNOUNCE : PHASE_FENCE, now_us);
     advance(f, now_us);
     return f;
@@ -441,7 +497,7 @@ void failover_member_fenced(struct failover *f, const char *id, uint64_t epoch, 
 void failover_member_detached(struct failover *f, const char *id, const struct member_position *data,
                               int64_t now_us) {
     struct failover_member *m = member_of(f, id);
-    if (m == NULL || !m->fenced || m->reported) return;
+    if (m == NULL || !m->fenced || has_final_report(m)) return;
     m->reported = true;
     m->request_due = false;
     m->data = *data;

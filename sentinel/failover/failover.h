@@ -14,6 +14,9 @@
  * epoch. That stops the primary for good, so there is no lease to wait for. A replica that has its entire
  * replication stream is then promoted.
  *
+ * A forced failover of a primary that still sends heartbeats begins as a handover, which loses nothing. If
+ * the primary hangs, it goes on without the primary.
+ *
  * Real Redis servers cannot be fenced. They are chosen by their latest INFO, with only the guarantees of
  * Redis Sentinel. */
 #ifndef TORC_SENTINEL_FAILOVER_H
@@ -47,7 +50,8 @@ struct failover_out {
  * promote, or is NULL for the best one. All pointers are borrowed for the call only. */
 struct failover *failover_create(enum failover_kind kind, const struct record *r,
                                  const struct record_group *g, const struct observed_state *observed,
-                                 const char *target, int64_t configuration_since_us, int64_t now_us);
+                                 const struct last_heartbeat *last, const char *target,
+                                 int64_t configuration_since_us, int64_t now_us);
 void failover_destroy(struct failover **f);
 
 /* Replies to the requests of failover_next. `age_us` is the time from the sender's last lease renewal to

@@ -5,7 +5,8 @@
 enum failover_kind {
     FAILOVER_UNPLANNED, /* the primary is down, or restarted and cannot resume its epoch */
     FAILOVER_PLANNED,   /* the primary is up and hands over its role */
-    FAILOVER_FORCED,    /* like UNPLANNED but needs no replica quorum: an operator accepts data loss */
+    FAILOVER_FORCED,    /* an operator accepts data loss: PLANNED if the primary cooperates, else no quorum is
+                           needed */
 };
 
 #endif

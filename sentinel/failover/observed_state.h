@@ -16,7 +16,8 @@ struct observed_state {
     bool disk_fails;             /* it rejects writes because of disk errors */
     bool unhealthy;              /* a real Redis that replies but must be treated as down */
     bool info_is_stale;          /* a real Redis answered PING; the other fields are from an earlier INFO */
-    bool link_down;              /* a real Redis whose link to its primary is down */
+    bool link_down;              /* a replica whose link to its primary is down */
+    unsigned promised;           /* the fewest replicas that its configuration promises for a write, or 0 */
     uint64_t epoch;              /* the epoch in which it is primary or replica */
     uint64_t version;            /* the record version that its acknowledged writes satisfy */
     uint64_t offset;
@@ -33,5 +34,14 @@ struct member_position {
      * it ever acknowledged. UNCERTAIN: it may have lost some, for example in a restart. */
     enum { DATA_NONE, DATA_COMPLETE, DATA_UNCERTAIN } completeness;
 };
+
+/* What was true at the last heartbeat that this sentinel received from a serving primary of the group. */
+struct last_heartbeat {
+    uint64_t epoch, offset; /* the primary's position; epoch 0: unknown */
+    uint64_t linked;        /* bitmap of the members that were linked to it, in the record's order */
+    unsigned promised;      /* as in observed_state */
+    int64_t down_us;        /* when the full down-after-milliseconds since then have passed */
+};
+_Static_assert(RECORD_MEMBERS_MAX <= 64, "`linked` has one bit per member");
 
 #endif

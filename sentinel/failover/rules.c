@@ -21,6 +21,11 @@ bool rule_lease_is_over(int64_t ends_us, int64_t now_us) {
     return now_us >= ends_us;
 }
 
+unsigned rule_fence_quorum(const struct record_group *g, unsigned promised) {
+    unsigned recorded = record_fence_quorum(g), observed = record_fence_quorum_for(g, promised);
+    return g->acks == 0 && observed > recorded ? observed : recorded;
+}
+
 bool rule_enough_reported(unsigned reported, unsigned needed) {
     return reported >= needed;
 }
@@ -36,6 +41,20 @@ bool rule_knows_stream_end(const struct member_position *primary, const char *pr
 
 bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch) {
     return primary->state == MEMBER_LEADING && primary->epoch == epoch;
+}
+
+bool rule_all_back(unsigned back, unsigned members) {
+    return back == members;
+}
+
+bool rule_is_back(const struct member_position *data, bool has_record) {
+    return has_record && data->completeness != DATA_NONE;
+}
+
+bool rule_is_current(const struct member_position *data, bool was_linked, const struct last_heartbeat *last) {
+    if (was_linked && data->completeness == DATA_COMPLETE) return true;
+    return last->epoch &&
+           (data->epoch > last->epoch || (data->epoch == last->epoch && data->offset >= last->offset));
 }
 
 void rule_assert_renewable(uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch) {

@@ -15,6 +15,8 @@ int64_t rule_last_renewal(int64_t reported_us, int64_t configuration_since_us);
 /* Replicas keep their links until the old primary's lease has expired, so that they receive what it
  * acknowledges in the meantime. */
 bool rule_lease_is_over(int64_t ends_us, int64_t now_us);
+/* The primary's own promises bind a failover as `acks` does, also before the record has them. */
+unsigned rule_fence_quorum(const struct record_group *g, unsigned promised);
 /* A fence quorum of replicas with complete data includes at least one that has every acknowledged write. */
 bool rule_enough_reported(unsigned reported, unsigned needed);
 /* Orders positions by the epoch of the last entry, then by offset. The epoch comes first because a later
@@ -25,6 +27,13 @@ bool rule_knows_stream_end(const struct member_position *primary, const char *pr
 /* The old primary may be confirmed in the next epoch only if it has run without a restart since its epoch
  * began. */
 bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch);
+/* Without a fence quorum, the best copy may lead only if it was compared with every other copy. */
+bool rule_all_back(unsigned back, unsigned members);
+/* A member counts as back only with its files loaded. One without a record may have the wrong disk. */
+bool rule_is_back(const struct member_position *data, bool has_record);
+/* A replica that was neither linked at the primary's last heartbeat, nor has what the primary had then, may
+ * be far behind. Promoting it early would wipe a primary that is only rebooting. */
+bool rule_is_current(const struct member_position *data, bool was_linked, const struct last_heartbeat *last);
 
 /* --- assertions that check the effect of these rules at the point of use ---
  *

@@ -25,7 +25,7 @@ struct failover_member {
     struct member_position data; /* valid if `reported` */
     enum member_state state;     /* this and the following fields are the latest observed state */
     char run[RECORD_ID_LEN + 1];
-    bool guarded;
+    bool guarded, has_record;
     uint64_t epoch, offset;
     unsigned priority;
 };
@@ -48,7 +48,9 @@ struct failover {
     struct record_promotion promotion;   /* its `epoch` is the one being ended */
     char primary_run[RECORD_ID_LEN + 1]; /* run id of that epoch's primary */
     char target[RECORD_ID_LEN + 1];      /* the member to promote, or "" for the best one */
-    unsigned fence_quorum;               /* replicas that must report (record_fence_quorum); 0 if acks is 0 */
+    unsigned fence_quorum;               /* replicas that must report (record_fence_quorum), or 0 */
+    struct last_heartbeat last;
+    bool forced; /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     bool propose, end_due;
     bool members_unconfirmed; /* the primary may not know all of its recorded replicas yet */

@@ -160,6 +160,8 @@ static struct observed_state observe(const struct server *s) {
         observed.state = member_state_parse(s->beat.state);
         observed.is_replica = s->beat.role == ROLE_REPLICA;
         observed.busy = s->beat.turn_ms > LONG_TURN_MS;
+        observed.link_down = observed.is_replica && s->beat.unlinked;
+        observed.promised = s->beat.promised < RECORD_MEMBERS_MAX ? (unsigned)s->beat.promised : 1;
         observed.epoch = s->beat.epoch;
         observed.version = s->beat.version;
         observed.offset = s->beat.offset;

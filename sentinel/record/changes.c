@@ -199,12 +199,8 @@ bool record_remove_group(struct record *r, const char *name, struct buf *why) {
     return bump_version(r, NULL);
 }
 
-bool record_set(struct record *r, const char *group, const char *name, const char *value, struct buf *why) {
-    struct record_group *g = group_named(r, group, why);
-    if (g == NULL) return false;
-    if (!record_is_name(slice_of(name)) ||
-        (value && (value[0] == '\0' || value[0] == ' ' || strpbrk(value, "\r\n"))))
-        return fail(why, "a setting needs a name and a single-line value");
+/* A NULL `value` removes the setting. */
+static void put_setting(struct record_group *g, const char *name, const char *value) {
     unsigned at = 0;
     while (at < g->setting_count && strcmp(g->settings[at].name, name) != 0)
         at++;
@@ -218,6 +214,15 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
         mem_free(g->settings[at].value);
         memmove(g->settings + at, g->settings + at + 1, (--g->setting_count - at) * sizeof(*g->settings));
     }
+}
+
+bool record_set(struct record *r, const char *group, const char *name, const char *value, struct buf *why) {
+    struct record_group *g = group_named(r, group, why);
+    if (g == NULL) return false;
+    if (!record_is_name(slice_of(name)) ||
+        (value && (value[0] == '\0' || value[0] == ' ' || strpbrk(value, "\r\n"))))
+        return fail(why, "a setting needs a name and a single-line value");
+    put_setting(g, name, value);
     return bump_version(r, NULL);
 }
 
@@ -384,7 +389,26 @@ bool record_set_run(struct record *r, const char *group, uint64_t epoch, const c
     return bump_version(r, g);
 }
 
+bool record_set_promised(struct record *r, const char *group, uint64_t epoch, unsigned replicas,
+                         struct buf *why) {
+    struct record_group *g = group_named(r, group, why);
+    char text[16];
+    if (g == NULL) return false;
+    if (g->epoch != epoch || record_setting_number(g, RECORD_PROMISED, 0) == replicas)
+        return fail(why, "group '%s' changed meanwhile", group);
+    snprintf(text, sizeof(text), "%u", replicas);
+    put_setting(g, RECORD_PROMISED, replicas ? text : NULL);
+    return bump_version(r, g); /* a failover that began without knowing the promise must start again */
+}
+
 /* --- the end of a failover --- */
+
+static void note_possible_loss(struct record_group *g, const struct record_promotion *p) {
+    char text[64];
+    snprintf(text, sizeof(text), "%llu %llu %s", (unsigned long long)g->epoch, (unsigned long long)p->offset,
+             p->loss == LOSS_FORCED ? "forced" : "crash");
+    put_setting(g, RECORD_POSSIBLE_LOSS, text);
+}
 
 bool record_promote(struct record *r, const struct record_promotion *p, struct buf *why) {
     struct record_group *g = group_named(r, p->group, why);
@@ -396,6 +420,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));
     g->epoch = p->epoch + 1;
+    if (p->loss != LOSS_NONE) note_possible_loss(g, p);
     g->coming = 0;
     for (unsigned i = 0; i < g->member_count; i++)
         g->members[i].leaving = false;

@@ -65,6 +65,9 @@ bool record_readmit_member(struct record *r, const char *group, const char *memb
 /* Records the run id of a group's first primary, so that a later run that lost the record cannot resume
  * the epoch. */
 bool record_set_run(struct record *r, const char *group, uint64_t epoch, const char *run, struct buf *why);
+/* Records how many replicas the primary of `epoch` promises by its own configuration; 0: none. */
+bool record_set_promised(struct record *r, const char *group, uint64_t epoch, unsigned replicas,
+                         struct buf *why);
 
 /* --- the end of a failover --- */
 

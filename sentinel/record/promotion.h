@@ -9,6 +9,9 @@ struct record_promotion {
     uint64_t epoch, changed, configuration; /* the values when the failover began; all must still hold */
     char run[RECORD_ID_LEN + 1];            /* the run that reported its position; "" for a real Redis */
     char primary[RECORD_ID_LEN + 1];        /* the next primary; naming the current one confirms it */
+    /* Whether the next primary may lack acknowledged writes, and if so why, and where its stream ends. */
+    enum { LOSS_NONE, LOSS_CRASH, LOSS_FORCED } loss;
+    uint64_t offset;
 };
 
 #endif

@@ -246,8 +246,10 @@ static uint64_t parse_uint(struct slice word) {
     return value;
 }
 
-/* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> */
-static void handle_beat(struct server *s, const struct slice *words, struct slice run) {
+/* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> <promised> <linked>
+ * Words that were not sent are empty. */
+static void handle_beat(struct server *s, const struct slice *words) {
+    struct slice run = words[8].len ? words[8] : SLICE("");
     if (!slice_eq(run, slice_of(s->reported_run_id))) { /* a different process now has this address */
         server_reconnect(s);
         return;
@@ -257,7 +259,9 @@ static void handle_beat(struct server *s, const struct slice *words, struct slic
                             .epoch = parse_uint(words[3]),
                             .version = parse_uint(words[4]),
                             .offset = parse_uint(words[5]),
-                            .turn_ms = (int64_t)parse_uint(words[6])};
+                            .turn_ms = (int64_t)parse_uint(words[6]),
+                            .promised = words[9].len ? parse_uint(words[9]) : 0,
+                            .unlinked = words[10].len && parse_uint(words[10]) == 0};
     snprintf(s->beat.state, sizeof(s->beat.state), "%.*s", (int)(words[7].len < 15 ? words[7].len : 15),
              words[7].ptr);
     snprintf(s->beat.run, sizeof(s->beat.run), "%.*s",
@@ -276,14 +280,14 @@ static void handle_bye(struct server *s, struct slice candidate) {
 static void on_beat(void *owner, struct slice message) {
     struct server *s = server_of(owner);
     struct resp_token token;
-    struct slice words[9];
+    struct slice words[11] = {0};
     const char *at = message.ptr, *end = message.ptr + message.len;
     int count = 0;
     if (!resp_token_next(&at, end, &token) || (token.type != '*' && token.type != '>')) return;
-    while (count < 9 && resp_token_next(&at, end, &token))
+    while (count < 11 && resp_token_next(&at, end, &token))
         words[count++] = token.text;
     if (count >= 8 && slice_is(words[0], "BEAT"))
-        handle_beat(s, words, count > 8 ? words[8] : SLICE(""));
+        handle_beat(s, words);
     else if (count >= 2 && slice_is(words[0], "BYE"))
         handle_bye(s, words[1]);
     else if (count && slice_is(words[0], "STAY"))

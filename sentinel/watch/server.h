@@ -27,6 +27,8 @@ enum server_kind { SERVER_UNKNOWN, SERVER_TORC, SERVER_REDIS };
 struct beat {
     uint64_t seq, epoch, version, offset;
     int64_t turn_ms;
+    uint64_t promised; /* replicas that its configuration promises for some writes; 0: none, or not sent */
+    bool unlinked;     /* it says that it has no link to a primary */
     enum server_role role;
     char state[16];
     char run[SENTINEL_ID_LEN + 1]; /* run id of the process; "" if not sent */

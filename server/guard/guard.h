@@ -10,6 +10,7 @@
 #define TORC_GUARD_GUARD_H
 
 #include "server/cluster/cluster.h"
+#include "server/exec/promises.h"
 #include "server/guard/announcer.h"
 #include "server/guard/heartbeat.h"
 #include "server/guard/state.h"
@@ -53,6 +54,14 @@ struct guard_waiter {
     void (*answer)(struct guard *g, struct session *s);
 };
 
+/* The lowest number of replicas that this server's configuration promises for a write (promised.c). */
+struct guard_promised {
+    unsigned replicas;
+    /* In `epoch`, that many replicas must reach `owed_offset` before the number holds for all writes. */
+    uint64_t epoch, owed_offset;
+    bool satisfied;
+};
+
 struct guard {
     struct guard_parts parts;
     struct guard_store store;
@@ -76,6 +85,7 @@ struct guard {
     bool server_stopping;    /* a record that is stored now takes effect at the next start */
 
     int acks; /* guard_acks as of the last record */
+    struct guard_promised promised;
 
     int64_t last_write_us; /* last write on its own initiative; limits retries on a failing disk */
     struct exec_gate gate;
@@ -142,6 +152,8 @@ enum member_state guard_member_state(const struct guard *g);
 /* How many replicas the record requires to have a write before it is acknowledged. With 0, only the
  * server's own configuration applies. */
 int guard_acks(const struct guard *g);
+/* Call when the options `promise` or min-replicas-ack (`for_all_keys`) may have changed. */
+void guard_set_promises(struct guard *g, const struct promises *promises, int for_all_keys);
 
 void guard_register_info(struct guard *g, struct info_registry *registry);
 

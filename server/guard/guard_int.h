@@ -19,6 +19,9 @@ void guard_detach(struct guard *g, uint64_t epoch);
 void guard_update_replica_state(struct guard *g);
 /* Whether this replica's acknowledgements count towards the quorum. */
 bool guard_replica_counts(const struct guard *g, const struct replica *replica);
+/* --- promised.c --- */
+/* The number of replicas that every promised write is on, for heartbeats; 0: none is promised. */
+unsigned guard_promised_replicas(struct guard *g);
 /* --- lease_check.c --- */
 int64_t guard_lease_ms(const struct guard *g); /* time left on the lease; -1: it never expires */
 /* The server has lost its role while replies were withheld: they become UNCONFIRMED errors. */

@@ -5,7 +5,8 @@
  *      epoch, offset, start of the turn ──── board ─────►      RENEWED ◄───────────┘
  *      replies may be sent until ◄────────── board ──────── the lease ◄─┘
  *
- * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run>`. The replies are
+ * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run> <promised>
+ * <linked>`; earlier releases neither send nor read the last two. The replies are
  * `RENEWED <seq> <configuration>`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets a reply to every
  * heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept, because a renewal
  * counts from when its heartbeat was sent.
@@ -24,6 +25,7 @@
 #include <string.h>
 
 #define BEAT_US      100000
+#define BEAT_WORDS   11
 #define BEATS_KEPT   32
 #define THROTTLED_US 1000000  /* interval of heartbeats to a sentinel that does not reply */
 #define SILENCE_US   30000000 /* a sentinel that is silent this long is dropped: its host may be gone */
@@ -102,8 +104,8 @@ static void flush(struct sentinel *s) {
 }
 
 static void send_command(struct sentinel *s, const char *const *words, int count) {
-    struct slice argv[9];
-    must(count <= 9);
+    struct slice argv[BEAT_WORDS];
+    must(count <= BEAT_WORDS);
     for (int i = 0; i < count; i++)
         argv[i] = slice_of(words[i]);
     aof_put_command(&s->out, argv, count);
@@ -124,7 +126,7 @@ static void beat(struct sentinel *s, int64_t now_us) {
     if (!primary) s->unanswered_us = 0;
     if (io_stream_closing(&s->stream) || io_stream_sending(&s->stream) || is_throttled(s, now_us)) return;
     if (primary && s->unanswered_us == 0) s->unanswered_us = now_us;
-    char seq[24], epoch[24], version[24], offset[24], turn_ms[24];
+    char seq[24], epoch[24], version[24], offset[24], turn_ms[24], promised[24];
     int64_t since_us = BOARD_GET(b->turn_since_us);
     enum member_state state = (enum member_state)BOARD_GET(b->state);
     s->sent_us[++s->seq % BEATS_KEPT] = now_us;
@@ -134,16 +136,19 @@ static void beat(struct sentinel *s, int64_t now_us) {
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)BOARD_GET(b->offset));
     snprintf(turn_ms, sizeof(turn_ms), "%lld",
              since_us && now_us > since_us ? (long long)(now_us - since_us) / 1000 : 0);
-    const char *const words[] = {"BEAT",
-                                 seq,
-                                 primary ? "primary" : "replica",
-                                 epoch,
-                                 version,
-                                 offset,
-                                 turn_ms,
-                                 member_state_name(state),
-                                 s->heartbeat->run_id};
-    send_command(s, words, 9);
+    snprintf(promised, sizeof(promised), "%u", BOARD_GET(b->promised));
+    const char *const words[BEAT_WORDS] = {"BEAT",
+                                           seq,
+                                           primary ? "primary" : "replica",
+                                           epoch,
+                                           version,
+                                           offset,
+                                           turn_ms,
+                                           member_state_name(state),
+                                           s->heartbeat->run_id,
+                                           promised,
+                                           BOARD_GET(b->linked) ? "1" : "0"};
+    send_command(s, words, BEAT_WORDS);
 }
 
 static void beat_all(struct heartbeat *w) {

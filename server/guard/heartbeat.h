@@ -23,6 +23,8 @@ struct heartbeat_board {
     uint64_t epoch, version, offset;
     uint32_t state;        /* enum member_state */
     bool primary;          /* it reports the role "primary" */
+    bool linked;           /* its link to a primary is up */
+    unsigned promised;     /* guard_promised_replicas */
     int64_t turn_since_us; /* when the current turn began; 0: the loop is idle */
     bool waits;            /* replies are withheld until the lease is renewed */
     /* Written by the heartbeat thread. */

@@ -1,5 +1,6 @@
 /* Scenarios and random faults for the controller, in a simulated deployment (deployment.h). TORC_SIM_SEED
  * replays one seed, TORC_SIM_SEEDS sets the number of seeds, and TORC_TEST_LOG=1 prints a trace. */
+#include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include "tests/sim/sentinel/deployment.h"
 #include "tests/sim/sentinel/planted.h"
@@ -222,6 +223,212 @@ static void a_minority_cannot_end_a_lease(void **state) {
     deployment_end(&d);
 }
 
+static const struct record_group *group_at(const struct deployment *d, unsigned sentinel) {
+    return record_group(controller_record(d->sentinels[sentinel].controller), SLICE("group"));
+}
+
+static bool is_serving(const struct deployment *d) {
+    return d->now_us - d->answered_us < 100000;
+}
+
+static void assert_violated_and_end(struct deployment *d) {
+    assert_true(d->violation[0] != 0);
+    deployment_end(&d);
+}
+
+static bool wait_long(void *arg, struct record *r, struct buf *why) {
+    return record_set(r, "group", "down-after-milliseconds", "10000", why);
+}
+
+/* The only replica stops, and later the primary. The replica is back first. */
+static struct deployment *return_stale(enum plant plant) {
+    struct deployment *d = deployment_begin(1, 3, 2, 0);
+    d->synced = d->expects_no_loss = true;
+    planted = plant;
+    controller_change(d->sentinels[0].controller, wait_long, changed, d, 5000000, d->now_us);
+    deployment_kill(d, 4);
+    deployment_run(d, 1000000);
+    deployment_kill(d, 3);
+    deployment_start(d, 4);
+    deployment_run(d, 8000000);
+    planted = PLANT_NONE;
+    return d;
+}
+
+static void a_stale_replica_waits_for_a_rebooting_primary(void **state) {
+    struct deployment *d = return_stale(PLANT_NONE);
+    assert_int_equal(deployment_primary(d), -1);
+    deployment_start(d, 3);
+    deployment_run(d, 1000000);
+    assert_int_equal(deployment_primary(d), 0);
+    check_and_end(d, 1);
+    d = return_stale(PLANT_NONE); /* but no longer than down-after-milliseconds */
+    d->expects_no_loss = false;
+    deployment_run(d, 3000000);
+    assert_int_equal(deployment_primary(d), 1);
+    check_and_end(d, 1);
+    assert_violated_and_end(return_stale(PLANT_STALE_IS_CURRENT));
+}
+
+static void a_linked_replica_does_not_wait(void **state) {
+    struct deployment *d = deployment_begin(1, 3, 2, 0);
+    controller_change(d->sentinels[0].controller, wait_long, changed, d, 5000000, d->now_us);
+    deployment_run(d, 500000);
+    deployment_kill(d, 3);
+    deployment_run(d, 600000);
+    assert_true(is_serving(d));
+    check_and_end(d, 1);
+}
+
+/* Only one replica has the promised writes. It stalls while the primary dies and all sentinels restart. */
+static struct deployment *stall_promised_copy(enum plant plant) {
+    struct deployment *d = deployment_begin(2, 3, 3, 0);
+    d->synced = true;
+    d->promised = 1;
+    planted = plant;
+    deployment_kill(d, 5);
+    deployment_run(d, 2000000);
+    deployment_pause(d, 4, 3000000);
+    deployment_kill(d, 3);
+    for (unsigned i = 0; i < 3; i++) {
+        deployment_kill(d, i);
+        deployment_start(d, i);
+    }
+    deployment_start(d, 5);
+    deployment_run(d, 6000000);
+    assert_true(is_serving(d));
+    planted = PLANT_NONE;
+    return d;
+}
+
+static void a_promise_binds_the_failover(void **state) {
+    struct deployment *d = stall_promised_copy(PLANT_NONE);
+    assert_int_equal(record_election_acks(group_at(d, 0)), 1);
+    d->promised = 0;
+    deployment_run(d, 1000000);
+    assert_int_equal(record_election_acks(group_at(d, 0)), 0);
+    check_and_end(d, 2);
+    assert_violated_and_end(stall_promised_copy(PLANT_IGNORES_PROMISES));
+}
+
+static void the_best_copy_leads_when_all_are_back(void **state) {
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        struct deployment *d = deployment_begin(seed, 3, 3, 1);
+        d->synced = false;
+        for (unsigned node = 0; node < 6; node++)
+            deployment_kill(d, node);
+        for (unsigned i = 0; i < 6; i++) {
+            assert_int_equal(deployment_primary(d), -1);
+            deployment_start(d, (unsigned)(seed + (seed % 2 ? i : 5 * i)) % 6);
+            deployment_run(d, i < 4 ? 1000000 : 0);
+        }
+        deployment_run(d, 3000000);
+        assert_true(is_serving(d));
+        assert_non_null(record_setting(group_at(d, 0), RECORD_POSSIBLE_LOSS));
+        check_and_end(d, seed);
+    }
+}
+
+/* All servers crash, and one returns without its disk, which may only be unmounted. */
+static int primary_beside_empty_disk(enum plant plant) {
+    struct deployment *d = deployment_begin(1, 3, 3, 1);
+    d->synced = false;
+    planted = plant;
+    for (unsigned node = 3; node < 6; node++)
+        deployment_kill(d, node);
+    deployment_run(d, 1000000);
+    record_deinit(&d->servers[1].record);
+    d->servers[1].fence_epoch = d->servers[1].len = 0;
+    for (unsigned node = 3; node < 6; node++)
+        deployment_start(d, node);
+    deployment_run(d, 8000000);
+    planted = PLANT_NONE;
+    int primary = deployment_primary(d);
+    deployment_end(&d);
+    return primary;
+}
+
+static void a_member_without_its_disk_is_not_back(void **state) {
+    assert_int_equal(primary_beside_empty_disk(PLANT_NONE), -1);
+    assert_true(primary_beside_empty_disk(PLANT_EMPTY_IS_BACK) >= 0);
+}
+
+static void a_forced_failover_moves_a_hung_primary(void **state) {
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        struct deployment *d = deployment_begin(seed, 3, 3, (unsigned)(seed % 2));
+        struct buf why = {0};
+        d->servers[0].hung = true;
+        deployment_run(d, 1000000);
+        assert_true(controller_failover(d->sentinels[seed % 3].controller, "group", FAILOVER_FORCED, NULL,
+                                        d->now_us, &why));
+        deployment_run(d, 1500000);
+        assert_true(deployment_primary(d) > 0 && is_serving(d));
+        assert_null(record_setting(group_at(d, 0), RECORD_POSSIBLE_LOSS));
+        check_and_end(d, seed);
+    }
+}
+
+static void repeated_stalls_cause_one_failover(void **state) {
+    struct deployment *d = deployment_begin(3, 3, 3, 0);
+    struct controller *first = d->sentinels[0].controller;
+    controller_change(first, wait_as_usual, changed, d, 5000000, d->now_us);
+    for (int i = 0; i < 15; i++) {
+        deployment_run(d, 1000000 + (int64_t)rng_below(&d->rng, 100000));
+        deployment_pause(d, 3 + (unsigned)deployment_primary(d), 450000);
+    }
+    deployment_run(d, 1000000);
+    assert_int_equal(group_at(d, 0)->epoch, 2);
+    assert_in_range(controller_extra_down_after_us(first, "group"), 300000, 700000);
+    /* A dead process is still replaced at once. */
+    d->longest_gap_us = 0;
+    deployment_kill(d, 3 + (unsigned)deployment_primary(d));
+    deployment_run(d, 1000000);
+    assert_true(is_serving(d) && d->longest_gap_us < 500000);
+    d->quiet = true;
+    deployment_run(d, 310000000);
+    assert_int_equal(controller_extra_down_after_us(first, "group"), 0);
+    check_and_end(d, 3);
+}
+
+/* Each primary stays silent until it has been replaced, so waiting longer never helps. */
+static void useless_extra_time_is_withdrawn(void **state) {
+    struct deployment *d = deployment_begin(3, 3, 3, 0);
+    unsigned slow = 0;
+    for (int round = 0; round < 20; round++) {
+        int primary = deployment_primary(d);
+        int64_t began_us = d->now_us;
+        deployment_cut(d, 3 + (unsigned)primary, true);
+        for (int i = 0; i < 100 && deployment_primary(d) == primary; i++)
+            deployment_run(d, 50000);
+        deployment_cut(d, 3 + (unsigned)primary, false);
+        assert_in_range(d->now_us - began_us, 0, 1200000);
+        slow += d->now_us - began_us > 600000;
+        deployment_run(d, 1500000);
+    }
+    assert_in_range(slow, 1, 4);
+    check_and_end(d, 3);
+}
+
+static bool add_second_group(void *arg, struct record *r, struct buf *why) {
+    return record_add_group(r, "second", "9999999999999999999999999999999999999999", "10.0.0.2", 7000, why);
+}
+
+static void a_fence_for_a_new_group_survives_a_restart(void **state) {
+    struct deployment *d = deployment_begin(1, 3, 2, 0);
+    controller_change(d->sentinels[0].controller, add_second_group, changed, d, 5000000, d->now_us);
+    while (watch_group(d->sentinels[1].controller, "second") == NULL)
+        deployment_run(d, 1000);
+    controller_receive(d->sentinels[1].controller, controller_id(d->sentinels[0].controller),
+                       SLICE("refuse second 2"), d->now_us);
+    deployment_run(d, 10000);
+    deployment_kill(d, 1);
+    deployment_start(d, 1);
+    const struct watched_group *w = watch_group(d->sentinels[1].controller, "second");
+    assert_non_null(w);
+    assert_int_equal(w->fence_epoch, 2);
+    check_and_end(d, 1);
+}
+
 static struct deployment *run_with_faults(uint64_t seed, enum plant plant) {
     struct deployment *d = deployment_begin(seed, 3, 3 + seed % 4 / 3, (unsigned)(seed % 2));
     d->wipes = seed % 3 == 0;
@@ -278,6 +485,15 @@ int main(void) {
         cmocka_unit_test(pending_acks_do_not_shrink_the_fence_quorum),
         cmocka_unit_test(new_sentinels_wait_for_old_leases),
         cmocka_unit_test(a_minority_cannot_end_a_lease),
+        cmocka_unit_test(a_stale_replica_waits_for_a_rebooting_primary),
+        cmocka_unit_test(a_linked_replica_does_not_wait),
+        cmocka_unit_test(a_promise_binds_the_failover),
+        cmocka_unit_test(the_best_copy_leads_when_all_are_back),
+        cmocka_unit_test(a_member_without_its_disk_is_not_back),
+        cmocka_unit_test(a_forced_failover_moves_a_hung_primary),
+        cmocka_unit_test(repeated_stalls_cause_one_failover),
+        cmocka_unit_test(useless_extra_time_is_withdrawn),
+        cmocka_unit_test(a_fence_for_a_new_group_survives_a_restart),
         cmocka_unit_test(random_faults_lose_no_write),
         cmocka_unit_test(planted_bugs_are_found),
     };

@@ -201,7 +201,7 @@ static bool is_safe(const struct deployment *d, const struct server *s, uint32_t
     unsigned have = 0;
     for (unsigned i = 0; i < g->member_count; i++)
         have += record_ack_counts(g, &g->members[i]) && s->had[server_of(&g->members[i])] >= at;
-    return have >= record_acks(g);
+    return have >= record_acks(g) && have >= d->promised;
 }
 
 /* The safety check: epochs never reply out of order, and each new epoch has all writes acknowledged before
@@ -212,19 +212,20 @@ static void check_epoch(struct deployment *d, const struct server *s) {
                          (unsigned long long)d->answered_epoch);
     if (s->epoch <= d->answered_epoch) return;
     d->answered_epoch = s->epoch;
-    if (d->acks == 0 && !d->expects_no_loss) return;
+    if (d->acks == 0 && d->promised == 0 && !d->expects_no_loss) return;
     bool *has = mem_zalloc(ENTRIES_MAX);
     for (uint32_t i = 0; i < s->len; i++)
         has[s->log[i].value] = true;
+    bool admitted = record_setting(group_of(s), RECORD_POSSIBLE_LOSS) != NULL;
     for (uint32_t i = 1; i < d->next_value; i++)
-        if (d->answered[i] && !has[i])
+        if (d->answered[i] && !has[i] && !(admitted && d->destroyed[i]))
             report_violation(d, "write %u was acknowledged, and epoch %llu does not have it", i,
                              (unsigned long long)s->epoch);
     mem_free(has);
 }
 
 static void answer_clients(struct deployment *d, struct server *s) {
-    if (s->state != MEMBER_LEADING || s->stopped || !has_lease(d, s)) return;
+    if (s->state != MEMBER_LEADING || s->stopped || s->hung || !has_lease(d, s)) return;
     unsigned kept = 0;
     for (unsigned i = 0; i < s->waiting_count; i++) {
         if (!is_safe(d, s, s->waiting[i].at)) {
@@ -390,6 +391,7 @@ static void take_beat(struct deployment *d, struct event *e) {
                                       .epoch = e->n[1],
                                       .version = e->n[2],
                                       .offset = e->n[3],
+                                      .promised = d->promised,
                                       .priority = 100};
     run_id(e->n[5], observed.run);
     struct controller_answer a = controller_member_observed(d->sentinels[e->to].controller,
@@ -519,6 +521,8 @@ void deployment_run(struct deployment *d, int64_t us) {
         bool own = e->run == client_turn;
         if (!own && (!is_up(d, e->to) || (e->from != e->to && d->cut[e->from][e->to]))) {
             /* the event is dropped */
+        } else if (!own && e->to >= d->sentinel_count && server_at(d, e->to)->hung && e->run != server_turn) {
+            /* the server never reads it */
         } else if (!own && paused_us(d, e->to) > d->now_us) {
             e->at_us = paused_us(d, e->to);
             push(d, e);
@@ -568,6 +572,17 @@ void deployment_kill(struct deployment *d, unsigned node) {
         send(d, node, i, take_reset);
 }
 
+/* Notes the acknowledged writes that no server has any more. */
+static void note_destroyed(struct deployment *d) {
+    bool *exists = mem_zalloc(ENTRIES_MAX);
+    for (unsigned i = 0; i < d->server_count; i++)
+        for (uint32_t at = 0; at < d->servers[i].len; at++)
+            exists[d->servers[i].log[at].value] = true;
+    for (uint32_t i = 1; i < d->next_value; i++)
+        d->destroyed[i] |= d->answered[i] && !exists[i];
+    mem_free(exists);
+}
+
 void deployment_start(struct deployment *d, unsigned node) {
     if (is_up(d, node)) return;
     trace(d, node, "starts");
@@ -599,6 +614,7 @@ void deployment_start(struct deployment *d, unsigned node) {
     s->renewed_primary_us = d->now_us;
     s->uncertain = !d->synced || old.uncertain;
     if (!d->synced) s->len -= (uint32_t)rng_below(&d->rng, s->len < 300 ? s->len + 1 : 300);
+    note_destroyed(d);
 }
 
 void deployment_wipe(struct deployment *d, unsigned sentinel) {
@@ -766,8 +782,11 @@ void deployment_inject_faults(struct deployment *d, unsigned faults) {
         deployment_cut(d, i, false);
     }
     deployment_run(d, 20000000);
-    if (d->now_us - d->answered_us > 1000000 && d->acks && (!d->synced || d->wipes)) {
-        /* Every member may have lost data, so only an operator can force a promotion. */
+    bool lacks_files = false;
+    for (unsigned i = 0; i < d->server_count; i++)
+        lacks_files |= d->servers[i].record.version == 0 || d->servers[i].in_full_sync;
+    if (d->now_us - d->answered_us > 1000000 && d->acks && lacks_files) {
+        /* The missing files may hold the best copy, so only an operator can force a promotion. */
         struct buf why = {0};
         d->acks = 0;
         controller_failover(d->sentinels[0].controller, GROUP, FAILOVER_FORCED, NULL, d->now_us, &why);

@@ -34,6 +34,7 @@ struct server {
     bool linked;          /* a replica that receives the replication stream */
     bool in_full_sync;    /* its data is unusable until the sync completes */
     bool stopped;         /* a primary that has fenced its own epoch */
+    bool hung;            /* it sends heartbeats and does nothing else */
     bool uncertain;       /* it restarted and may have lost writes */
     uint32_t needs;       /* log length at which `uncertain` ends; 0 if not known yet */
     uint64_t epoch;       /* the epoch in which it is primary or replica */
@@ -77,10 +78,12 @@ struct deployment {
     bool wipes;                     /* a restarting node may lose its disk */
     bool quorum;                    /* set the group's quorum to 1 */
     bool synced;                    /* servers lose nothing in a crash */
+    unsigned promised;              /* replicas that the servers' own configuration asks for */
     bool expects_no_loss; /* check for lost writes even with acks 0, because all failovers are planned */
     uint64_t answered_epoch;
     uint32_t next_value;
-    bool answered[ENTRIES_MAX]; /* the values that were acknowledged */
+    bool answered[ENTRIES_MAX];  /* the values that were acknowledged */
+    bool destroyed[ENTRIES_MAX]; /* those whose last copy was lost in a crash */
     uint64_t answers;
     int64_t answered_us, longest_gap_us;
     bool quiet; /* the client sends nothing */

@@ -42,6 +42,22 @@ static void no_write_is_lost_in_a_crash(void **state) {
     holds(&(struct failover_bounds){.writes = 1, .crashes = 1, .failovers = 1, .epochs = 2, .lean = true});
 }
 
+static void the_best_copy_leads_after_an_outage(void **state) {
+#ifdef TORC_SANITIZED
+    skip();
+#endif
+    holds(&(struct failover_bounds){
+        .writes = 1, .crashes = 2, .failovers = 1, .epochs = 2, .lean = true, .outage = true});
+}
+
+static void no_promised_write_is_lost(void **state) {
+#ifdef TORC_SANITIZED
+    skip();
+#endif
+    holds(
+        &(struct failover_bounds){.writes = 1, .failovers = 1, .epochs = 2, .lean = true, .promised = true});
+}
+
 /* This model is too large to search exhaustively, so it is sampled by random walks. */
 static void no_write_is_lost_with_competing_failovers(void **state) {
     const char *many = getenv("TORC_SIM_SEEDS");
@@ -62,6 +78,8 @@ static const struct {
 } needed[] = {
     {PLANT_FEW_REPLICAS, {.writes = 1, .failovers = 1, .epochs = 2, .lean = true}},
     {PLANT_BROKEN_PRIMARY, {.writes = 1, .crashes = 1, .failovers = 1, .epochs = 2, .lean = true}},
+    {PLANT_SOME_BACK, {.writes = 1, .crashes = 2, .failovers = 1, .epochs = 2, .lean = true, .outage = true}},
+    {PLANT_IGNORES_PROMISES, {.writes = 1, .failovers = 1, .epochs = 2, .lean = true, .promised = true}},
     {PLANT_ANY_END, {.writes = 1, .crashes = 1, .failovers = 1, .epochs = 2, .lean = true}},
 };
 
@@ -78,6 +96,8 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_acknowledged_write_is_lost),
         cmocka_unit_test(no_write_is_lost_in_a_crash),
+        cmocka_unit_test(the_best_copy_leads_after_an_outage),
+        cmocka_unit_test(no_promised_write_is_lost),
         cmocka_unit_test(no_write_is_lost_with_competing_failovers),
         cmocka_unit_test(planted_bugs_are_found),
     };

@@ -44,7 +44,7 @@ static bool is_same(const struct message *a, const struct message *b) {
     return a->kind == b->kind && a->node == b->node && a->epoch == b->epoch &&
            a->data.epoch == b->data.epoch && a->data.offset == b->data.offset &&
            a->data.completeness == b->data.completeness && strcmp(a->data.run, b->data.run) == 0 &&
-           a->promotion.changed == b->promotion.changed &&
+           a->promotion.loss == b->promotion.loss && a->promotion.changed == b->promotion.changed &&
            strcmp(a->promotion.primary, b->promotion.primary) == 0 &&
            strcmp(a->promotion.run, b->promotion.run) == 0;
 }
@@ -102,8 +102,10 @@ static void answer(struct failover_world *w, unsigned self) {
     while (first < p->len && p->log[first] != p->epoch << 4)
         first++;
     if (safe <= first) return; /* no replica has the first entry of the epoch */
+    /* A write may be missing only if crashes destroyed every copy, and the record admits a possible loss. */
+    unsigned owed = w->acknowledged & ~(record_setting(g, RECORD_POSSIBLE_LOSS) ? w->destroyed : 0u);
     for (unsigned write = 1; write <= w->writes; write++)
-        if (w->acknowledged & 1u << write && !has_write(p, write))
+        if (owed & 1u << write && !has_write(p, write))
             report_violation(w, "a primary replies although it lacks an acknowledged write");
     for (unsigned i = 0; i < safe; i++)
         if (p->log[i] & 15) w->acknowledged |= (uint8_t)(1u << (p->log[i] & 15));
@@ -170,6 +172,10 @@ static void crash(struct failover_world *w, unsigned self) {
     m->linked = m->stopped = false;
     m->state = MEMBER_FENCED;
     w->crashes++;
+    for (unsigned write = 1; write <= w->writes; write++)
+        if (!has_write(&w->members[0], write) && !has_write(&w->members[1], write) &&
+            !has_write(&w->members[2], write))
+            w->destroyed |= (uint8_t)(w->acknowledged & 1u << write);
 }
 
 /* --- sentinels --- */
@@ -216,7 +222,9 @@ static void begin(struct failover_world *w, unsigned c, enum failover_kind kind)
         observed[i] = observed_state_of(w, i);
     if (kind == FAILOVER_UNPLANNED && observed[primary_of(w)].state == MEMBER_LEADING)
         observed[primary_of(w)].state = MEMBER_SILENT; /* the suspicion may be wrong */
-    w->coordinators[c] = failover_create(kind, &w->record->record, group_of(w), observed, NULL, -1000000, 0);
+    struct last_heartbeat last = {.promised = failover_bounds.promised};
+    w->coordinators[c] =
+        failover_create(kind, &w->record->record, group_of(w), observed, &last, NULL, -1000000, 0);
     w->failovers++;
 }
 
@@ -313,6 +321,7 @@ static bool is_possible(const struct failover_world *w, unsigned number) {
     if (number >= CONFIRM) return w->coordinators[number - CONFIRM] != NULL;
     if (number >= SEE) return w->coordinators[(number - SEE) / 3] != NULL;
     if (number >= WAITED) return w->coordinators[number - WAITED] != NULL;
+    if (number >= BEGIN && b->outage && ((number - BEGIN) % 2 || w->crashes < b->crashes)) return false;
     if (number >= BEGIN)
         return w->coordinators[(number - BEGIN) / 2] == NULL && (number < BEGIN + 2 || w->coordinators[0]) &&
                w->failovers < b->failovers && group_of(w)->epoch < b->epochs;
@@ -431,7 +440,7 @@ static uint64_t mix(uint64_t h, uint64_t x) {
 
 static uint64_t failover_hash(const struct failover *f) {
     uint64_t h = mix(f->kind | f->phase << 8 | f->promotion.epoch << 16, f->promotion.changed);
-    h = mix(h, (uint64_t)f->promotion.primary[0]);
+    h = mix(h, (uint64_t)f->promotion.primary[0] | f->promotion.loss << 8);
     for (unsigned i = 0; i < f->sentinel_count; i++)
         h = mix(h, f->sentinels[i].fenced);
     for (unsigned i = 0; i < f->member_count; i++) {
@@ -450,12 +459,13 @@ static uint64_t hash(const void *state) {
     const struct record_group *g = group_of(w);
     uint64_t h = XXH3_64bits(w->members, sizeof(w->members));
     h = mix(h, XXH3_64bits(w->messages, (message_count + 63) / 64 * 8));
-    h = mix(h, g->epoch | g->changed << 8 | (uint64_t)g->primary[0] << 16);
+    h = mix(h, g->epoch | g->changed << 8 | (uint64_t)g->primary[0] << 16 | (uint64_t)g->setting_count << 24);
     for (unsigned i = 0; i < 3; i++)
         h = mix(h, w->sentinels[i] | (uint64_t)g->members[i].away << 8);
     for (unsigned i = 0; i < 2; i++)
         h = mix(h, w->coordinators[i] ? failover_hash(w->coordinators[i]) : i);
-    return mix(h, w->writes | w->crashes << 8 | w->failovers << 16 | (uint64_t)w->acknowledged << 24);
+    return mix(h, w->writes | w->crashes << 8 | w->failovers << 16 | (uint64_t)w->acknowledged << 24 |
+                      (uint64_t)w->destroyed << 32);
 }
 
 static const char *violation(const void *state) {
@@ -520,7 +530,8 @@ void failover_world_begin(struct failover_world *w) {
         must(i == 0 ? record_add_group(r, "g", id, "h", 10, &why)
                     : record_add_member(r, "g", id, "h", (uint16_t)(10 + i), &why));
     }
-    must(record_set_acks(r, "g", 1, &why) && record_commit_pending(r, "g", 1, r->version, &why));
+    if (!failover_bounds.promised)
+        must(record_set_acks(r, "g", 1, &why) && record_commit_pending(r, "g", 1, r->version, &why));
     r->groups[0].changed = r->version = 1; /* versions must fit in a byte */
     lead(&w->members[0], 1);
     for (unsigned i = 0; i < 3; i++) {

@@ -15,8 +15,10 @@
 
 struct failover_bounds {
     unsigned writes, crashes, failovers, epochs;
-    bool lean;   /* drop messages that can no longer have an effect */
-    bool synced; /* a crashed member keeps all of its data */
+    bool lean;     /* drop messages that can no longer have an effect */
+    bool synced;   /* a crashed member keeps all of its data */
+    bool outage;   /* all crashes come before the first failover, which is unplanned */
+    bool promised; /* the primary's configuration asks for the replica, and the record has no acks */
 };
 
 struct shared_record;
@@ -35,6 +37,7 @@ struct failover_world {
     struct failover *coordinators[2];
     uint64_t messages[FAILOVER_MESSAGES / 64]; /* bitmap of the messages sent so far */
     uint8_t writes, crashes, failovers, acknowledged, answered_epoch;
+    uint8_t destroyed; /* bitmap of the writes whose last copy was lost in a crash */
     const char *violation;
 };
 

@@ -71,6 +71,34 @@ bool __wrap_rule_knows_stream_end(const struct member_position *primary, const c
     return planted == PLANT_ANY_END || __real_rule_knows_stream_end(primary, primary_run);
 }
 
+unsigned __real_rule_fence_quorum(const struct record_group *g, unsigned promised);
+unsigned __wrap_rule_fence_quorum(const struct record_group *g, unsigned promised);
+unsigned __wrap_rule_fence_quorum(const struct record_group *g, unsigned promised) {
+    return planted == PLANT_IGNORES_PROMISES ? record_fence_quorum_for(g, g->acks)
+                                             : __real_rule_fence_quorum(g, promised);
+}
+
+bool __real_rule_all_back(unsigned back, unsigned members);
+bool __wrap_rule_all_back(unsigned back, unsigned members);
+bool __wrap_rule_all_back(unsigned back, unsigned members) {
+    return (planted == PLANT_SOME_BACK && back) || __real_rule_all_back(back, members);
+}
+
+bool __real_rule_is_back(const struct member_position *data, bool has_record);
+bool __wrap_rule_is_back(const struct member_position *data, bool has_record);
+bool __wrap_rule_is_back(const struct member_position *data, bool has_record) {
+    return planted == PLANT_EMPTY_IS_BACK || __real_rule_is_back(data, has_record);
+}
+
+bool __real_rule_is_current(const struct member_position *data, bool was_linked,
+                            const struct last_heartbeat *last);
+bool __wrap_rule_is_current(const struct member_position *data, bool was_linked,
+                            const struct last_heartbeat *last);
+bool __wrap_rule_is_current(const struct member_position *data, bool was_linked,
+                            const struct last_heartbeat *last) {
+    return planted == PLANT_STALE_IS_CURRENT || __real_rule_is_current(data, was_linked, last);
+}
+
 SKIP_WHEN_PLANTED(rule_assert_renewable, (uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch),
                   (epoch, fence_epoch, record_epoch))
 SKIP_WHEN_PLANTED(rule_assert_detachable, (const struct failover *f, int64_t lease_ends_us, int64_t now_us),

@@ -37,7 +37,7 @@ static unsigned successor(enum failover_kind kind, unsigned priority_ahead, unsi
     struct record r = {0};
     make(&r);
     const struct record_group *g = &r.groups[0];
-    struct failover *f = failover_create(kind, &r, g, observed, NULL, 0, 1);
+    struct failover *f = failover_create(kind, &r, g, observed, &(struct last_heartbeat){0}, NULL, 0, 1);
     failover_sentinel_fenced(f, r.sentinels[0].id, g->epoch + 1, 0, 1);
     unsigned member = proposed(f, g);
     failover_destroy(&f);
@@ -85,7 +85,8 @@ static void outage_init(struct outage *o, enum failover_kind kind) {
     *o = (struct outage){.now_us = 1};
     make(&o->record);
     const struct record_group *g = &o->record.groups[0];
-    o->failover = failover_create(kind, &o->record, g, observed, NULL, 0, o->now_us);
+    o->failover =
+        failover_create(kind, &o->record, g, observed, &(struct last_heartbeat){0}, NULL, 0, o->now_us);
     failover_sentinel_fenced(o->failover, o->record.sentinels[0].id, 2, 0, o->now_us);
     for (unsigned i = AHEAD; i < MEMBERS; i++)
         failover_member_fenced(o->failover, g->members[i].id, 2, 0, o->now_us);
