@@ -312,9 +312,7 @@ bool service_start(struct service *s) {
     }
     rng_hex(&s->rng, s->run_id, 40);
     s->options.tls.log = &s->log;
-    struct conf_error tls_error;
-    if (s->options.use_tls && tls_to_connect(&s->options.tls, &tls_error) == NULL)
-        log_warning(&s->log, "tls-replication is on, but TLS cannot be configured: %s", tls_error.text);
+    if (s->options.use_tls) tls_check_outgoing(&s->options.tls, "tls-replication");
     if (s->options.use_tls) s->options.settings.tls = &s->options.tls;
     s->started_us = s->ticked_us = io_now_us(s->io);
     clients_init(&s->clients, s->io, &s->log, &s->options.clients, &s->options.tls, &s->options.users,

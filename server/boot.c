@@ -179,6 +179,9 @@ static void start_replication(struct server *s) {
                                .address = net_session_addr,
                                .unsent = net_session_unsent,
                                .describe = net_session_describe};
+    s->repl.conf.tls = &s->tls;
+    if (s->repl.conf.encrypted || s->tls.conf.cluster)
+        tls_check_outgoing(&s->tls, s->repl.conf.encrypted ? "tls-replication" : "tls-cluster");
     repl_start(&s->repl, &parts);
     struct shutdown_drain *drain = &s->system.drain;
     drain->io = s->io;

@@ -103,6 +103,12 @@ struct io_tls_context *tls_to_accept(struct tls_options *tls, struct conf_error 
     return context == NULL || io_tls_context_accepts(context) || has_no_certificate(err) ? context : NULL;
 }
 
+void tls_check_outgoing(struct tls_options *tls, const char *option) {
+    struct conf_error err;
+    if (tls_to_connect(tls, &err) == NULL)
+        log_warning(tls->log, "%s is on, but TLS cannot be configured: %s", option, err.text);
+}
+
 void tls_begin_changes(struct tls_options *tls) {
     tls->batching = true;
 }

@@ -40,6 +40,8 @@ const struct conf_option *tls_option_at(size_t i); /* iterates over the options;
 struct io_tls_context *tls_to_connect(struct tls_options *tls, struct conf_error *err);
 struct io_tls_context *tls_to_accept(struct tls_options *tls,
                                      struct conf_error *err); /* the same, but requires a certificate */
+/* Call at the start if `option` encrypts outgoing connections. Logs now what would fail at the first one. */
+void tls_check_outgoing(struct tls_options *tls, const char *option);
 /* Call periodically. If the files have changed, a thread loads them and a later call installs the result.
  * Returns true when a new context was installed. */
 bool tls_look_at_files(struct tls_options *tls);

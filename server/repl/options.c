@@ -1,6 +1,7 @@
 /* The table of replication options, with the names, aliases and defaults that they have in Redis. Most are
  * read where they are used; those with `.apply` also take effect at once through repl_conf.changed. */
 #include "server/repl/options.h"
+#include "common/net/tls.h"
 #include <limits.h>
 
 #define FIELD       struct repl_conf
@@ -26,6 +27,11 @@ static bool notify_changed(void *owner, struct conf_error *err) {
     return true;
 }
 
+static bool check_tls(void *owner, struct conf_error *err) {
+    const struct repl_conf *options = owner;
+    return !options->encrypted || options->tls == NULL || tls_to_connect(options->tls, err);
+}
+
 static const struct conf_option options[] = {
     CONF_OPT_CUSTOM("replicaof", FIELD, primary, &conf_primary_type, NULL,
                     .flags = CONF_IMMUTABLE | CONF_MULTI_ARG, ALIAS("slaveof")),
@@ -42,7 +48,7 @@ static const struct conf_option options[] = {
     CONF_OPT_ENUM("repl-diskless-load", FIELD, load_mode, load_modes, "disabled", .flags = CONF_DENY_LOADING),
     CONF_OPT_INT("repl-ping-replica-period", FIELD, ping_period_s, 1, INT_MAX, "10",
                  ALIAS("repl-ping-slave-period")),
-    CONF_OPT_BOOL("tls-replication", FIELD, encrypted, "no"),
+    CONF_OPT_BOOL("tls-replication", FIELD, encrypted, "no", .apply = check_tls),
     CONF_OPT_INT("repl-timeout", FIELD, timeout_s, 1, INT_MAX, "60"),
     CONF_OPT_MEMORY("repl-backlog-size", FIELD, backlog_size, 1, INT64_MAX, "1mb", .adjust = raise_backlog,
                     .apply = notify_changed),

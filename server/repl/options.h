@@ -19,7 +19,8 @@ struct repl_conf {
     bool announced;
     int priority;
     bool read_only, serves_stale, ignores_maxmemory, empties_with_primary;
-    bool encrypted; /* tls-replication */
+    bool encrypted;          /* tls-replication */
+    struct tls_options *tls; /* borrowed; NULL until replication has started */
     bool diskless;
     int sync_delay_s, sync_replicas_max, load_mode;
     int ping_period_s, timeout_s;

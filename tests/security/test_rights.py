@@ -108,9 +108,7 @@ def test_open_proxy_warns_and_hides_passwords(sandbox):
 
 @pytest.mark.parametrize("options, warns", [([], False), (["--bind", "*"], True), (["--bind", "*", "--requirepass", "pw"], False),
                                             (["--bind", "*", "--protected-mode", "yes"], False)])
+@pytest.mark.usefixtures("network")
 def test_open_sentinel_warns(sandbox, options, warns):
-    """It runs in a network namespace of its own, where no other host can reach it."""
-    sentinel = sandbox.sentinel(*options, start=False)
-    process = sandbox.spawn("isolated", "unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", *sentinel.command())
-    wait_until(lambda: "Ready to accept" in process.log(), "the sentinel has started")
-    assert ("without a password" in process.log()) == warns
+    """It runs in a private network, where no real host can reach it."""
+    assert ("without a password" in sandbox.sentinel(*options).log()) == warns

@@ -82,3 +82,13 @@ def test_programs_survive_the_filter(sandbox, restrict, engine):
     sentinel.start(preexec_fn=restrict)
     assert sentinel.run("SENTINEL", "FLUSHCONFIG")
     wait_until(lambda: sentinel.client().sentinel_slaves("group"), "the sentinel finds the replica")
+
+
+@pytest.mark.usefixtures("network")
+def test_cluster_member_finds_its_address_without_netlink(sandbox, restrict):
+    """The machine has one of the map's two addresses."""
+    server = sandbox.server("--cluster-enabled", "yes", start=False).start(preexec_fn=restrict)
+    slot_map = "epoch 1\nshard other 10.9.0.1:{0} 0-99\nshard own 10.9.0.254:{0} 100-16383\n".format(server.port)
+    connection = server.connect()
+    connection.run("CLUSTER", "SETMAP", slot_map)
+    assert connection.run("SET", "key", 1) == b"OK"

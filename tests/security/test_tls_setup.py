@@ -6,7 +6,7 @@ import subprocess
 import pytest
 import redis
 
-from lib import wait_until
+from lib import Deployment, wait_until
 from lib.certificates import Certificates
 from lib.wait import TIMEOUT_S
 
@@ -124,3 +124,34 @@ def test_one_port_for_both_protocols(sandbox, certificates):
     assert plain.ping()
     with pytest.raises(redis.ConnectionError):
         server.client(ssl=False).ping()
+
+
+def test_idle_plaintext_client_outlives_the_handshake_timeout(sandbox, certificates):
+    server = sandbox.server("--tls-allow-plaintext", "yes", tls=certificates)
+    idle = server.connect()
+    wait_until(lambda: server.info("clients")["plaintext_connections"] == 1, "the silent connection counts as plaintext")
+    assert idle.run("PING") == b"PONG"
+
+
+@pytest.mark.parametrize("option", ["tls-replication", "tls-cluster"])
+def test_server_reports_unusable_files_before_it_connects(sandbox, certificates, option):
+    """A primary would otherwise find the mistake only when it becomes a replica."""
+    missing = ["--tls-ca-cert-file", certificates.path("missing")]
+    assert "No such file" in sandbox.server("--" + option, "yes", *missing).log()
+    with pytest.raises(redis.ResponseError, match="No such file"):
+        sandbox.server(*missing).client().config_set(option, "yes")
+
+
+def test_no_message_is_lost_when_tls_cluster_changes(sandbox, certificates):
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, use_ctl=True, tolerant=True, tls=certificates,
+                            server_options=["--cluster-enabled", "yes", "--tls-allow-plaintext", "yes"]).start()
+    subscriber, pipeline = deployment.primary("two").connect(), deployment.primary("one").client().pipeline(transaction=False)
+    subscriber.run("SUBSCRIBE", "news")
+    for i in range(5000):
+        pipeline.publish("news", i)
+        if i % 1000 == 500:
+            pipeline.config_set("tls-cluster", "no" if i // 1000 % 2 else "yes")
+        if i % 250 == 249:
+            pipeline.execute()
+    assert [int(subscriber.read()[2]) for _ in range(5000)] == list(range(5000))
+    wait_until(lambda: deployment.primary("two").info("clients")["plaintext_connections"] == 1, "only the subscriber is plaintext")
