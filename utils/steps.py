@@ -90,7 +90,7 @@ TEST = [
     BUILD_PROGRAMS,
     BUILD_NPM,
     waits("tcl-debug-io_uring", "tests/tcl/run --quiet --server build/debug/torc-server --engine io_uring --seed 1", PROGRAMS),
-    waits("quick-processes", "pytest-3 -m quick --build build/debug", PROGRAMS + NPM, REDIS),
+    waits("quick-processes", "pytest-3 tests -m quick --build build/debug", PROGRAMS + NPM, REDIS),
     waits("quick-proxy", "tests/proxy/run --build build/debug", PROGRAMS, REDIS),
     waits("quick-crash", "tests/crash/run --server build/debug/torc-server --rounds 3", PROGRAMS),
     waits("quick-clients", "tests/interop/run --server build/debug/torc-server", PROGRAMS + NPM),
