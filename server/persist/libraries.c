@@ -6,14 +6,14 @@
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_out.h"
 
-/* Returns the name from the first line, "#!lua name=<name>"; empty if there is none. */
+/* Returns the name from the first line, "#!lua name=<name>"; the whole text if there is none. */
 static struct slice name_of(struct slice text) {
     static const char mark[] = "name=";
     const char *end = memchr(text.ptr, '\n', text.len), *at = text.ptr;
     if (end == NULL) end = text.ptr + text.len;
     while (end - at >= (ptrdiff_t)strlen(mark) && memcmp(at, mark, strlen(mark)) != 0)
         at++;
-    if (end - at < (ptrdiff_t)strlen(mark)) return (struct slice){NULL, 0};
+    if (end - at < (ptrdiff_t)strlen(mark)) return text;
     at += strlen(mark);
     const char *from = at;
     while (at < end && *at != ' ' && *at != '\r')
@@ -21,20 +21,26 @@ static struct slice name_of(struct slice text) {
     return (struct slice){from, (size_t)(at - from)};
 }
 
-static bool remove_named(struct libraries *l, struct slice name) {
-    size_t before = l->count;
-    for (size_t i = 0; i < l->count; i++) {
-        if (name.len == 0 || !slice_eq(name_of(l->list[i]), name)) continue;
-        mem_free((char *)l->list[i].ptr);
-        l->list[i--] = l->list[--l->count];
-    }
-    return l->count != before;
+static void set_position(struct libraries *l, size_t i) {
+    map_put(&l->positions, name_of(l->list[i]), (void *)(uintptr_t)(i + 1));
+}
+
+bool libraries_remove(struct libraries *l, struct slice text) {
+    size_t position = (uintptr_t)map_remove(&l->positions, name_of(text));
+    if (position == 0) return false;
+    size_t i = position - 1;
+    mem_free((char *)l->list[i].ptr);
+    l->list[i] = l->list[--l->count];
+    if (i < l->count) set_position(l, i);
+    l->generation++;
+    return true;
 }
 
 bool libraries_add(struct libraries *l, struct slice text) {
-    bool replaced = remove_named(l, name_of(text));
+    bool replaced = libraries_remove(l, text);
     l->list = mem_realloc(l->list, (l->count + 1) * sizeof(*l->list));
     l->list[l->count++] = (struct slice){mem_strndup(text.ptr, text.len), text.len};
+    set_position(l, l->count - 1);
     l->generation++;
     return replaced;
 }
@@ -43,6 +49,7 @@ void libraries_clear(struct libraries *l) {
     for (size_t i = 0; i < l->count; i++)
         mem_free((char *)l->list[i].ptr);
     mem_free(l->list);
+    map_deinit(&l->positions);
     *l = (struct libraries){.generation = l->generation + 1};
 }
 
@@ -50,6 +57,7 @@ void libraries_take(struct libraries *l, struct libraries *from) {
     libraries_clear(l);
     l->list = from->list;
     l->count = from->count;
+    l->positions = from->positions;
     *from = (struct libraries){0};
 }
 

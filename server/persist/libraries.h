@@ -4,15 +4,19 @@
 #define TORC_PERSIST_LIBRARIES_H
 
 #include "common/base/buf.h"
+#include "common/base/map.h"
 
 struct libraries {
     struct slice *list; /* owned, and so are the texts */
     size_t count;
-    uint64_t generation; /* incremented by every change */
+    struct map positions; /* by name: the index in `list`, plus one */
+    uint64_t generation;  /* incremented by every change */
 };
 
 /* Adds a copy of the text. Returns true if it replaced a library of the same name. */
 bool libraries_add(struct libraries *l, struct slice text);
+/* Removes the library that has the same name as this text. Returns false if there is none. */
+bool libraries_remove(struct libraries *l, struct slice text);
 void libraries_clear(struct libraries *l);
 /* Replaces all libraries by those of `from`, which is left empty. */
 void libraries_take(struct libraries *l, struct libraries *from);
