@@ -43,6 +43,7 @@ enum client_flags {
     CLIENT_RESTRICTED = 1 << 21,      /* its commands need an ACL check (users/access.h) */
     CLIENT_ACL_PENDING = 1 << 22,     /* its next command waits for a refresh of the user table */
     CLIENT_OWN_CREDENTIALS = 1 << 23, /* its requests in flight run as its own user (dispatch.c) */
+    CLIENT_WANTS_DEBUGGER = 1 << 24,  /* has sent SCRIPT DEBUG YES or SYNC: its EVAL commands are rejected */
 };
 
 struct access;

@@ -108,3 +108,15 @@ const struct request_ops scripts_ops = {refused, redirect_lost, writes, redirect
 bool scripts_applies(const struct command_spec *spec) {
     return spec->id == CMD_EVALSHA || spec->id == CMD_EVALSHA_RO;
 }
+
+void scripts_note_debug_mode(struct client *c, struct slice mode) {
+    if (slice_is(mode, "yes") || slice_is(mode, "sync")) c->flags |= CLIENT_WANTS_DEBUGGER;
+    if (slice_is(mode, "no")) c->flags &= ~(uint32_t)CLIENT_WANTS_DEBUGGER;
+}
+
+const char *scripts_debug_error(const struct command_spec *spec) {
+    if (spec->id != CMD_EVAL && spec->id != CMD_EVAL_RO && !scripts_applies(spec)) return NULL;
+    return "ERR The script was not run, because the proxy has no debugger. Use redis-cli --ldb-sync-mode on "
+           "a "
+           "test server, or send SCRIPT DEBUG NO";
+}

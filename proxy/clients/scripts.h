@@ -13,4 +13,11 @@ bool scripts_applies(const struct command_spec *spec);
 /* The request_ops of EVALSHA and EVALSHA_RO. */
 extern const struct request_ops scripts_ops;
 
+struct client;
+/* The proxy has no debugger and rejects SCRIPT DEBUG, but `redis-cli --ldb` sends its script all the same. So
+ * after SCRIPT DEBUG YES or SYNC the client's EVAL commands are rejected too, until SCRIPT DEBUG NO. */
+void scripts_note_debug_mode(struct client *c, struct slice mode);
+/* For a client with CLIENT_WANTS_DEBUGGER: returns the error for this command, or NULL if it may run. */
+const char *scripts_debug_error(const struct command_spec *spec);
+
 #endif

@@ -250,6 +250,7 @@ static void route_all(const struct way *way) {
 /* To clients the proxy is one server, without cluster mode: libraries find out by this error. */
 static void refuse(const struct way *way) {
     char text[128];
+    if (way->spec->id == CMD_SCRIPT_DEBUG) scripts_note_debug_mode(way->client, way->argv[2]);
     if (way->spec->parent == CMD_CLUSTER || way->spec->id == CMD_ASKING) {
         reply_error(way->client, "ERR This instance has cluster support disabled");
         return;
@@ -463,6 +464,10 @@ static const char *refusal(const struct way *way, char *room, size_t size) {
     if (unlikely(c->flags & CLIENT_RESTRICTED)) {
         const char *error = judge(way);
         if (error) return error;
+    }
+    if (unlikely(c->flags & CLIENT_WANTS_DEBUGGER) && scripts_debug_error(way->spec)) {
+        if (transaction_queues(c)) transaction_spoil(way->client);
+        return scripts_debug_error(way->spec);
     }
     if (unlikely(c->flags & CLIENT_MONITORS) && way->spec->flags & (COMMAND_WRITE | COMMAND_READONLY))
         return "ERR Replica can't interact with the keyspace";

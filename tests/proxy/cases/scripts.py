@@ -39,3 +39,16 @@ def evalsha_is_not_resent_behind_pipelined_commands(world):
     equal((seen[1], r.get("order")), (6, b"behind"))
     wait_until(lambda: world.owner(r, "order").client().script_exists(digest) == [True], "the script is there")
     equal(r.evalsha(digest, 1, "order"), 12)
+
+
+@test
+def a_script_meant_for_the_debugger_is_not_run(world):
+    """redis-cli --ldb ignores the error of SCRIPT DEBUG and sends its script."""
+    r = world.client(single_connection_client=True)
+    r.set("orders", 1)
+    for mode in ("YES", "SYNC"):
+        refused("does not pass on", r.execute_command, "SCRIPT", "DEBUG", mode)
+        refused("script was not run", r.eval, "return redis.call('del', KEYS[1])", 1, "orders")
+        equal(r.exists("orders"), 1)
+        refused("does not pass on", r.execute_command, "SCRIPT", "DEBUG", "NO")
+        equal(r.eval("return 1", 0), 1)
