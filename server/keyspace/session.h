@@ -42,8 +42,9 @@ enum session_flags {
     SESSION_PUSHES_WAIT =
         1u << 23,            /* messages came for it while its own command ran: output_pending appends them */
     SESSION_PEER = 1u << 24, /* a sentinel or another server, which has asked for no data */
-    SESSION_RESTRICTED = 1u << 25, /* its user may not do everything */
-    SESSION_TRACKS = 1u << 26,     /* it is told when what it read changes */
+    SESSION_RESTRICTED = 1u << 25,    /* its user may not do everything */
+    SESSION_TRACKS = 1u << 26,        /* it is told when what it read changes */
+    SESSION_WANTS_DRY_RUN = 1u << 27, /* sent SCRIPT DEBUG YES: its EVAL commands are rejected */
 };
 #define SESSION_ATTENTION                                                                                    \
     (SESSION_NEEDS_AUTH | SESSION_MULTI | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_CLOSE_AFTER_REPLY | \

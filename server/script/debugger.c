@@ -556,6 +556,7 @@ void debugger_switch(struct debugger *d, struct call *call) {
         }
         *slot = id;
     } else if (slice_is(call->argv[2], "yes")) {
+        call->session->flags |= SESSION_WANTS_DRY_RUN;
         resp_error(call->reply,
                    "ERR Torc makes no copy of the data to debug a script on: use SCRIPT DEBUG SYNC, which "
                    "keeps what the script writes, on a server for tests");
@@ -564,6 +565,7 @@ void debugger_switch(struct debugger *d, struct call *call) {
         resp_error(call->reply, "ERR Use SCRIPT DEBUG YES/SYNC/NO");
         return;
     }
+    call->session->flags &= ~(uint32_t)SESSION_WANTS_DRY_RUN;
     resp_ok(call->reply);
 }
 

@@ -35,6 +35,16 @@ void debugger_deinit(struct debugger *d);
 /* Runs SCRIPT DEBUG and replies. */
 void debugger_switch(struct debugger *d, struct call *call);
 
+/* Replies with an error and returns true if the client has sent SCRIPT DEBUG YES. That command fails, but
+ * `redis-cli --ldb` sends its script all the same, and expects the writes to be discarded. */
+static inline bool debugger_rejects(struct call *call) {
+    if (likely(!(call->session->flags & SESSION_WANTS_DRY_RUN))) return false;
+    resp_error(call->reply,
+               "ERR The script was not run, because Torc cannot discard its writes as SCRIPT DEBUG "
+               "YES asks. Use redis-cli --ldb-sync-mode on a test server, or send SCRIPT DEBUG NO");
+    return true;
+}
+
 /* Whether this EVAL is to be debugged. If so, the caller must continue with debugger_begin and run_script, or
  * call debugger_end before it replies with an error. */
 bool debugger_takes(struct debugger *d, const struct call *call);

@@ -249,6 +249,7 @@ static struct eval_script *find_or_load(struct eval *e, struct call *call, bool 
 static void cmd_eval(struct call *call) {
     struct eval *e = call->module;
     int64_t keys;
+    if (debugger_rejects(call)) return;
     if (!by_text(call) && call->argv[1].len != SHA1_HEX_CHARS) {
         resp_error(call->reply, no_script);
         return;

@@ -77,6 +77,20 @@ start_server {tags {scripting}} {
         wait_for_condition 100 50 {![catch {r get x} x] && $x == 3} else { fail "it does not" }
     }
 
+    test "After SCRIPT DEBUG YES no script runs, since its writes would be kept" {
+        r set orders 1
+        set digest [r script load {return redis.call('del', 'orders')}]
+        assert_error "*use SCRIPT DEBUG SYNC*" { r script debug yes }
+        assert_error "*script was not run*" { r eval {return redis.call('del', 'orders')} 0 }
+        assert_error "*script was not run*" { r evalsha $digest 0 }
+        r multi
+        r evalsha $digest 0
+        assert_error "*script was not run*" { r exec }
+        assert_equal 1 [r exists orders]
+        r script debug no
+        r evalsha $digest 0
+    } {1}
+
     test "What cannot be debugged gives an error or runs normally" {
         assert_error "*use SCRIPT DEBUG SYNC*" { r script debug yes }
         assert_error "ERR Use SCRIPT DEBUG YES/SYNC/NO" { r script debug maybe }
