@@ -133,9 +133,18 @@ struct writing {
     int proto;
     void (*fresh_error)(void *owner, const char *code);
     void *owner;
+    struct vm *vm;
 };
 
 static void write_top(struct writing *to);
+
+/* Called before each element. A table can contain itself or hold the same value many times, so the size of a
+ * reply is not bounded by the script's memory. */
+static inline void check_progress(const struct writing *to) {
+    if (unlikely(to->vm->interrupted)) vm_tick(to->L);
+    if (unlikely(to->w->chunk_bytes > to->vm->bytes_max))
+        vm_error(to->L, "The script's reply exceeds its memory limit");
+}
 
 /* Pushes the field and returns true if it has this type. Otherwise pushes nothing. */
 static bool field_is(lua_State *L, const char *name, int type) {
@@ -148,9 +157,7 @@ static bool field_is(lua_State *L, const char *name, int type) {
 
 static void write_error(struct writing *to) {
     lua_State *L = to->L;
-    struct slice text;
-    text.ptr = lua_tolstring(L, -1, &text.len);
-    resp_error_slice(to->w, text);
+    resp_error_slice(to->w, slice_of(lua_tostring(L, -1))); /* as in Redis, the text ends at a NUL */
     lua_pop(L, 1);
     bool counted = field_is(L, COUNTED, LUA_TBOOLEAN);
     if (counted)
@@ -174,7 +181,7 @@ static void write_line(struct writing *to, void (*write)(struct resp_writer *w, 
 
 static void write_status(struct resp_writer *w, struct slice line) {
     resp_raw(w, "+", 1);
-    resp_raw(w, line.ptr, line.len);
+    if (line.len) resp_raw(w, line.ptr, strnlen(line.ptr, line.len)); /* as in Redis, it ends at a NUL */
     resp_raw(w, "\r\n", 2);
 }
 
@@ -187,6 +194,7 @@ static void write_pairs(struct writing *to, bool map) {
     struct resp_deferred head = resp_deferred(to->w);
     size_t count = 0;
     for (lua_pushnil(L); lua_next(L, -2); count++) {
+        check_progress(to);
         lua_pushvalue(L, -2); /* a copy, since lua_next needs the key unchanged */
         write_top(to);
         if (map)
@@ -226,8 +234,8 @@ static void write_array(struct writing *to) {
     for (;; count++) {
         lua_rawgeti(L, -1, (int)count + 1);
         if (lua_isnil(L, -1)) break;
+        check_progress(to);
         write_top(to);
-        if (unlikely((count & 0xfff) == 0xfff)) vm_tick(L);
     }
     lua_pop(L, 1);
     resp_deferred_fill(to->w, head, RESP_ARRAY, count);
@@ -261,7 +269,7 @@ static int64_t to_integer(double n) {
 
 static void write_top(struct writing *to) {
     lua_State *L = to->L;
-    if (!lua_checkstack(L, 4) || (const char *)__builtin_frame_address(0) < vm_of(L)->stack_end) {
+    if (!lua_checkstack(L, 4) || (const char *)__builtin_frame_address(0) < to->vm->stack_end) {
         resp_error(to->w, "ERR reached lua stack limit");
         to->fresh_error(to->owner, "ERR");
         lua_pop(L, 1);
@@ -291,6 +299,6 @@ static void write_top(struct writing *to) {
 
 void convert_write_value(lua_State *L, struct resp_writer *w, int proto,
                          void (*fresh_error)(void *owner, const char *code), void *owner) {
-    struct writing to = {L, w, proto, fresh_error, owner};
+    struct writing to = {L, w, proto, fresh_error, owner, vm_of(L)};
     write_top(&to);
 }

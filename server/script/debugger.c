@@ -7,7 +7,9 @@
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
 #include "server/script/convert.h"
+#include "server/script/failure.h"
 #include "server/script/libraries.h"
+#include "server/script/source.h"
 #include <stdio.h>
 
 #define CONTEXT_LINES 5
@@ -15,6 +17,9 @@
 #define SHOWN_MIN     60 /* the smallest line limit that a client may set */
 #define WORDS_SHOWN   10
 #define NESTING_MAX   8
+#define VALUE_BYTES_MAX                                                                                      \
+    ((size_t)1 << 20) /* of a printed value; tables can share their parts exponentially                      \
+                       */
 
 /* --- output --- */
 
@@ -81,11 +86,12 @@ static void output_around(struct debugger *d, int middle, int context) {
 /* --- values --- */
 
 static void show(struct buf *out, lua_State *L, int index, int depth) {
+    if (out->len >= VALUE_BYTES_MAX) return;
     switch (lua_type(L, index)) {
     case LUA_TSTRING: {
         size_t len;
         const char *text = lua_tolstring(L, index, &len);
-        buf_append_quoted(out, text, len);
+        buf_append_quoted(out, text, len < VALUE_BYTES_MAX ? len : VALUE_BYTES_MAX);
         break;
     }
     case LUA_TBOOLEAN: buf_append_str(out, lua_toboolean(L, index) ? "true" : "false"); break;
@@ -105,6 +111,11 @@ static void show(struct buf *out, lua_State *L, int index, int depth) {
         buf_append_char(out, '{');
         int expected = 1; /* consecutive integer keys are not shown */
         for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) {
+            if (out->len >= VALUE_BYTES_MAX) {
+                buf_append_str(out, " ...");
+                lua_pop(L, 2);
+                break;
+            }
             if (!first) buf_append_str(out, "; ");
             first = false;
             if (lua_type(L, -2) != LUA_TNUMBER || lua_tonumber(L, -2) != expected++) {
@@ -237,7 +248,8 @@ static void copy_list(lua_State *from, lua_State *to, const char *name) {
     for (int i = 1;; i++) {
         size_t len;
         lua_rawgeti(from, -1, i);
-        const char *text = lua_tolstring(from, -1, &len);
+        /* Converting a number could raise an error in `from`, which is not the protected state. */
+        const char *text = lua_type(from, -1) == LUA_TSTRING ? lua_tolstring(from, -1, &len) : NULL;
         if (text) lua_pushlstring(to, text, len);
         lua_pop(from, 1);
         if (text == NULL) break;
@@ -257,10 +269,9 @@ static int evaluate_there(lua_State *L) {
     lua_pushlstring(L, e->code.ptr, e->code.len);
     lua_pushliteral(L, "\n)");
     lua_concat(L, 3);
-    size_t len;
-    const char *text = lua_tolstring(L, -1, &len);
-    if (luaL_loadbufferx(L, text, len, "@ldb_eval", "t") != 0 &&
-        luaL_loadbufferx(L, e->code.ptr, e->code.len, "@ldb_eval", "t") != 0)
+    struct slice expression;
+    expression.ptr = lua_tolstring(L, -1, &expression.len);
+    if (source_load(L, expression, "@ldb_eval", true) != 0 && source_load(L, e->code, "@ldb_eval", true) != 0)
         return lua_error(L);
     lua_call(L, 0, 1);
     say_value(e->debugger, "<retval> ", L, -1);
@@ -288,9 +299,11 @@ static void evaluate(struct debugger *d, const struct slice *argv, int argc) {
     __atomic_signal_fence(__ATOMIC_SEQ_CST);
     if (scripts->interrupted) vm_interrupt(d->console);
     vm_enter(r->vm);
-    if (lua_cpcall(L, evaluate_there, &e) != 0) {
-        if (lua_istable(L, -1)) lua_getfield(L, -1, "err");
-        const char *error = lua_tostring(L, -1);
+    r->vm->bytes_max = scripts->bytes_max;
+    int status = lua_cpcall(L, evaluate_there, &e);
+    r->vm->bytes_max = VM_UNLIMITED;
+    if (status != 0) {
+        const char *error = failure_message(L);
         output(d, "<error> %s", error ? error : "?");
     }
     r->vm = scripts;

@@ -8,7 +8,7 @@
 #include "server/persist/script_store.h"
 #include "server/script/lib_redis.h"
 #include "server/script/libraries.h"
-#include "server/script/returns.h"
+#include "server/script/source.h"
 
 static const char no_script[] = "NOSCRIPT No matching script. Please use EVAL.";
 
@@ -104,7 +104,7 @@ struct compiling {
 
 static int compile(lua_State *L) {
     struct compiling *c = lua_touserdata(L, 1);
-    if (returns_load(L, c->text, "@user_script") != 0) return lua_error(L);
+    if (source_load(L, c->text, "@user_script", true) != 0) return lua_error(L);
     c->function = luaL_ref(L, LUA_REGISTRYINDEX);
     return 0;
 }

@@ -6,11 +6,12 @@
 #include "server/script/functions.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
+#include "server/script/failure.h"
 #include "server/script/frozen.h"
 #include "server/script/function_dump.h"
 #include "server/script/lib_redis.h"
 #include "server/script/libraries.h"
-#include "server/script/returns.h"
+#include "server/script/source.h"
 #include <ctype.h>
 
 #define ERR_NAME                                                                                             \
@@ -128,6 +129,13 @@ static void publish(struct functions *f) {
     libraries_clear(f->texts);
     for (size_t cursor = 0; map_next(&f->set.libraries, &cursor, &name, &library);)
         libraries_add(f->texts, ((const struct library *)library)->text);
+    f->seen = f->texts->generation;
+}
+
+/* Like publish, after one library was added, replaced or deleted and `texts` was changed in the same way. The
+ * counts differ only if the data holds a library that failed to load, which is then dropped. */
+static void publish_change(struct functions *f) {
+    if (f->texts->count != f->set.libraries.count) publish(f);
     f->seen = f->texts->generation;
 }
 
@@ -276,10 +284,7 @@ static int register_function(lua_State *L) {
     take_arguments(L, &r);
     struct slice name = {r.name, r.name_len};
     if (!is_name(name)) return vm_error(L, ERR_NAME);
-    LIST_FOR(at, next, &l->functions) {
-        if (slice_is(name, LIST_OWNER(at, struct function, link)->name))
-            return vm_error(L, "Function already exists in the library");
-    }
+    if (find_named(&f->registered, name)) return vm_error(L, "Function already exists in the library");
     lua_pushvalue(L, r.callback);
     int reference = luaL_ref(L, LUA_REGISTRYINDEX); /* the last step that can raise an error */
     struct function *fn = mem_zalloc(sizeof(*fn));
@@ -290,6 +295,7 @@ static int register_function(lua_State *L) {
     fn->reference = reference;
     list_append(&l->functions, &fn->link);
     l->function_count++;
+    put_named(&f->registered, name, fn);
     return 0;
 }
 
@@ -332,7 +338,7 @@ static bool read_first_line(struct slice text, struct buf *name, size_t *len, st
 static int load_chunk(lua_State *L) {
     const struct slice *code = lua_touserdata(L, 1);
     select_globals(L, true);
-    if (returns_load(L, *code, "@user_function") != 0) return lua_error(L);
+    if (source_load(L, *code, "@user_function", true) != 0) return lua_error(L);
     push_from_registry(L, &environment_key);
     lua_setfenv(L, -2);
     return 1;
@@ -345,8 +351,7 @@ static int end_loading(lua_State *L) {
 
 /* Appends the error on top of the stack, which is a string or {err = "ERR text"}. */
 static void append_error(lua_State *L, struct buf *error) {
-    if (lua_istable(L, -1)) lua_getfield(L, -1, "err");
-    const char *text = lua_tostring(L, -1);
+    const char *text = failure_message(L);
     if (text == NULL) text = "?";
     buf_append_str(error, strncmp(text, "ERR ", 4) == 0 ? text + 4 : text);
 }
@@ -368,6 +373,7 @@ static struct library *compile_library(struct functions *f, struct slice text, s
         l->name = mem_strndup(name.ptr, name.len);
         l->text = (struct slice){mem_strndup(text.ptr, text.len), text.len};
         f->loading = l;
+        map_init(&f->registered, f->set.functions.seed);
         lua_pushcfunction(L, load_chunk);
         lua_pushlightuserdata(L, &code);
         if (lua_pcall(L, 1, 1, 0) != 0) {
@@ -380,6 +386,7 @@ static struct library *compile_library(struct functions *f, struct slice text, s
             buf_append_str(error, "No functions registered");
         }
         f->loading = NULL;
+        map_deinit(&f->registered);
         lua_settop(L, VM_SLOTS);
         lua_cpcall(L, end_loading, NULL);
         lua_settop(L, VM_SLOTS);
@@ -442,11 +449,13 @@ bool functions_load(struct functions *f, struct slice text, bool replace, struct
         return false;
     }
     if (before) {
+        libraries_remove(f->texts, before->text);
         take_out(set, before);
         free_library(f, before);
     }
     put_in(set, l);
-    publish(f);
+    libraries_add(f->texts, l->text);
+    publish_change(f);
     *name = slice_of(l->name);
     return true;
 }
@@ -455,9 +464,10 @@ bool functions_delete(struct functions *f, struct slice name) {
     struct function_set *set = functions_current(f);
     struct library *l = map_get(&set->libraries, name);
     if (l == NULL) return false;
+    libraries_remove(f->texts, l->text);
     take_out(set, l);
     free_library(f, l);
-    publish(f);
+    publish_change(f);
     return true;
 }
 

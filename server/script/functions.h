@@ -40,6 +40,7 @@ struct functions {
     int environment;         /* of libraries, in the registry */
     struct function_set set;
     struct library *loading; /* the library that is registering functions now */
+    struct map registered;   /* its functions so far, by name in lower case */
 };
 
 void functions_init(struct functions *f, struct runner *runner, struct libraries *texts);

@@ -1,9 +1,12 @@
-/* Replacements for the base functions that would let a script change shared state or load bytecode. */
+/* Replacements for the base functions that would let a script change shared state, load bytecode or escape an
+ * interrupt. */
 #include "server/script/frozen.h"
 #include "server/script/libraries.h"
-#include "server/script/returns.h"
+#include "server/script/source.h"
 #include "server/script/text.h"
 #include "server/script/vm.h"
+
+#define HANDLER_CALLS_MAX 200 /* of an error handler that keeps failing */
 
 /* --- metatables --- */
 
@@ -63,23 +66,22 @@ static int base_rawset(lua_State *L) {
     return 1;
 }
 
-/* Upvalue: the table behind a view. */
-static int next_inside(lua_State *L) {
+static int base_next(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
     lua_settop(L, 2);
-    if (lua_next(L, lua_upvalueindex(1))) return 2;
+    if (unlikely(frozen_is(L, 1))) {
+        frozen_push_inside(L, 1);
+        lua_replace(L, 1);
+    }
+    if (lua_next(L, 1)) return 2;
     lua_pushnil(L);
     return 1;
 }
 
-/* Upvalue: LuaJIT's own `next`, for which its interpreter has a fast path. */
+/* Upvalues: LuaJIT's own `next`, for which its interpreter has a fast path, and base_next. */
 static int base_pairs(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
-    if (unlikely(frozen_is(L, 1))) {
-        frozen_push_inside(L, 1);
-        lua_pushcclosure(L, next_inside, 1);
-    } else {
-        lua_pushvalue(L, lua_upvalueindex(1));
-    }
+    lua_pushvalue(L, lua_upvalueindex(unlikely(frozen_is(L, 1)) ? 2 : 1));
     lua_pushvalue(L, 1);
     lua_pushnil(L);
     return 3;
@@ -106,11 +108,34 @@ static int base_pcall(lua_State *L) {
     return 2;
 }
 
+/* The handler runs after the stack is unwound, which a script without the debug library cannot tell. LuaJIT
+ * would call it inside the hook that raises a kill, where nothing can interrupt it. As in Lua 5.1, the
+ * function gets no arguments, and the handler also gets its own errors. */
+static int base_xpcall(lua_State *L) {
+    luaL_checkany(L, 2);
+    vm_check_stack(L);
+    lua_settop(L, 2);
+    lua_pushboolean(L, 1);
+    lua_pushvalue(L, 1);
+    if (lua_pcall(L, 0, LUA_MULTRET, 0) == 0) return lua_gettop(L) - 2;
+    bool handled = false;
+    for (int calls = 0; !handled && calls < HANDLER_CALLS_MAX && lua_isfunction(L, 2); calls++) {
+        vm_tick(L);
+        lua_pushvalue(L, 2);
+        lua_insert(L, -2);
+        handled = lua_pcall(L, 1, 1, 0) == 0;
+    }
+    if (!handled) lua_pushliteral(L, "error in error handling");
+    lua_pushboolean(L, 0);
+    lua_insert(L, -2);
+    return 2;
+}
+
 /* --- loading --- */
 
 /* Loads source text only: bytecode could escape the sandbox. */
 static int load_text(lua_State *L, const char *text, size_t len, const char *name) {
-    if (returns_load_text(L, (struct slice){text, len}, name) == 0) return 1;
+    if (source_load(L, (struct slice){text, len}, name, false) == 0) return 1;
     lua_pushnil(L);
     lua_insert(L, -2);
     return 2;
@@ -167,6 +192,8 @@ static int base_collectgarbage(lua_State *L) {
 void lib_base_open(lua_State *L) {
     static const luaL_Reg functions[] = {{"setmetatable", base_setmetatable},
                                          {"pcall", base_pcall},
+                                         {"xpcall", base_xpcall},
+                                         {"next", base_next},
                                          {"rawget", base_rawget},
                                          {"rawset", base_rawset},
                                          {"loadstring", base_loadstring},
@@ -175,8 +202,7 @@ void lib_base_open(lua_State *L) {
                                          {NULL, NULL}};
     luaL_register(L, NULL, functions);
     lua_newtable(L); /* of strings */
-    lua_getfield(L, LUA_GLOBALSINDEX, "string");
-    frozen_make(L);
+    lua_getfield(L, -2, "string");
     lua_setfield(L, -2, "__index");
     frozen_make(L);
     lua_newtable(L); /* of _G */
@@ -184,6 +210,7 @@ void lib_base_open(lua_State *L) {
     lua_pushcclosure(L, base_getmetatable, 2);
     lua_setfield(L, -2, "getmetatable");
     lua_getfield(L, LUA_GLOBALSINDEX, "next");
-    lua_pushcclosure(L, base_pairs, 1);
+    lua_getfield(L, -2, "next");
+    lua_pushcclosure(L, base_pairs, 2);
     lua_setfield(L, -2, "pairs");
 }

@@ -2,13 +2,16 @@
  * library is used as it is. */
 #include "server/script/libraries.h"
 #include "server/script/vm.h"
-#include <math.h>
 #include <stdlib.h>
+#include <string.h>
 
-/* Numbers are taken modulo 2^32, as in all functions of the library. */
+/* Converts as the other functions of the library do: the addition leaves the number modulo 2^32 in the low
+ * bits of the sum. */
 static int32_t bits_of(lua_State *L, int arg) {
-    double n = luaL_checknumber(L, arg);
-    return isfinite(n) ? (int32_t)(uint32_t)(int64_t)fmod(nearbyint(n), 0x1p32) : 0;
+    double sum = luaL_checknumber(L, arg) + 0x1.8p52;
+    uint64_t bits;
+    memcpy(&bits, &sum, sizeof(bits));
+    return (int32_t)(uint32_t)bits;
 }
 
 static int bit_tohex(lua_State *L) {

@@ -1,5 +1,5 @@
 /* math.random and math.randomseed, using the generator of POSIX drand48, so that a seed gives the same
- * sequence as in Redis. */
+ * sequence as in Redis. Also math.log, which takes no base in Lua 5.1. */
 #include "server/script/libraries.h"
 #include "server/script/vm.h"
 #include <math.h>
@@ -43,9 +43,14 @@ static int math_randomseed(lua_State *L) {
     return 0;
 }
 
+static int math_log(lua_State *L) {
+    lua_pushnumber(L, log(luaL_checknumber(L, 1)));
+    return 1;
+}
+
 void lib_math_open(lua_State *L) {
     static const luaL_Reg functions[] = {
-        {"random", math_random}, {"randomseed", math_randomseed}, {NULL, NULL}};
+        {"log", math_log}, {"random", math_random}, {"randomseed", math_randomseed}, {NULL, NULL}};
     luaL_register(L, NULL, functions);
     lua_getfield(L, -1, "fmod");
     lua_setfield(L, -2, "mod"); /* its older name */

@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define LOG_BYTES_MAX 1024 /* the log cuts longer lines */
+
 /* --- commands --- */
 
 static int redis_call(lua_State *L) {
@@ -128,16 +130,14 @@ static int redis_log(lua_State *L) {
     if (level < LOG_LEVEL_DEBUG || level > LOG_LEVEL_WARNING) return vm_error(L, "Invalid debug level.");
     struct logger *log = runner_of(L)->parts.log;
     if ((int)log->level > level) return 0;
-    struct buf line = {0};
-    for (int i = 2; i <= count; i++) {
-        size_t len;
-        const char *text = lua_tolstring(L, i, &len);
-        if (text == NULL) continue;
-        if (i > 2) buf_append_char(&line, ' ');
-        buf_append(&line, text, len);
+    char line[LOG_BYTES_MAX] = "";
+    for (int i = 2, len = 0; i <= count && len < LOG_BYTES_MAX; i++) {
+        const char *text = lua_tostring(L, i);
+        if (text)
+            len += snprintf(line + len, sizeof(line) - (size_t)len, "%s%.*s", i > 2 ? " " : "", LOG_BYTES_MAX,
+                            text);
     }
-    log_at(log, (enum log_level)level, "%s", buf_cstr(&line));
-    buf_deinit(&line);
+    log_at(log, (enum log_level)level, "%s", line);
     return 0;
 }
 

@@ -1,5 +1,7 @@
 /* Interruptible replacements for the string functions whose running time can be long for the size of their
- * arguments. The other functions are LuaJIT's. */
+ * arguments, and for sub and byte, whose positions have only 32 bits in LuaJIT. The other functions are
+ * LuaJIT's. */
+#include "common/base/slice.h"
 #include "server/script/libraries.h"
 #include "server/script/pattern.h"
 #include "server/script/text.h"
@@ -11,13 +13,48 @@
 
 #define COPY_AT_ONCE ((size_t)1 << 20)
 
+/* --- sub, byte --- */
+
+/* Makes a position count from the start of the string, if it is negative and so counts from its end. */
+static ptrdiff_t absolute(ptrdiff_t position, size_t len) {
+    if (position < 0) position += (ptrdiff_t)len + 1;
+    return position < 0 ? 0 : position;
+}
+
+/* The characters from `first` to `last` that exist. */
+static struct slice part_of(const char *s, size_t len, ptrdiff_t first, ptrdiff_t last) {
+    if (first < 1) first = 1;
+    if (last > (ptrdiff_t)len) last = (ptrdiff_t)len;
+    return first > last ? (struct slice){s, 0} : (struct slice){s + first - 1, (size_t)(last - first + 1)};
+}
+
+static int string_sub(lua_State *L) {
+    size_t len;
+    const char *s = luaL_checklstring(L, 1, &len);
+    ptrdiff_t first = absolute(luaL_checkinteger(L, 2), len);
+    struct slice part = part_of(s, len, first, absolute(luaL_optinteger(L, 3, -1), len));
+    lua_pushlstring(L, part.ptr, part.len);
+    return 1;
+}
+
+static int string_byte(lua_State *L) {
+    size_t len;
+    const char *s = luaL_checklstring(L, 1, &len);
+    ptrdiff_t first = absolute(luaL_optinteger(L, 2, 1), len);
+    struct slice part = part_of(s, len, first, absolute(luaL_optinteger(L, 3, first), len));
+    if (part.len > LUA_MINSTACK) luaL_checkstack(L, (int)part.len, "string slice too long");
+    for (size_t i = 0; i < part.len; i++)
+        lua_pushinteger(L, (unsigned char)part.ptr[i]);
+    return (int)part.len;
+}
+
 /* --- rep --- */
 
 static int string_rep(lua_State *L) {
     size_t len;
     const char *s = luaL_checklstring(L, 1, &len);
     lua_Number count = luaL_checknumber(L, 2);
-    if (count < 1 || len == 0) {
+    if (!(count >= 1) || len == 0) {
         lua_pushliteral(L, "");
         return 1;
     }
@@ -44,13 +81,13 @@ static int string_rep(lua_State *L) {
 /* --- find, match, gmatch --- */
 
 static struct pattern pattern_of(lua_State *L, int text, int pattern) {
-    size_t text_len, pattern_len;
+    size_t text_len;
     struct pattern p;
     p.L = L;
     p.text = luaL_checklstring(L, text, &text_len);
-    p.begin = luaL_checklstring(L, pattern, &pattern_len);
+    p.begin = luaL_checkstring(L, pattern);
     p.text_end = p.text + text_len;
-    p.end = p.begin + pattern_len;
+    p.end = p.begin + strlen(p.begin); /* as in Lua 5.1, a pattern ends at a NUL; %z matches one */
     p.steps = 0;
     return p;
 }
@@ -65,12 +102,12 @@ static size_t begin_at(lua_State *L, int arg, size_t len) {
 
 static bool is_plain(const struct pattern *p) {
     for (const char *at = p->begin; at < p->end; at++)
-        if (*at && strchr("^$*+?.([%-", *at)) return false;
+        if (strchr("^$*+?.([%-", *at)) return false;
     return true;
 }
 
 static int find_plain(lua_State *L, const struct pattern *p, const char *from) {
-    size_t len = (size_t)(p->end - p->begin);
+    size_t len = lua_objlen(L, 2); /* plain text may contain NUL */
     const char *found = len ? memmem(from, (size_t)(p->text_end - from), p->begin, len) : from;
     if (found == NULL) {
         lua_pushnil(L);
@@ -241,6 +278,21 @@ static long long whole_argument(lua_State *L, int arg) {
     return n >= -0x1p63 && n < 0x1p63 ? (long long)n : LLONG_MIN;
 }
 
+/* Values outside the range give what the x86 conversion gives. */
+static unsigned long long unsigned_argument(lua_State *L, int arg) {
+    double n = luaL_checknumber(L, arg);
+    if (n >= 0x1p63) return n < 0x1p64 ? (unsigned long long)n : 0;
+    return (unsigned long long)whole_argument(L, arg);
+}
+
+static const char *string_argument(lua_State *L, int arg, size_t *len) {
+    if (lua_type(L, arg) == LUA_TNUMBER) {
+        lib_number_to_string(L, arg);
+        lua_replace(L, arg);
+    }
+    return luaL_checklstring(L, arg, len);
+}
+
 /* %q: appends the string as a Lua literal. */
 static void add_quoted(struct text *out, const char *s, size_t len) {
     text_char(out, '"');
@@ -264,16 +316,20 @@ static void add_formatted(lua_State *L, struct text *out, char *spec, char lette
         text_reserve(out, 512); /* width up to 99; %f has up to 309 digits before the point, 99 after */
     switch (letter) {
     case 'c':
-        out->len += (size_t)snprintf(buffer, 512, strcat(spec, "c"), (int)luaL_checknumber(L, arg));
+        snprintf(buffer, 512, strcat(spec, "c"), (unsigned char)whole_argument(L, arg));
+        out->len += strlen(buffer); /* as in Lua 5.1, a NUL ends the item */
         break;
     case 'd':
     case 'i':
+        memcpy(spec + end, "lld", 4);
+        out->len += (size_t)snprintf(buffer, 512, spec, whole_argument(L, arg));
+        break;
     case 'o':
     case 'u':
     case 'x':
     case 'X':
         memcpy(spec + end, (char[]){'l', 'l', letter, 0}, 4);
-        out->len += (size_t)snprintf(buffer, 512, spec, whole_argument(L, arg));
+        out->len += (size_t)snprintf(buffer, 512, spec, unsigned_argument(L, arg));
         break;
     case 'e':
     case 'E':
@@ -284,14 +340,16 @@ static void add_formatted(lua_State *L, struct text *out, char *spec, char lette
         out->len += (size_t)snprintf(buffer, 512, spec, luaL_checknumber(L, arg));
         break;
     case 'q': {
-        const char *s = luaL_checklstring(L, arg, &len);
+        const char *s = string_argument(L, arg, &len);
         add_quoted(out, s, len);
         break;
     }
     case 's': {
-        const char *s = luaL_checklstring(L, arg, &len);
-        if (end == 1 || (len >= 100 && strchr(spec, '.') == NULL)) {
+        const char *s = string_argument(L, arg, &len);
+        if (len >= 100 && strchr(spec, '.') == NULL) {
             text_add(out, s, len);
+        } else if (end == 1) {
+            text_add(out, s, strlen(s)); /* as in Lua 5.1, a NUL ends a short string */
         } else {
             memcpy(spec + end, "s", 2);
             out->len += (size_t)snprintf(buffer, 512, spec, s);
@@ -320,11 +378,8 @@ static int string_format(lua_State *L) {
             continue;
         }
         char spec[SPEC_MAX];
+        if (++arg > last) luaL_argerror(L, arg, "no value");
         at = take_spec(L, at, spec);
-        if (++arg > last)
-            luaL_argerror(L, arg,
-                          strchr("qs", *at) && *at ? "string expected, got no value"
-                                                   : "number expected, got no value");
         add_formatted(L, &out, spec, *at, arg);
         at++;
         vm_tick(L);
@@ -333,13 +388,12 @@ static int string_format(lua_State *L) {
     return 1;
 }
 
-static int string_gfind(lua_State *L) {
-    return luaL_error(L, "'string.gfind' was renamed to 'string.gmatch'");
-}
-
 void lib_string_open(lua_State *L) {
     static const luaL_Reg functions[] = {
-        {"rep", string_rep},   {"find", string_find},     {"match", string_match}, {"gmatch", string_gmatch},
-        {"gsub", string_gsub}, {"format", string_format}, {"gfind", string_gfind}, {NULL, NULL}};
+        {"rep", string_rep},       {"find", string_find}, {"match", string_match},
+        {"gmatch", string_gmatch}, {"gsub", string_gsub}, {"format", string_format},
+        {"sub", string_sub},       {"byte", string_byte}, {NULL, NULL}};
     luaL_register(L, NULL, functions);
+    lua_getfield(L, -1, "gmatch");
+    lua_setfield(L, -2, "gfind"); /* its older name */
 }

@@ -184,6 +184,7 @@ static int struct_unpack(lua_State *L) {
     size_t len;
     const char *data = luaL_checklstring(L, 2, &len);
     lua_Integer from = luaL_optinteger(L, 3, 1);
+    luaL_argcheck(L, from != 0, 3, "offset must be 1 or greater");
     luaL_argcheck(L, from > 0, 2, "data string too short");
     size_t at = (size_t)from - 1;
     lua_settop(L, 2);

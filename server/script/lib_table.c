@@ -5,6 +5,7 @@
 #include "server/script/vm.h"
 
 #define SORT_AT_ONCE 20000 /* elements that are sorted without interruption: about 5 ms */
+#define TICK_MASK    0xfff /* elements that are moved between two checks for an interrupt */
 
 /* To these functions a read-only view is an empty table, so only insert could change it. */
 static int table_insert(lua_State *L) {
@@ -17,6 +18,7 @@ static int table_insert(lua_State *L) {
         at = luaL_checkint(L, 2);
         if (at > end) end = at;
         for (int i = end; i > at; i--) {
+            if (unlikely((i & TICK_MASK) == 0)) vm_tick(L); /* `at` may be far below 1 */
             lua_rawgeti(L, 1, i - 1);
             lua_rawseti(L, 1, i);
         }
@@ -58,8 +60,14 @@ static int table_sort(lua_State *L) {
     return 0;
 }
 
+static int table_setn(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    return luaL_error(L, "'setn' is obsolete");
+}
+
 void lib_table_open(lua_State *L) {
-    static const luaL_Reg functions[] = {{"insert", table_insert}, {"remove", table_remove}, {NULL, NULL}};
+    static const luaL_Reg functions[] = {
+        {"insert", table_insert}, {"remove", table_remove}, {"setn", table_setn}, {NULL, NULL}};
     luaL_register(L, NULL, functions);
     lua_getfield(L, LUA_GLOBALSINDEX, "table");
     lua_getfield(L, -1, "sort");

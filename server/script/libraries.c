@@ -5,19 +5,18 @@
  * The allowed names are those of Redis 7.2: a global that Redis lacks does not exist here either. */
 #include "server/script/libraries.h"
 #include "server/script/frozen.h"
+#include "server/script/source.h"
 #include "server/script/vm.h"
 #include <luajit-2.1/lualib.h>
 
-static const char *const base_names[] = {"assert",   "error",  "gcinfo",   "ipairs",   "next",
-                                         "rawequal", "select", "tonumber", "tostring", "type",
-                                         "unpack",   "xpcall", "_VERSION", NULL};
-static const char *const string_names[] = {"byte",    "char", "dump",  "len", "lower",
-                                           "reverse", "sub",  "upper", NULL};
+static const char *const base_names[] = {"assert", "error", "gcinfo", "ipairs",   "rawequal",
+                                         "select", "type",  "unpack", "_VERSION", NULL};
+static const char *const string_names[] = {"char", "dump", "len", "lower", "reverse", "upper", NULL};
 static const char *const table_names[] = {"concat", "foreach", "foreachi", "getn", "maxn", NULL};
-static const char *const math_names[] = {"abs",   "acos", "asin",  "atan", "atan2", "ceil", "cos",   "cosh",
-                                         "deg",   "exp",  "floor", "fmod", "frexp", "huge", "ldexp", "log",
-                                         "log10", "max",  "min",   "modf", "pi",    "pow",  "rad",   "sin",
-                                         "sinh",  "sqrt", "tan",   "tanh", NULL};
+static const char *const math_names[] = {"abs",   "acos",  "asin", "atan",  "atan2", "ceil",  "cos",
+                                         "cosh",  "deg",   "exp",  "floor", "fmod",  "frexp", "huge",
+                                         "ldexp", "log10", "max",  "min",   "modf",  "pi",    "pow",
+                                         "rad",   "sin",   "sinh", "sqrt",  "tan",   "tanh",  NULL};
 static const char *const bit_names[] = {"arshift", "band", "bnot", "bor",    "bswap", "bxor",
                                         "lshift",  "rol",  "ror",  "rshift", "tobit", NULL};
 static const char *const coroutine_names[] = {"create", "resume", "running", "status", "wrap", "yield", NULL};
@@ -60,11 +59,19 @@ static void open(lua_State *L, lua_CFunction opens, const char *name) {
     lua_call(L, 1, 0);
 }
 
-/* Makes method calls such as s:rep(3) use our string library. */
+/* Makes method calls such as s:rep(3) use a copy of the string library on top of the stack. The copy also
+ * holds the helpers of compiled code. */
 static void set_string_methods(lua_State *L) {
+    int library = lua_gettop(L);
     lua_pushliteral(L, "");
     lua_getmetatable(L, -1);
-    lua_pushvalue(L, -3);
+    lua_newtable(L);
+    for (lua_pushnil(L); lua_next(L, library);) {
+        lua_pushvalue(L, -2);
+        lua_insert(L, -2);
+        lua_rawset(L, -4);
+    }
+    source_open_helpers(L);
     lua_setfield(L, -2, "__index");
     lua_pop(L, 2);
 }
@@ -82,15 +89,13 @@ void libraries_forbid_missing(lua_State *L) {
     lua_setmetatable(L, -2);
 }
 
-static void open_globals(lua_State *L) {
-    lua_pushlightuserdata(L, (void *)&globals_key);
-    lua_newtable(L);
+static void open_base(lua_State *L) {
     lua_pushvalue(L, LUA_GLOBALSINDEX);
-    lua_pushvalue(L, -2);
+    libraries_push_globals(L);
     copy(L, base_names);
     lib_base_open(L);
+    lib_number_open(L);
     lua_pop(L, 2);
-    lua_rawset(L, LUA_REGISTRYINDEX);
 }
 
 /* Makes the read-only view the globals of all functions that are created from now on. */
@@ -112,11 +117,14 @@ void libraries_open(lua_State *L) {
     open(L, luaopen_math, LUA_MATHLIBNAME);
     open(L, luaopen_bit, LUA_BITLIBNAME);
     open(L, luaopen_os, LUA_OSLIBNAME);
-    open_globals(L);
+    lua_pushlightuserdata(L, (void *)&globals_key);
+    lua_newtable(L);
+    lua_rawset(L, LUA_REGISTRYINDEX);
     push_library(L, "string", string_names);
     lib_string_open(L);
     set_string_methods(L);
     libraries_add_global(L, "string");
+    open_base(L); /* after `string`, which getmetatable('') refers to */
     push_library(L, "table", table_names);
     lib_table_open(L);
     libraries_add_global(L, "table");

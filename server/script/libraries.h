@@ -16,8 +16,9 @@ void libraries_forbid_missing(lua_State *L);
 /* Pops a table of functions and constants, and adds it to the globals as a read-only table. */
 void libraries_add_global(lua_State *L, const char *name);
 
-/* The first six add our functions to the table on top of the stack. The others push a new table. */
+/* The first seven add our functions to the table on top of the stack. The others push a new table. */
 void lib_base_open(lua_State *L);
+void lib_number_open(lua_State *L);
 void lib_string_open(lua_State *L);
 void lib_table_open(lua_State *L);
 void lib_math_open(lua_State *L);
@@ -26,5 +27,8 @@ void lib_coroutine_open(lua_State *L);
 void lib_cjson_open(lua_State *L);
 void lib_cmsgpack_open(lua_State *L);
 void lib_struct_open(lua_State *L);
+
+/* Pushes the number at `index` as the string that Lua 5.1 makes of it. */
+void lib_number_to_string(lua_State *L, int index);
 
 #endif

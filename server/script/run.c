@@ -16,6 +16,7 @@
 #include "server/keyspace/database.h"
 #include "server/keyspace/unit.h"
 #include "server/script/convert.h"
+#include "server/script/failure.h"
 #include "server/script/libraries.h"
 #include <stdio.h>
 #include <unistd.h>
@@ -223,7 +224,8 @@ static bool collect_arguments(struct runner *r, lua_State *L, int count) {
         if (r->digits.cap < (size_t)count * NUM_DOUBLE_CHARS_MAX)
             buf_reserve(&r->digits, (size_t)count * NUM_DOUBLE_CHARS_MAX);
         char *at = r->digits.ptr + r->digits.len;
-        r->argv[i] = (struct slice){at, num_format_double(at, lua_tonumber(L, i + 1))};
+        double n = lua_tonumber(L, i + 1) + 0.0; /* turns -0 into 0, as Redis does */
+        r->argv[i] = (struct slice){at, num_format_double(at, n)};
         r->digits.len += r->argv[i].len;
     }
     return true;
@@ -406,6 +408,7 @@ static void begin(struct runner *r, struct vm *vm, struct call *call) {
 
 static void end(struct runner *r) {
     r->active = 0;
+    r->vm->bytes_max = VM_UNLIMITED;
     r->due = UINT64_MAX;
     if (unlikely(r->vm->interrupted)) vm_clear_interrupt(r->vm, r->vm->L, 0);
 }
@@ -449,57 +452,33 @@ static int run_and_reply(lua_State *L) {
     return 0;
 }
 
-/* Replies with the error on top of the stack: a table {err=, source=, line=}, or a string if not even that
+/* Replies with the error on top of the stack: the table from failure_describe, or a string if not even that
  * table could be built. */
 static void reply_failure(struct runner *r) {
     lua_State *L = r->vm->L;
     struct buf text = {0};
     bool counted = false;
-    if (lua_istable(L, -1)) {
-        lua_getfield(L, -1, "err");
-        const char *error = lua_tostring(L, -1);
+    int failure = lua_gettop(L);
+    const char *error = failure_message(L);
+    if (lua_istable(L, failure)) {
         buf_append_str(&text, error ? error : "ERR unknown error");
-        lua_getfield(L, -2, "source");
-        lua_getfield(L, -3, "line");
+        failure_push_field(L, failure, "source");
+        failure_push_field(L, failure, "line");
         if (lua_isstring(L, -2) && lua_isstring(L, -1))
             buf_printf(&text, " script: %s, on %s:%s.", r->name, lua_tostring(L, -2), lua_tostring(L, -1));
-        lua_getfield(L, -4, "ignore_error_stats_update");
+        failure_push_field(L, failure, "ignore_error_stats_update");
         counted = lua_toboolean(L, -1);
-        lua_pop(L, 4);
     } else {
-        const char *error = lua_tostring(L, -1);
         buf_printf(&text, "ERR Error running script %s, %.100s", r->name,
                    error ? error : "execution failure");
     }
-    lua_pop(L, 1);
     resp_error_slice(r->call->reply, buf_slice(&text));
     if (!counted) exec_count_error(r->parts.exec, r->call->reply->error_code);
     buf_deinit(&text);
 }
 
-/* The error handler: adds the script's source and line, also if a C function raised the error. */
-static int on_error(lua_State *L) {
-    lua_Debug where;
-    bool known = false;
-    for (int level = 1; !known && level < 8 && lua_getstack(L, level, &where); level++)
-        known = lua_getinfo(L, "Sl", &where) && *where.what != 'C';
-    lua_settop(L, 1);
-    if (!lua_istable(L, 1)) {
-        const char *text = lua_tostring(L, 1);
-        lua_createtable(L, 0, 3);
-        lua_pushfstring(L, "ERR %s", text ? text : luaL_typename(L, 1));
-        lua_setfield(L, -2, "err");
-    }
-    if (!known) return 1;
-    lua_pushstring(L, where.source);
-    lua_setfield(L, -2, "source");
-    lua_pushinteger(L, where.currentline);
-    lua_setfield(L, -2, "line");
-    return 1;
-}
-
 int runner_push_slots(lua_State *L) {
-    lua_pushcfunction(L, on_error);
+    lua_pushcfunction(L, failure_describe);
     libraries_push_globals(L);
     lua_pushliteral(L, "KEYS");
     lua_pushliteral(L, "ARGV");

@@ -39,7 +39,7 @@ struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owne
     struct vm *vm = mem_zalloc(sizeof(*vm));
     vm->on_interrupt = on_interrupt;
     vm->owner = owner;
-    vm->bytes_max = SIZE_MAX / 2;
+    vm->bytes_max = VM_UNLIMITED;
     memcpy(vm->random, &seed, sizeof(vm->random));
     vm->L = lua_newstate(allocate, vm);
     if (vm->L) {

@@ -16,6 +16,9 @@
 #define VM_STACK_BYTES ((size_t)1 << 20)
 #endif
 
+/* The memory limit while no script runs, so that our own unprotected operations cannot fail. */
+#define VM_UNLIMITED (SIZE_MAX / 2)
+
 /* The values that are always at the bottom of the Lua stack. */
 enum { VM_SLOT_ON_ERROR = 1, VM_SLOT_RUN, VM_SLOTS = VM_SLOT_RUN };
 

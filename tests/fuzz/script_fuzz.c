@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "server/script/function_dump.h"
 #include "server/script/libraries.h"
+#include "server/script/source.h"
 #include "server/script/vm.h"
 #include <string.h>
 
@@ -55,7 +56,7 @@ static void run(struct vm *vm, unsigned choice, struct slice input) {
     size_t len = choice ? strlen(text) : input.len;
     vm_enter(vm);
     vm_interrupt(vm);
-    if (luaL_loadbufferx(L, text, len, "@user_script", "t") == 0) {
+    if (source_load(L, (struct slice){text, len}, "@user_script", true) == 0) {
         lua_pushlstring(L, input.ptr, input.len);
         lua_pcall(L, 1, 0, 0);
     }

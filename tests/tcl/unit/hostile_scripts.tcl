@@ -33,6 +33,76 @@ start_server {tags {scripting}} {
         } {PONG} {torc}
     }
 
+    foreach {kind meta} {
+        "fail"      {{__index = function() error('no field') end, __newindex = function() error('no field') end}}
+        "never end" {{__index = function() while true do end end, __newindex = function() while true do end end}}
+    } {
+        test "An error object whose metamethods $kind gives its error" {
+            set raise "error(setmetatable({err = 'STOCK too few'}, $meta))"
+            assert_error "STOCK too few script: *" { r eval $raise 0 }
+            assert_error "ERR unknown error*" { r eval "error(setmetatable({}, $meta))" 0 }
+            r function load replace "#!lua name=raises\nredis.register_function('raises', function() $raise end)"
+            assert_error "STOCK too few script: *" { r fcall raises 0 }
+        } {} {torc}
+    }
+
+    test "An error object may inherit its text, also in a cycle" {
+        assert_error "STOCK inherited*" { r eval {error(setmetatable({}, {__index = {err = 'STOCK inherited'}}))} 0 }
+        assert_error "ERR unknown error*" { r eval {local t = {} t.__index = t error(setmetatable(t, t))} 0 }
+        assert_error "ERR unknown error*" { r eval {error(_G)} 0 }
+    } {} {torc}
+
+    foreach {kind text} {
+        "an error handler"      {xpcall(function() while true do end end, function() while true do end end)}
+        "a reply without end"   {local t = {} for i = 1, 60 do t = {t, t} end return t}
+        "a method of strings"   {getmetatable('').__index.find(('a'):rep(200), ('a*'):rep(30) .. 'b')}
+        "a far insertion"       {table.insert({}, -2^31 + 1, 1)}
+    } {
+        test "SCRIPT KILL stops $kind" {
+            r config set busy-reply-threshold 10
+            set rd [redis_deferring_client]
+            $rd eval $text 0
+            wait_for_condition 500 10 {![catch {r script kill}]} else { fail "the script cannot be killed" }
+            assert_error "*Script killed by user*" { $rd read }
+            $rd close
+            r config set busy-reply-threshold 5000
+        } {OK} {torc}
+    }
+
+    test "A reply counts against the script's memory limit" {
+        r config set maxmemory 20mb
+        assert_error "*reply exceeds its memory limit*" {
+            r eval {local t = {('x'):rep(100000)} for i = 1, 60 do t = {t, t} end return t} 0
+        }
+        r config set maxmemory 0
+    } {OK} {torc}
+
+    # With quadratic time, each of these would take minutes.
+    test "Repetitive text is compiled or rejected in linear time" {
+        assert_error "*'<eof>' expected*" { r script load [string repeat "return a " 200000] }
+        assert_error "*too long*" { r script load "return [string repeat {a and } 1000000] a" }
+        assert_error "*too long*" { r script load "if a then [string repeat {elseif a then } 1000000] end" }
+        assert_error "*too long*" { r script load [string repeat "goto a " 60000] }
+    } {} {torc}
+
+    test "Thousands of libraries are loaded, replaced and deleted in linear time" {
+        r function flush
+        set rd [redis_deferring_client]
+        foreach {from value} {0 1 2500 2} {
+            for {set i $from} {$i < 5000} {incr i} {
+                $rd function load replace "#!lua name=l$i\nredis.register_function('f$i', function() return $value end)"
+            }
+            for {set i $from} {$i < 5000} {incr i} { assert_equal l$i [$rd read] }
+        }
+        $rd close
+        r function delete l7
+        r function restore [r function dump] flush
+        assert_error "*not found*" { r fcall f7 0 }
+        set results [list [llength [r function list]] [r fcall f8 0] [r fcall f4999 0]]
+        r function flush
+        set results
+    } {4999 1 2}
+
     test "CVE-2024-46981: nothing runs when garbage is collected" {
         r eval {
             for i = 1, 1000 do

@@ -77,6 +77,17 @@ start_server {tags {scripting}} {
         wait_for_condition 100 50 {![catch {r get x} x] && $x == 3} else { fail "it does not" }
     }
 
+    test "Hostile values cannot end or stall the debugger" {
+        set rd [debugged "local t = {} for i = 1, 9 do local u = {} for j = 1, 99 do u\[j\] = t end t = u end\nreturn 1" 0]
+        assert_equal {{<error> ?}} [ask $rd eval "error(setmetatable({}, {__index = function() error('x') end}))"]
+        assert_equal {{<retval> "."}} [ask $rd eval {'\.'}]
+        ask $rd break 2
+        ask $rd continue
+        assert_match "*<value> *..." [lindex [ask $rd print t] 0]
+        assert_equal <endsession> [ask $rd continue]
+        $rd close
+    }
+
     test "After SCRIPT DEBUG YES no script runs, since its writes would be kept" {
         r set orders 1
         set digest [r script load {return redis.call('del', 'orders')}]

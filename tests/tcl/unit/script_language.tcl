@@ -1,0 +1,44 @@
+# Where LuaJIT differs from Lua 5.1, scripts get the results that Redis 7.2 gives.
+
+start_server {tags {scripting}} {
+    foreach {name text answer} {
+        "arg holds the further arguments"           {local function f(a, ...) return {arg.n, #arg, arg[3]} end return f(0, 1, nil, 3)}  {3 3 3}
+        "arg reaches inner functions"               {local function f(...) return function() return arg[1] end end return f(5)()}       5
+        "arg is nil where the dots are used"        {local arg = 1 local function f(...) return type(arg), ... end return f()}          nil
+        "arg in loaded text"                        {return loadstring('local function f(...) return arg.n end return f(1, 2)')()}      2
+        "unknown escapes"                           {return 'a\.b\-c\/\u0041\xg'}                                                       a.b-c/u0041xg
+        "values after nil in the dots"              {local function f(...) return select('#', unpack({...})) end return f(1, nil, 3)}   3
+        "values after nil in results"               {local function f() return nil, 2 end return #{0, f()}}                             3
+        "values after nil among constants"          {return {#{1, nil, 3}, #{'a', ARGV[9], 'c'}, #{false, ARGV[9], 1 == 2}}}            {3 3 3}
+        "positions beyond 32 bits"                  {return {('hello'):sub(2, 9999999999), ('ab'):byte(1, 2^40)}}                       {ello 97 98}
+        "string.gfind"                              {return string.gfind('ab cd', '%a+')()}                                             ab
+        "a tie is rounded to even"                  {return {tostring(1700000000000250), ('%s'):format(1234567890123.25)}}              {1.7000000000002e+15 1234567890123.2}
+        "math.log takes no base"                    {return math.floor(math.log(100, 10))}                                              4
+        "tonumber reads what C reads"               {return {type(tonumber('0b11')), tostring(tonumber('-1', 16)), tonumber(' 0x10 ')}} {nil 1.844674407371e+19 16}
+        "unsigned formats"                          {return string.format('%x', 2^63 + 2^62)}                                           c000000000000000
+        "NUL ends patterns and short strings"       {return {#string.format('%s', 'a\0b'), string.match('ab', 'a\0x')}}                 {1 a}
+        "next sees into libraries"                  {local n = 0 for _ in next, bit do n = n + 1 end return n}                          12
+        "the methods of strings are the library"    {return getmetatable('').__index == string}                                         1
+        "xpcall passes no arguments"                {return {xpcall(function(...) return select('#', ...) end, error, 1)}}              {1 0}
+        "xpcall with a handler that fails"          {return select(2, xpcall(error, error))}                                            {error in error handling}
+        "numbers as arguments"                      {return {redis.call('echo', 0 * -1), redis.call('echo', 1e17)}}                     {0 100000000000000000}
+    } {
+        test $name { assert_equal $answer [r eval $text 0] }
+    }
+
+    test "Functions get the same language" {
+        r function load replace "#!lua name=language
+            local function count(...) return arg.n + #{1, nil, 3} end
+            local at_load = count('\\.')
+            redis.register_function('language', function() return {at_load, count(nil, nil)} end)"
+        r fcall language 0
+    } {4 5}
+
+    test "Errors keep their line in rewritten code" {
+        assert_error "*user_script:4: late*" { r eval "local function f(...)\nreturn {'\\.',\narg, tostring(1)} end\nerror('late')" 0 }
+    }
+
+    test "The extensions of LuaJIT work" {
+        r eval {goto last do return 0 end ::last:: return {'\x41\z  b', 0b11, tostring(1LL), tonumber(2LL)}} 0
+    } {Ab 3 1LL 2} {torc}
+}
