@@ -28,15 +28,43 @@ static void quoted(struct buf *out, struct rng *rng) {
                                         "[1,2,3]",
                                         "\\226\\130\\172",
                                         "a,b,,c",
-                                        " x "};
+                                        " x ",
+                                        "a\\.b\\-\\/",
+                                        "\\u0041\\d",
+                                        "0b11",
+                                        "1e",
+                                        "-ff"};
     buf_printf(out, "\"%s\"", PICK(rng, texts));
 }
 
 static void number(struct buf *out, struct rng *rng) {
-    static const char *const numbers[] = {"0",   "1",      "-1",     "2",        "7",     "100",
-                                          "255", "256",    "65536",  "2^31",     "-2^31", "2^53",
-                                          "0.5", "-1.25",  "3.0",    "1e3",      "1e15",  "0.1",
-                                          "1/3", "123456", "-32769", "2^32 - 1", "1e-7",  "4294967296"};
+    static const char *const numbers[] = {"0",
+                                          "1",
+                                          "-1",
+                                          "2",
+                                          "7",
+                                          "100",
+                                          "255",
+                                          "256",
+                                          "65536",
+                                          "2^31",
+                                          "-2^31",
+                                          "2^53",
+                                          "0.5",
+                                          "-1.25",
+                                          "3.0",
+                                          "1e3",
+                                          "1e15",
+                                          "0.1",
+                                          "1/3",
+                                          "123456",
+                                          "-32769",
+                                          "2^32 - 1",
+                                          "1e-7",
+                                          "4294967296",
+                                          "9999999999",
+                                          "1700000000000250",
+                                          "1234567890123.25"};
     buf_printf(out, "(%s)", PICK(rng, numbers));
 }
 
@@ -157,6 +185,21 @@ static void library(struct buf *out, struct rng *rng, int depth) {
         "type(V)",
         "select('#',V,V)",
         "unpack({V,V})",
+        "#{V,V,V}",
+        "#{V,nil,V,ARGV[9],V}",
+        "#{V,unpack({V,nil,V})}",
+        "(function(...) return select('#',unpack({...})) end)(V,nil,V)",
+        "(function(a,...) return {arg.n,#arg,arg[2]} end)(V,V,V,V)",
+        "(function(...) return {type(arg),...} end)(V)",
+        "string.sub(S,N,N)",
+        "{string.byte(S,1,N)}",
+        "string.gfind(S,'%w+')()",
+        "string.format('%s|%x|%s',N,N,S)",
+        "tostring(tonumber(S,16))",
+        "tostring(math.log(100,N))",
+        "type(next(bit))",
+        "{xpcall(function(...) return select('#',...) end,type,V)}",
+        "redis.call('echo',math.floor(N))",
     };
     const char *text = PICK(rng, calls);
     for (char before = 0; *text; before = *text++) {
