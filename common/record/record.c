@@ -112,6 +112,8 @@ void record_print(const struct record *r, struct buf *out) {
     for (unsigned i = 0; i < r->group_count; i++)
         print_group(&r->groups[i], out);
     print_slots(r, out);
+    for (unsigned i = 0; i < r->forgotten_count; i++)
+        buf_printf(out, "forgotten %s\n", r->forgotten[i]);
     buf_append_slice(out, buf_slice(&r->others));
 }
 
@@ -126,6 +128,12 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
 }
 
 /* --- lookups --- */
+
+bool record_is_forgotten(const struct record *r, const char *sentinel_id) {
+    for (unsigned i = 0; i < r->forgotten_count; i++)
+        if (strcmp(r->forgotten[i], sentinel_id) == 0) return true;
+    return false;
+}
 
 struct record_group *record_group(const struct record *r, struct slice name) {
     for (unsigned i = 0; i < r->group_count; i++)

@@ -7,6 +7,7 @@
  *      deployment <16 hex digits>
  *      generation <counter> <random number>       absent until the register is first rebuilt
  *      sentinel <id> <host:port>
+ *      forgotten <id>                             a sentinel that must not join again
  *      group <name> epoch 5 primary <member-id> [run <run-id>] acks 1 changed 12 [coming 2]
  *      member <group> <member-id> <host:port> [away] [leaving]
  *      slots <group> 0-5460,9000
@@ -43,6 +44,7 @@
 #define RECORD_NAME_MAX       SLOT_MAP_NAME_MAX
 #define RECORD_HOST_MAX       SLOT_MAP_HOST_MAX
 #define RECORD_SENTINELS_MAX  15
+#define RECORD_FORGOTTEN_MAX  8
 #define RECORD_GROUPS_MAX     8192
 #define RECORD_MEMBERS_MAX    64 /* per group */
 
@@ -93,6 +95,8 @@ struct record {
     uint64_t deployment; /* never changes once set; 0 in a record that only older releases have written */
     struct record_sentinel sentinels[RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
+    char forgotten[RECORD_FORGOTTEN_MAX][RECORD_ID_LEN + 1]; /* the latest SENTINEL FORGETs, oldest first */
+    unsigned forgotten_count;
     struct record_group *groups; /* owned */
     unsigned group_count;
     /* Owned; maps each slot to a group index or SLOT_MAP_NONE; may be NULL if no slot is assigned. */
@@ -130,6 +134,7 @@ struct record_group *record_group_of(const struct record *r, struct slice member
 const char *record_setting(const struct record_group *g, const char *name);
 int64_t record_setting_number(const struct record_group *g, const char *name, int64_t fallback);
 
+bool record_is_forgotten(const struct record *r, const char *sentinel_id);
 bool record_is_id(struct slice text);
 /* Parses a deployment id, which is printed with "%016llx". Returns 0 if the text is not one. */
 uint64_t record_parse_deployment(struct slice text);

@@ -136,6 +136,17 @@ static bool take_deployment(struct reader *r, struct slice rest) {
     return at_end(r, rest);
 }
 
+/* forgotten <id> */
+static bool take_forgotten(struct reader *r, struct slice rest) {
+    struct record *record = r->record;
+    struct slice id = next_word(&rest);
+    if (!record_is_id(id)) return fail(r, "a forgotten sentinel needs an id of %d hex digits", RECORD_ID_LEN);
+    if (record->forgotten_count == RECORD_FORGOTTEN_MAX)
+        return fail(r, "more than %d sentinels are forgotten", RECORD_FORGOTTEN_MAX);
+    memcpy(record->forgotten[record->forgotten_count++], id.ptr, id.len);
+    return at_end(r, rest);
+}
+
 /* sentinel <id> <host:port> */
 static bool take_sentinel(struct reader *r, struct slice rest) {
     struct record *record = r->record;
@@ -288,6 +299,7 @@ static bool take_line(struct reader *r, struct slice line) {
     if (slice_eq(word, SLICE("generation"))) return take_generation(r, rest);
     if (slice_eq(word, SLICE("deployment"))) return take_deployment(r, rest);
     if (slice_eq(word, SLICE("sentinel"))) return take_sentinel(r, rest);
+    if (slice_eq(word, SLICE("forgotten"))) return take_forgotten(r, rest);
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
     if (slice_eq(word, SLICE("slots"))) return take_slots(r, rest);

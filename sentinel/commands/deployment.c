@@ -227,7 +227,7 @@ static void cmd_slots(struct call *call) {
 static bool forget_sentinel(void *arg, struct record *r, struct buf *why) {
     struct pending_change *change = arg;
     change->already_applied = record_sentinel(r, slice_of(change->group)) == NULL;
-    return !change->already_applied && record_remove_sentinel(r, change->group, why);
+    return !change->already_applied && record_forget_sentinel(r, change->group, why);
 }
 
 static void cmd_forget(struct call *call) {

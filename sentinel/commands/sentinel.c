@@ -128,7 +128,7 @@ static void cmd_remove(struct call *call) {
     save_and_reply(call);
 }
 
-/* Forgets servers that are down. One that replicates from the primary again later is rediscovered. */
+/* Forgets servers and surplus sentinels that are down. Those that return are added again. */
 static void cmd_reset(struct call *call) {
     struct command_context *ctx = context_of(call);
     int64_t count = 0;
@@ -140,6 +140,10 @@ static void cmd_reset(struct call *call) {
         monitored_reset_group(ctx->monitored, g);
         deployment_drop_dead(ctx, g->name);
         count++;
+    }
+    if (count) {
+        controller_drop_silent_sentinels(ctx->controller, watch_now_us(&ctx->monitored->watch));
+        peers_forget_strangers(ctx->peers, controller_record(ctx->controller));
     }
     resp_int(call->reply, count);
 }
@@ -497,7 +501,7 @@ const struct sentinel_command sentinel_commands[] = {
     {"pending-scripts", 2, cmd_pending_scripts, "", "List running and queued scripts."},
     {"remove", 3, cmd_remove, "<group>", "Stop monitoring a group, on all sentinels."},
     {"replicas", 3, cmd_replicas, "<group>", "Show the state of the group's replicas."},
-    {"reset", 3, cmd_reset, "<pattern>", "Forget the replicas that are down in the matching groups."},
+    {"reset", 3, cmd_reset, "<pattern>", "Forget the replicas and surplus sentinels that are down."},
     {"sentinels", 3, cmd_sentinels, "<group>", "Show the state of the other sentinels."},
     {"set", -5, cmd_set, "<group> <option> <value> …", "Set options of a group."},
     {"simulate-failure", -3, cmd_simulate, "crash-after-election | crash-after-promotion | help",

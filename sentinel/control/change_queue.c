@@ -78,7 +78,8 @@ static const char *failure_text(enum register_result result) {
     case REGISTER_UNKNOWN:
         return "no majority of the sentinels answered in time; the change may still take effect, so check "
                "before retrying";
-    case REGISTER_NOT_READY: return "a new sentinel does not answer, or belongs to another deployment";
+    case REGISTER_NOT_READY:
+        return "a sentinel does not answer, or the new one belongs to another deployment";
     case REGISTER_NO_MEMBER: return "this sentinel belongs to no deployment";
     case REGISTER_CHANGED:
     case REGISTER_UNCHANGED: break;

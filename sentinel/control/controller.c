@@ -22,10 +22,7 @@
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
-#define JOIN_RETRY_US  1000000
-#define JOIN_PAUSE_US  100000  /* minimum interval, since each rejection can trigger another request */
 #define HEARD_US       3000000 /* generous, as register nodes poll each other every second */
-#define LOST_US        2000000 /* a sentinel silent for this long may be replaced at its address */
 #define HELD_MAX       4096
 #define STORE_RETRY_US 200000 /* delay after a failed write */
 
@@ -99,7 +96,7 @@ static void store(struct controller *c) {
     struct buf reg = {0};
     /* A fence is restored only if the record beside it has its group. */
     if (c->stored_seq != c->state_seq) register_store_learned(c->reg);
-    c->register_storing = register_to_store(c->reg, &reg);
+    c->register_storing = register_to_store(c->reg, &reg, c->now_us);
     if (c->register_storing) {
         buf_deinit(&c->register_state);
         c->register_state = reg;
@@ -190,89 +187,12 @@ int controller_own_index(const struct controller *c) {
     return s ? (int)(s - c->record.sentinels) : -1;
 }
 
-/* --- new sentinels --- */
-
-struct join_request {
-    struct controller *controller;
-    char id[RECORD_ID_LEN + 1], host[RECORD_HOST_MAX + 1];
-    uint16_t port;
-    char replaces[RECORD_ID_LEN + 1]; /* id of the sentinel that it replaces, or "" */
-};
-
-static bool apply_join(void *arg, struct record *r, struct buf *why) {
-    const struct join_request *j = arg;
-    if (j->replaces[0]) return record_replace_sentinel(r, j->replaces, j->id, j->host, j->port, why);
-    return record_add_sentinel(r, j->id, j->host, j->port, why);
-}
-
-static void join_done(void *arg, const char *why_not) {
-    struct join_request *j = arg;
-    if (why_not) controller_send_line(j->controller, j->id, 0, "unwelcome %s", why_not);
-    mem_free(j);
-}
-
-/* A sentinel that lost its disk returns at the same address with a new id. Finds its old entry, which must
- * have been silent for LOST_US. */
-static void find_replaced(const struct controller *c, struct join_request *j) {
-    for (unsigned i = 0; i < c->record.sentinel_count; i++) {
-        const struct record_sentinel *s = &c->record.sentinels[i];
-        int64_t heard_us = c->sentinels_heard_us[i], since_us = register_configuration_since(c->reg);
-        if (heard_us < since_us) heard_us = since_us;
-        if (s->port == j->port && strcasecmp(s->host, j->host) == 0 && strcmp(s->id, j->id) != 0 &&
-            c->now_us > heard_us + LOST_US)
-            memcpy(j->replaces, s->id, sizeof(s->id));
-    }
-}
-
-static void handle_join(struct controller *c, const char *from, struct slice address) {
-    struct join_request *j = mem_zalloc(sizeof(*j));
-    j->controller = c;
-    memcpy(j->id, from, strlen(from) + 1);
-    const struct record_sentinel *known = record_sentinel(&c->record, slice_of(from));
-    bool valid = slot_map_parse_address(address, j->host, &j->port);
-    if (!valid || !register_is_member(c->reg) ||
-        (known && known->port == j->port && strcasecmp(known->host, j->host) == 0)) {
-        mem_free(j);
-        return;
-    }
-    if (known == NULL) find_replaced(c, j);
-    change_queue_add(c, apply_join, join_done, j, JOIN_RETRY_US);
-}
-
-/* Updates this sentinel's address in the record if it has changed. The id stays the same. */
-static void update_own_address(struct controller *c) {
-    int own = controller_own_index(c);
-    if (own < 0 || c->now_us < c->join_us || !register_is_member(c->reg)) return;
-    const struct record_sentinel *s = &c->record.sentinels[own];
-    if (s->port == c->port && strcasecmp(s->host, c->host) == 0) return;
-    struct join_request *j = mem_zalloc(sizeof(*j));
-    *j = (struct join_request){.controller = c, .port = c->port};
-    memcpy(j->id, s->id, sizeof(j->id));
-    memcpy(j->host, c->host, sizeof(j->host));
-    c->join_us = c->now_us + JOIN_RETRY_US;
-    change_queue_add(c, apply_join, join_done, j, JOIN_RETRY_US);
-}
-
-static void request_join(struct controller *c) {
-    if (c->join_port == 0 || c->now_us < c->join_us) return;
-    if (register_is_member(c->reg)) {
-        c->join_port = 0;
-        buf_clear(&c->join_error);
-        return;
-    }
-    struct buf text = {0};
-    c->join_us = c->now_us + JOIN_RETRY_US;
-    buf_printf(&text, strchr(c->host, ':') ? "join [%s]:%u" : "join %s:%u", c->host, c->port);
-    c->ops->send(c->owner, "", c->join_host, c->join_port, buf_slice(&text));
-    buf_deinit(&text);
-}
-
 /* --- incoming messages --- */
 
 static void handle_line(struct controller *c, const char *from, struct slice line) {
     struct slice rest = line, word = next_word(&rest);
     if (slice_eq(word, SLICE("join"))) {
-        handle_join(c, from, rest);
+        membership_handle_join(c, from, rest);
         return;
     }
     if (slice_eq(word, SLICE("unwelcome"))) {
@@ -304,6 +224,7 @@ void controller_receive(struct controller *c, const char *id, struct slice messa
     controller_enter(c, now_us);
     const struct record_sentinel *s = record_sentinel(&c->record, slice_of(id));
     if (s) c->sentinels_heard_us[s - c->record.sentinels] = now_us;
+    membership_heard(c, id);
     if (!record_is_id(slice_of(id))) {
         c->ops->event(c->owner, "-message", NULL, NULL, "the sender has no valid sentinel id");
     } else if (message.len >= 4 && memcmp(message.ptr, "TREG", 4) == 0) {
@@ -333,6 +254,7 @@ static void read_record(struct controller *c) {
     c->record = parsed;
     buf_clear(&c->text);
     buf_append_slice(&c->text, register_value(c->reg));
+    membership_record(c);
     watch_record(c, &before);
     if (c->announced) c->ops->record(c->owner, &before, &c->record);
     record_deinit(&before);
@@ -359,6 +281,7 @@ static void flush(struct controller *c) {
         if (more && out.kind == REGISTER_OUT_DONE) change_queue_done(c, out.result, out.run);
         if (more && out.kind == REGISTER_OUT_SEND) send_to(c, out.to, out.message);
     } while (more || generation);
+    store(c); /* the last register_next may have handled a message to this sentinel itself */
 }
 
 void controller_enter(struct controller *c, int64_t now_us) {
@@ -375,8 +298,7 @@ void controller_leave(struct controller *c) {
 void controller_tick(struct controller *c, int64_t now_us) {
     controller_enter(c, now_us);
     register_tick(c->reg, now_us);
-    request_join(c);
-    update_own_address(c);
+    membership_tick(c);
     change_queue_tick(c);
     watch_tick(c);
     controller_leave(c);
@@ -466,23 +388,6 @@ bool controller_bootstrap(struct controller *c, struct slice text, int64_t now_u
     c->join_port = 0;
     controller_leave(c);
     return true;
-}
-
-void controller_join(struct controller *c, const char *host, uint16_t port, int64_t now_us) {
-    if (register_is_member(c->reg)) return;
-    controller_enter(c, now_us);
-    snprintf(c->join_host, sizeof(c->join_host), "%s", host);
-    c->join_port = port;
-    if (c->join_us - now_us <= JOIN_RETRY_US - JOIN_PAUSE_US) c->join_us = now_us;
-    request_join(c);
-    controller_leave(c);
-}
-
-const char *controller_membership_problem(const struct controller *c) {
-    if (register_is_member(c->reg)) return "";
-    if (c->join_error.len) return buf_cstr((struct buf *)&c->join_error);
-    if (register_configuration(c->reg)) return "this sentinel was removed from its deployment";
-    return "this sentinel belongs to no deployment yet";
 }
 
 /* --- queries --- */

@@ -112,6 +112,9 @@ void controller_change(struct controller *c, controller_change_fn *change, contr
  * or NULL for the best one. If it cannot start, appends the reason to *why and returns false. */
 bool controller_failover(struct controller *c, const char *group, enum failover_kind kind, const char *target,
                          int64_t now_us, struct buf *why);
+/* SENTINEL RESET: drops the sentinels that are silent from the voters. At least three stay, and at least as
+ * many as any group's quorum. */
+void controller_drop_silent_sentinels(struct controller *c, int64_t now_us);
 /* FAILOVER ABORT: confirms the current primary, unless a candidate has already been proposed. */
 void controller_abort_failover(struct controller *c, const char *group, int64_t now_us);
 

@@ -1,6 +1,7 @@
 /* Internals of the controller, shared by this module's files and its tests.
  *
  *      controller.c     lifecycle, the state file, messages between sentinels
+ *      membership.c     adds, replaces and drops sentinels
  *      change_queue.c   batches changes of the record
  *      watch.c          members' observed state, failure detection, lease renewal, repairs
  *      coordinator.c    starts failovers and carries out their actions; this sentinel's fences
@@ -89,6 +90,23 @@ struct held_message { /* a fence acknowledgement that waits for the disk */
     struct buf text;
 };
 
+struct voter {
+    char id[RECORD_ID_LEN + 1];
+    int64_t heard_us; /* its last message; initially the time at which it became known */
+};
+
+struct membership {
+    struct voter voters[RECORD_SENTINELS_MAX]; /* the record's sentinels */
+    unsigned voter_count;
+    int64_t isolated_us;      /* when this sentinel last lacked a majority */
+    int64_t rollout_until_us; /* a sentinel has joined recently, so others may be about to stop */
+    int64_t drop_us;          /* do not propose to drop a voter before this time */
+    bool changing;            /* a change of the voters is queued */
+    bool is_out;              /* this sentinel has been replaced or dropped */
+    int64_t rejoin_us;        /* when it starts asking to join again */
+    unsigned rejoins, asked;  /* how often it was out recently, and how many requests it has sent */
+};
+
 struct controller {
     const struct controller_ops *ops;
     void *owner;
@@ -121,6 +139,7 @@ struct controller {
     struct held_message *held; /* owned */
     unsigned held_count;
 
+    struct membership membership;
     char join_host[RECORD_HOST_MAX + 1];
     uint16_t join_port;
     int64_t join_us;
@@ -137,6 +156,12 @@ void controller_send_line(struct controller *c, const char *to, uint64_t require
     __attribute__((format(printf, 4, 5)));
 void controller_broadcast_line(struct controller *c, const char *line);
 int controller_own_index(const struct controller *c); /* index among the record's sentinels, or -1 */
+
+/* Call after c->record has been replaced. */
+void membership_record(struct controller *c);
+void membership_heard(struct controller *c, const char *id);
+void membership_handle_join(struct controller *c, const char *from, struct slice address);
+void membership_tick(struct controller *c);
 
 /* Like controller_change, for callers that have already entered the controller. */
 void change_queue_add(struct controller *c, controller_change_fn *change, controller_done_fn *done, void *arg,

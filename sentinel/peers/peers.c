@@ -171,6 +171,13 @@ void peers_apply_record(struct peers *ps, const struct record *before, const str
     }
 }
 
+void peers_forget_strangers(struct peers *ps, const struct record *r) {
+    LIST_FOR(at, next, &ps->all) {
+        struct peer *p = LIST_OWNER(at, struct peer, link);
+        if (p->down && record_sentinel(r, slice_of(p->id)) == NULL) forget(ps, p);
+    }
+}
+
 /* --- periodic work --- */
 
 static void update_down(struct peer *p, int64_t now_us) {

@@ -69,6 +69,8 @@ void peers_send(struct peers *ps, const char *id, struct slice message);
 /* Sends to the sentinel at this address, whatever its id. */
 void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct slice message);
 void peers_reconnect(struct peers *ps); /* call after sentinel-user or sentinel-pass changed */
-void peers_tick(struct peers *ps);      /* call on every tick */
+/* Forgets the peers that are down and not in the record. */
+void peers_forget_strangers(struct peers *ps, const struct record *r);
+void peers_tick(struct peers *ps); /* call on every tick */
 
 #endif

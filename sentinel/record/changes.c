@@ -142,6 +142,14 @@ bool record_remove_sentinel(struct record *r, const char *id, struct buf *why) {
     return bump_version(r, NULL);
 }
 
+bool record_forget_sentinel(struct record *r, const char *id, struct buf *why) {
+    if (!record_remove_sentinel(r, id, why)) return false;
+    if (r->forgotten_count == RECORD_FORGOTTEN_MAX)
+        memmove(r->forgotten, r->forgotten + 1, --r->forgotten_count * sizeof(*r->forgotten));
+    memcpy(r->forgotten[r->forgotten_count++], id, sizeof(*r->forgotten));
+    return true;
+}
+
 bool record_replace_sentinel(struct record *r, const char *old_id, const char *new_id, const char *host,
                              uint16_t port, struct buf *why) {
     int at = sentinel_index(r, old_id, why);

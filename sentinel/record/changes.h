@@ -17,6 +17,8 @@ void record_bootstrap(struct record *r, const char *id, const char *host, uint16
 /* Adds a sentinel at an unused address, or moves a known one in the manner of record_move_member. */
 bool record_add_sentinel(struct record *r, const char *id, const char *host, uint16_t port, struct buf *why);
 bool record_remove_sentinel(struct record *r, const char *id, struct buf *why);
+/* Also keeps the sentinel from joining again. */
+bool record_forget_sentinel(struct record *r, const char *id, struct buf *why);
 /* Replaces a sentinel that lost its disk with its new identity. */
 bool record_replace_sentinel(struct record *r, const char *old_id, const char *new_id, const char *host,
                              uint16_t port, struct buf *why);

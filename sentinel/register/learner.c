@@ -49,6 +49,8 @@ void learner_learn(struct register_node *r, uint64_t configuration, const struct
     value_set(&r->learned.value, value);
     r->unsaved = true;
     if (b->counter > r->highest_counter) r->highest_counter = b->counter;
+    if (configuration > r->acceptor.configuration || ballot_cmp(b, &r->rival) >= 0)
+        proposer_rival_done(r, now_us);
     if (configuration > r->acceptor.configuration) enter_configuration(r, configuration, b, value, now_us);
     bool in_doubt = ballot_cmp(&r->acceptor.accepted, b) > 0;
     r->recover_us = in_doubt ? now_us + RECOVER_US + (int64_t)rng_below(&r->rng, RECOVER_US) : INT64_MAX;

@@ -7,7 +7,8 @@
  *         │                                                    ▼
  *      random backoff ◄─ rejection or timeout ◄─────────────ACCEPT ─► a majority accepts ─► chosen
  *
- * Competing proposers can keep pre-empting each other. The random backoff lets one of them finish. */
+ * Competing proposers can keep pre-empting each other. The random backoff lets one of them finish. With slow
+ * disks (pace.h) the timeouts stretch, and a proposer waits for a rival's round instead of outbidding it. */
 #include "common/base/panic.h"
 #include "sentinel/register/register_int.h"
 #include "sentinel/register/rules.h"
@@ -16,6 +17,7 @@
 #define REPLY_TIMEOUT_MAX_US 2400000
 #define BACKOFF_US           2000
 #define BACKOFF_MAX_US       256000
+#define DEADLINE_PHASES      4 /* with slow disks, a change gets extra time for a rival's round and its own */
 
 static int64_t exponential_us(int64_t us, unsigned times, int64_t max_us) {
     return times > 20 || us << times > max_us ? max_us : us << times;
@@ -54,9 +56,27 @@ static void back_off(struct register_node *r, int64_t now_us) {
     p->due_us = now_us + 1 + (int64_t)rng_below(&r->rng, (uint64_t)longest_us);
 }
 
+int64_t proposer_yields_until(const struct register_node *r) {
+    int64_t allowance_us = pace_allowance_us(&r->pace);
+    return allowance_us && r->rival.counter ? r->rival_us + allowance_us : 0;
+}
+
+void proposer_rival_done(struct register_node *r, int64_t now_us) {
+    struct proposer *p = &r->proposer;
+    if (p->phase == PROPOSER_BACKOFF && proposer_yields_until(r))
+        p->due_us = now_us + 1 + (int64_t)rng_below(&r->rng, BACKOFF_MAX_US / 8);
+    r->rival = (struct ballot){0};
+}
+
 static void prepare(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
     reset_attempt(p);
+    if (now_us < proposer_yields_until(r)) {
+        p->phase = PROPOSER_BACKOFF;
+        p->due_us = proposer_yields_until(r) + (int64_t)rng_below(&r->rng, BACKOFF_MAX_US);
+        return;
+    }
+    p->phase_began_us = now_us;
     p->phase = PROPOSER_PREPARING;
     p->ballot = rule_next_ballot(r->acceptor.id, r->highest_counter, rng_next(&r->rng));
     must(p->ballot.counter > r->highest_counter);
@@ -81,6 +101,7 @@ static void accept(struct register_node *r) {
     must(p->phase == PROPOSER_PREPARING || p->phase == PROPOSER_PROBING);
     must(is_majority(r, p->answered) && p->proposed != NULL);
     p->phase = PROPOSER_ACCEPTING;
+    p->phase_began_us = r->now_us;
     p->answered = p->rejected = 0;
     struct message m = {.kind = MESSAGE_ACCEPT, .ballot = p->ballot, .value = p->proposed};
     node_broadcast(r, &r->acceptor.members, &m);
@@ -99,7 +120,7 @@ static void write_back(struct register_node *r, enum register_result result, int
     finish(r, result);
 }
 
-/* Before a seal is proposed, checks that every member of the next configuration is reachable. */
+/* Before a seal is proposed, asks which members of the next configuration are reachable. */
 static void probe(struct register_node *r) {
     struct proposer *p = &r->proposer;
     p->phase = PROPOSER_PROBING;
@@ -115,7 +136,10 @@ static void probe(struct register_node *r) {
 
 static void accept_when_ready(struct register_node *r) {
     struct proposer *p = &r->proposer;
-    if (!rule_may_seal((unsigned)__builtin_popcount(p->ready), &p->proposed->members)) return;
+    const struct register_members *current = &r->acceptor.members, *next = &p->proposed->members;
+    if (!rule_may_seal(p->ready, next) || !rule_newcomers_answered(p->ready, current, next) ||
+        !rule_may_grow(p->ready, current, next))
+        return;
     p->in_doubt = true;
     accept(r);
 }
@@ -228,7 +252,11 @@ void proposer_receive(struct register_node *r, const char *from, const struct me
     struct proposer *p = &r->proposer;
     if (m->kind == MESSAGE_REJECTED && m->other.counter > r->highest_counter)
         r->highest_counter = m->other.counter;
-    if (p->phase < PROPOSER_PREPARING || ballot_cmp(&m->ballot, &p->ballot) != 0) return;
+    if (p->phase < PROPOSER_PREPARING || ballot_cmp(&m->ballot, &p->ballot) != 0) {
+        if (m->kind == MESSAGE_PROMISE || m->kind == MESSAGE_ACCEPTED)
+            pace_late_reply(&r->pace, m->ballot.nonce, now_us);
+        return;
+    }
     if (p->phase == PROPOSER_PROBING && m->kind == MESSAGE_READY) {
         int next = members_find(&p->proposed->members, from);
         if (next >= 0) p->ready |= 1u << next;
@@ -246,28 +274,49 @@ void proposer_receive(struct register_node *r, const char *from, const struct me
         on_rejection(r, bit, now_us);
     } else if (p->phase == PROPOSER_PREPARING && m->kind == MESSAGE_PROMISE && !(p->answered & bit)) {
         on_promise(r, bit, m);
-        if (is_majority(r, p->answered)) decide(r, now_us);
+        if (!is_majority(r, p->answered)) return;
+        pace_phase_done(&r->pace, p->phase_began_us, now_us);
+        decide(r, now_us);
     } else if (p->phase == PROPOSER_ACCEPTING && m->kind == MESSAGE_ACCEPTED) {
         p->answered |= bit;
-        if (is_majority(r, p->answered)) on_chosen(r, now_us);
+        if (!is_majority(r, p->answered)) return;
+        pace_phase_done(&r->pace, p->phase_began_us, now_us);
+        on_chosen(r, now_us);
     }
 }
 
 /* --- timers and entry points --- */
 
+/* Both times are computed on demand, because the first sign of a slow disk may come during the attempt. */
+static int64_t change_ends_us(const struct register_node *r) {
+    int64_t deadline_us = r->proposer.deadline_us, extra_us = DEADLINE_PHASES * pace_allowance_us(&r->pace);
+    return deadline_us > INT64_MAX - extra_us ? INT64_MAX : deadline_us + extra_us;
+}
+
+static int64_t phase_ends_us(const struct register_node *r) {
+    const struct proposer *p = &r->proposer;
+    int64_t allowed_us = p->phase_began_us + pace_allowance_us(&r->pace);
+    return p->phase != PROPOSER_BACKOFF && allowed_us > p->due_us ? allowed_us : p->due_us;
+}
+
+int64_t proposer_wakes_at(const struct register_node *r) {
+    if (r->proposer.phase == PROPOSER_IDLE) return INT64_MAX;
+    return phase_ends_us(r) < change_ends_us(r) ? phase_ends_us(r) : change_ends_us(r);
+}
+
 void proposer_tick(struct register_node *r, int64_t now_us) {
     struct proposer *p = &r->proposer;
-    if (p->phase == PROPOSER_IDLE) return;
-    if (now_us >= p->deadline_us) {
+    if (p->phase == PROPOSER_IDLE || now_us < proposer_wakes_at(r)) return;
+    if (p->phase != PROPOSER_BACKOFF) pace_phase_expired(&r->pace, p->ballot.nonce, p->phase_began_us);
+    if (now_us >= change_ends_us(r)) {
         bool probing = p->phase == PROPOSER_PROBING && !p->in_doubt;
         finish(r, probing ? REGISTER_NOT_READY : REGISTER_UNKNOWN);
         if (p->in_doubt)
             r->recover_us = now_us + BACKOFF_MAX_US + (int64_t)rng_below(&r->rng, BACKOFF_MAX_US);
-    } else if (now_us >= p->due_us) {
-        if (p->phase == PROPOSER_BACKOFF)
-            prepare(r, now_us);
-        else
-            back_off(r, now_us);
+    } else if (p->phase == PROPOSER_BACKOFF) {
+        prepare(r, now_us);
+    } else {
+        back_off(r, now_us);
     }
 }
 

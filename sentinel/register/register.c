@@ -64,12 +64,13 @@ void register_store_learned(struct register_node *r) {
     r->unsaved = false;
 }
 
-bool register_to_store(struct register_node *r, struct buf *state) {
+bool register_to_store(struct register_node *r, struct buf *state, int64_t now_us) {
     if (r->storing_seq || r->stored_seq == r->state_seq) return false;
     const struct acceptor *a = &r->acceptor;
     size_t begin = state->len;
     must(r->stored_seq < r->state_seq);
     r->storing_seq = r->state_seq;
+    r->storing_since_us = now_us;
     r->unsaved = false;
     buf_append(state, state_magic, sizeof(state_magic));
     buf_append(state, a->id, REGISTER_ID_LEN);
@@ -89,6 +90,7 @@ void register_stored(struct register_node *r, bool ok, int64_t now_us) {
     must(r->stored_seq < r->storing_seq && r->storing_seq <= r->state_seq);
     r->now_us = now_us;
     if (ok) r->stored_seq = r->storing_seq;
+    if (ok) r->pace.write_us = now_us - r->storing_since_us;
     r->storing_seq = 0;
 }
 
@@ -129,11 +131,18 @@ struct register_node *register_restore(struct slice state, uint64_t seed, int64_
 
 /* --- the acceptor --- */
 
+static void note_rival(struct register_node *r, const struct ballot *b) {
+    if (strcmp(b->id, r->acceptor.id) == 0) return;
+    r->rival = *b;
+    r->rival_us = r->now_us;
+}
+
 static void answer_prepare(struct register_node *r, const char *from, const struct message *m) {
     struct acceptor *a = &r->acceptor;
     if (rule_promises(a, &m->ballot)) {
         struct ballot promised_before = a->promised;
         a->promised = m->ballot;
+        note_rival(r, &m->ballot);
         rule_assert_ballots(a, &promised_before, &a->accepted);
         r->state_seq++;
         struct message promise = {
@@ -158,6 +167,7 @@ static void answer_accept(struct register_node *r, const char *from, const struc
         rule_accepted(a, &m->ballot);
         rule_assert_ballots(a, &promised_before, &accepted_before);
         value_set(&a->value, m->value);
+        note_rival(r, &m->ballot);
         r->state_seq++;
     }
     if (r->recover_us == INT64_MAX)
@@ -199,7 +209,7 @@ static void dispatch(struct register_node *r, const char *from, const struct mes
     case MESSAGE_KINDS: break;
     }
     if (m->configuration < a->configuration) {
-        learner_send_chosen(r, from);
+        if (rule_answers_earlier_configuration(a)) learner_send_chosen(r, from);
     } else if (m->configuration > a->configuration) {
         node_send(r, from, 0, &(struct message){.kind = MESSAGE_POLL, .ballot = r->learned.ballot});
     } else if (m->kind == MESSAGE_POLL) {
@@ -260,7 +270,9 @@ bool register_next(struct register_node *r, struct register_out *out) {
 void register_tick(struct register_node *r, int64_t now_us) {
     r->now_us = now_us;
     proposer_tick(r, now_us);
-    if (now_us >= r->recover_us) {
+    if (now_us >= r->recover_us && now_us < proposer_yields_until(r)) {
+        r->recover_us = proposer_yields_until(r) + (int64_t)rng_below(&r->rng, RECOVER_US);
+    } else if (now_us >= r->recover_us) {
         r->recover_us = INT64_MAX;
         proposer_recover(r, now_us);
     }
@@ -278,9 +290,7 @@ static int64_t earlier(int64_t a, int64_t b) {
 }
 
 int64_t register_wakes_at(const struct register_node *r) {
-    const struct proposer *p = &r->proposer;
-    int64_t proposer_us = p->phase == PROPOSER_IDLE ? INT64_MAX : earlier(p->due_us, p->deadline_us);
-    return earlier(proposer_us, earlier(r->recover_us, r->poll_us));
+    return earlier(proposer_wakes_at(r), earlier(r->recover_us, r->poll_us));
 }
 
 /* --- queries --- */

@@ -9,7 +9,7 @@
  * knows no addresses. The caller passes in time, randomness and messages. After every call, and whenever a
  * write completes, the caller does this:
  *
- *      if (register_to_store(r, &state)) replace the state file durably, then call register_stored;
+ *      if (register_to_store(r, &state, now)) replace the state file durably, then call register_stored;
  *      while (register_next(r, &out))    send the message, or handle the result of a change;
  *      arrange to call register_tick at register_wakes_at(r);
  *
@@ -59,12 +59,13 @@ bool register_bootstrap(struct register_node *r, struct slice value, int64_t now
  * the attempt found, and the result (register_out.run) says which call took effect.
  *
  * `members` holds the current members. Modifying it turns the change into a seal, which proceeds only if
- * all of the new members respond. Return false to leave the value unchanged, as for a read or a failed
- * comparison. */
+ * enough of the new members respond (rules.h). Return false to leave the value unchanged, as for a read or a
+ * failed comparison. */
 typedef bool register_change_fn(void *owner, struct slice found, struct buf *value,
                                 struct register_members *members);
 
-/* Starts a change, whose result arrives as REGISTER_OUT_DONE. Returns false if another is in progress. */
+/* Starts a change, whose result arrives as REGISTER_OUT_DONE. Returns false if another is in progress.
+ * The deadline is extended while the disks are slow. */
 bool register_change(struct register_node *r, register_change_fn *change, void *owner, int64_t deadline_us,
                      int64_t now_us);
 
@@ -74,7 +75,7 @@ enum register_result {
     /* No majority replied in time. The change may have taken effect or may still do so. This node's next
      * change resolves the doubt, and its callback sees the outcome. */
     REGISTER_UNKNOWN,
-    REGISTER_NOT_READY, /* a new member is silent or belongs to another deployment; nothing changed */
+    REGISTER_NOT_READY, /* a next member is silent or in another deployment; nothing changed */
     REGISTER_NO_MEMBER, /* this sentinel is not a member */
 };
 
@@ -89,7 +90,7 @@ int64_t register_wakes_at(const struct register_node *r); /* time of the next ti
 
 /* If there is state to store, appends it to *state and returns true. It then returns false until
  * register_stored is called, so that the next write covers everything that changed in between. */
-bool register_to_store(struct register_node *r, struct buf *state);
+bool register_to_store(struct register_node *r, struct buf *state, int64_t now_us);
 /* Makes register_to_store offer a newly learned value now. Otherwise that may take a second. */
 void register_store_learned(struct register_node *r);
 /* Reports that the write has finished. After a failure (`ok` false) the state is offered again, and

@@ -9,6 +9,7 @@
 #include "common/base/rng.h"
 #include "sentinel/register/acceptor.h"
 #include "sentinel/register/outbox.h"
+#include "sentinel/register/pace.h"
 #include "sentinel/register/register.h"
 
 /* An accepted value that is not known to be chosen triggers recovery after one to two times this delay. */
@@ -29,6 +30,7 @@ struct proposer {
     enum register_result result; /* the result to report once `proposed` is chosen */
     unsigned attempts;
     int64_t deadline_us, due_us; /* timeouts of the whole change and of the current phase */
+    int64_t phase_began_us;
 
     /* The current attempt. Invariant: its counter exceeds every counter seen before the attempt began. */
     struct ballot ballot;
@@ -58,6 +60,12 @@ struct register_node {
     uint64_t state_seq, storing_seq, stored_seq;
     bool unsaved; /* `learned` is newer than its copy on disk; no message waits for that write */
 
+    struct pace pace;
+    int64_t storing_since_us;
+    /* The latest ballot of another proposer that this acceptor has answered, and when it did. */
+    struct ballot rival;
+    int64_t rival_us;
+
     struct rng rng;
     uint64_t highest_counter; /* the highest ballot counter seen so far */
     int64_t now_us;           /* the latest time passed in */
@@ -81,6 +89,12 @@ void learner_send_chosen(struct register_node *r, const char *to);
 
 void proposer_receive(struct register_node *r, const char *from, const struct message *m, int64_t now_us);
 void proposer_tick(struct register_node *r, int64_t now_us);
+/* The time of the next proposer_tick, or INT64_MAX. */
+int64_t proposer_wakes_at(const struct register_node *r);
+/* With slow disks, the time until which another proposer's round is left undisturbed. Otherwise 0. */
+int64_t proposer_yields_until(const struct register_node *r);
+/* Ends the wait for another proposer, whose value has been chosen. */
+void proposer_rival_done(struct register_node *r, int64_t now_us);
 /* Restarts the current change, if any, in the new configuration. */
 void proposer_reconfigured(struct register_node *r, int64_t now_us);
 /* Runs a Paxos round without a change, so that a value in doubt is either chosen or superseded. */

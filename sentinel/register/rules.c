@@ -38,7 +38,23 @@ bool rule_ends_configuration(const struct register_value *found) {
 }
 
 bool rule_may_seal(unsigned ready, const struct register_members *next) {
-    return ready == next->count;
+    return (unsigned)__builtin_popcount(ready) >= members_majority(next);
+}
+
+bool rule_newcomers_answered(unsigned ready, const struct register_members *current,
+                             const struct register_members *next) {
+    for (unsigned i = 0; i < next->count; i++)
+        if (!(ready >> i & 1) && members_find(current, next->id[i]) < 0) return false;
+    return true;
+}
+
+bool rule_may_grow(unsigned ready, const struct register_members *current,
+                   const struct register_members *next) {
+    return next->count <= current->count || (unsigned)__builtin_popcount(ready) == next->count;
+}
+
+bool rule_answers_earlier_configuration(const struct acceptor *a) {
+    return a->deployment != 0;
 }
 
 uint64_t rule_lease_configuration(const struct acceptor *a) {

@@ -31,9 +31,20 @@ bool rule_writes_back(unsigned best_count, const struct register_members *member
 /* A seal is the last value of its configuration. A proposer that finds one must get it chosen and then
  * continue in the next configuration. */
 bool rule_ends_configuration(const struct register_value *found);
-/* A seal is proposed only after all of the next members have responded. A configuration that lacks a live
- * majority could never be changed again. */
+/* The next three rules say when a seal may be proposed. `ready` is a bitmap of the next members that have
+ * responded. First, they must be a majority: a configuration without one could never be changed again. */
 bool rule_may_seal(unsigned ready, const struct register_members *next);
+/* Every newcomer must have responded, which also shows that it belongs to no other deployment. */
+bool rule_newcomers_answered(unsigned ready, const struct register_members *current,
+                             const struct register_members *next);
+/* The set grows only if all its members respond. A newcomer beside a dead member would raise the majority,
+ * so it has to replace that member instead. */
+bool rule_may_grow(unsigned ready, const struct register_members *current,
+                   const struct register_members *next);
+/* A node answers requests of an earlier configuration with the newest chosen value, even if it has been
+ * replaced. It may be the only one that knows that the seal was chosen, and without it the earlier
+ * configuration may have no majority left to find that out. */
+bool rule_answers_earlier_configuration(const struct acceptor *a);
 /* An acceptor that has accepted a seal renews no lease under the old configuration number (returns 0). So
  * once the seal is chosen, no majority of the old configuration renews leases. */
 uint64_t rule_lease_configuration(const struct acceptor *a);

@@ -74,6 +74,36 @@ static void a_wiped_sentinel_replaces_its_old_id(void **state) {
     check_and_end(d, 1);
 }
 
+/* Either all disks are slow, or all but that of the sentinel that starts the failover. */
+static void slow_disks_only_delay_a_failover(void **state) {
+    int64_t worst_us = 0;
+    for (uint64_t seed = 1; seed <= 24; seed++) {
+        unsigned sentinels = seed % 4 < 2 ? 3 : 5;
+        struct deployment *d = deployment_begin(seed, sentinels, 3, 0);
+        for (unsigned i = seed % 2; i < sentinels; i++)
+            d->sentinels[i].sync_us = (int64_t)(seed % 3 + 1) * 333000;
+        deployment_kill(d, sentinels + (unsigned)deployment_primary(d));
+        deployment_run(d, 12000000);
+        if (d->longest_gap_us > worst_us) worst_us = d->longest_gap_us;
+        assert_true(d->now_us - d->answered_us < 100000);
+        check_and_end(d, seed);
+    }
+    print_message("longest time without an acknowledged write: %lld ms\n", (long long)worst_us / 1000);
+}
+
+static void a_surplus_sentinel_is_dropped_while_it_is_silent(void **state) {
+    struct deployment *d = deployment_begin(1, 4, 2, 0);
+    const struct record *r = controller_record(d->sentinels[0].controller);
+    deployment_cut(d, 3, true);
+    deployment_run(d, 6000000);
+    assert_int_equal(r->sentinel_count, 3);
+    deployment_cut(d, 3, false);
+    deployment_run(d, 5000000);
+    assert_int_equal(r->sentinel_count, 4);
+    assert_string_equal(controller_membership_problem(d->sentinels[3].controller), "");
+    check_and_end(d, 1);
+}
+
 static void a_handover_loses_no_write(void **state) {
     int64_t worst_us = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -480,6 +510,8 @@ int main(void) {
         cmocka_unit_test(a_dead_primary_is_replaced),
         cmocka_unit_test(repeated_failovers_do_not_slow_down),
         cmocka_unit_test(a_handover_loses_no_write),
+        cmocka_unit_test(slow_disks_only_delay_a_failover),
+        cmocka_unit_test(a_surplus_sentinel_is_dropped_while_it_is_silent),
         cmocka_unit_test(a_wiped_sentinel_replaces_its_old_id),
         cmocka_unit_test(short_pauses_cause_no_failover),
         cmocka_unit_test(pending_acks_do_not_shrink_the_fence_quorum),

@@ -436,7 +436,8 @@ static void take_stored(struct deployment *d, struct event *e) {
 static void on_store(void *owner, struct slice state) {
     struct sentinel *s = owner;
     struct deployment *d = s->deployment;
-    struct event *e = post(d, 300 + (int64_t)rng_below(&d->rng, 2000), s->node, s->node, take_stored);
+    struct event *e =
+        post(d, s->sync_us + 300 + (int64_t)rng_below(&d->rng, 2000), s->node, s->node, take_stored);
     e->n[0] = s->start;
     buf_append_slice(&e->bytes, state);
 }

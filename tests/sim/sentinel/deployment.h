@@ -58,8 +58,9 @@ struct sentinel {
     int64_t paused_us;
     struct controller *controller;
     struct buf disk;
-    unsigned start; /* counts restarts; events from an earlier run are ignored */
-    bool joins;     /* it started without state and must ask to join */
+    unsigned start;  /* counts restarts; events from an earlier run are ignored */
+    int64_t sync_us; /* extra time that each write takes */
+    bool joins;      /* it started without state and must ask to join */
     int64_t join_us;
 };
 

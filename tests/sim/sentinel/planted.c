@@ -63,6 +63,31 @@ bool __wrap_rule_may_seal(unsigned ready, const struct register_members *next) {
     return planted == PLANT_EARLY_SEAL || __real_rule_may_seal(ready, next);
 }
 
+bool __real_rule_newcomers_answered(unsigned ready, const struct register_members *current,
+                                    const struct register_members *next);
+bool __wrap_rule_newcomers_answered(unsigned ready, const struct register_members *current,
+                                    const struct register_members *next);
+bool __wrap_rule_newcomers_answered(unsigned ready, const struct register_members *current,
+                                    const struct register_members *next) {
+    return planted == PLANT_ABSENT_NEWCOMER || __real_rule_newcomers_answered(ready, current, next);
+}
+
+bool __real_rule_may_grow(unsigned ready, const struct register_members *current,
+                          const struct register_members *next);
+bool __wrap_rule_may_grow(unsigned ready, const struct register_members *current,
+                          const struct register_members *next);
+bool __wrap_rule_may_grow(unsigned ready, const struct register_members *current,
+                          const struct register_members *next) {
+    return planted == PLANT_ADDS_BESIDE_DEAD || __real_rule_may_grow(ready, current, next);
+}
+
+bool __real_rule_answers_earlier_configuration(const struct acceptor *a);
+bool __wrap_rule_answers_earlier_configuration(const struct acceptor *a);
+bool __wrap_rule_answers_earlier_configuration(const struct acceptor *a) {
+    return (planted != PLANT_REPLACED_IS_MUTE || acceptor_is_member(a)) &&
+           __real_rule_answers_earlier_configuration(a);
+}
+
 bool __real_rule_supersedes(uint64_t learned_configuration, const struct ballot *learned,
                             uint64_t configuration, const struct ballot *b);
 bool __wrap_rule_supersedes(uint64_t learned_configuration, const struct ballot *learned,

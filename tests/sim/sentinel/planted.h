@@ -14,7 +14,10 @@ enum plant {
     PLANT_OPEN_CHANGE,        /* a read skips the write-back while a change is in doubt */
     PLANT_LONE_ANSWER,        /* a read trusts a value that no majority has accepted */
     PLANT_SEAL_IS_CHANGED,    /* a seal can be overwritten like any other value */
-    PLANT_EARLY_SEAL,         /* a seal is proposed before all new members respond */
+    PLANT_EARLY_SEAL,         /* a seal is proposed before a majority of the next members responds */
+    PLANT_ABSENT_NEWCOMER,    /* a seal names a newcomer that has not responded */
+    PLANT_ADDS_BESIDE_DEAD,   /* a newcomer is added while a member is silent */
+    PLANT_REPLACED_IS_MUTE,   /* a replaced member no longer answers its old configuration */
     PLANT_RENEWS_SEALED,      /* leases are still renewed after a seal was accepted */
     PLANT_LEARNS_OLDER,       /* an older chosen value replaces a newer one */
     PLANT_RENEWS_FENCED,      /* a sentinel renews the lease of a primary that it fenced */

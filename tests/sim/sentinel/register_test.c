@@ -29,7 +29,10 @@ static void holds(const struct world_bounds *bounds) {
     assert_true(result.exhaustive);
 }
 
-#define THREE .members = 3, .writers = 2, .seal = -1
+#define THREE    .members = 3, .writers = 2, .seal = -1
+#define SEAL     .members = 3, .writers = 2, .seal = 0, .lean = true
+#define THIRD    (1u << 2)
+#define NEWCOMER (1u << 3)
 
 static void competing_proposers_agree(void **state) {
     holds(&(struct world_bounds){THREE, .ballots = 2, .changes = 2, .lean = true});
@@ -56,12 +59,23 @@ static void a_change_in_doubt_is_resolved(void **state) {
 
 static void a_seal_changes_the_members(void **state) {
     struct world_bounds bounds = {
-        .members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .absent = true, .lean = true};
+        .members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .absent = NEWCOMER, .lean = true};
     holds(&bounds);
 #ifndef TORC_SANITIZED
-    bounds.absent = false;
+    bounds.absent = 0;
     holds(&bounds);
 #endif
+}
+
+static void a_dead_member_does_not_stop_a_replacement(void **state) {
+    holds(&(struct world_bounds){SEAL, .ballots = 2, .changes = 2, .absent = THIRD});
+    holds(&(struct world_bounds){SEAL, .ballots = 1, .changes = 1, .recovers = true});
+}
+
+static void no_seal_weakens_a_set_with_a_dead_member(void **state) {
+    holds(&(struct world_bounds){SEAL, .ballots = 2, .changes = 2, .absent = THIRD, .seal_kind = SEAL_ADDS});
+    holds(
+        &(struct world_bounds){SEAL, .ballots = 2, .changes = 2, .absent = THIRD, .seal_kind = SEAL_REMOVES});
 }
 
 /* For each planted bug, a model that exposes it. */
@@ -81,8 +95,10 @@ static const struct {
     {PLANT_LONE_ANSWER, {THREE, .ballots = 3, .changes = 3, .reads = 2, .lean = true}},
     {PLANT_SEAL_IS_CHANGED,
      {.members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .lean = true}},
-    {PLANT_EARLY_SEAL,
-     {.members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .absent = true, .lean = true}},
+    {PLANT_EARLY_SEAL, {SEAL, .ballots = 1, .changes = 1, .absent = THIRD, .seal_kind = SEAL_REMOVES}},
+    {PLANT_ABSENT_NEWCOMER, {SEAL, .ballots = 1, .changes = 1, .absent = NEWCOMER}},
+    {PLANT_ADDS_BESIDE_DEAD, {SEAL, .ballots = 1, .changes = 1, .absent = THIRD, .seal_kind = SEAL_ADDS}},
+    {PLANT_REPLACED_IS_MUTE, {SEAL, .ballots = 1, .changes = 1, .recovers = true}},
     {PLANT_RENEWS_SEALED, {.members = 3, .writers = 2, .ballots = 2, .changes = 2, .seal = 0, .lean = true}},
     {PLANT_LEARNS_OLDER, {THREE, .ballots = 2, .changes = 2}},
 };
@@ -111,8 +127,12 @@ static void planted_bugs_are_found(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(competing_proposers_agree),     cmocka_unit_test(promises_survive_a_crash),
-        cmocka_unit_test(a_change_in_doubt_is_resolved), cmocka_unit_test(a_seal_changes_the_members),
+        cmocka_unit_test(competing_proposers_agree),
+        cmocka_unit_test(promises_survive_a_crash),
+        cmocka_unit_test(a_change_in_doubt_is_resolved),
+        cmocka_unit_test(a_seal_changes_the_members),
+        cmocka_unit_test(a_dead_member_does_not_stop_a_replacement),
+        cmocka_unit_test(no_seal_weakens_a_set_with_a_dead_member),
         cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

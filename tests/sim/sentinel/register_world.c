@@ -210,8 +210,64 @@ static void check_renewals(struct world *w) {
         old += register_lease_configuration(w->nodes[i]->reg) + 1 == newest;
     if (newest > FIRST_CONFIGURATION && old > world_bounds.members / 2)
         report_violation(w, "a majority of the old members still renews");
-    if (newest > FIRST_CONFIGURATION && world_bounds.absent)
-        report_violation(w, "a configuration began with an unreachable member");
+}
+
+/* A new configuration must be able to work, and must not have gained a dead weight. */
+static void check_members(struct world *w, const struct acceptor *a) {
+    unsigned absent = 0;
+    if (a->configuration <= FIRST_CONFIGURATION) return;
+    for (unsigned i = 0; i < a->members.count; i++) {
+        unsigned node = (unsigned)(a->members.id[i][0] - '0');
+        if (!(world_bounds.absent >> node & 1)) continue;
+        absent++;
+        if (node >= world_bounds.members) report_violation(w, "an unreachable node became a member");
+    }
+    if (a->members.count - absent < members_majority(&a->members))
+        report_violation(w, "a configuration began without a reachable majority");
+    if (absent && a->members.count > world_bounds.members)
+        report_violation(w, "a member was added beside an unreachable one");
+}
+
+static bool read_only(void *owner, struct slice found, struct buf *value, struct register_members *members) {
+    return false;
+}
+
+/* Delivers the messages of node `i` at once. Returns true if its read has succeeded. */
+static bool deliver_all(struct register_node **nodes, unsigned i, int64_t now_us) {
+    struct register_out out;
+    struct buf error = {0};
+    bool has_read = false;
+    nodes[i]->stored_seq = nodes[i]->state_seq;
+    while (register_next(nodes[i], &out)) {
+        struct register_node *to = out.kind == REGISTER_OUT_SEND ? nodes[out.to[0] - '0'] : NULL;
+        if (to) register_receive(to, nodes[i]->acceptor.id, out.message, now_us, &error);
+        has_read |= out.kind == REGISTER_OUT_DONE && out.result == REGISTER_UNCHANGED;
+    }
+    buf_deinit(&error);
+    return has_read;
+}
+
+/* Liveness: the third node dies, the messages in flight are lost, and the network becomes reliable. The
+ * second node, which is in both configurations, must then be able to read. This runs on copies. */
+static void check_recovery(struct world *w) {
+    struct register_node *nodes[WORLD_NODES];
+    bool has_read = false;
+    for (unsigned i = 0; i < WORLD_NODES; i++) {
+        nodes[i] = i == 2 ? NULL : register_copy(w->nodes[i]->reg);
+        if (nodes[i] == NULL) continue;
+        nodes[i]->proposer.change = NULL;
+        nodes[i]->proposer.phase = PROPOSER_IDLE;
+    }
+    register_change(nodes[1], read_only, NULL, INT64_MAX, 0);
+    for (int64_t step = 0; step < 400 && !has_read; step++) {
+        int64_t now_us = step * 20000;
+        register_tick(nodes[1], now_us);
+        for (unsigned i = 0; i < WORLD_NODES; i++)
+            if (nodes[i]) has_read |= deliver_all(nodes, i, now_us);
+    }
+    if (!has_read) report_violation(w, "the loss of one node during a replacement stops the register");
+    for (unsigned i = 0; i < WORLD_NODES; i++)
+        if (nodes[i]) register_destroy(&nodes[i]);
 }
 
 /* --- events --- */
@@ -238,7 +294,7 @@ static void drain(struct world *w, unsigned i) {
             continue;
         }
         unsigned to = (unsigned)(out.to[0] - '0');
-        if (world_bounds.absent && to == WORLD_NODES - 1) continue;
+        if (world_bounds.absent >> to & 1) continue;
         unsigned number = message_number(i, to, out.message);
         w->sent[number / 64] |= (uint64_t)1 << number % 64;
     }
@@ -254,7 +310,7 @@ static void store(struct node *n) {
     n->disk = mem_zalloc(sizeof(*n->disk));
     n->disk->refs = 1;
     r->state_seq += r->state_seq == r->stored_seq;
-    must(register_to_store(r, &n->disk->state));
+    must(register_to_store(r, &n->disk->state, 0));
     register_stored(r, true, 0);
 }
 
@@ -300,6 +356,8 @@ static void settle(struct world *w, unsigned i) {
         report_violation(w, "a sentinel goes back to an older value");
     n->learned = (unsigned)register_value(n->reg).len;
     if (world_bounds.seal >= 0) check_renewals(w);
+    check_members(w, &n->reg->acceptor);
+    if (world_bounds.recovers) check_recovery(w);
     n->hash = node_hash(n);
     if (world_bounds.lean)
         for (unsigned node = 0; node < WORLD_NODES; node++)
@@ -333,9 +391,13 @@ static bool append_letter(void *owner, struct slice found, struct buf *value,
     if (letter == '-') return false;
     buf_append_slice(value, found);
     buf_append_char(value, letter);
-    if (world_bounds.seal == letter - 'a') { /* replace the first member with the last node */
-        members->id[0][0] = '0' + WORLD_NODES - 1;
-        memset(members->id[0] + 1, members->id[0][0], REGISTER_ID_LEN - 1);
+    if (world_bounds.seal != letter - 'a') return true;
+    char last[REGISTER_ID_LEN + 1] = {0};
+    memset(last, '0' + WORLD_NODES - 1, REGISTER_ID_LEN);
+    switch (world_bounds.seal_kind) {
+    case SEAL_REPLACES: memcpy(members->id[0], last, sizeof(last)); break;
+    case SEAL_ADDS: members_add(members, last); break;
+    case SEAL_REMOVES: memcpy(members->id[1], members->id[--members->count], sizeof(last)); break;
     }
     return true;
 }
@@ -513,8 +575,9 @@ void world_begin(struct world *w) {
         n->reg = register_create(i, 0);
         memset(n->reg->acceptor.id, '0' + (int)i, REGISTER_ID_LEN);
     }
-    bool slow = world_bounds.slow;
-    world_bounds.slow = false;
+    struct world_bounds bounds = world_bounds;
+    world_bounds.slow = world_bounds.recovers = false;
+    world_bounds.absent = 0;
     must(register_bootstrap(w->nodes[0]->reg, (struct slice){0}, 0));
     must(register_change(w->nodes[0]->reg, add_members, NULL, INT64_MAX, 0));
     settle(w, 0);
@@ -527,7 +590,7 @@ void world_begin(struct world *w) {
         w->nodes[i]->hash = node_hash(w->nodes[i]);
         must(register_is_member(w->nodes[i]->reg) == (i < world_bounds.members));
     }
-    world_bounds.slow = slow;
+    world_bounds = bounds;
     memset(w->sent, 0, sizeof(w->sent));
     w->confirmed = 0;
     w->violation = NULL; /* the setup change has no letter, which the checks flag */

@@ -26,8 +26,11 @@ struct world_bounds {
     bool slow;         /* writers' disk writes complete late or never */
     unsigned crashes;  /* crashes, which lose all but the stored state */
     bool lean;         /* drop messages that can no longer have an effect; the smallest models keep them */
-    bool absent;       /* the last node receives nothing */
-    int seal;          /* index of the change that replaces a member, or -1 */
+    unsigned absent;   /* bitmap of the nodes that receive nothing */
+    int seal;          /* index of the change that alters the members, or -1 */
+    /* That change makes the last node a member in place of the first, or beside it, or removes the second. */
+    enum { SEAL_REPLACES, SEAL_ADDS, SEAL_REMOVES } seal_kind;
+    bool recovers; /* check in every state that the register works again if the third node dies */
 };
 
 struct node; /* copied on write, and otherwise shared between states */
