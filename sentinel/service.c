@@ -13,6 +13,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "sentinel/control/probe.h"
 #include "sentinel/members/own_address.h"
 #include "sentinel/members/shared_settings.h"
 #include <stdio.h>
@@ -263,6 +264,8 @@ static void on_tick(struct io_timer *timer) {
     peers_tick(&s->peers);
     if (s->stopping) return;
     bootstrap_tick(&s->bootstrap);
+    controller_probe_tick(s->controller, watch_now_us(&s->monitored.watch));
+    health_requests_tick(&s->context);
     if (!second) return;
     find_own_address(s);
     shared_settings_retry(&s->monitored);

@@ -1,11 +1,11 @@
 /* Makes the asynchronous RESP client blocking: each call runs a private event loop until the result
- * arrives or TIMEOUT_US has passed. */
+ * arrives or the timeout has passed. */
 #include "utils/ctl_link.h"
 #include "common/slots/slot_map.h"
 #include <stdarg.h>
 #include <stdio.h>
 
-#define TIMEOUT_US 15000000
+#define TIMEOUT_MS 15000
 
 static void up(void *owner) {
     ((struct ctl_link *)owner)->up = true;
@@ -26,6 +26,7 @@ bool ctl_link_init(struct ctl_link *l) {
         snprintf(l->why, sizeof(l->why), "%s", error);
         return false;
     }
+    l->timeout_ms = TIMEOUT_MS;
     resp_pool_init(&l->pool);
     resp_client_init(&l->conn, l->io, &l->pool, &ops, l);
     return true;
@@ -47,6 +48,11 @@ void ctl_link_deinit(struct ctl_link *l) {
     io_destroy(&l->io);
 }
 
+static void note_timeout(struct ctl_link *l) {
+    snprintf(l->why, sizeof(l->why), "no reply within %lld ms", (long long)l->timeout_ms);
+    l->timed_out = true;
+}
+
 bool ctl_link_open(struct ctl_link *l, const char *address) {
     char host[SLOT_MAP_HOST_MAX + 1];
     uint16_t port;
@@ -55,11 +61,11 @@ bool ctl_link_open(struct ctl_link *l, const char *address) {
         return false;
     }
     disconnect(l);
-    int64_t until_us = io_now_us(l->io) + TIMEOUT_US;
+    int64_t until_us = io_now_us(l->io) + l->timeout_ms * 1000;
     resp_client_open(&l->conn, host, port, true, &l->login, l->use_tls ? &l->tls : NULL);
     while (!l->up && !l->failed && io_now_us(l->io) < until_us)
         io_turn(l->io, 100000);
-    if (!l->up && !l->failed) snprintf(l->why, sizeof(l->why), "no reply within 15 seconds");
+    if (!l->up && !l->failed) note_timeout(l);
     return l->up;
 }
 
@@ -72,13 +78,13 @@ static void on_answer(void *owner, struct slice reply) {
 
 const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count) {
     if (!l->up) return NULL;
-    int64_t until_us = io_now_us(l->io) + TIMEOUT_US;
+    int64_t until_us = io_now_us(l->io) + l->timeout_ms * 1000;
     l->answered = false;
     resp_client_send_argv(&l->conn, words, count, on_answer, l);
     while (!l->answered && io_now_us(l->io) < until_us)
         io_turn(l->io, 100000);
     if (l->answered && l->reply.len) return &l->reply;
-    if (!l->answered) snprintf(l->why, sizeof(l->why), "no reply within 15 seconds");
+    if (!l->answered) note_timeout(l);
     return NULL;
 }
 
@@ -91,6 +97,19 @@ const struct buf *ctl_command(struct ctl_link *l, ...) {
         words[count++] = slice_of(word);
     va_end(args);
     return ctl_command_argv(l, words, count);
+}
+
+bool ctl_link_reach(struct ctl_link *l, const char *address, int64_t timeout_ms) {
+    l->timed_out = false;
+    l->timeout_ms = timeout_ms;
+    const struct buf *reply = ctl_link_open(l, address) ? ctl_command(l, "PING", NULL) : NULL;
+    l->timeout_ms = TIMEOUT_MS;
+    l->login_rejected = reply && resp_is_error(buf_slice(reply), "NOAUTH");
+    if (l->login_rejected)
+        snprintf(l->why, sizeof(l->why), "%.100s %s", address,
+                 l->login.password ? "rejects the login: the user or password is wrong"
+                                   : "requires a password");
+    return reply && !l->login_rejected;
 }
 
 const char *ctl_field(struct slice reply, const char *name, struct buf *out) {

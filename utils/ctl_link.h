@@ -14,12 +14,16 @@ struct ctl_link {
     struct buf reply;
     char why[200]; /* the reason for the last failure */
     bool up, answered, failed;
+    bool timed_out, login_rejected; /* why ctl_link_reach has failed */
+    int64_t timeout_ms;             /* for connecting and for each reply */
 };
 
 bool ctl_link_init(struct ctl_link *l); /* set `login`, `tls` and `use_tls` first; zero the rest */
 void ctl_link_deinit(struct ctl_link *l);
 /* Closes any previous connection and connects to "host:port". On failure, returns false and sets l->why. */
 bool ctl_link_open(struct ctl_link *l, const char *address);
+/* Like ctl_link_open, but also requires an answer within `timeout_ms` and an accepted login. */
+bool ctl_link_reach(struct ctl_link *l, const char *address, int64_t timeout_ms);
 /* Sends a command and returns its raw reply, which may be an error and is valid until the next command. If
  * no reply arrives, returns NULL and sets l->why. */
 const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count);

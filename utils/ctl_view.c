@@ -1,25 +1,10 @@
 /* Builds the snapshot from SENTINEL RECORD, MASTER, REPLICAS and SENTINELS, and prints it as text or JSON.
- * The record says what should exist; the other replies say what the sentinel observes. Each mismatch
- * becomes a problem line for the operator. */
+ * The record says what should exist; the other replies say what the sentinel observes. The problems
+ * and notices come from SENTINEL HEALTH. */
 #include "utils/ctl_view.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/record/member_state.h"
-#include <stdarg.h>
 #include <stdio.h>
-
-#define LONG_TURN_MS 1000
-
-static void problem(struct view *v, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void problem(struct view *v, const char *fmt, ...) {
-    va_list args;
-    va_start(args, fmt);
-    struct buf text = {0};
-    buf_vprintf(&text, fmt, args);
-    va_end(args);
-    findings_add(&v->findings, FINDING_PROBLEM, NULL, "%s", buf_cstr(&text));
-    buf_deinit(&text);
-}
 
 static int64_t number_field(struct slice reply, const char *name) {
     struct buf text = {0};
@@ -54,114 +39,82 @@ static struct slice find_server(struct slice reply, const char *host, uint16_t p
     return found;
 }
 
-/* --- checks --- */
+/* --- what the sentinel observes --- */
 
-/* `reply` is the reply to SENTINEL MASTER. */
-static void check_primary(struct view *v, const struct record_group *g, struct slice reply, bool down) {
-    const struct record_member *primary = record_primary(g);
-    int64_t turn_ms = number_field(reply, "turn-milliseconds");
-    struct buf state = {0};
-    bool fenced = member_state_parse(ctl_field(reply, "guard-state", &state)) == MEMBER_FENCED;
-    buf_deinit(&state);
-    if (down)
-        problem(v, "The primary of %s, %s:%u, does not answer.", g->name, primary->host, primary->port);
-    else if (fenced)
-        problem(v, "The primary of %s, %s:%u, has restarted, and is not confirmed yet.", g->name,
-                primary->host, primary->port);
-    else if (turn_ms >= LONG_TURN_MS)
-        problem(v, "The primary of %s has been busy with one command for %lld ms.", g->name,
-                (long long)turn_ms);
-    if ((down || fenced) && record_fence_quorum(g))
-        problem(v,
-                "%s gets a new primary once %u of its replicas are reachable with all their data. If that is "
-                "impossible, run "
-                "'torc-ctl failover %s --force', which may lose writes.",
-                g->name, record_fence_quorum(g), g->name);
-    else if (down || fenced)
-        problem(
-            v,
-            "A server of %s that has lost its data is promoted only when all the others are back. If they "
-            "are permanently lost, run 'torc-ctl failover %s --force'.",
-            g->name, g->name);
+static bool is_down(struct slice server) {
+    return has_flag(server, "s_down") || has_flag(server, "disconnected");
 }
 
-static bool check_group(struct view *v, struct ctl_link *l, const struct record_group *g,
-                        struct member_view *members) {
+static bool fetch_members(struct ctl_link *l, const struct record_group *g, struct member_view *members) {
     const struct buf *reply = ctl_command(l, "SENTINEL", "MASTER", g->name, NULL);
-    const struct record_member *primary = record_primary(g);
-    unsigned replicas = 0;
     if (reply == NULL) return false;
-    bool down = has_flag(buf_slice(reply), "s_down") || has_flag(buf_slice(reply), "disconnected");
+    bool down = is_down(buf_slice(reply));
     int64_t offset = number_field(buf_slice(reply), "master-repl-offset");
-    check_primary(v, g, buf_slice(reply), down);
     reply = ctl_command(l, "SENTINEL", "REPLICAS", g->name, NULL);
     if (reply == NULL) return false;
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct record_member *m = &g->members[i];
-        members[i] = (struct member_view){.primary = m == primary, .down = down, .away = m->away};
-        if (m == primary) continue;
+        members[i] = (struct member_view){.primary = m == record_primary(g), .down = down, .away = m->away};
+        if (members[i].primary) continue;
         struct slice one = find_server(buf_slice(reply), m->host, m->port);
-        members[i].down = one.ptr == NULL || has_flag(one, "s_down") || has_flag(one, "disconnected");
-        replicas += !members[i].down;
-        if (members[i].down) {
-            problem(v, "The replica %s:%u of %s does not answer.", m->host, m->port, g->name);
-        } else {
-            struct buf status = {0};
-            int64_t has = number_field(one, "slave-repl-offset");
-            members[i].lag_bytes = has < offset ? offset - has : 0;
-            if (strcmp(ctl_field(one, "master-link-status", &status), "ok") != 0)
-                problem(v, "The replica %s:%u of %s is not connected to its primary.", m->host, m->port,
-                        g->name);
-            buf_deinit(&status);
-        }
+        members[i].down = one.ptr == NULL || is_down(one);
+        int64_t has = members[i].down ? offset : number_field(one, "slave-repl-offset");
+        members[i].lag_bytes = has < offset ? offset - has : 0;
     }
-    if (replicas == 0 && g->member_count > 1)
-        problem(v, "%s has no replica: if its primary fails, no failover is possible.", g->name);
-    if (record_acks(g) > replicas)
-        problem(v, "%s takes no writes: each write needs %u replicas, and %u are reachable.", g->name,
-                record_acks(g), replicas);
     return true;
 }
 
-static bool check_sentinels(struct view *v, struct ctl_link *l) {
+static bool fetch_sentinels(struct view *v, struct ctl_link *l) {
     const struct record *r = &v->record;
-    unsigned up = 0;
     if (r->group_count == 0) return true;
     const struct buf *reply = ctl_command(l, "SENTINEL", "SENTINELS", r->groups[0].name, NULL);
     if (reply == NULL) return false;
     for (unsigned i = 0; i < r->sentinel_count; i++) {
-        const struct record_sentinel *s = &r->sentinels[i];
-        struct slice one = find_server(buf_slice(reply), s->host, s->port);
-        /* A sentinel does not list itself. */
-        v->sentinel_down[i] = one.ptr && (has_flag(one, "s_down") || has_flag(one, "disconnected"));
-        up += !v->sentinel_down[i];
-        if (v->sentinel_down[i])
-            problem(v,
-                    "The sentinel %s:%u does not answer. If it is permanently lost, run SENTINEL FORGET %s "
-                    "and start "
-                    "another one.",
-                    s->host, s->port, s->id);
+        struct slice one = find_server(buf_slice(reply), r->sentinels[i].host, r->sentinels[i].port);
+        v->sentinel_down[i] = one.ptr && is_down(one); /* a sentinel does not list itself */
     }
-    if (up <= r->sentinel_count / 2)
-        problem(v, "Only %u of %u sentinels answer: no primary can be replaced.", up, r->sentinel_count);
-    else if (r->sentinel_count < 3)
-        problem(v, "There are %u sentinels. At least three are needed to tolerate the loss of one.",
-                r->sentinel_count);
     return true;
 }
 
-static void check_slots(struct view *v) {
+/* --- health --- */
+
+/* A sentinel of release 1592ee1 has no SENTINEL HEALTH, so only what its other replies show is reported. */
+static void check_without_proof(struct view *v) {
     const struct record *r = &v->record;
-    unsigned free_slots = 0;
-    for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
-        free_slots += r->owner[slot] == SLOT_MAP_NONE;
-    if (free_slots) problem(v, "%u slots belong to no group: their keys cannot be used.", free_slots);
+    const struct member_view *m = v->members;
+    findings_add(&v->findings, r->group_count ? FINDING_NOTICE : FINDING_NO_FAILOVER, NULL, "%s",
+                 r->group_count
+                     ? "This sentinel runs an older release, which tells only which processes answer."
+                     : "This sentinel has no record of any group.");
+    findings_fix(&v->findings, "%s", r->group_count ? "Upgrade it." : "Run 'torc-ctl create'.");
     for (unsigned i = 0; i < r->group_count; i++)
-        if (r->groups[i].release_version)
-            problem(v,
-                    "%s has not released its former slots, so no other group serves them. If it is gone for "
-                    "good, remove it.",
-                    r->groups[i].name);
+        for (unsigned k = 0; k < r->groups[i].member_count; k++, m++) {
+            const struct record_member *member = &r->groups[i].members[k];
+            if (!m->down) continue;
+            findings_add(&v->findings, m->primary ? FINDING_NOT_SERVING : FINDING_PROBLEM, r->groups[i].name,
+                         "The server %s:%u of %s does not answer.", member->host, member->port,
+                         r->groups[i].name);
+            findings_fix(&v->findings, "Start it.");
+        }
+    for (unsigned i = 0; i < r->sentinel_count; i++) {
+        if (!v->sentinel_down[i]) continue;
+        findings_add(&v->findings, FINDING_PROBLEM, NULL, "The sentinel %s:%u does not answer.",
+                     r->sentinels[i].host, r->sentinels[i].port);
+        findings_fix(&v->findings, "Start it.");
+    }
+}
+
+bool view_check(struct view *v, struct ctl_link *l) {
+    const struct buf *reply = ctl_command(l, "SENTINEL", "HEALTH", NULL);
+    if (reply == NULL) return false;
+    if (resp_is_error(buf_slice(reply), "ERR unknown subcommand")) {
+        check_without_proof(v);
+        return true;
+    }
+    if (findings_read(&v->findings, buf_slice(reply))) return true;
+    snprintf(l->why, sizeof(l->why), "SENTINEL HEALTH was answered with: %.*s",
+             slice_shown(buf_slice(reply)) - 2, reply->ptr);
+    return false;
 }
 
 bool view_fetch(struct view *v, struct ctl_link *l) {
@@ -183,20 +136,16 @@ bool view_fetch(struct view *v, struct ctl_link *l) {
     if (!parsed) snprintf(l->why, sizeof(l->why), "its record is invalid: %s", buf_cstr(&error));
     buf_deinit(&error);
     if (!parsed) return false;
-    reply = ctl_command(l, "SENTINEL", "HEALTH", NULL);
-    if (reply == NULL) return false;
-    findings_read(&v->findings, buf_slice(reply));
     unsigned members = 0, at_member = 0;
     for (unsigned i = 0; i < v->record.group_count; i++)
         members += v->record.groups[i].member_count;
     v->members = mem_zalloc((members + 1) * sizeof(*v->members));
     v->sentinel_down = mem_zalloc((v->record.sentinel_count + 1) * sizeof(*v->sentinel_down));
     for (unsigned i = 0; i < v->record.group_count; i++) {
-        if (!check_group(v, l, &v->record.groups[i], v->members + at_member)) return false;
+        if (!fetch_members(l, &v->record.groups[i], v->members + at_member)) return false;
         at_member += v->record.groups[i].member_count;
     }
-    check_slots(v);
-    return check_sentinels(v, l);
+    return fetch_sentinels(v, l);
 }
 
 void view_deinit(struct view *v) {

@@ -22,6 +22,8 @@ struct view {
 
 /* Queries the sentinel that `l` is connected to. On failure, returns false and sets l->why. */
 bool view_fetch(struct view *v, struct ctl_link *l);
+/* Adds the findings to a fetched view. It waits for a probe round, which takes up to a second. */
+bool view_check(struct view *v, struct ctl_link *l);
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);
 void view_print_json(const struct view *v, struct buf *out);

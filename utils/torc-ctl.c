@@ -12,7 +12,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define POLL_MS           100 /* interval for polling whether the sentinels are done */
+#define POLL_MS           100  /* interval for polling whether the sentinels are done */
+#define SKIP_AFTER_MS     1000 /* a sentinel that takes longer is skipped, if another one answers */
+#define GIVE_UP_MS        5000
 #define TRIES_MAX         200
 #define RELEASE_TRIES_MAX 30 /* enough for a failover of the former owner */
 
@@ -60,13 +62,35 @@ static bool next_of(const char **rest, char *out, size_t size) {
     return true;
 }
 
-/* Connects to the first sentinel that is reachable. */
-static bool connect_to_any(struct ctl *c) {
+static bool reply_contains(const struct buf *reply, const char *text) {
+    return reply && memmem(reply->ptr, reply->len, text, strlen(text));
+}
+
+/* Connects to the first sentinel that has a majority, or else to the first that answers.
+ * Sets *slow if a sentinel was skipped for lack of an answer. */
+static bool connect_within(struct ctl *c, int64_t timeout_ms, bool *slow) {
     const char *rest = c->sentinels;
-    char at[SLOT_MAP_HOST_MAX + 16];
-    while (next_of(&rest, at, sizeof(at)))
-        if (ctl_link_open(&c->link, at)) return true;
+    char at[SLOT_MAP_HOST_MAX + 16], fallback[sizeof(at)] = "", rejected[sizeof(c->link.why)] = "";
+    while (next_of(&rest, at, sizeof(at))) {
+        if (ctl_link_reach(&c->link, at, timeout_ms)) {
+            if (!reply_contains(ctl_command(&c->link, "INFO", "sentinel", NULL), "sentinel_majority:lost"))
+                return true;
+            if (fallback[0] == '\0') memcpy(fallback, at, sizeof(at));
+        }
+        if (c->link.login_rejected) memcpy(rejected, c->link.why, sizeof(rejected));
+        *slow |= c->link.timed_out;
+    }
+    if (fallback[0]) return ctl_link_reach(&c->link, fallback, timeout_ms);
+    if (rejected[0] == '\0') return false;
+    snprintf(c->link.why, sizeof(c->link.why), "%.170s (-a, --user)", rejected);
+    c->link.login_rejected = true;
     return false;
+}
+
+static bool connect_to_any(struct ctl *c) {
+    bool slow = false;
+    if (connect_within(c, SKIP_AFTER_MS, &slow)) return true;
+    return slow && !c->link.login_rejected && connect_within(c, GIVE_UP_MS, &slow);
 }
 
 static bool confirm(const struct ctl *c) {
@@ -89,7 +113,7 @@ static bool is_ok(struct ctl *c, const struct buf *reply) {
 static int show(struct ctl *c, bool fail_on_problems) {
     struct view v;
     struct buf out = {0};
-    bool ok = view_fetch(&v, &c->link);
+    bool ok = view_fetch(&v, &c->link) && view_check(&v, &c->link);
     if (ok && c->json)
         view_print_json(&v, &out);
     else if (ok)
@@ -169,7 +193,7 @@ static bool monitor(struct ctl *c, const struct plan *p) {
     next_of(&members, primary, sizeof(primary));
     snprintf(quorum, sizeof(quorum), "%u", count_sentinels(c) / 2 + 1);
     while (next_of(&rest, at, sizeof(at))) {
-        if (!ctl_link_open(&c->link, at)) return false;
+        if (!ctl_link_reach(&c->link, at, GIVE_UP_MS)) return false;
         if (!send_with_address(c, "MONITOR", p->name, primary, quorum) && !strstr(c->link.why, "Duplicate"))
             return false;
         if (!set_if_given(c, p->name, "auth-user", c->server_login.user) ||
@@ -188,11 +212,34 @@ static bool is_recorded(struct ctl *c, const char *group) {
     return there;
 }
 
+static bool primary_rejects_login(struct ctl *c, const char *group) {
+    if (!reply_contains(ctl_command(&c->link, "SENTINEL", "MASTER", group, NULL), "login-error"))
+        return false;
+    snprintf(c->link.why, sizeof(c->link.why), "its primary %s (--server-password, --server-user)",
+             c->server_login.password ? "rejects the login: the user or password is wrong"
+                                      : "requires a password");
+    return true;
+}
+
+/* A server in cluster mode serves only the slots that it owns, so the only group needs all of them. */
+static bool needs_all_slots(struct ctl *c, const char *group) {
+    struct view v;
+    bool alone = view_fetch(&v, &c->link) && v.record.group_count == 1 && v.record.owner == NULL;
+    view_deinit(&v);
+    for (int tries = 0; alone && tries < RELEASE_TRIES_MAX; tries++) {
+        const struct buf *info = ctl_command(&c->link, "SENTINEL", "INFO-CACHE", group, NULL);
+        if (info == NULL || reply_contains(info, "run_id:")) return reply_contains(info, "cluster_enabled:1");
+        ctl_sleep(&c->link, POLL_MS);
+    }
+    return false;
+}
+
 static bool make_group(struct ctl *c, const struct plan *p) {
     const char *rest = p->members;
     char at[SLOT_MAP_HOST_MAX + 16];
     if (!monitor(c, p)) return false;
     for (int tries = 0; !is_recorded(c, p->name); tries++) {
+        if (primary_rejects_login(c, p->name)) return false;
         if (tries == TRIES_MAX) {
             snprintf(c->link.why, sizeof(c->link.why),
                      "the sentinels have not agreed on the group; check their logs, and that they can reach "
@@ -204,8 +251,8 @@ static bool make_group(struct ctl *c, const struct plan *p) {
     next_of(&rest, at, sizeof(at));
     while (next_of(&rest, at, sizeof(at)))
         if (!send_with_address(c, "ADD", p->name, at, NULL)) return false;
-    return p->slots[0] == '\0' ||
-           is_ok(c, ctl_command(&c->link, "SENTINEL", "SLOTS", p->name, p->slots, NULL));
+    const char *slots = p->slots[0] == '\0' && needs_all_slots(c, p->name) ? "0-16383" : p->slots;
+    return slots[0] == '\0' || is_ok(c, ctl_command(&c->link, "SENTINEL", "SLOTS", p->name, slots, NULL));
 }
 
 static int create(struct ctl *c, int count, char **words) {
@@ -338,7 +385,8 @@ static int give_slots(struct ctl *c, const char *group, const char *ranges) {
 static int run(struct ctl *c, int count, char **words) {
     const char *command = words[0];
     if (strcmp(command, "create") == 0) return create(c, count - 1, words + 1);
-    if (!connect_to_any(c)) return fail("no sentinel answers", c->link.why);
+    if (!connect_to_any(c))
+        return fail(c->link.login_rejected ? "cannot log in" : "no sentinel answers", c->link.why);
     if (strcmp(command, "status") == 0 && count == 1) return show(c, false);
     if (strcmp(command, "check") == 0 && count == 1) return show(c, true);
     if (strcmp(command, "export") == 0 && count == 1) return export(c);

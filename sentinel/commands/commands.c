@@ -432,6 +432,7 @@ bool commands_rewrite_config(struct command_context *ctx) {
 /* --- start and stop --- */
 
 void commands_init(struct command_context *ctx) {
+    list_init(&ctx->health_requests);
     for (unsigned id = 0; id < command_count_all(); id++)
         ctx->names.disabled[id] = ctx->names.moved[id] = true;
     for (unsigned i = 0; i < sizeof(table) / sizeof(table[0]); i++)
@@ -446,6 +447,7 @@ void commands_init(struct command_context *ctx) {
 }
 
 void commands_deinit(struct command_context *ctx) {
+    if (ctx->health_requests.next) health_requests_deinit(ctx);
     info_registry_deinit(&ctx->info);
     command_names_deinit(&ctx->names);
 }

@@ -32,8 +32,9 @@ struct command_context {
     const char *run_id;
     int64_t started_us;
     int *loglevel;
-    bool config_dirty;       /* the configuration file must be rewritten */
-    bool shutdown_requested; /* SHUTDOWN was called */
+    struct link health_requests; /* clients that wait for HEALTH or CKQUORUM */
+    bool config_dirty;           /* the configuration file must be rewritten */
+    bool shutdown_requested;     /* SHUTDOWN was called */
 };
 
 /* Declares SENTINEL and PEER. Call it before loading options, because ACL rules may name them. */
@@ -42,7 +43,8 @@ void commands_init(struct command_context *ctx); /* the borrowed pointers must b
 void commands_deinit(struct command_context *ctx);
 /* Rewrites the configuration file with the current settings. Returns false after logging the reason. */
 bool commands_rewrite_config(struct command_context *ctx);
-void command_run(struct call *call); /* call->owner is the command context */
+void health_requests_tick(struct command_context *ctx); /* call on every tick */
+void command_run(struct call *call);                    /* call->owner is the command context */
 
 /* --- internal to this folder --- */
 
@@ -60,6 +62,9 @@ void deployment_remove_group(struct call *call);
 /* SENTINEL RESET: removes the group's replicas that are down from the record. No client waits for it. */
 void deployment_drop_dead(struct command_context *ctx, const char *group);
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */
+void health_command(struct call *call);                                     /* SENTINEL HEALTH */
+void health_ckquorum(struct call *call);                                    /* SENTINEL CKQUORUM */
+void health_requests_deinit(struct command_context *ctx);
 void info_register_sections(struct command_context *ctx);
 
 /* The replies of SENTINEL MASTER, REPLICAS and SENTINELS. */

@@ -9,7 +9,6 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "sentinel/commands/commands.h"
-#include "sentinel/health/health.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
@@ -22,14 +21,6 @@ static struct command_context *context_of(const struct call *call) {
 
 static void cmd_record(struct call *call) {
     resp_bulk_slice(call->reply, controller_record_text(context_of(call)->controller));
-}
-
-static void cmd_health(struct call *call) {
-    struct health h = health_of(context_of(call)->monitored, context_of(call)->peers);
-    struct findings found = {0};
-    health_check_all(&h, &found);
-    findings_write(&found, call->reply);
-    findings_deinit(&found);
 }
 
 /* --- changes --- */
@@ -236,7 +227,7 @@ static void cmd_forget(struct call *call) {
 
 const struct sentinel_command deployment_commands[] = {
     {"record", 2, cmd_record, "", "Return the record that the sentinels agreed on, as text."},
-    {"health", 2, cmd_health, "", "List the problems and notices that this sentinel finds."},
+    {"health", 2, health_command, "", "List the problems and notices that this sentinel finds."},
     {"add", 5, cmd_add, "<group> <ip> <port>", "Make a server a replica of the group."},
     {"announce", 6, cmd_announce, "<group> <member-id> <ip> <port>",
      "Report a member's new address; sent by the member itself."},

@@ -106,6 +106,7 @@ void describe_primary(struct command_context *ctx, struct group_settings *g, str
     number(&f, "parallel-syncs", g->parallel_syncs);
     if (recorded) number(&f, "min-replicas-ack", recorded->acks);
     if (s) number(&f, "master-repl-offset", offset_of(s));
+    if (s && server_rejects_login(s)) text(&f, "login-error", s->ping_error);
     if (s && s->beat_us) number(&f, "turn-milliseconds", s->beat.turn_ms);
     if (s && s->beat_us) text(&f, "guard-state", s->beat.state);
     end(&f);

@@ -3,6 +3,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "sentinel/commands/commands.h"
+#include "sentinel/health/health.h"
 #include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -54,16 +55,31 @@ static void write_cpu(struct buf *out, void *module) {
     put_cpu(out, "_children", RUSAGE_CHILDREN);
 }
 
-static const char *status_of(const struct command_context *ctx, const struct group_settings *g,
-                             const struct server *s) {
-    if (controller_is_odown(ctx->controller, g->name)) return "odown";
-    return s && s->id[0] && controller_is_sdown(ctx->controller, s->id) ? "sdown" : "ok";
+/* Redis Sentinel has only the first two failures. `shared` holds the findings about the whole deployment. */
+static const char *status_of(const struct health *h, const struct group_settings *g,
+                             const struct findings *shared) {
+    const struct server *s = monitored_primary(h->monitored, g);
+    struct findings own = {0};
+    const char *status = "ok";
+    if (controller_is_odown(h->controller, g->name)) return "odown";
+    if (s == NULL || (s->id[0] ? controller_is_sdown(h->controller, s->id) : !server_is_up(s)))
+        return "sdown";
+    health_check_group(h, g, &own);
+    if (findings_first(&own, FINDING_NOT_SERVING) || findings_first(shared, FINDING_NOT_SERVING))
+        status = "unavailable";
+    else if (findings_first(&own, FINDING_NO_FAILOVER) || findings_first(shared, FINDING_NO_FAILOVER))
+        status = "nofailover";
+    findings_deinit(&own);
+    return status;
 }
 
 static void write_sentinel(struct buf *out, void *module) {
     const struct command_context *ctx = module;
     const struct record *r = controller_record(ctx->controller);
+    struct health h = health_of(ctx->monitored, ctx->peers);
+    struct findings shared = {0};
     unsigned number = 0;
+    health_check_deployment(&h, &shared);
     LINE(out, "sentinel_masters:%u\r\nsentinel_tilt:0\r\nsentinel_tilt_since_seconds:-1\r\n",
          ctx->settings->count);
     LINE(out, "sentinel_running_scripts:%u\r\nsentinel_scripts_queue_length:%u\r\n",
@@ -71,13 +87,13 @@ static void write_sentinel(struct buf *out, void *module) {
     LINE(out, "sentinel_simulate_failure_flags:0\r\nsentinel_id:%s\r\nsentinel_record_version:%llu\r\n",
          controller_id(ctx->controller), (unsigned long long)r->version);
     LINE(out, "sentinel_members:%u\r\nsentinel_majority:%s\r\n", r->sentinel_count,
-         controller_has_majority(ctx->controller) ? "ok" : "lost");
+         health_usable_voters(&h) > r->sentinel_count / 2 ? "ok" : "lost");
     LIST_FOR(at, next, &ctx->settings->groups) {
         const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
         LINE(out, "master%u:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n", number++, g->name,
-             status_of(ctx, g, monitored_primary(ctx->monitored, g)), g->host, g->port,
-             count_replicas(ctx, g), ctx->peers->count + 1);
+             status_of(&h, g, &shared), g->host, g->port, count_replicas(ctx, g), ctx->peers->count + 1);
     }
+    findings_deinit(&shared);
 }
 
 void info_register_sections(struct command_context *ctx) {

@@ -219,32 +219,6 @@ static void cmd_failover(struct call *call) {
     buf_deinit(&why);
 }
 
-static void cmd_ckquorum(struct call *call) {
-    struct command_context *ctx = context_of(call);
-    const struct group_settings *g = group_of(call);
-    if (g == NULL) return;
-    unsigned usable = 1, all = ctx->peers->count + 1;
-    LIST_FOR(at, next, &ctx->peers->all) {
-        const struct peer *p = LIST_OWNER(at, struct peer, link);
-        usable += p->id[0] && !p->leaving && !p->down && resp_client_is_up(&p->conn);
-    }
-    struct buf text = {0};
-    bool quorum = usable >= (unsigned)g->quorum, majority = usable > all / 2;
-    buf_printf(&text, "%s %u usable Sentinels. ", quorum && majority ? "OK" : "NOQUORUM", usable);
-    if (quorum && majority) buf_append_str(&text, "Quorum and failover authorization can be reached");
-    if (!quorum)
-        buf_append_str(&text, "Not enough available Sentinels to reach the specified quorum for this master");
-    if (!quorum && !majority) buf_append_str(&text, ". ");
-    if (!majority)
-        buf_append_str(&text,
-                       "Not enough available Sentinels to reach the majority and authorize a failover");
-    if (quorum && majority)
-        resp_simple(call->reply, buf_cstr(&text));
-    else
-        resp_error(call->reply, buf_cstr(&text));
-    buf_deinit(&text);
-}
-
 /* Reports this sentinel's own view, for Redis sentinels and for tests. It never grants a vote: Torc's
  * sentinels agree through the register. */
 static void cmd_is_down(struct call *call) {
@@ -482,7 +456,7 @@ static void cmd_simulate(struct call *call) {
 static void cmd_help(struct call *call);
 
 const struct sentinel_command sentinel_commands[] = {
-    {"ckquorum", 3, cmd_ckquorum, "<group>", "Check whether enough sentinels are reachable for a failover."},
+    {"ckquorum", 3, health_ckquorum, "<group>", "Check that the group is served and could fail over."},
     {"config", -4, cmd_config, "GET <option> … | SET <option> <value> …",
      "Get or set this sentinel's global options."},
     {"debug", -2, cmd_debug, "[<time> <milliseconds> …]", "List or change internal periods, for tests."},

@@ -7,6 +7,7 @@
  *      refuse <group> <epoch>        fence: renew no lease of a primary below this epoch
  *      refused <group> <epoch> <µs>  the sender's fence epoch, and the time since its last renewal
  *      down <group> <epoch>          the sender sees this epoch's primary down; 0 means up again
+ *      probe …, probed …             see probe.h
  *
  * The state file holds the fences and the register's state:
  *
@@ -119,6 +120,7 @@ void controller_stored(struct controller *c, bool ok, int64_t now_us) {
     if (c->register_storing) register_stored(c->reg, ok, now_us);
     c->register_storing = false;
     if (!ok) c->store_us = now_us + STORE_RETRY_US;
+    probe_on_stored(c, ok);
     controller_leave(c);
 }
 
@@ -199,6 +201,15 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
         if (c->join_port == 0) return;
         buf_clear(&c->join_error);
         buf_append_slice(&c->join_error, rest);
+        return;
+    }
+    if (slice_eq(word, SLICE("probe")) || slice_eq(word, SLICE("probed"))) {
+        int64_t round = (int64_t)(next_number(&rest) & INT64_MAX);
+        uint64_t number = next_number(&rest);
+        if (slice_eq(word, SLICE("probe")))
+            probe_on_request(c, from, round, number != 0);
+        else
+            probe_on_answer(c, from, round, number, next_word(&rest));
         return;
     }
     char name[RECORD_NAME_MAX + 1] = {0};

@@ -6,6 +6,7 @@
  *      watch.c          members' observed state, failure detection, lease renewal, repairs
  *      coordinator.c    starts failovers and carries out their actions; this sentinel's fences
  *      stalls.c         extra time for a primary after needless failovers
+ *      probe.c          proof that the voters work
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H
@@ -13,6 +14,7 @@
 #include "common/base/map.h"
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
+#include "sentinel/control/probe.h"
 #include "sentinel/control/stalls.h"
 #include "sentinel/register/register.h"
 
@@ -123,6 +125,7 @@ struct controller {
     unsigned group_count;
     struct map members; /* id -> struct watched_member, owned */
     int64_t sentinels_heard_us[RECORD_SENTINELS_MAX];
+    struct probes probes;
 
     struct pending_change *pending; /* owned; the first `in_flight` entries are in the register */
     unsigned pending_count, in_flight, run;

@@ -1,5 +1,7 @@
-/* The lists of checks, and the checks that the record exists and names each monitored group. */
-#include "sentinel/health/health.h"
+/* The lists of checks, and the check that there is anything to monitor. */
+#include "sentinel/health/checks.h"
+
+#define PROOF_US 3000000 /* how long a probe round counts */
 
 static void check_record(const struct health *h, struct findings *out) {
     if (h->record->group_count || h->monitored->settings->count) return;
@@ -7,19 +9,17 @@ static void check_record(const struct health *h, struct findings *out) {
     findings_fix(out, "Run 'torc-ctl create', or 'torc-ctl recover' if the sentinels have lost their state.");
 }
 
-static void check_replica_count(const struct health *h, const struct record_group *g, struct findings *out) {
-    if (g->member_count > 1) return;
-    findings_add(out, FINDING_NO_FAILOVER, g->name,
-                 "%s has no replica: if its primary fails, no failover is possible.", g->name);
-    findings_fix(out, "Start another server and run 'torc-ctl add %s HOST:PORT'.", g->name);
-}
-
 static health_deployment_check *const deployment_checks[] = {
     check_record,
+    check_slot_owners,
+    check_voters,
 };
 
 static health_group_check *const group_checks[] = {
-    check_replica_count,
+    check_primary,
+    check_replicas,
+    check_group_slots,
+    check_quorum,
 };
 
 struct health health_of(const struct monitored *monitored, const struct peers *peers) {
@@ -27,7 +27,8 @@ struct health health_of(const struct monitored *monitored, const struct peers *p
                            .record = controller_record(monitored->controller),
                            .monitored = monitored,
                            .peers = peers,
-                           .now_us = watch_now_us(&monitored->watch)};
+                           .now_us = watch_now_us(&monitored->watch),
+                           .since_us = watch_now_us(&monitored->watch) - PROOF_US};
 }
 
 void health_check_deployment(const struct health *h, struct findings *out) {
@@ -38,8 +39,7 @@ void health_check_deployment(const struct health *h, struct findings *out) {
 void health_check_group(const struct health *h, const struct group_settings *g, struct findings *out) {
     const struct record_group *recorded = record_group(h->record, slice_of(g->name));
     if (recorded == NULL) {
-        findings_add(out, FINDING_NO_FAILOVER, g->name, "The sentinels have no record of %s.", g->name);
-        findings_fix(out, "Start its primary, %s:%u, or run 'torc-ctl recover'.", g->host, g->port);
+        check_unrecorded(h, g, out);
         return;
     }
     for (size_t i = 0; i < sizeof(group_checks) / sizeof(group_checks[0]); i++)

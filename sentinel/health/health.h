@@ -15,7 +15,8 @@ struct health {
     const struct record *record;
     const struct monitored *monitored;
     const struct peers *peers;
-    int64_t now_us; /* on the watch_now_us clock */
+    int64_t now_us;   /* on the watch_now_us clock */
+    int64_t since_us; /* only probe rounds that began at or after this time count */
 };
 
 typedef void health_deployment_check(const struct health *h, struct findings *out);
@@ -28,5 +29,10 @@ void health_check_deployment(const struct health *h, struct findings *out);
 void health_check_group(const struct health *h, const struct group_settings *g, struct findings *out);
 /* Both of the above, for every group. */
 void health_check_all(const struct health *h, struct findings *out);
+
+/* The number of sentinels, counting this one, that have proved that they can vote. */
+unsigned health_usable_voters(const struct health *h);
+/* Whether a connected sentinel has yet to answer a round since h->since_us. */
+bool health_awaits_voters(const struct health *h);
 
 #endif

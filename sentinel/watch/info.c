@@ -108,3 +108,14 @@ void server_info_parse(struct server_info *s, struct slice text, int64_t now_us)
     buf_clear(&s->text);
     buf_append_slice(&s->text, text);
 }
+
+struct slice server_info_field(const struct server_info *s, const char *name) {
+    char key[64];
+    size_t len = (size_t)snprintf(key, sizeof(key), "\n%s:", name);
+    const char *at = s->text.len && len < sizeof(key) ? memmem(s->text.ptr, s->text.len, key, len) : NULL;
+    if (at == NULL) return SLICE("");
+    const char *value = at + len, *end = value;
+    while (end < s->text.ptr + s->text.len && *end != '\r' && *end != '\n')
+        end++;
+    return (struct slice){value, (size_t)(end - value)};
+}

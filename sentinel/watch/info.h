@@ -32,5 +32,7 @@ void server_info_init(struct server_info *s);
 void server_info_deinit(struct server_info *s);
 /* Updates `s` from the text of an INFO reply. */
 void server_info_parse(struct server_info *s, struct slice text, int64_t now_us);
+/* The value of any field of the last reply, or an empty slice. It is borrowed until the next parse. */
+struct slice server_info_field(const struct server_info *s, const char *name);
 
 #endif

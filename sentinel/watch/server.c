@@ -18,6 +18,7 @@
 /* Reconnect after this long without a heartbeat: the server's host may have dropped the connection
  * silently. */
 #define SILENT_MS           3000
+#define PROBE_MS            10000
 #define FAST_INFO_PERIOD_MS 1000
 #define FAST_INFO_FOR_MS    15000
 
@@ -63,6 +64,12 @@ static bool is_valid_pong(struct slice reply) {
     return false;
 }
 
+static void note_error(char error[SERVER_ERROR_MAX], struct slice reply) {
+    int len =
+        reply.ptr[0] == '-' && reply.len > 3 ? slice_shown((struct slice){reply.ptr, reply.len - 3}) : 0;
+    snprintf(error, SERVER_ERROR_MAX, "%.*s", len, reply.ptr + 1);
+}
+
 static void track_since(int64_t *since_us, bool holds, int64_t now_us) {
     if (!holds)
         *since_us = 0;
@@ -75,6 +82,7 @@ static void on_pong(void *owner, struct slice reply) {
     if (reply.ptr == NULL || s->leaving) return;
     s->reply_us = now_of(s);
     s->asked_us = 0;
+    note_error(s->ping_error, reply);
     track_since(&s->loading_us, resp_is_error(reply, "LOADING"), s->reply_us);
     track_since(&s->misconf_us, resp_is_error(reply, "MISCONF"), s->reply_us);
     s->disk_fails = s->misconf_us && ms_since(s, s->misconf_us) >= s->group->down_after_ms;
@@ -101,6 +109,7 @@ static void on_info(void *owner, struct slice reply) {
     struct resp_token text;
     const char *at = reply.ptr;
     if (at == NULL || !resp_token_next(&at, reply.ptr + reply.len, &text)) return;
+    note_error(s->info_error, reply);
     if (text.type != '$' && text.type != '=') return;
     s->info_us = now_of(s);
     server_info_parse(&s->info, text.text, s->info_us);
@@ -117,6 +126,29 @@ static void send_info(struct server *s) {
 void server_refresh_info(struct server *s) {
     s->fast_info_until_us = now_of(s) + FAST_INFO_FOR_MS * 1000;
     if (resp_client_is_up(&s->commands)) send_info(s);
+}
+
+/* --- GUARD PROBE --- */
+
+/* Older releases lack the subcommand, and prove nothing. */
+static void on_probed(void *owner, struct slice reply) {
+    struct server *s = server_of(owner);
+    s->probing = false;
+    if (reply.ptr) note_error(s->guard_error, resp_is_error(reply, "ERR unknown") ? SLICE("+OK") : reply);
+}
+
+static void send_guard_probe(struct server *s) {
+    if (s->kind != SERVER_TORC || s->probing || !server_is_member(s)) return;
+    s->probing = true;
+    s->probed_us = now_of(s);
+    resp_client_send(&s->commands, on_probed, s, "GUARD", "PROBE", NULL);
+}
+
+void server_probe(struct server *s) {
+    if (!server_is_up(s)) return;
+    ping(s);
+    send_info(s);
+    send_guard_probe(s);
 }
 
 /* --- identifying the server --- */
@@ -169,8 +201,10 @@ static bool reveals_kind(const struct server *s, struct slice reply) {
 static void on_status(void *owner, struct slice reply) {
     struct server *s = server_of(owner);
     char run[sizeof(s->reported_run_id)] = "", dropped[2] = "";
-    if (reply.ptr == NULL || s->leaving || !reveals_kind(s, reply)) return;
-    if (resp_is_error(reply, "NOPERM"))
+    if (reply.ptr == NULL || s->leaving) return;
+    note_error(s->guard_error, resp_is_error(reply, "NOPERM") ? reply : SLICE("+OK"));
+    if (!reveals_kind(s, reply)) return;
+    if (resp_is_error(reply, "NOPERM") && !s->identified)
         log_warning(s->watch->log,
                     "%s:%u denied GUARD STATUS, so it is monitored as a Redis server, without fencing. The "
                     "user in 'auth-user' needs +guard there",
@@ -194,6 +228,7 @@ static void commands_up(void *owner) {
     struct server *s = server_of(owner);
     char name[64];
     s->refused = s->identified = false;
+    s->probed_us = now_of(s);
     s->asked_us = 0;
     snprintf(name, sizeof(name), "sentinel-%.8s-cmd", s->watch->id);
     const char *client = settings_command(s->group, "CLIENT");
@@ -212,6 +247,7 @@ static void reconnect_at_once(struct server *s) {
 static void commands_down(void *owner, const char *why, int error) {
     struct server *s = server_of(owner);
     s->refused = error == ECONNREFUSED;
+    if (s->refused) s->ping_error[0] = s->guard_error[0] = '\0';
     if (s->ok_us && s->connect_us) log_debug(s->watch->log, "%s:%u: %s", s->host, s->port, why);
     if (error == ECONNRESET || error == 0) reconnect_at_once(s);
     if (s->refused) s->watch->ops->refused(s);
@@ -378,6 +414,12 @@ void server_tick(struct server *s) {
     if (server_is_up(s)) {
         if (ms_since(s, s->last_ping_us) >= ping_period_ms(s)) ping(s);
         if (ms_since(s, s->info_us) >= info_period_ms(s)) send_info(s);
+        if (ms_since(s, s->probed_us) >= PROBE_MS) send_guard_probe(s);
+        if (s->kind == SERVER_REDIS && s->guard_error[0] && s->commands.count == 0 &&
+            ms_since(s, s->probed_us) >= CONNECT_MS) {
+            s->probed_us = now_of(s); /* GUARD was denied, and the right may have been granted since */
+            resp_client_send(&s->commands, on_status, s, "GUARD", "STATUS", NULL);
+        }
         update_beats_connection(s);
         if (s->wants_hellos) open_secondary(s, &s->hellos);
         if (s->wants_hellos) open_secondary(s, &s->publisher);
@@ -417,6 +459,7 @@ const char *server_announced_host(const struct server *s, char *out) {
 void server_reconnect(struct server *s) {
     resp_client_close(&s->commands);
     close_secondaries(s);
+    s->ping_error[0] = '\0';
     s->connect_us = 0;
 }
 

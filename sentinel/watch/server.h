@@ -17,7 +17,8 @@
 #include "sentinel/watch/info.h"
 #include "sentinel/watch/settings.h"
 
-#define HELLO_CHANNEL "__torc__:hello" /* Redis sentinels use a different channel */
+#define HELLO_CHANNEL    "__torc__:hello" /* Redis sentinels use a different channel */
+#define SERVER_ERROR_MAX 160
 
 struct server;
 
@@ -95,6 +96,12 @@ struct server {
     bool disk_fails;    /* it has answered MISCONF for down-after-milliseconds */
     bool refused;       /* the last connection attempt was refused */
 
+    /* The error in the last reply to PING, to INFO, and to GUARD STATUS or GUARD PROBE; "": there was none.
+     */
+    char ping_error[SERVER_ERROR_MAX], info_error[SERVER_ERROR_MAX], guard_error[SERVER_ERROR_MAX];
+    int64_t probed_us; /* when GUARD PROBE was last sent */
+    bool probing;      /* its reply is outstanding */
+
     int64_t info_us; /* when INFO was last requested or received */
     struct server_info info;
     int64_t fast_info_until_us; /* until then, INFO is polled every second */
@@ -136,6 +143,14 @@ const char *server_announced_host(const struct server *s, char *out);
 /* Publishes a hello on this server, if its publisher connection is up. */
 void server_publish_hello(struct server *s, const char *text);
 void server_answer_beat(struct server *s, const char *word, uint64_t number, uint64_t configuration);
+/* Asks the server now for everything that the health checks read. */
+void server_probe(struct server *s);
+static inline bool server_is_probing(const struct server *s) {
+    return server_is_up(s) && s->commands.count > 0;
+}
+static inline bool server_rejects_login(const struct server *s) {
+    return strncmp(s->ping_error, "NOAUTH", 6) == 0;
+}
 /* Requests INFO now, and then every second for 15 seconds. */
 void server_refresh_info(struct server *s);
 

@@ -45,6 +45,9 @@ void cmd_cluster_info(struct call *call) {
 static void write_info(struct buf *out, void *module) {
     const struct cluster *c = module;
     buf_printf(out, "cluster_enabled:%d\r\n", c->conf.enabled);
+    if (!c->started) return;
+    buf_printf(out, "cluster_slots_assigned:%u\r\ncluster_kept_keys:%zu\r\n", c->map.assigned,
+               keyspace_hidden_count(c->parts.keyspace));
 }
 
 static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER,

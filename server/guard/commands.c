@@ -5,6 +5,7 @@
  *      REFUSE  store a fence: never link to, or serve as, a primary below this epoch
  *      DETACH  drop the link to a fenced primary, and report how much data this server has
  *      WATCH   turn this connection into a heartbeat connection
+ *      PROBE   test the disk and the rights that a failover needs
  *      STATUS  report the guard's state
  *
  * A command that changes the durable state blocks its session, and gets its reply once the change is on
@@ -245,6 +246,31 @@ static void cmd_guard_watch(struct call *call) {
 
 /* --- status --- */
 
+static const char *missing_right(const struct call *call) {
+    static const unsigned needed[] = {CMD_GUARD_ADOPT, CMD_GUARD_REFUSE, CMD_GUARD_DETACH, CMD_GUARD_WATCH};
+    const struct guard *g = call->module;
+    struct call other = *call;
+    for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
+        other.spec = command_by_id(needed[i]);
+        if (!exec_has_right(g->parts.exec, &other)) return other.spec->name;
+    }
+    return NULL;
+}
+
+/* A write that is in progress serves as the test. An unmanaged server has no state file. */
+static void cmd_guard_probe(struct call *call) {
+    struct guard *g = call->module;
+    const char *missing = missing_right(call);
+    if (missing)
+        resp_errorf(call->reply, "NOPERM this user may not run '%s'", missing);
+    else if (g->group == NULL || g->server_stopping || guard_state_is_loading(g->state))
+        resp_ok(call->reply);
+    else
+        wait_for_disk(call,
+                      g->store.wanted > g->store.written ? g->store.wanted : guard_store_write(&g->store),
+                      answer_ok);
+}
+
 static void put_text(struct resp_writer *w, const char *name, const char *value) {
     resp_bulk_cstr(w, name);
     resp_bulk_cstr(w, value);
@@ -285,6 +311,7 @@ static void cmd_guard(struct call *call) {
     case CMD_GUARD_ADOPT: cmd_guard_adopt(call); break;
     case CMD_GUARD_DETACH: cmd_guard_detach(call); break;
     case CMD_GUARD_FOUND: cmd_guard_found(call); break;
+    case CMD_GUARD_PROBE: cmd_guard_probe(call); break;
     case CMD_GUARD_REFUSE: cmd_guard_refuse(call); break;
     case CMD_GUARD_STATUS: cmd_guard_status(call); break;
     case CMD_GUARD_WATCH: cmd_guard_watch(call); break;
@@ -295,5 +322,5 @@ static void cmd_guard(struct call *call) {
 const struct command_binding guard_bindings[] = {
     {CMD_GUARD_ADOPT, cmd_guard}, {CMD_GUARD_DETACH, cmd_guard}, {CMD_GUARD_FOUND, cmd_guard},
     {CMD_GUARD_HELP, cmd_guard},  {CMD_GUARD_REFUSE, cmd_guard}, {CMD_GUARD_STATUS, cmd_guard},
-    {CMD_GUARD_WATCH, cmd_guard}, COMMAND_BINDINGS_END,
+    {CMD_GUARD_PROBE, cmd_guard}, {CMD_GUARD_WATCH, cmd_guard},  COMMAND_BINDINGS_END,
 };

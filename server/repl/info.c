@@ -24,6 +24,7 @@ static void write_uplink(const struct repl *r, struct buf *out) {
     bool up = u->state == UPLINK_UP;
     LINE("master_host:%s\r\nmaster_port:%d\r\nmaster_link_status:%s\r\n", u->host, u->port,
          up ? "up" : "down");
+    if (!up && u->login_rejected) LINE("master_link_login:rejected\r\n");
     LINE("master_last_io_seconds_ago:%lld\r\nmaster_sync_in_progress:%d\r\n",
          up ? seconds_since(r, u->heard_us) : -1, u->state == UPLINK_LOADING);
     LINE("slave_read_repl_offset:%llu\r\nslave_repl_offset:%llu\r\n",

@@ -335,6 +335,8 @@ static bool handle_reply(struct connection *c, struct slice line) {
         return fail_handshake(u, "Error in protocol from the master, which answers what it was not asked",
                               line);
     bool error = line.ptr[0] == '-';
+    if (c->asked[c->asked_first] != STEP_PING)
+        u->login_rejected = begins(line, "-NOAUTH") || begins(line, "-WRONGPASS");
     switch (c->asked[c->asked_first++]) {
     case STEP_PING:
         if (!is_valid_ping_reply(line)) return fail_handshake(u, "Error reply to PING from master", line);

@@ -45,6 +45,7 @@ struct uplink_parts {
 };
 
 struct uplink {
+    bool login_rejected;       /* the primary answered the last handshake with NOAUTH or WRONGPASS */
     struct uplink_parts parts; /* all borrowed */
     enum uplink_state state;
     char *host; /* owned; NULL on a primary */

@@ -77,6 +77,15 @@ GUARD REFUSE 4
     epoch integer
   reply       [int >=0, int >=0]
 
+GUARD PROBE 2
+  status      built
+  summary     Test that the state file can be written, and that this user may run a failover
+  since       7.2.0
+  flags       admin noscript loading stale allow_busy
+  complexity  O(1)
+  route       refused
+  reply       simple
+
 GUARD STATUS 2
   status      built
   summary     What this server is for its sentinels

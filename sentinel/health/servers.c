@@ -1,0 +1,244 @@
+/* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
+ * which nothing is known counts as failed. */
+#include "common/resp/resp_reply.h"
+#include "sentinel/health/checks.h"
+#include <stdio.h>
+
+#define LONG_TURN_MS 1000
+
+/* A server, and how findings name it. */
+struct subject {
+    const struct server *s; /* may be NULL */
+    const char *group;
+    char at[LOOKUP_HOST_MAX + 8];
+    char title[LOOKUP_HOST_MAX + GROUP_NAME_MAX + 40]; /* starts a sentence */
+};
+
+static struct subject subject_of(const struct server *s, const char *group, const char *host, uint16_t port,
+                                 bool primary) {
+    struct subject x = {.s = s, .group = group};
+    snprintf(x.at, sizeof(x.at), "%s:%u", host, port);
+    if (primary)
+        snprintf(x.title, sizeof(x.title), "The primary of %s, %s,", group, x.at);
+    else
+        snprintf(x.title, sizeof(x.title), "The replica %s of %s", x.at, group);
+    return x;
+}
+
+static bool begins(const char *error, const char *code) {
+    return strncmp(error, code, strlen(code)) == 0;
+}
+
+/* --- any member. Each function returns true if it has found a problem --- */
+
+static bool report_login(const struct subject *x, enum finding_kind kind, struct findings *out) {
+    if (x->s == NULL || !server_rejects_login(x->s)) return false;
+    findings_add(out, kind, x->group, "%s %s", x->title,
+                 x->s->group->login.password ? "rejects the sentinel's login: the user or password is wrong."
+                                             : "requires a password, and the sentinel has none.");
+    findings_fix(out,
+                 "Run 'SENTINEL SET %s auth-pass PASSWORD' on each sentinel, and set auth-user if needed.",
+                 x->group);
+    return true;
+}
+
+static bool report_rights(const struct subject *x, enum finding_kind kind, struct findings *out) {
+    const struct server *s = x->s;
+    if (s == NULL) return false;
+    const char *errors[] = {s->ping_error, s->info_error, s->guard_error};
+    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+        if (!begins(errors[i], "NOPERM")) continue;
+        findings_add(out, kind, x->group, "%s denies the sentinel a command that a failover needs: %s.",
+                     x->title, errors[i]);
+        findings_fix(out, "Run 'ACL SETUSER %s +guard +ping +info' on it.",
+                     s->group->login.user ? s->group->login.user : "default");
+        return true;
+    }
+    return false;
+}
+
+static bool report_disk(const struct subject *x, enum finding_kind kind, struct findings *out) {
+    bool misconf = begins(x->s->ping_error, "MISCONF");
+    if (!misconf && x->s->guard_error[0] == '\0') return false;
+    if (misconf)
+        findings_add(out, kind, x->group, "%s rejects writes, because it cannot save its data.", x->title);
+    else
+        findings_add(out, kind == FINDING_PROBLEM ? kind : FINDING_NO_FAILOVER, x->group,
+                     "%s cannot write its state file, so it cannot take part in a failover: %s.", x->title,
+                     x->s->guard_error);
+    findings_fix(
+        out,
+        "Make its folder writable (chmod, df, mount -o remount,rw), or run 'CONFIG SET dir PATH' on it.");
+    return true;
+}
+
+static bool answers(const struct health *h, const struct server *s) {
+    if (s == NULL || !server_is_up(s) || !server_is_member(s) || s->info.role == ROLE_UNKNOWN) return false;
+    if (s->kind == SERVER_TORC && s->beat_us == 0) return false;
+    return controller_last_heard_us(h->controller, s->id) && !controller_is_sdown(h->controller, s->id);
+}
+
+static void note_unmanaged_boot(const struct subject *x, struct findings *out) {
+    if (!slice_is(server_info_field(&x->s->info, "sentinel_managed"), "0")) return;
+    findings_add(
+        out, FINDING_NOTICE, x->group,
+        "%s lacks 'sentinel-managed yes', so it would serve clients if it restarted with an empty folder.",
+        x->title);
+    findings_fix(out,
+                 "Run 'CONFIG SET sentinel-managed yes' and 'CONFIG REWRITE' on it, or add the option to its "
+                 "command line.");
+}
+
+/* --- the primary --- */
+
+static void advise_on_lost_primary(const struct record_group *g, struct findings *out) {
+    if (record_fence_quorum(g))
+        findings_fix(
+            out,
+            "%s gets a new primary once %u of its replicas are reachable with all their data. If that is "
+            "impossible, run 'torc-ctl failover %s --force', which may lose writes.",
+            g->name, record_fence_quorum(g), g->name);
+    else
+        findings_fix(
+            out,
+            "A server of %s that has lost its data is promoted only when all the others are back. If they "
+            "are permanently lost, run 'torc-ctl failover %s --force'.",
+            g->name, g->name);
+}
+
+static bool report_busy(const struct subject *x, enum finding_kind kind, struct findings *out) {
+    const struct server *s = x->s;
+    if (begins(s->ping_error, "BUSY")) {
+        findings_add(out, kind, x->group,
+                     "%s runs a script that does not end, and answers clients with BUSY.", x->title);
+        findings_fix(out,
+                     "Run 'SCRIPT KILL' or 'FUNCTION KILL' on it. If the script has written, run 'SHUTDOWN "
+                     "NOSAVE' on it and start it again.");
+        return true;
+    }
+    if (s->beat_us == 0 || s->beat.turn_ms < LONG_TURN_MS) return false;
+    findings_add(out, kind, x->group, "%s has been busy with one command for %lld ms.", x->title,
+                 (long long)s->beat.turn_ms);
+    findings_fix(out, "Wait, and see 'SLOWLOG GET' on it. If the command does not end, kill the process.");
+    return true;
+}
+
+static bool is_in_role(const struct record_group *g, const struct observed_state *o) {
+    return o->guarded ? o->state == MEMBER_LEADING && o->epoch == g->epoch : !o->is_replica;
+}
+
+static void report_service(const struct health *h, const struct record_group *g, const struct subject *x,
+                           struct findings *out) {
+    const struct observed_state *o = controller_observed_state(h->controller, g->primary);
+    if (o->state == MEMBER_FENCED) {
+        findings_add(out, FINDING_NOT_SERVING, g->name, "%s has restarted, and is not confirmed yet.",
+                     x->title);
+        advise_on_lost_primary(g, out);
+    } else if (report_busy(x, FINDING_NOT_SERVING, out) || report_disk(x, FINDING_NOT_SERVING, out)) {
+        return;
+    } else if (!is_in_role(g, o) || controller_in_failover(h->controller, g->name)) {
+        findings_add(out, FINDING_NOT_SERVING, g->name,
+                     "%s is changing its primary, or has not started it yet.", g->name);
+        findings_fix(out, "Run 'torc-ctl check' again in a moment. If this lasts, see the log of %s.", x->at);
+    } else if (x->s->ping_error[0]) {
+        findings_add(out, FINDING_NOT_SERVING, g->name, "%s answers PING with: %s.", x->title,
+                     x->s->ping_error);
+        findings_fix(out, "See its log. 'torc-ctl failover %s' moves its role to a replica.", g->name);
+    }
+}
+
+void check_primary(const struct health *h, const struct record_group *g, struct findings *out) {
+    const struct record_member *m = record_primary(g);
+    struct subject x = subject_of(monitored_find(h->monitored, m->id), g->name, m->host, m->port, true);
+    if (report_login(&x, FINDING_NO_FAILOVER, out) || report_rights(&x, FINDING_NO_FAILOVER, out)) return;
+    if (answers(h, x.s)) {
+        report_service(h, g, &x, out);
+        note_unmanaged_boot(&x, out);
+    } else if (x.s == NULL || !server_is_up(x.s) || !report_disk(&x, FINDING_NOT_SERVING, out)) {
+        findings_add(out, FINDING_NOT_SERVING, g->name, "%s does not answer.", x.title);
+        advise_on_lost_primary(g, out);
+    }
+}
+
+void check_unrecorded(const struct health *h, const struct group_settings *g, struct findings *out) {
+    struct subject x = subject_of(monitored_primary(h->monitored, g), g->name, g->host, g->port, true);
+    if (report_login(&x, FINDING_NO_FAILOVER, out) || report_rights(&x, FINDING_NO_FAILOVER, out)) return;
+    if (x.s && server_is_up(x.s)) {
+        findings_add(out, FINDING_NO_FAILOVER, g->name, "This sentinel has no record of %s.", g->name);
+        findings_fix(
+            out,
+            "If this lasts, see its log, and run 'torc-ctl recover' if the sentinels have lost their state.");
+        return;
+    }
+    findings_add(out, FINDING_NOT_SERVING, g->name,
+                 "%s does not answer, and this sentinel has no record of the group.", x.title);
+    findings_fix(out, "Start it. If it is permanently lost, run 'torc-ctl recover'.");
+}
+
+/* --- the replicas --- */
+
+static bool report_link(const struct health *h, const struct record_group *g, const struct record_member *m,
+                        const struct subject *x, struct findings *out) {
+    const struct observed_state *o = controller_observed_state(h->controller, m->id);
+    bool caught_up = o->state == MEMBER_FOLLOWING && !m->away && (!o->guarded || o->epoch == g->epoch);
+    if (caught_up && x->s->info.link_up) return false;
+    if (slice_is(server_info_field(&x->s->info, "master_link_login"), "rejected")) {
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     "%s cannot log in to its primary: its masterauth password is wrong or missing.",
+                     x->title);
+        findings_fix(out, "Run 'CONFIG SET masterauth PASSWORD' on it, and set masteruser if needed.");
+    } else if (x->s->info.link_up || x->s->info.syncs) {
+        findings_add(out, FINDING_PROBLEM, g->name, "%s has not caught up with its primary yet.", x->title);
+        findings_fix(out, "Wait; 'INFO replication' on it shows the progress.");
+    } else {
+        findings_add(out, FINDING_PROBLEM, g->name, "%s is not connected to its primary.", x->title);
+        findings_fix(out, "See its log and 'INFO replication' on it.");
+    }
+    return true;
+}
+
+/* Returns whether the replica works. */
+static bool check_replica(const struct health *h, const struct record_group *g, const struct record_member *m,
+                          struct findings *out) {
+    struct subject x = subject_of(monitored_find(h->monitored, m->id), g->name, m->host, m->port, false);
+    if (report_login(&x, FINDING_PROBLEM, out) || report_rights(&x, FINDING_PROBLEM, out)) return false;
+    if (!answers(h, x.s)) {
+        findings_add(out, FINDING_PROBLEM, g->name, "%s does not answer.", x.title);
+        findings_fix(out, "Start it. If it is permanently lost, run 'torc-ctl remove %s %s'.", g->name, x.at);
+        return false;
+    }
+    note_unmanaged_boot(&x, out);
+    return !report_busy(&x, FINDING_PROBLEM, out) && !report_disk(&x, FINDING_PROBLEM, out) &&
+           !report_link(h, g, m, &x, out);
+}
+
+void check_replicas(const struct health *h, const struct record_group *g, struct findings *out) {
+    unsigned working = 0, willing = 0, quorum = record_fence_quorum(g);
+    for (unsigned i = 0; i < g->member_count; i++) {
+        const struct record_member *m = &g->members[i];
+        if (m == record_primary(g) || !check_replica(h, g, m, out)) continue;
+        working++;
+        willing += monitored_find(h->monitored, m->id)->info.priority != 0;
+    }
+    if (record_acks(g) > working) {
+        findings_add(out, FINDING_NOT_SERVING, g->name,
+                     "%s takes no writes: each write needs %u replicas, and %u are reachable.", g->name,
+                     record_acks(g), working);
+        findings_fix(out, "Bring its replicas back, or run 'torc-ctl acks %s %u'.", g->name, working);
+    }
+    if (working == 0) {
+        findings_add(out, FINDING_NO_FAILOVER, g->name,
+                     "%s has no replica%s: if its primary fails, no failover is possible.", g->name,
+                     g->member_count > 1 ? " that works" : "");
+        findings_fix(out, "Start a server and run 'torc-ctl add %s HOST:PORT'.", g->name);
+    } else if (working < quorum) {
+        findings_add(out, FINDING_NO_FAILOVER, g->name,
+                     "A failover of %s needs %u replicas, and only %u work.", g->name, quorum, working);
+        findings_fix(out, "Bring the others back, or drop them with 'torc-ctl remove %s HOST:PORT'.",
+                     g->name);
+    } else if (willing == 0 && quorum == 0) {
+        findings_add(out, FINDING_NO_FAILOVER, g->name,
+                     "No replica of %s may be promoted: all that work have replica-priority 0.", g->name);
+        findings_fix(out, "Run 'CONFIG SET replica-priority 100' on one of them.");
+    }
+}

@@ -1,0 +1,42 @@
+/* Checks that every slot has one owner, and that no primary holds keys in the slots of others. */
+#include "sentinel/health/checks.h"
+
+void check_slot_owners(const struct health *h, struct findings *out) {
+    const struct record *r = h->record;
+    unsigned unowned = 0, first = 0;
+    for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
+        if (r->owner[slot] == SLOT_MAP_NONE && unowned++ == 0) first = slot;
+    if (unowned == 0) return;
+    findings_add(out, FINDING_NOT_SERVING, NULL, "%u slots belong to no group: their keys cannot be used.",
+                 unowned);
+    findings_fix(
+        out, "Run 'torc-ctl slots GROUP RANGES' with the group's slots and the free ones. The first is %u.",
+        first);
+}
+
+void check_group_slots(const struct health *h, const struct record_group *g, struct findings *out) {
+    const struct server *s = monitored_find(h->monitored, g->primary);
+    if (g->release_version) {
+        findings_add(out, FINDING_NOT_SERVING, g->name,
+                     "%s has not released its former slots, so no other group serves them.", g->name);
+        findings_fix(out, "Start its primary. If the group is gone for good, run 'torc-ctl remove %s'.",
+                     g->name);
+    }
+    if (s == NULL || !server_is_up(s) || !slice_is(server_info_field(&s->info, "cluster_enabled"), "1"))
+        return;
+    struct slice hidden = server_info_field(&s->info, "cluster_kept_keys");
+    if (h->record->owner == NULL && slice_is(server_info_field(&s->info, "cluster_slots_assigned"), "0")) {
+        findings_add(out, FINDING_NOT_SERVING, g->name,
+                     "%s runs in cluster mode and has no slots, so it serves no key.", g->name);
+        findings_fix(out, "Run 'torc-ctl slots %s 0-%d'.", g->name, SLOTS_COUNT - 1);
+    } else if (hidden.len && !slice_is(hidden, "0")) {
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     "%s holds %.*s keys in slots that it does not own, so clients cannot reach them.",
+                     g->name, (int)hidden.len, hidden.ptr);
+        findings_fix(
+            out,
+            "Give it those slots again with 'torc-ctl slots %s RANGES', then move or delete the keys. "
+            "'CLUSTER COUNTKEYSINSLOT' on %s:%u finds them.",
+            g->name, s->host, s->port);
+    }
+}
