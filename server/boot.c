@@ -218,6 +218,10 @@ static void dismiss_clients(void *owner) {
     net_dismiss(((struct server *)owner)->net);
 }
 
+static uint64_t next_session_id(void *owner) {
+    return net_next_session_id(((struct server *)owner)->net);
+}
+
 static void withhold_replies(void *owner, bool on, bool fresh) {
     struct server *s = owner;
     net_withhold(s->net, !on ? NET_WITHHELD_NONE : fresh ? NET_WITHHELD_ALL : NET_WITHHELD_OLD);
@@ -238,9 +242,11 @@ static bool start_guard(struct server *s) {
                                 .aof = &s->aof,
                                 .files = &s->files,
                                 .dir = (const char *const *)&s->compat.dir,
+                                .port = port_of(s),
                                 .run_id = s->system.run_id,
                                 .acks_changed = acks_changed,
                                 .dismiss = dismiss_clients,
+                                .next_session_id = next_session_id,
                                 .give_away = net_give_away,
                                 .withhold = withhold_replies,
                                 .withheld_failed = withheld_failed,

@@ -16,6 +16,7 @@
 #include "common/commands/describe.h"
 #include "common/record/stream_epoch.h"
 #include "server/guard/guard_int.h"
+#include <stdio.h>
 
 static void wait_for_disk(struct call *call, uint64_t write,
                           void (*answer)(struct guard *, struct session *)) {
@@ -53,7 +54,9 @@ static bool read_record(struct call *call, int arg, struct record *r) {
 static bool is_addressed_here(struct call *call, const struct durable_state *durable,
                               const struct record *r) {
     const struct guard *g = call->module;
-    if (durable->member[0] == 0 || slice_eq(call->argv[2], slice_of(durable->member))) return true;
+    bool foreign = r->deployment && g->record.deployment && r->deployment != g->record.deployment;
+    if (durable->member[0] == 0) return true;
+    if (!foreign && slice_eq(call->argv[2], slice_of(durable->member))) return true;
     if (record_group_of(r, slice_of(durable->member)) == NULL && record_same_deployment(r, &g->record))
         return true; /* it was removed, and is added again under a new id */
     resp_errorf(call->reply, "OTHER %s", durable->member);
@@ -285,7 +288,7 @@ static void cmd_guard_status(struct call *call) {
     const struct guard *g = call->module;
     const struct repl *r = g->parts.repl;
     struct resp_writer *w = call->reply;
-    resp_map(w, 13);
+    resp_map(w, 15);
     put_text(w, "member-id", g->store.now.member);
     put_text(w, "group", g->group ? g->group->name : "");
     put_number(w, "dropped", g->group == NULL && g->record.group_count); /* it was removed from its group */
@@ -298,6 +301,11 @@ static void cmd_guard_status(struct call *call) {
     put_number(w, "offset", r->stream.applied);
     put_number(w, "lease-ms", (uint64_t)guard_lease_ms(g));
     put_text(w, "run-id", g->parts.run_id);
+    char deployment[RECORD_DEPLOYMENT_LEN + 1] = "";
+    if (g->group && g->record.deployment)
+        snprintf(deployment, sizeof(deployment), "%016llx", (unsigned long long)g->record.deployment);
+    put_text(w, "deployment", deployment);
+    put_number(w, "cluster", cluster_enabled(g->parts.cluster));
     put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
 }
 

@@ -35,7 +35,9 @@ static bool holds_commands(void *owner) {
 
 static void on_dismissal(struct io_timer *timer) {
     struct guard *g = LIST_OWNER(timer, struct guard, dismissal);
-    if (repl_is_replica(g->parts.repl)) g->parts.dismiss(g->parts.owner);
+    /* Cluster clients are redirected by MOVED instead. */
+    if (repl_is_replica(g->parts.repl) && !cluster_enabled(g->parts.cluster))
+        g->parts.dismiss(g->parts.owner);
 }
 
 /* --- commands that wait for the disk --- */
@@ -113,6 +115,7 @@ static void track_replica_progress(struct guard *g) {
     if (uplink_caught_up(u) && g->caught_up_epoch != (int64_t)u->epoch) {
         g->data_complete = true;
         g->caught_up_epoch = (int64_t)u->epoch;
+        g->replaced_us = 0;
         if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);
         guard_state_change(&g->state, GUARD_JOINING); /* a fenced replica serves reads again */
         log_notice(g->parts.log, "This replica has all that its primary had, in epoch %llu",
@@ -122,10 +125,10 @@ static void track_replica_progress(struct guard *g) {
 }
 
 void guard_poll(struct guard *g) {
+    if (unlikely(g->deferred_by_script)) guard_apply_record(g);
+    if (unlikely(!guard_state_is_managed(g->state))) return; /* it was removed, or is not adopted yet */
     BOARD_PUT(g->heartbeat.board.turn_since_us, io_elapsed_us(g->parts.io));
     if (g->state == GUARD_LOADING) return;
-    if (unlikely(g->deferred_by_script)) guard_apply_record(g);
-    if (unlikely(g->state == GUARD_UNMANAGED)) return; /* that record removed this server */
     store_local_changes(g);
     if (guard_is_primary(g)) guard_check_lease(g, false); /* no command runs without a lease */
     if (repl_is_replica(g->parts.repl)) track_replica_progress(g);
@@ -164,6 +167,7 @@ static void on_renewed(void *owner) {}
 void guard_register_options(struct guard *g, struct conf *conf) {
     static const struct conf_option options[] = {
         CONF_OPT_BOOL("primary-needs-lease", struct guard, option_needs_lease, "yes"),
+        CONF_OPT_BOOL("sentinel-managed", struct guard, option_managed, "no"),
     };
     conf_register(conf, options, CONF_COUNT(options), g, g);
     announcer_register_options(&g->announcer, conf);
@@ -173,7 +177,8 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     struct buf error = {0};
     g->parts = *parts;
     g->store.io = parts->io;
-    g->store.files = parts->files;
+    g->store.server = (struct state_file_owner){.io = parts->io, .files = parts->files, .port = parts->port};
+    buf_append_str(&g->store.server.dbfilename, parts->persist->conf.dbfilename);
     g->store.done = on_stored;
     g->store.owner = g;
     g->caught_up_epoch = GUARD_NO_EPOCH;
@@ -189,6 +194,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->hold = (struct exec_hold){.owner = g, .active = holds_commands};
     g->observer = (struct exec_observer){.owner = g, .active = never, .gone = session_gone};
     exec_add_gate(parts->exec, &g->gate);
+    stale_data_start(g);
     exec_add_hold(parts->exec, &g->hold);
     exec_add_observer(parts->exec, &g->observer);
     parts->repl->replicas.counts = replica_counts;
@@ -268,7 +274,10 @@ void guard_follow_dir(struct guard *g) {
 
 static void write_info(struct buf *out, void *module) {
     const struct guard *g = module;
+    if (!guard_state_is_managed(g->state) && !g->option_managed) return;
+    buf_printf(out, "sentinel_managed:%d\r\n", g->option_managed);
     if (!guard_state_is_managed(g->state)) return;
+    buf_printf(out, "guard_deployment:%016llx\r\n", (unsigned long long)g->record.deployment);
     buf_printf(out, "guard_group:%s\r\nguard_state:%s\r\nguard_epoch:%llu\r\nguard_record_version:%llu\r\n",
                g->group ? g->group->name : "", member_state_name(guard_member_state(g)),
                (unsigned long long)guard_min_epoch(g), (unsigned long long)g->record.version);

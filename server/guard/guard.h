@@ -29,11 +29,13 @@ struct guard_parts {
     struct aof *aof;
     const struct conf_files *files;
     const char *const *dir;
+    int port;           /* at start; it tells the state files of servers in one folder apart */
     const char *run_id; /* INFO's run_id, which changes with each start */
     /* Called when the result of guard_acks has changed. */
     void (*acks_changed)(void *owner);
     /* Disconnects the clients of a demoted primary, so that they look for the new one. */
     void (*dismiss)(void *owner);
+    uint64_t (*next_session_id)(void *owner); /* all present sessions have lower ids */
     /* Detaches a sentinel's connection from its session. `taken` receives the socket, or -1. */
     void (*give_away)(struct session *s, void (*taken)(void *arg, struct io_socket socket), void *arg);
     /* Starts or stops withholding replies that reveal data. If `fresh`, that includes the replies of this
@@ -84,12 +86,17 @@ struct guard {
     bool deferred_by_script; /* a script has yielded; the record is applied when the script ends */
     bool server_stopping;    /* a record that is stored now takes effect at the next start */
 
+    /* When it was replaced as the primary; 0 once it has caught up with its successor. Sessions below the id
+     * were connected at that time. */
+    int64_t replaced_us;
+    uint64_t first_replica_session;
+
     int acks; /* guard_acks as of the last record */
     struct guard_promised promised;
 
     int64_t last_write_us; /* last write on its own initiative; limits retries on a failing disk */
-    struct exec_gate gate;
-    struct exec_hold hold;
+    struct exec_gate gate, stale_gate;
+    struct exec_hold hold, stale_hold;
     struct exec_observer observer;
     struct io_timer dismissal;
     struct heartbeat heartbeat;
@@ -100,6 +107,7 @@ struct guard {
     uint64_t owed_offset;
     uint64_t handover_epoch; /* the epoch in which it requested a handover; 0: none */
     bool option_needs_lease; /* primary-needs-lease; if off, it replies without a lease, as Redis does */
+    bool option_managed;     /* sentinel-managed; without a record, it serves no data */
 
     int64_t replicas_until_us; /* end of the lease that all replicas grant together */
     int64_t replicas_asked_us;
@@ -122,7 +130,7 @@ void guard_poll(struct guard *g);
 void guard_check_lease(struct guard *g, bool ran); /* `ran`: this turn has run commands */
 void guard_publish(struct guard *g);
 static inline void guard_turn_begin(struct guard *g) {
-    if (unlikely(guard_state_is_managed(g->state))) guard_poll(g);
+    if (unlikely(guard_state_is_managed(g->state) || g->deferred_by_script)) guard_poll(g);
 }
 static inline void guard_before_replies(struct guard *g) {
     if (unlikely(guard_is_primary(g))) guard_check_lease(g, true);

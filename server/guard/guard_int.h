@@ -22,6 +22,8 @@ bool guard_replica_counts(const struct guard *g, const struct replica *replica);
 /* --- promised.c --- */
 /* The number of replicas that every promised write is on, for heartbeats; 0: none is promised. */
 unsigned guard_promised_replicas(struct guard *g);
+/* --- stale_data.c --- */
+void stale_data_start(struct guard *g);
 /* --- lease_check.c --- */
 int64_t guard_lease_ms(const struct guard *g); /* time left on the lease; -1: it never expires */
 /* The server has lost its role while replies were withheld: they become UNCONFIRMED errors. */

@@ -89,6 +89,12 @@ static bool is_linked(const struct guard *g, const struct record_member *primary
     return u->state >= UPLINK_LOADING && u->sent_member_id && u->epoch >= g->group->epoch;
 }
 
+/* If the server was `replaced`, those clients get no more data meanwhile (stale_data.c). */
+static void dismiss_clients_soon(struct guard *g, bool replaced) {
+    g->first_replica_session = replaced ? g->parts.next_session_id(g->parts.owner) : 0;
+    io_timer_set(g->parts.io, &g->dismissal, io_now_us(g->parts.io) + DISMISSAL_US);
+}
+
 static void become_replica(struct guard *g, const struct record_member *primary) {
     struct repl *r = g->parts.repl;
     bool was_primary = !repl_is_replica(r), was_fenced_primary = guard_state_is_fenced_primary(g->state);
@@ -102,9 +108,8 @@ static void become_replica(struct guard *g, const struct record_member *primary)
     repl_set_primary(r, primary->host, primary->port, joins || r->uplink.by_operator);
     if (was_fenced_primary) freeze_data(g, false);
     if (withheld) guard_fail_withheld_replies(g);
-    if (was_primary &&
-        !cluster_enabled(g->parts.cluster)) /* cluster clients are redirected by MOVED instead */
-        io_timer_set(g->parts.io, &g->dismissal, io_now_us(g->parts.io) + DISMISSAL_US);
+    if (was_primary) dismiss_clients_soon(g, !joins);
+    if (was_primary && !joins) g->replaced_us = io_now_us(g->parts.io);
     log_notice(g->parts.log, "REPLICAOF %s:%d enabled (sentinels made it the primary of '%s', epoch %llu)",
                primary->host, primary->port, g->group->name, (unsigned long long)g->group->epoch);
 }
@@ -119,7 +124,11 @@ static void become_unmanaged(struct guard *g, const struct record_group *was) {
     const struct record_member *successor = left ? record_primary(left) : NULL;
     bool was_fenced_primary = guard_state_is_fenced_primary(g->state);
     repl_clear_membership(r);
-    if (successor) repl_set_primary(r, successor->host, successor->port, false);
+    g->replaced_us = 0;
+    if (successor) {
+        repl_set_primary(r, successor->host, successor->port, false);
+        dismiss_clients_soon(g, true);
+    }
     if (was_fenced_primary) freeze_data(g, false);
     if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);
     log_notice(g->parts.log, "No sentinels manage this server any more");
@@ -148,6 +157,7 @@ static void take_role(struct guard *g, const struct record_group *was) {
     bool same_id = strcmp(r->membership.member, g->store.now.member) == 0;
     if (g->group == NULL || !same_id || !record_continues(was, g->group)) become_unmanaged(g, was);
     if (g->group == NULL) return;
+    failover_abort(&r->failover, "sentinels manage this server now");
     guard_set_membership(g);
     r->membership.acks = record_acks(g->group);
     uplink_retry_now(&r->uplink);

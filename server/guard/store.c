@@ -20,7 +20,6 @@
 #include "common/base/panic.h"
 #include "common/conf/conf_words.h"
 
-#define FILE_NAME "torc.guard"
 #define HEAD                                                                                                 \
     "# What this server has agreed with its sentinels. It keeps this file by itself. To use it without\n"    \
     "# sentinels, take it out of their hands (torc-ctl remove), or stop it and remove this file.\n"
@@ -100,24 +99,12 @@ bool durable_state_parse(struct durable_state *k, struct slice text, struct buf 
 
 /* --- the file --- */
 
-static void path_in(const struct buf *folder, struct buf *out) {
-    buf_clear(out);
-    buf_printf(out, "%.*s/" FILE_NAME, (int)folder->len, folder->ptr);
-}
-
 bool guard_store_open(struct guard_store *k, const char *dir, struct buf *error) {
-    struct buf path = {0}, text = {0};
-    struct conf_error err;
-    bool absent = false;
+    struct buf text = {0};
     buf_append_str(&k->folders[0], dir);
-    path_in(&k->folders[0], &path);
-    bool ok = conf_file_read(k->files, buf_cstr(&path), &text, &absent, &err);
-    if (ok)
-        ok = durable_state_parse(&k->now, buf_slice(&text), error);
-    else if (!(ok = absent))
-        buf_append_str(error, err.text);
+    bool ok = state_file_open(&k->files[0], &k->server, dir, &text, error) &&
+              durable_state_parse(&k->now, buf_slice(&text), error);
     durable_state_copy(&k->next, &k->now);
-    buf_deinit(&path);
     buf_deinit(&text);
     return ok;
 }
@@ -129,24 +116,33 @@ void guard_store_deinit(struct guard_store *k) {
     buf_deinit(&k->text);
     for (int i = 0; i < 2; i++) {
         buf_deinit(&k->folders[i]);
-        buf_deinit(&k->paths[i]);
+        buf_deinit(&k->write_folders[i]);
+        state_file_close(&k->files[i]);
     }
+    buf_deinit(&k->server.dbfilename);
+}
+
+static bool write_to(struct guard_store *k, int folder, struct conf_error *err) {
+    return state_file_write(&k->files[folder], &k->server, buf_cstr(&k->write_folders[folder]),
+                            k->in_flight.member, buf_slice(&k->text), err);
 }
 
 /* Only the write to the current folder must succeed: the startup folder may be gone. */
 static bool write_file(struct guard_store *k) {
     struct conf_error ignored;
-    if (!conf_file_replace(k->files, buf_cstr(&k->paths[0]), buf_slice(&k->text), &k->error)) return false;
-    if (k->paths[1].len)
-        (void)conf_file_replace(k->files, buf_cstr(&k->paths[1]), buf_slice(&k->text), &ignored);
+    bool moved = k->write_folders[1].len > 0;
+    if (!write_to(k, moved, &k->error)) return false;
+    if (moved) (void)write_to(k, 0, &ignored);
     return true;
 }
 
 static void prepare(struct guard_store *k) {
-    bool moved = k->folders[1].len > 0;
-    path_in(&k->folders[moved], &k->paths[0]);
-    buf_clear(&k->paths[1]);
-    if (moved) path_in(&k->folders[0], &k->paths[1]);
+    for (int i = 0; i < 2; i++) {
+        if (strcmp(buf_cstr(&k->write_folders[i]), buf_cstr(&k->folders[i])) == 0) continue;
+        if (i == 1) state_file_close(&k->files[i]);
+        buf_clear(&k->write_folders[i]);
+        buf_append_slice(&k->write_folders[i], buf_slice(&k->folders[i]));
+    }
     durable_state_copy(&k->in_flight, &k->next);
     buf_clear(&k->text);
     durable_state_print(&k->in_flight, &k->text);
@@ -202,6 +198,6 @@ void guard_store_write_now(struct guard_store *k) {
 
 void guard_store_move(struct guard_store *k, const char *dir) {
     buf_clear(&k->folders[1]);
-    buf_append_str(&k->folders[1], dir);
+    if (strcmp(dir, buf_cstr(&k->folders[0])) != 0) buf_append_str(&k->folders[1], dir);
     if (k->next.member[0]) guard_store_write(k);
 }

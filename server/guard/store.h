@@ -6,6 +6,7 @@
 #include "common/conf/conf_file.h"
 #include "common/io/io_job.h"
 #include "common/record/record.h"
+#include "server/guard/state_file.h"
 
 struct durable_state {
     char member[RECORD_ID_LEN + 1]; /* this server's member id; "": it is not managed */
@@ -26,8 +27,8 @@ void durable_state_print(const struct durable_state *k, struct buf *out);
 bool durable_state_parse(struct durable_state *k, struct slice text, struct buf *error);
 
 struct guard_store {
-    struct io *io; /* borrowed, as are the files */
-    const struct conf_files *files;
+    struct io *io;                  /* borrowed */
+    struct state_file_owner server; /* set before guard_store_open, and constant from then on */
     struct durable_state now, next; /* what is on the disk, and what the next write stores */
     /* Numbers of the last write requested and finished; invariant: written <= wanted. */
     uint64_t wanted, written;
@@ -40,7 +41,8 @@ struct guard_store {
     bool busy;
     uint64_t writing;
     struct durable_state in_flight;
-    struct buf text, paths[2];
+    struct buf text, write_folders[2]; /* `folders` as of this write */
+    struct state_file files[2];        /* the file in each of them */
     bool ok;
     struct conf_error error;
 };

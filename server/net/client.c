@@ -203,6 +203,10 @@ void net_give_away(struct session *s, void (*taken)(void *owner, struct io_socke
     session_close(s, true);
 }
 
+uint64_t net_next_session_id(const struct net *net) {
+    return net->next_id;
+}
+
 void net_dismiss(struct net *net) {
     LIST_FOR(it, tmp, &net->clients) {
         struct client *c = LIST_OWNER(it, struct client, all);

@@ -93,6 +93,7 @@ void net_withheld_failed(struct net *net, const char *error);
  * anew; not those of replicas, nor of sentinels. */
 void net_stop_listening(struct net *net); /* for good: connecting is refused at once */
 void net_dismiss(struct net *net);
+uint64_t net_next_session_id(const struct net *net); /* all present sessions have lower ids */
 
 struct slice net_password(const struct net *net); /* requirepass; empty: none */
 int net_port(const struct net *net);              /* the option, 0: no TCP */
