@@ -10,6 +10,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "proxy/core/large_arg.h"
+#include "proxy/servers/identity.h"
 #include <stdio.h>
 
 #define MAGIC        0xbac4e4d1u
@@ -17,10 +18,11 @@
 #define GATHERED_MAX 1024 /* fewer request bytes than this may wait for the next turn */
 /* A silent connection is closed after this many request timeouts. Closing it sooner is unsafe: a stalled
  * server still has its requests, and would run them in any order with those of the next connection. */
-#define SILENT_TIMES 10
-#define LOOKUP_US    1000000  /* after this long, a slow DNS lookup falls back to the last address */
-#define DEMOTED_US   300000   /* how long a replaced primary may take to reply */
-#define UNUSED_US    60000000 /* a connection logged in as a user is closed when idle this long */
+#define SILENT_TIMES  10
+#define LOOKUP_US     1000000 /* after this long, a slow DNS lookup falls back to the last address */
+#define DEMOTED_US    300000  /* how long a replaced primary may take to reply */
+#define OTHER_ROLE_US 5000    /* pause before the next connection to a server whose role is about to change */
+#define UNUSED_US     60000000 /* a connection logged in as a user is closed when idle this long */
 
 /* --- sending --- */
 
@@ -271,7 +273,7 @@ static void on_connected(struct io_stream *s, int error) {
     }
     io_stream_keepalive(s,
                         (unsigned)u->thread->conf->tcp_keepalive_s); /* clients may block on it for hours */
-    upstream_note_up(u);
+    if (!b->identifies) upstream_note_up(u);
     b->state = BACKEND_UP;
     touch(b);
 }
@@ -305,7 +307,7 @@ static const struct io_stream_ops backend_ops = {.on_connected = on_connected,
 
 /* --- the handshake ("greeting"): sent as one batch; requests wait until all of it is accepted --- */
 
-enum greeting { GREETING_AUTH, GREETING_PROTO, GREETING_DB, GREETING_USER };
+enum greeting { GREETING_AUTH, GREETING_PROTO, GREETING_DB, GREETING_USER, GREETING_IDENTITY };
 
 /* A rejected proxy password marks the server as down, because all connections use it. Other rejections
  * concern only this connection. */
@@ -343,11 +345,28 @@ static bool needs_no_password(const struct buf *reply) {
     return false;
 }
 
+/* Nothing but the handshake has been sent, so after a failure the requests can wait for another server. */
+static bool passes_identity_check(struct backend *b, struct slice reply) {
+    struct upstream *u = b->upstream;
+    const char *why = NULL;
+    enum identity_result result = identity_check(*u->traffic->map, u, reply, &why);
+    if (result == IDENTITY_PASSED) {
+        upstream_note_up(u);
+        return true;
+    }
+    upstream_note_down(u, why);
+    if (result == IDENTITY_OTHER_ROLE) u->down_until_us = io_now_us(u->thread->io) + OTHER_ROLE_US;
+    backend_close(b, why);
+    return false;
+}
+
 static void greeted(struct request *r) {
     struct backend *b = r->owner;
     if (b->state == BACKEND_CLOSING) return;
     bool error = r->reply.len > 3 && r->reply.ptr[0] == '-';
-    if (error && !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
+    if (r->part == GREETING_IDENTITY) {
+        if (!passes_identity_check(b, buf_slice(&r->reply))) return;
+    } else if (error && !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
         refused(b, r->part, &r->reply);
         return;
     }
@@ -405,6 +424,8 @@ static void greet_server(struct backend *b) {
         greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(user), slice_of(password)}, 3);
     else if (password)
         greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(password)}, 2);
+    b->identifies = identity_is_checked(*b->upstream->traffic->map, b->upstream);
+    if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
     if (b->proto == 3) greet_proto(b);
     if (b->db) greet_db(b);
     if (b->upstream->primary)
@@ -582,11 +603,19 @@ void backends_close(struct upstream *u) {
     backend_close(LIST_OWNER(at, struct backend, all), "the proxy closed the connection");
 }
 
-void backends_demote(struct upstream *u) {
+static void send_to_shared(struct upstream *u, struct slice command) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        if (b->state != BACKEND_CLOSING && !b->is_private) send_own(b, &SLICE("READONLY"), 1, request_ignore);
+        if (b->state != BACKEND_CLOSING && !b->is_private) send_own(b, &command, 1, request_ignore);
     }
+}
+
+void backends_demote(struct upstream *u) {
+    send_to_shared(u, SLICE("READONLY"));
+}
+
+void backends_promote(struct upstream *u) {
+    if (u->identity.has_guard) send_to_shared(u, SLICE("READWRITE"));
 }
 
 /* --- timeouts --- */

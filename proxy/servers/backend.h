@@ -7,7 +7,7 @@
  *
  * Replies come in request order, so a queue is enough to match them. A connection is opened on first use:
  *
- *      DNS lookup ─► connect ─► handshake: AUTH, HELLO, SELECT ─► requests are sent
+ *      DNS lookup ─► connect ─► handshake: AUTH, GUARD STATUS (identity.h), HELLO, SELECT ─► requests are sent
  *
  * If the server rejects a database or a protocol in the handshake, only the requests that needed it fail.
  * When a connection breaks, writes that were sent fail and are never resent, because they may have been
@@ -27,9 +27,10 @@ struct backend {
     uint32_t magic;
     uint8_t proto, state; /* 2 or 3; enum backend_state */
     bool is_private;
-    bool idle;    /* private, without a holder or requests, and free for the next client */
-    bool unasked; /* the value being scanned is a push */
-    bool opened;  /* `stream` has been opened */
+    bool idle;       /* private, without a holder or requests, and free for the next client */
+    bool unasked;    /* the value being scanned is a push */
+    bool opened;     /* `stream` has been opened */
+    bool identifies; /* its handshake checks the server's identity, and only that marks the server as up */
     struct io_stream stream;
     struct upstream *upstream;
     struct outlet out;
@@ -101,6 +102,9 @@ void backends_close(struct upstream *u);
 void backends_end_private(struct upstream *u, const char *why);
 /* The server has become a replica. Sends READONLY, which cluster mode requires for reads. */
 void backends_demote(struct upstream *u);
+/* The server has become a primary. Sends READWRITE, so that in cluster mode it redirects reads if it is
+ * replaced in turn. */
+void backends_promote(struct upstream *u);
 
 /* Writes a command without queueing a request, for commands that a push confirms. */
 void backend_write_words(struct backend *b, const struct slice *words, int count);

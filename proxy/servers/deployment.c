@@ -1,24 +1,28 @@
-/* A record with a higher version than the last is parsed, proposed to the publisher as a whole map, and
- * saved to the `sentinels-map` file by a background job. One write runs at a time; only the newest text
- * waits behind it. */
+/* A record of the proxy's deployment that is newer than the last is proposed to the publisher as a whole map,
+ * and saved to the map file. A record of another deployment is ignored, except at start: the deployment may
+ * have been made anew while the map file stayed. */
 #include "proxy/servers/deployment.h"
 #include "common/base/mem.h"
-#include "common/conf/conf_posix.h"
-#include "common/io/io_job.h"
 #include "common/record/record.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
+#include "proxy/servers/map_file.h"
 #include "proxy/servers/publisher.h"
 #include <stdio.h>
 
+#define WARN_AGAIN_US 60000000
+
 struct deployment {
     struct servers *servers;
-    struct record last; /* version (only grows) and sentinels of the last proposed record */
-    struct io_job job;
-    struct buf path, text; /* the file and its content; the job owns `text` while `writes` */
-    struct conf_error error;
-    bool writes, ok, waits; /* waits: `next` holds a text that is still to be written */
-    struct buf next;
+    struct record last; /* the last proposed record */
+    struct buf last_text;
+    struct map_file file;
+    bool only_from_file; /* no configured sentinel has confirmed the deployment of `last` since the start */
+    /* While `only_from_file`: the head of a record of another deployment, and a bit for each configured
+     * sentinel that has reported that deployment. */
+    struct record other;
+    uint32_t reporters;
+    int64_t warned_us;
 };
 
 bool deployment_wanted(const struct deployment *d) {
@@ -39,9 +43,15 @@ static void put_address(const char *host, uint16_t port, char out[TOPOLOGY_TEXT_
              host, port);
 }
 
+/* A group without slots holds unrelated data, or none yet. Commands such as FLUSHALL must not reach it, and
+ * its failure must not concern the proxy's clients. */
+static bool is_served(const struct record *r, unsigned group) {
+    return r->owner ? r->groups[group].slots || r->groups[group].release_version : group == 0;
+}
+
 static void put_slots(const struct record *r, unsigned group, struct buf *out) {
     if (r->owner == NULL) {
-        if (r->group_count == 1) buf_append_str(out, "0-16383");
+        buf_append_str(out, "0-16383");
         return;
     }
     for (unsigned slot = 0, last; slot < SLOTS_COUNT; slot = last + 1) {
@@ -53,12 +63,26 @@ static void put_slots(const struct record *r, unsigned group, struct buf *out) {
     }
 }
 
+static void set_identities(struct topology_shard *shard, const struct record_group *g) {
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    shard->epoch = g->epoch;
+    memcpy(shard->run, g->run, sizeof(shard->run));
+    memcpy(shard->primary.member, g->primary, sizeof(shard->primary.member));
+    for (unsigned i = 0; i < g->member_count; i++) {
+        put_address(g->members[i].host, g->members[i].port, at);
+        for (unsigned k = 0; k < shard->replica_count; k++)
+            if (strcmp(shard->replica[k].at, at) == 0)
+                memcpy(shard->replica[k].member, g->members[i].id, sizeof(g->members[i].id));
+    }
+}
+
 static void set_members(struct topology *map, const struct record_group *g) {
     char primary[TOPOLOGY_TEXT_MAX + 1], at[TOPOLOGY_REPLICAS_MAX][TOPOLOGY_TEXT_MAX + 1];
     const char *replicas[TOPOLOGY_REPLICAS_MAX];
     const struct record_member *primary_member = record_primary(g);
+    uint16_t number = topology_shard_named(map, slice_of(g->name));
     unsigned count = 0;
-    if (primary_member == NULL) return;
+    if (number == TOPOLOGY_NONE) return;
     put_address(primary_member->host, primary_member->port, primary);
     for (unsigned i = 0; i < g->member_count && count < TOPOLOGY_REPLICAS_MAX; i++) {
         if (&g->members[i] == primary_member || g->members[i].away) continue;
@@ -67,15 +91,18 @@ static void set_members(struct topology *map, const struct record_group *g) {
         count++;
     }
     topology_set_group(map, g->name, primary, replicas, count);
+    set_identities(&map->shards[number], g);
 }
 
 static struct topology *map_of(const struct record *r, struct conf_error *err) {
     struct topology *map = topology_create();
     const struct topology *held = map;
+    map->deployment = r->deployment;
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
         char group[TOPOLOGY_NAME_MAX + 2];
         struct buf slots = {0};
+        if (!is_served(r, i)) continue;
         snprintf(group, sizeof(group), "@%s", g->name);
         put_slots(r, i, &slots);
         bool ok = topology_add_shard(map, slice_of(g->name), slice_of(group), buf_slice(&slots), err);
@@ -114,92 +141,152 @@ static void known(struct proposal *p) {
     mem_free_sized(record_proposal, sizeof(*record_proposal));
 }
 
-/* Proposes the record if it is newer. `configured` means that it comes from a sentinel named in the
- * options. Any other address may belong to another deployment by now, so its record must be related to the
- * last one. */
-static bool propose(struct deployment *d, struct slice text, bool configured) {
+/* Takes over the contents of `r`, which was parsed from `text`. */
+static void propose(struct deployment *d, struct record *r, struct slice text) {
     struct thread *t = d->servers->thread;
-    struct buf why = {0};
-    if (record_version(text) <= d->last.version) return false;
     struct record_proposal *record_proposal = mem_zalloc(sizeof(*record_proposal));
+    struct buf unused = {0};
     record_proposal->proposal.apply = apply;
     record_proposal->proposal.known = known;
     record_proposal->log = t->log;
-    if (!record_parse(&record_proposal->record, text, &why)) {
-        log_warning(t->log, "The sentinels' record cannot be read: %s", buf_cstr(&why));
-        known(&record_proposal->proposal);
-        buf_deinit(&why);
-        return false;
-    }
-    if (!configured && !record_same_deployment(&record_proposal->record, &d->last)) {
-        known(&record_proposal->proposal);
-        return false;
-    }
-    if (d->last.version == 0)
-        log_notice(t->log, "The sentinels report %u groups of servers", record_proposal->record.group_count);
-    d->last.version = record_proposal->record.version;
-    d->last.sentinel_count = record_proposal->record.sentinel_count;
-    memcpy(d->last.sentinels, record_proposal->record.sentinels, sizeof(d->last.sentinels));
+    record_proposal->record = *r;
+    if (d->last.version == 0) log_notice(t->log, "The sentinels report %u groups of servers", r->group_count);
+    if (r->owner == NULL && r->group_count > 1 && r->group_count != d->last.group_count)
+        log_notice(t->log, "No group owns slots, so the proxy serves only the first one, '%s'",
+                   r->groups[0].name);
+    *r = (struct record){0};
+    bool parsed = record_parse(&d->last, text, &unused);
+    must(parsed);
+    buf_clear(&d->last_text);
+    buf_append_slice(&d->last_text, text);
     publisher_propose(d->servers, &record_proposal->proposal);
-    return true;
 }
 
-/* --- the file --- */
-
-static void write_next(struct deployment *d);
-
-static void write_file(struct io_job *job) {
-    struct deployment *d = LIST_OWNER(job, struct deployment, job);
-    d->ok = conf_file_replace(&conf_posix_files, d->path.ptr, buf_slice(&d->text), &d->error);
+static bool parse(const struct deployment *d, struct record *r, struct slice text) {
+    struct buf why = {0};
+    bool ok = record_parse(r, text, &why);
+    if (!ok) log_warning(d->servers->thread->log, "The sentinels' record cannot be read: %s", buf_cstr(&why));
+    buf_deinit(&why);
+    return ok;
 }
 
-static void on_written(struct io_job *job) {
-    struct deployment *d = LIST_OWNER(job, struct deployment, job);
-    must(d->writes);
-    d->writes = false;
-    if (!d->ok)
-        log_warning(d->servers->thread->log,
-                    "%s cannot be written: %s. Without any sentinel, the next start would know no server",
-                    d->path.ptr, d->error.text);
-    write_next(d);
-}
-
-static void write_next(struct deployment *d) {
-    if (d->writes || !d->waits || d->path.len == 0) return;
-    struct buf text = d->text;
-    d->text = d->next;
-    d->next = text;
-    d->waits = false;
-    d->writes = true;
-    io_job_submit(d->servers->thread->io, &d->job, IO_LANE_DISK, write_file, on_written);
-}
-
-static void save(struct deployment *d, struct slice text) {
-    buf_clear(&d->next);
-    buf_append_slice(&d->next, text);
-    d->waits = true;
-    write_next(d);
-}
-
-static void load(struct deployment *d) {
+static void open_file(struct deployment *d) {
     struct buf text = {0};
-    bool absent = false;
-    if (conf_file_read(&conf_posix_files, d->path.ptr, &text, &absent, &d->error))
-        propose(d, buf_slice(&text), true);
-    else if (!absent)
-        log_warning(d->servers->thread->log, "%s cannot be read: %s", d->path.ptr, d->error.text);
+    struct record r = {0};
+    map_file_open(&d->file, d->servers->thread, &text);
+    d->only_from_file = text.len && parse(d, &r, buf_slice(&text));
+    if (d->only_from_file) propose(d, &r, buf_slice(&text));
     buf_deinit(&text);
 }
 
+/* --- records of other deployments --- */
+
+/* A record of an older release has no id, and all its sentinels may have been replaced since. */
+static bool is_related(const struct record *a, const struct record *b) {
+    if (record_same_deployment(a, b)) return true;
+    for (unsigned i = 0; !(a->deployment && b->deployment) && i < a->group_count; i++)
+        if (record_group_of(b, slice_of(a->groups[i].primary))) return true;
+    return false;
+}
+
+static bool has_address(const struct record *r, const struct upstream *u) {
+    for (unsigned i = 0; i < r->group_count; i++)
+        if (record_member_at(&r->groups[i], u->lookup.host, u->lookup.port)) return true;
+    return false;
+}
+
+struct witnesses {
+    unsigned agree, object;
+};
+
+/* A server that is down or has no record counts as neither. One that has not answered yet objects. */
+static void ask_server(struct upstream *u, const struct record *r, struct witnesses *w) {
+    backend_shared_anyway(u, 0, 2); /* the handshake fills u->identity */
+    if (!u->identity.answered) {
+        w->object += u->failures == 0;
+    } else if (!u->identity.has_guard || u->identity.member[0]) {
+        bool agrees = u->identity.has_guard ? record_group_of(r, slice_of(u->identity.member)) != NULL
+                                            : has_address(r, u);
+        w->agree += agrees;
+        w->object += !agrees;
+    }
+}
+
+/* Whether the servers of the stored map are members of `r` now. */
+static bool servers_confirm(struct deployment *d, const struct record *r) {
+    struct witnesses w = {0};
+    TOPOLOGY_FOR(i, d->servers->map) {
+        struct upstream *u = servers_upstream(d->servers, i);
+        ask_server(u, r, &w);
+        for (unsigned k = 0; k < u->replica_count; k++)
+            ask_server(u->replicas[k], r, &w);
+    }
+    return w.object == 0 && (w.agree > 0 || d->last.group_count == 0);
+}
+
+/* Notes that a configured sentinel has reported `r`. Returns whether most of them have by now. */
+static bool sentinels_confirm(struct deployment *d, const struct record *r, unsigned position) {
+    const char *rest = d->servers->thread->conf->sentinels;
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    unsigned count = 0;
+    if (!record_same_deployment(r, &d->other)) d->reporters = 0;
+    d->other.deployment = r->deployment;
+    d->other.sentinel_count = r->sentinel_count;
+    memcpy(d->other.sentinels, r->sentinels, sizeof(r->sentinels));
+    d->reporters |= 1u << (position % 32);
+    while (proxy_options_next_sentinel(&rest, at))
+        count++;
+    return (unsigned)__builtin_popcount(d->reporters) > count / 2;
+}
+
+/* Decides about a record of another deployment that a configured sentinel has sent. */
+static bool may_switch(struct deployment *d, const struct record *r, unsigned position) {
+    struct thread *t = d->servers->thread;
+    int64_t now_us = io_now_us(t->io);
+    if (d->only_from_file && sentinels_confirm(d, r, position) && servers_confirm(d, r)) {
+        log_warning(t->log, "The sentinels and the servers belong to a new deployment, so %s is replaced",
+                    d->file.path.ptr);
+        return true;
+    }
+    if (d->warned_us == 0 || now_us - d->warned_us > WARN_AGAIN_US) {
+        d->warned_us = now_us;
+        log_warning(
+            t->log,
+            "A configured sentinel belongs to the deployment %016llx, but this proxy serves %016llx. To "
+            "change to that one, stop the proxy, remove its 'sentinels-map' file and start it again",
+            (unsigned long long)r->deployment, (unsigned long long)d->last.deployment);
+    }
+    return false;
+}
+
 /* --- querying sentinels --- */
+
+/* An address that only the record names may belong to another deployment by now, so its answer counts only if
+ * it is related to the last record. */
+static void consider(struct deployment *d, struct slice text, unsigned position) {
+    struct record r = {0};
+    bool is_known = !d->only_from_file && slice_eq(text, buf_slice(&d->last_text));
+    if (is_known || text.len == 0 || !parse(d, &r, text)) return;
+    bool related = is_related(&d->last, &r);
+    bool takes = related ? record_compare(&r, &d->last) > 0
+                         : position && (d->last.version == 0 || may_switch(d, &r, position));
+    bool confirms = position && (related || takes);
+    /* An equal record is saved once, so that the file names the sentinels that are configured now. */
+    if (takes || (confirms && d->only_from_file && record_compare(&r, &d->last) == 0)) {
+        propose(d, &r, text);
+        map_file_save(&d->file, text);
+    }
+    if (confirms) d->only_from_file = false;
+    record_deinit(&r);
+}
 
 static void on_record(struct request *r) {
     struct deployment *d = r->owner;
     struct resp_token text;
     const char *at = r->reply.ptr;
-    if (d->servers->thread->closing || r->reply.len == 0) return;
+    if (d->servers->thread->closing || r->reply.len == 0 || !deployment_wanted(d)) return;
     if (!resp_token_next(&at, r->reply.ptr + r->reply.len, &text)) return;
-    if (text.type == '$' && !text.null && propose(d, text.text, r->part)) save(d, text.text);
+    if (text.type == '$' && !text.null) consider(d, text.text, r->part);
     if (text.type == '-' && d->last.version == 0)
         log_verbose(d->servers->thread->log,
                     "A sentinel returned no record: %.*s. Redis Sentinel has none; with it, configure the "
@@ -207,9 +294,10 @@ static void on_record(struct request *r) {
                     slice_shown(text.text), text.text.ptr);
 }
 
-void deployment_ask(struct deployment *d, struct backend *b, bool configured) {
+void deployment_ask(struct deployment *d, struct backend *b, unsigned position) {
     struct request *r = request_new(d->servers->thread, NULL, on_record, d);
-    r->part = configured;
+    if (d->file.thread == NULL) open_file(d); /* the option `sentinels` was set after the start */
+    r->part = position;
     backend_send_words(b, r, (struct slice[]){SLICE("SENTINEL"), SLICE("RECORD")}, 2);
 }
 
@@ -225,26 +313,21 @@ void deployment_add_sentinels(const struct deployment *d, struct buf *list) {
 
 struct deployment *deployment_create(struct servers *s) {
     struct deployment *d = mem_zalloc(sizeof(*d));
-    const char *path = s->thread->conf->sentinels_map;
     d->servers = s;
-    if (path && path[0]) {
-        buf_append_str(&d->path, path);
-        buf_cstr(&d->path);
-        if (deployment_wanted(d)) load(d);
-    }
+    if (deployment_wanted(d)) open_file(d);
     return d;
 }
 
 bool deployment_drained(const struct deployment *d) {
-    return !d->writes;
+    return !d->file.writes;
 }
 
 void deployment_destroy(struct deployment **deployment) {
     struct deployment *d = *deployment;
     *deployment = NULL;
     if (d == NULL) return;
-    buf_deinit(&d->path);
-    buf_deinit(&d->text);
-    buf_deinit(&d->next);
+    map_file_deinit(&d->file);
+    record_deinit(&d->last);
+    buf_deinit(&d->last_text);
     mem_free_sized(d, sizeof(*d));
 }

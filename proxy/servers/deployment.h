@@ -2,9 +2,12 @@
  *
  *      SENTINEL RECORD to each sentinel ─► newer version? ─► publisher, and a file for the next start
  *
- * A record holds only what a majority of the sentinels agreed on, so the highest version from any one of
- * them can be trusted. Each group becomes a shard of the same name. If no slots are assigned and there is
- * a single group, it gets all slots. */
+ * A record holds only what a majority of the sentinels agreed on, so the newest one from any of
+ * them can be trusted. Each group that has slots becomes a shard of the same name. If no slots are assigned,
+ * the oldest group gets all of them.
+ *
+ * The proxy stays with one deployment. It leaves that of its map file only at start, if most of its
+ * configured sentinels report the same new one, and the servers of the stored map are members of it. */
 #ifndef TORC_PROXY_DEPLOYMENT_H
 #define TORC_PROXY_DEPLOYMENT_H
 
@@ -18,8 +21,9 @@ void deployment_destroy(struct deployment **d);
 bool deployment_drained(const struct deployment *d);
 /* True if the current options name sentinels and no shards. */
 bool deployment_wanted(const struct deployment *d);
-/* Asks one sentinel for its record. `configured` is false if only the record names that sentinel. */
-void deployment_ask(struct deployment *d, struct backend *b, bool configured);
+/* Asks one sentinel for its record. `position` is its place in the option `sentinels`, from 1, or 0 if only
+ * the record names it. */
+void deployment_ask(struct deployment *d, struct backend *b, unsigned position);
 /* Appends ",host:port" for each sentinel in the record, since sentinels can move or be replaced. */
 void deployment_add_sentinels(const struct deployment *d, struct buf *list);
 

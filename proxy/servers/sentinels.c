@@ -203,17 +203,18 @@ static void ask(struct sentinel *of, const char *group) {
             (struct slice[]){SLICE("SENTINEL"), slice_of(parts[i].subcommand), slice_of(group)}, 3);
 }
 
-static bool is_named(const char *sentinels, const char *at) {
+/* Returns the place of an address in a list, from 1, or 0 if it is not there. */
+static unsigned position_in(const char *sentinels, const char *at) {
     char one[TOPOLOGY_TEXT_MAX + 1];
-    while (proxy_options_next_sentinel(&sentinels, one))
-        if (strcmp(one, at) == 0) return true;
-    return false;
+    for (unsigned position = 1; proxy_options_next_sentinel(&sentinels, one); position++)
+        if (strcmp(one, at) == 0) return position;
+    return 0;
 }
 
 static void ask_for_record(struct sentinel *of) {
     struct upstream *u = of->upstream;
     struct backend *b = backend_shared(u, 0, 2);
-    if (b) deployment_ask(of->all->deployment, b, is_named(u->thread->conf->sentinels, u->at));
+    if (b) deployment_ask(of->all->deployment, b, position_in(u->thread->conf->sentinels, u->at));
 }
 
 /* If the map comes from the record, per-group reports are not used: a lagging sentinel could roll the map
@@ -276,7 +277,7 @@ static void take_sentinels(struct sentinels *all, const char *rest) {
     struct thread *t = all->servers->thread;
     char at[TOPOLOGY_TEXT_MAX + 1];
     for (unsigned i = 0; i < all->count && all->leaving_count < SENTINELS_MAX;)
-        if (is_named(rest, all->of[i]->upstream->at))
+        if (position_in(rest, all->of[i]->upstream->at))
             i++;
         else
             remove_sentinel(all, i);

@@ -157,6 +157,7 @@ static struct upstream *assemble_shard(struct servers *s, struct spares *spares,
         log_notice(s->thread->log, "%s is primary of shard '%s' now", u->at, of->name);
         u->primary = NULL;
         u->demoted_us = 0;
+        backends_promote(u);
         forget_checks(u);
     }
     for (unsigned i = 0; i < of->replica_count; i++) {
@@ -210,6 +211,10 @@ static void sort_upstreams(struct servers *s, const struct topology *old) {
     s->count = now->shard_count;
     TOPOLOGY_FOR(i, now)
     if (fresh[i] == NULL && spares.count) fresh[i] = assemble_shard(s, &spares, i);
+    /* A primary that failed the identity check may pass it under the new record. */
+    for (unsigned i = 0; i < old->shard_count && i < now->shard_count; i++)
+        if (fresh[i] && (old->shards[i].epoch != now->shards[i].epoch || old->deployment != now->deployment))
+            forget_checks(fresh[i]);
     for (unsigned i = 0; i < spares.count; i++)
         if (spares.of[i]) unmap(s, spares.of[i]);
     mem_free(spares.of);
@@ -286,6 +291,7 @@ void servers_init(struct servers *s, struct thread *t) {
     struct ring_shape shape = proxy_options_shape(t->conf);
     *s = (struct servers){.thread = t, .map = topology_hold(t->conf->map), .epoch = 1};
     list_init(&s->traffic.dirty);
+    s->traffic.map = &s->map;
     list_init(&s->listeners);
     list_init(&s->tracking_conns);
     slot_heat_init(&s->traffic.heat, io_now_us(t->io));

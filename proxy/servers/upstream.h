@@ -21,8 +21,9 @@ struct backend;
 
 /* State shared by all upstreams of a thread. */
 struct traffic {
-    struct link dirty;     /* backends that have something to send */
-    struct slot_heat heat; /* traffic per slot */
+    struct link dirty;                 /* backends that have something to send */
+    struct slot_heat heat;             /* traffic per slot */
+    const struct topology *const *map; /* borrowed; the thread's current map */
 };
 
 struct upstream {
@@ -61,6 +62,14 @@ struct upstream {
     unsigned replica_count;
     unsigned turn, weight;
     uint64_t name_hash;
+
+    /* What the server said about itself in the last handshake (identity.c). */
+    struct {
+        bool answered, has_guard;
+        char member[RECORD_ID_LEN + 1];
+        bool was_member; /* it was a member when it last passed the check */
+        bool warned;     /* the log has said that it denies the check */
+    } identity;
 
     /* Health checks (health.c). */
     bool ejected, checking;

@@ -32,12 +32,16 @@ static void free_shard(struct topology_shard *s) {
 }
 
 static struct topology_server copy_server(const struct topology_server *from) {
-    return (struct topology_server){mem_strdup(from->at), from->weight};
+    struct topology_server copy = *from;
+    copy.at = mem_strdup(from->at);
+    return copy;
 }
 
 static void copy_members(struct topology_shard *to, const struct topology_shard *from) {
     to->primary = copy_server(&from->primary);
     to->replica_count = from->replica_count;
+    to->epoch = from->epoch;
+    memcpy(to->run, from->run, sizeof(to->run));
     for (unsigned i = 0; i < from->replica_count; i++)
         to->replica[i] = copy_server(&from->replica[i]);
 }
@@ -193,7 +197,7 @@ static bool add_named(struct topology *t, struct slice name, struct slice addres
     t->shards[*number] = (struct topology_shard){
         .name = mem_strndup(name.ptr, name.len),
         .group = of_group ? mem_strndup(address.ptr + 1, address.len - 1) : NULL,
-        .primary = {mem_strndup(address.ptr, address.len), 1},
+        .primary = {.at = mem_strndup(address.ptr, address.len), .weight = 1},
     };
     t->is_pool = of_pool;
     return true;
@@ -224,7 +228,7 @@ bool topology_add_replica(struct topology *t, struct slice name, struct slice ad
         return conf_fail(err, "more than %d replicas of shard '%s'", TOPOLOGY_REPLICAS_MAX, shard->name);
     if (!check_address(address, err)) return false;
     shard->replica[shard->replica_count++] =
-        (struct topology_server){mem_strndup(address.ptr, address.len), (unsigned)weight};
+        (struct topology_server){.at = mem_strndup(address.ptr, address.len), .weight = (unsigned)weight};
     return true;
 }
 
@@ -289,7 +293,8 @@ bool topology_move(struct topology *t, uint16_t slot, const char *at) {
     if (to == TOPOLOGY_NONE) {
         to = free_number(t);
         if (to == TOPOLOGY_NONE) return false;
-        t->shards[to] = (struct topology_shard){.name = mem_strdup(at), .primary = {mem_strdup(at), 1}};
+        t->shards[to] =
+            (struct topology_shard){.name = mem_strdup(at), .primary = {.at = mem_strdup(at), .weight = 1}};
     }
     struct topology_shard *s = &t->shards[to];
     unsigned replica = replica_at(s, at);
@@ -318,10 +323,10 @@ bool topology_set_group(struct topology *t, const char *group, const char *prima
         if (same_members(s, primary, replicas, count)) continue;
         unsigned weight = s->primary.weight;
         free_members(s);
-        s->primary = (struct topology_server){mem_strdup(primary), weight};
+        s->primary = (struct topology_server){.at = mem_strdup(primary), .weight = weight};
         s->replica_count = count;
         for (unsigned k = 0; k < count; k++)
-            s->replica[k] = (struct topology_server){mem_strdup(replicas[k]), 1};
+            s->replica[k] = (struct topology_server){.at = mem_strdup(replicas[k]), .weight = 1};
         changed = true;
     }
     return changed;

@@ -12,6 +12,7 @@
 
 #include "common/base/slice.h"
 #include "common/conf/conf.h"
+#include "common/record/record.h"
 #include "common/slots/slots.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -25,6 +26,7 @@
 struct topology_server {
     char *at;        /* owned; "cache-1.example:7001", or "@mymaster" until Sentinel reports it */
     unsigned weight; /* for read-policy weighted, or on a pool's ring */
+    char member[RECORD_ID_LEN + 1]; /* its id in the sentinels' record; "": the map is not from a record */
 };
 
 struct topology_shard {
@@ -33,11 +35,14 @@ struct topology_shard {
     struct topology_server primary;
     struct topology_server replica[TOPOLOGY_REPLICAS_MAX];
     unsigned replica_count;
+    uint64_t epoch;              /* of its group in the record */
+    char run[RECORD_ID_LEN + 1]; /* the primary's run id in the record, or "" */
 };
 
 struct topology {
     unsigned holders;              /* atomic reference count; the map may change only while it is 1 */
     uint64_t epoch;                /* grows with every published map */
+    uint64_t deployment;           /* the id in the sentinels' record; 0: there is none */
     struct topology_shard *shards; /* owned; indexed by shard number */
     unsigned shard_count;          /* including gaps */
     uint16_t owner[SLOTS_COUNT];   /* number of a shard, or TOPOLOGY_NONE */
