@@ -25,20 +25,35 @@ static uint64_t parse_state_file(struct slice text, struct buf *state) {
     return number;
 }
 
+static bool lock_files(struct store *s, int port) {
+    struct buf self = {0}, other = {0};
+    io_lockfile_describe_self(&self, port);
+    bool busy = io_lockfile_acquire(&s->lock, s->io, buf_cstr(&s->path[0]), buf_cstr(&self), &other) ==
+                IO_LOCKFILE_BUSY;
+    if (busy)
+        log_warning(s->log, "%s belongs to another sentinel (%s). Give this one a `dir` of its own",
+                    s->path[0].ptr, buf_cstr(&other));
+    buf_deinit(&self);
+    buf_deinit(&other);
+    return !busy;
+}
+
 bool store_open(struct store *s, struct io *io, struct logger *log, const char *dir, int port,
                 struct buf *state, void (*done)(void *owner, bool ok), void *owner) {
-    bool any_exists = false;
+    bool exists[2];
     *s = (struct store){.io = io, .log = log, .done = done, .owner = owner};
+    for (int i = 0; i < 2; i++)
+        buf_printf(&s->path[i], "%s/sentinel-%d.state%s", dir, port, i ? "2" : "");
+    if (!lock_files(s, port)) return false;
     for (int i = 0; i < 2; i++) {
         struct buf text = {0}, parsed = {0};
         struct conf_error error;
         bool absent = false;
-        buf_printf(&s->path[i], "%s/sentinel-%d.state%s", dir, port, i ? "2" : "");
         if (!conf_posix_files.read(NULL, buf_cstr(&s->path[i]), &text, &absent, &error) && !absent) {
             log_warning(log, "%s cannot be read: %s", s->path[i].ptr, error.text);
             return false;
         }
-        any_exists |= !absent;
+        exists[i] = !absent;
         buf_cstr(&text);
         uint64_t number = parse_state_file(buf_slice(&text), &parsed);
         if (number > s->number) {
@@ -49,12 +64,16 @@ bool store_open(struct store *s, struct io *io, struct logger *log, const char *
         buf_deinit(&text);
         buf_deinit(&parsed);
     }
-    if (any_exists && s->number == 0)
+    /* The first write goes to path[1], and path[0] is created only after that has succeeded. */
+    if (s->number == 0 && exists[1] && !exists[0])
+        log_notice(log, "The first write of %s was interrupted, so this sentinel starts with a new id",
+                   s->path[1].ptr);
+    if (exists[0] && s->number == 0)
         log_warning(log,
                     "%s and its .state2 file are damaged, so this sentinel's promises are lost. Remove "
                     "both files; it then joins the other sentinels with a new id",
                     s->path[0].ptr);
-    return !any_exists || s->number;
+    return !exists[0] || s->number;
 }
 
 /* --- writing --- */
@@ -115,6 +134,7 @@ void store_write(struct store *s, struct slice state) {
 
 void store_close(struct store *s) {
     must(!s->busy);
+    io_lockfile_release(&s->lock);
     buf_deinit(&s->path[0]);
     buf_deinit(&s->path[1]);
     buf_deinit(&s->text);

@@ -14,12 +14,14 @@
 #include "common/base/buf.h"
 #include "common/base/log.h"
 #include "common/io/io_job.h"
+#include "common/io/io_lockfile.h"
 
 struct store {
     struct io_job job;
     struct io *io;
     struct logger *log;
     struct buf path[2], text;
+    struct io_lockfile lock; /* of both files */
     /* Sequence number of the latest write; it selects the file, path[number % 2]. It advances only after a
      * successful write, so the last durable state is never overwritten. */
     uint64_t number;
@@ -32,7 +34,7 @@ struct store {
 };
 
 /* Loads the current state into *state, which stays empty at the first start. Returns false, after logging
- * the reason, if a file is unreadable or files exist and none is intact. */
+ * the reason, if another sentinel uses the files, if one is unreadable, or if a stored state was lost. */
 bool store_open(struct store *s, struct io *io, struct logger *log, const char *dir, int port,
                 struct buf *state, void (*done)(void *owner, bool ok), void *owner);
 /* Starts writing a copy of `state`; the store must not be busy. `done` is called in a later turn, and

@@ -9,6 +9,7 @@
 #include "common/base/version.h"
 #include "common/commands/describe.h"
 #include "sentinel/clients/client.h"
+#include "sentinel/members/invitation.h"
 #include <stdio.h>
 
 #define ERR_SYNTAX "ERR syntax error"
@@ -280,22 +281,22 @@ static void cmd_peer(struct call *call) {
     struct command_context *ctx = context_of(call);
     int64_t port = 0;
     num_parse_int64(call->argv[3].ptr, call->argv[3].len, &port);
-    struct peer *p = port > 0 && port < 65536
-                         ? peers_learn(ctx->peers, call->argv[1], call->argv[2], (uint16_t)port)
-                         : NULL;
-    if (p == NULL) {
+    struct slice id = call->argv[1], host = call->argv[2], message = call->argv[4];
+    if (port < 1 || port > 65535 || !record_is_id(id) || slice_is(id, ctx->peers->id) || host.len == 0) {
         resp_error(call->reply,
                    "ERR PEER is for messages between sentinels: PEER <id> <host> <port> <message>");
         return;
     }
+    char sender[SENTINEL_ID_LEN + 1] = {0};
+    memcpy(sender, id.ptr, id.len);
+    /* Clients must not be told of a sentinel that only mistakes this one for a dead peer. */
+    if (peers_find(ctx->peers, id) || controller_is_addressed(ctx->controller, message))
+        peers_learn(ctx->peers, id, host, (uint16_t)port)->heard_us = io_now_us(ctx->io);
     call->client->flags |= CLIENT_IS_PEER;
-    p->heard_us = io_now_us(ctx->io);
     resp_ok(call->reply);
-    /* A sentinel that lost its state is still contacted by its former peers. That may be its only way to
-     * find them, so it asks the sender to add it. */
     if (controller_record(ctx->controller)->version == 0)
-        controller_join(ctx->controller, p->host, p->port, watch_now_us(&ctx->monitored->watch));
-    controller_receive(ctx->controller, p->id, call->argv[4], watch_now_us(&ctx->monitored->watch));
+        invitation_consider(ctx->monitored, ctx->peers, host, (uint16_t)port);
+    controller_receive(ctx->controller, sender, message, watch_now_us(&ctx->monitored->watch));
 }
 
 /* --- dispatch --- */

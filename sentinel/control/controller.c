@@ -231,6 +231,13 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
     }
 }
 
+bool controller_is_addressed(const struct controller *c, struct slice message) {
+    if (message.len >= 4 && memcmp(message.ptr, "TREG", 4) == 0)
+        return register_is_addressed(c->reg, message);
+    struct slice word = next_word(&message);
+    return !slice_is(word, "down") && !slice_is(word, "refuse") && !slice_is(word, "refused");
+}
+
 void controller_receive(struct controller *c, const char *id, struct slice message, int64_t now_us) {
     controller_enter(c, now_us);
     const struct record_sentinel *s = record_sentinel(&c->record, slice_of(id));

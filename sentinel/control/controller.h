@@ -76,6 +76,9 @@ const char *controller_membership_problem(const struct controller *c);
 void controller_stored(struct controller *c, bool ok, int64_t now_us);
 /* Handles a message from another sentinel. `id` is the identity that its connection established. */
 void controller_receive(struct controller *c, const char *id, struct slice message, int64_t now_us);
+/* Whether a message from an unknown sentinel is meant for this one, and not for a former holder of its
+ * address. */
+bool controller_is_addressed(const struct controller *c, struct slice message);
 void controller_tick(struct controller *c, int64_t now_us);
 int64_t controller_wakes_at(const struct controller *c);
 

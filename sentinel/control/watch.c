@@ -162,7 +162,8 @@ void watch_record(struct controller *c, const struct record *before) {
             previous->failover = NULL;
         }
         memcpy(w->name, g->name, sizeof(g->name));
-        if (!same || !sentinels) w->required_version = c->record.version;
+        if (!same || !sentinels || before->deployment != c->record.deployment)
+            w->required_version = c->record.version;
         if (!same && (g->slots || g->release_version)) map = true;
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */

@@ -100,10 +100,16 @@ static struct slice next_word(struct slice *rest) {
     return word;
 }
 
+/* Hellos on another deployment's server would mix its sentinels with ours. */
+static bool is_foreign(const struct bootstrap *b, const struct server *s) {
+    return server_is_foreign(s, controller_record(b->controller)->deployment);
+}
+
 void bootstrap_on_hello(struct bootstrap *b, struct server *s, struct slice hello) {
     struct slice id = next_word(&hello), host = next_word(&hello), digits = next_word(&hello);
     int64_t port;
     if (!num_parse_int64(digits.ptr, digits.len, &port) || port < 1 || port > 65535) return;
+    if (is_foreign(b, s)) return;
     struct peer *p = peers_learn(b->peers, id, host, (uint16_t)port);
     if (p == NULL || is_member(b)) return;
     p->heard_us = io_now_us(b->peers->io); /* counts as up for has_lowest_id, even before we can reach it */
@@ -117,7 +123,7 @@ static void publish_hello(struct bootstrap *b) {
     b->hello_us = now_of(b);
     LIST_FOR(at, next, &b->monitored->servers) {
         struct server *s = LIST_OWNER(at, struct server, link);
-        if (s->wants_hellos) server_publish_hello(s, text);
+        if (s->wants_hellos && !is_foreign(b, s)) server_publish_hello(s, text);
     }
 }
 

@@ -122,6 +122,14 @@ static void consider_new_server(struct monitored *mon, const struct server *s) {
 
 void discovery_consider(struct monitored *mon, struct server *s) {
     if (controller_record(mon->controller)->version == 0 || !server_is_up(s)) return;
+    if (server_is_foreign(s, controller_record(mon->controller)->deployment)) {
+        log_warning(
+            mon->watch.log,
+            "%s:%u belongs to another deployment, so it cannot be a member of %s. To move it here, run "
+            "'torc-ctl remove' there first",
+            s->host, s->port, s->group->name);
+        return;
+    }
     const struct server *member = monitored_find(mon, s->reported_id);
     if (member) {
         if (has_moved(mon, member, s)) propose_member(mon, s, member->group->name, false);

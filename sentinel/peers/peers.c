@@ -122,6 +122,16 @@ void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct sli
     send_to(ps, p ? p : add(ps, host, port), message);
 }
 
+bool peers_ask_record(struct peers *ps, const char *host, uint16_t port, resp_client_reply_fn answer,
+                      void *owner) {
+    struct peer *p = at_address(ps, host, port);
+    if (p == NULL) p = add(ps, host, port);
+    if (resp_client_is_idle(&p->conn)) open_to(p);
+    if (!resp_client_is_up(&p->conn) || p->conn.count) return false;
+    resp_client_send(&p->conn, answer, owner, "SENTINEL", "RECORD", NULL);
+    return true;
+}
+
 static void move(struct peer *p, const char *host, uint16_t port) {
     if (p->port == port && strcmp(p->host, host) == 0) return;
     resp_client_close(&p->conn);
@@ -133,8 +143,7 @@ static void move(struct peer *p, const char *host, uint16_t port) {
 
 struct peer *peers_learn(struct peers *ps, struct slice id, struct slice host, uint16_t port) {
     char text[LOOKUP_HOST_MAX + 1];
-    if (id.len != SENTINEL_ID_LEN || slice_eq(id, slice_of(ps->id)) || host.len == 0 || port == 0)
-        return NULL;
+    if (!record_is_id(id) || slice_eq(id, slice_of(ps->id)) || host.len == 0 || port == 0) return NULL;
     snprintf(text, sizeof(text), "%.*s", (int)(host.len < LOOKUP_HOST_MAX ? host.len : LOOKUP_HOST_MAX),
              host.ptr);
     struct peer *p = peers_find(ps, id);

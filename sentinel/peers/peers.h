@@ -68,6 +68,10 @@ void peers_apply_record(struct peers *ps, const struct record *before, const str
 void peers_send(struct peers *ps, const char *id, struct slice message);
 /* Sends to the sentinel at this address, whatever its id. */
 void peers_send_to(struct peers *ps, const char *host, uint16_t port, struct slice message);
+/* Sends SENTINEL RECORD to this address. Returns false, and never calls `answer`, while the connection is not
+ * up or is busy. */
+bool peers_ask_record(struct peers *ps, const char *host, uint16_t port, resp_client_reply_fn answer,
+                      void *owner);
 void peers_reconnect(struct peers *ps); /* call after sentinel-user or sentinel-pass changed */
 /* Forgets the peers that are down and not in the record. */
 void peers_forget_strangers(struct peers *ps, const struct record *r);

@@ -241,6 +241,16 @@ bool register_receive(struct register_node *r, const char *from, struct slice me
     return ours;
 }
 
+bool register_is_addressed(const struct register_node *r, struct slice message) {
+    struct message m;
+    struct buf ignored = {0};
+    bool valid = message_decode(&m, message, &ignored);
+    buf_deinit(&ignored);
+    if (!valid) return false;
+    value_unref(&m.value);
+    return m.kind == MESSAGE_PROBE || m.deployment == r->acceptor.deployment;
+}
+
 bool register_next(struct register_node *r, struct register_out *out) {
     struct outgoing next;
     *out = (struct register_out){0};

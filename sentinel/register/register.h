@@ -85,6 +85,8 @@ enum register_result {
  * reason to *error and returns false. */
 bool register_receive(struct register_node *r, const char *from, struct slice message, int64_t now_us,
                       struct buf *error);
+/* Whether a message comes from this node's deployment, or asks whether this node could join one. */
+bool register_is_addressed(const struct register_node *r, struct slice message);
 void register_tick(struct register_node *r, int64_t now_us);
 int64_t register_wakes_at(const struct register_node *r); /* time of the next tick; INT64_MAX for none */
 

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/record.h"
 #include <errno.h>
 #include <stdio.h>
 
@@ -217,6 +218,9 @@ static void on_status(void *owner, struct slice reply) {
         close_secondaries(s); /* they may still lead to the previous process */
     memcpy(s->reported_run_id, run, sizeof(run));
     s->dropped = status_field(reply, "dropped", dropped, sizeof(dropped)) && dropped[0] == '1';
+    char deployment[RECORD_DEPLOYMENT_LEN + 1] = "";
+    status_field(reply, "deployment", deployment, sizeof(deployment));
+    s->reported_deployment = record_parse_deployment(slice_of(deployment));
     s->identified = true;
     update_beats_connection(s);
     s->watch->ops->up(s);

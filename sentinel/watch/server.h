@@ -79,6 +79,7 @@ struct server {
     enum server_kind kind;
     char id[SENTINEL_ID_LEN + 1];              /* member id in the record; "": not a member */
     char reported_id[SENTINEL_ID_LEN + 1];     /* member id that a Torc server reports; "": none */
+    uint64_t reported_deployment;              /* from GUARD STATUS; 0: it belongs to none, or does not say */
     char reported_run_id[SENTINEL_ID_LEN + 1]; /* run id of the process that reported it */
     bool dropped;                              /* it reports that it was removed from its group */
     /* GUARD STATUS was answered on the current connection. An address can pass to another server, so the
@@ -131,6 +132,10 @@ static inline bool server_is_up(const struct server *s) {
  * become that member. */
 static inline bool server_is_member(const struct server *s) {
     return s->id[0] && (s->reported_id[0] == '\0' || strcmp(s->reported_id, s->id) == 0);
+}
+/* Whether the server is known to belong to another deployment than this one. */
+static inline bool server_is_foreign(const struct server *s, uint64_t deployment) {
+    return deployment && s->reported_deployment && s->reported_deployment != deployment;
 }
 /* The clock for failure detection: io's clock minus the time that the sentinel was stalled. */
 static inline int64_t watch_now_us(const struct watch *w) {
