@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/slots/slot_map.h"
+#include "utils/ctl_managed.h"
 #include "utils/ctl_view.h"
 #include <signal.h>
 #include <stdio.h>
@@ -255,16 +256,31 @@ static bool make_group(struct ctl *c, const struct plan *p) {
     return slots[0] == '\0' || is_ok(c, ctl_command(&c->link, "SENTINEL", "SLOTS", p->name, slots, NULL));
 }
 
+/* Whether the sentinels already have a group that `words` do not name. Its slots must stay where they are. */
+static bool has_other_groups(struct ctl *c, int count, char **words) {
+    struct view v;
+    struct plan p;
+    unsigned named = 0;
+    if (!connect_to_any(c)) return false;
+    bool known = view_fetch(&v, &c->link);
+    for (int i = 0; known && i < count; i++)
+        named += read_plan(&p, words[i]) && record_group(&v.record, slice_of(p.name));
+    bool others = known && v.record.group_count > named;
+    view_deinit(&v);
+    return others;
+}
+
 static int create(struct ctl *c, int count, char **words) {
     struct plan *plans = mem_zalloc(((size_t)count + 1) * sizeof(*plans));
     int code = 1, made = 0;
+    bool adds_to_others = count > 1 && has_other_groups(c, count, words);
     if (count == 0) fail("create", "give at least one group, such as one=10.0.0.1:6379,10.0.0.2:6379");
     for (int i = 0; i < count; i++) {
         if (!read_plan(&plans[i], words[i])) {
             fail(words[i], "a group is name=host:port,host:port, its primary first");
             goto end;
         }
-        if (count > 1)
+        if (count > 1 && !adds_to_others)
             snprintf(plans[i].slots, sizeof(plans[i].slots), "%d-%d", SLOTS_COUNT * i / count,
                      SLOTS_COUNT * (i + 1) / count - 1);
         show_plan(&plans[i]);
@@ -275,6 +291,8 @@ static int create(struct ctl *c, int count, char **words) {
         made++;
     }
     code = made < count ? fail(plans[made].name, c->link.why) : 0;
+    for (int i = 0; i < made; i++)
+        ctl_mark_managed(&c->link, &c->server_login, plans[i].members);
 end:
     mem_free(plans);
     return code;
@@ -293,6 +311,7 @@ static int add(struct ctl *c, const char *group, const char *at) {
            group);
     if (!confirm(c)) return 1;
     if (!send_with_address(c, "ADD", group, at, NULL)) return fail(at, c->link.why);
+    ctl_mark_managed(&c->link, &c->server_login, at);
     puts("Done.");
     return 0;
 }
