@@ -22,7 +22,7 @@ def test_replaced_primary_does_not_answer_a_read_that_it_held(sandbox, cluster):
     assert read.is_held()
     group.send_record(0)
     assert "no longer the primary" in read.result()
-    wait_until(lambda: group.client(0).execute_command("DBSIZE") == 1, "it serves reads as a replica")
+    wait_until(lambda: group.servers[0].retrying_client().dbsize() == 1, "it serves reads as a replica")
 
 
 def test_replaced_primary_answers_no_new_client_before_it_has_caught_up(sandbox):
