@@ -7,7 +7,6 @@
 #include "common/conf/conf_posix.h"
 #include "sentinel/service.h"
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,52 +57,28 @@ static bool enter_folder(struct service *s) {
     return error == 0;
 }
 
-static void become_daemon(void) {
-    if (fork() != 0) exit(0);
-    setsid();
-    int null = open("/dev/null", O_RDWR);
-    if (null < 0) return;
-    dup2(null, STDIN_FILENO);
-    dup2(null, STDOUT_FILENO);
-    dup2(null, STDERR_FILENO);
-    if (null > STDERR_FILENO) close(null);
-}
-
 static const char *pidfile_of(const struct service *s) {
     if (s->options.pidfile) return s->options.pidfile;
     return s->options.daemonize ? "/var/run/redis-sentinel.pid" : NULL;
-}
-
-static void write_pidfile(struct service *s) {
-    const char *path = pidfile_of(s);
-    FILE *file = path ? fopen(path, "w") : NULL;
-    if (file) {
-        fprintf(file, "%d\n", (int)getpid());
-        fclose(file);
-    } else if (path) {
-        log_warning(&s->log, "Failed to write PID file: %s", strerror(errno));
-    }
-}
-
-/* Sends a status line to systemd (Type=notify), if the sentinel is supervised. */
-static void notify_supervisor(const struct service *s, const char *text) {
-    const char *path = getenv("NOTIFY_SOCKET");
-    if (path && s->options.supervised) io_datagram_send(path, text, strlen(text));
 }
 
 static int run(struct service *s) {
     log_notice(&s->log, "oO0OoO0OoO0Oo Torc is starting oO0OoO0OoO0Oo");
     log_notice(&s->log, "Torc sentinel version=%s, pid=%d, just started", TORC_VERSION, (int)getpid());
     conf_log_no_effect(s->conf);
+    if (s->options.settings.id[0])
+        log_notice(
+            &s->log,
+            "'sentinel myid' has no effect: a sentinel's id is stored with its votes, in its state files");
     if (!service_start(s)) return 1;
-    write_pidfile(s);
+    supervisor_write_pidfile(&s->options.supervisor, pidfile_of(s));
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
     io_signal_watch(s->io, SIGCHLD, on_child, s);
-    notify_supervisor(s, "READY=1\n");
+    supervisor_ready(&s->options.supervisor);
     while (service_turn(s)) {
     }
-    notify_supervisor(s, "STOPPING=1\n");
+    supervisor_stopping(&s->options.supervisor);
     if (pidfile_of(s)) unlink(pidfile_of(s));
     log_warning(&s->log, "Torc's sentinel is now ready to exit, bye bye...");
     service_deinit(s);
@@ -145,7 +120,8 @@ int main(int argc, char **argv) {
     } else {
         set_log(s);
         if (enter_folder(s)) {
-            if (s->options.daemonize && !s->options.supervised) become_daemon();
+            supervisor_find(&s->options.supervisor, &s->log);
+            if (s->options.daemonize) supervisor_daemonize(&s->options.supervisor);
             code = run(s);
         }
     }

@@ -17,14 +17,12 @@ static const struct conf_choice facilities[] = {
     {"local3", LOG_FACILITY_LOCAL3}, {"local4", LOG_FACILITY_LOCAL4},
     {"local5", LOG_FACILITY_LOCAL5}, {"local6", LOG_FACILITY_LOCAL6},
     {"local7", LOG_FACILITY_LOCAL7}, {NULL, 0}};
-static const struct conf_choice supervisors[] = {
-    {"no", 0}, {"auto", 1}, {"systemd", 2}, {"upstart", 3}, {NULL, 0}};
 
 static bool take_line(void *owner, const struct slice *words, int count, struct conf_error *err) {
     return settings_line(&((struct options *)owner)->settings, words, count, err);
 }
 
-/* Called after the last line, to apply lines that came before their group's `monitor` line. */
+/* Called after the last line, to finish the lines that depend on later ones. */
 static bool settled(void *owner, struct conf_error *err) {
     return settings_finish_load(&((struct options *)owner)->settings, err);
 }
@@ -58,7 +56,6 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("syslog-ident", FIELD, syslog_ident, "torc-sentinel", IMMUTABLE),
     CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, facilities, "local0", IMMUTABLE),
     CONF_OPT_BOOL("daemonize", FIELD, daemonize, "no", IMMUTABLE),
-    CONF_OPT_ENUM("supervised", FIELD, supervised, supervisors, "no", IMMUTABLE),
     CONF_OPT_ENUM("io-engine", FIELD, io_engine, engines, "auto", IMMUTABLE),
     CONF_OPT_LINE("sentinel", 1, 0, take_line, .line_rewrite = print_lines, .settled = settled),
     IGNORED("latency-tracking"),
@@ -78,6 +75,7 @@ static const struct conf_option table[] = {
 void options_register(struct options *o, struct conf *conf) {
     settings_init(&o->settings);
     conf_register(conf, table, CONF_COUNT(table), o, o);
+    supervisor_register_options(&o->supervisor, conf);
     commands_declare();
     acl_registry_register(&o->users, conf);
     tls_register_options(&o->tls, conf, NULL);

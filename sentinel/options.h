@@ -3,6 +3,7 @@
 #ifndef TORC_SENTINEL_OPTIONS_H
 #define TORC_SENTINEL_OPTIONS_H
 
+#include "common/conf/supervisor.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/watch/settings.h"
 
@@ -11,11 +12,12 @@ struct options {
     struct settings settings;
     struct tls_options tls;
     struct acl_registry users;
+    struct supervisor supervisor;
     bool use_tls; /* tls-replication: use TLS towards servers and other sentinels */
     char *dir, *pidfile, *logfile;
     bool daemonize, syslog;
     char *syslog_ident;
-    int syslog_facility, loglevel, io_engine, supervised;
+    int syslog_facility, loglevel, io_engine;
 };
 
 /* Declares all options to `conf`. `o` must be zero-initialised. */

@@ -90,31 +90,9 @@ static bool enter_folder(const struct server *s) {
     return error == 0;
 }
 
-static void become_daemon(void) {
-    if (fork() != 0) exit(0);
-    setsid();
-    int null = open("/dev/null", O_RDWR);
-    if (null < 0) return;
-    dup2(null, STDIN_FILENO);
-    dup2(null, STDOUT_FILENO);
-    dup2(null, STDERR_FILENO);
-    if (null > STDERR_FILENO) close(null);
-}
-
 static const char *pidfile_of(const struct server *s) {
     if (s->options.pidfile) return s->options.pidfile;
     return s->options.daemonize ? "/var/run/redis.pid" : NULL;
-}
-
-static void write_pidfile(struct server *s) {
-    const char *path = pidfile_of(s);
-    FILE *file = path ? fopen(path, "w") : NULL;
-    if (file) {
-        fprintf(file, "%d\n", (int)getpid());
-        fclose(file);
-    } else if (path) {
-        log_warning(&s->log, "Failed to write PID file: %s", strerror(errno));
-    }
 }
 
 /* Who presses Ctrl+C again wants out. SIGTERM may come twice from a service manager: it must not cost the
@@ -163,7 +141,7 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
                                   .enabled = &s->options.crash_log_enabled,
                                   .patience_ms = CRASH_REPORT_MS};
     crash_install(&crash);
-    write_pidfile(s);
+    supervisor_write_pidfile(&s->supervisor, pidfile_of(s));
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
     struct watchdog watchdog = {0};
@@ -214,8 +192,7 @@ int main(int argc, char **argv) {
     }
     if (!enter_folder(s)) return 1;
     supervisor_find(&s->supervisor, &s->log);
-    /* Who waits for this process would take its end for the service's. */
-    if (s->options.daemonize && s->supervisor.found == SUPERVISOR_NONE) become_daemon();
+    if (s->options.daemonize) supervisor_daemonize(&s->supervisor);
     int code = run(s, &setup, argc > 1);
     if (leave_memory) _exit(code); /* helpers may still be freeing: nothing waits for them */
     if (code == 0) server_destroy(&s);

@@ -4,13 +4,13 @@
 #include "common/base/clock.h"
 #include "common/base/num.h"
 #include "common/base/version.h"
+#include "common/conf/supervisor.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/evict.h"
 #include "server/keyspace/expire.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/watch.h"
 #include "server/observe/memory_report.h"
-#include "server/observe/supervisor.h"
 #include "server/script/scripts.h"
 #include <sys/resource.h>
 #include <sys/utsname.h>

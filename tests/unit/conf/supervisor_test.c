@@ -1,5 +1,5 @@
 /* What a service manager hears, on a socket that the test holds. */
-#include "server/observe/supervisor.h"
+#include "common/conf/supervisor.h"
 #include "tests/unit/support/test.h"
 #include <stddef.h>
 #include <stdio.h>
@@ -75,5 +75,5 @@ int main(void) {
     unsetenv("UPSTART_JOB");
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_systemd_hears_of_both_ends),
                                        cmocka_unit_test(test_who_is_not_there_or_not_asked_for)};
-    return cmocka_run_group_tests_name("observe/supervisor", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("conf/supervisor", tests, NULL, NULL);
 }

@@ -1,11 +1,14 @@
 /* systemd names a datagram socket in NOTIFY_SOCKET and reads lines there (sd_notify(3) describes them);
  * upstart waits until the process stops itself, and lets it go on. */
-#include "server/observe/supervisor.h"
+#include "common/conf/supervisor.h"
 #include "common/io/io_stream.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define SYSTEMD_VARIABLE "NOTIFY_SOCKET"
 #define UPSTART_VARIABLE "UPSTART_JOB"
@@ -37,6 +40,28 @@ void supervisor_find(struct supervisor *s, struct logger *log) {
         log_warning(log, "Upstart supervision requested, but " UPSTART_VARIABLE " is not set");
     else if (s->asked == SUPERVISOR_SYSTEMD)
         log_warning(log, "Systemd supervision requested, but " SYSTEMD_VARIABLE " is not set");
+}
+
+void supervisor_daemonize(const struct supervisor *s) {
+    if (s->found != SUPERVISOR_NONE) return;
+    if (fork() != 0) exit(0);
+    setsid();
+    int null = open("/dev/null", O_RDWR);
+    if (null < 0) return;
+    dup2(null, STDIN_FILENO);
+    dup2(null, STDOUT_FILENO);
+    dup2(null, STDERR_FILENO);
+    if (null > STDERR_FILENO) close(null);
+}
+
+void supervisor_write_pidfile(const struct supervisor *s, const char *path) {
+    FILE *file = path ? fopen(path, "w") : NULL;
+    if (file) {
+        fprintf(file, "%d\n", (int)getpid());
+        fclose(file);
+    } else if (path) {
+        log_warning(s->log, "Failed to write PID file: %s", strerror(errno));
+    }
 }
 
 const char *supervisor_name(const struct supervisor *s) {
