@@ -16,6 +16,7 @@
 #include "sentinel/control/probe.h"
 #include "sentinel/members/own_address.h"
 #include "sentinel/members/shared_settings.h"
+#include "sentinel/members/withdrawal.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -269,6 +270,7 @@ static void on_tick(struct io_timer *timer) {
     if (!second) return;
     find_own_address(s);
     shared_settings_retry(&s->monitored);
+    withdrawal_tick(&s->monitored);
     clients_tick(&s->clients);
     tls_look_at_files(&s->options.tls);
     scripts_tick(&s->events.scripts);

@@ -316,13 +316,22 @@ static int add(struct ctl *c, const char *group, const char *at) {
     return 0;
 }
 
+/* REMOVE is for an older sentinel, where it concerns the whole deployment, and for a group that never reached
+ * the record. */
+static const struct buf *remove_group(struct ctl *c, const char *group) {
+    const struct buf *reply = ctl_command(&c->link, "SENTINEL", "DROP-GROUP", group, NULL);
+    if (reply == NULL || is_ok(c, reply)) return reply;
+    bool is_unknown = strstr(c->link.why, "unknown subcommand") || strstr(c->link.why, "No such master");
+    return is_unknown ? ctl_command(&c->link, "SENTINEL", "REMOVE", group, NULL) : reply;
+}
+
 static int remove_one(struct ctl *c, const char *group, const char *at) {
     if (at)
         printf("%s will be removed from %s; it keeps running.\n", at, group);
     else
         printf("%s will no longer be monitored; its servers keep running.\n", group);
     if (!confirm(c)) return 1;
-    if (at == NULL) return change(c, group, ctl_command(&c->link, "SENTINEL", "REMOVE", group, NULL));
+    if (at == NULL) return change(c, group, remove_group(c, group));
     if (!send_with_address(c, "DROP", group, at, NULL)) return fail(at, c->link.why);
     puts("Done.");
     return 0;

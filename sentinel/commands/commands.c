@@ -55,9 +55,11 @@ static void cmd_role(struct call *call) {
     struct command_context *ctx = context_of(call);
     resp_array(call->reply, 2);
     resp_bulk_cstr(call->reply, "sentinel");
-    resp_array(call->reply, ctx->settings->count);
-    LIST_FOR(at, next, &ctx->settings->groups)
-    resp_bulk_cstr(call->reply, LIST_OWNER(at, struct group_settings, link)->name);
+    resp_array(call->reply, settings_count_visible(ctx->settings));
+    LIST_FOR(at, next, &ctx->settings->groups) {
+        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        if (g->watching != GROUP_WITHDRAWN) resp_bulk_cstr(call->reply, g->name);
+    }
 }
 
 static void cmd_shutdown(struct call *call) {

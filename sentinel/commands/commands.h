@@ -57,8 +57,6 @@ struct sentinel_command {
 void sentinel_run(struct call *call); /* SENTINEL … */
 /* Both tables end with a NULL name. */
 extern const struct sentinel_command sentinel_commands[], deployment_commands[];
-/* SENTINEL REMOVE: removes the group named by argument 2 from the record, and replies when that is agreed. */
-void deployment_remove_group(struct call *call);
 /* SENTINEL RESET: removes the group's replicas that are down from the record. No client waits for it. */
 void deployment_drop_dead(struct command_context *ctx, const char *group);
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */

@@ -163,8 +163,11 @@ static bool remove_group(void *arg, struct record *r, struct buf *why) {
     return !change->already_applied && record_remove_group(r, change->group, why);
 }
 
-void deployment_remove_group(struct call *call) {
-    submit(call, remove_group, pending_change_create(call));
+static void cmd_drop_group(struct call *call) {
+    if (record_group(controller_record(context_of(call)->controller), call->argv[2]))
+        submit(call, remove_group, pending_change_create(call));
+    else
+        resp_error(call->reply, "ERR No such master with that name");
 }
 
 /* Redis replicas cannot be fenced, so their acknowledgements do not count. */
@@ -232,6 +235,7 @@ const struct sentinel_command deployment_commands[] = {
     {"announce", 6, cmd_announce, "<group> <member-id> <ip> <port>",
      "Report a member's new address; sent by the member itself."},
     {"drop", 5, cmd_drop, "<group> <ip> <port>", "Remove a replica from the group."},
+    {"drop-group", 3, cmd_drop_group, "<group>", "Remove the group from the deployment, on all sentinels."},
     {"acks", 4, cmd_acks, "<group> <number>",
      "Set how many replicas must have a write before it is acknowledged."},
     {"slots", 4, cmd_slots, "<group> <ranges>", "Set the slots that the group owns: 0-5460,9000, or \"\"."},

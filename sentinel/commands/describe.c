@@ -57,7 +57,7 @@ static void common_fields(struct fields *f, const struct server *s, bool primary
     number(f, "last-ping-reply", age_ms(f->context, s->reply_us));
     if (s->id[0] && controller_is_sdown(f->context->controller, s->id))
         number(f, "s-down-time", age_ms(f->context, s->ok_us ? s->ok_us : s->since_us));
-    number(f, "down-after-milliseconds", s->group->down_after_ms);
+    number(f, "down-after-milliseconds", settings_down_after_ms(s->group));
     number(f, "info-refresh", age_ms(f->context, s->info_us));
     text(f, "role-reported",
          s->info.role == ROLE_UNKNOWN ? server_role_name(primary ? ROLE_PRIMARY : ROLE_REPLICA)

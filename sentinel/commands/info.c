@@ -81,7 +81,7 @@ static void write_sentinel(struct buf *out, void *module) {
     unsigned number = 0;
     health_check_deployment(&h, &shared);
     LINE(out, "sentinel_masters:%u\r\nsentinel_tilt:0\r\nsentinel_tilt_since_seconds:-1\r\n",
-         ctx->settings->count);
+         settings_count_visible(ctx->settings));
     LINE(out, "sentinel_running_scripts:%u\r\nsentinel_scripts_queue_length:%u\r\n",
          ctx->events->scripts.running, ctx->events->scripts.count);
     LINE(out, "sentinel_simulate_failure_flags:0\r\nsentinel_id:%s\r\nsentinel_record_version:%llu\r\n",
@@ -90,6 +90,7 @@ static void write_sentinel(struct buf *out, void *module) {
          health_usable_voters(&h) > r->sentinel_count / 2 ? "ok" : "lost");
     LIST_FOR(at, next, &ctx->settings->groups) {
         const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        if (g->watching == GROUP_WITHDRAWN) continue;
         LINE(out, "master%u:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n", number++, g->name,
              status_of(&h, g, &shared), g->host, g->port, count_replicas(ctx, g), ctx->peers->count + 1);
     }

@@ -1,12 +1,13 @@
 /* SENTINEL and its subcommands, with the replies and errors of Redis Sentinel 7.2.
  *
- * Shared settings, such as the monitored groups and down-after-milliseconds, are changed in the record, so
- * a command sent to one sentinel affects all. Passwords, scripts and renamed commands stay local to the
- * sentinel that received them. */
+ * New groups and shared settings, such as down-after-milliseconds, go into the record, so a command sent to
+ * one sentinel affects all. Passwords, scripts, renamed commands and REMOVE stay local to the sentinel that
+ * received them. */
 #include "common/base/glob.h"
 #include "common/base/num.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/members/shared_settings.h"
+#include "sentinel/members/withdrawal.h"
 #include <stdio.h>
 
 static struct command_context *context_of(const struct call *call) {
@@ -25,7 +26,7 @@ static void reply_wrong_arity(struct call *call) {
 
 /* Returns the group named by argument 2, or replies with an error and returns NULL. */
 static struct group_settings *group_of(struct call *call) {
-    struct group_settings *g = settings_find(context_of(call)->settings, call->argv[2]);
+    struct group_settings *g = settings_find_visible(context_of(call)->settings, call->argv[2]);
     if (g == NULL) resp_error(call->reply, "ERR No such master with that name");
     return g;
 }
@@ -41,7 +42,7 @@ static void save_and_reply(struct call *call) {
 /* --- queries --- */
 
 static void cmd_get_address(struct call *call) {
-    const struct group_settings *g = settings_find(context_of(call)->settings, call->argv[2]);
+    const struct group_settings *g = settings_find_visible(context_of(call)->settings, call->argv[2]);
     if (g == NULL) {
         resp_null_array(call->reply);
         return;
@@ -60,9 +61,11 @@ static void cmd_master(struct call *call) {
 
 static void cmd_masters(struct call *call) {
     struct command_context *ctx = context_of(call);
-    resp_array(call->reply, ctx->settings->count);
-    LIST_FOR(at, next, &ctx->settings->groups)
-    describe_primary(ctx, LIST_OWNER(at, struct group_settings, link), call->reply);
+    resp_array(call->reply, settings_count_visible(ctx->settings));
+    LIST_FOR(at, next, &ctx->settings->groups) {
+        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        if (g->watching != GROUP_WITHDRAWN) describe_primary(ctx, g, call->reply);
+    }
 }
 
 static void cmd_replicas(struct call *call) {
@@ -80,6 +83,13 @@ static void cmd_myid(struct call *call) {
 
 /* --- monitored groups --- */
 
+static void reply_monitor_error(struct call *call, const struct conf_error *err) {
+    if (strcmp(err->text, "Can't resolve instance hostname.") == 0)
+        resp_error(call->reply, "ERR Invalid IP address or hostname specified");
+    else
+        resp_errorf(call->reply, "ERR %s", err->text);
+}
+
 static void cmd_monitor(struct call *call) {
     struct command_context *ctx = context_of(call);
     struct conf_error err;
@@ -94,37 +104,50 @@ static void cmd_monitor(struct call *call) {
         return;
     }
     struct group_settings *known = settings_find(ctx->settings, call->argv[2]);
-    if (known && known->from_record) { /* already learned from the record, so this is not a duplicate */
+    bool resumes = known && known->watching == GROUP_WITHDRAWN;
+    if (resumes && !settings_check_monitor(ctx->settings, call->argv[2], call->argv[3], port, quorum, &err)) {
+        reply_monitor_error(call, &err);
+        return;
+    }
+    if (resumes) {
+        withdrawal_end(ctx->monitored, known, call->argv[3], (uint16_t)port);
+        event_emit(ctx->events, LOG_LEVEL_WARNING, "+monitor", known->name, "master %s %s %u quorum %d",
+                   known->name, known->host, known->port, (int)quorum);
+    }
+    if (resumes || (known && known->from_record)) { /* known from the record, so this is not a duplicate */
         known->from_record = false;
         known->quorum = quorum > 0 && quorum < INT32_MAX ? (int)quorum : known->quorum;
         shared_settings_publish(ctx->monitored, known, SLICE("quorum"));
         save_and_reply(call);
-    } else {
-        struct group_settings *g =
-            settings_add(ctx->settings, call->argv[2], call->argv[3], port, quorum, &err);
-        if (g) {
-            monitored_add_group(ctx->monitored, g);
-            save_and_reply(call);
-        } else if (strcmp(err.text, "Can't resolve instance hostname.") == 0) {
-            resp_error(call->reply, "ERR Invalid IP address or hostname specified");
-        } else {
-            resp_errorf(call->reply, "ERR %s", err.text);
-        }
+        return;
     }
+    struct group_settings *g = settings_add(ctx->settings, call->argv[2], call->argv[3], port, quorum, &err);
+    if (g == NULL) {
+        reply_monitor_error(call, &err);
+        return;
+    }
+    monitored_add_group(ctx->monitored, g);
+    save_and_reply(call);
 }
 
 static void cmd_remove(struct call *call) {
     struct command_context *ctx = context_of(call);
     struct group_settings *g = group_of(call);
     if (g == NULL) return;
-    if (record_group(controller_record(ctx->controller), call->argv[2])) {
-        deployment_remove_group(call);
+    const struct record_group *recorded = record_group(controller_record(ctx->controller), call->argv[2]);
+    if (recorded && recorded->slots) {
+        resp_errorf(call->reply, "ERR group '%s' owns %u slots; give them to another group first", g->name,
+                    recorded->slots);
         return;
     }
     event_emit(ctx->events, LOG_LEVEL_WARNING, "-monitor", g->name, "master %s %s %u", g->name, g->host,
                g->port);
-    monitored_remove_group(ctx->monitored, g);
-    settings_remove(ctx->settings, g);
+    if (recorded) {
+        withdrawal_begin(ctx->monitored, g);
+    } else {
+        monitored_remove_group(ctx->monitored, g);
+        settings_remove(ctx->settings, g);
+    }
     save_and_reply(call);
 }
 
@@ -134,6 +157,7 @@ static void cmd_reset(struct call *call) {
     int64_t count = 0;
     LIST_FOR(at, next, &ctx->settings->groups) {
         struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        if (g->watching == GROUP_WITHDRAWN) continue;
         if (!glob_match(call->argv[2].ptr, call->argv[2].len, g->name, strlen(g->name), false)) continue;
         event_emit(ctx->events, LOG_LEVEL_WARNING, "+reset-master", g->name, "master %s %s %u", g->name,
                    g->host, g->port);
@@ -257,7 +281,7 @@ static void cmd_info_cache(struct call *call) {
         bool wanted = false;
         for (int i = 2; i < call->argc; i++)
             wanted |= slice_eq(slice_of(g->name), call->argv[i]);
-        if (!wanted) continue;
+        if (!wanted || g->watching == GROUP_WITHDRAWN) continue;
         groups++;
         resp_bulk_cstr(call->reply, g->name);
         struct resp_deferred servers = resp_deferred(call->reply);
@@ -473,7 +497,7 @@ const struct sentinel_command sentinel_commands[] = {
     {"monitor", 6, cmd_monitor, "<group> <ip> <port> <quorum>", "Start monitoring a group."},
     {"myid", 2, cmd_myid, "", "Return this sentinel's id."},
     {"pending-scripts", 2, cmd_pending_scripts, "", "List running and queued scripts."},
-    {"remove", 3, cmd_remove, "<group>", "Stop monitoring a group, on all sentinels."},
+    {"remove", 3, cmd_remove, "<group>", "Stop monitoring a group on this sentinel."},
     {"replicas", 3, cmd_replicas, "<group>", "Show the state of the group's replicas."},
     {"reset", 3, cmd_reset, "<pattern>", "Forget the replicas and surplus sentinels that are down."},
     {"sentinels", 3, cmd_sentinels, "<group>", "Show the state of the other sentinels."},

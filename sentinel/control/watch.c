@@ -8,10 +8,10 @@
 #include "sentinel/control/controller_int.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/changes.h"
+#include "sentinel/record/defaults.h"
 #include "sentinel/record/rules.h"
 
 #define SWEEP_US       25000
-#define DOWN_AFTER_MS  300
 #define BEAT_US        100000 /* interval between a Torc server's heartbeats */
 #define TIMEOUT_MS     180000
 #define PUSH_RETRY_US  1000000
@@ -131,6 +131,16 @@ static int64_t setting_us(const struct record_group *g, const char *name, int64_
     return ms < INT64_MAX / 2000 ? ms * 1000 : INT64_MAX / 2;
 }
 
+/* The default depends on the kind of the primary. Until that has been heard, its replicas stand for it. */
+static void update_down_after(const struct controller *c, struct watched_group *w) {
+    const struct watched_member *p = watch_primary(c, w);
+    bool is_redis = p->heard && !p->observed.guarded;
+    for (unsigned i = 0; !p->heard && i < w->member_count; i++)
+        is_redis |= w->members[i]->heard && !w->members[i]->observed.guarded;
+    w->down_after_us = setting_us(watch_record_group(c, w), "down-after-milliseconds",
+                                  is_redis ? REDIS_DOWN_AFTER_MS : DOWN_AFTER_MS);
+}
+
 static void next_epoch(struct controller *c, struct watched_group *w, const struct record_group *before) {
     w->promoted_us = c->now_us;
     coordinator_next_epoch(w, before, watch_record_group(c, w));
@@ -168,13 +178,13 @@ void watch_record(struct controller *c, const struct record *before) {
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
         if (w->last_us == 0) w->last_us = c->now_us;
-        w->down_after_us = setting_us(g, "down-after-milliseconds", DOWN_AFTER_MS);
         w->timeout_us = setting_us(g, "failover-timeout", TIMEOUT_MS);
         w->quorum = (unsigned)record_setting_number(g, "quorum", c->record.sentinel_count / 2 + 1);
         w->member_count = g->member_count;
         w->members = mem_realloc(w->members, g->member_count * sizeof(struct watched_member *));
         for (unsigned m = 0; m < g->member_count; m++)
             w->members[m] = track_member(c, &g->members[m], i, m);
+        update_down_after(c, w);
         if (previous_group && previous_group->epoch != g->epoch) next_epoch(c, w, previous_group);
     }
     for (unsigned i = 0; i < old_count; i++)
@@ -494,10 +504,12 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     else if (m->fenced_us == 0 || m->observed.epoch != observed->epoch)
         m->fenced_us = now_us;
     report_observed_state(c, w, m, observed);
+    bool is_new_kind = !m->heard || m->observed.guarded != observed->guarded;
     note_silence(c, w, m, observed);
     m->observed = *observed;
     m->heard_us = now_us;
     m->heard = true;
+    if (is_new_kind) update_down_after(c, w);
     if (m == watch_primary(c, w)) note_heartbeat(c, w, m);
     if (m != watch_primary(c, w) || !is_behind(watch_record_group(c, w), observed))
         m->behind_us = 0;

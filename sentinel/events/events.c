@@ -12,7 +12,9 @@ static void notify(struct events *e, const char *name, const char *group, const 
 
 static void emit(struct events *e, enum log_level level, const char *name, const char *group,
                  struct buf *text) {
+    const struct group_settings *g = group ? settings_find(e->settings, slice_of(group)) : NULL;
     log_at(e->log, level, "%s %s", name, buf_cstr(text));
+    if (g && g->watching == GROUP_WITHDRAWN) return;
     clients_publish(e->clients, slice_of(name), buf_slice(text));
     if (level == LOG_LEVEL_WARNING) notify(e, name, group, buf_cstr(text));
 }

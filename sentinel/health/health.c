@@ -9,6 +9,15 @@ static void check_record(const struct health *h, struct findings *out) {
     findings_fix(out, "Run 'torc-ctl create', or 'torc-ctl recover' if the sentinels have lost their state.");
 }
 
+static void check_withdrawal(const struct health *h, const struct record_group *g, struct findings *out) {
+    const struct record_member *primary = record_primary(g);
+    if (settings_find_visible(h->monitored->settings, slice_of(g->name))) return;
+    findings_add(out, FINDING_PROBLEM, g->name,
+                 "This sentinel hides %s from its clients, because of SENTINEL REMOVE.", g->name);
+    findings_fix(out, "Send it 'SENTINEL MONITOR %s %s %u %lld', or run 'torc-ctl remove %s'.", g->name,
+                 primary->host, primary->port, (long long)record_setting_number(g, "quorum", 1), g->name);
+}
+
 static health_deployment_check *const deployment_checks[] = {
     check_record,
     check_slot_owners,
@@ -16,10 +25,7 @@ static health_deployment_check *const deployment_checks[] = {
 };
 
 static health_group_check *const group_checks[] = {
-    check_primary,
-    check_replicas,
-    check_group_slots,
-    check_quorum,
+    check_withdrawal, check_primary, check_replicas, check_group_slots, check_quorum,
 };
 
 struct health health_of(const struct monitored *monitored, const struct peers *peers) {

@@ -7,6 +7,7 @@
  * Each new record is applied to the list by member id, so a member keeps its struct server when it moves. */
 #include "common/base/panic.h"
 #include "sentinel/members/monitored_int.h"
+#include "sentinel/record/changes.h"
 #include <stdio.h>
 
 #define HANDOVER_US  3000000 /* how long to look for a successor after BYE */
@@ -179,7 +180,8 @@ static bool cannot_serve(const struct monitored *mon, const struct server *s) {
             since_us = s->info.role_us > s->primary_us ? s->info.role_us : s->primary_us;
     if (s->disk_fails || s->primary_us == 0) return s->disk_fails;
     if (s->info.role == ROLE_REPLICA)
-        return ((now_us - since_us) / 1000 - s->group->down_after_ms) / 2 > mon->watch.info_period_ms;
+        return ((now_us - since_us) / 1000 - settings_down_after_ms(s->group)) / 2 >
+               mon->watch.info_period_ms;
     return s->loading_us && s->group->reboot_ms && (now_us - s->loading_us) / 1000 > s->group->reboot_ms;
 }
 
@@ -195,6 +197,8 @@ static void report_observed(struct monitored *mon, struct server *s, bool dated)
 
 static void on_info_parsed(struct server *s) {
     struct monitored *mon = s->watch->owner;
+    if (s->primary_us || s == monitored_find_at(mon, s->group, s->group->host, s->group->port))
+        s->group->primary_is_redis = s->kind == SERVER_REDIS;
     if (s->info.role == ROLE_PRIMARY && (s->id[0] == '\0' || server_is_member(s)))
         for (unsigned i = 0; i < s->info.replica_count; i++)
             discovery_probe(mon, s->group, &s->info.replicas[i], false);
@@ -234,10 +238,13 @@ static struct group_settings *settings_of(struct monitored *mon, const struct re
     int64_t quorum = record_setting_number(g, "quorum", 1);
     known =
         settings_add(mon->settings, slice_of(g->name), slice_of(primary->host), primary->port, quorum, &err);
-    if (known == NULL)
+    if (known == NULL) {
         log_warning(mon->watch.log, "Cannot monitor the group %s: %s", g->name, err.text);
-    else
-        known->from_record = true, known->unpublished = 0;
+        return NULL;
+    }
+    known->from_record = true;
+    known->unpublished = 0;
+    if (record_has_withdrawn(g, controller_id(mon->controller))) known->watching = GROUP_WITHDRAWN;
     return known;
 }
 
@@ -278,7 +285,7 @@ void monitored_apply_record(struct monitored *mon, const struct record *before, 
             record_group_near(now, name, i) ? NULL : settings_find(mon->settings, name);
         if (gone == NULL) continue;
         monitored_remove_group(mon, gone);
-        settings_remove(mon->settings, gone);
+        if (!withdrawal_restart(mon, gone, &before->groups[i])) settings_remove(mon->settings, gone);
     }
     for (unsigned i = 0; i < now->group_count; i++)
         apply_group(mon, &now->groups[i]);

@@ -19,7 +19,7 @@ static const struct shared_option {
     bool wide; /* true: int64_t; false: int */
     int64_t default_value;
 } options[] = {
-    {"down-after-milliseconds", offsetof(struct group_settings, down_after_ms), true, DOWN_AFTER_MS},
+    {"down-after-milliseconds", offsetof(struct group_settings, down_after_ms), true, 0},
     {"failover-timeout", offsetof(struct group_settings, failover_timeout_ms), true, FAILOVER_TIMEOUT_MS},
     {"parallel-syncs", offsetof(struct group_settings, parallel_syncs), false, 1},
     {"quorum", offsetof(struct group_settings, quorum), false, 0},

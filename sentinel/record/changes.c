@@ -234,6 +234,29 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
     return bump_version(r, NULL);
 }
 
+bool record_has_withdrawn(const struct record_group *g, const char *sentinel_id) {
+    const char *ids = record_setting(g, "removed-by");
+    return ids && strstr(ids, sentinel_id);
+}
+
+bool record_set_withdrawn(struct record *r, const char *group, const char *sentinel_id, bool withdrawn,
+                          struct buf *why) {
+    const struct record_group *g = group_named(r, group, why);
+    struct buf ids = {0};
+    unsigned count = 0;
+    if (g == NULL) return false;
+    for (unsigned i = 0; i < r->sentinel_count; i++) {
+        const char *id = r->sentinels[i].id;
+        if (strcmp(id, sentinel_id) == 0 ? withdrawn : record_has_withdrawn(g, id))
+            buf_printf(&ids, count++ ? ",%s" : "%s", id);
+    }
+    bool ok = count == r->sentinel_count && g->slots == 0
+                  ? record_remove_group(r, group, why)
+                  : record_set(r, group, "removed-by", count ? buf_cstr(&ids) : NULL, why);
+    buf_deinit(&ids);
+    return ok;
+}
+
 /* Changes the owner of one slot in the record's next version. At most one group can be serving a slot: its
  * releaser if it has one, and otherwise its owner. An owner that was still waiting has nothing to release. */
 static void set_owner(struct record *r, unsigned slot, uint16_t owner) {

@@ -31,6 +31,11 @@ bool record_add_group(struct record *r, const char *name, const char *member_id,
 bool record_remove_group(struct record *r, const char *name, struct buf *why);
 /* Sets a group's setting. `value` is in redis.conf syntax; NULL restores the default. */
 bool record_set(struct record *r, const char *group, const char *name, const char *value, struct buf *why);
+/* Records whether a sentinel has withdrawn from the group with SENTINEL REMOVE. When all have, the group is
+ * removed, unless it owns slots. */
+bool record_set_withdrawn(struct record *r, const char *group, const char *sentinel_id, bool withdrawn,
+                          struct buf *why);
+bool record_has_withdrawn(const struct record_group *g, const char *sentinel_id);
 /* Makes the group own exactly `slots` ("0-5460,9000", or "" for none), taking them from their current
  * owners. */
 bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why);

@@ -42,7 +42,7 @@ static int64_t ms_since(const struct server *s, int64_t then_us) {
 /* Pings four times per down-after-milliseconds, but between 25 ms and the usual period (a second) apart.
  * With heartbeats, the usual period is enough. */
 static int64_t ping_period_ms(const struct server *s) {
-    int64_t wanted = s->group->down_after_ms / 4, usual = s->watch->ping_period_ms;
+    int64_t wanted = settings_down_after_ms(s->group) / 4, usual = s->watch->ping_period_ms;
     if (s->kind == SERVER_TORC && resp_client_is_up(&s->beats)) return usual;
     if (wanted < 25) wanted = 25;
     return wanted < usual ? wanted : usual;
@@ -86,7 +86,7 @@ static void on_pong(void *owner, struct slice reply) {
     note_error(s->ping_error, reply);
     track_since(&s->loading_us, resp_is_error(reply, "LOADING"), s->reply_us);
     track_since(&s->misconf_us, resp_is_error(reply, "MISCONF"), s->reply_us);
-    s->disk_fails = s->misconf_us && ms_since(s, s->misconf_us) >= s->group->down_after_ms;
+    s->disk_fails = s->misconf_us && ms_since(s, s->misconf_us) >= settings_down_after_ms(s->group);
     if (is_valid_pong(reply)) {
         s->ok_us = s->reply_us;
         s->watch->ops->alive(s);
@@ -390,7 +390,8 @@ static void open_commands(struct server *s) {
  * address. */
 static void close_if_unresponsive(struct server *s) {
     if (resp_client_is_idle(&s->commands)) return;
-    int64_t timeout_ms = s->group->down_after_ms / 2 > CONNECT_MS ? s->group->down_after_ms / 2 : CONNECT_MS;
+    int64_t timeout_ms =
+        settings_down_after_ms(s->group) / 2 > CONNECT_MS ? settings_down_after_ms(s->group) / 2 : CONNECT_MS;
     bool connecting = !server_is_up(s) && ms_since(s, s->connect_us) > timeout_ms;
     bool silent = resp_client_is_up(&s->commands) && s->asked_us && !s->beat_us &&
                   ms_since(s, s->asked_us) > timeout_ms;

@@ -1,8 +1,8 @@
 /* Parses, stores and prints the `sentinel …` lines. The configuration file and the commands SENTINEL
  * MONITOR, SET and CONFIG use the same setters, so they validate alike.
  *
- * Loading has three steps: settings_line for each line, settings_finish_load for lines that preceded their
- * group, and settings_check_scripts once the working directory is set. */
+ * Loading has three steps: settings_line for each line, settings_finish_load for what depends on later
+ * lines, and settings_check_scripts once the working directory is set. */
 #include "sentinel/watch/settings.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -39,6 +39,11 @@ static void free_known(struct known_replica *k) {
     }
 }
 
+void settings_forget_scripts(struct group_settings *g) {
+    set_text(&g->notification_script, (struct slice){0});
+    set_text(&g->reconfig_script, (struct slice){0});
+}
+
 void settings_remove(struct settings *s, struct group_settings *g) {
     must(list_empty(&g->servers)); /* servers point to their group */
     must(s->count > 0 && settings_find(s, slice_of(g->name)) == g);
@@ -51,8 +56,8 @@ void settings_remove(struct settings *s, struct group_settings *g) {
     mem_free(g->host);
     mem_free(g->login.user);
     mem_free(g->login.password);
-    mem_free(g->notification_script);
-    mem_free(g->reconfig_script);
+    mem_free(g->resumed_host);
+    settings_forget_scripts(g);
     mem_free_sized(g, sizeof(*g));
 }
 
@@ -70,14 +75,32 @@ struct group_settings *settings_find(const struct settings *s, struct slice name
     return map_get(&s->names, name);
 }
 
+struct group_settings *settings_find_visible(const struct settings *s, struct slice name) {
+    struct group_settings *g = settings_find(s, name);
+    return g && g->watching != GROUP_WITHDRAWN ? g : NULL;
+}
+
+unsigned settings_count_visible(const struct settings *s) {
+    unsigned count = 0;
+    LIST_FOR(at, next, (struct link *)(uintptr_t)&s->groups)
+    count += LIST_OWNER(at, struct group_settings, link)->watching != GROUP_WITHDRAWN;
+    return count;
+}
+
 /* --- groups --- */
 
+int64_t settings_down_after_ms(const struct group_settings *g) {
+    if (g->down_after_ms) return g->down_after_ms;
+    return g->primary_is_redis ? REDIS_DOWN_AFTER_MS : DOWN_AFTER_MS;
+}
+
+/* While loading, any name passes, because `resolve-hostnames` may still follow. */
 static bool is_host(const struct settings *s, struct slice host) {
     struct io_addr addr;
     char text[LOOKUP_HOST_MAX + 1];
     if (host.len == 0 || host.len > LOOKUP_HOST_MAX) return false;
     snprintf(text, sizeof(text), "%.*s", (int)host.len, host.ptr);
-    return s->resolve_hostnames || io_addr_parse(&addr, text, 1);
+    return s->resolve_hostnames || !s->loaded || io_addr_parse(&addr, text, 1);
 }
 
 /* Group names appear in events and in the record, where spaces separate the fields. */
@@ -87,8 +110,8 @@ static bool is_name(struct slice name) {
     return name.len > 0 && name.len <= GROUP_NAME_MAX;
 }
 
-struct group_settings *settings_add(struct settings *s, struct slice name, struct slice host, int64_t port,
-                                    int64_t quorum, struct conf_error *err) {
+bool settings_check_monitor(const struct settings *s, struct slice name, struct slice host, int64_t port,
+                            int64_t quorum, struct conf_error *err) {
     const char *why = NULL;
     if (quorum < 1 || quorum > INT32_MAX)
         why = "Quorum must be 1 or greater.";
@@ -96,20 +119,22 @@ struct group_settings *settings_add(struct settings *s, struct slice name, struc
         why = "Invalid port number.";
     else if (!is_name(name))
         why = "A group name must have 1 to 255 characters, without spaces or quotes.";
-    else if (settings_find(s, name))
+    else if (settings_find_visible(s, name))
         why = "Duplicate master name.";
     else if (!is_host(s, host))
         why = "Can't resolve instance hostname.";
-    if (why) {
-        conf_fail(err, "%s", why);
-        return NULL;
-    }
+    return why == NULL || conf_fail(err, "%s", why);
+}
+
+struct group_settings *settings_add(struct settings *s, struct slice name, struct slice host, int64_t port,
+                                    int64_t quorum, struct conf_error *err) {
+    if (!settings_check_monitor(s, name, host, port, quorum, err)) return NULL;
+    must(settings_find(s, name) == NULL); /* a hidden group is resumed, not added */
     struct group_settings *g = mem_zalloc(sizeof(*g));
     g->name = mem_strndup(name.ptr, name.len);
     g->host = mem_strndup(host.ptr, host.len);
     g->port = (uint16_t)port;
     g->quorum = (int)quorum;
-    g->down_after_ms = DOWN_AFTER_MS;
     g->failover_timeout_ms = FAILOVER_TIMEOUT_MS;
     g->parallel_syncs = 1;
     g->unpublished = ~0u;
@@ -325,7 +350,8 @@ static bool myid_line(struct settings *s, const struct slice *words, int count, 
     return true;
 }
 
-/* Saves a line that precedes its group's `monitor` line, for settings_finish_load. */
+/* Saves a line that precedes its group's `monitor` line, for settings_finish_load. Later options of groups
+ * are saved too, so that the last line still wins. */
 static bool defer_line(struct settings *s, const struct slice *words, int count) {
     for (int i = 0; i < count; i++) {
         buf_append_quoted(&s->deferred, words[i].ptr, words[i].len);
@@ -347,6 +373,14 @@ bool settings_finish_load(struct settings *s, struct conf_error *err) {
         conf_line_deinit(&line);
     }
     buf_deinit(&deferred);
+    LIST_FOR(at, next, &s->groups) {
+        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        if (ok && !is_host(s, slice_of(g->host)))
+            ok = conf_fail(
+                err,
+                "Can't resolve instance hostname. To monitor %.100s, add 'sentinel resolve-hostnames yes'.",
+                g->host);
+    }
     return ok;
 }
 
@@ -382,7 +416,7 @@ bool settings_line(struct settings *s, const struct slice *words, int count, str
     }
     if (count < 3) return conf_fail(err, "Unrecognized sentinel configuration statement.");
     struct group_settings *g = settings_find(s, words[1]);
-    if (g == NULL && !s->loaded) return defer_line(s, words, count);
+    if ((g == NULL || s->deferred.len) && !s->loaded) return defer_line(s, words, count);
     if (g == NULL) return conf_fail(err, "No such master with specified name.");
     if (slice_is(words[0], "known-replica") || slice_is(words[0], "known-slave"))
         return known_line(g, words + 2, count - 2, err);
@@ -402,8 +436,9 @@ static void print_quoted(struct buf *out, const char *name, const char *group, c
 }
 
 static void print_group(const struct group_settings *g, struct buf *out) {
+    if (g->watching == GROUP_WITHDRAWN) return;
     buf_printf(out, "sentinel monitor %s %s %u %d\n", g->name, g->host, g->port, g->quorum);
-    if (g->down_after_ms != DOWN_AFTER_MS)
+    if (g->down_after_ms)
         buf_printf(out, "sentinel down-after-milliseconds %s %lld\n", g->name, (long long)g->down_after_ms);
     if (g->failover_timeout_ms != FAILOVER_TIMEOUT_MS)
         buf_printf(out, "sentinel failover-timeout %s %lld\n", g->name, (long long)g->failover_timeout_ms);

@@ -12,9 +12,9 @@
 #include "common/base/map.h"
 #include "common/conf/conf.h"
 #include "common/net/resp_client.h"
+#include "sentinel/record/defaults.h"
 
 #define GROUP_NAME_MAX      255
-#define DOWN_AFTER_MS       300
 #define FAILOVER_TIMEOUT_MS 180000
 #define SENTINEL_ID_LEN     40
 
@@ -37,7 +37,9 @@ struct group_settings {
     char *name, *host;   /* owned */
     uint16_t port;
     int quorum;
-    int64_t down_after_ms, failover_timeout_ms;
+    int64_t down_after_ms; /* 0: not set; see settings_down_after_ms */
+    bool primary_is_redis;
+    int64_t failover_timeout_ms;
     int parallel_syncs;
     int64_t reboot_ms;                           /* master-reboot-down-after-period */
     struct resp_credentials login;               /* owns its strings */
@@ -48,6 +50,12 @@ struct group_settings {
     unsigned unpublished; /* bit set of shared settings that were set locally and are not yet in the record */
     unsigned publishing;  /* number of pending changes that carry those settings */
     bool loading;         /* script paths cannot be checked yet, because `dir` has not been entered */
+    /* SENTINEL REMOVE, and the MONITOR after it (sentinel/members/withdrawal.h). */
+    enum { GROUP_WATCHED, GROUP_WITHDRAWN, GROUP_RESUMED } watching;
+    int64_t watching_since_us;
+    char *resumed_host; /* owned; the address that MONITOR named */
+    uint16_t resumed_port;
+    bool listing; /* a change of the record's `removed-by` is pending */
 };
 
 struct settings {
@@ -60,7 +68,7 @@ struct settings {
     struct tls_options *tls;      /* borrowed; for outgoing connections; NULL: no TLS */
     bool resolve_hostnames, announce_hostnames, deny_scripts_reconfig;
     struct resp_credentials peers; /* sentinel-user, sentinel-pass */
-    struct buf deferred;           /* lines that came before their group's `monitor` line */
+    struct buf deferred;           /* group options, from the first one that preceded its `monitor` line */
     bool loaded, dir_entered;      /* all lines were read; the process has entered `dir` */
 };
 
@@ -77,10 +85,19 @@ bool settings_check_scripts(struct settings *s, struct conf_error *err);
 void settings_print(const struct settings *s, struct buf *out);
 
 struct group_settings *settings_find(const struct settings *s, struct slice name); /* NULL if unknown */
-/* Adds a group. `host` may be a name only with resolve_hostnames. Returns NULL and sets *err if invalid. */
+/* Like settings_find and `count`, but without the groups that SENTINEL REMOVE has hidden from clients. */
+struct group_settings *settings_find_visible(const struct settings *s, struct slice name);
+unsigned settings_count_visible(const struct settings *s);
+/* Checks the arguments of `monitor`. `host` may be a name only with resolve_hostnames. */
+bool settings_check_monitor(const struct settings *s, struct slice name, struct slice host, int64_t port,
+                            int64_t quorum, struct conf_error *err);
+/* Adds a group. Returns NULL and sets *err if it is invalid or a duplicate. */
 struct group_settings *settings_add(struct settings *s, struct slice name, struct slice host, int64_t port,
                                     int64_t quorum, struct conf_error *err);
 void settings_remove(struct settings *s, struct group_settings *g);
+void settings_forget_scripts(struct group_settings *g);
+/* down-after-milliseconds, or its default for the kind of primary that the group has. */
+int64_t settings_down_after_ms(const struct group_settings *g);
 /* Sets the address of the group's primary. Returns false if it is unchanged. */
 bool settings_move(struct group_settings *g, const char *host, uint16_t port);
 
