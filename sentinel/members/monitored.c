@@ -278,6 +278,19 @@ const struct record_group *record_group_near(const struct record *r, struct slic
     return there ? &r->groups[at] : record_group(r, name);
 }
 
+/* The group `last` has left the record. If SENTINEL MONITOR has asked for it since this sentinel withdrew
+ * (withdrawal.h), starts discovery at the address that MONITOR named and returns true. */
+static bool restart_discovery(struct monitored *mon, struct group_settings *g,
+                              const struct record_group *last) {
+    bool listed = g->listing || record_has_withdrawn(last, controller_id(mon->controller));
+    if (g->watching != GROUP_RESUMED || !listed) return false;
+    g->watching = GROUP_WATCHED;
+    g->unpublished = ~0u;
+    settings_move(g, g->resumed_host, g->resumed_port);
+    monitored_add_group(mon, g);
+    return true;
+}
+
 void monitored_apply_record(struct monitored *mon, const struct record *before, const struct record *now) {
     for (unsigned i = 0; i < before->group_count; i++) {
         struct slice name = slice_of(before->groups[i].name);
@@ -285,7 +298,7 @@ void monitored_apply_record(struct monitored *mon, const struct record *before, 
             record_group_near(now, name, i) ? NULL : settings_find(mon->settings, name);
         if (gone == NULL) continue;
         monitored_remove_group(mon, gone);
-        if (!withdrawal_restart(mon, gone, &before->groups[i])) settings_remove(mon->settings, gone);
+        if (!restart_discovery(mon, gone, &before->groups[i])) settings_remove(mon->settings, gone);
     }
     for (unsigned i = 0; i < now->group_count; i++)
         apply_group(mon, &now->groups[i]);
@@ -371,6 +384,7 @@ void monitored_init(struct monitored *mon, const struct monitored_parts *parts, 
 
 void monitored_start(struct monitored *mon, struct controller *controller) {
     mon->controller = controller;
+    mon->is_newcomer = controller_record(controller)->version == 0;
     memcpy(mon->watch.id, controller_id(controller), SENTINEL_ID_LEN + 1);
     LIST_FOR(at, next, &mon->settings->groups)
     monitored_add_group(mon, LIST_OWNER(at, struct group_settings, link));

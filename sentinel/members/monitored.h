@@ -33,6 +33,7 @@ struct monitored {
     struct settings *settings;
     struct controller *controller;
     struct rng *rng;
+    bool is_newcomer; /* this sentinel started without a record */
     /* Every server is in exactly one of these lists. A leaving server has no id and is in no group's list;
      * it is freed once its connections have drained. */
     struct link servers, leaving;

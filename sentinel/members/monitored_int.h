@@ -22,9 +22,4 @@ void monitored_claim(const struct monitored *mon, struct server *s);
 /* If the server was removed from the record, sends it the new record and returns true. */
 bool monitored_release(const struct monitored *mon, struct server *s);
 
-/* --- withdrawal.c --- */
-/* The group `last` has left the record. If MONITOR has asked for it since this sentinel withdrew, starts
- * discovery at the address that MONITOR named and returns true. */
-bool withdrawal_restart(struct monitored *mon, struct group_settings *g, const struct record_group *last);
-
 #endif

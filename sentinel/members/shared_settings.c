@@ -135,8 +135,16 @@ void shared_settings_retry(struct monitored *mon) {
 
 /* --- from the record --- */
 
+/* A new sentinel publishes only what it was told. Its defaults must not undo the deployment's settings. */
+static void keep_defaults_local(struct group_settings *g) {
+    g->unpublished = 0;
+    for (unsigned i = 0; i < OPTIONS; i++)
+        if (get(g, &options[i]) != options[i].default_value) g->unpublished |= 1u << i;
+}
+
 bool shared_settings_apply(struct monitored *mon, struct group_settings *g,
                            const struct record_group *recorded) {
+    if (mon->is_newcomer && g->unpublished == ~0u) keep_defaults_local(g);
     bool changed = load_from_record(g, recorded);
     if (g->unpublished && g->publishing == 0) propose(mon, g);
     return changed;

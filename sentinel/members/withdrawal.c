@@ -3,7 +3,6 @@
 #include "sentinel/members/withdrawal.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "sentinel/members/monitored_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
@@ -93,14 +92,4 @@ void withdrawal_tick(struct monitored *mon) {
         }
         if (g->watching == GROUP_RESUMED && !wanted && is_identified(mon, g)) g->watching = GROUP_WATCHED;
     }
-}
-
-bool withdrawal_restart(struct monitored *mon, struct group_settings *g, const struct record_group *last) {
-    bool listed = g->listing || record_has_withdrawn(last, controller_id(mon->controller));
-    if (g->watching != GROUP_RESUMED || !listed) return false;
-    g->watching = GROUP_WATCHED;
-    g->unpublished = ~0u;
-    settings_move(g, g->resumed_host, g->resumed_port);
-    monitored_add_group(mon, g);
-    return true;
 }
