@@ -51,6 +51,7 @@ static void write_replication(struct buf *out, void *module) {
     unsigned number = 0;
     LINE("role:%s\r\n", repl_is_replica(r) ? "slave" : "master");
     if (repl_is_replica(r)) write_uplink(r, out);
+    discarded_write_info(&r->uplink.discarded, out);
     LINE("connected_slaves:%u\r\n", r->replicas.count);
     if (r->conf.min_to_write && r->conf.max_lag_s)
         LINE("min_slaves_good_slaves:%u\r\n", replicas_good(&r->replicas, r->conf.max_lag_s));

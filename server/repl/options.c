@@ -42,6 +42,7 @@ static const struct conf_option options[] = {
     CONF_OPT_BOOL("replica-read-only", FIELD, read_only, "yes", ALIAS("slave-read-only"),
                   .apply = notify_changed),
     CONF_OPT_BOOL("replica-follows-empty-primary", FIELD, empties_with_primary, "no"),
+    CONF_OPT_INT("discarded-data-files", FIELD, discarded_files_max, 0, 1000, "3"),
     CONF_OPT_BOOL("repl-diskless-sync", FIELD, diskless, "yes"),
     CONF_OPT_INT("repl-diskless-sync-delay", FIELD, sync_delay_s, 0, INT_MAX, "5"),
     CONF_OPT_INT("repl-diskless-sync-max-replicas", FIELD, sync_replicas_max, 0, INT_MAX, "0"),

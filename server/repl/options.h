@@ -28,6 +28,7 @@ struct repl_conf {
     int64_t backlog_ttl_s;
     int min_to_write, max_lag_s;
     int error_behavior;
+    int discarded_files_max;
     int shutdown_timeout_s; /* how long a shutdown waits for lagging replicas */
 };
 

@@ -366,6 +366,7 @@ bool repl_has_work(const struct repl *r) {
 
 void repl_propagate(struct repl *r) {
     waits_turn(&r->waits);
+    if (unlikely(r->uplink.discarded.wanted)) discarded_turn(&r->uplink.discarded);
     if (likely(!r->stream.active)) return;
     advance_durability(r);
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);

@@ -55,7 +55,8 @@ static uint64_t append(void *owner, int db_index, const struct slice *argv, int 
 
 void repl_stream_append_control(struct repl_stream *s, const struct slice *argv, int argc) {
     must(s->active && !s->follows);
-    append(s, -1, argv, argc);
+    if (s->control_end != s->applied) s->control_begin = s->applied;
+    s->control_end = append(s, -1, argv, argc);
 }
 
 static void update_sink(struct repl_stream *s) {
@@ -169,6 +170,7 @@ void repl_stream_replace(struct repl_stream *s, const char *id, struct backlog *
     *fresh = (struct backlog){.memory = s->backlog.memory, .size = s->backlog.size};
     memcpy(s->id, id, sizeof(s->id));
     s->previous_id[0] = 0;
+    s->control_begin = s->control_end = 0;
     s->applied = offset;
     s->active = true;
     s->db = -1;
@@ -180,6 +182,16 @@ bool repl_stream_can_continue(const struct repl_stream *s, struct slice id, uint
     if (!s->active || offset > s->applied || !backlog_has(&s->backlog, offset)) return false;
     if (slice_is(id, s->id)) return true;
     return s->previous_id[0] && slice_is(id, s->previous_id) && offset <= s->previous_end;
+}
+
+uint64_t repl_stream_shared_end(const struct repl_stream *s, struct slice id) {
+    if (!s->active) return 0;
+    if (slice_is(id, s->id)) return s->applied;
+    return s->previous_id[0] && slice_is(id, s->previous_id) ? s->previous_end : 0;
+}
+
+uint64_t repl_stream_writes_end(const struct repl_stream *s) {
+    return s->control_end == s->applied ? s->control_begin : s->applied;
 }
 
 void repl_stream_point(const struct repl_stream *s, struct stream_point *out) {

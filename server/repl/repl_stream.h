@@ -16,6 +16,7 @@ struct repl_stream {
     /* The offset that the data has reached. Invariants: it lies in the backlog, at the end of a transaction;
      * on a primary it is the backlog's end; it only grows, until a full sync replaces the data. */
     uint64_t applied;
+    uint64_t control_begin, control_end; /* the latest run of commands from repl_stream_append_control */
     uint64_t epoch; /* the epoch that a primary encodes in new ids (common/record/stream_epoch.h); 0: none */
     int db;         /* the database selected at `applied`; -1: the next write emits SELECT */
     bool active;    /* writes are recorded: there are replicas, or there were recently */
@@ -55,6 +56,10 @@ void repl_stream_append_control(struct repl_stream *s, const struct slice *argv,
 
 /* Whether a replica with this id and offset can do a partial resync. */
 bool repl_stream_can_continue(const struct repl_stream *s, struct slice id, uint64_t offset);
+/* The offset up to which this stream is known to contain the stream `id`; 0 if it does not know that id. */
+uint64_t repl_stream_shared_end(const struct repl_stream *s, struct slice id);
+/* An offset after which the stream has changed no data. */
+uint64_t repl_stream_writes_end(const struct repl_stream *s);
 void repl_stream_point(const struct repl_stream *s, struct stream_point *out);
 
 #endif

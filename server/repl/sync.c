@@ -129,6 +129,10 @@ static void cmd_replconf(struct call *call) {
         if (call->session->flags & SESSION_PRIMARY) r->apply.ack_wanted = true;
         return;
     }
+    if (call->argc == 3 && slice_is(call->argv[1], "history")) { /* how much of that stream is in this one */
+        resp_int(call->reply, (int64_t)repl_stream_shared_end(&r->stream, call->argv[2]));
+        return;
+    }
     for (int i = 1; i < call->argc; i += 2)
         if (!handle_option(call, i)) return;
     resp_ok(call->reply);

@@ -31,7 +31,17 @@
 #define AHEAD_MAX ((uint64_t)8 << 20)
 #define MAGIC     0x55504c4bu
 
-enum step { STEP_PING, STEP_AUTH, STEP_PORT, STEP_ADDRESS, STEP_CAPA, STEP_MEMBER, STEP_GROUP, STEP_PSYNC };
+enum step {
+    STEP_PING,
+    STEP_AUTH,
+    STEP_PORT,
+    STEP_ADDRESS,
+    STEP_CAPA,
+    STEP_MEMBER,
+    STEP_GROUP,
+    STEP_HISTORY,
+    STEP_PSYNC
+};
 
 struct connection {
     uint32_t magic;
@@ -42,11 +52,12 @@ struct connection {
     char *host; /* owned */
     int port, lookup_error;
     struct io_addr addr;
-    struct buf line;         /* an incomplete reply line */
-    struct buf out, sending; /* output that is queued, and output that is being sent */
-    enum step asked[8];      /* handshake requests that await a reply */
+    struct buf line;                 /* an incomplete reply line */
+    struct buf out, sending;         /* output that is queued, and output that is being sent */
+    enum step asked[STEP_PSYNC + 1]; /* handshake requests that await a reply */
     unsigned asked_first, asked_count;
-    bool foreign; /* the primary is not Torc: it knows no members, and its ids encode no epoch */
+    uint64_t shared_end; /* the primary has this server's stream up to here, as far as is known */
+    bool foreign;        /* the primary is not Torc: it knows no members, and its ids encode no epoch */
 };
 
 /* --- sending --- */
@@ -187,6 +198,8 @@ static void send_handshake(struct connection *c) {
         expect_reply(c, STEP_MEMBER);
         queue_command(c, 3, "REPLCONF", "group", u->parts.membership->group);
         expect_reply(c, STEP_GROUP);
+        queue_command(c, 3, "REPLCONF", "history", u->parts.stream->id);
+        expect_reply(c, STEP_HISTORY);
     }
     flush(c);
 }
@@ -218,6 +231,15 @@ static void must_be_agreed(const struct uplink *u) {
     must(!repl_is_managed(u->parts.membership) || u->epoch == u->parts.membership->epoch);
 }
 
+/* Whether a full sync from `id` and `offset` may destroy writes because of a decision of the sentinels. */
+static bool may_discard_writes(const struct uplink *u, struct slice id, uint64_t offset) {
+    const struct repl_stream *stream = u->parts.stream;
+    if (!repl_is_managed(u->parts.membership) || u->by_operator) return false;
+    if (keyspace_count(u->parts.keyspace) == 0) return false;
+    uint64_t shared_end = slice_is(id, stream->id) ? offset : u->connection->shared_end;
+    return shared_end == 0 || repl_stream_writes_end(stream) > shared_end;
+}
+
 static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     const struct uplink_parts *parts = &u->parts;
     must_be_agreed(u);
@@ -233,7 +255,11 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
                                      .scripts = &parts->persist->scripts,
                                      .owner = parts->persist};
     set_state(u, UPLINK_LOADING);
-    u->load_has_work = u->memory_checked = false;
+    u->load_has_work = u->memory_checked = u->awaits_save = false;
+    if (may_discard_writes(u, id, offset))
+        discarded_request(&u->discarded);
+    else
+        discarded_cancel(&u->discarded);
     persist_forget_arrived(parts->persist);
     transfer_begin(&u->transfer, &conf, offset, parts->stream->backlog.size, &parts->stream->memory);
     u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
@@ -252,6 +278,7 @@ static void continue_stream(struct uplink *u, struct slice id, uint64_t goal) {
     struct repl_stream *stream = u->parts.stream;
     must_be_agreed(u);
     log_notice(u->parts.log, "Successful partial resynchronization with master.");
+    discarded_cancel(&u->discarded);
     u->goal = goal;
     u->retry_delay_us = first_retry_delay_us(u);
     if (id.len == STREAM_ID_LEN && !slice_is(id, stream->id) && !is_later_epoch(stream, id)) {
@@ -365,6 +392,9 @@ static bool handle_reply(struct connection *c, struct slice line) {
         if (begins(line, "-OTHER "))
             return fail_handshake(u, "Another server has the address of the master", line);
         if (begins(line, "-TRYAGAIN ")) return fail_handshake(u, "The master cannot be followed yet", line);
+        break;
+    case STEP_HISTORY: /* Redis and earlier releases reply with an error */
+        if (line.ptr[0] == ':') (void)num_parse_uint64(line.ptr + 1, line.len - 1, &c->shared_end);
         break;
     case STEP_PSYNC: return handle_psync_reply(u, line);
     }
@@ -520,7 +550,11 @@ static void begin(struct uplink *u) {
 
 static void on_retry(struct io_timer *timer) {
     struct uplink *u = LIST_OWNER(timer, struct uplink, retry);
-    if (u->state == UPLINK_DOWN && u->host) begin(u);
+    if (u->state != UPLINK_DOWN || u->host == NULL) return;
+    if (u->discarded.failing) /* spare the primary a full sync that could not finish */
+        io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
+    else
+        begin(u);
 }
 
 /* --- control --- */
@@ -530,9 +564,12 @@ void uplink_init(struct uplink *u, const struct uplink_parts *parts) {
     u->down_since_us = io_now_us(parts->io);
     u->asked_us = u->down_since_us; /* the previous run may have renewed a lease until now */
     io_timer_init(&u->retry, on_retry);
+    discarded_init(&u->discarded, &(struct discarded_parts){parts->persist, parts->stream, parts->membership,
+                                                            &parts->conf->discarded_files_max});
 }
 
 void uplink_deinit(struct uplink *u) {
+    discarded_deinit(&u->discarded);
     mem_free(u->host);
     u->host = NULL;
 }
@@ -551,6 +588,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
 }
 
 void uplink_leave(struct uplink *u) {
+    discarded_cancel(&u->discarded);
     disconnect(u);
     mem_free(u->host);
     u->host = NULL;
@@ -577,7 +615,7 @@ bool uplink_stop(struct uplink *u) {
         disconnect(u);
         set_state(u, UPLINK_NONE);
     }
-    return u->closing == 0;
+    return discarded_stop(&u->discarded) && u->closing == 0;
 }
 
 /* --- the end of a full sync --- */
@@ -631,6 +669,7 @@ static void send_ack(struct uplink *u) {
 static void finish_full_sync(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     struct transfer *t = &u->transfer;
+    must(!u->discarded.wanted);
     struct shadow *shadow = rdb_receiver_take(t->receiver);
     int db = rdb_receiver_point(t->receiver)->db;
     log_notice(parts->log, "MASTER <-> REPLICA sync: Finished with success, %llu keys",
@@ -663,6 +702,11 @@ static void check_memory(struct uplink *u) {
     u->memory_checked = true;
     uint64_t total = memory_limit_bytes(parts->io);
     if (keyspace_count(parts->keyspace) == 0 || incoming + here <= total - total / 16) return;
+    if (u->discarded.wanted) {
+        u->awaits_save = true;
+        u->memory_checked = false;
+        return;
+    }
     log_warning(
         parts->log,
         "The master's data (%llu MB) does not fit into memory beside what is served (%llu MB): the old "
@@ -676,6 +720,12 @@ static void check_memory(struct uplink *u) {
 
 static bool load(struct uplink *u, int64_t until_us) {
     enum transfer_state state;
+    if (u->discarded.failing) {
+        uplink_drop(u, "The full sync is given up, because the data that it would replace cannot be saved.");
+        return false;
+    }
+    if (u->awaits_save && u->discarded.wanted) return false;
+    u->awaits_save = false;
     do {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
@@ -688,6 +738,8 @@ static bool load(struct uplink *u, int64_t until_us) {
     if (state == TRANSFER_COMPLETE) {
         if (primary_lost_data(u))
             reject_empty_primary(u);
+        else if (u->discarded.wanted)
+            u->awaits_save = true;
         else
             finish_full_sync(u);
         return false;
@@ -727,10 +779,13 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
 
 bool uplink_has_work(const struct uplink *u) {
     if (u->state == UPLINK_UP) return apply_has_work(u->parts.apply);
-    return u->state == UPLINK_LOADING && u->load_has_work;
+    if (u->state != UPLINK_LOADING) return false;
+    return u->discarded.failing || (u->awaits_save ? !u->discarded.wanted : u->load_has_work);
 }
 
 void uplink_cron(struct uplink *u) {
+    discarded_cron(&u->discarded);
+    if (u->state == UPLINK_LOADING && u->awaits_save) u->heard_us = io_now_us(u->parts.io);
     int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
     int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;
     if (u->state == UPLINK_UP) send_ack(u);

@@ -5,6 +5,7 @@
 #include "common/io/io_stream.h"
 #include "common/net/tls.h"
 #include "server/repl/apply.h"
+#include "server/repl/discarded.h"
 #include "server/repl/membership.h"
 #include "server/repl/options.h"
 #include "server/repl/replicas.h"
@@ -68,6 +69,8 @@ struct uplink {
     char id[STREAM_ID_LEN + 1];      /* replication id and offset of the full sync in progress */
     uint64_t offset;
     struct transfer transfer;
+    struct discarded discarded;
+    bool awaits_save;      /* the transfer cannot go on until `discarded` has saved the old data */
     bool load_has_work;    /* the transfer has more to do at once */
     bool async;            /* the full sync brings a later state of the same stream */
     bool memory_checked;   /* it was checked whether the new data fits beside the old */
