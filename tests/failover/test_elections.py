@@ -91,7 +91,7 @@ def test_data_stays_while_it_cannot_be_kept_aside(sandbox):
 
 
 def test_nothing_is_kept_aside_if_no_write_was_lost(sandbox):
-    """The old primary's stream ends with pings that its successor lacks, which forces a full sync."""
+    """The old primary's stream may end with pings that its successor lacks, and they are no writes."""
     deployment = start_pair(sandbox, "--repl-ping-replica-period", 1)
     wait_until_following(deployment)
     old, (replica,) = deployment.primary(), deployment.replicas()

@@ -8,6 +8,7 @@
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/operator.h"
 #include <stdio.h>
+#include <stdlib.h>
 
 #define PROXY_WRITERS  3
 #define WRITERS_MAX    (SERVERS_MAX + PROXY_WRITERS)
@@ -46,7 +47,8 @@ struct counters {
     struct writer writers[WRITERS_MAX]; /* one direct writer per server, then the proxy writers */
     int writer_count;
     struct reader readers[SERVERS_MAX];
-    uint64_t epochs[SHARDS_MAX]; /* the latest in which a primary has answered */
+    uint64_t epochs[SHARDS_MAX];      /* the latest in which a primary has answered */
+    uint64_t loss_epochs[SHARDS_MAX]; /* the latest that began with an admitted loss */
     bool was_read[SHARDS_MAX];
 };
 
@@ -82,6 +84,23 @@ static void check_epoch(const struct client *c, uint64_t min_epoch) {
                        c->port, (unsigned long long)epoch, (unsigned long long)min_epoch);
         if (epoch > *latest) *latest = epoch;
     }
+}
+
+static void failover_forced(struct world *w, int shard);
+
+/* With appendfsync everysec, crashes may destroy every copy of a write. When a record first admits that, the
+ * shard's checks start again as after a forced failover. Returns true if the caller's reply is void then. */
+static bool accept_admitted_loss(struct world *w, int shard) {
+    for (int i = shard * SHARD_SERVERS; !w->fsync_always && world_shard_of(i) == shard; i++) {
+        const struct record_group *g = w->servers[i].server ? w->servers[i].server->guard.group : NULL;
+        const char *note = g ? record_setting(g, RECORD_POSSIBLE_LOSS) : NULL;
+        uint64_t epoch = note ? strtoull(note, NULL, 10) : 0;
+        if (epoch <= w->counters->loss_epochs[shard]) continue;
+        w->counters->loss_epochs[shard] = epoch;
+        failover_forced(w, shard);
+        return true;
+    }
+    return false;
 }
 
 /* --- writers --- */
@@ -144,6 +163,7 @@ static void writer_on_reply(struct client *c, const struct resp_token *reply) {
         if (writer->server != VIA_PROXY) client_disconnect(c); /* to try the shard's next server */
         return;
     }
+    if (accept_admitted_loss(w, writer->shard)) return;
     check_epoch(c, writer->min_epoch);
     check_increment(writer, reply->count);
     writer->recent_acks++;
@@ -195,7 +215,7 @@ static void reader_on_reply(struct client *c, const struct resp_token *reply) {
     const struct reader *reader = reader_of(c);
     struct world *w = c->world;
     int64_t value = 0;
-    if (reply->type == '-') return;
+    if (reply->type == '-' || accept_admitted_loss(w, world_shard_of(reader->server))) return;
     check_epoch(c, reader->min_epoch);
     if (!reply->null && !num_parse_int64(reply->text.ptr, reply->text.len, &value))
         world_fail(w, "server %d returns a value that is not a number", c->port);

@@ -55,13 +55,12 @@ static void a_primary_that_receives_nothing_is_replaced(void **state) {
 
 /* --- random faults --- */
 
-/* Counts a world that needed a forced failover despite appendfsync always. With everysec that is expected:
- * two servers that crash together cannot prove that their data is complete. */
+/* Counts a world that needed a forced failover. */
 static void run_random_faults(uint64_t seed, struct world_config config, struct world_result *result) {
     struct world *w = world_create(seed, config);
     faults_inject(w, config.shards > 1 ? FAULTS * 3 / 2 : FAULTS);
     world_recover(w);
-    result->noted = w->forced && w->fsync_always;
+    result->noted = w->forced;
     world_destroy(w, result->failure);
 }
 
