@@ -17,4 +17,7 @@ void check_unrecorded(const struct health *h, const struct group_settings *g, st
 health_deployment_check check_slot_owners;
 health_group_check check_group_slots;
 
+/* --- elections.c --- */
+health_group_check check_elections;
+
 #endif

@@ -93,11 +93,11 @@ static void note_unmanaged_boot(const struct subject *x, struct findings *out) {
 
 static void advise_on_lost_primary(const struct record_group *g, struct findings *out) {
     if (record_fence_quorum(g))
-        findings_fix(
-            out,
-            "%s gets a new primary once %u of its replicas are reachable with all their data. If that is "
-            "impossible, run 'torc-ctl failover %s --force', which may lose writes.",
-            g->name, record_fence_quorum(g), g->name);
+        findings_fix(out,
+                     "%s gets a new primary once %u of its replicas are reachable with all their data, or "
+                     "all its members are back with their files. If that is "
+                     "impossible, run 'torc-ctl failover %s --force', which may lose writes.",
+                     g->name, record_fence_quorum(g), g->name);
     else
         findings_fix(
             out,
