@@ -82,6 +82,7 @@ start_server {tags {guard torc external:skip} overrides {repl-diskless-sync-dela
     start_server {overrides {busy-reply-threshold 1}} {
         test "A replica that is removed while a script runs becomes unmanaged when the script ends" {
             set record [guard_record 1 1 1 [srv -1 port] [srv port]]
+            r replicaof 127.0.0.1 [srv -1 port] ;# a demoted primary would disconnect the clients of this test
             assert_equal OK [r -1 guard adopt [member 1] $record]
             assert_equal OK [r guard adopt [member 2] $record]
             wait_for_condition 500 20 {[guard_field r state] eq "following"} else { fail "it does not follow" }
