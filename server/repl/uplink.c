@@ -193,7 +193,8 @@ static void send_handshake(struct connection *c) {
     u->sent_member_id = repl_is_managed(u->parts.membership);
     if (u->sent_member_id) {
         char epoch[24];
-        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
+        u->sent_epoch = u->parts.membership->epoch;
+        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->sent_epoch);
         queue_command(c, 5, "REPLCONF", "member", u->parts.membership->member, "epoch", epoch);
         expect_reply(c, STEP_MEMBER);
         queue_command(c, 3, "REPLCONF", "group", u->parts.membership->group);

@@ -54,6 +54,7 @@ struct uplink {
     bool by_operator;        /* an operator chose this primary, so it is followed even if it is empty */
     bool failover_requested; /* FAILOVER: PSYNC asks the target to become the primary */
     bool failover_rejected;  /* the target rejected that */
+    uint64_t sent_epoch;     /* the epoch that the handshake named, if `sent_member_id` */
     bool sent_member_id;     /* the handshake included this server's member id */
     uint64_t epoch; /* the primary's epoch; invariant: a managed link comes up only in membership.epoch */
     /* Latest time at which a lease request that this replica acknowledged can have been sent. */

@@ -1,4 +1,5 @@
 """No automatic step destroys the only copy of a write, and needless failovers do not repeat."""
+import itertools
 import pathlib
 import shutil
 import time
@@ -103,6 +104,23 @@ def test_nothing_is_kept_aside_if_no_write_was_lost(sandbox):
     old.resume()
     wait_until_following(deployment)
     assert not discarded_files(old)
+
+
+def test_new_records_do_not_put_off_a_full_sync(sandbox):
+    """A replica that waits for repl-diskless-sync-delay keeps its connection."""
+    deployment = Deployment(sandbox, {GROUP: 2}, server_options=NO_FILES).start()
+    primary, (replica,) = deployment.primary(), deployment.replicas()
+    primary.client().config_set("repl-diskless-sync-delay", 2)
+    replica.kill()
+    (replica.folder / "dump.rdb").unlink(missing_ok=True)
+    replica.start()
+    timeouts = itertools.count(100000)
+
+    def synced_despite_a_new_record():
+        deployment.sentinel().execute_command("SENTINEL", "SET", GROUP, "failover-timeout", next(timeouts))
+        return replica.follows(primary)
+
+    wait_until(synced_despite_a_new_record, "the replica has synced")
 
 
 def test_stale_replica_waits_for_a_rebooting_primary(sandbox):
