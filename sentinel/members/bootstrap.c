@@ -116,7 +116,9 @@ void bootstrap_on_hello(struct bootstrap *b, struct server *s, struct slice hell
     if (slice_is(hello, "1")) join(b, p->host, p->port);
 }
 
+/* A sentinel that is no longer a voter says nothing, so that newcomers do not ask it to add them. */
 static void publish_hello(struct bootstrap *b) {
+    if (is_member(b) && controller_membership_problem(b->controller)[0]) return;
     char text[SENTINEL_ID_LEN + LOOKUP_HOST_MAX + 16];
     snprintf(text, sizeof(text), "%s %s %u %d", b->peers->id, b->peers->address, b->peers->port,
              is_member(b));
