@@ -264,6 +264,7 @@ static void on_tick(struct io_timer *timer) {
     monitored_tick(&s->monitored);
     peers_tick(&s->peers);
     if (s->stopping) return;
+    relay_tick(&s->monitored.relay, s->controller, &s->monitored.servers, now_of(s));
     bootstrap_tick(&s->bootstrap);
     controller_probe_tick(s->controller, watch_now_us(&s->monitored.watch));
     health_requests_tick(&s->context);
@@ -306,6 +307,16 @@ static bool create_controller(struct service *s) {
     return s->controller != NULL;
 }
 
+/* A sentinel with a configuration file keeps the servers' credentials there. */
+static bool restore_logins(struct service *s) {
+    if (conf_file(s->conf)) return true;
+    if (!logins_open(&s->monitored.logins, s->io, &s->log, options_port(&s->options))) return false;
+    LIST_FOR(at, next, &s->options.settings.groups) {
+        logins_restore(&s->monitored.logins, LIST_OWNER(at, struct group_settings, link));
+    }
+    return true;
+}
+
 bool service_start(struct service *s) {
     char error[160];
     struct io_config config = {.engine = s->world ? IO_ENGINE_SIM : (enum io_engine)s->options.io_engine,
@@ -335,7 +346,7 @@ bool service_start(struct service *s) {
     struct acl_registry_parts users = {
         .log = &s->log, .files = s->files, .ops = &clients_users_ops, .owner = &s->clients};
     if (!acl_registry_start(&s->options.users, &users) || !clients_listen(&s->clients) ||
-        !create_controller(s))
+        !restore_logins(s) || !create_controller(s))
         return false;
     bootstrap_init(&s->bootstrap, &s->monitored, &s->peers, s->controller, &s->log);
     s->context = (struct command_context){.io = s->io,
@@ -390,6 +401,7 @@ void service_deinit(struct service *s) {
     scripts_deinit(&s->events.scripts);
     peers_deinit(&s->peers);
     monitored_deinit(&s->monitored);
+    relay_deinit(&s->monitored.relay);
     store_close(&s->store);
     clients_deinit(&s->clients);
     io_destroy(&s->io);

@@ -102,6 +102,7 @@ static void bind_commands(struct server *s) {
     exec_bind(s->exec, wait_bindings, &s->repl.waits);
     exec_bind(s->exec, failover_bindings, &s->repl.failover);
     exec_bind(s->exec, guard_bindings, &s->guard);
+    exec_bind(s->exec, shared_bindings, &s->shared);
     exec_bind(s->exec, dump_bindings, &s->persist);
     exec_bind(s->exec, persist_bindings, &s->persist);
     exec_bind(s->exec, aof_bindings, &s->aof);
@@ -361,6 +362,21 @@ static bool start_acl(struct server *s) {
     return acl_start(s->acl, &parts);
 }
 
+static bool open_shared(struct server *s) {
+    struct shared_parts parts = {.io = s->io,
+                                 .log = &s->log,
+                                 .conf = s->conf,
+                                 .pool = &s->pool,
+                                 .acl = s->acl,
+                                 .guard = &s->guard,
+                                 .names = &s->exec_conf.names,
+                                 .dir = (const char *const *)&s->compat.dir,
+                                 .loading = &s->persist.loading};
+    bool ok = shared_open(&s->shared, &parts);
+    if (ok && s->shared.value.count) server_options_apply_log(&s->options);
+    return ok;
+}
+
 static void start_tracking(struct server *s) {
     struct tracking_parts parts = {
         .exec = s->exec, .keyspace = &s->keyspace, .net = s->net, .session_by_id = net_session_by_id};
@@ -427,6 +443,7 @@ static bool dir_changed(void *owner, struct conf_error *err) {
     struct server *s = owner;
     if (!persist_apply_files(&s->persist, err) || !aof_follow_dir(&s->aof, err)) return false;
     guard_follow_dir(&s->guard);
+    shared_follow_dir(&s->shared);
     return true;
 }
 
@@ -482,6 +499,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     int64_t now_ms = io_wall_us(s->io) / 1000;
     s->wall_ahead_ms = wall_ahead_ms(s);
     s->files = config_files_of(s->io);
+    if (!open_shared(s)) return false;
     resp_pool_init(&s->pool);
     s->keyspace.conf.slotted = cluster_enabled(s->cluster);
     keyspace_init(&s->keyspace, &s->keyspace.conf, &s->account, s->io, now_ms, setup->seed);
@@ -516,6 +534,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->keyspace.latency = observe_latency_sink(&s->observe);
     s->system.hot_keys = &s->observe.key_sampler.keys;
     if (!net_start(s->net, &parts) || !start_acl(s)) return false;
+    shared_start(&s->shared, s->exec);
     start_tracking(s);
     if (!start_cluster(s)) return false; /* its gate is the first */
     start_scripts(s, setup->world == NULL);
@@ -563,6 +582,7 @@ static bool wind_down(struct server *s) {
         s->closing = true;
         io_timer_cancel(s->io, &s->sampling);
     }
+    if (!shared_stop(&s->shared)) return false;
     if (!repl_stop(&s->repl) || !guard_stop(&s->guard) || !cluster_stop(s->cluster)) return false;
     bool kept = aof_stop(&s->aof), persisted = persist_close(&s->persist);
     bool over = net_close(s->net) && persisted && kept && (s->leave_memory || io_jobs_pending(s->io) == 0);
@@ -689,6 +709,7 @@ void server_destroy(struct server **server) {
     ahead_deinit(&s->ahead, &s->account);
     if (s->started) repl_deinit(&s->repl);
     guard_deinit(&s->guard);
+    shared_deinit(&s->shared);
     while (s->persist.io && !persist_close(&s->persist))
         io_turn(s->io, -1);
     persist_deinit(&s->persist);

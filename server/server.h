@@ -32,6 +32,7 @@
 #include "server/pubsub/pubsub.h"
 #include "server/repl/repl.h"
 #include "server/script/scripts.h"
+#include "server/shared/shared.h"
 #include "server/title.h"
 #include "server/tracking/tracking.h"
 
@@ -60,6 +61,7 @@ struct server {
     struct aof aof;
     struct repl repl;
     struct guard guard;
+    struct shared shared;
     struct scripts scripts;
     struct pubsub *pubsub;
     struct acl *acl;

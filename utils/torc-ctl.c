@@ -7,6 +7,7 @@
 #include "common/base/version.h"
 #include "common/slots/slot_map.h"
 #include "utils/ctl_managed.h"
+#include "utils/ctl_shared.h"
 #include "utils/ctl_view.h"
 #include <signal.h>
 #include <stdio.h>
@@ -34,13 +35,15 @@ static const char usage[] =
     "  failover group --force               promote even if acknowledged writes may be lost\n"
     "  acks group number                    set how many replicas must have a write before it is "
     "acknowledged\n"
-    "  slots group ranges                   set the slots that the group owns, such as 0-5460,9000\n"
+    "  slots group ranges                   set the slots that the group owns, such as "
+    "0-5460,9000\n" CTL_SHARED_USAGE
     "  export                               print the record that the sentinels agreed on\n"
     "\n"
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations. For TLS, use --tls "
     "with\n"
     "--cacert file, --cert file, --key file as in redis-cli. If the servers have a password, create\n"
-    "takes --server-password and --server-user, and passes them to each sentinel.\n";
+    "takes --server-password and --server-user, and passes them to each sentinel; user and config\n"
+    "log in to the servers with them.\n";
 
 struct ctl {
     struct ctl_link link;
@@ -410,6 +413,10 @@ static int give_slots(struct ctl *c, const char *group, const char *ranges) {
     return 0;
 }
 
+static bool confirm_for(const void *ctl) {
+    return confirm(ctl);
+}
+
 static int run(struct ctl *c, int count, char **words) {
     const char *command = words[0];
     if (strcmp(command, "create") == 0) return create(c, count - 1, words + 1);
@@ -417,6 +424,8 @@ static int run(struct ctl *c, int count, char **words) {
         return fail(c->link.login_rejected ? "cannot log in" : "no sentinel answers", c->link.why);
     if (strcmp(command, "status") == 0 && count == 1) return show(c, false);
     if (strcmp(command, "check") == 0 && count == 1) return show(c, true);
+    if (strcmp(command, "user") == 0 || strcmp(command, "config") == 0)
+        return ctl_shared_run(&c->link, c->server_login, confirm_for, c, count, words);
     if (strcmp(command, "export") == 0 && count == 1) return export(c);
     if (strcmp(command, "add") == 0 && count == 3) return add(c, words[1], words[2]);
     if (strcmp(command, "remove") == 0 && (count == 2 || count == 3))

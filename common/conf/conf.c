@@ -101,6 +101,11 @@ bool conf_print(struct conf *conf, const char *name, struct buf *out) {
     return true;
 }
 
+const struct conf_option *conf_option_named(struct conf *conf, struct slice name) {
+    const struct conf_entry *entry = conf_find(conf, name);
+    return entry ? entry->option : NULL;
+}
+
 bool conf_assign(struct conf *conf, const char *name, const char *value, struct conf_error *err) {
     struct conf_entry *entry = conf_find(conf, slice_of(name));
     if (!entry || entry->option->kind == CONF_LINE) return conf_fail(err, "no such option");

@@ -237,6 +237,8 @@ void conf_rewrite(struct conf *conf, const struct conf_files *files, bool force_
 
 /* --- for modules and tests --- */
 
+/* The option with this name or alias, or NULL. */
+const struct conf_option *conf_option_named(struct conf *conf, struct slice name);
 /* Appends the value as CONFIG GET shows it; false: no such option. */
 bool conf_print(struct conf *conf, const char *name, struct buf *out);
 /* Sets one option as CONFIG SET would, immutable ones included, without apply: for boot, DEBUG and tests. */

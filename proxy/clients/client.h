@@ -35,7 +35,7 @@ enum client_flags {
     CLIENT_NO_EVICT = 1 << 13, /* only shown by CLIENT LIST; has no other effect */
     CLIENT_NO_TOUCH = 1 << 14,
     CLIENT_READWRITE = 1 << 15,       /* is served by primaries only */
-    CLIENT_WAITS = 1 << 16,           /* is blocked in WAIT or WAITAOF */
+    CLIENT_WAITS = 1 << 16,           /* waits in WAIT, WAITAOF or for a shared change */
     CLIENT_GOT_PUSHES = 1 << 17,      /* has been sent pushes, which the in-flight limits do not bound */
     CLIENT_LOST = 1 << 18,            /* the connection on which it watched keys has broken */
     CLIENT_READS_LARGE_ARG = 1 << 19, /* the newest large argument is still being received */

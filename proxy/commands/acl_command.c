@@ -6,7 +6,7 @@
 #include "common/base/num.h"
 #include "common/commands/describe.h"
 #include "proxy/clients/deferred.h"
-#include "proxy/commands/gather.h"
+#include "proxy/commands/shared_change.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
 
@@ -94,7 +94,7 @@ static bool changed(struct gather *g) {
 
 void acl_command_change(struct client *c, const struct command_spec *spec, struct slice text) {
     c->flags |= CLIENT_ACL_PENDING;
-    gather_all_shards(c, spec, text, changed, NULL);
+    shared_change_send(c, spec, text, false, changed, NULL);
 }
 
 /* --- LOG --- */

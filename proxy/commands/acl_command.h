@@ -1,6 +1,6 @@
-/* The ACL command. Users belong to the servers: a change goes to all shards and is answered once all
- * threads know the result, while queries are answered from the user table. ACL LOG shows the proxy's own
- * denials. */
+/* The ACL command. Users belong to the servers: a change goes to all of them (shared_change.h) and is
+ * answered once all threads know the result, while queries are answered from the user table. ACL LOG shows
+ * the proxy's own denials. */
 #ifndef TORC_PROXY_ACL_COMMAND_H
 #define TORC_PROXY_ACL_COMMAND_H
 

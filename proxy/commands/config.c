@@ -11,6 +11,7 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/gather.h"
 #include "proxy/commands/metrics.h"
+#include "proxy/commands/shared_change.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/publisher.h"
 #include "proxy/topology/map_lines.h"
@@ -320,7 +321,7 @@ static void ask_both(struct client *c, const struct command_spec *spec, const st
     if (count) memcpy(words + 2, foreign, (size_t)count * sizeof(*words));
     backend_append_words(&text, words, count + 2);
     bool own = job != NULL;
-    gather_all_shards(c, spec, buf_slice(&text), own ? shards_answered : NULL, job);
+    shared_change_send(c, spec, buf_slice(&text), false, own ? shards_answered : NULL, job);
     mem_free(words);
     buf_deinit(&text);
 }
@@ -393,7 +394,7 @@ static void ask_shards(struct client *c, const struct command_spec *spec, const 
         return;
     }
     backend_append_words(&text, argv, argc);
-    gather_all_shards(c, spec, buf_slice(&text), NULL, NULL);
+    shared_change_send(c, spec, buf_slice(&text), true, NULL, NULL);
     buf_deinit(&text);
 }
 

@@ -34,6 +34,7 @@
 #include "proxy/commands/logs.h"
 #include "proxy/commands/publish.h"
 #include "proxy/commands/scan.h"
+#include "proxy/commands/shared_change.h"
 #include "proxy/users/access.h"
 #include <stdio.h>
 
@@ -440,7 +441,8 @@ static bool must_wait(const struct way *way) {
         way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION)
         return true; /* it may publish to itself */
     if (way->spec->route == ROUTE_LOCAL) return local_waits(way->spec);
-    return way->spec->id == CMD_WATCH || needs_own(way);
+    return way->spec->id == CMD_WATCH || needs_own(way) ||
+           (unlikely(way->spec->route == ROUTE_ALL_SHARDS) && shared_change_applies(c, way->spec));
 }
 
 /* Why a restricted client may not run it; NULL: it may. */

@@ -221,8 +221,9 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
 
 /* --- to all --- */
 
-void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
-                       bool (*finished)(struct gather *g), void *owner) {
+/* `whole` is NULL if the request is not queued yet. */
+static void ask_all(struct client *c, const struct command_spec *spec, struct request *whole,
+                    struct slice text, bool (*finished)(struct gather *g), void *owner) {
     struct thread *t = c->thread;
     struct servers *s = c->servers;
     bool all = spec->flags & COMMAND_WRITE; /* what was not flushed, say, comes back with its server */
@@ -232,7 +233,8 @@ void gather_all_shards(struct client *c, const struct command_spec *spec, struct
         all = true;
         count = topology_shards(s->map);
     }
-    struct gather *g = gather_new(c, spec, count, text.len * count);
+    struct gather *g =
+        whole ? gather_for(c->clients, whole, count) : gather_new(c, spec, count, text.len * count);
     g->finished = finished;
     g->owner = owner;
     TOPOLOGY_FOR(shard, s->map) {
@@ -244,14 +246,46 @@ void gather_all_shards(struct client *c, const struct command_spec *spec, struct
     t->stats.everywhere++;
 }
 
+void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
+                       bool (*finished)(struct gather *g), void *owner) {
+    ask_all(c, spec, NULL, text, finished, owner);
+}
+
+void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
+                     void *owner) {
+    ask_all(whole->client, whole->spec, whole, text, finished, owner);
+}
+
+void gather_first_shard(struct client *c, const struct command_spec *spec, struct slice text,
+                        bool (*finished)(struct gather *g), void *owner) {
+    struct gather *g = gather_new(c, spec, 1, text.len);
+    struct request *r = part_new(g, 0, REQUEST_NO_PLACE);
+    struct upstream *u = NULL;
+    g->finished = finished;
+    g->owner = owner;
+    c->flags |= CLIENT_WAITS;
+    TOPOLOGY_FOR(shard, c->servers->map) {
+        u = servers_upstream(c->servers, shard);
+        struct backend *b = private_open(c, u);
+        if (b == NULL) continue;
+        backend_send(b, r, text.ptr, text.len);
+        return;
+    }
+    part_refuse(c->thread, r, u);
+}
+
 /* --- WAIT --- */
+
+void gather_end_wait(struct client *c) {
+    c->flags &= ~(uint32_t)CLIENT_WAITS;
+    private_end_wait(c, false);
+}
 
 /* The connections go back; those of a client that went away were closed with it. */
 static bool waited(struct gather *g) {
     struct client *c = g->whole->client;
     if (c == NULL) return true;
-    c->flags &= ~(uint32_t)CLIENT_WAITS;
-    private_end_wait(c, false);
+    gather_end_wait(c);
     gather_merge(g, &g->whole->reply);
     return true;
 }

@@ -44,6 +44,14 @@ void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_
 /* The same for a request of a client that is there, deferred already, with `finished` as above. */
 void gather_one_more(struct request *whole, uint16_t shard, const struct slice *words, int count,
                      bool (*finished)(struct gather *g), void *owner);
+void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
+                     void *owner);
+
+/* Asks the first shard that is up, on a connection of the client's own. The client waits as in WAIT, until
+ * `finished` calls gather_end_wait. */
+void gather_first_shard(struct client *c, const struct command_spec *spec, struct slice text,
+                        bool (*finished)(struct gather *g), void *owner);
+void gather_end_wait(struct client *c);
 
 /* A gather's `finished` for DEBUG DIGEST. */
 bool gather_digest(struct gather *g);

@@ -1,8 +1,13 @@
 /* Keeps each shard's latest reply to ACL LIST, and builds a new user table when a reply or the map has
  * changed. A shard that is down or late counts with its previous reply. A shard that refuses, because it
- * has no ACLs or the proxy lacks permission, counts as having no users. */
+ * has no ACLs or the proxy lacks permission, counts as having no users.
+ *
+ * A round first asks for the version of the shard's users (acl_users_version in INFO), and for the list only
+ * if that has changed. A server that gives no version, such as Redis, is asked for the list in every round.
+ */
 #include "proxy/users/acl_poller.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "proxy/servers/backend.h"
 #include "proxy/users/access.h"
 #include "proxy/users/user_table.h"
@@ -17,7 +22,12 @@
 struct answer {
     struct buf users; /* its reply to ACL LIST */
     bool received, refused;
-    struct backend *conn; /* private, so that ACL LIST never queues behind clients; may be NULL */
+    unsigned lists_pending; /* unanswered ACL LIST requests */
+    struct backend *conn;   /* private, so that ACL LIST never queues behind clients; may be NULL */
+    /* These three describe the server at the other end of `conn`, and are reset with it. */
+    uint64_t version;       /* of `users`; 0: unknown */
+    uint64_t asked_version; /* its version just before the latest ACL LIST */
+    bool unversioned;       /* it gives no version */
 };
 
 struct acl_poller {
@@ -192,6 +202,7 @@ static void keep(struct acl_poller *c, unsigned shard, struct buf *reply) {
     bool refused = is_refusal(reply);
     if (!refused && reply->ptr[0] != '*') return;
     if (refused) log_refusal(c, shard, reply);
+    a->version = refused || a->lists_pending ? 0 : a->asked_version;
     if (a->received && a->refused == refused && (refused || slice_eq(buf_slice(&a->users), buf_slice(reply))))
         return;
     a->received = c->changed = true;
@@ -208,17 +219,71 @@ static bool any_refused(const struct acl_poller *c) {
     return false;
 }
 
-/* A reply that arrives after its round has ended is kept for the next round. */
-static void on_acl_list(struct request *r) {
-    struct acl_poller *c = r->owner;
-    unsigned shard = r->part & UINT16_MAX;
+/* A request's `part` holds its round and its shard. */
+static unsigned shard_of(const struct request *r) {
+    return r->part & UINT16_MAX;
+}
+
+static bool is_usable(const struct acl_poller *c, const struct request *r) {
     const struct topology *map = c->clients->servers->map;
+    unsigned shard = shard_of(r);
     bool known = shard < c->count && shard < map->shard_count && map->shards[shard].name;
-    if (!(r->flags & REQUEST_FAILED) && r->reply.len > 3 && known && !thread_of(c)->closing)
-        keep(c, shard, &r->reply);
+    return !(r->flags & REQUEST_FAILED) && r->reply.len > 3 && known && !thread_of(c)->closing;
+}
+
+static void count_reply(struct acl_poller *c, const struct request *r) {
     if (!c->polling || r->part >> 16 != c->round || --c->left) return;
     if (c->refusal_logged && !any_refused(c)) c->refusal_logged = false;
     end_round(c);
+}
+
+/* A reply that arrives after its round has ended is kept for the next round. */
+static void on_acl_list(struct request *r) {
+    struct acl_poller *c = r->owner;
+    c->of[shard_of(r)].lists_pending--;
+    if (is_usable(c, r)) keep(c, shard_of(r), &r->reply);
+    count_reply(c, r);
+}
+
+static void send_request(struct acl_poller *c, uint32_t part, void (*on_reply)(struct request *r),
+                         const char *command, const char *argument) {
+    struct backend *b = c->of[part & UINT16_MAX].conn;
+    struct request *r = request_new(thread_of(c), NULL, on_reply, c);
+    r->part = part;
+    b->upstream->own_requests++;
+    backend_send_words(b, r, (struct slice[]){slice_of(command), slice_of(argument)}, 2);
+}
+
+static void ask_for_list(struct acl_poller *c, uint32_t part, uint64_t version) {
+    struct answer *a = &c->of[part & UINT16_MAX];
+    a->asked_version = version;
+    a->lists_pending++;
+    send_request(c, part, on_acl_list, "ACL", "LIST");
+}
+
+/* Returns 0 if the reply to INFO has no version. */
+static uint64_t version_in(const struct buf *reply) {
+    static const char field[] = "\nacl_users_version:";
+    const char *at = memmem(reply->ptr, reply->len, field, strlen(field));
+    uint64_t version = 0;
+    if (at == NULL) return 0;
+    at += strlen(field);
+    const char *end = memchr(at, '\r', (size_t)(reply->ptr + reply->len - at));
+    return end && num_parse_uint64(at, (size_t)(end - at), &version) ? version : 0;
+}
+
+static void on_info(struct request *r) {
+    struct acl_poller *c = r->owner;
+    struct answer *a = &c->of[shard_of(r)];
+    if (is_usable(c, r) && a->conn) {
+        uint64_t version = version_in(&r->reply);
+        a->unversioned = version == 0 && (r->reply.ptr[0] != '-' || is_refusal(&r->reply));
+        if (version == 0 || version != a->version) {
+            ask_for_list(c, r->part, version);
+            return;
+        }
+    }
+    count_reply(c, r);
 }
 
 /* --- the start of a round --- */
@@ -240,19 +305,21 @@ static void broken(struct backend *b) {
 /* Returns the connection to the shard's current primary, replacing one to an earlier primary. */
 static struct backend *conn_to(struct answer *a, struct upstream *u) {
     if (a->conn && a->conn->upstream != u) backend_close(a->conn, "the shard has a new primary");
-    if (a->conn == NULL) a->conn = backend_private(u, 0, 2, NULL, NULL, broken);
+    if (a->conn) return a->conn;
+    a->version = 0;
+    a->unversioned = false;
+    a->conn = backend_private(u, 0, 2, NULL, NULL, broken);
     return a->conn;
 }
 
 static void ask(struct acl_poller *c, uint16_t shard) {
-    struct upstream *u = servers_upstream(c->clients->servers, shard);
-    struct backend *b = conn_to(&c->of[shard], u);
-    if (b == NULL) return;
-    struct request *r = request_new(thread_of(c), NULL, on_acl_list, c);
-    r->part = (uint32_t)c->round << 16 | shard;
+    uint32_t part = (uint32_t)c->round << 16 | shard;
+    if (conn_to(&c->of[shard], servers_upstream(c->clients->servers, shard)) == NULL) return;
     c->left++;
-    u->own_requests++;
-    backend_send_words(b, r, (struct slice[]){SLICE("ACL"), SLICE("LIST")}, 2);
+    if (c->of[shard].unversioned)
+        ask_for_list(c, part, 0);
+    else
+        send_request(c, part, on_info, "INFO", "stats");
 }
 
 static void begin(struct acl_poller *c) {

@@ -2,7 +2,7 @@
  * the first thread, and is the only source of user tables.
  *
  *      every second ───┐
- *      ACL SETUSER … ──┼─► round: ACL LIST to each shard ─► if changed, a new table (access.h) ─► waiters
+ *      ACL SETUSER … ──┼─► round: ask each shard ─► if its users changed, a new table (access.h) ─► waiters
  *      a failed login ─┘
  *
  * It is inactive until first needed, so a proxy whose clients all use its own default user never polls,

@@ -419,7 +419,7 @@ bool commands_rewrite_config(struct command_context *ctx) {
     struct resp_writer reply;
     struct buf text = {0};
     ctx->config_dirty = false;
-    if (conf_file(ctx->conf) == NULL) return true;
+    if (conf_file(ctx->conf) == NULL) return logins_save(&ctx->monitored->logins, ctx->settings);
     resp_writer_init(&reply, &ctx->clients->pool);
     conf_rewrite(ctx->conf, ctx->files, false, &reply);
     resp_writer_move(&reply, &text);

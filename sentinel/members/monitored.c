@@ -245,6 +245,7 @@ static struct group_settings *settings_of(struct monitored *mon, const struct re
     known->from_record = true;
     known->unpublished = 0;
     if (record_has_withdrawn(g, controller_id(mon->controller))) known->watching = GROUP_WITHDRAWN;
+    logins_restore(&mon->logins, known);
     return known;
 }
 
@@ -391,6 +392,7 @@ void monitored_start(struct monitored *mon, struct controller *controller) {
 }
 
 void monitored_deinit(struct monitored *mon) {
+    logins_deinit(&mon->logins);
     must(monitored_drained(mon));
     map_deinit(&mon->ids);
 }

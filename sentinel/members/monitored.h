@@ -11,6 +11,8 @@
 
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
+#include "sentinel/members/relay.h"
+#include "sentinel/watch/logins.h"
 #include "sentinel/watch/server.h"
 
 struct monitored_ops {
@@ -38,6 +40,8 @@ struct monitored {
      * it is freed once its connections have drained. */
     struct link servers, leaving;
     struct map ids; /* member id to server; an entry's server has that id and is not leaving */
+    struct relay relay;
+    struct logins logins;
     const struct monitored_ops *ops;
     void *owner;
 };

@@ -233,6 +233,7 @@ static void commands_up(void *owner) {
     char name[64];
     s->refused = s->identified = false;
     s->probed_us = now_of(s);
+    s->shared = (struct shared_copy){0};
     s->asked_us = 0;
     snprintf(name, sizeof(name), "sentinel-%.8s-cmd", s->watch->id);
     const char *client = settings_command(s->group, "CLIENT");
@@ -332,6 +333,8 @@ static void on_beat(void *owner, struct slice message) {
         handle_bye(s, words[1]);
     else if (count && slice_is(words[0], "STAY"))
         s->watch->ops->on_stay(s);
+    else if (count && slice_is(words[0], "SHARED"))
+        s->shared.changed = s->watch->wants_early_tick = true;
 }
 
 static const struct resp_client_ops beats_ops = {beats_up, beats_down, on_beat};

@@ -16,6 +16,7 @@
 #include "common/net/resp_client.h"
 #include "sentinel/watch/info.h"
 #include "sentinel/watch/settings.h"
+#include "sentinel/watch/shared_copy.h"
 
 #define HELLO_CHANNEL    "__torc__:hello" /* Redis sentinels use a different channel */
 #define SERVER_ERROR_MAX 160
@@ -106,6 +107,8 @@ struct server {
     int64_t info_us; /* when INFO was last requested or received */
     struct server_info info;
     int64_t fast_info_until_us; /* until then, INFO is polled every second */
+
+    struct shared_copy shared;
 
     struct beat beat; /* the latest heartbeat; valid while beat_us is not 0 */
     int64_t beat_us;

@@ -101,6 +101,7 @@ static void ended(void *owner, const struct acl_user *user, void *by) {
 
 void acl_require(struct acl *acl, struct slice password) {
     acl_registry_require(&acl->registry, password);
+    acl->version++;
 }
 
 /* --- create and destroy --- */
@@ -108,6 +109,7 @@ void acl_require(struct acl *acl, struct slice password) {
 struct acl *acl_create(struct conf *conf) {
     struct acl *acl = mem_zalloc(sizeof(*acl));
     acl_registry_register(&acl->registry, conf);
+    acl->version = 1;
     return acl;
 }
 
@@ -142,6 +144,7 @@ static void write_stats(struct buf *out, void *module) {
     for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++)
         buf_printf(out, "acl_access_denied_%s:%llu\r\n", fields[i].name,
                    (unsigned long long)acl->registry.denied[fields[i].reason]);
+    buf_printf(out, "acl_users_version:%llu\r\n", (unsigned long long)acl->version);
 }
 
 void acl_register_info(struct acl *acl, struct info_registry *registry) {

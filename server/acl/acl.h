@@ -56,6 +56,8 @@ const char *acl_name_of(const struct session *s);
 void acl_register_info(struct acl *acl, struct info_registry *registry);
 void acl_reset_stats(struct acl *acl);
 
+/* Runs an ACL subcommand that changes users. Another command may carry it. */
+void acl_run_change(struct acl *acl, struct call *call);
 /* The ACL command. Its module is the acl. */
 extern const struct command_binding acl_bindings[];
 

@@ -9,7 +9,11 @@ struct acl {
     struct acl_registry registry;
     struct acl_parts parts;
     struct exec_rights rights;
-    struct buf text; /* the error text of the latest denial */
+    struct buf text;                 /* the error text of the latest denial */
+    uint64_t version;                /* raised whenever the users may have changed; never 0 */
+    uint64_t digest, digest_version; /* the cache of acl_users_digest */
+    void (*loaded)(void *owner);     /* may be NULL */
+    void *loaded_owner;
 };
 
 /* Records a denial for ACL LOG and INFO. */

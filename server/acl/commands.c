@@ -5,8 +5,7 @@ static void cmd_whoami(struct call *call) {
     resp_bulk_cstr(call->reply, acl_name_of(call->session));
 }
 
-static void cmd_acl(struct call *call) {
-    struct acl *acl = call->module;
+static void run(struct acl *acl, struct call *call) {
     acl_registry_run(&acl->registry, &(struct acl_request){.spec = call->spec,
                                                            .argv = call->argv,
                                                            .argc = call->argc,
@@ -15,10 +14,25 @@ static void cmd_acl(struct call *call) {
                                                            .by = call});
 }
 
+static void cmd_acl(struct call *call) {
+    run(call->module, call);
+}
+
+void acl_run_change(struct acl *acl, struct call *call) {
+    run(acl, call);
+    acl->version++;
+}
+
+static void cmd_change(struct call *call) {
+    struct acl *acl = call->module;
+    acl_run_change(acl, call);
+    if (call->spec->id == CMD_ACL_LOAD && acl->loaded) acl->loaded(acl->loaded_owner);
+}
+
 const struct command_binding acl_bindings[] = {
-    {CMD_ACL_CAT, cmd_acl},       {CMD_ACL_DELUSER, cmd_acl}, {CMD_ACL_DRYRUN, cmd_acl},
-    {CMD_ACL_GENPASS, cmd_acl},   {CMD_ACL_GETUSER, cmd_acl}, {CMD_ACL_HELP, cmd_acl},
-    {CMD_ACL_LIST, cmd_acl},      {CMD_ACL_LOAD, cmd_acl},    {CMD_ACL_LOG, cmd_acl},
-    {CMD_ACL_SAVE, cmd_acl},      {CMD_ACL_SETUSER, cmd_acl}, {CMD_ACL_USERS, cmd_acl},
+    {CMD_ACL_CAT, cmd_acl},       {CMD_ACL_DELUSER, cmd_change}, {CMD_ACL_DRYRUN, cmd_acl},
+    {CMD_ACL_GENPASS, cmd_acl},   {CMD_ACL_GETUSER, cmd_acl},    {CMD_ACL_HELP, cmd_acl},
+    {CMD_ACL_LIST, cmd_acl},      {CMD_ACL_LOAD, cmd_change},    {CMD_ACL_LOG, cmd_acl},
+    {CMD_ACL_SAVE, cmd_acl},      {CMD_ACL_SETUSER, cmd_change}, {CMD_ACL_USERS, cmd_acl},
     {CMD_ACL_WHOAMI, cmd_whoami}, COMMAND_BINDINGS_END,
 };

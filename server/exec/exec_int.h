@@ -9,7 +9,7 @@
 #include "server/exec/exec.h"
 
 #define EXEC_GATES_MAX     16
-#define EXEC_OBSERVERS_MAX 12
+#define EXEC_OBSERVERS_MAX 16
 #define GROUP              32  /* requests that are prepared together */
 #define GROUP_KEYS         128 /* of them that are prefetched */
 

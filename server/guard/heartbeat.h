@@ -50,7 +50,7 @@ struct heartbeat_message {
     enum heartbeat_kind kind;
     struct io_socket socket;
     char id[RECORD_ID_LEN + 1]; /* SOCKET: the sentinel's id; BROADCAST: a member's id, or "-" */
-    const char *word;           /* BYE, STAY */
+    const char *word;           /* BYE, STAY, SHARED */
     struct heartbeat_voters voters;
 };
 

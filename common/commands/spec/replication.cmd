@@ -86,6 +86,19 @@ GUARD PROBE 2
   route       refused
   reply       simple
 
+GUARD SHARE -5
+  status      built
+  summary     Run ACL SETUSER, ACL DELUSER or CONFIG SET for every member of the deployment
+  since       7.2.0
+  flags       admin noscript loading stale no_multi internal
+  complexity  O(N) where N is the number of shared users and options
+  route       refused
+  args
+    command string
+    subcommand string
+    argument string multiple
+  reply       simple "OK" | int >=0
+
 GUARD STATUS 2
   status      built
   summary     What this server is for its sentinels
@@ -94,6 +107,21 @@ GUARD STATUS 2
   complexity  O(1)
   route       refused
   reply       map of bulk -> bulk
+
+GUARD SYNC 7
+  status      built
+  summary     Exchange the deployment's shared users and options with a sentinel
+  since       7.2.0
+  flags       admin noscript loading stale no_multi allow_busy skip_slowlog internal
+  complexity  O(N) where N is the number of shared users and options
+  route       refused
+  args
+    deployment string
+    digest string
+    since string
+    progress string
+    entries string
+  reply       array of bulk
 
 GUARD WATCH 3
   status      built

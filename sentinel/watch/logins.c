@@ -1,0 +1,66 @@
+/* The file is written on the loop's thread, like the configuration file that it stands in for. That happens
+ * only when credentials change. */
+#include "sentinel/watch/logins.h"
+#include "common/base/mem.h"
+#include "common/conf/conf_words.h"
+#include "common/io/io_private_file.h"
+#include <errno.h>
+#include <stdio.h>
+
+bool logins_open(struct logins *l, struct io *io, struct logger *log, int port) {
+    *l = (struct logins){.io = io, .log = log};
+    snprintf(l->name, sizeof(l->name), "sentinel-%d.logins", port);
+    int error = io_private_file_read(io, ".", l->name, &l->text);
+    if (error == 0 || error == ENOENT) return true;
+    log_warning(log, "%s, which holds the servers' passwords, cannot be read: %s", l->name, strerror(error));
+    return false;
+}
+
+static char *copy_unless_empty(struct slice word) {
+    return word.len ? mem_strndup(word.ptr, word.len) : NULL;
+}
+
+void logins_restore(const struct logins *l, struct group_settings *g) {
+    struct slice rest = buf_slice(&l->text);
+    while (rest.len && g->login.user == NULL && g->login.password == NULL) {
+        const char *end = memchr(rest.ptr, '\n', rest.len);
+        size_t len = end ? (size_t)(end - rest.ptr) + 1 : rest.len;
+        struct conf_line line = {0};
+        if (conf_line_split((struct slice){rest.ptr, len}, &line) && line.count == 3 &&
+            slice_eq(line.word[0], slice_of(g->name)))
+            g->login =
+                (struct resp_credentials){copy_unless_empty(line.word[1]), copy_unless_empty(line.word[2])};
+        conf_line_deinit(&line);
+        rest = (struct slice){rest.ptr + len, rest.len - len};
+    }
+}
+
+static void append_word(struct buf *out, const char *word, char separator) {
+    conf_word_append(out, slice_of(word ? word : ""));
+    buf_append_char(out, separator);
+}
+
+bool logins_save(struct logins *l, const struct settings *settings) {
+    struct buf text = {0};
+    LIST_FOR(at, next, &settings->groups) {
+        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        if (g->login.user == NULL && g->login.password == NULL) continue;
+        append_word(&text, g->name, ' ');
+        append_word(&text, g->login.user, ' ');
+        append_word(&text, g->login.password, '\n');
+    }
+    bool same = slice_eq(buf_slice(&text), buf_slice(&l->text));
+    int error = same ? 0 : io_private_file_replace(l->io, ".", l->name, buf_slice(&text));
+    if (error) {
+        log_warning(l->log, "The servers' passwords cannot be written to %s: %s", l->name, strerror(error));
+        buf_deinit(&text);
+        return false;
+    }
+    buf_deinit(&l->text);
+    l->text = text;
+    return true;
+}
+
+void logins_deinit(struct logins *l) {
+    buf_deinit(&l->text);
+}

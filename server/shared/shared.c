@@ -1,0 +1,144 @@
+/* Applies the shared value to the server's users and options, and keeps it on the disk (see shared.h). */
+#include "server/acl/shared_users.h"
+#include "server/shared/options.h"
+#include "server/shared/shared_int.h"
+
+/* --- applying entries --- */
+
+/* Entries come from the network and from a file, so each one is checked before it is used. */
+static bool is_shared_option(const struct shared *sh, const struct shared_entry *e) {
+    const struct conf_option *option = conf_option_named(sh->parts.conf, e->name);
+    return option && option_scope_of(option) == OPTION_SHARED;
+}
+
+static bool set_option(struct shared *sh, const struct shared_entry *e) {
+    struct resp_writer reply;
+    if (!is_shared_option(sh, e)) return false;
+    resp_writer_init(&reply, sh->parts.pool);
+    conf_set(sh->parts.conf, (struct slice[]){e->name, e->text}, 2,
+             (struct conf_caller){.loading = *sh->parts.loading}, &reply);
+    bool ok = reply.error_count == 0;
+    resp_writer_deinit(&reply);
+    return ok;
+}
+
+/* An option may depend on a later one, so the loop repeats while it makes progress. */
+void shared_apply(struct shared *sh) {
+    for (bool progress = true; progress;) {
+        progress = false;
+        for (size_t i = 0; i < sh->value.count; i++) {
+            struct shared_entry *e = sh->value.entries[i];
+            if (e->applied) continue;
+            e->applied =
+                e->kind == SHARED_USER ? acl_put_user(sh->parts.acl, e->name, e->text) : set_option(sh, e);
+            progress |= e->applied;
+        }
+    }
+}
+
+const struct shared_entry *shared_differing_option(const struct shared *sh) {
+    const struct shared_entry *found = NULL;
+    struct buf now = {0};
+    for (size_t i = 0; !found && i < sh->value.count && sh->value.entries[i]->kind == SHARED_OPTION; i++) {
+        const struct shared_entry *e = sh->value.entries[i];
+        buf_clear(&now);
+        if (!is_shared_option(sh, e) || !conf_print(sh->parts.conf, e->name.ptr, &now) ||
+            !slice_eq(buf_slice(&now), e->text))
+            found = e;
+    }
+    buf_deinit(&now);
+    return found;
+}
+
+/* The ACL file does not override shared users, just as at the start. */
+static void on_acl_load(void *owner) {
+    struct shared *sh = owner;
+    for (size_t i = 0; i < sh->value.count; i++)
+        if (sh->value.entries[i]->kind == SHARED_USER) sh->value.entries[i]->applied = false;
+    shared_apply(sh);
+}
+
+/* --- the file --- */
+
+void shared_save(struct shared *sh) {
+    sh->unwritten = sh->store.busy;
+    if (!sh->store.busy) shared_store_write(&sh->store, *sh->parts.dir, sh->deployment, &sh->value);
+}
+
+static void on_stored(struct shared_store *store) {
+    struct shared *sh = LIST_OWNER(store, struct shared, store);
+    if (store->error)
+        log_warning(sh->parts.log, "The shared users and options cannot be written to %s: %s", store->name,
+                    strerror(store->error));
+    if (sh->unwritten)
+        shared_save(sh);
+    else if (!sh->stopping && store->error == 0)
+        (void)heartbeat_broadcast(&sh->parts.guard->heartbeat, "SHARED", "-");
+}
+
+void shared_follow_dir(struct shared *sh) {
+    if (sh->value.count) shared_save(sh);
+}
+
+/* --- start and stop --- */
+
+static void assign_options(struct shared *sh) {
+    for (size_t i = 0; i < sh->value.count; i++) {
+        struct shared_entry *e = sh->value.entries[i];
+        struct conf_error err = {"this release does not share it"};
+        if (e->kind != SHARED_OPTION) continue;
+        e->applied = is_shared_option(sh, e) && conf_assign(sh->parts.conf, e->name.ptr, e->text.ptr, &err);
+        if (!e->applied)
+            log_warning(sh->parts.log, "The shared option '%s' cannot be set: %s", e->name.ptr, err.text);
+    }
+}
+
+bool shared_open(struct shared *sh, const struct shared_parts *parts) {
+    struct buf port = {0}, error = {0};
+    sh->parts = *parts;
+    sh->store.io = parts->io;
+    sh->store.done = on_stored;
+    shared_waiters_init(sh);
+    conf_print(parts->conf, "port", &port);
+    if (strcmp(buf_cstr(&port), "0") == 0) {
+        buf_clear(&port);
+        conf_print(parts->conf, "tls-port", &port);
+    }
+    bool ok =
+        shared_store_open(&sh->store, *parts->dir, buf_cstr(&port), &sh->deployment, &sh->value, &error);
+    if (!ok)
+        log_warning(parts->log,
+                    "Fatal error: %s. It holds the deployment's shared users and options. If you remove it, "
+                    "the sentinels copy them from another member",
+                    buf_cstr(&error));
+    else if (sh->value.count)
+        log_notice(parts->log, "%zu shared users and options from %s override the configuration",
+                   sh->value.count, sh->store.name);
+    assign_options(sh);
+    buf_deinit(&port);
+    buf_deinit(&error);
+    return ok;
+}
+
+void shared_start(struct shared *sh, struct exec *exec) {
+    sh->exec = exec;
+    exec_add_observer(exec, &sh->observer);
+    acl_on_load(sh->parts.acl, on_acl_load, sh);
+    for (size_t i = 0; i < sh->value.count; i++) {
+        struct shared_entry *e = sh->value.entries[i];
+        if (e->kind == SHARED_USER) e->applied = acl_put_user(sh->parts.acl, e->name, e->text);
+    }
+}
+
+bool shared_stop(struct shared *sh) {
+    sh->stopping = true;
+    return !sh->store.busy;
+}
+
+void shared_deinit(struct shared *sh) {
+    if (sh->parts.io == NULL) return;
+    shared_waiters_deinit(sh);
+    shared_value_deinit(&sh->value);
+    shared_store_deinit(&sh->store);
+    buf_deinit(&sh->sentinel_user);
+}
