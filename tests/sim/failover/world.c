@@ -65,6 +65,8 @@ static void start_server(struct world *w, int server, const struct machine *prim
     const char *const options[] = {"--appendfsync", w->fsync_always ? "always" : "everysec",
                                    "--primary-needs-lease", w->leases ? "yes" : "no", "--cluster-enabled",
                                    w->config.cluster ? "yes" : "no",
+                                   /* Every other server is fenced even if it has lost its disk. */
+                                   "--sentinel-managed", server % 2 ? "no" : "yes",
                                    /* The map file would be read from the real disk. */
                                    "--cluster-map", "", NULL};
     world_log(w, "server %d starts", w->servers[server].port);

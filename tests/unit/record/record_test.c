@@ -193,12 +193,33 @@ static void a_replication_id_encodes_its_epoch(void **state) {
     assert_int_equal(stream_epoch_of(slice_of(id)), 5);
 }
 
+static void deployments_are_told_apart_by_id_or_else_by_sentinels(void **state) {
+    static const char first[] =
+        "version 1\nconfiguration 1\ndeployment 00000000000000a1\nsentinel " S " a:1\n";
+    struct record a = {0}, b = {0};
+    assert_true(parses(&a, first));
+    assert_int_equal(a.deployment, 0xa1);
+    assert_prints(&a, first);
+    assert_true(parses(&b, "version 2\nsentinel " A " a:1\ndeployment 00000000000000a1\n"));
+    assert_true(record_same_deployment(&a, &b));
+    assert_true(parses(&b, "version 2\nsentinel " S " a:1\ndeployment 00000000000000b1\n"));
+    assert_false(record_same_deployment(&a, &b));
+    assert_true(parses(&b, "version 2\nsentinel " S " b:1\n"));
+    assert_true(record_same_deployment(&a, &b));
+    assert_true(parses(&b, "version 2\nsentinel " A " a:1\n"));
+    assert_false(record_same_deployment(&a, &b));
+    assert_false(parses(&b, "version 2\ndeployment a1\n"));
+    assert_false(parses(&b, "version 2\ndeployment 0000000000000000\n"));
+    record_deinit(&a);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_record_is_read),
         cmocka_unit_test(an_invalid_text_leaves_the_record_empty),
         cmocka_unit_test(a_damaged_text_is_rejected_or_round_trips),
         cmocka_unit_test(a_slot_map_is_derived),
+        cmocka_unit_test(deployments_are_told_apart_by_id_or_else_by_sentinels),
         cmocka_unit_test(fence_and_ack_quorums_overlap),
         cmocka_unit_test(a_replication_id_encodes_its_epoch),
     };
