@@ -234,8 +234,7 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
 bool controller_is_addressed(const struct controller *c, struct slice message) {
     if (message.len >= 4 && memcmp(message.ptr, "TREG", 4) == 0)
         return register_is_addressed(c->reg, message);
-    struct slice word = next_word(&message);
-    return !slice_is(word, "down") && !slice_is(word, "refuse") && !slice_is(word, "refused");
+    return slice_eq(next_word(&message), SLICE("join"));
 }
 
 void controller_receive(struct controller *c, const char *id, struct slice message, int64_t now_us) {
