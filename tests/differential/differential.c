@@ -26,7 +26,8 @@ struct options {
     unsigned long commands;
     unsigned seconds, failures; /* stops at either */
     uint64_t seed;
-    bool soak; /* seeds of the moment, until the time is over */
+    bool soak;         /* seeds of the moment, until the time is over */
+    bool scripts_only; /* nothing else is compared, so the reference may be newer than 7.0 */
     const char *server, *redis, *differences, *favour;
 };
 
@@ -166,6 +167,10 @@ static bool read_options(struct options *o, int argc, char **argv) {
             o->soak = true;
             continue;
         }
+        if (strcmp(name, "--scripts-only") == 0) {
+            o->scripts_only = true;
+            continue;
+        }
         if (!value) return false;
         i++;
         if (strcmp(name, "--commands") == 0)
@@ -196,7 +201,7 @@ int main(int argc, char **argv) {
     if (!read_options(&o, argc, argv)) {
         fprintf(stderr,
                 "differential --server PATH --redis PATH --differences FILE [--commands N] [--seconds N] "
-                "[--seed S] [--failures N] [--favour NAME] [--soak]\n");
+                "[--seed S] [--failures N] [--favour NAME] [--scripts-only] [--soak]\n");
         return 2;
     }
     static struct duel d;
@@ -210,11 +215,11 @@ int main(int argc, char **argv) {
         return 1;
     }
     bool same_program = strcmp(o.server, o.redis) == 0; /* a test of this test: nothing declared can show */
-    for (size_t i = 0; i < d.declared.count && !same_program; i++)
+    for (size_t i = 0; i < d.declared.count && !same_program && !o.scripts_only; i++)
         *(probe(&d, &d.declared.items[i]) ? &passed : &failed) += 1;
-    edges_compare(&d, &passed, &failed);
+    if (!o.scripts_only) edges_compare(&d, &passed, &failed);
 
-    generator_init(&g, &trace, d.reference_arity, o.favour);
+    generator_init(&g, &trace, d.reference_arity, o.favour, o.scripts_only);
     double begin = seconds_now(), until = begin + o.seconds;
     uint64_t seed = o.soak ? (uint64_t)time(NULL) * 1000003 : o.seed;
     d.commands = 0;
@@ -225,7 +230,7 @@ int main(int argc, char **argv) {
         *(play_round(&d, &g, seed, left, until) ? &passed : &failed) += 1;
     }
     double took = seconds_now() - begin;
-    *(all_exercised(&d, same_program) ? &passed : &failed) += 1;
+    if (!o.scripts_only) *(all_exercised(&d, same_program) ? &passed : &failed) += 1;
     unsigned long tolerated = 0;
     for (size_t i = 0; i < d.declared.count; i++)
         tolerated += d.declared.items[i].seen;

@@ -577,8 +577,13 @@ static void one(struct generator *g, unsigned session, const struct command_spec
 
 /* --- rounds --- */
 
+/* FUNCTION LIST is left out: Redis 7.2 repeats a bad argument in its error, line breaks included. */
+static bool concerns_scripts(const struct command_spec *spec) {
+    return strcmp(spec->docs->group, "scripting") == 0 && spec->id != CMD_FUNCTION_LIST;
+}
+
 void generator_init(struct generator *g, struct trace *trace, const int8_t *reference_arity,
-                    const char *favour) {
+                    const char *favour, bool scripts_only) {
     memset(g, 0, sizeof *g);
     g->favour = favour;
     g->trace = g->args.trace = trace;
@@ -591,6 +596,7 @@ void generator_init(struct generator *g, struct trace *trace, const int8_t *refe
         bool solo_write = is_solo(g, spec) && (spec->flags & COMMAND_WRITE);
         if (spec->todo || !spec->docs->reply || rule_of(spec)->generate == GENERATE_NEVER || solo_write)
             continue;
+        if (scripts_only && !concerns_scripts(spec)) continue;
         sum += rule_of(spec)->weight * (is_favoured(g, spec) ? FAVOUR : 1);
         g->weights[g->pool_count] = sum;
         g->pool[g->pool_count++] = spec;

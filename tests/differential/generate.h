@@ -31,7 +31,7 @@ struct generator {
 
 /* All is borrowed; `favour` may be NULL. rules_init comes before. */
 void generator_init(struct generator *g, struct trace *trace, const int8_t *reference_arity,
-                    const char *favour);
+                    const char *favour, bool scripts_only);
 void generator_deinit(struct generator *g);
 
 /* Begins a round: clears the trace; the first steps set the stage and call each command at least twice. */

@@ -393,7 +393,7 @@ int LLVMFuzzerInitialize(int *argc, char ***argv) {
     for (unsigned id = 0; id < CMD_COUNT; id++)
         all_known[id] = command_by_id(id)->arity;
     rules_init();
-    generator_init(&grammar, &grammar_trace, all_known, NULL);
+    generator_init(&grammar, &grammar_trace, all_known, NULL, false);
     return 0;
 }
 
