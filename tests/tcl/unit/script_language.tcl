@@ -11,6 +11,7 @@ start_server {tags {scripting}} {
         "values after nil in results"               {local function f() return nil, 2 end return #{0, f()}}                             3
         "values after nil among constants"          {return {#{1, nil, 3}, #{'a', ARGV[9], 'c'}, #{false, ARGV[9], 1 == 2}}}            {3 3 3}
         "positions beyond 32 bits"                  {return {('hello'):sub(2, 9999999999), ('ab'):byte(1, 2^40)}}                       {ello 97 98}
+        "table.foreach"                             {return table.foreach({k = 'v'}, function(k, v) return k .. v end)}                 kv
         "string.gfind"                              {return string.gfind('ab cd', '%a+')()}                                             ab
         "a tie is rounded to even"                  {return {tostring(1700000000000250), ('%s'):format(1234567890123.25)}}              {1.7000000000002e+15 1234567890123.2}
         "math.log takes no base"                    {return math.floor(math.log(100, 10))}                                              4
@@ -37,6 +38,12 @@ start_server {tags {scripting}} {
     test "Errors keep their line in rewritten code" {
         assert_error "*user_script:4: late*" { r eval "local function f(...)\nreturn {'\\.',\narg, tostring(1)} end\nerror('late')" 0 }
     }
+
+    test "The functions for environments are missing, which is an error" {
+        foreach name {getfenv setfenv newproxy} {
+            assert_error "*nonexistent global variable '$name'*" { r eval "return ${name}(1)" 0 }
+        }
+    } {} {torc}
 
     test "The extensions of LuaJIT work" {
         r eval {goto last do return 0 end ::last:: return {'\x41\z  b', 0b11, tostring(1LL), tonumber(2LL)}} 0
