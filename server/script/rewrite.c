@@ -393,7 +393,7 @@ static bool take_all(struct rewriter *r) {
 }
 
 enum rewrite_result rewrite_code(struct slice source, unsigned rules, struct buf *out) {
-    struct rewriter *r = mem_alloc(sizeof(*r)); /* too large for a stack that a script has nearly used up */
+    struct rewriter rewriter, *r = &rewriter; /* each scope is initialised when it is opened */
     memset(r, 0, offsetof(struct rewriter, scopes));
     r->rules = rules;
     r->lexer = (struct lexer){source.ptr, source.ptr + source.len};
@@ -402,7 +402,6 @@ enum rewrite_result rewrite_code(struct slice source, unsigned rules, struct buf
     enum rewrite_result result = REWRITE_TOO_LONG;
     if (take_all(r)) result = apply_edits(r, source, out) ? REWRITE_CHANGED : REWRITE_UNCHANGED;
     mem_free(r->edits);
-    mem_free_sized(r, sizeof(*r));
     return result;
 }
 
