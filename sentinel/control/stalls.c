@@ -7,7 +7,7 @@
 #define HALF_LIFE_US 60000000
 #define EXTRA_MIN_US 25000
 #define EXTRA_MAX_US 5000000
-#define NEEDLESS_US  2000000 /* a primary that returns later than this after the limit had really failed */
+#define NEEDLESS_US  1000000 /* a primary that returns later than this after the limit had really failed */
 #define MARGIN_US    100000
 #define PENALTY_MAX  16
 

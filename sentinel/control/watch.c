@@ -266,17 +266,20 @@ static void vote(struct controller *c, struct watched_group *w) {
     update_odown(c, w);
 }
 
+static void tell_failover_down(const struct controller *c, struct watched_group *w,
+                               const struct watched_member *m) {
+    struct observed_state silent = m->observed;
+    silent.state = MEMBER_SILENT;
+    if (w->failover) failover_member_observed(w->failover, m->id, &silent, c->now_us);
+}
+
 static void set_down(struct controller *c, struct watched_member *m, bool down) {
     struct watched_group *w = &c->groups[m->group];
     const struct record_group *g = watch_record_group(c, w);
     if (m->down == down) return;
     m->down = down;
     c->ops->event(c->owner, down ? "+sdown" : "-sdown", g, &g->members[m->index], "");
-    if (down && w->failover) {
-        struct observed_state silent = m->observed;
-        silent.state = MEMBER_SILENT;
-        failover_member_observed(w->failover, m->id, &silent, c->now_us);
-    }
+    if (down) tell_failover_down(c, w, m);
     vote(c, w);
 }
 
@@ -517,6 +520,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
         m->behind_us = now_us;
     bool lost = observed->unhealthy || (m == watch_primary(c, w) && is_unusable(c, w, m));
     set_down(c, m, lost);
+    if (lost && lost_its_disk(c, w, m)) tell_failover_down(c, w, m); /* it may have been down already */
     if (w->failover && !lost) failover_member_observed(w->failover, m->id, observed, now_us);
     reconcile(c, w, m);
     struct controller_answer result = answer(c, w, observed);

@@ -42,11 +42,11 @@ static void observe(struct failover_member *m, const struct observed_state *s) {
         m->reported = false; /* it restarted, and may have lost data since its report */
     if (!m->reported && s->state != MEMBER_SILENT && strcmp(m->run, s->run) != 0)
         m->fenced = false; /* it may have lost the fence with its disk, so fence it again */
-    memcpy(m->run, s->run, sizeof(m->run));
+    if (s->state != MEMBER_SILENT || m->run[0] == '\0') memcpy(m->run, s->run, sizeof(m->run));
     must(m->fenced || !m->reported);
     m->state = s->state;
     m->guarded = s->guarded;
-    m->has_record = s->guarded && s->version > 0;
+    m->wiped = s->guarded && s->version == 0;
     m->epoch = s->epoch;
     m->offset = s->offset;
     m->priority = s->priority;
@@ -147,6 +147,8 @@ static const struct failover_member *best_candidate(const struct failover *f, bo
         struct member_position data;
         if (!position_of(m, &data) || data.completeness == DATA_NONE) continue;
         if (data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
+        bool wiped = m->wiped && data.completeness != DATA_COMPLETE; /* its heartbeat may be the older news */
+        if (wiped && f->fence_quorum && f->kind != FAILOVER_FORCED) continue;
         if (complete_only && data.completeness != DATA_COMPLETE) continue;
         if (m->priority == 0 && f->fence_quorum == 0 && !is_primary(f, m)) continue;
         if (chosen && !is_better(f, m, &data, chosen, best_data)) continue;
@@ -173,15 +175,16 @@ static bool has_report_quorum(const struct failover *f) {
 /* Whether every member that can hold an acknowledged write has reported. No better copy can turn up then,
  * even if crashes have left too few members that can prove their data complete. */
 static bool all_are_back(const struct failover *f) {
-    unsigned members = 0, back = 0;
+    unsigned members = 0, back = 0, wiped = 0;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
         struct member_position data;
         if (m->away) continue;
         members++;
-        back += position_of(m, &data) && rule_is_back(&data, m->has_record);
+        back += position_of(m, &data) && rule_is_back(&data, m->guarded && !m->wiped);
+        wiped += m->wiped;
     }
-    return rule_all_back(back, members);
+    return rule_all_back(back, wiped, members, f->fence_quorum);
 }
 
 /* Without a fence quorum, nothing proves that `chosen` is recent. If it may be stale, this is how long the

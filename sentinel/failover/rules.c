@@ -43,8 +43,8 @@ bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch) {
     return primary->state == MEMBER_LEADING && primary->epoch == epoch;
 }
 
-bool rule_all_back(unsigned back, unsigned members) {
-    return back == members;
+bool rule_all_back(unsigned back, unsigned wiped, unsigned members, unsigned fence_quorum) {
+    return back == members || (back + wiped == members && back >= fence_quorum);
 }
 
 bool rule_is_back(const struct member_position *data, bool has_record) {

@@ -27,9 +27,11 @@ bool rule_knows_stream_end(const struct member_position *primary, const char *pr
 /* The old primary may be confirmed in the next epoch only if it has run without a restart since its epoch
  * began. */
 bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch);
-/* Without a fence quorum, the best copy may lead only if it was compared with every other copy. */
-bool rule_all_back(unsigned back, unsigned members);
-/* A member counts as back only with its files loaded. One without a record may have the wrong disk. */
+/* Without a fence quorum, the best copy may lead only if it was compared with every other copy.
+ * Members that returned without their disks have none. But they must be so few that each acknowledged write
+ * had also reached a member that is back. */
+bool rule_all_back(unsigned back, unsigned wiped, unsigned members, unsigned fence_quorum);
+/* A member counts as back only with its files loaded. One without a record has lost its disk. */
 bool rule_is_back(const struct member_position *data, bool has_record);
 /* A replica that was neither linked at the primary's last heartbeat, nor has what the primary had then, may
  * be far behind. Promoting it early would wipe a primary that is only rebooting. */

@@ -25,7 +25,8 @@ struct failover_member {
     struct member_position data; /* valid if `reported` */
     enum member_state state;     /* this and the following fields are the latest observed state */
     char run[RECORD_ID_LEN + 1];
-    bool guarded, has_record;
+    bool guarded;
+    bool wiped; /* it has no record, so it has lost its disk */
     uint64_t epoch, offset;
     unsigned priority;
 };

@@ -14,7 +14,7 @@ static void check_possible_loss(const struct record_group *g, struct findings *o
                  strcmp(rest, " forced") == 0
                      ? "That failover was forced while members were missing."
                      : "Several servers had crashed, and the best copy was promoted. It lacks only writes "
-                       "that had reached no disk.");
+                       "that are on none of the members' disks.");
 }
 
 static void check_extra_time(const struct health *h, const struct record_group *g, struct findings *out) {

@@ -87,7 +87,7 @@ static bool is_linked(const struct guard *g, const struct record_member *primary
     const struct uplink *u = &g->parts.repl->uplink;
     if (u->host == NULL || strcasecmp(u->host, primary->host) != 0 || u->port != primary->port) return false;
     /* Starting again would put off a full sync by another repl-diskless-sync-delay, each time. */
-    if (u->state == UPLINK_PSYNC) return u->sent_member_id && u->sent_epoch == g->group->epoch;
+    if (u->state == UPLINK_PSYNC) return u->sent_member_id && u->sent_epoch == guard_min_epoch(g);
     return u->state >= UPLINK_LOADING && u->sent_member_id && u->epoch >= g->group->epoch;
 }
 

@@ -359,28 +359,35 @@ static void the_best_copy_leads_when_all_are_back(void **state) {
     }
 }
 
-/* All servers crash, and one returns without its disk, which may only be unmounted. */
-static int primary_beside_empty_disk(enum plant plant) {
+/* All servers crash, and those in the bitmap `wiped` return without their disks. */
+static struct deployment *return_wiped(unsigned wiped, enum plant plant) {
     struct deployment *d = deployment_begin(1, 3, 3, 1);
     d->synced = false;
     planted = plant;
-    for (unsigned node = 3; node < 6; node++)
-        deployment_kill(d, node);
+    for (unsigned i = 0; i < 3; i++)
+        deployment_kill(d, 3 + i);
     deployment_run(d, 1000000);
-    record_deinit(&d->servers[1].record);
-    d->servers[1].fence_epoch = d->servers[1].len = 0;
-    for (unsigned node = 3; node < 6; node++)
-        deployment_start(d, node);
+    for (unsigned i = 0; i < 3; i++) {
+        if (wiped >> i & 1) {
+            record_deinit(&d->servers[i].record);
+            d->servers[i].fence_epoch = d->servers[i].len = 0;
+        }
+        deployment_start(d, 3 + i);
+    }
     deployment_run(d, 8000000);
     planted = PLANT_NONE;
-    int primary = deployment_primary(d);
-    deployment_end(&d);
-    return primary;
+    return d;
 }
 
-static void a_member_without_its_disk_is_not_back(void **state) {
-    assert_int_equal(primary_beside_empty_disk(PLANT_NONE), -1);
-    assert_true(primary_beside_empty_disk(PLANT_EMPTY_IS_BACK) >= 0);
+static void no_more_disks_than_acks_may_be_lost(void **state) {
+    for (unsigned wiped = 1; wiped < 8; wiped++) {
+        struct deployment *d = return_wiped(wiped, PLANT_NONE);
+        assert_int_equal(is_serving(d), __builtin_popcount(wiped) == 1);
+        check_and_end(d, 1);
+    }
+    struct deployment *d = return_wiped(6, PLANT_EMPTY_IS_BACK);
+    assert_true(deployment_primary(d) >= 0);
+    deployment_end(&d);
 }
 
 static void a_forced_failover_moves_a_hung_primary(void **state) {
@@ -521,7 +528,7 @@ int main(void) {
         cmocka_unit_test(a_linked_replica_does_not_wait),
         cmocka_unit_test(a_promise_binds_the_failover),
         cmocka_unit_test(the_best_copy_leads_when_all_are_back),
-        cmocka_unit_test(a_member_without_its_disk_is_not_back),
+        cmocka_unit_test(no_more_disks_than_acks_may_be_lost),
         cmocka_unit_test(a_forced_failover_moves_a_hung_primary),
         cmocka_unit_test(repeated_stalls_cause_one_failover),
         cmocka_unit_test(useless_extra_time_is_withdrawn),

@@ -78,10 +78,10 @@ unsigned __wrap_rule_fence_quorum(const struct record_group *g, unsigned promise
                                              : __real_rule_fence_quorum(g, promised);
 }
 
-bool __real_rule_all_back(unsigned back, unsigned members);
-bool __wrap_rule_all_back(unsigned back, unsigned members);
-bool __wrap_rule_all_back(unsigned back, unsigned members) {
-    return (planted == PLANT_SOME_BACK && back) || __real_rule_all_back(back, members);
+bool __real_rule_all_back(unsigned back, unsigned wiped, unsigned members, unsigned fence_quorum);
+bool __wrap_rule_all_back(unsigned back, unsigned wiped, unsigned members, unsigned fence_quorum);
+bool __wrap_rule_all_back(unsigned back, unsigned wiped, unsigned members, unsigned fence_quorum) {
+    return (planted == PLANT_SOME_BACK && back) || __real_rule_all_back(back, wiped, members, fence_quorum);
 }
 
 bool __real_rule_is_back(const struct member_position *data, bool has_record);
