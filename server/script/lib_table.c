@@ -4,8 +4,9 @@
 #include "server/script/libraries.h"
 #include "server/script/vm.h"
 
-#define SORT_AT_ONCE 20000 /* elements that are sorted without interruption: about 5 ms */
-#define TICK_MASK    0xfff /* elements that are moved between two checks for an interrupt */
+#define SORT_AT_ONCE       20000             /* elements that are sorted without interruption: about 5 ms */
+#define SORT_BYTES_AT_ONCE ((size_t)1 << 26) /* total length of strings that are sorted so */
+#define TICK_MASK          0xfff             /* elements that are moved between two checks for an interrupt */
 
 /* To these functions a read-only view is an empty table, so only insert could change it. */
 static int table_insert(lua_State *L) {
@@ -43,13 +44,27 @@ static int table_remove(lua_State *L) {
     return 1;
 }
 
+/* Whether the built-in comparison may run long. A list can hold the same large string many times. */
+static bool is_slow_to_sort(lua_State *L) {
+    size_t count = lua_objlen(L, 1), bytes = 0;
+    if (count > SORT_AT_ONCE) return true;
+    if (count * vm_of(L)->bytes <= SORT_BYTES_AT_ONCE) return false;
+    for (int i = 1, type = LUA_TSTRING; i <= (int)count && type != LUA_TNUMBER; i++) {
+        lua_rawgeti(L, 1, i);
+        type = lua_type(L, -1);
+        if (type == LUA_TSTRING) bytes += lua_objlen(L, -1);
+        lua_pop(L, 1);
+    }
+    return bytes > SORT_BYTES_AT_ONCE;
+}
+
 /* Upvalues: LuaJIT's sort, and a comparison function in Lua, which unlike the built-in one can be
  * interrupted. */
 static int table_sort(lua_State *L) {
     luaL_checktype(L, 1, LUA_TTABLE);
     if (!lua_isnoneornil(L, 2)) luaL_checktype(L, 2, LUA_TFUNCTION);
     lua_settop(L, 2);
-    if (lua_isnil(L, 2) && lua_objlen(L, 1) > SORT_AT_ONCE) {
+    if (lua_isnil(L, 2) && is_slow_to_sort(L)) {
         lua_pushvalue(L, lua_upvalueindex(2));
         lua_replace(L, 2);
     }

@@ -56,6 +56,7 @@ start_server {tags {scripting}} {
         "an error handler"      {xpcall(function() while true do end end, function() while true do end end)}
         "a reply without end"   {local t = {} for i = 1, 60 do t = {t, t} end return t}
         "a method of strings"   {getmetatable('').__index.find(('a'):rep(200), ('a*'):rep(30) .. 'b')}
+        "a sort of long strings" {local s, t = ('x'):rep(2^24), {} for i = 1, 20000 do t[i] = s end table.sort(t)}
         "a far insertion"       {table.insert({}, -2^31 + 1, 1)}
     } {
         test "SCRIPT KILL stops $kind" {
