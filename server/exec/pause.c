@@ -63,7 +63,7 @@ bool exec_is_paused(const struct exec *x) {
 }
 
 void exec_keep_still(struct exec *x, bool still) {
-    x->still = still;
+    x->still = x->keyspace->frozen = still;
     x->keyspace->paused = still || x->pause.active;
 }
 

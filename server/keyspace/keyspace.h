@@ -130,6 +130,7 @@ struct keyspace {
     struct map watched;    /* watch.c's: keys that sessions watch */
     struct waiting waiting;
     int64_t slept_ms; /* by DEBUG SLEEP in this turn: has passed for those that are woken behind it */
+    bool frozen;      /* a fenced primary: its replication stream has ended, even for messages and scripts */
     bool paused; /* CLIENT PAUSE: nothing is expired or evicted meanwhile; what is due is absent all the same
                   */
 };

@@ -97,7 +97,7 @@ void pubsub_on_publish(struct pubsub *ps,
 
 /* Subscribers of replicas hear of it, too. In a cluster the servers tell each other (pubsub_on_publish). */
 static void tell_replicas(struct call *call) {
-    if (call->keyspace->conf.slotted || (call->flags & CALL_REPLAYED)) return;
+    if (call->keyspace->conf.slotted || call->keyspace->frozen || (call->flags & CALL_REPLAYED)) return;
     unit_route(call->keyspace, false, true);
     unit_journal_before(call->keyspace, call->db, call->argv, call->argc);
     unit_route(call->keyspace, true, true);

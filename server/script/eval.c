@@ -294,7 +294,7 @@ static void keep_in_file(struct call *call) {
 }
 
 static void send_to_replicas(const struct eval *e, const struct call *call) {
-    if (e->replicates == NULL || !e->replicates(e->replicates_owner)) return;
+    if (e->replicates == NULL || !e->replicates(e->replicates_owner) || call->keyspace->frozen) return;
     struct buf message = {0};
     buf_append_str(&message, SCRIPT_MESSAGE);
     buf_append_slice(&message, call->argv[2]);
