@@ -8,6 +8,7 @@
 #include "common/slots/slot_map.h"
 #include "utils/ctl_managed.h"
 #include "utils/ctl_shared.h"
+#include "utils/ctl_slots.h"
 #include "utils/ctl_view.h"
 #include <signal.h>
 #include <stdio.h>
@@ -35,8 +36,8 @@ static const char usage[] =
     "  failover group --force               promote even if acknowledged writes may be lost\n"
     "  acks group number                    set how many replicas must have a write before it is "
     "acknowledged\n"
-    "  slots group ranges                   set the slots that the group owns, such as "
-    "0-5460,9000\n" CTL_SHARED_USAGE
+    "  slots group ranges                   set the slots that the group owns, such as 0-5460,9000\n"
+    "  slots group ranges --force           the same, even if it hides keys (--yes too)\n" CTL_SHARED_USAGE
     "  export                               print the record that the sentinels agreed on\n"
     "\n"
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations. For TLS, use --tls "
@@ -398,7 +399,26 @@ static bool slots_are_released(struct ctl *c) {
     return released;
 }
 
-static int give_slots(struct ctl *c, const char *group, const char *ranges) {
+/* Returns false if the change could hide keys and is not forced. */
+static bool may_give_slots(struct ctl *c, const char *group, const char *ranges, bool forced) {
+    struct view v;
+    struct buf risks = {0};
+    const struct resp_credentials *login = c->server_login.password ? &c->server_login : &c->link.login;
+    bool ok = view_fetch(&v, &c->link);
+    if (ok) ctl_slots_find_risks(&c->link, login, buf_slice(&v.text), group, ranges, &risks);
+    fputs(buf_cstr(&risks), stdout);
+    if (ok && risks.len && !forced) {
+        snprintf(c->link.why, sizeof(c->link.why),
+                 "clients could no longer reach those keys; move or delete them first, or add --force");
+        ok = false;
+    }
+    view_deinit(&v);
+    buf_deinit(&risks);
+    return ok;
+}
+
+static int give_slots(struct ctl *c, const char *group, const char *ranges, bool forced) {
+    if (!may_give_slots(c, group, ranges, forced || c->yes)) return fail(group, c->link.why);
     printf("%s owns the slots '%s', and no others. Keys stay where they are.\n", group, ranges);
     if (!is_ok(c, ctl_command(&c->link, "SENTINEL", "SLOTS", group, ranges, NULL)))
         return fail(group, c->link.why);
@@ -433,7 +453,8 @@ static int run(struct ctl *c, int count, char **words) {
     if (strcmp(command, "failover") == 0 && (count == 2 || (count == 3 && strcmp(words[2], "--force") == 0)))
         return fail_over(c, words[1], count == 3);
     if (strcmp(command, "acks") == 0 && count == 3) return set_acks(c, words[1], words[2]);
-    if (strcmp(command, "slots") == 0 && count == 3) return give_slots(c, words[1], words[2]);
+    if (strcmp(command, "slots") == 0 && (count == 3 || (count == 4 && strcmp(words[3], "--force") == 0)))
+        return give_slots(c, words[1], words[2], count == 4);
     fputs(usage, stderr);
     return 2;
 }

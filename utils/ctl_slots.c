@@ -1,0 +1,121 @@
+/* A server in cluster mode counts its keys by slot. Any other server is scanned until one such key is found.
+ */
+#include "utils/ctl_slots.h"
+#include "common/base/num.h"
+#include "common/slots/slots.h"
+#include "sentinel/record/changes.h"
+#include <stdio.h>
+
+#define REACH_MS 2000
+
+/* The search of one primary. */
+struct search {
+    struct ctl_link link;
+    bool lost[SLOTS_COUNT];
+    int slot; /* a lost slot that has a key; -1: none was found */
+};
+
+/* Returns false for a missing reply or an error reply, and leaves the reason in s->link.why. */
+static bool is_usable(struct search *s, const struct buf *reply) {
+    if (reply && reply->ptr[0] == '-')
+        snprintf(s->link.why, sizeof(s->link.why), "%.*s", slice_shown(buf_slice(reply)) - 3, reply->ptr + 1);
+    return reply && reply->ptr[0] != '-';
+}
+
+/* Each entry is [slot, ["key-count", count]]. */
+static void read_slot_stats(struct search *s, const struct buf *reply) {
+    const char *at = reply->ptr, *end = at + reply->len;
+    struct resp_token head, slot, count;
+    if (!resp_token_next(&at, end, &head)) return;
+    while (s->slot < 0 && resp_token_next(&at, end, &head) && resp_token_next(&at, end, &slot)) {
+        const char *stats = at;
+        if (!resp_token_next(&stats, end, &head) || !resp_value_skip(&stats, end) ||
+            !resp_token_next(&stats, end, &count) || !resp_value_skip(&at, end))
+            return;
+        if (slot.count >= 0 && slot.count < SLOTS_COUNT && s->lost[slot.count] && count.count > 0)
+            s->slot = (int)slot.count;
+    }
+}
+
+static bool scan_database(struct search *s) {
+    char cursor[24] = "0";
+    do {
+        const struct buf *reply = ctl_command(&s->link, "SCAN", cursor, "COUNT", "1000", NULL);
+        struct resp_token head, token;
+        if (!is_usable(s, reply)) return false;
+        const char *at = reply->ptr, *end = at + reply->len;
+        if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &token) ||
+            !resp_token_next(&at, end, &head))
+            return false;
+        snprintf(cursor, sizeof(cursor), "%.*s", slice_shown(token.text), token.text.ptr);
+        while (s->slot < 0 && resp_token_next(&at, end, &token))
+            if (s->lost[slots_of_key(token.text)]) s->slot = (int)slots_of_key(token.text);
+    } while (s->slot < 0 && strcmp(cursor, "0") != 0);
+    return true;
+}
+
+/* Scans the databases that INFO lists as "db<number>:". */
+static bool scan_databases(struct search *s) {
+    const struct buf *reply = ctl_command(&s->link, "INFO", "keyspace", NULL);
+    struct buf info = {0};
+    bool ok = is_usable(s, reply);
+    if (ok) buf_append_slice(&info, buf_slice(reply));
+    for (const char *at = buf_cstr(&info); ok && s->slot < 0 && (at = strstr(at, "\ndb")); at++) {
+        char number[16];
+        snprintf(number, sizeof(number), "%.*s", (int)strspn(at + 3, "0123456789"), at + 3);
+        ok = is_usable(s, ctl_command(&s->link, "SELECT", number, NULL)) && scan_database(s);
+    }
+    buf_deinit(&info);
+    return ok;
+}
+
+static bool search_primary(struct search *s, const struct record_member *primary) {
+    char at[RECORD_HOST_MAX + 16];
+    snprintf(at, sizeof(at), strchr(primary->host, ':') ? "[%s]:%u" : "%s:%u", primary->host, primary->port);
+    if (!ctl_link_reach(&s->link, at, REACH_MS)) return false;
+    const struct buf *reply =
+        ctl_command(&s->link, "CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", "16383", NULL);
+    if (reply == NULL) return false;
+    if (reply->ptr[0] == '-') return scan_databases(s);
+    read_slot_stats(s, reply);
+    return true;
+}
+
+/* Before any slot is assigned, a group serves whatever keys it has. */
+static bool find_lost_slots(const struct record *before, const struct record *after, unsigned index,
+                            bool is_named, bool *lost) {
+    bool any = false;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        bool served = before->owner ? before->owner[slot] == index : is_named;
+        lost[slot] = served && after->owner[slot] != index;
+        any |= lost[slot];
+    }
+    return any;
+}
+
+void ctl_slots_find_risks(const struct ctl_link *sentinel, const struct resp_credentials *login,
+                          struct slice record, const char *group, const char *ranges, struct buf *risks) {
+    struct record before = {0}, after = {0};
+    struct buf error = {0};
+    bool valid = record_parse(&before, record, &error) && record_parse(&after, record, &error) &&
+                 record_assign_slots(&after, group, ranges, &error);
+    for (unsigned i = 0; valid && i < before.group_count; i++) {
+        const struct record_group *g = &before.groups[i];
+        struct search s = {
+            .link = {.login = *login, .tls.conf = sentinel->tls.conf, .use_tls = sentinel->use_tls},
+            .slot = -1};
+        if (!find_lost_slots(&before, &after, i, strcmp(g->name, group) == 0, s.lost)) continue;
+        bool started = ctl_link_init(&s.link);
+        if (!started || !search_primary(&s, record_primary(g)))
+            buf_printf(
+                risks,
+                "%s may have keys in the slots that it would lose. Its primary cannot be asked: %s%s.\n",
+                g->name, s.link.why, s.link.login_rejected ? " (--server-password, --server-user)" : "");
+        else if (s.slot >= 0)
+            buf_printf(risks, "%s has keys in slots that it would lose, such as slot %d.\n", g->name, s.slot);
+        if (started) ctl_link_deinit(&s.link);
+    }
+    record_deinit(&before);
+    record_deinit(&after);
+    buf_deinit(&error);
+}

@@ -1,0 +1,15 @@
+/* Finds out whether a change of slots would hide keys, which stay on their server when their slot leaves it.
+ */
+#ifndef TORC_CTL_SLOTS_H
+#define TORC_CTL_SLOTS_H
+
+#include "common/record/record.h"
+#include "utils/ctl_link.h"
+
+/* Asks the primary of each group that would lose slots if `group` were given `ranges`. Appends a line to
+ * *risks for each one that has keys in them or cannot be asked. `sentinel` lends its TLS options. An invalid
+ * change has no risks, because the sentinels reject it. */
+void ctl_slots_find_risks(const struct ctl_link *sentinel, const struct resp_credentials *login,
+                          struct slice record, const char *group, const char *ranges, struct buf *risks);
+
+#endif
