@@ -11,7 +11,8 @@
 #include "proxy/servers/tracking_conns.h"
 #include <stdio.h>
 
-#define HOPS_MAX 5 /* redirects that are followed without a pause */
+#define HOPS_MAX   5      /* redirects that are followed without a pause */
+#define BLOCKED_US 100000 /* a blocking command that took this long has waited at its rightful server */
 
 /* A request that waits to be resent. It is in no backend's queue, but keeps REQUEST_SENT so that it is not
  * freed. */
@@ -181,7 +182,11 @@ bool redirect_refused(struct backend *b, struct request *r) {
     struct servers *s = t->members[CREW_SERVERS];
     char at[TOPOLOGY_TEXT_MAX + 1];
     uint16_t slot;
-    if (begins_with(&r->reply, "-READONLY "))
+    if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) {
+        r->moved_us = 0; /* earlier redirects belong to an earlier change */
+        r->redirects = 0;
+    }
+    if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
         return waits_for_primary(b, r); /* the server was just demoted */
     if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
     if (!read_redirect(b, &r->reply, &slot, at)) return false;
@@ -249,10 +254,23 @@ void redirect_hold(const struct client *c, struct request *r, struct slice text)
     hold(t, p);
 }
 
+/* The command starts again, and so does its timeout. */
+static bool block_at_next_primary(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    if (!backend_blocks(b, r) || r->client == NULL) return false;
+    struct parked *p = LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry);
+    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
+    if (r->redirects < UINT8_MAX) r->redirects++;
+    p->waits = true;
+    retry_after(t, &p->retry, r->redirects - 1u, resend);
+    return true;
+}
+
 static bool waits_for_primary(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
-    if (b->is_private || t->closing || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
+    if (t->closing || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
     if (r->moved_us && retry_is_over(t, r->moved_us)) return false;
+    if (b->is_private) return block_at_next_primary(b, r);
     hold(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
     return true;
 }
@@ -273,6 +291,11 @@ void redirect_resume(struct thread *t, struct retry *detained) {
 
 /* A read can be retried elsewhere. Any other request is retried only if none of its bytes were sent. */
 bool redirect_lost(struct backend *b, struct request *r) {
+    if (b->retired && backend_blocks(b, r) && (r->spec->flags & COMMAND_READONLY) &&
+        !(r->flags & REQUEST_PASSING)) {
+        r->moved_us = 0;
+        return waits_for_primary(b, r);
+    }
     return reads_ask_other(b, r) || (r->text_at >= b->out.given && waits_for_primary(b, r));
 }
 

@@ -169,7 +169,9 @@ static bool may_wait(const struct transaction *t) {
 /* Parts do not follow MOVED one by one. */
 static bool part_refused(struct backend *b, struct request *r) {
     struct transaction *t = r->owner;
-    if (begins_with(&r->reply, "-READONLY ") && may_wait(t)) { /* it was primary a moment ago */
+    bool demoted = begins_with(&r->reply, "-READONLY ") ||
+                   begins_with(&r->reply, "-EXECABORT Transaction discarded because of: READONLY ");
+    if (demoted && may_wait(t)) { /* it was primary a moment ago */
         t->at[0] = '\0';
         t->moved = true;
         return false;

@@ -15,6 +15,7 @@
 #include "proxy/commands/heat.h"
 #include "proxy/commands/process_info.h"
 #include "proxy/commands/shard_info.h"
+#include "proxy/servers/health.h"
 #include "proxy/users/access.h"
 #include <stdio.h>
 
@@ -30,11 +31,18 @@ static void write_cluster(const struct page *p, struct buf *out) {
     buf_append_str(out, "cluster_enabled:0\r\n");
 }
 
+static const char *state_of(const struct servers *s) {
+    unsigned served = health_slots_served(s);
+    if (served == 0) return "fail";
+    return served < SLOTS_COUNT ? "partial" : "ok";
+}
+
 /* The map is the asking thread's. */
 static void write_shards(const struct page *p, struct buf *out) {
     const struct topology *map = p->of->servers->map;
     buf_printf(out, "proxy_map_epoch:%llu\r\nproxy_slots_owned:%u\r\nproxy_shards:%u\r\n",
                (unsigned long long)map->epoch, topology_slots_owned(map), topology_shards(map));
+    if (p->thread->conf->sentinels) buf_printf(out, "proxy_state:%s\r\n", state_of(p->of->servers));
     for (unsigned i = 0; i < p->t->server_count; i++) {
         const struct server_total *s = &p->t->servers[i];
         buf_printf(out, "%s%u:name=%s,addr=%s,slots=%u,state=%s,", s->is_replica ? "replica" : "shard", i,

@@ -31,7 +31,10 @@ static void local_ping(struct local_call *call) {
         resp_array(call->reply, 2);
         resp_bulk_cstr(call->reply, "pong");
         resp_bulk_slice(call->reply, call->argc > 1 ? call->argv[1] : SLICE(""));
-    } else if (call->argc == 1)
+    } else if (unlikely(call->client->servers->unavailable))
+        resp_error(call->reply,
+                   "CLUSTERDOWN the proxy reaches no primary that serves clients; run 'torc-ctl check'");
+    else if (call->argc == 1)
         resp_simple(call->reply, "PONG");
     else
         resp_bulk_slice(call->reply, call->argv[1]);

@@ -205,6 +205,7 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
     for (size_t at = 0; at < buf.len && b->state == BACKEND_UP;)
         at += take_piece(b, buf.bytes + at, buf.len - at);
     io_buf_return(s->io, buf);
+    if (unlikely(b->retired) && b->first == NULL) backend_close(b, "it is a replica now");
 }
 
 /* --- closing --- */
@@ -428,8 +429,11 @@ static void greet_server(struct backend *b) {
     if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
     if (b->proto == 3) greet_proto(b);
     if (b->db) greet_db(b);
-    if (b->upstream->primary)
-        send_own(b, &SLICE("READONLY"), 1, request_ignore); /* matters in cluster mode only */
+    if (conf->sentinels && !sentinel) /* Torc does not disconnect a proxy when it is demoted */
+        send_own(b,
+                 (struct slice[]){SLICE("CLIENT"), SLICE("SETINFO"), SLICE("lib-name"), SLICE("torc-proxy")},
+                 4, request_ignore);
+    if (b->upstream->primary) send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
     if (b->credentials) /* comes last, because this user may not be allowed the commands above */
         greet(b, GREETING_USER,
@@ -611,6 +615,11 @@ static void send_to_shared(struct upstream *u, struct slice command) {
 }
 
 void backends_demote(struct upstream *u) {
+    LIST_FOR(at, next, &u->backends) {
+        struct backend *b = LIST_OWNER(at, struct backend, all);
+        b->retired = b->is_private && b->first && b->holder && b->state == BACKEND_UP && b->greetings == 0;
+        if (b->is_private && !b->retired) backend_close(b, "it is a replica now");
+    }
     send_to_shared(u, SLICE("READONLY"));
 }
 
@@ -623,6 +632,10 @@ void backends_promote(struct upstream *u) {
 /* Blocking commands have their own timeout, so request-timeout does not apply. */
 static bool is_blocking(const struct request *r) {
     return r->spec && r->spec->route == ROUTE_PRIVATE && r->spec->route_kind != ROUTE_KIND_TRANSACTION;
+}
+
+bool backend_blocks(const struct backend *b, const struct request *r) {
+    return b->is_private && is_blocking(r) && r->spec->route_kind != ROUTE_KIND_WAIT;
 }
 
 /* A replaced primary either replies promptly or is stalled or cut off, so its requests time out early. */
@@ -648,6 +661,13 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         upstream_note_down(u, b->state == BACKEND_RESOLVING ? "its name is not found"
                                                             : "it does not accept connections");
         backend_close(b, u->down_why);
+        return;
+    }
+    /* A blocked read may stay on a replica that answers its health checks: it receives the same writes. */
+    bool may_stay = b->retired && backend_blocks(b, b->first) && (b->first->spec->flags & COMMAND_READONLY) &&
+                    u->latency_us;
+    if (b->retired && !may_stay && is_given_up(u, b->first, now_us)) {
+        backend_close(b, "it was replaced");
         return;
     }
     if (b->is_private) { /* its requests belong together and fail together */

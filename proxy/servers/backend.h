@@ -28,6 +28,7 @@ struct backend {
     uint8_t proto, state; /* 2 or 3; enum backend_state */
     bool is_private;
     bool idle;       /* private, without a holder or requests, and free for the next client */
+    bool retired;    /* private, and its server was demoted: it closes once its requests are answered */
     bool unasked;    /* the value being scanned is a push */
     bool opened;     /* `stream` has been opened */
     bool identifies; /* its handshake checks the server's identity, and only that marks the server as up */
@@ -87,6 +88,8 @@ void backend_read_back(struct backend *from, const struct request *r, struct buf
 void backend_confirm(struct backend *b);
 /* Closes the connection. Pending requests that cannot be rerouted fail with an error that names `why`. */
 void backend_close(struct backend *b, const char *why);
+/* Whether `r` is a blocking command, such as BLPOP, on its own connection `b`. */
+bool backend_blocks(const struct backend *b, const struct request *r);
 void backend_flush(struct backend *b); /* called at the end of a turn */
 /* True if the pending output is small enough to wait for more. */
 bool backend_gathers(const struct backend *b);
@@ -100,9 +103,10 @@ bool backends_drained(const struct upstream *u);  /* no connection or DNS lookup
 void backends_close(struct upstream *u);
 /* Closes the server's private connections, so that their clients stop waiting for keys that have moved. */
 void backends_end_private(struct upstream *u, const char *why);
-/* The server has become a replica. Sends READONLY, which cluster mode requires for reads. */
+/* The server has become a replica. Shared connections send READONLY, which it requires for reads. Private
+ * ones are retired: the server's own replies tell whether their requests have run. */
 void backends_demote(struct upstream *u);
-/* The server has become a primary. Sends READWRITE, so that in cluster mode it redirects reads if it is
+/* The server has become a primary. Sends READWRITE, so that it refuses reads if it is
  * replaced in turn. */
 void backends_promote(struct upstream *u);
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #define EJECTED_INTERVAL_US 500000
+#define UNAVAILABLE_US      2000000
 
 static void failed(struct upstream *u, const char *why) {
     const struct proxy_options *conf = u->thread->conf;
@@ -40,14 +41,17 @@ static void passed(struct upstream *u) {
                u->shard, u->at);
 }
 
+static bool is_error(const struct request *r, const char *prefix) {
+    return r->reply.len > strlen(prefix) && memcmp(r->reply.ptr, prefix, strlen(prefix)) == 0;
+}
+
 /* Errors made by the proxy report a connection failure and do not count. From a replica, MISCONF is the
  * only error that counts as an answer. */
 static bool is_answer(const struct upstream *u, const struct request *r) {
     if (r->reply.len < 4) return false;
     if (r->reply.ptr[0] != '-') return true;
     bool ours = r->flags & REQUEST_FAILED;
-    bool misconf = r->reply.len > 9 && memcmp(r->reply.ptr, "-MISCONF ", 9) == 0;
-    return !ours && (u->primary == NULL || misconf);
+    return !ours && (u->primary == NULL || is_error(r, "-MISCONF "));
 }
 
 static void checked(struct request *r) {
@@ -55,6 +59,7 @@ static void checked(struct request *r) {
     int64_t took_us = io_now_us(u->thread->io) - r->sent_us;
     char why[64];
     u->checking = false;
+    u->serves_nothing = is_error(r, "-LOADING ") || is_error(r, "-MASTERDOWN ") || is_error(r, "-BUSY ");
     if (is_answer(u, r)) {
         /* A moving average over about eight checks. 0 is reserved for "unknown". */
         u->latency_us = u->latency_us ? (u->latency_us * 7 + (uint64_t)took_us) / 8 : (uint64_t)took_us;
@@ -128,8 +133,39 @@ static void check(struct upstream *u, int64_t now_us, int64_t stalled_us) {
     if (u->resp3 == RESP3_UNKNOWN) ask_for_resp3(u, b);
 }
 
+static bool is_usable(const struct servers *s, uint16_t shard) {
+    const struct upstream *u = shard < s->count ? s->of[shard] : NULL;
+    return u == NULL || (!u->ejected && !u->serves_nothing);
+}
+
+unsigned health_slots_served(const struct servers *s) {
+    unsigned count = 0;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        count += s->map->owner[slot] != TOPOLOGY_NONE && is_usable(s, s->map->owner[slot]);
+    return count;
+}
+
+static bool serves_any_slot(const struct servers *s) {
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (s->map->owner[slot] != TOPOLOGY_NONE && is_usable(s, s->map->owner[slot])) return true;
+    return false;
+}
+
+static void update_availability(struct servers *s, int64_t now_us) {
+    if (s->thread->conf->sentinels == NULL || s->map->is_pool || serves_any_slot(s))
+        s->unserved_since_us = 0;
+    else if (s->unserved_since_us == 0)
+        s->unserved_since_us = now_us;
+    s->unavailable = s->unserved_since_us && now_us - s->unserved_since_us > UNAVAILABLE_US;
+}
+
 void health_check(struct servers *s, int64_t now_us, int64_t stalled_us) {
+    update_availability(s, now_us);
     if (s->thread->conf->health_interval_ms == 0) return;
+    if (s->thread->conf->sentinels) { /* PING and INFO need the health of shards that no client has used */
+        TOPOLOGY_FOR(i, s->map)
+        servers_upstream(s, i);
+    }
     for (unsigned i = 0; i < s->count; i++) {
         struct upstream *u = s->of[i];
         if (u == NULL) continue;

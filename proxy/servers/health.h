@@ -12,5 +12,7 @@
 /* `stalled_us` is how long this thread was unable to read its sockets. That time is not held against
  * servers. */
 void health_check(struct servers *s, int64_t now_us, int64_t stalled_us);
+/* The number of slots whose primary is not known to be unusable. */
+unsigned health_slots_served(const struct servers *s);
 
 #endif

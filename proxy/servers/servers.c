@@ -165,7 +165,6 @@ static struct upstream *assemble_shard(struct servers *s, struct spares *spares,
         replica->in_pool = false;
         if (replica->primary == NULL && (replica->connects || replica->outstanding)) {
             forget_checks(replica);
-            backends_end_private(replica, "it is a replica now");
             backends_demote(replica);
             replica->demoted_us = io_now_us(s->thread->io);
         }

@@ -35,6 +35,8 @@ struct servers {
     struct link listeners;
     struct link tracking_conns;  /* all sets of tracking connections */
     uint64_t last_conns_id;      /* the id of the newest set */
+    int64_t unserved_since_us;   /* since when no shard has passed its health checks; 0: one does */
+    bool unavailable;            /* that has lasted longer than a failover */
     bool gathers;                /* some backends hold their output until the next turn */
     struct publisher *publisher; /* first thread only */
     struct sentinels *sentinels; /* first thread only */

@@ -73,6 +73,7 @@ struct upstream {
 
     /* Health checks (health.c). */
     bool ejected, checking;
+    bool serves_nothing; /* it answered the last check with an error that data commands get too */
     enum upstream_resp3 {
         RESP3_UNKNOWN,
         RESP3_SPOKEN,

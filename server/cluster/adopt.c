@@ -197,6 +197,10 @@ bool cluster_is_recorded(const struct cluster *c) {
     return c->recorded;
 }
 
+void cluster_set_unavailable(struct cluster *c, bool unavailable) {
+    c->unavailable = unavailable;
+}
+
 static int find_member(const struct slot_map *map, const struct record_member *m) {
     for (unsigned i = 0; m && i < map->member_count; i++)
         if (map->members[i].port == m->port && strcasecmp(map->members[i].host, m->host) == 0) return (int)i;
@@ -235,6 +239,7 @@ void cluster_take_record(struct cluster *c, const struct record *r, const struct
         c->recorded = true;
         if (!same) cluster_adopt(c, &map, self);
         take_ids(c, r);
+        bus_start_probing(&c->bus);
     } else {
         log_warning(c->parts.log, "The record of the sentinels makes no slot map: %s", buf_cstr(&error));
     }

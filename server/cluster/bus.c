@@ -7,8 +7,10 @@
 #include "server/persist/migrate_link.h"
 #include <string.h>
 
-#define WAITING_MAX ((size_t)16 << 20) /* bytes queued for a slow peer; further messages are dropped */
-#define RETRY_US    100000
+#define WAITING_MAX    ((size_t)16 << 20) /* bytes queued for a slow peer; further messages are dropped */
+#define RETRY_US       100000
+#define PROBE_US       1000000
+#define UNANSWERED_MAX 3 /* probes in a row, after which a peer counts as disconnected */
 
 struct peer {
     struct link at; /* in bus.peers */
@@ -17,9 +19,11 @@ struct peer {
     struct migrate_link *link; /* NULL: none */
     char host[SLOT_MAP_HOST_MAX + 1];
     uint16_t port;
-    bool known;                       /* mark used by bus_follow: the new map lists it */
-    bool up;                          /* it has replied on this link */
-    int64_t failed_us;                /* when the last connection attempt failed; 0: it did not */
+    bool known;             /* mark used by bus_follow: the new map lists it */
+    bool up;                /* it has replied on this link */
+    int64_t failed_us;      /* when the last connection attempt failed; 0: it did not */
+    unsigned silent_probes; /* probe periods since its last reply */
+    enum bus_health health;
     struct buf waiting;               /* commands queued while the link is still sending */
     size_t waiting_count, unanswered; /* commands in `waiting`; commands that were given to the link */
 };
@@ -32,11 +36,18 @@ static struct peer *peer_of(struct link_user *user) {
 
 static void send_more(struct peer *p);
 
+static bool begins(struct slice text, const char *prefix) {
+    return text.len >= strlen(prefix) && memcmp(text.ptr, prefix, strlen(prefix)) == 0;
+}
+
 static void on_reply(struct link_user *user, struct slice text) {
     struct bus *b = peer_of(user)->bus;
     peer_of(user)->up = true;
     if (peer_of(user)->unanswered && --peer_of(user)->unanswered == 0) send_more(peer_of(user));
-    if (text.len == 0 || text.ptr[0] != '-' || b->logged_error) return;
+    bool unavailable = begins(text, ":-1") || begins(text, "-BUSY") || begins(text, "-LOADING");
+    peer_of(user)->silent_probes = 0;
+    peer_of(user)->health = unavailable ? BUS_UNAVAILABLE : BUS_ONLINE;
+    if (unavailable || !begins(text, "-") || b->logged_error) return;
     b->logged_error = true; /* every message would get the same error */
     log_warning(b->log,
                 "Cluster member %s:%d rejects pub/sub messages from this server: %.*s. Members log in to "
@@ -68,6 +79,7 @@ static void on_failed(struct link_user *user, const char *doing) {
     p->link = NULL;
     p->failed_us = p->up ? 0 : io_now_us(p->bus->io);
     p->up = false;
+    if (p->failed_us) p->health = BUS_DISCONNECTED;
     p->waiting_count = 0;
     buf_deinit(&p->waiting);
 }
@@ -128,7 +140,50 @@ static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) 
     return p;
 }
 
+/* --- probing --- */
+
+/* A silent link is replaced, because the peer's host may have dropped it without notice. */
+static void probe(struct peer *p) {
+    if (++p->silent_probes > UNANSWERED_MAX) p->health = BUS_DISCONNECTED;
+    if (p->link && p->silent_probes % (4 * UNANSWERED_MAX) == 0) {
+        link_close(p->link);
+        on_failed(&p->user, "reading");
+    }
+    if (p->link == NULL) {
+        ensure_link(p); /* its handshake is a probe */
+    } else if (p->unanswered == 0) {
+        aof_put_command(&p->waiting, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER")}, 2);
+        p->waiting_count++;
+        p->bus->sent++;
+        send_more(p);
+    }
+}
+
+static void on_probe(struct io_timer *timer) {
+    struct bus *b = LIST_OWNER(timer, struct bus, probe);
+    io_timer_set(b->io, timer, io_now_us(b->io) + PROBE_US);
+    LIST_FOR(at, next, &b->peers) {
+        probe(LIST_OWNER(at, struct peer, at));
+    }
+}
+
+void bus_start_probing(struct bus *b) {
+    if (b->io && !io_timer_is_set(&b->probe)) io_timer_set(b->io, &b->probe, io_now_us(b->io) + PROBE_US);
+}
+
+enum bus_health bus_health_of(const struct bus *b, const struct slot_map_member *m) {
+    if (!io_timer_is_set(&b->probe)) return BUS_ONLINE;
+    for (const struct link *at = b->peers.next; at != &b->peers; at = at->next) {
+        const struct peer *p = LIST_OWNER(at, struct peer, at);
+        if (p->port == m->port && strcmp(p->host, m->host) == 0) return p->health;
+    }
+    return BUS_ONLINE;
+}
+
+/* --- the bus --- */
+
 void bus_init(struct bus *b) {
+    io_timer_init(&b->probe, on_probe);
     list_init(&b->peers);
     list_init(&b->links);
 }
@@ -164,6 +219,7 @@ void bus_publish(struct bus *b, struct slice channel, struct slice message) {
 }
 
 bool bus_stop(struct bus *b) {
+    if (b->io) io_timer_cancel(b->io, &b->probe);
     LIST_FOR(at, next, &b->peers) {
         drop(LIST_OWNER(at, struct peer, at));
     }

@@ -5,7 +5,10 @@
  *             └─► CLUSTER DELIVER, over a link to every other member of the map ─► their subscribers
  *
  * As always in pub/sub, delivery is at most once: messages for a server that is too slow or unreachable are
- * dropped. */
+ * dropped.
+ *
+ * Servers that sentinels manage also send an empty CLUSTER DELIVER each second, to report the health of the
+ * other members. No routing or failover depends on the result. */
 #ifndef TORC_CLUSTER_BUS_H
 #define TORC_CLUSTER_BUS_H
 
@@ -21,6 +24,7 @@ struct bus {
     void (*credentials)(void *owner, const char **user, struct slice *password);
     void *owner;
     struct link peers, links;
+    struct io_timer probe; /* set while it probes its peers */
     uint64_t sent, received;
     bool logged_error; /* an error reply from a peer has been logged */
 };
@@ -29,6 +33,13 @@ void bus_init(struct bus *b);
 /* Sets the peers to all members of `map` except the one at index `self`. */
 void bus_follow(struct bus *b, const struct slot_map *map, int self);
 void bus_publish(struct bus *b, struct slice channel, struct slice message);
+void bus_start_probing(struct bus *b);
+enum bus_health {
+    BUS_ONLINE,      /* also for any member while the bus does not probe */
+    BUS_UNAVAILABLE, /* it replies, but serves no clients */
+    BUS_DISCONNECTED,
+};
+enum bus_health bus_health_of(const struct bus *b, const struct slot_map_member *m);
 /* Closes all links. Returns false while some are still closing. */
 bool bus_stop(struct bus *b);
 

@@ -53,6 +53,8 @@ struct record_group;
 void cluster_take_record(struct cluster *c, const struct record *r, const struct record_group *group,
                          const char *member);
 bool cluster_is_recorded(const struct cluster *c); /* that has happened */
+/* Sets whether this server serves no clients, for its own CLUSTER replies and those of the other members. */
+void cluster_set_unavailable(struct cluster *c, bool unavailable);
 
 /* The section of INFO. */
 void cluster_register_info(struct cluster *c, struct info_registry *registry);

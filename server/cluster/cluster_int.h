@@ -26,6 +26,7 @@ struct cluster {
     int self;                          /* index of the member that this server is, or CLUSTER_NOBODY */
     uint16_t shard;                    /* its shard, or SLOT_MAP_NONE */
     bool replica;                      /* of that shard */
+    bool unavailable;                  /* see cluster_set_unavailable */
     struct bus bus;
     struct exec_gate gate;
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */

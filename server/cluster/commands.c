@@ -20,14 +20,15 @@ static void cmd_asking(struct call *call) {
     if (cluster_is_on(call)) resp_ok(call->reply); /* no slot is ever half here: nothing changes */
 }
 
+/* The proxy also uses these two without cluster mode (server/guard/readiness.h). */
 static void cmd_readonly(struct call *call) {
-    if (!cluster_is_on(call)) return;
+    if (!(call->session->flags & SESSION_PROXY) && !cluster_is_on(call)) return;
     call->session->flags |= SESSION_READONLY;
     resp_ok(call->reply);
 }
 
 static void cmd_readwrite(struct call *call) {
-    if (!cluster_is_on(call)) return;
+    if (!(call->session->flags & SESSION_PROXY) && !cluster_is_on(call)) return;
     call->session->flags &= ~(uint32_t)SESSION_READONLY;
     resp_ok(call->reply);
 }
@@ -84,7 +85,7 @@ static bool may_deliver(const struct cluster *c, const struct session *s, struct
 }
 
 /* A message that was published at another server: for the subscribers of this one. Without one it only says
- * who is there. */
+ * who is there. A server that serves no clients replies -1. */
 static void cmd_cluster_deliver(struct call *call) {
     struct cluster *c = call->module;
     if (!cluster_is_on(call)) return;
@@ -98,11 +99,9 @@ static void cmd_cluster_deliver(struct call *call) {
     }
     c->bus.received++;
     call->session->flags |= SESSION_PEER;
-    if (call->argc == 2) {
-        resp_int(call->reply, 0);
-        return;
-    }
-    resp_int(call->reply, (int64_t)pubsub_publish(c->parts.pubsub, call->argv[2], call->argv[3], false));
+    size_t receivers =
+        call->argc == 2 ? 0 : pubsub_publish(c->parts.pubsub, call->argv[2], call->argv[3], false);
+    resp_int(call->reply, c->unavailable ? -1 : (int64_t)receivers);
 }
 
 /* --- about itself and others --- */

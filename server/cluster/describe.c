@@ -1,13 +1,26 @@
 /* The map in Redis's words: CLUSTER INFO, NODES, SLOTS, SHARDS, REPLICAS, and the section of INFO.
  *
- * What a gossiping cluster would have found out about others (pings, failures, offsets) nobody knows here,
- * and the answers say of every member what the map says: it is there. Its bus port is 0. That messages were
- * sent tells others, as in Redis, that servers pass on what is published. */
+ * Ping times and offsets are not known here. Failures are known where sentinels make the map (bus.h); with
+ * any other map every member is reported as online. The bus port is 0. That messages were sent tells others,
+ * as in Redis, that servers pass on what is published. */
 #include "common/io/io_stream.h"
 #include "server/cluster/cluster_int.h"
 #include <string.h>
 
+static enum bus_health member_health(const struct cluster *c, unsigned index) {
+    if ((int)index == c->self) return c->unavailable ? BUS_UNAVAILABLE : BUS_ONLINE;
+    return bus_health_of(&c->bus, &c->map.members[index]);
+}
+
 /* --- CLUSTER INFO --- */
+
+static unsigned failed_slots(const struct cluster *c) {
+    unsigned count = 0;
+    for (unsigned i = 0; i < c->map.shard_count; i++)
+        if (c->map.shards[i].slots && member_health(c, c->map.shards[i].primary) != BUS_ONLINE)
+            count += c->map.shards[i].slots;
+    return count;
+}
 
 static unsigned shards_with_slots(const struct slot_map *m) {
     unsigned count = 0;
@@ -25,10 +38,12 @@ void cmd_cluster_info(struct call *call) {
     if (!cluster_is_on(call)) return;
     struct buf text = {0};
     unsigned long long epoch = c->map.epoch;
-    buf_printf(&text, "cluster_state:%s\r\n", cluster_is_up(c) ? "ok" : "fail");
+    unsigned failed = failed_slots(c);
+    bool ok = cluster_is_up(c) && !c->unavailable && (failed == 0 || !c->conf.full_coverage);
+    buf_printf(&text, "cluster_state:%s\r\n", ok ? "ok" : "fail");
     buf_printf(&text, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", c->map.assigned,
-               c->map.assigned);
-    buf_printf(&text, "cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n");
+               c->map.assigned - failed);
+    buf_printf(&text, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", failed);
     buf_printf(&text, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", members_known(c),
                shards_with_slots(&c->map));
     buf_printf(&text, "cluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n", epoch, epoch);
@@ -70,9 +85,11 @@ static void put_member(const struct cluster *c, unsigned index, struct buf *out)
     const struct slot_map_member *m = &c->map.members[index];
     char id[CLUSTER_ID_CHARS + 1], primary[CLUSTER_ID_CHARS + 1] = "-";
     if (m->replica) cluster_member_id(c, c->map.shards[m->shard].primary, primary);
-    buf_printf(out, "%s %s:%d@0 %s%s %s 0 0 %llu connected", cluster_member_id(c, index, id), m->host,
-               m->port, (int)index == c->self ? "myself," : "", m->replica ? "slave" : "master", primary,
-               (unsigned long long)c->map.epoch);
+    enum bus_health health = member_health(c, index);
+    buf_printf(out, "%s %s:%d@0 %s%s%s %s 0 0 %llu %s", cluster_member_id(c, index, id), m->host, m->port,
+               (int)index == c->self ? "myself," : "", m->replica ? "slave" : "master",
+               health == BUS_ONLINE ? "" : ",fail", primary, (unsigned long long)c->map.epoch,
+               health == BUS_DISCONNECTED ? "disconnected" : "connected");
     if (!m->replica) put_slots(c, m->shard, out);
 }
 
@@ -188,7 +205,10 @@ static void reply_field(struct resp_writer *w, const char *name, const char *val
     resp_bulk_cstr(w, value);
 }
 
-static void reply_node(struct resp_writer *w, const char *id, const char *host, uint16_t port, bool replica) {
+static void reply_node(struct resp_writer *w, const char *id, const char *host, uint16_t port, bool replica,
+                       enum bus_health health) {
+    static const char *const health_names[] = {
+        [BUS_ONLINE] = "online", [BUS_UNAVAILABLE] = "loading", [BUS_DISCONNECTED] = "fail"};
     struct io_addr addr;
     bool is_ip = host[0] == '\0' || io_addr_parse(&addr, host, port);
     resp_map(w, is_ip ? 7 : 8);
@@ -201,7 +221,7 @@ static void reply_node(struct resp_writer *w, const char *id, const char *host, 
     reply_field(w, "role", replica ? "replica" : "master");
     resp_bulk_cstr(w, "replication-offset");
     resp_int(w, 0);
-    reply_field(w, "health", "online");
+    reply_field(w, "health", health_names[health]);
 }
 
 static void reply_shard_slots(struct resp_writer *w, const struct slot_map *m, uint16_t shard) {
@@ -228,7 +248,8 @@ static void reply_shard(struct call *call, uint16_t shard) {
     for (unsigned i = 0; i < c->map.member_count; i++) {
         const struct slot_map_member *m = &c->map.members[i];
         if (m->shard != shard) continue;
-        reply_node(call->reply, cluster_member_id(c, i, id), m->host, m->port, m->replica);
+        reply_node(call->reply, cluster_member_id(c, i, id), m->host, m->port, m->replica,
+                   member_health(c, i));
         count++;
     }
     resp_deferred_fill(call->reply, header, RESP_ARRAY, count);
@@ -245,7 +266,7 @@ static void reply_single_node_shard(struct call *call) {
     resp_array(call->reply, 0);
     resp_bulk_cstr(call->reply, "nodes");
     resp_array(call->reply, 1);
-    reply_node(call->reply, cluster_own_id(c, id), host, port, false);
+    reply_node(call->reply, cluster_own_id(c, id), host, port, false, BUS_ONLINE);
 }
 
 void cmd_cluster_shards(struct call *call) {

@@ -12,6 +12,7 @@
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
 #include "server/guard/guard_int.h"
+#include "server/guard/readiness.h"
 
 #define RETRY_US 50000
 
@@ -24,7 +25,8 @@ static bool is_fenced_replica(void *owner) {
 
 /* The error begins with LOADING, because client libraries know that prefix and retry. */
 static const char *reject_data_commands(void *owner, const struct call *call) {
-    if ((call->command_flags & COMMAND_LOADING) || call->spec->id == CMD_PING) return NULL;
+    if (call->command_flags & COMMAND_LOADING) return NULL;
+    if (call->spec->id == CMD_PING && (call->session->flags & SESSION_SUBSCRIBED)) return NULL;
     return "LOADING this server has restarted, and waits for its sentinels to say whether it is up to date";
 }
 
@@ -36,8 +38,11 @@ static bool holds_commands(void *owner) {
 static void on_dismissal(struct io_timer *timer) {
     struct guard *g = LIST_OWNER(timer, struct guard, dismissal);
     /* Cluster clients are redirected by MOVED instead. */
-    if (repl_is_replica(g->parts.repl) && !cluster_enabled(g->parts.cluster))
+    if (!repl_is_replica(g->parts.repl) || cluster_enabled(g->parts.cluster)) return;
+    if (list_empty(&g->hold.sessions))
         g->parts.dismiss(g->parts.owner);
+    else /* held commands get their replies first */
+        io_timer_set(g->parts.io, timer, io_now_us(g->parts.io) + RETRY_US);
 }
 
 /* --- commands that wait for the disk --- */
@@ -195,6 +200,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->observer = (struct exec_observer){.owner = g, .active = never, .gone = session_gone};
     exec_add_gate(parts->exec, &g->gate);
     stale_data_start(g);
+    readiness_add_gate(g);
     exec_add_hold(parts->exec, &g->hold);
     exec_add_observer(parts->exec, &g->observer);
     parts->repl->replicas.counts = replica_counts;
@@ -281,6 +287,7 @@ static void write_info(struct buf *out, void *module) {
     buf_printf(out, "guard_group:%s\r\nguard_state:%s\r\nguard_epoch:%llu\r\nguard_record_version:%llu\r\n",
                g->group ? g->group->name : "", member_state_name(guard_member_state(g)),
                (unsigned long long)guard_min_epoch(g), (unsigned long long)g->record.version);
+    buf_printf(out, "guard_serving:%d\r\n", !g->unavailable);
 }
 
 void guard_register_info(struct guard *g, struct info_registry *registry) {

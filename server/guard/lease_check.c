@@ -11,6 +11,7 @@
 #include "common/base/panic.h"
 #include "server/guard/guard_int.h"
 #include "server/guard/lease.h"
+#include "server/guard/readiness.h"
 
 #define ASK_REPLICAS_US 250000 /* replicas are asked when less than this is left of the lease */
 #define ASK_AGAIN_US    100000
@@ -96,6 +97,7 @@ static void check_invariants(const struct guard *g) {
 void guard_publish(struct guard *g) {
     struct heartbeat_board *b = &g->heartbeat.board;
     check_invariants(g);
+    readiness_update(g);
     BOARD_PUT(b->primary, guard_reports_primary(g));
     BOARD_PUT(b->epoch, guard_epoch(g));
     BOARD_PUT(b->version, guard_satisfied_version(g));

@@ -14,8 +14,9 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/guard/guard_int.h"
+#include "server/guard/readiness.h"
 
-#define DISMISSAL_US 50000 /* delay before clients are disconnected, so that held commands get replies */
+#define DISMISSAL_US 50000 /* minimum delay before clients are disconnected; the proxy never is */
 
 static bool is_named_primary(const struct guard *g) {
     return strcmp(g->group->primary, g->store.now.member) == 0;
@@ -135,6 +136,7 @@ static void become_unmanaged(struct guard *g, const struct record_group *was) {
     if (guard_state_withholds_replies(g->state)) guard_fail_withheld_replies(g);
     log_notice(g->parts.log, "No sentinels manage this server any more");
     guard_state_change(&g->state, GUARD_UNMANAGED);
+    readiness_update(g);
     g->epoch = g->handover_epoch = g->satisfied_version = 0;
     g->caught_up_epoch = GUARD_NO_EPOCH;
 }

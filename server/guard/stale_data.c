@@ -33,7 +33,8 @@ static bool is_active(void *owner) {
 /* Client libraries and the proxy retry after LOADING, and look for the new primary after READONLY. The first
  * case also rejects PSYNC, so that no replica copies the empty data set. */
 static const char *check(void *owner, const struct call *call) {
-    if ((call->command_flags & COMMAND_LOADING) || call->spec->id == CMD_PING) return NULL;
+    if (call->command_flags & COMMAND_LOADING) return NULL;
+    if (call->spec->id == CMD_PING && (call->session->flags & SESSION_SUBSCRIBED)) return NULL;
     if (awaits_first_record(owner))
         return "LOADING this server has 'sentinel-managed yes' and no record, so it waits for its sentinels";
     if (!(call->command_flags & (COMMAND_READONLY | COMMAND_WRITE | COMMAND_MAY_REPLICATE)) ||

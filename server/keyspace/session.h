@@ -45,6 +45,7 @@ enum session_flags {
     SESSION_RESTRICTED = 1u << 25,    /* its user may not do everything */
     SESSION_TRACKS = 1u << 26,        /* it is told when what it read changes */
     SESSION_WANTS_DRY_RUN = 1u << 27, /* sent SCRIPT DEBUG YES: its EVAL commands are rejected */
+    SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
 };
 #define SESSION_ATTENTION                                                                                    \
     (SESSION_NEEDS_AUTH | SESSION_MULTI | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_CLOSE_AFTER_REPLY | \

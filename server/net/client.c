@@ -211,6 +211,8 @@ void net_dismiss(struct net *net) {
     LIST_FOR(it, tmp, &net->clients) {
         struct client *c = LIST_OWNER(it, struct client, all);
         if (c->session.flags & (SESSION_REPLICA | SESSION_PEER)) continue;
+        if ((c->session.flags & (SESSION_PROXY | SESSION_SUBSCRIBED | SESSION_MONITOR)) == SESSION_PROXY)
+            continue;
         if (c->session.last_command == NULL) continue; /* it is new, and will hear it by itself */
         session_close(&c->session, !client_waits(c));
     }

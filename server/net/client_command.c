@@ -50,6 +50,7 @@ void cmd_client_setinfo(struct call *call) {
     if (!client_text_ok(call, call->argv[2], call->argv[3])) return;
     struct client_names *names = client_names_of(c);
     client_set_name(lib_name ? &names->lib_name : &names->lib_ver, call->argv[3]);
+    if (lib_name && slice_is(call->argv[3], "torc-proxy")) call->session->flags |= SESSION_PROXY;
     resp_ok(call->reply);
 }
 

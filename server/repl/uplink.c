@@ -352,9 +352,10 @@ static bool fail_handshake(struct uplink *u, const char *what, struct slice line
     return false;
 }
 
+/* A primary without a lease answers MASTERDOWN, and needs its replicas to get one. */
 static bool is_valid_ping_reply(struct slice line) {
     return line.ptr[0] == '+' || begins(line, "-NOAUTH") || begins(line, "-NOPERM") ||
-           begins(line, "-ERR operation not permitted");
+           begins(line, "-MASTERDOWN this server holds") || begins(line, "-ERR operation not permitted");
 }
 
 static bool handle_reply(struct connection *c, struct slice line) {

@@ -70,8 +70,8 @@ class Node(Process):
             return self.client(socket_timeout=5).ping()
         except redis.AuthenticationError:
             return True
-        except redis.RedisError:
-            return False
+        except redis.RedisError as error:
+            return "its sentinels" in str(error) or "reaches no primary" in str(error)  # it runs, and waits for the others
 
     def wipe(self):
         """Empties its folder, like a new disk."""
