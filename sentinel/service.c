@@ -13,7 +13,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "sentinel/control/probe.h"
+#include "sentinel/control/controller.h"
 #include "sentinel/members/own_address.h"
 #include "sentinel/members/shared_settings.h"
 #include "sentinel/members/withdrawal.h"

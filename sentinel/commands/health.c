@@ -4,7 +4,7 @@
 #include "sentinel/health/health.h"
 #include "common/base/mem.h"
 #include "sentinel/commands/commands.h"
-#include "sentinel/control/probe.h"
+#include "sentinel/control/controller.h"
 #include <stdio.h>
 
 #define WAIT_US 1000000

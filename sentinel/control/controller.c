@@ -7,7 +7,7 @@
  *      refuse <group> <epoch>        fence: renew no lease of a primary below this epoch
  *      refused <group> <epoch> <µs>  the sender's fence epoch, and the time since its last renewal
  *      down <group> <epoch>          the sender sees this epoch's primary down; 0 means up again
- *      probe …, probed …             see probe.h
+ *      probe …, probed …             see probe.c
  *
  * The state file holds the fences and the register's state:
  *

@@ -139,4 +139,24 @@ const char *controller_promoter(const struct controller *c, const char *group);
 /* Whether this sentinel has recently heard from a majority of sentinels, counting itself. */
 bool controller_has_majority(const struct controller *c);
 
+/* --- proof that the voters work (probe.c) --- */
+
+enum voter_state {
+    VOTER_SILENT,     /* it has not answered */
+    VOTER_OUTSIDE,    /* it is not a member of this sentinel's configuration */
+    VOTER_DISK_FAILS, /* its last write failed, or hangs */
+    VOTER_UNPROVED,   /* it sends other messages but no probes, as older releases do */
+    VOTER_READY,
+};
+
+/* Starts a round. With `fresh`, every voter also tests its disk now. */
+void controller_probe(struct controller *c, bool fresh, int64_t now_us);
+/* Call on every tick. It starts a round each second, and tests this sentinel's disk every ten. */
+void controller_probe_tick(struct controller *c, int64_t now_us);
+/* What the answers to rounds that began at or after `since_us` say about a sentinel, which may be this one.
+ */
+enum voter_state controller_voter_state(const struct controller *c, const char *id, int64_t since_us);
+/* Whether the final answer of this sentinel to a round since then may still arrive. */
+bool controller_awaits_voter(const struct controller *c, const char *id, int64_t since_us);
+
 #endif

@@ -14,7 +14,6 @@
 #include "common/base/map.h"
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
-#include "sentinel/control/probe.h"
 #include "sentinel/control/stalls.h"
 #include "sentinel/register/register.h"
 
@@ -107,6 +106,23 @@ struct membership {
     bool is_out;              /* this sentinel has been replaced or dropped */
     int64_t rejoin_us;        /* when it starts asking to join again */
     unsigned rejoins, asked;  /* how often it was out recently, and how many requests it has sent */
+};
+
+struct probe_peer {
+    char id[RECORD_ID_LEN + 1]; /* "": the entry is free */
+    int64_t round_us;           /* start of the latest round that it answered; 0: none */
+    int64_t asked_us;           /* when its last probe arrived */
+    uint64_t configuration;
+    bool disk_fails, writing;
+    int64_t owed_round; /* its fresh round, which is answered again when the write ends; 0: none */
+};
+
+struct probes {
+    struct probe_peer peers[RECORD_SENTINELS_MAX];
+    int64_t round_us;   /* start of the last round, which is also the round's number */
+    int64_t written_us; /* when the last write of the state ended */
+    int64_t writing_us; /* when a tick first saw the current write; 0: there is none */
+    bool write_failed;
 };
 
 struct controller {
@@ -206,5 +222,11 @@ void report_reconfiguration(struct controller *c, struct watched_group *w);
 /* Emits +reboot and role-change events. Call it before `next` replaces the member's observed state. */
 void report_observed_state(struct controller *c, struct watched_group *w, const struct watched_member *m,
                            const struct observed_state *next);
+
+/* --- probe.c --- */
+void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh);
+void probe_on_answer(struct controller *c, const char *from, int64_t round, uint64_t configuration,
+                     struct slice disk);
+void probe_on_stored(struct controller *c, bool ok);
 
 #endif

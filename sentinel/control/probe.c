@@ -1,7 +1,14 @@
-/* The probe rounds that probe.h describes. A round's number is its start time on the asking sentinel's clock.
- */
-#include "sentinel/control/probe.h"
+/* Proof that the voters work. A probe round asks every sentinel in the record whether it is a member of the
+ * current configuration and can write its state, which is all that a Paxos round or a fence needs of it.
+ * Unlike a read of the register, it cannot pre-empt a failover's ballot, and it shows which voter fails.
+ *
+ *      probe <round> <fresh>                      if fresh is 1, write the state now and answer again then
+ *      probed <round> <configuration> <disk>      configuration 0: not a member; disk: ok, writing or failed
+ *
+ * Sentinels of release 1592ee1 ignore probes. A round's number is its start time on the asking
+ * sentinel's clock. */
 #include "common/base/panic.h"
+#include "sentinel/control/controller.h"
 #include "sentinel/control/controller_int.h"
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
 /* Reports a possible loss of writes, data that members have kept aside, and extra time after needless
  * failovers. */
-#include "sentinel/health/checks.h"
+#include "sentinel/health/health.h"
 #include <stdlib.h>
 
 static void check_possible_loss(const struct record_group *g, struct findings *out) {

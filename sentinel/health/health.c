@@ -1,5 +1,5 @@
 /* The lists of checks, and the check that there is anything to monitor. */
-#include "sentinel/health/checks.h"
+#include "sentinel/health/health.h"
 
 #define PROOF_US 3000000 /* how long a probe round counts */
 

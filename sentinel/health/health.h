@@ -35,4 +35,25 @@ unsigned health_usable_voters(const struct health *h);
 /* Whether a connected sentinel has yet to answer a round since h->since_us. */
 bool health_awaits_voters(const struct health *h);
 
+/* The checks that health.c lists. */
+
+/* --- voters.c --- */
+health_deployment_check check_voters;
+health_group_check check_quorum;
+
+/* --- servers.c --- */
+health_group_check check_primary, check_replicas;
+/* For a monitored group that the record lacks. */
+void check_unrecorded(const struct health *h, const struct group_settings *g, struct findings *out);
+
+/* --- shared.c --- */
+health_group_check check_shared;
+
+/* --- slots.c --- */
+health_deployment_check check_slot_owners;
+health_group_check check_group_slots;
+
+/* --- elections.c --- */
+health_group_check check_elections;
+
 #endif

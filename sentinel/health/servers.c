@@ -1,7 +1,7 @@
 /* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
  * which nothing is known counts as failed. */
 #include "common/resp/resp_reply.h"
-#include "sentinel/health/checks.h"
+#include "sentinel/health/health.h"
 #include <stdio.h>
 
 #define LONG_TURN_MS 1000

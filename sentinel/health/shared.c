@@ -2,7 +2,7 @@
  *
  * The facts come from each member's last reply to GUARD SYNC (sentinel/members/relay.h). A member that has
  * not got the latest change yet is not compared. */
-#include "sentinel/health/checks.h"
+#include "sentinel/health/health.h"
 
 static bool is_current(const struct health *h, const struct server *s) {
     return s && server_is_up(s) && s->shared.state == SHARED_COPY_KNOWN &&

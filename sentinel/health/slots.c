@@ -1,5 +1,5 @@
 /* Checks that every slot has one owner, and that no primary holds keys in the slots of others. */
-#include "sentinel/health/checks.h"
+#include "sentinel/health/health.h"
 
 void check_slot_owners(const struct health *h, struct findings *out) {
     const struct record *r = h->record;

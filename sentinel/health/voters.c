@@ -1,6 +1,6 @@
-/* Checks that enough sentinels can vote, by the latest probe round (sentinel/control/probe.h). */
-#include "sentinel/control/probe.h"
-#include "sentinel/health/checks.h"
+/* Checks that enough sentinels can vote, by the latest probe round (sentinel/control/probe.c). */
+#include "sentinel/control/controller.h"
+#include "sentinel/health/health.h"
 
 static enum voter_state state_of(const struct health *h, const struct record_sentinel *s) {
     enum voter_state state = controller_voter_state(h->controller, s->id, h->since_us);

@@ -20,7 +20,7 @@ static void cmd_asking(struct call *call) {
     if (cluster_is_on(call)) resp_ok(call->reply); /* no slot is ever half here: nothing changes */
 }
 
-/* The proxy also uses these two without cluster mode (server/guard/readiness.h). */
+/* The proxy also uses these two without cluster mode (server/guard/readiness.c). */
 static void cmd_readonly(struct call *call) {
     if (!(call->session->flags & SESSION_PROXY) && !cluster_is_on(call)) return;
     call->session->flags |= SESSION_READONLY;

@@ -12,7 +12,6 @@
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
 #include "server/guard/guard_int.h"
-#include "server/guard/readiness.h"
 
 #define RETRY_US 50000
 

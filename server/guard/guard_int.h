@@ -39,4 +39,9 @@ uint64_t guard_min_epoch(const struct guard *g);
  * on as many replicas as that version requires. */
 uint64_t guard_satisfied_version(struct guard *g);
 
+/* --- readiness.c --- */
+void readiness_add_gate(struct guard *g);
+/* Call at the end of each turn of a managed server. */
+void readiness_update(struct guard *g);
+
 #endif

@@ -11,7 +11,6 @@
 #include "common/base/panic.h"
 #include "server/guard/guard_int.h"
 #include "server/guard/lease.h"
-#include "server/guard/readiness.h"
 
 #define ASK_REPLICAS_US 250000 /* replicas are asked when less than this is left of the lease */
 #define ASK_AGAIN_US    100000

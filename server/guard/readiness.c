@@ -1,6 +1,12 @@
-/* The gate and the state that readiness.h describes. */
-#include "server/guard/readiness.h"
+/* What a managed server tells clients and monitors when it cannot serve them as the primary.
+ *
+ * - PING fails while data commands fail or have been held for long, so that readiness probes see it.
+ * - CLUSTER NODES, SHARDS and INFO, and INFO's guard_serving, report the same.
+ * - A demoted primary disconnects its clients, but not the proxy, which could not tell whether its writes in
+ *   flight had run. A replica instead refuses a proxy's data commands unless the connection has sent
+ * READONLY. */
 #include "commands/command_ids.h"
+#include "server/guard/guard_int.h"
 
 #define LONG_HOLD_US 3000000 /* longer than a failover, during which clients only wait */
 

@@ -14,7 +14,6 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/guard/guard_int.h"
-#include "server/guard/readiness.h"
 
 #define DISMISSAL_US 50000 /* minimum delay before clients are disconnected; the proxy never is */
 
