@@ -9,13 +9,15 @@ static bool is_current(const struct health *h, const struct server *s) {
            s->shared.digest == h->monitored->relay.value.digest;
 }
 
-/* The server that all others are compared with: the first primary that answers. */
-static const struct server *reference_of(const struct health *h) {
-    for (unsigned i = 0; i < h->record->group_count; i++) {
+/* The server that the group's members are compared with. For a shard it is the first shard's primary that
+ * answers. Any other group may serve an unrelated application, so it is compared with its own primary. */
+static const struct server *reference_of(const struct health *h, const struct record_group *g) {
+    for (unsigned i = 0; g->slots && i < h->record->group_count; i++) {
         const struct server *s = monitored_find(h->monitored, h->record->groups[i].primary);
-        if (is_current(h, s)) return s;
+        if (h->record->groups[i].slots && is_current(h, s)) return s;
     }
-    return NULL;
+    const struct server *own = monitored_find(h->monitored, g->primary);
+    return is_current(h, own) ? own : NULL;
 }
 
 static void check_can_share(const struct health *h, const char *group, const struct server *s,
@@ -60,7 +62,7 @@ static void check_copy(const char *group, const struct server *s, const struct s
 }
 
 void check_shared(const struct health *h, const struct record_group *g, struct findings *out) {
-    const struct server *reference = reference_of(h);
+    const struct server *reference = reference_of(h, g);
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct server *s = monitored_find(h->monitored, g->members[i].id);
         if (is_current(h, s))
