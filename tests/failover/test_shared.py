@@ -220,3 +220,17 @@ def test_an_idle_proxy_does_not_ask_for_the_list_of_users(deployment):
     assert calls("acl|list") == lists
     run(primary, "ACL", "SETUSER", "former", "-ping")
     wait_until(lambda: calls("acl|list") == lists + 1, "the proxy has noticed the change", pause_s=0.1)
+
+
+def test_shared_users_and_options_override_the_servers_files(sandbox):
+    acl_file = sandbox.folder / "users.acl"
+    acl_file.write_text("user former on >old ~* +@all\n")
+    deployment = Deployment(sandbox, {GROUP: 2}, use_ctl=True, tolerant=True,
+                            server_options=("--aclfile", acl_file, "--appendonly", "no")).start(replicate=False)
+    make_changes(deployment)
+    assert change(deployment, "CONFIG", "SET", "timeout", 700, "appendonly", "yes", "SHARD") == b"OK"
+    replica = deployment.replicas()[0]
+    wait_until(lambda: option(replica, "timeout") == "700", "the replica has the options")
+    assert run(replica, "ACL", "LOAD") == b"OK" and has_changes(replica)
+    replica.restart()
+    assert has_changes(replica) and replica.info("persistence")["aof_enabled"] == 1

@@ -101,3 +101,37 @@ start_server {tags {guard torc external:skip} overrides {repl-diskless-sync-dela
         }
     }
 }
+
+start_server {tags {guard torc external:skip}} {
+    set deployment 0123456789abcdef
+
+    test "An unmanaged server shares nothing" {
+        assert_error "NOTSHARED *" {r guard share config set timeout 5}
+        assert_error "ERR Only ACL SETUSER*" {r guard share config get timeout}
+        assert_error "TRYAGAIN *" {r guard sync $deployment 0 0 spreading ""}
+    }
+
+    test "GUARD SYNC applies entries, but no option of one process" {
+        r guard adopt [member 1] "[guard_record 1 1 1 [srv port]]deployment $deployment\n"
+        assert_error "ERR Line 2 *" {r guard sync $deployment 0 0 spreading "1 1 option timeout 900\nnonsense\n"}
+        assert_equal {timeout 0} [r config get timeout]
+        set reply [r guard sync $deployment 3 2 spreading "1 1 option timeout 900\n2 2 option dbfilename other.rdb\n"]
+        assert_equal {3 2 {} dbfilename} [list {*}[lrange $reply 0 2] [lindex $reply 6]]
+        assert_equal {{timeout 900} {dbfilename dump.rdb}} [list [r config get timeout] [r config get dbfilename]]
+    }
+
+    test "GUARD SHARE replies when the change has settled, and hides its password" {
+        r config set slowlog-log-slower-than 0
+        r guard sync $deployment 3 2 spreading ""
+        set waiting [redis_deferring_client]
+        $waiting guard share acl setuser shop on >secret
+        wait_for_condition 500 10 {"shop" in [r acl users]} else { fail "the user was not created" }
+        lassign [r guard sync $deployment 3 2 settled ""] digest newest entries disk clients
+        assert_match "* user shop *" $entries
+        assert_equal waiting $clients
+        r guard sync $deployment $digest $newest settled ""
+        assert_equal OK [$waiting read]
+        assert_no_match *secret* "$entries [r slowlog get -1]"
+        $waiting close
+    }
+}

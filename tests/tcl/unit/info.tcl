@@ -86,7 +86,7 @@ start_server {tags {info}} {
         set missing {}
         set text [r info everything]
         foreach field {torc_version io_engine io_engine_reason keyspace_chain_max turn_max_usec turn_max_cpu_usec
-            turn_max_command turns_over_5ms} {
+            turn_max_command turns_over_5ms acl_users_version} {
             if {[string first "\n$field:" $text] < 0} { lappend missing $field }
         }
         set missing

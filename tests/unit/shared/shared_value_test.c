@@ -33,8 +33,14 @@ static void a_change_is_newer_even_if_the_clock_goes_back(void **state) {
 }
 
 static void invalid_text_changes_nothing(void **state) {
-    static const char *const lines[] = {"2 1 user a",     "2 1 user a b c\n", "0 1 user a b\n",   "2 x user a b\n",
-                                        "2 1 other a b\n", "2 1 user a \"b\n", "2 1 user a\n",     "\n",
+    static const char *const lines[] = {"2 1 user a",
+                                        "2 1 user a b c\n",
+                                        "0 1 user a b\n",
+                                        "2 x user a b\n",
+                                        "2 1 other a b\n",
+                                        "2 1 user a \"b\n",
+                                        "2 1 user a\n",
+                                        "\n",
                                         "18446744073709551615 1 user a b\n"};
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
         struct shared_value v = {0};
