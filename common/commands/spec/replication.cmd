@@ -81,7 +81,7 @@ GUARD PROBE 2
   status      built
   summary     Test that the state file can be written, and that this user may run a failover
   since       7.2.0
-  flags       admin noscript loading stale allow_busy
+  flags       admin noscript loading stale no_multi allow_busy internal
   complexity  O(1)
   route       refused
   reply       simple
