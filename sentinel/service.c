@@ -268,6 +268,8 @@ static void on_tick(struct io_timer *timer) {
     bootstrap_tick(&s->bootstrap);
     controller_probe_tick(s->controller, watch_now_us(&s->monitored.watch));
     health_requests_tick(&s->context);
+    recovery_tick(&s->recovery);
+    record_backup_tick(&s->backup, &s->monitored);
     if (!second) return;
     find_own_address(s);
     shared_settings_retry(&s->monitored);
@@ -340,6 +342,7 @@ bool service_start(struct service *s) {
         &(struct monitored_parts){.io = s->io, .log = &s->log, .pool = &s->clients.pool, .rng = &s->rng},
         &s->options.settings, &monitored_ops, &s->bootstrap);
     peers_init(&s->peers, s->io, &s->log, &s->clients.pool, &s->options.settings, &peers_ops, s);
+    recovery_init(&s->recovery, &s->monitored, &s->peers);
     s->peers.default_login.password = s->options.clients.requirepass;
     io_timer_init(&s->tick, on_tick);
     io_timer_init(&s->decision, on_decision);
@@ -358,6 +361,7 @@ bool service_start(struct service *s) {
                                           .events = &s->events,
                                           .monitored = &s->monitored,
                                           .peers = &s->peers,
+                                          .recovery = &s->recovery,
                                           .controller = s->controller,
                                           .run_id = s->run_id,
                                           .started_us = s->started_us,
@@ -380,7 +384,7 @@ bool service_turn(struct service *s) {
     if (s->context.shutdown_requested) service_stop(s);
     clients_flush(&s->clients);
     return !s->stopping || !clients_drained(&s->clients) || !monitored_drained(&s->monitored) ||
-           !peers_drained(&s->peers) || s->store.busy;
+           !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || s->store.busy;
 }
 
 void service_stop(struct service *s) {
@@ -389,6 +393,7 @@ void service_stop(struct service *s) {
     clients_close(&s->clients);
     monitored_close(&s->monitored);
     peers_close(&s->peers);
+    recovery_close(&s->recovery);
 }
 
 void service_deinit(struct service *s) {
@@ -399,6 +404,7 @@ void service_deinit(struct service *s) {
     if (s->controller) controller_destroy(&s->controller);
     commands_deinit(&s->context);
     scripts_deinit(&s->events.scripts);
+    recovery_deinit(&s->recovery);
     peers_deinit(&s->peers);
     monitored_deinit(&s->monitored);
     relay_deinit(&s->monitored.relay);

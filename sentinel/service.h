@@ -12,6 +12,7 @@
 #include "common/base/rng.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/members/bootstrap.h"
+#include "sentinel/members/record_backup.h"
 #include "sentinel/options.h"
 #include "sentinel/store.h"
 
@@ -27,6 +28,8 @@ struct service {
     struct monitored monitored;
     struct peers peers;
     struct bootstrap bootstrap;
+    struct recovery recovery;
+    struct record_backup backup;
     struct command_context context;
     struct controller *controller;
     struct store store;

@@ -7,6 +7,7 @@
 #include "common/base/version.h"
 #include "common/slots/slot_map.h"
 #include "utils/ctl_managed.h"
+#include "utils/ctl_recover.h"
 #include "utils/ctl_shared.h"
 #include "utils/ctl_slots.h"
 #include "utils/ctl_view.h"
@@ -38,6 +39,8 @@ static const char usage[] =
     "acknowledged\n"
     "  slots group ranges                   set the slots that the group owns, such as 0-5460,9000\n"
     "  slots group ranges --force           the same, even if it hides keys (--yes too)\n" CTL_SHARED_USAGE
+    "  recover [host:port …]                rebuild the sentinels' lost register from the servers\n"
+    "  recover --new-id host:port …         make a new deployment of these clones of servers\n"
     "  export                               print the record that the sentinels agreed on\n"
     "\n"
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations. For TLS, use --tls "
@@ -440,6 +443,9 @@ static bool confirm_for(const void *ctl) {
 static int run(struct ctl *c, int count, char **words) {
     const char *command = words[0];
     if (strcmp(command, "create") == 0) return create(c, count - 1, words + 1);
+    if (strcmp(command, "recover") == 0)
+        return ctl_recover(&(struct ctl_recovery){&c->link, c->sentinels, &c->server_login, c->yes},
+                           count - 1, words + 1);
     if (!connect_to_any(c))
         return fail(c->link.login_rejected ? "cannot log in" : "no sentinel answers", c->link.why);
     if (strcmp(command, "status") == 0 && count == 1) return show(c, false);

@@ -4,7 +4,12 @@
 #ifndef TORC_RECORD_GENERATION_H
 #define TORC_RECORD_GENERATION_H
 
+#include "common/base/slice.h"
+#include <stdbool.h>
 #include <stdint.h>
+
+#define GENERATION_TEXT_MAX    48
+#define GENERATION_COUNTER_MAX 1000000000
 
 struct generation {
     uint64_t counter, nonce;
@@ -15,5 +20,12 @@ static inline int generation_compare(struct generation a, struct generation b) {
     if (a.counter != b.counter) return a.counter < b.counter ? -1 : 1;
     return (a.nonce > b.nonce) - (a.nonce < b.nonce);
 }
+
+/* Writes "<counter>-<random number>" and returns `out`. */
+const char *generation_text(struct generation g, char out[GENERATION_TEXT_MAX]);
+bool generation_parse(struct slice text, struct generation *out);
+/* All versions of this generation are above the result, and those of lower counters are below it. So programs
+ * of releases that compare only versions still prefer a rebuilt record. */
+uint64_t generation_version_floor(struct generation g);
 
 #endif

@@ -203,6 +203,10 @@ bool record_may_lead(const struct record_group *g, const char *run, bool managed
     return g->run[0] ? strcmp(g->run, run) == 0 : !managed;
 }
 
+bool record_group_is_rebuilt(const struct record_group *g) {
+    return strcmp(g->run, RECORD_NO_RUN) == 0;
+}
+
 unsigned record_acks(const struct record_group *g) {
     return g->coming > g->acks ? g->coming : g->acks;
 }

@@ -47,6 +47,8 @@
 #define RECORD_FORGOTTEN_MAX  8
 #define RECORD_GROUPS_MAX     8192
 #define RECORD_MEMBERS_MAX    64 /* per group */
+/* The run of a rebuilt group's primary. No process has it, so the group has to fail over before it serves. */
+#define RECORD_NO_RUN "0000000000000000000000000000000000000000"
 
 /* Settings that the sentinels maintain themselves. */
 #define RECORD_PROMISED "promised-replicas" /* the fewest replicas that the primary promises for a write */
@@ -120,6 +122,8 @@ void record_print(const struct record *r, struct buf *out);
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out);
 /* Reads just the version from the first line. Returns 0 if the text does not start like a record. */
 uint64_t record_version(struct slice text);
+/* Reads just the generation from the text of a valid record. */
+struct generation record_generation(struct slice text);
 
 /* --- lookups: they return NULL if not found, and results are borrowed until the record changes --- */
 
@@ -158,6 +162,9 @@ bool record_continues(const struct record_group *before, const struct record_gro
 /* Whether this run of the recorded primary may act as primary in the group's epoch. `managed` says that
  * the server had a record before this one. */
 bool record_may_lead(const struct record_group *g, const char *run, bool managed);
+
+/* Whether the group has not failed over since the register was rebuilt. */
+bool record_group_is_rebuilt(const struct record_group *g);
 
 /* How many eligible replicas must have a write before it is acknowledged. */
 unsigned record_acks(const struct record_group *g);

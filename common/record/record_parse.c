@@ -122,7 +122,8 @@ static bool at_end(struct reader *r, struct slice rest) {
 /* generation <counter> <random number> */
 static bool take_generation(struct reader *r, struct slice rest) {
     struct generation *g = &r->record->generation;
-    if (take_number(&rest, &g->counter) && g->counter && take_number(&rest, &g->nonce))
+    if (take_number(&rest, &g->counter) && g->counter && g->counter <= GENERATION_COUNTER_MAX &&
+        take_number(&rest, &g->nonce))
         return at_end(r, rest);
     return fail(r, "a generation must be a counter above 0 and a number");
 }
@@ -357,4 +358,15 @@ uint64_t record_version(struct slice text) {
     const char *end = text.len ? memchr(text.ptr, '\n', text.len) : NULL;
     struct slice rest = {text.ptr, end ? (size_t)(end - text.ptr) : text.len};
     return slice_eq(next_word(&rest), SLICE("version")) && take_number(&rest, &version) ? version : 0;
+}
+
+struct generation record_generation(struct slice text) {
+    struct slice start = SLICE("\ngeneration ");
+    struct generation g = {0};
+    const char *at = text.len ? memmem(text.ptr, text.len, start.ptr, start.len) : NULL;
+    if (at == NULL) return g;
+    at += start.len;
+    const char *text_end = text.ptr + text.len, *end = memchr(at, '\n', (size_t)(text_end - at));
+    struct slice rest = {at, (size_t)((end ? end : text_end) - at)};
+    return take_number(&rest, &g.counter) && take_number(&rest, &g.nonce) ? g : (struct generation){0};
 }

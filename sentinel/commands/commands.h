@@ -12,6 +12,7 @@
 #include "sentinel/control/controller.h"
 #include "sentinel/events/events.h"
 #include "sentinel/members/monitored.h"
+#include "sentinel/members/recovery.h"
 #include "sentinel/peers/peers.h"
 
 /* The parts of the sentinel that commands use. All pointers are borrowed. The two flags at the end are
@@ -26,6 +27,7 @@ struct command_context {
     struct events *events;
     struct monitored *monitored;
     struct peers *peers;
+    struct recovery *recovery;
     struct controller *controller;
     struct info_registry info;
     struct command_names names;
@@ -59,6 +61,7 @@ void sentinel_run(struct call *call); /* SENTINEL … */
 extern const struct sentinel_command sentinel_commands[], deployment_commands[];
 /* SENTINEL RESET: removes the group's replicas that are down from the record. No client waits for it. */
 void deployment_drop_dead(struct command_context *ctx, const char *group);
+void recover_run(struct call *call);                                        /* SENTINEL RECOVER … */
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */
 void health_command(struct call *call);                                     /* SENTINEL HEALTH */
 void health_ckquorum(struct call *call);                                    /* SENTINEL CKQUORUM */

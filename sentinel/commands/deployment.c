@@ -240,4 +240,6 @@ const struct sentinel_command deployment_commands[] = {
      "Set how many replicas must have a write before it is acknowledged."},
     {"slots", 4, cmd_slots, "<group> <ranges>", "Set the slots that the group owns: 0-5460,9000, or \"\"."},
     {"forget", 3, cmd_forget, "<sentinel-id>", "Remove a permanently lost sentinel from the voters."},
+    {"recover", -3, recover_run, "<step> [<argument> ...]",
+     "Rebuild a lost register from the servers; sent by torc-ctl recover."},
     {.name = NULL}};

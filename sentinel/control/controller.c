@@ -407,6 +407,28 @@ bool controller_bootstrap(struct controller *c, struct slice text, int64_t now_u
     return true;
 }
 
+bool controller_has_register(const struct controller *c) {
+    return register_configuration(c->reg) > 0;
+}
+
+void controller_abandon_register(struct controller *c, int64_t now_us) {
+    must(c->depth == 0);
+    controller_enter(c, now_us);
+    for (unsigned i = 0; i < c->group_count; i++) {
+        coordinator_end(&c->groups[i]);
+        c->groups[i].fence_epoch = 0;
+    }
+    while (c->held_count)
+        buf_deinit(&c->held[--c->held_count].text);
+    register_destroy(&c->reg);
+    c->reg = register_create(rng_next(&c->rng), now_us);
+    c->generation = register_generation(c->reg);
+    c->register_storing = false;
+    c->join_port = 0;
+    if (c->in_flight) change_queue_done(c, REGISTER_UNKNOWN, 0);
+    controller_leave(c);
+}
+
 /* --- queries --- */
 
 const struct record *controller_record(const struct controller *c) {

@@ -68,6 +68,11 @@ bool controller_bootstrap(struct controller *c, struct slice text, int64_t now_u
 /* Asks the sentinel at host:port to add this one, and repeats that until it is a member. Used when GUARD
  * FOUND returns another sentinel's record. */
 void controller_join(struct controller *c, const char *host, uint16_t port, int64_t now_us);
+/* Whether this sentinel has ever been a member of its register. */
+bool controller_has_register(const struct controller *c);
+/* Drops the register, because a rebuild replaces it, and takes a new id: the old one stands for promises that
+ * are now forgotten. The sentinel renews no lease from now on, and keeps its record until it has joined. */
+void controller_abandon_register(struct controller *c, int64_t now_us);
 /* A sentence for the log that says why this sentinel is not a member, or "" if it is one. */
 const char *controller_membership_problem(const struct controller *c);
 
@@ -86,7 +91,9 @@ int64_t controller_wakes_at(const struct controller *c);
  * a BEAT. */
 struct controller_answer {
     enum { ANSWER_SEEN, ANSWER_RENEWED, ANSWER_FENCED } kind;
-    uint64_t number; /* RENEWED: the configuration number; FENCED: the lowest epoch still renewed */
+    /* RENEWED: the configuration number; FENCED: the lowest epoch still renewed; SEEN: 1 if the member's
+     * record is out of date */
+    uint64_t number;
 };
 struct controller_answer controller_member_observed(struct controller *c, const char *member_id,
                                                     const struct observed_state *observed, int64_t now_us);

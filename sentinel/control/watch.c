@@ -431,7 +431,8 @@ static struct controller_answer answer(struct controller *c, struct watched_grou
     uint64_t epoch = watch_record_group(c, w)->epoch,
              lowest = w->fence_epoch > epoch ? w->fence_epoch : epoch;
     uint64_t configuration = register_lease_configuration(c->reg);
-    if (s->state != MEMBER_LEADING) return (struct controller_answer){ANSWER_SEEN, 0};
+    if (s->state != MEMBER_LEADING)
+        return (struct controller_answer){ANSWER_SEEN, s->version < w->required_version};
     if (!rule_renews(lowest, s->epoch)) return (struct controller_answer){ANSWER_FENCED, lowest};
     if (configuration == 0) return (struct controller_answer){ANSWER_SEEN, 0};
     rule_assert_renewable(s->epoch, w->fence_epoch, epoch);

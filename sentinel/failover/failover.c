@@ -353,9 +353,9 @@ static int64_t step_fence(struct failover *f, int64_t now_us) {
 static int64_t step_detach(struct failover *f, int64_t now_us) {
     struct member_position data;
     bool forced = f->kind == FAILOVER_FORCED, quorum = has_report_quorum(f);
-    bool proven = f->fence_quorum && quorum && !forced;
+    bool proven = f->fence_quorum && quorum && !forced && !f->awaits_all;
     const struct failover_member *chosen = best_candidate(f, proven, &data);
-    if (chosen == NULL || !(quorum || forced || all_are_back(f))) {
+    if (chosen == NULL || !((quorum && !f->awaits_all) || forced || all_are_back(f))) {
         f->phase_us = now_us; /* after an outage members return together; time the wait from the first */
         return INT64_MAX;
     }
@@ -463,6 +463,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         memcpy(f->primary_run, m->run, sizeof(f->primary_run));
     }
     must(strcmp(f->members[f->primary].id, g->primary) == 0);
+    f->awaits_all = rule_awaits_all(g) && !is_real_redis(&f->members[f->primary]);
     if (f->forced && f->members[f->primary].state == MEMBER_LEADING) f->kind = FAILOVER_PLANNED;
     bool planned = f->kind == FAILOVER_PLANNED && f->members[f->primary].guarded;
     enter_phase(f, planned ? PHASE_ANNOUNCE : PHASE_FENCE, now_us);

@@ -39,6 +39,10 @@ bool rule_knows_stream_end(const struct member_position *primary, const char *pr
     return strcmp(primary->run, primary_run) == 0;
 }
 
+bool rule_awaits_all(const struct record_group *g) {
+    return record_group_is_rebuilt(g);
+}
+
 bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch) {
     return primary->state == MEMBER_LEADING && primary->epoch == epoch;
 }

@@ -27,6 +27,9 @@ bool rule_knows_stream_end(const struct member_position *primary, const char *pr
 /* The old primary may be confirmed in the next epoch only if it has run without a restart since its epoch
  * began. */
 bool rule_may_confirm(const struct observed_state *primary, uint64_t epoch);
+/* The first failover after a rebuild of the register waits for every member. A quorum is not enough there,
+ * because a member's disk may be an old image that looks complete. */
+bool rule_awaits_all(const struct record_group *g);
 /* Without a fence quorum, the best copy may lead only if it was compared with every other copy.
  * Members that returned without their disks have none. But they must be so few that each acknowledged write
  * had also reached a member that is back. */

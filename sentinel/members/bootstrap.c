@@ -8,12 +8,14 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
+#include "sentinel/members/dead_primary.h"
 #include <stdio.h>
 
 #define HELLO_MS      2000
 #define HELLO_SOON_MS 300   /* while a known sentinel is not a member yet */
 #define GATHER_MS     2000  /* how long to collect hellos on a Redis primary */
 #define FALLBACK_MS   10000 /* wait for the first group's primary before using another group's */
+#define PROPOSE_MS    1000
 #define WARN_EVERY_MS 10000
 
 void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,
@@ -157,9 +159,11 @@ static struct server *rendezvous_primary(struct bootstrap *b) {
     LIST_FOR(at, next, &b->monitored->servers) {
         struct server *s = LIST_OWNER(at, struct server, link);
         if (first == NULL || strcmp(s->group->name, first) < 0) first = s->group->name;
-        if (is_unmanaged_primary(s) && (best == NULL || strcmp(s->group->name, best->group->name) < 0))
-            best = s;
+        if (s->reported_id[0] && server_is_up(s)) return NULL;
+        if (best && strcmp(s->group->name, best->group->name) >= 0) continue;
+        if (is_unmanaged_primary(s) || dead_primary_stand_in(b->monitored, s->group) == s) best = s;
     }
+    if (best) best->wants_hellos = true;
     if (best == NULL || best->group->name == first) return best;
     if (b->missed_us == 0) b->missed_us = now_of(b);
     return now_of(b) - b->missed_us > FALLBACK_MS * 1000 ? best : NULL;
@@ -170,6 +174,10 @@ void bootstrap_tick(struct bootstrap *b) {
     bool all_joined = is_member(b) && controller_record(b->controller)->sentinel_count > b->peers->count;
     bool hello_due = now_us - b->hello_us >= (all_joined ? HELLO_MS : HELLO_SOON_MS) * 1000;
     if (hello_due) publish_hello(b);
+    if (is_member(b) && now_us - b->proposed_us >= PROPOSE_MS * 1000) {
+        b->proposed_us = now_us;
+        dead_primary_propose_groups(b->monitored);
+    }
     if (is_member(b)) return;
     const char *trouble = controller_membership_problem(b->controller);
     if (b->joining && now_us - b->warned_us > WARN_EVERY_MS * 1000) {

@@ -5,6 +5,9 @@
  *                          └─ another ──► we join the sentinel named in it
  *      Redis primary:  all publish hellos for two seconds, then the lowest id starts the deployment
  *
+ * If the primary is dead, they meet on one of its replicas (dead_primary.h). If a server is managed already,
+ * no sentinel starts a deployment: it joins that one, or rebuilds it (recovery.h).
+ *
  * Hellos continue afterwards, so that new sentinels and changed addresses are discovered. */
 #ifndef TORC_SENTINEL_BOOTSTRAP_H
 #define TORC_SENTINEL_BOOTSTRAP_H
@@ -17,11 +20,12 @@ struct bootstrap {
     struct peers *peers;
     struct controller *controller;
     struct logger *log;
-    int64_t hello_us;   /* when we last published a hello */
-    int64_t reached_us; /* when a Redis primary first answered; 0: none has */
-    int64_t warned_us;  /* when we last logged why we are not a member */
-    int64_t missed_us;  /* when we began to wait for the first group's primary; 0: never */
-    bool joining;       /* we have asked to join; from then on we do not offer to start a deployment */
+    int64_t hello_us;    /* when we last published a hello */
+    int64_t reached_us;  /* when a Redis primary first answered; 0: none has */
+    int64_t warned_us;   /* when we last logged why we are not a member */
+    int64_t proposed_us; /* when we last looked for groups whose primary is dead */
+    int64_t missed_us;   /* when we began to wait for the first group's primary; 0: never */
+    bool joining;        /* we have asked to join; from then on we do not offer to start a deployment */
 };
 
 void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,

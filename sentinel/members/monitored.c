@@ -220,10 +220,11 @@ static void beats(struct server *s) {
     struct controller_answer answer = {.kind = ANSWER_SEEN};
     if (server_is_member(s))
         answer = controller_member_observed(mon->controller, s->id, &observed, watch_now_us(&mon->watch));
-    if (observed.is_replica && s->beat.seq % SEEN_EVERY != 1) return;
-    bool renewed = answer.kind == ANSWER_RENEWED;
+    bool outdated = answer.kind == ANSWER_SEEN && answer.number, awaited = s->unconfirmed && !outdated;
+    if (observed.is_replica && s->beat.seq % SEEN_EVERY != 1 && !awaited) return;
+    s->unconfirmed = outdated;
     server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_FENCED ? answer.number : s->beat.seq,
-                       renewed ? answer.number : 0);
+                       answer.kind == ANSWER_FENCED ? 0 : answer.number);
 }
 
 /* --- applying the record --- */

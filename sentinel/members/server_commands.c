@@ -111,7 +111,10 @@ static void send_guard_command(struct monitored *mon, const char *word, const st
     char digits[24];
     if (s == NULL) return;
     snprintf(digits, sizeof(digits), "%llu", (unsigned long long)epoch);
-    resp_client_send(&s->commands, answer, s, "GUARD", word, g->name, digits, NULL);
+    char text[GENERATION_TEXT_MAX];
+    const char *generation = generation_text(controller_record(mon->controller)->generation, text);
+    resp_client_send(&s->commands, answer, s, "GUARD", word, g->name, digits,
+                     s->knows_generations ? generation : NULL, NULL);
 }
 
 void monitored_send_fence(struct monitored *mon, const struct record_group *g, const struct record_member *m,

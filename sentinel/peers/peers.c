@@ -178,6 +178,17 @@ void peers_apply_record(struct peers *ps, const struct record *before, const str
         if (was == NULL || was->port != s->port || strcmp(was->host, s->host) != 0)
             peers_learn(ps, slice_of(s->id), slice_of(s->host), s->port);
     }
+    /* A sentinel takes a new id when it joins a rebuilt register. Its former id may be in neither record. */
+    LIST_FOR(at, next, &ps->all) {
+        struct peer *p = LIST_OWNER(at, struct peer, link);
+        if (p->id[0] == '\0' || record_sentinel(now, slice_of(p->id))) continue;
+        for (unsigned i = 0; i < now->sentinel_count; i++) {
+            const struct record_sentinel *s = &now->sentinels[i];
+            if (s->port == p->port && strcmp(s->host, p->host) == 0 &&
+                !record_sentinel(before, slice_of(s->id)))
+                forget(ps, p);
+        }
+    }
 }
 
 void peers_forget_strangers(struct peers *ps, const struct record *r) {

@@ -199,6 +199,16 @@ static bool reveals_kind(const struct server *s, struct slice reply) {
     return s->kind != SERVER_TORC && !resp_is_error(reply, "NOAUTH");
 }
 
+static void read_generation(struct server *s, struct slice reply) {
+    char text[GENERATION_TEXT_MAX];
+    s->generation = (struct generation){0};
+    s->knows_generations = status_field(reply, "generation", text, sizeof(text)) &&
+                           generation_parse(slice_of(text), &s->generation);
+    if (!status_field(reply, "backup", text, sizeof(text)) ||
+        !num_parse_uint64(text, strlen(text), &s->backup_digest))
+        s->backup_digest = BACKUP_UNKNOWN;
+}
+
 static void on_status(void *owner, struct slice reply) {
     struct server *s = server_of(owner);
     char run[sizeof(s->reported_run_id)] = "", dropped[2] = "";
@@ -221,6 +231,7 @@ static void on_status(void *owner, struct slice reply) {
     char deployment[RECORD_DEPLOYMENT_LEN + 1] = "";
     status_field(reply, "deployment", deployment, sizeof(deployment));
     s->reported_deployment = record_parse_deployment(slice_of(deployment));
+    read_generation(s, reply);
     s->identified = true;
     update_beats_connection(s);
     s->watch->ops->up(s);
@@ -268,6 +279,7 @@ static void beats_up(void *owner) {
     struct server *s = server_of(owner);
     resp_client_send(&s->beats, NULL, NULL, "GUARD", "WATCH", s->watch->id, NULL);
     resp_client_expect_pushes(&s->beats);
+    s->unconfirmed = true;
 }
 
 /* The process may have exited. */
@@ -331,6 +343,8 @@ static void on_beat(void *owner, struct slice message) {
         handle_beat(s, words);
     else if (count >= 2 && slice_is(words[0], "BYE"))
         handle_bye(s, words[1]);
+    else if (count >= 2 && slice_is(words[0], "PROMISED"))
+        generation_parse(words[1], &s->generation);
     else if (count && slice_is(words[0], "STAY"))
         s->watch->ops->on_stay(s);
     else if (count && slice_is(words[0], "SHARED"))

@@ -14,12 +14,15 @@
 
 #include "common/base/log.h"
 #include "common/net/resp_client.h"
+#include "common/record/generation.h"
 #include "sentinel/watch/info.h"
 #include "sentinel/watch/settings.h"
 #include "sentinel/watch/shared_copy.h"
 
 #define HELLO_CHANNEL    "__torc__:hello" /* Redis sentinels use a different channel */
 #define SERVER_ERROR_MAX 160
+
+#define BACKUP_UNKNOWN UINT64_MAX
 
 struct server;
 
@@ -86,6 +89,10 @@ struct server {
     /* GUARD STATUS was answered on the current connection. An address can pass to another server, so the
      * identity is checked again after each connect. */
     bool identified;
+    bool knows_generations;       /* it is not Redis, nor of an older release */
+    struct generation generation; /* the highest that it has promised or stored */
+    uint64_t backup_digest;       /* of its backup of the record; 0: it has none */
+    bool unconfirmed;             /* no reply to a heartbeat has confirmed its current record yet */
 
     /* Liveness. Times are on the watch_now_us clock; 0 means never. */
     int64_t ok_us, reply_us; /* last valid reply to PING, or heartbeat; last reply of any kind */

@@ -7,6 +7,7 @@
  *      WATCH   turn this connection into a heartbeat connection
  *      PROBE   test the disk and the rights that a failover needs
  *      STATUS  report the guard's state
+ *      BACKUP, REPORT and PROMISE are in backup.c
  *
  * A command that changes the durable state blocks its session, and gets its reply once the change is on
  * the disk. */
@@ -18,15 +19,15 @@
 #include "server/guard/guard_int.h"
 #include <stdio.h>
 
-static void wait_for_disk(struct call *call, uint64_t write,
-                          void (*answer)(struct guard *, struct session *)) {
+void guard_wait_for_disk(struct call *call, uint64_t write,
+                         void (*answer)(struct guard *, struct session *)) {
     struct guard *g = call->module;
     g->waiters = mem_realloc(g->waiters, (g->waiter_count + 1) * sizeof(*g->waiters));
     g->waiters[g->waiter_count++] = (struct guard_waiter){call->session, write, answer};
     call->session->flags |= SESSION_BLOCKED;
 }
 
-static void answer_ok(struct guard *g, struct session *s) {
+void guard_answer_ok(struct guard *g, struct session *s) {
     resp_ok(&s->reply);
 }
 
@@ -41,7 +42,7 @@ static bool parse_id(struct call *call, int arg) {
     return ok;
 }
 
-static bool read_record(struct call *call, int arg, struct record *r) {
+bool guard_read_record(struct call *call, int arg, struct record *r) {
     struct buf error = {0};
     bool ok = record_parse(r, call->argv[arg], &error);
     if (!ok) resp_errorf(call->reply, "ERR Invalid record: %s", buf_cstr(&error));
@@ -56,6 +57,8 @@ static bool is_addressed_here(struct call *call, const struct durable_state *dur
     const struct guard *g = call->module;
     bool foreign = r->deployment && g->record.deployment && r->deployment != g->record.deployment;
     if (durable->member[0] == 0) return true;
+    if (durable->promise.counter && generation_compare(r->generation, durable->promise) == 0)
+        foreign = false; /* the rebuild that it promised may give a clone a new id */
     if (!foreign && slice_eq(call->argv[2], slice_of(durable->member))) return true;
     if (record_group_of(r, slice_of(durable->member)) == NULL && record_same_deployment(r, &g->record))
         return true; /* it was removed, and is added again under a new id */
@@ -84,6 +87,8 @@ static void forget_group(struct durable_state *durable) {
     durable->member[0] = 0;
     durable->fence_epoch = durable->primary_epoch = 0;
     buf_clear(&durable->bootstrap);
+    buf_clear(&durable->backup);
+    durable->backup_digest = 0;
 }
 
 static void adopt(struct call *call, const struct record *r) {
@@ -94,6 +99,9 @@ static void adopt(struct call *call, const struct record *r) {
         next->member[0] || record_same_deployment(r, &g->record);
     uint64_t version = comparable && next->record.len ? record_version(buf_slice(&next->record)) : 0;
     if (!is_addressed_here(call, next, r)) return;
+    if (version && !guard_obeys(call, r->generation)) return;
+    if (version && generation_compare(r->generation, record_generation(buf_slice(&next->record))) > 0)
+        version = 0;
     if (r->version < version) {
         resp_errorf(call->reply, "STALE %llu", (unsigned long long)version);
         return;
@@ -108,6 +116,7 @@ static void adopt(struct call *call, const struct record *r) {
     if (!same) {
         const struct record_group *group = record_group_of(r, call->argv[2]);
         if (group == NULL || has_left(next, call->argv[2], group)) forget_group(next);
+        next->promise = (struct generation){0};
         buf_clear(&next->record);
         buf_append_slice(&next->record, call->argv[3]);
         bool named_primary = group && slice_eq(call->argv[2], slice_of(group->primary));
@@ -115,12 +124,12 @@ static void adopt(struct call *call, const struct record *r) {
             next->primary_epoch = group->epoch;
         if (group) memcpy(next->member, call->argv[2].ptr, RECORD_ID_LEN);
     }
-    wait_for_disk(call, same ? g->store.wanted : guard_store_write(&g->store), answer_ok);
+    guard_wait_for_disk(call, same ? g->store.wanted : guard_store_write(&g->store), guard_answer_ok);
 }
 
 static void cmd_guard_adopt(struct call *call) {
     struct record r = {0};
-    if (!parse_id(call, 2) || !read_record(call, 3, &r)) return;
+    if (!parse_id(call, 2) || !guard_read_record(call, 3, &r)) return;
     adopt(call, &r);
     record_deinit(&r);
 }
@@ -140,7 +149,7 @@ static void cmd_guard_found(struct call *call) {
     struct guard *g = call->module;
     struct durable_state *next = &g->store.next;
     struct record r = {0};
-    if (!read_record(call, 2, &r)) return;
+    if (!guard_read_record(call, 2, &r)) return;
     record_deinit(&r);
     if (bootstrap_of(&g->store.now)->len) {
         answer_bootstrap(g, call->session);
@@ -148,7 +157,7 @@ static void cmd_guard_found(struct call *call) {
     }
     bool first = bootstrap_of(next)->len == 0;
     if (first) buf_append_slice(&next->bootstrap, call->argv[2]);
-    wait_for_disk(call, first ? guard_store_write(&g->store) : g->store.wanted, answer_bootstrap);
+    guard_wait_for_disk(call, first ? guard_store_write(&g->store) : g->store.wanted, answer_bootstrap);
 }
 
 /* --- failover --- */
@@ -165,7 +174,7 @@ static bool parse_epoch(struct call *call, uint64_t *epoch) {
     }
     if (!call_int64_range(call, 3, 1, (int64_t)STREAM_EPOCH_MAX, &number, "ERR Invalid epoch")) return false;
     *epoch = (uint64_t)number;
-    return true;
+    return guard_obeys_failover(call, *epoch);
 }
 
 /* Replies with the stored fence and the age in milliseconds of the last lease request that this server may
@@ -187,8 +196,8 @@ static void cmd_guard_refuse(struct call *call) {
         return;
     }
     bool already_pending = epoch <= g->store.next.fence_epoch;
-    wait_for_disk(call, already_pending ? g->store.wanted : guard_store_raise_fence(&g->store, epoch),
-                  answer_fence);
+    guard_wait_for_disk(call, already_pending ? g->store.wanted : guard_store_raise_fence(&g->store, epoch),
+                        answer_fence);
 }
 
 /* How complete the data is, for GUARD DETACH. 0: there is no consistent data set. 1: it has every write
@@ -269,17 +278,17 @@ static void cmd_guard_probe(struct call *call) {
     else if (g->group == NULL || g->server_stopping || guard_state_is_loading(g->state))
         resp_ok(call->reply);
     else
-        wait_for_disk(call,
-                      g->store.wanted > g->store.written ? g->store.wanted : guard_store_write(&g->store),
-                      answer_ok);
+        guard_wait_for_disk(
+            call, g->store.wanted > g->store.written ? g->store.wanted : guard_store_write(&g->store),
+            guard_answer_ok);
 }
 
-static void put_text(struct resp_writer *w, const char *name, const char *value) {
+void guard_put_text(struct resp_writer *w, const char *name, const char *value) {
     resp_bulk_cstr(w, name);
     resp_bulk_cstr(w, value);
 }
 
-static void put_number(struct resp_writer *w, const char *name, uint64_t value) {
+void guard_put_number(struct resp_writer *w, const char *name, uint64_t value) {
     resp_bulk_cstr(w, name);
     resp_bulk_int(w, (int64_t)value);
 }
@@ -288,25 +297,29 @@ static void cmd_guard_status(struct call *call) {
     const struct guard *g = call->module;
     const struct repl *r = g->parts.repl;
     struct resp_writer *w = call->reply;
-    resp_map(w, 15);
-    put_text(w, "member-id", g->store.now.member);
-    put_text(w, "group", g->group ? g->group->name : "");
-    put_number(w, "dropped", g->group == NULL && g->record.group_count); /* it was removed from its group */
-    put_number(w, "version", g->record.version);
-    put_number(w, "epoch", guard_epoch(g));
-    put_number(w, "refused", g->store.now.fence_epoch);
-    put_text(w, "role", guard_reports_primary(g) ? "primary" : "replica");
-    put_text(w, "state", member_state_name(guard_member_state(g)));
-    put_number(w, "last-epoch", stream_epoch_of(slice_of(r->stream.id)));
-    put_number(w, "offset", r->stream.applied);
-    put_number(w, "lease-ms", (uint64_t)guard_lease_ms(g));
-    put_text(w, "run-id", g->parts.run_id);
+    resp_map(w, 17);
+    guard_put_text(w, "member-id", g->store.now.member);
+    guard_put_text(w, "group", g->group ? g->group->name : "");
+    guard_put_number(w, "dropped",
+                     g->group == NULL && g->record.group_count); /* it was removed from its group */
+    guard_put_number(w, "version", g->record.version);
+    guard_put_number(w, "epoch", guard_epoch(g));
+    guard_put_number(w, "refused", g->store.now.fence_epoch);
+    guard_put_text(w, "role", guard_reports_primary(g) ? "primary" : "replica");
+    guard_put_text(w, "state", member_state_name(guard_member_state(g)));
+    guard_put_number(w, "last-epoch", stream_epoch_of(slice_of(r->stream.id)));
+    guard_put_number(w, "offset", r->stream.applied);
+    guard_put_number(w, "lease-ms", (uint64_t)guard_lease_ms(g));
+    guard_put_text(w, "run-id", g->parts.run_id);
     char deployment[RECORD_DEPLOYMENT_LEN + 1] = "";
     if (g->group && g->record.deployment)
         snprintf(deployment, sizeof(deployment), "%016llx", (unsigned long long)g->record.deployment);
-    put_text(w, "deployment", deployment);
-    put_number(w, "cluster", cluster_enabled(g->parts.cluster));
-    put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
+    guard_put_text(w, "deployment", deployment);
+    guard_put_number(w, "cluster", cluster_enabled(g->parts.cluster));
+    char promised[GENERATION_TEXT_MAX];
+    guard_put_text(w, "generation", generation_text(durable_state_promised(&g->store.now), promised));
+    guard_put_number(w, "backup", g->store.now.backup_digest);
+    guard_put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
 }
 
 /* --- dispatch --- */
@@ -317,6 +330,9 @@ static void cmd_guard(struct call *call) {
     if (resp_writer_bytes(call->reply) == 0) call->session->flags |= SESSION_PEER;
     switch (call->spec->id) {
     case CMD_GUARD_ADOPT: cmd_guard_adopt(call); break;
+    case CMD_GUARD_BACKUP: guard_cmd_backup(call); break;
+    case CMD_GUARD_PROMISE: guard_cmd_promise(call); break;
+    case CMD_GUARD_REPORT: guard_cmd_report(call); break;
     case CMD_GUARD_DETACH: cmd_guard_detach(call); break;
     case CMD_GUARD_FOUND: cmd_guard_found(call); break;
     case CMD_GUARD_PROBE: cmd_guard_probe(call); break;
@@ -328,7 +344,8 @@ static void cmd_guard(struct call *call) {
 }
 
 const struct command_binding guard_bindings[] = {
-    {CMD_GUARD_ADOPT, cmd_guard}, {CMD_GUARD_DETACH, cmd_guard}, {CMD_GUARD_FOUND, cmd_guard},
-    {CMD_GUARD_HELP, cmd_guard},  {CMD_GUARD_REFUSE, cmd_guard}, {CMD_GUARD_STATUS, cmd_guard},
-    {CMD_GUARD_PROBE, cmd_guard}, {CMD_GUARD_WATCH, cmd_guard},  COMMAND_BINDINGS_END,
+    {CMD_GUARD_ADOPT, cmd_guard},  {CMD_GUARD_DETACH, cmd_guard}, {CMD_GUARD_FOUND, cmd_guard},
+    {CMD_GUARD_HELP, cmd_guard},   {CMD_GUARD_REFUSE, cmd_guard}, {CMD_GUARD_STATUS, cmd_guard},
+    {CMD_GUARD_WATCH, cmd_guard},  {CMD_GUARD_BACKUP, cmd_guard}, {CMD_GUARD_PROMISE, cmd_guard},
+    {CMD_GUARD_REPORT, cmd_guard}, {CMD_GUARD_PROBE, cmd_guard},  COMMAND_BINDINGS_END,
 };

@@ -78,7 +78,8 @@ static void on_stored(void *owner, const char *error) {
         log_warning(g->parts.log, "What sentinels ask for cannot be kept on the disk: %s", error);
     else
         guard_apply_record(g);
-    /* The fence holds even while the record is deferred. */
+    /* The promise and the fence hold even while the record is deferred. */
+    if (g->store.now.promise.counter) guard_update_voters(g);
     g->parts.repl->membership.epoch = guard_min_epoch(g);
     answer_waiters(g, error);
 }
@@ -134,6 +135,7 @@ void guard_poll(struct guard *g) {
     BOARD_PUT(g->heartbeat.board.turn_since_us, io_elapsed_us(g->parts.io));
     if (g->state == GUARD_LOADING) return;
     store_local_changes(g);
+    guard_poll_confirmation(g);
     if (guard_is_primary(g)) guard_check_lease(g, false); /* no command runs without a lease */
     if (repl_is_replica(g->parts.repl)) track_replica_progress(g);
 }
@@ -165,7 +167,8 @@ static bool never(void *owner) {
     return false;
 }
 
-/* Nothing to do: waking the loop is enough, because the turn that follows checks the lease. */
+/* Nothing to do: waking the loop is enough, because the turn that follows checks the lease and
+ * whether the record is confirmed. */
 static void on_renewed(void *owner) {}
 
 void guard_register_options(struct guard *g, struct conf *conf) {
@@ -214,10 +217,14 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->data_complete = true;
     parts->repl->membership.request_handover = guard_request_handover;
     parts->repl->membership.cancel_handover = guard_cancel_handover;
+    parts->repl->membership.check_replica = guard_check_replica;
     parts->repl->membership.owner = g;
+    g->backup.since_us = g->backup.promised_us = io_elapsed_us(parts->io);
     if (!ok || g->group == NULL) return ok;
     guard_state_change(&g->state, GUARD_LOADING);
     guard_set_membership(g);
+    guard_update_voters(g);
+    parts->repl->membership.unconfirmed = true;
     parts->keyspace->follows = true; /* only the primary may expire keys, also during loading */
     log_notice(parts->log, "This server is a member of '%s', which sentinels manage: it waits for them",
                g->group->name);

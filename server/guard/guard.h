@@ -64,6 +64,17 @@ struct guard_promised {
     bool satisfied;
 };
 
+/* What backup.c needs in order to decide when this server promises a new generation. */
+struct guard_backup {
+    int64_t since_us; /* when the server started or stored a new generation: silence counts from then */
+    /* When it last promised, or started if that is later. */
+    int64_t promised_us;
+    uint64_t promised_in; /* its deployment at that time; the rebuild gives a clone another id */
+    /* Per sentinel of the record: when a sentinel without a register last spoke from its address. 0: never.
+     */
+    int64_t replaced_us[RECORD_SENTINELS_MAX];
+};
+
 struct guard {
     struct guard_parts parts;
     struct guard_store store;
@@ -103,6 +114,7 @@ struct guard {
     struct io_timer dismissal;
     struct heartbeat heartbeat;
     struct announcer announcer;
+    struct guard_backup backup;
     /* The result of guard_satisfied_version, and the stream offset that enough replicas must acknowledge
      * before it can advance to the current record. */
     uint64_t satisfied_version;

@@ -9,6 +9,8 @@
 void guard_apply_record(struct guard *g);
 /* Passes the server's member id, group and epoch to replication, and starts the announcer. */
 void guard_set_membership(struct guard *g);
+/* Tells the heartbeat thread whose replies count, and the promised generation. */
+void guard_update_voters(struct guard *g);
 /* Stops serving clients in the current epoch. Replicas still receive what is in the stream. */
 void guard_fence(struct guard *g);
 
@@ -24,6 +26,29 @@ bool guard_replica_counts(const struct guard *g, const struct replica *replica);
 unsigned guard_promised_replicas(struct guard *g);
 /* --- stale_data.c --- */
 void stale_data_start(struct guard *g);
+/* --- commands.c --- */
+/* Blocks the session until store write number `write` has finished, and then calls `answer`. */
+void guard_wait_for_disk(struct call *call, uint64_t write, void (*answer)(struct guard *, struct session *));
+void guard_answer_ok(struct guard *g, struct session *s);
+/* Parses argument `arg` as a record. On failure the error is replied. */
+bool guard_read_record(struct call *call, int arg, struct record *r);
+void guard_put_text(struct resp_writer *w, const char *name, const char *value);
+void guard_put_number(struct resp_writer *w, const char *name, uint64_t value);
+
+/* --- backup.c --- */
+void guard_cmd_backup(struct call *call);
+void guard_cmd_promise(struct call *call);
+void guard_cmd_report(struct call *call);
+/* Whether to obey a sentinel of this generation, or the sender of REFUSE or DETACH for `epoch`. If not, the
+ * error is replied. */
+bool guard_obeys(struct call *call, struct generation sender);
+bool guard_obeys_failover(struct call *call, uint64_t epoch);
+void guard_backup_new_record(struct guard *g, bool new_generation);
+/* Implements repl_membership.check_replica. */
+const char *guard_check_replica(void *guard, const char *member, const struct generation *generation);
+/* Lets a restarted replica link once the sentinels have confirmed its record. */
+void guard_poll_confirmation(struct guard *g);
+
 /* --- lease_check.c --- */
 int64_t guard_lease_ms(const struct guard *g); /* time left on the lease; -1: it never expires */
 /* The server has lost its role while replies were withheld: they become UNCONFIRMED errors. */

@@ -9,7 +9,8 @@
  * <linked>`; earlier releases neither send nor read the last two. The replies are
  * `RENEWED <seq> <configuration>`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets a reply to every
  * heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept, because a renewal
- * counts from when its heartbeat was sent.
+ * counts from when its heartbeat was sent. `SEEN <seq> 1` says that the server's record is out of date.
+ * `PROMISED <generation>` tells each sentinel, once, of a rebuild of the register.
  *
  * A renewal counts only if the record lists the sentinel, and both know the same sentinel configuration. A
  * simulated server has no threads, so there this code runs in the server's own loop. */
@@ -18,6 +19,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/record/member_state.h"
+#include "common/record/server_rules.h"
 #include "common/resp/resp_parser.h"
 #include "server/guard/lease.h"
 #include "server/persist/aof_format.h"
@@ -40,9 +42,11 @@ struct sentinel {
     char id[RECORD_ID_LEN + 1];
     uint64_t seq;
     int64_t sent_us[BEATS_KEPT];
-    int64_t heard_us;      /* when it last sent anything */
-    int64_t unanswered_us; /* send time of the oldest unanswered heartbeat as a primary; 0: none */
-    int64_t renewed_us;    /* send time of the last heartbeat that it answered with RENEWED */
+    int64_t heard_us;       /* when it last sent anything */
+    int64_t unanswered_us;  /* send time of the oldest unanswered heartbeat as a primary; 0: none */
+    int64_t renewed_us;     /* send time of the last heartbeat that it answered with RENEWED */
+    bool replied, confirms; /* it has replied at all; a reply has found the record up to date */
+    struct generation told; /* the last PROMISED that it was sent */
     struct resp_parser parser;
     struct resp_arena arena;
     struct buf input, out, sending;
@@ -92,6 +96,27 @@ static void update_lease(struct heartbeat *w) {
     if (BOARD_GET(w->board.waits) && until_us > io_elapsed_us(w->io)) io_waker_fire(&w->lease_waker);
 }
 
+/* Notes when a majority of the voters was last heard, and whether one has confirmed the record. */
+static void update_majority(struct heartbeat *w) {
+    int64_t heard_us[RECORD_SENTINELS_MAX] = {0};
+    unsigned confirming = 0; /* a bit per voter */
+    LIST_FOR(it, tmp, &w->sentinels) {
+        const struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
+        for (unsigned i = 0; s->replied && i < w->voters.count; i++) {
+            if (strcmp(s->id, w->voters.sentinels[i]) != 0) continue;
+            if (s->heard_us > heard_us[i]) heard_us[i] = s->heard_us;
+            confirming |= (unsigned)s->confirms << i;
+        }
+    }
+    int64_t majority_us = lease_of_majority(heard_us, w->voters.count) - LEASE_US;
+    if (majority_us > w->board.majority_heard_us) BOARD_PUT(w->board.majority_heard_us, majority_us);
+    if (w->board.confirmed ||
+        !rule_record_confirmed((unsigned)__builtin_popcount(confirming), w->voters.count))
+        return;
+    BOARD_PUT(w->board.confirmed, true);
+    io_waker_fire(&w->lease_waker);
+}
+
 /* --- sending --- */
 
 static void flush(struct sentinel *s) {
@@ -117,6 +142,13 @@ static void send_command(struct sentinel *s, const char *const *words, int count
 static bool is_throttled(const struct sentinel *s, int64_t now_us) {
     return s->unanswered_us && now_us - s->unanswered_us >= LEASE_US - BEAT_US &&
            now_us - s->sent_us[s->seq % BEATS_KEPT] < THROTTLED_US;
+}
+
+static void tell_promise(struct sentinel *s) {
+    char text[GENERATION_TEXT_MAX];
+    if (generation_compare(s->told, s->heartbeat->voters.promised) == 0) return;
+    s->told = s->heartbeat->voters.promised;
+    send_command(s, (const char *const[]){"PROMISED", generation_text(s->told, text)}, 2);
 }
 
 /* A sentinel that does not read gets no further heartbeat until it does. */
@@ -149,6 +181,8 @@ static void beat(struct sentinel *s, int64_t now_us) {
                                            promised,
                                            BOARD_GET(b->linked) ? "1" : "0"};
     send_command(s, words, BEAT_WORDS);
+    tell_promise(
+        s); /* after the heartbeat, because a sentinel takes the first message for the reply to WATCH */
 }
 
 static void beat_all(struct heartbeat *w) {
@@ -189,10 +223,13 @@ static bool handle_reply(struct sentinel *s, const struct resp_command *command)
     struct slice word = command->argv[0];
     uint64_t number, configuration;
     if (!parse_number(command, 1, &number)) return false;
+    s->replied = true;
+    if (slice_is(word, "seen") && command->argc == 2) s->confirms = true;
     if (slice_is(word, "seen") || slice_is(word, "refused")) return true;
     if (!slice_is(word, "renewed") || !parse_number(command, 2, &configuration)) return false;
     if (number > s->seq || s->seq - number >= BEATS_KEPT) return number <= s->seq; /* too late to count */
     if (!lease_counts(configuration, s->heartbeat->voters.configuration)) return true;
+    s->confirms = true;
     int64_t asked_us = s->sent_us[number % BEATS_KEPT];
     if (asked_us > s->renewed_us) s->renewed_us = asked_us;
     update_lease(s->heartbeat);
@@ -227,6 +264,7 @@ static void on_recv(struct io_stream *stream, struct io_buf buf) {
     resp_arena_reset(&s->arena);
     if (at) memmove(s->input.ptr, s->input.ptr + at, s->input.len - at);
     s->input.len -= at;
+    update_majority(s->heartbeat);
     if (!ok || s->input.len > INPUT_MAX) drop(s, "it sent an invalid reply");
 }
 
@@ -294,6 +332,7 @@ static void handle_message(struct heartbeat *w, const struct heartbeat_message *
     case HEARTBEAT_SOCKET: add(w, message); break;
     case HEARTBEAT_VOTERS:
         w->voters = message->voters;
+        update_majority(w);
         update_lease(w);
         break;
     case HEARTBEAT_BEAT: beat_all(w); break;

@@ -11,6 +11,7 @@
 
 /* The sentinels whose renewals count for the lease, from the record. */
 struct heartbeat_voters {
+    struct generation promised; /* the highest generation that the server has promised or stored */
     uint64_t configuration;
     unsigned count;
     char sentinels[RECORD_SENTINELS_MAX][RECORD_ID_LEN + 1];
@@ -29,7 +30,9 @@ struct heartbeat_board {
     bool waits;            /* replies are withheld until the lease is renewed */
     /* Written by the heartbeat thread. */
     int64_t lease_until_us;
-    int64_t heard_us; /* when any sentinel last replied; 0: never */
+    int64_t heard_us;          /* when any sentinel last replied; 0: never */
+    int64_t majority_heard_us; /* when a majority of the voters last replied; 0: never */
+    bool confirmed;            /* since the start, a majority of the voters has found the record up to date */
     unsigned watchers;
 };
 #define BOARD_PUT(field, value) __atomic_store_n(&(field), (value), __ATOMIC_RELAXED)
@@ -63,8 +66,9 @@ struct heartbeat_stack {
 struct heartbeat {
     struct io *data_io; /* borrowed, as is the log */
     struct logger *log;
-    const char *run_id;           /* borrowed */
-    void (*renewed)(void *owner); /* called on the data thread when an expired lease has been renewed */
+    const char *run_id; /* borrowed */
+    void (*renewed)(
+        void *owner); /* on the data thread: an expired lease was renewed, or `confirmed` is set */
     void *owner;
     struct heartbeat_board board;
     struct heartbeat_stack in, out;

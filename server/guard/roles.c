@@ -13,6 +13,7 @@
  * chosen. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/server_rules.h"
 #include "server/guard/guard_int.h"
 
 #define DISMISSAL_US 50000 /* minimum delay before clients are disconnected; the proxy never is */
@@ -125,6 +126,8 @@ static void become_unmanaged(struct guard *g, const struct record_group *was) {
     const struct record_group *left = removed_primary ? record_group(&g->record, slice_of(was->name)) : NULL;
     const struct record_member *successor = left ? record_primary(left) : NULL;
     bool was_fenced_primary = guard_state_is_fenced_primary(g->state);
+    r->membership.unconfirmed = false;
+    g->backup.promised_in = 0;
     repl_clear_membership(r);
     g->replaced_us = 0;
     if (successor) {
@@ -150,6 +153,7 @@ void guard_set_membership(struct guard *g) {
     memcpy(membership->member, g->store.now.member, sizeof(membership->member));
     memcpy(membership->group, g->group->name, sizeof(membership->group));
     membership->epoch = guard_min_epoch(g);
+    membership->generation = g->record.generation;
     announcer_begin(&g->announcer);
 }
 
@@ -180,9 +184,10 @@ static void take_role(struct guard *g, const struct record_group *was) {
     if (entitled) g->epoch = g->group->epoch;
 }
 
-static void update_voters(struct guard *g) {
+void guard_update_voters(struct guard *g) {
     struct heartbeat_voters voters = {.configuration = g->record.configuration,
-                                      .count = g->record.sentinel_count};
+                                      .promised = durable_state_promised(&g->store.now)};
+    if (rule_obeys(voters.promised, g->record.generation)) voters.count = g->record.sentinel_count;
     for (unsigned i = 0; i < voters.count; i++)
         memcpy(voters.sentinels[i], g->record.sentinels[i].id, sizeof(voters.sentinels[i]));
     heartbeat_set_voters(&g->heartbeat, &voters);
@@ -191,17 +196,20 @@ static void update_voters(struct guard *g) {
 /* The role may change only between units of writing, and a yielded script may have one open. */
 void guard_apply_record(struct guard *g) {
     struct slice text = buf_slice(&g->store.now.record);
-    bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version);
+    bool fresh = text.len && (g->group == NULL || record_version(text) != g->record.version ||
+                              generation_compare(record_generation(text), g->record.generation) != 0);
     g->deferred_by_script = exec_has_yielded(g->parts.exec);
     if (g->deferred_by_script || guard_state_is_loading(g->state) || g->server_stopping) return;
     struct record_group was = g->group ? *g->group : (struct record_group){0};
     if (fresh) {
         struct buf error = {0};
+        struct generation generation = g->record.generation;
         if (!record_parse(&g->record, text, &error)) /* it was validated before it was stored */
             log_warning(g->parts.log, "The record of the sentinels cannot be read: %s", buf_cstr(&error));
         buf_deinit(&error);
         g->owed_offset = g->parts.repl->stream.applied;
-        update_voters(g);
+        guard_backup_new_record(g, generation_compare(generation, g->record.generation) != 0);
+        guard_update_voters(g);
     }
     g->group = record_group_of(&g->record, slice_of(g->store.now.member));
     take_role(g, &was);

@@ -13,7 +13,13 @@
  *      synced yes
  *      clean <offset>
  *      founding "<text>"     the bootstrap record
- *      record "<text>" */
+ *      record "<text>"
+ *      #backup <digest> "<text>"
+ *
+ * Older releases refuse a file with unknown lines, so the backup is a comment to them. A promise must bind
+ * them too. It is therefore written into the record's text: a last line `promised <generation> <version>`
+ * holds the promise and the real version, and the first line has a version that no lower generation reaches.
+ * An older release then rejects the records of those generations as stale, and preserves the line. */
 #include "server/guard/store.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -27,18 +33,59 @@
 void durable_state_deinit(struct durable_state *k) {
     buf_deinit(&k->record);
     buf_deinit(&k->bootstrap);
+    buf_deinit(&k->backup);
     *k = (struct durable_state){0};
 }
 
 void durable_state_copy(struct durable_state *to, const struct durable_state *from) {
     durable_state_deinit(to);
     *to = *from;
-    to->record = to->bootstrap = (struct buf){0};
+    to->record = to->bootstrap = to->backup = (struct buf){0};
     buf_append_slice(&to->record, buf_slice(&from->record));
     buf_append_slice(&to->bootstrap, buf_slice(&from->bootstrap));
+    buf_append_slice(&to->backup, buf_slice(&from->backup));
+}
+
+struct generation durable_state_promised(const struct durable_state *k) {
+    if (k->member[0] == 0) return (struct generation){0}; /* it may join any deployment */
+    return k->promise.counter ? k->promise : record_generation(buf_slice(&k->record));
 }
 
 /* --- the text --- */
+
+/* Appends a record's text with another version. */
+static void append_with_version(struct buf *out, struct slice record, uint64_t version) {
+    const char *rest = memchr(record.ptr, '\n', record.len);
+    buf_printf(out, "version %llu", (unsigned long long)version);
+    if (rest) buf_append(out, rest, (size_t)(record.ptr + record.len - rest));
+}
+
+static void embed_promise(const struct durable_state *k, struct buf *out) {
+    char text[GENERATION_TEXT_MAX];
+    uint64_t version = record_version(buf_slice(&k->record)), floor = generation_version_floor(k->promise);
+    append_with_version(out, buf_slice(&k->record), version > floor ? version : floor);
+    buf_printf(out, "\npromised %s %llu", generation_text(k->promise, text), (unsigned long long)version);
+}
+
+/* Reverses embed_promise. Returns false if the line is damaged. */
+static bool extract_promise(struct durable_state *k) {
+    const char *last = k->record.len ? memrchr(k->record.ptr, '\n', k->record.len) : NULL;
+    if (last == NULL) return true;
+    struct slice before = {k->record.ptr, (size_t)(last - k->record.ptr)};
+    struct conf_line line = {0};
+    uint64_t version = 0;
+    bool found = conf_line_split((struct slice){last + 1, k->record.len - before.len - 1}, &line) &&
+                 line.count == 3 && slice_is(line.word[0], "promised");
+    bool valid = found && generation_parse(line.word[1], &k->promise) &&
+                 num_parse_uint64(line.word[2].ptr, line.word[2].len, &version);
+    conf_line_deinit(&line);
+    if (!valid) return !found;
+    struct buf record = {0};
+    append_with_version(&record, before, version);
+    buf_deinit(&k->record);
+    k->record = record;
+    return true;
+}
 
 static void put_text(struct buf *out, const char *name, const struct buf *text) {
     if (text->len == 0) return;
@@ -56,10 +103,21 @@ void durable_state_print(const struct durable_state *k, struct buf *out) {
     if (k->synced) buf_append_str(out, "synced yes\n");
     if (k->clean) buf_printf(out, "clean %llu\n", (unsigned long long)k->clean_offset);
     put_text(out, "founding", &k->bootstrap);
-    put_text(out, "record", &k->record);
+    struct buf promising = {0};
+    if (k->promise.counter) embed_promise(k, &promising);
+    put_text(out, "record", k->promise.counter ? &promising : &k->record);
+    buf_deinit(&promising);
+    if (k->backup.len == 0) return;
+    buf_printf(out, "#backup %llu ", (unsigned long long)k->backup_digest);
+    buf_append_quoted(out, k->backup.ptr, k->backup.len);
+    buf_append_char(out, '\n');
 }
 
 static bool parse_line(struct durable_state *k, const struct conf_line *line) {
+    if (line->count == 3 && slice_is(line->word[0], "backup")) {
+        buf_append_slice(&k->backup, line->word[2]);
+        return num_parse_uint64(line->word[1].ptr, line->word[1].len, &k->backup_digest);
+    }
     if (line->count != 2) return false;
     struct slice name = line->word[0], value = line->word[1];
     if (slice_is(name, "refused")) return num_parse_uint64(value.ptr, value.len, &k->fence_epoch);
@@ -77,7 +135,7 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
                        : slice_is(name, "founding") ? &k->bootstrap
                                                     : NULL;
     if (text) buf_append_slice(text, value);
-    return text != NULL;
+    return text != NULL && (text != &k->record || extract_promise(k));
 }
 
 bool durable_state_parse(struct durable_state *k, struct slice text, struct buf *error) {
@@ -85,7 +143,9 @@ bool durable_state_parse(struct durable_state *k, struct slice text, struct buf 
         const char *end = memchr(text.ptr, '\n', text.len);
         size_t len = end ? (size_t)(end - text.ptr) : text.len;
         struct conf_line line = {0};
-        bool ok = (len && text.ptr[0] == '#') || conf_line_split((struct slice){text.ptr, len}, &line);
+        size_t skip = len > 8 && memcmp(text.ptr, "#backup ", 8) == 0;
+        bool ok = (len && text.ptr[skip] == '#') ||
+                  conf_line_split((struct slice){text.ptr + skip, len - skip}, &line);
         ok = ok && (line.count == 0 || parse_line(k, &line));
         conf_line_deinit(&line);
         if (!ok) {

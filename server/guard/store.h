@@ -18,10 +18,15 @@ struct durable_state {
     bool clean;                   /* it was shut down with all data in its files */
     uint64_t clean_offset;        /* the stream offset of that shutdown */
     struct buf record, bootstrap; /* as text; empty: none */
+    struct generation promise;    /* a promised generation above the record's; zero: none */
+    struct buf backup;            /* the whole record, if `record` leaves out some groups; it may be older */
+    uint64_t backup_digest;       /* tells the sentinels whether the backup is current; 0: there is none */
 };
 
 void durable_state_deinit(struct durable_state *k);
 void durable_state_copy(struct durable_state *to, const struct durable_state *from);
+/* The highest generation that the server has promised or stored. */
+struct generation durable_state_promised(const struct durable_state *k);
 void durable_state_print(const struct durable_state *k, struct buf *out);
 /* `k` must be zero-initialised. On failure the reason is appended to *error. */
 bool durable_state_parse(struct durable_state *k, struct slice text, struct buf *error);

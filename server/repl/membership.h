@@ -8,8 +8,13 @@
 struct repl_membership {
     char member[RECORD_ID_LEN + 1]; /* this server's member id; "": it is not managed */
     char group[RECORD_NAME_MAX + 1];
-    uint64_t epoch; /* it links only to the primary of this epoch */
-    unsigned acks;  /* replicas that must have a write before it is acknowledged */
+    uint64_t epoch;               /* it links only to the primary of this epoch */
+    unsigned acks;                /* replicas that must have a write before it is acknowledged */
+    struct generation generation; /* of its record; it links only within that generation */
+    bool unconfirmed; /* it has restarted, and opens no link until the sentinels have confirmed its record */
+    /* Set at boot. Whether a replica with this member id and generation, each NULL if unknown, may link to
+     * this server. Returns NULL or an error reply. */
+    const char *(*check_replica)(void *owner, const char *member, const struct generation *generation);
     /* Set at boot. They ask the sentinels to promote another member (the one at host:port, if given), or
      * withdraw that request. Both return NULL or an error reply. */
     const char *(*request_handover)(void *owner, const char *host, int port);

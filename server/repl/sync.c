@@ -83,6 +83,17 @@ static bool check_group(struct call *call, const struct repl *r, struct slice gr
     return false;
 }
 
+/* Lets the guard judge a managed replica. `generation` is NULL if the replica has not sent it. */
+static bool check_replica(struct call *call, const struct repl *r, const struct replica *replica,
+                          const struct generation *generation) {
+    const struct repl_membership *membership = &r->membership;
+    const char *error = repl_is_managed(membership) && membership->check_replica
+                            ? membership->check_replica(membership->owner, replica->member, generation)
+                            : NULL;
+    if (error) resp_error(call->reply, error);
+    return error == NULL;
+}
+
 /* Handles one option and its value. On failure the error is replied. */
 static bool handle_option(struct call *call, int at) {
     struct repl *r = call->module;
@@ -103,7 +114,10 @@ static bool handle_option(struct call *call, int at) {
         return true;
     }
     if (slice_is(name, "member")) return parse_member(call, replica, value);
-    if (slice_is(name, "group")) return check_group(call, r, value);
+    if (slice_is(name, "group")) return check_group(call, r, value) && check_replica(call, r, replica, NULL);
+    struct generation generation;
+    if (slice_is(name, "generation") && generation_parse(value, &generation))
+        return check_replica(call, r, replica, &generation);
     if (slice_is(name, "epoch")) {
         if (!call_int64_range(call, at + 1, 0, INT64_MAX, &number, NULL)) return false;
         replica->epoch = (uint64_t)number;

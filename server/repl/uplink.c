@@ -39,6 +39,7 @@ enum step {
     STEP_CAPA,
     STEP_MEMBER,
     STEP_GROUP,
+    STEP_GENERATION,
     STEP_HISTORY,
     STEP_PSYNC
 };
@@ -199,6 +200,10 @@ static void send_handshake(struct connection *c) {
         expect_reply(c, STEP_MEMBER);
         queue_command(c, 3, "REPLCONF", "group", u->parts.membership->group);
         expect_reply(c, STEP_GROUP);
+        char generation[GENERATION_TEXT_MAX];
+        queue_command(c, 3, "REPLCONF", "generation",
+                      generation_text(u->parts.membership->generation, generation));
+        expect_reply(c, STEP_GENERATION);
         queue_command(c, 3, "REPLCONF", "history", u->parts.stream->id);
         expect_reply(c, STEP_HISTORY);
     }
@@ -391,6 +396,7 @@ static bool handle_reply(struct connection *c, struct slice line) {
         break;
     case STEP_MEMBER: c->foreign = error; break;
     case STEP_GROUP:
+    case STEP_GENERATION: /* older releases reply with a plain error */
         if (begins(line, "-OTHER "))
             return fail_handshake(u, "Another server has the address of the master", line);
         if (begins(line, "-TRYAGAIN ")) return fail_handshake(u, "The master cannot be followed yet", line);
@@ -535,6 +541,10 @@ static void looked_up(struct io_job *job) {
 
 /* The host name is resolved for each attempt, because its address may have changed. */
 static void begin(struct uplink *u) {
+    if (u->parts.membership->unconfirmed) {
+        go_down(u); /* the guard ends the pause before the next attempt */
+        return;
+    }
     struct connection *c = u->connection = mem_zalloc(sizeof(*c));
     c->magic = MAGIC;
     c->uplink = u;

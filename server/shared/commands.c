@@ -164,11 +164,12 @@ static void cmd_guard_share(struct call *call) {
 
 /* --- GUARD SYNC --- */
 
-/* A value that is left from another deployment must not spread into this one. */
+/* A value that is left from another deployment must not spread into this one. A clone keeps its value. */
 static void join_deployment(struct shared *sh, uint64_t deployment) {
-    bool had_value = sh->value.count > 0;
+    bool had_value = sh->value.count > 0, cloned = sh->deployment == sh->parts.guard->backup.promised_in;
     sh->deployment = deployment;
-    if (!had_value) return;
+    if (had_value && cloned) shared_save(sh);
+    if (!had_value || cloned) return;
     log_warning(sh->parts.log,
                 "The shared users and options of this server's former deployment are dropped. They "
                 "stay in force until the next start");

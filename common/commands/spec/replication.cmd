@@ -33,7 +33,21 @@ GUARD ADOPT 4
     record string
   reply       simple "OK"
 
-GUARD DETACH 4
+GUARD BACKUP -2
+  status      built
+  summary     Store the sentinels' whole record as a backup, or return the stored one
+  since       7.2.0
+  flags       admin noscript loading stale no_multi allow_busy internal
+  complexity  O(N) where N is the number of groups
+  route       refused
+  args
+    backup block optional
+      member-id string
+      digest integer
+      record string
+  reply       simple "OK" | bulk
+
+GUARD DETACH -4
   status      built
   summary     End the link to an earlier primary, or being one, and tell how far the data goes
   since       7.2.0
@@ -43,6 +57,7 @@ GUARD DETACH 4
   args
     group string
     epoch integer
+    generation string optional
   reply       [int >=0, int >=0, int 0..2, bulk]
 
 GUARD FOUND 3
@@ -65,7 +80,19 @@ GUARD HELP 2
   route       refused
   reply       array of simple
 
-GUARD REFUSE 4
+GUARD PROMISE 4
+  status      built
+  summary     Reject the sentinels of lower generations from now on, and report the stored record
+  since       7.2.0
+  flags       admin noscript loading stale no_multi allow_busy internal
+  complexity  O(N) where N is the number of groups
+  route       refused
+  args
+    member-id string
+    generation string
+  reply       map of bulk -> bulk
+
+GUARD REFUSE -4
   status      built
   summary     Follow and be no primary of an earlier epoch from now on
   since       7.2.0
@@ -75,6 +102,7 @@ GUARD REFUSE 4
   args
     group string
     epoch integer
+    generation string optional
   reply       [int >=0, int >=0]
 
 GUARD PROBE 2
@@ -85,6 +113,20 @@ GUARD PROBE 2
   complexity  O(1)
   route       refused
   reply       simple
+
+GUARD REPORT -2
+  status      built
+  summary     Report the stored record, and whether this server would promise a new generation
+  since       7.2.0
+  flags       admin noscript loading stale no_multi allow_busy internal
+  complexity  O(N) where N is the number of groups
+  route       refused
+  args
+    sentinel block optional
+      sentinel-id string
+      host string
+      port integer
+  reply       map of bulk -> bulk
 
 GUARD SHARE -5
   status      built
