@@ -112,6 +112,24 @@ def test_changes_survive_failover_restart_and_reach_a_new_member(deployment, san
     wait_until(lambda: has_changes(newcomer), "the new member has the changes")
 
 
+def test_changes_survive_the_loss_of_all_sentinels(deployment):
+    make_changes(deployment)
+    for sentinel in deployment.sentinels:
+        sentinel.kill()
+        sentinel.wipe()
+    for sentinel in deployment.sentinels:
+        sentinel.options[:0] = deployment.monitor_options()
+        sentinel.start()
+    deployment.wait_until_check_passes()
+    replica = deployment.replicas()[0]
+    replica.kill()
+    replica.wipe()
+    replica.start()
+    wait_until(lambda: has_changes(replica), "an emptied member has the changes again")
+    assert change(deployment, "ACL", "DELUSER", "shop") == 1
+    wait_until(lambda: all(users(server) == {"default"} for server in deployment.servers), "later changes spread too")
+
+
 def test_changes_that_crossed_are_merged(deployment):
     """Each member misses a change that the other one has."""
     make_changes(deployment)
