@@ -87,10 +87,22 @@ static void propose_group(struct monitored *mon, struct group_settings *g) {
     controller_change(mon->controller, add_group, add_group_done, c, CHANGE_US, watch_now_us(&mon->watch));
 }
 
+/* Sentinels that have not joined yet listen on a Redis replica, which stores no offer for them. So hellos
+ * continue there until the record has a living primary. */
+static void keep_hellos_on_replicas(struct monitored *mon, struct group_settings *g) {
+    const struct server *primary = monitored_primary(mon, g);
+    if (primary == NULL || primary->reply_us) return;
+    LIST_FOR(at, next, &g->servers) {
+        struct server *s = LIST_OWNER(at, struct server, group_link);
+        s->wants_hellos |= s->kind == SERVER_REDIS;
+    }
+}
+
 void dead_primary_propose_groups(struct monitored *mon) {
     const struct record *r = controller_record(mon->controller);
     LIST_FOR(at, next, &mon->settings->groups) {
         struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        keep_hellos_on_replicas(mon, g);
         if (!dead_primary_stand_in(mon, g) || record_group(r, slice_of(g->name))) continue;
         propose_group(mon, g);
         return; /* the change may complete at once, and alter the list */

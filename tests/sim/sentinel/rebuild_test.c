@@ -3,6 +3,7 @@
 #include "tests/sim/sentinel/planted.h"
 #include "tests/sim/sentinel/rebuild_world.h"
 #include "tests/unit/support/test.h"
+#include <stdlib.h>
 
 static const struct rebuild_bounds rivals = {.members = 3, .rebuilds = 2},
                                    old_register = {.members = 3, .failovers = 2, .rebuilds = 1},
@@ -20,20 +21,27 @@ static void holds(const struct rebuild_bounds *bounds) {
     assert_true(result.exhaustive);
 }
 
+/* For models with around a million states, which a quick run with few seeds leaves out. */
+static void holds_in_a_long_run(const struct rebuild_bounds *bounds) {
+    const char *seeds = getenv("TORC_SIM_SEEDS");
+    if (seeds && strtoull(seeds, NULL, 10) < 4) skip();
+    holds(bounds);
+}
+
 static void two_rival_rebuilds_lose_no_write(void **state) {
     holds(&rivals);
 }
 
 static void the_old_register_may_keep_failing_over(void **state) {
-    holds(&old_register);
+    holds_in_a_long_run(&old_register);
 }
 
 static void the_old_register_may_add_members(void **state) {
-    holds(&newcomers);
+    holds_in_a_long_run(&newcomers);
 }
 
 static void an_empty_server_may_answer_for_a_member(void **state) {
-    holds(&empty);
+    holds_in_a_long_run(&empty);
 }
 
 static void a_server_may_return_with_an_old_disk_image(void **state) {
