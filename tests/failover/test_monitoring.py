@@ -98,11 +98,15 @@ def test_replicas_that_cannot_be_promoted(sandbox):
 
 def test_missing_rights(sandbox):
     deployment = started(sandbox)
-    primary = deployment.primary()
+
+    def set_rule(rule):
+        for server in deployment.servers:
+            server.run("ACL", "SETUSER", "default", rule)
+
     for rule in ("-guard|refuse", "-guard"):
-        primary.run("ACL", "SETUSER", "default", rule)
+        set_rule(rule)
         wait_for_problem(deployment, "no-failover", "denies the sentinel", "ACL SETUSER default +guard")
-        primary.run("ACL", "SETUSER", "default", "+guard")
+        set_rule("+guard")
         wait_until_well(deployment)
 
 
