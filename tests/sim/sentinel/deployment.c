@@ -115,7 +115,7 @@ static void member_id(unsigned server, char id[RECORD_ID_LEN + 1]) {
 }
 
 static void run_id(uint64_t start, char run[RECORD_ID_LEN + 1]) {
-    snprintf(run, RECORD_ID_LEN + 1, "%040u", (unsigned)start);
+    snprintf(run, RECORD_ID_LEN + 1, "1%039u", (unsigned)start); /* all zeros would mark a rebuilt group */
 }
 
 static const struct record_group *group_of(const struct server *s) {

@@ -133,7 +133,7 @@ static void adopt(struct failover_world *w, unsigned self) {
         m->state = m->uncertain ? MEMBER_JOINING : MEMBER_FOLLOWING;
     } else if (m->state != MEMBER_LEADING || m->epoch != g->epoch) {
         char run[RECORD_ID_LEN + 1];
-        id_of(m->run, '0', run);
+        id_of(m->run, '1', run);
         if (record_may_lead(g, run, true)) {
             lead(m, g->epoch);
         } else {
@@ -188,7 +188,7 @@ static struct observed_state observed_state_of(const struct failover_world *w, u
                                       .version = m->version,
                                       .offset = m->len,
                                       .priority = 100};
-    id_of(m->run, '0', observed.run);
+    id_of(m->run, '1', observed.run);
     return observed;
 }
 
@@ -269,7 +269,7 @@ static void deliver(struct failover_world *w, const struct message *f, unsigned 
         if (m->state != MEMBER_LEADING) m->linked = false;
         reply.data.epoch = m->len ? m->log[m->len - 1] >> 4 : 0;
         reply.data.offset = m->len;
-        id_of(m->run, '0', reply.data.run);
+        id_of(m->run, '1', reply.data.run);
         reply.data.completeness = m->uncertain ? DATA_UNCERTAIN : DATA_COMPLETE;
         break;
     case PROPOSE: promote(w, f); return;
