@@ -689,6 +689,7 @@ bool aof_stop(struct aof *a) {
     if (a->state == AOF_ON) {
         aof_rewrite_abort(a, "the server ends");
         a->rewrite_wanted = false;
+        aof_note_point(a); /* PING and GETACK may have advanced the stream since the last write */
         a->state = AOF_STOPPING;
         log_notice(a->parts.log, "Calling fsync() on the AOF file.");
     }
