@@ -59,10 +59,14 @@ static void begin(struct controller *c, struct watched_group *w, enum failover_k
 /* Since when the group has needed a failover, or 0 if it needs none. */
 static int64_t needed_since_us(const struct controller *c, const struct watched_group *w) {
     const struct watched_member *p = watch_primary(c, w);
+    const struct record_group *g = watch_record_group(c, w);
     if (w->down_since_us) return w->down_since_us;
-    if (w->fence_epoch > watch_record_group(c, w)->epoch) return w->fenced_us + PEER_WAIT_US;
-    return p->heard && !p->down && p->observed.guarded && p->observed.state == MEMBER_FENCED ? p->fenced_us
-                                                                                             : 0;
+    if (w->fence_epoch > g->epoch) return w->fenced_us + PEER_WAIT_US;
+    if (!p->heard || p->down || !p->observed.guarded || p->observed.state != MEMBER_FENCED) return 0;
+    /* A restarted member stays fenced until it has stored the record that promotes it. */
+    bool awaits_record = p->observed.epoch < g->epoch && strcmp(p->observed.run, g->run) == 0;
+    if (!awaits_record) return p->fenced_us;
+    return (p->fenced_us > w->promoted_us ? p->fenced_us : w->promoted_us) + PEER_WAIT_US;
 }
 
 /* --- proposing --- */
