@@ -64,7 +64,7 @@ def simulation(name: str, settings: str, arguments: str, needs: tuple[str, ...],
 
 
 PROGRAMS, DEBUG, ASAN, RELEASE = ("build-programs",), ("build-debug",), ("build-asan",), ("build-release",)
-NPM = ("build-npm",)
+NPM, RELEASED = ("build-npm",), ("build-released",)
 REDIS = "redis-server"
 
 
@@ -74,7 +74,8 @@ def pytest_files() -> list[Step]:
     for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
         folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
         if folder != "interop":
-            steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, RELEASE))
+            needs = RELEASE + (RELEASED if subject == "upgrade" else ())
+            steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, needs))
     return steps
 
 
@@ -83,6 +84,7 @@ BUILD_DEBUG = build("debug", "debug", "unit-programs sim-programs")
 BUILD_RELEASE = build("release", "release", "programs")
 BUILD_ASAN = build("asan", "asan", "unit-programs sim-programs programs")
 BUILD_FUZZ = build("fuzz", "fuzz", "fuzz-programs", tool="clang")
+BUILD_RELEASED = computes("build-released", "utils/build-released", cores=CORES)
 BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
 
 # Under ten minutes on two cores, builds included. Processor time is the limit: the summary shows what each step takes.
@@ -108,6 +110,7 @@ TEST = [
 TEST_FULL = [
     BUILD_RELEASE,
     BUILD_NPM,
+    BUILD_RELEASED,
     BUILD_DEBUG,
     BUILD_ASAN,
     alone("commands-release", "tests/unit/commands/compare_with_redis.py --start build/release/torc-server", RELEASE,

@@ -1,16 +1,8 @@
 """The set of voters follows the sentinels that are running."""
-import os
-import pathlib
-import re
-import subprocess
-
 import pytest
 
 from lib import GROUP, Deployment, wait_until
 from lib.record import Record
-from lib.wait import TIMEOUT_S
-
-PAGE = pathlib.Path(__file__).parents[2] / "docs/operations/maintenance.md"
 
 
 @pytest.fixture
@@ -79,20 +71,3 @@ def test_reset_drops_silent_sentinels_down_to_three(sandbox):
 
     wait_until(reset, "RESET drops both", pause_s=0.3)
     wait_for_voters(deployment.sentinels)
-
-
-def test_procedure_for_replacing_a_sentinel_works_as_printed(deployment, sandbox):
-    """The test does the work of systemctl itself."""
-    section = PAGE.read_text().split("## Replace a sentinel")[1].split("\n## ")[0]
-    old, new, primary = deployment.sentinels.pop(), sandbox.sentinel(start=False), deployment.primary()
-    words = {"10.0.0.14": new.host, "26379": new.port, "10.0.0.1": primary.host, "6379": primary.port, "shop": GROUP}
-    path = os.path.dirname(sandbox.program("torc-ctl")) + ":" + os.environ["PATH"]
-    for command in re.findall(r"^    (.+)", section, re.MULTILINE):
-        if command.startswith("systemctl"):
-            {"start": new.start, "stop": old.stop}[command.split()[1]]()
-            continue
-        script = re.sub(r"[\w.]+", lambda word: str(words.get(word[0], word[0])), command)
-        done = subprocess.run(["bash", "-ec", script], env={**os.environ, "PATH": path}, text=True, capture_output=True,
-                              timeout=TIMEOUT_S, check=True)
-        assert "ERR" not in done.stdout, done.stdout
-    wait_for_voters(deployment.sentinels + [new])

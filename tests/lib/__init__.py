@@ -5,10 +5,11 @@ from .certificates import Certificates
 from .counters import Counters
 from .deployment import GROUP, Deployment
 from .events import Events
+from .manual import Host, Operator, page_blocks, page_text
 from .network import Network
 from .resp import Connection, ReplyError
 from .sandbox import ROOT, Sandbox
 from .wait import LEASE_S, ROUNDS, TIMEOUT_S, succeeds, wait_until
 
 __all__ = ["GROUP", "LEASE_S", "ROOT", "ROUNDS", "TIMEOUT_S", "Certificates", "Connection", "Counters", "Deployment", "Events",
-           "Network", "ReplyError", "Sandbox", "succeeds", "wait_until"]
+           "Host", "Network", "Operator", "ReplyError", "Sandbox", "page_blocks", "page_text", "succeeds", "wait_until"]

@@ -10,10 +10,10 @@ from .wait import TIMEOUT_S, wait_until
 class Counter(threading.Thread):
     """Increments its own key, over one connection for as long as that connection lives."""
 
-    def __init__(self, proxy, key):
+    def __init__(self, client, key, pause_s):
         super().__init__(daemon=True)
-        self.connection = proxy.client().connection_pool.make_connection()
-        self.key, self.stopping = key, False
+        self.connection = client.connection_pool.make_connection()
+        self.key, self.pause_s, self.stopping = key, pause_s, False
         self.value = 0  # the last reply
         self.uncertain = 0  # failed increments, each of which may have been applied
         self.wrong, self.errors = [], []
@@ -32,6 +32,8 @@ class Counter(threading.Thread):
                 self.wrong.append((value, self.value))
             self.uncertain -= max(0, value - self.value - 1)
             self.value = value
+            if self.pause_s:
+                time.sleep(self.pause_s)
         self.connection.disconnect()
 
 
@@ -41,15 +43,20 @@ class Counters:
     errors  the distinct errors and disconnects that clients saw
     wrong   (reply, previous reply) wherever a counter went back or jumped
     lost    key -> (stored, acknowledged) for keys that lack an acknowledged write
-    exact   whether every key holds exactly its last acknowledged value"""
+    exact   whether every key holds exactly its last acknowledged value
 
-    def __init__(self, deployment, count=8):
-        self.deployment = deployment
-        self.threads = [Counter(deployment.proxy, "count:%d" % i) for i in range(count)]
+    With a `prefix` for their keys, the counters leave all other data alone. Each waits pause_s between two increments.
+    client_options, such as a user's login, are those of redis.Redis."""
+
+    def __init__(self, deployment, count=8, prefix="", pause_s=0, **client_options):
+        self.deployment, self.prefix = deployment, prefix
+        client = deployment.proxy.client(**client_options)
+        self.threads = [Counter(client, "%scount:%d" % (prefix, i), pause_s) for i in range(count)]
         self.errors = self.wrong = self.lost = self.exact = None
 
     def __enter__(self):
-        self.deployment.proxy.client().flushall()
+        if not self.prefix:
+            self.deployment.proxy.client().flushall()
         self.deployment.sandbox.on_close(self.request_stop)
         for thread in self.threads:
             thread.start()

@@ -30,6 +30,7 @@ class Deployment:
                  env=None):
         self.sandbox, self.use_ctl, self.tolerant, self.tls, self.env = sandbox, use_ctl, tolerant, tls, dict(env or {})
         self.server_password, self.sentinel_password = server_password, sentinel_password
+        self.ctl_program = sandbox.program("torc-ctl")
         server_options, proxy_options = list(server_options), list(proxy_options)
         if server_password:
             server_options += ["--masterauth", server_password]
@@ -103,7 +104,7 @@ class Deployment:
 
     def ctl(self, *words, answer=""):
         """Runs torc-ctl with `answer` as its input. The output includes stderr."""
-        command = [self.sandbox.program("torc-ctl"), "-s", self.sentinel_addresses(), *(self.tls.cli_options() if self.tls else []),
+        command = [self.ctl_program, "-s", self.sentinel_addresses(), *(self.tls.cli_options() if self.tls else []),
                    *(["-a", self.sentinel_password] if self.sentinel_password else []), *map(str, words)]
         done = subprocess.run(command, input=answer, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               env={**os.environ, **self.env}, timeout=2 * TIMEOUT_S, check=False)

@@ -1,6 +1,7 @@
 """Processes that listen on a port and speak RESP: servers, sentinels and proxies."""
 import os
 import shutil
+import socket
 
 import redis
 import redis.backoff
@@ -64,14 +65,22 @@ class Node(Process):
         wait_until(self.answers, "%s answers at %s" % (self.name, self.address))
         return self
 
-    def answers(self):
+    def assert_running(self):
         assert self.is_running(), "%s exited with status %d:\n%s" % (self.name, self.popen.returncode, self.log_tail(10))
+
+    def answers(self):
+        self.assert_running()
         try:
             return self.client(socket_timeout=5).ping()
         except redis.AuthenticationError:
             return True
         except redis.RedisError as error:
             return "its sentinels" in str(error) or "reaches no primary" in str(error)  # it runs, and waits for the others
+
+    def is_listening(self):
+        self.assert_running()
+        with socket.socket() as probe:
+            return probe.connect_ex((self.host, self.port)) == 0
 
     def wipe(self):
         """Empties its folder, like a new disk."""

@@ -1,0 +1,158 @@
+"""Runs docs/operations/upgrade.md as it is printed, between the last release and these programs."""
+import os
+import pathlib
+
+import pytest
+
+from lib import ROOT, Counters, Deployment, Operator, page_blocks, wait_until
+
+GROUPS = {"one": 3, "two": 3}
+KEYS = {b"key:%d" % i: b"value %d" % i for i in range(200)}
+
+
+@pytest.fixture(name="released")
+def released_programs():
+    folder = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve()
+    if not os.environ.get("TORC_RELEASED") and not (folder / "torc-server").exists():
+        pytest.skip("the last release is not in build/released: utils/build-released builds it, and needs the git history")
+    return folder
+
+
+def start_released(sandbox, released):
+    """Returns a running deployment of the last release, with acks 1 and KEYS, and its operator."""
+    deployment = Deployment(sandbox, GROUPS, use_ctl=True, tolerant=True,
+                            server_options=["--cluster-enabled", "yes", "--appendonly", "yes"])
+    operator = Operator.of(deployment)
+    operator.variables.update(OLD=str(released), NEW=str(sandbox.build))
+    for host in operator.hosts.values():
+        host.install(released)
+    deployment.ctl_program = released / "torc-ctl"
+    deployment.start(replicate=False)
+    for group in GROUPS:
+        deployment.set_acks(1, group)
+    deployment.proxy.client().mset(KEYS)
+    return deployment, operator
+
+
+def assert_all_run(deployment, folder):
+    for node in [*deployment.servers, *deployment.sentinels, deployment.proxy]:
+        running = pathlib.Path("/proc/%d/exe" % node.info("server")["process_id"])
+        assert running.read_bytes() == (folder / os.path.basename(node.program)).read_bytes(), node.name
+
+
+def assert_has_keys(deployment):
+    assert deployment.proxy.client().mget(list(KEYS)) == list(KEYS.values())
+
+
+def load(deployment, prefix):
+    return Counters(deployment, 4, prefix, pause_s=0.002)
+
+
+def test_upgrade_and_rollback_disturb_no_client(sandbox, released):
+    """Clients of the old and of the new proxy see no error, and all members keep their ids."""
+    deployment, operator = start_released(sandbox, released)
+    ids = deployment.record().ids()
+    with load(deployment, "old:") as old_clients:
+        operator.follow(*page_blocks("upgrade.md", "Upgrade"))
+        assert_all_run(deployment, sandbox.build)
+        assert all(server.info("replication")["sentinel_managed"] == 1 for server in deployment.servers)
+        with load(deployment, "new:") as new_clients:
+            operator.follow(*page_blocks("upgrade.md", "Roll back"))
+            assert_all_run(deployment, released)
+            old_clients.wait_for_progress()
+            new_clients.wait_for_progress()
+    old_clients.assert_undisturbed()
+    new_clients.assert_undisturbed()
+    assert_has_keys(deployment)
+    assert deployment.record().ids() == ids
+
+
+def test_any_order_with_crashes_of_primaries(sandbox, released, rng):
+    """The processes change release in a random order, and a primary is killed twice on the way there and twice on the way back."""
+    deployment, operator = start_released(sandbox, released)
+
+    def change_release(blocks):
+        steps = [(block, host) for block in blocks for host in operator.hosts_for(block)]
+        rng.shuffle(steps)
+        for done, (block, host) in enumerate(steps, 1):
+            operator.run(block, host)
+            if done in (4, 7):
+                crash_a_primary()
+
+    def crash_a_primary():
+        with load(deployment, "crash-%d:" % rng.getrandbits(32)) as newest_clients:
+            primary = deployment.primary(rng.choice(list(GROUPS)))
+            primary.kill()
+            deployment.wait_for_failover(primary)
+            newest_clients.wait_for_progress()
+            deployment.recover()
+        newest_clients.assert_nothing_lost()
+
+    with load(deployment, "old:") as counters:
+        change_release(page_blocks("upgrade.md", "Upgrade")[:3])
+        assert_all_run(deployment, sandbox.build)
+        change_release(page_blocks("upgrade.md", "Roll back"))
+        assert_all_run(deployment, released)
+        counters.wait_for_progress()
+    counters.assert_nothing_lost()
+    assert_has_keys(deployment)
+
+
+def test_stopped_deployment_starts_on_the_other_release(sandbox, released, rng):
+    """All processes stop, and start in a random order on the other release, with their data and their ids."""
+    deployment, _ = start_released(sandbox, released)
+    ids = deployment.record().ids()
+    nodes = [deployment.proxy, *deployment.sentinels, *deployment.servers]
+    for programs in (sandbox.build, released):
+        for node in nodes:
+            assert node.stop() == 0
+        for node in rng.sample(nodes, len(nodes)):
+            node.program = str(programs / os.path.basename(node.program))
+            node.start()
+        deployment.wait_until_healthy()
+        deployment.wait_for_writes()
+        assert_has_keys(deployment)
+        assert deployment.record().ids() == ids
+
+
+def fill(client, prefix):
+    """Writes every type of value, in a small and a large encoding."""
+    for size in (3, 700):
+        key, items = "%s:%d:" % (prefix, size), {"item %d" % i: i for i in range(size)}
+        client.set(key + "string", "x" * size, ex=100000)
+        client.incrby(key + "number", size)
+        client.rpush(key + "list", *items)
+        client.sadd(key + "set", *items)
+        client.sadd(key + "integers", *items.values())
+        client.hset(key + "hash", mapping=items)
+        client.zadd(key + "zset", items)
+        client.pfadd(key + "hyperloglog", *items)
+        for i in range(size // 3):
+            client.xadd(key + "stream", {"field": i})
+        client.xgroup_create(key + "stream", "readers", 0)
+        client.xreadgroup("readers", "reader", {key + "stream": ">"}, count=2)
+    client.function_load("#!lua name=%s\nredis.register_function('%s', function() return 1 end)" % (prefix, prefix))
+
+
+def contents(server):
+    client = server.client()
+    return (server.connect().run("DEBUG", "DIGEST"), {key: client.pexpiretime(key) for key in client.keys()},
+            {key: client.xpending(key, "readers") for key in client.keys("*stream")}, sorted(map(str, client.function_list())))
+
+
+@pytest.mark.parametrize("appendonly", ["no", "yes"])
+def test_each_release_reads_the_files_of_the_other(sandbox, released, appendonly):
+    """An RDB file, or an AOF with its base, goes from the old release to the new one and back, and gains data each time."""
+    server = sandbox.server("--appendonly", appendonly, program=released / "torc-server")
+    for prefix, programs in (("old", sandbox.build), ("new", released)):
+        fill(server.client(), prefix + "_base")
+        if appendonly == "yes":
+            server.client().bgrewriteaof()
+            wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the AOF is rewritten")
+        fill(server.client(), prefix + "_tail")
+        if appendonly == "no":
+            server.client().save()
+        before = contents(server)
+        assert server.stop() == 0
+        server.program = str(programs / "torc-server")
+        assert contents(server.start()) == before
