@@ -22,20 +22,25 @@ static bool has_flag(struct slice reply, const char *flag) {
     return has;
 }
 
-/* Finds the entry with this address in an array of servers. Returns an empty slice if there is none. */
+/* Finds the entry with this address in an array of servers. Returns an empty slice if there is none. A
+ * replica's `ip` may be resolved, but its `name` has the host as the record has it. */
 static struct slice find_server(struct slice reply, const char *host, uint16_t port) {
     struct resp_token head;
-    struct buf ip = {0};
+    struct buf name = {0}, text = {0};
     const char *at = reply.ptr, *end = reply.ptr + reply.len;
     struct slice found = {0};
     if (!resp_token_next(&at, end, &head)) return found;
+    buf_printf(&name, "%s:%u", host, port);
     for (int64_t i = 0; i < head.count && found.ptr == NULL; i++) {
         const char *from = at;
         if (!resp_value_skip(&at, end)) break;
         struct slice one = {from, (size_t)(at - from)};
-        if (strcmp(ctl_field(one, "ip", &ip), host) == 0 && number_field(one, "port") == port) found = one;
+        bool has_address =
+            strcmp(ctl_field(one, "ip", &text), host) == 0 && number_field(one, "port") == port;
+        if (has_address || strcmp(ctl_field(one, "name", &text), buf_cstr(&name)) == 0) found = one;
     }
-    buf_deinit(&ip);
+    buf_deinit(&text);
+    buf_deinit(&name);
     return found;
 }
 

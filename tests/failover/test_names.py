@@ -3,7 +3,7 @@ import pathlib
 
 import pytest
 
-from lib import GROUP, Counters, Deployment
+from lib import GROUP, Counters, Deployment, wait_until
 
 
 class NamedDeployment(Deployment):
@@ -79,3 +79,11 @@ def test_all_nodes_move_at_once_and_meet_through_the_sentinels_names(deployment)
     deployment.start_dns("127.0.0.2")
     deployment.recover()
     deployment.wait_for_writes()
+
+
+def test_status_knows_a_replica_that_was_added_by_name(deployment, sandbox):
+    """The record has its name, although the sentinels give clients its address."""
+    server = sandbox.server(env=deployment.env)
+    deployment.order("add", GROUP, "new.test:%d" % server.port)
+    wait_until(lambda: "new.test:%d  lag" % server.port in deployment.ctl("status").output, "status shows the replica's lag")
+    assert "does not answer" not in deployment.ctl("status").output
