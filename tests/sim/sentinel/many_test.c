@@ -44,7 +44,7 @@ static struct event *post(unsigned delay_ms, enum what what, unsigned sentinel, 
 }
 
 static void id_of(unsigned number, char id[RECORD_ID_LEN + 1]) {
-    snprintf(id, RECORD_ID_LEN + 1, "%040u", number);
+    snprintf(id, RECORD_ID_LEN + 1, "1%039u", number);
 }
 
 /* --- controller callbacks; `owner` identifies the sentinel --- */
