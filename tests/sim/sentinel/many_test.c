@@ -126,6 +126,7 @@ static void beat(struct controller *c, unsigned number) {
     char id[RECORD_ID_LEN + 1];
     id_of(number, id);
     memcpy(observed.run, id, sizeof(observed.run));
+    observed.run[0] = '1'; /* all zeros would mark a rebuilt group */
     controller_member_observed(c, id, &observed, now_ms * 1000ll);
 }
 
@@ -139,6 +140,7 @@ static void run(const struct event *e) {
     char id[RECORD_ID_LEN + 1];
     id_of(e->server, id);
     memcpy(data.run, id, sizeof(data.run));
+    data.run[0] = '1';
     if (s->dead && e->what != STORED && e->what != MESSAGE && e->what != LOST) return;
     switch (e->what) {
     case STORED: controller_stored(c, true, now_us); break;
