@@ -101,12 +101,13 @@ static void cmd_announce(struct call *call) {
     const struct record_group *recorded = record_group(controller_record(ctx->controller), call->argv[2]);
     struct host_port at;
     if (!read_address(call, at.host, &at.port)) return;
+    /* A replica that SENTINEL RESET dropped while it was down may not link, so only this can reveal it. */
+    if (g && recorded) monitored_announced(ctx->monitored, g, &at);
     if (g == NULL || recorded == NULL || record_member(recorded, call->argv[3]) == NULL) {
         resp_error(call->reply, "ERR No such member. If it was removed, add it again with 'torc-ctl add', "
                                 "or delete its torc.guard file to run it standalone");
         return;
     }
-    monitored_announced(ctx->monitored, g, &at);
     resp_ok(call->reply);
 }
 
