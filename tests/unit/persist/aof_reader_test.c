@@ -2,6 +2,7 @@
 #include "server/persist/aof_reader.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
+#include <stdlib.h>
 
 #define RECORDS_MAX 400
 
