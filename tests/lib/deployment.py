@@ -175,6 +175,12 @@ class Deployment:
     def wait_for_writes(self):
         wait_until(self.accepts_writes, "the proxy accepts writes")
 
+    def wait_until_rebuilt(self):
+        wait_until(lambda: all(Record(sentinel.run("SENTINEL", "RECORD")).generation for sentinel in self.sentinels),
+                   "all sentinels have the rebuilt record")
+        self.wait_until_healthy()
+        self.wait_for_writes()
+
     def wait_for_failover(self, old_primary):
         """Waits until another server of its group is primary and the proxy accepts writes. Returns the new primary."""
         group = next(name for name, servers in self.groups.items() if old_primary in servers)
@@ -190,6 +196,14 @@ class Deployment:
             if not node.is_running():
                 node.start()
         self.wait_until_healthy()
+
+    def empty_sentinels(self, sentinels=None):
+        """Kills these sentinels, or all, and then starts them with empty folders."""
+        for sentinel in sentinels or self.sentinels:
+            sentinel.kill()
+        for sentinel in sentinels or self.sentinels:
+            sentinel.wipe()
+            sentinel.start()
 
     def request_handover(self, group=GROUP):
         """Sends SENTINEL FAILOVER, as soon as the sentinels know a replica that can take over."""

@@ -54,11 +54,11 @@ class Host:
     """A machine of the manual, with at most one node of each kind. Its nodes must not have started yet. They get the host's
     folders, and their options move into its configuration files at their first start."""
 
-    def __init__(self, *nodes):
+    def __init__(self, *nodes, folder=None):
         self.nodes = {KINDS[type(node)]: node for node in nodes}
-        self.folder = nodes[0].folder
+        self.folder = folder or nodes[0].folder
         for name in FOLDERS.values():
-            (self.folder / name).mkdir()
+            (self.folder / name).mkdir(exist_ok=True)
         for kind, node in self.nodes.items():
             node.folder = self.folder / "data"
             self.use_config_file(node, self.config_path(kind))
@@ -93,10 +93,12 @@ class Host:
 
 
 class Operator:
-    """Follows a page. `hosts` is a list, whose first host is 10.0.0.1, or a dict from the last byte of the address to the host."""
+    """Follows a page. `hosts` is a list, whose first host is 10.0.0.1, or a dict from the last byte of the address to the host.
+    Without hosts, commands run on a machine that has no nodes."""
 
-    def __init__(self, sandbox, hosts):
+    def __init__(self, sandbox, hosts=None):
         self.sandbox = sandbox
+        hosts = hosts or [Host(folder=sandbox.folder)]
         self.hosts = hosts if isinstance(hosts, dict) else dict(enumerate(hosts, 1))
         self.variables = dict(os.environ)
         self.successors = {}  # proxy -> a pidfd of the process that serves since its last reload
@@ -126,8 +128,8 @@ class Operator:
                 self.variables = before
                 self.run(block, host)
 
-    def run(self, block, host=None, answer=""):
-        """Runs a block on one host, by default the first, with `answer` as its input. It must succeed. Returns its output."""
+    def run(self, block, host=None, answer="", expected_status=0):
+        """Runs a block on one host, by default the first, with `answer` as its input. Returns its output."""
         host = host or next(iter(self.hosts.values()))
         script = EXAMPLE.sub(lambda match: self.replacement(match, host), block.commands)
         path = os.pathsep.join([str(host.folder / "bin"), str(self.sandbox.build), os.environ["PATH"]])
@@ -149,8 +151,9 @@ class Operator:
             finally:
                 shell.kill()
             # Without -e, redis-cli prints an error reply and succeeds.
-            assert status == 0 and not re.search(r"(?m)^ERR ", shell.log()), "%s\n%s\n%s" % (status, script, shell.log_tail(30))
-            self.variables = dict(entry.split("=", 1) for entry in variables.read().decode().split("\0")[:-1])
+            has_error = re.search(r"(?m)^ERR ", shell.log())
+            assert status == expected_status and not has_error, "%s\n%s\n%s" % (status, script, shell.log_tail(30))
+            self.variables = {**self.variables, **dict(entry.split("=", 1) for entry in variables.read().decode().split("\0")[:-1])}
         self.sandbox.processes.remove(shell)
         output = shell.log()
         shell.log_path.unlink()

@@ -10,12 +10,14 @@ class Record:
     members    a list of Member
     sentinels  id -> address
     slots      group name -> slot ranges
-    settings   group name -> {option: value}"""
+    settings   group name -> {option: value}
+    generation 0 until the register is first rebuilt"""
 
     def __init__(self, text):
         self.text = text
         self.groups, self.members, self.sentinels, self.slots = {}, [], {}, {}
         self.settings = collections.defaultdict(dict)
+        self.generation, self.deployment_id = 0, None
         for kind, name, *rest in map(str.split, (text or "").splitlines()):
             if kind == "group":
                 fields = dict(zip(rest, rest[1:]))
@@ -25,6 +27,10 @@ class Record:
                 self.members.append(Member(name, rest[0], rest[1], int(rest[1].rsplit(":", 1)[1]), rest[2:]))
             elif kind == "sentinel":
                 self.sentinels[name] = rest[0]
+            elif kind == "generation":
+                self.generation = int(name)
+            elif kind == "deployment":
+                self.deployment_id = name
             elif kind == "slots":
                 self.slots[name] = " ".join(rest)
             elif kind == "setting":
