@@ -49,13 +49,16 @@ def load(deployment, prefix):
 
 
 def test_upgrade_and_rollback_disturb_no_client(sandbox, released):
-    """Clients of the old and of the new proxy see no error, and all members keep their ids."""
+    """Clients of the old and of the new proxy see no error, all members keep their ids, and shared settings survive."""
     deployment, operator = start_released(sandbox, released)
     ids = deployment.record().ids()
     with load(deployment, "old:") as old_clients:
         operator.follow(*page_blocks("upgrade.md", "Upgrade"))
         assert_all_run(deployment, sandbox.build)
+        deployment.ctl_program = sandbox.program("torc-ctl")
         assert all(server.info("replication")["sentinel_managed"] == 1 for server in deployment.servers)
+        wait_until(lambda: deployment.ctl("--yes", "user", "set", "shop", "on", ">secret", "+@all").status == 0, "the user is shared")
+        deployment.order("config", "set", "maxmemory-samples", 9)
         with load(deployment, "new:") as new_clients:
             operator.follow(*page_blocks("upgrade.md", "Roll back"))
             assert_all_run(deployment, released)
@@ -65,6 +68,8 @@ def test_upgrade_and_rollback_disturb_no_client(sandbox, released):
     new_clients.assert_undisturbed()
     assert_has_keys(deployment)
     assert deployment.record().ids() == ids
+    for server in deployment.servers:
+        assert server.client(username="shop", password="secret").config_get("maxmemory-samples") == {"maxmemory-samples": "9"}
 
 
 def test_any_order_with_crashes_of_primaries(sandbox, released, rng):
