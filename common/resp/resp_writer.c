@@ -185,6 +185,11 @@ static void go_on_in(struct resp_writer *w, struct resp_chunk *chunk) {
 }
 
 __attribute__((noinline)) void resp_writer_grow(struct resp_writer *w, size_t len) {
+    if (unlikely(w->last && resp_writer_overflowed(w))) {
+        w->discards = true;
+        w->pos = w->last->bytes;
+        if (len <= w->last->cap) return;
+    }
     seal_last(w);
     go_on_in(w, chunk_take(w->pool, len, w->last == NULL));
 }
@@ -383,6 +388,8 @@ bool resp_loan_extend(struct resp_chunk *last, const struct resp_chunk *next) {
 
 void resp_lend(struct resp_writer *w, const char *bytes, size_t len, const struct resp_lender *lender,
                void *owner) {
+    w->discards = resp_writer_overflowed(w);
+    if (unlikely(w->discards)) return;
     seal_last(w);
     while (len) {
         size_t part = len < LOAN_MAX ? len : LOAN_MAX;
@@ -535,6 +542,7 @@ struct resp_deferred resp_deferred(struct resp_writer *w) {
 }
 
 void resp_deferred_fill(struct resp_writer *w, struct resp_deferred d, enum resp_kind kind, size_t count) {
+    if (unlikely(w->discards)) return;
     struct resp_chunk *chunk = d.chunk;
     char *room = chunk->bytes + d.offset, *behind = room + HEADER_MAX;
     bool is_last = chunk == w->last;

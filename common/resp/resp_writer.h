@@ -66,6 +66,8 @@ struct resp_writer {
     size_t chunk_bytes;  /* memory of all chunks */
     struct resp_pool *pool;
     uint8_t proto;        /* 2 or 3 */
+    bool discards;        /* the limit was reached, so further bytes overwrite the last chunk */
+    uint16_t limit_mb;    /* of chunk_bytes; 0: none. See resp_writer_overflowed */
     uint32_t error_count; /* error replies written since init: dispatch compares it around a command */
     char error_code[16];  /* first word of the latest error ("WRONGTYPE"), terminated, for errorstats */
 };
@@ -93,6 +95,12 @@ bool resp_loan_extend(struct resp_chunk *last, const struct resp_chunk *next);
 /* Bytes written and not yet taken. */
 static inline size_t resp_writer_bytes(const struct resp_writer *w) {
     return w->sealed_bytes + (w->last ? (size_t)(w->pos - w->last->bytes) : 0);
+}
+
+/* Whether the output has reached limit_mb. The writer then stops growing, and its contents are invalid:
+ * the owner must drop them with resp_writer_deinit, which also removes the limit. */
+static inline bool resp_writer_overflowed(const struct resp_writer *w) {
+    return w->discards || (w->limit_mb && w->chunk_bytes >> 20 >= w->limit_mb);
 }
 
 /* A place in the output to come back to. Valid until bytes before it are taken. */

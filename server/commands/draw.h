@@ -20,9 +20,11 @@ static inline size_t draw_count(const struct draw *d, size_t there) {
     return there && (d->repeat || d->count < there) ? d->count : there;
 }
 
-/* A client that was cut off for not reading must not be answered on and on. */
-static inline bool draw_goes_on(const struct session *session) {
-    return !(session->flags & SESSION_CLOSE_NOW);
+/* A negative count makes a reply of any size from one element. It ends at the client's output limit, or at
+ * the memory limit of the calling script. */
+static inline bool draw_goes_on(struct session *session) {
+    if (session->ops && session->ops->check_output_limit) session->ops->check_output_limit(session);
+    return !(session->flags & SESSION_CLOSE_NOW) && !resp_writer_overflowed(&session->reply);
 }
 
 #endif

@@ -18,7 +18,7 @@ enum parts {
 struct answer {
     struct resp_writer *reply;
     unsigned parts;
-    const struct session *session;
+    struct session *session;
 };
 
 static void answer_pair(void *arg, struct slice field, struct slice value) {

@@ -91,7 +91,7 @@ static void cmd_zscan(struct call *call) {
 
 struct drawing {
     struct zset_answer answer;
-    const struct session *session;
+    struct session *session;
 };
 
 static void answer_drawn(void *arg, struct slice member, double score) {

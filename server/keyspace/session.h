@@ -63,6 +63,8 @@ struct session_ops {
     void (*close)(struct session *s, bool after_reply);
     /* The session is no longer blocked or paused: what it sent meanwhile can run. */
     void (*resume)(struct session *s);
+    /* Called while a long reply is written: closes the session if its output exceeds its limit. */
+    void (*check_output_limit)(struct session *s);
 };
 
 /* An argument that was received into memory of its own, ready to be a string's, too. */

@@ -115,8 +115,14 @@ static void resume(struct session *s) {
     client_input_ready(c);
 }
 
-const struct session_ops client_session_ops = {
-    .output_pending = output_pending, .close = close_session, .resume = resume};
+static void check_output_limit(struct session *s) {
+    client_check_output_limit(client_of(s));
+}
+
+const struct session_ops client_session_ops = {.output_pending = output_pending,
+                                               .close = close_session,
+                                               .resume = resume,
+                                               .check_output_limit = check_output_limit};
 
 /* --- life --- */
 

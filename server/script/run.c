@@ -314,6 +314,12 @@ static void push_rejection(struct runner *r, lua_State *L, const struct call *ca
     lua_remove(L, -2);
 }
 
+/* Frees the chunks of a long reply now. The event loop would free them in steps, but it does not run between
+ * the commands of a script. */
+static void free_returned_chunks(struct runner *r, size_t bytes) {
+    resp_pool_step(r->parts.pool, (unsigned)(bytes / 1024));
+}
+
 static void push_reply(struct runner *r, lua_State *L) {
     struct resp_writer *w = &r->session.reply;
     if (likely(w->first == w->last)) {
@@ -321,6 +327,7 @@ static void push_reply(struct runner *r, lua_State *L) {
     } else {
         buf_clear(&r->reply);
         resp_writer_move(w, &r->reply);
+        free_returned_chunks(r, r->reply.len);
         convert_push_reply(L, r->reply.ptr, r->reply.ptr + r->reply.len);
         buf_recycle(&r->reply);
     }
@@ -329,6 +336,19 @@ static void push_reply(struct runner *r, lua_State *L) {
 static int fail(lua_State *L, bool raise, const char *error) {
     convert_push_error(L, slice_of(error), false);
     return raise ? lua_error(L) : 1;
+}
+
+/* The memory that the script has left, rounded up so that short replies always fit. */
+static uint16_t reply_limit_mb(const struct vm *vm) {
+    size_t left_mb = vm->bytes < vm->bytes_max ? (vm->bytes_max - vm->bytes) >> 20 : 0;
+    return left_mb < UINT16_MAX ? (uint16_t)(left_mb + 1) : UINT16_MAX;
+}
+
+static int fail_oversized_reply(struct runner *r, lua_State *L, bool raise) {
+    size_t bytes = r->session.reply.chunk_bytes;
+    resp_writer_deinit(&r->session.reply);
+    free_returned_chunks(r, bytes);
+    return fail(L, raise, "ERR The command's reply exceeds the script's memory limit");
 }
 
 int run_command(lua_State *L, bool raise) {
@@ -349,9 +369,12 @@ int run_command(lua_State *L, bool raise) {
         return raise ? lua_error(L) : 1;
     }
     if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
+    struct resp_writer *reply = &r->session.reply;
+    reply->limit_mb = reply_limit_mb(r->vm);
     exec_inner_run(&r->inner, &call);
-    bool failed = r->session.reply.first->bytes[0] == '-';
     lua_settop(L, 0); /* the arguments may have left no stack space for the reply */
+    if (unlikely(resp_writer_overflowed(reply))) return fail_oversized_reply(r, L, raise);
+    bool failed = reply->first->bytes[0] == '-';
     push_reply(r, L);
     return raise && failed ? lua_error(L) : 1;
 }
@@ -549,6 +572,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         end_watch(r);
         resp_truncate(call->reply, r->mark);
         reply_failure(r);
+        buf_recycle(&r->reply);
     }
     lua_settop(L, VM_SLOTS);
     vm_tidy(r->vm);
