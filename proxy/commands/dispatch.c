@@ -251,7 +251,6 @@ static void route_all(const struct way *way) {
 /* To clients the proxy is one server, without cluster mode: libraries find out by this error. */
 static void refuse(const struct way *way) {
     char text[128];
-    if (way->spec->id == CMD_SCRIPT_DEBUG) scripts_note_debug_mode(way->client, way->argv[2]);
     if (way->spec->parent == CMD_CLUSTER || way->spec->id == CMD_ASKING) {
         reply_error(way->client, "ERR This instance has cluster support disabled");
         return;
@@ -541,6 +540,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     }
     c->last_command = way.spec;
     c->thread->stats.commands++;
+    if (unlikely(way.spec->id == CMD_SCRIPT_DEBUG)) scripts_note_debug_mode(c, way.argv[2]);
     char room[192];
     const char *error = refusal(&way, room, sizeof(room));
     if (unlikely(error != NULL)) {

@@ -289,10 +289,20 @@ static void tell_refused(struct exec *x, const struct call *call) {
     }
 }
 
+/* `redis-cli --ldb` sends its script whatever the reply to SCRIPT DEBUG YES is, so the request also counts if
+ * it is refused, and so does SCRIPT DEBUG NO. The command has no spec if rename-command has removed it. */
+static void note_refused_dry_run(const struct call *call) {
+    if (call->argc != 3 || !slice_is(call->argv[1], "debug")) return;
+    if (call->spec ? call->spec->id != CMD_SCRIPT_DEBUG : !slice_is(call->argv[0], "script")) return;
+    if (slice_is(call->argv[2], "yes")) call->session->flags |= SESSION_WANTS_DRY_RUN;
+    if (slice_is(call->argv[2], "no")) call->session->flags &= ~(uint32_t)SESSION_WANTS_DRY_RUN;
+}
+
 /* The error is written, counted, and spoils a transaction under way. EXEC itself reports it as the reason of
  * its abort. */
 static void refuse_as(struct exec *x, struct call *call, const char *error, bool verbatim) {
     struct session *s = call->session;
+    note_refused_dry_run(call);
     if (call->spec) {
         x->stats[call->spec->id].rejected++;
         x->keyspace->unit.dirty = 0;
