@@ -380,7 +380,7 @@ static struct library *compile_library(struct functions *f, struct slice text, s
             buf_append_str(error, "Error compiling function: ");
             append_error(L, error);
         } else if (!run_library(f->runner, vm, call)) {
-            buf_append_str(error, "Error registering functions: ");
+            buf_append_str(error, "Error registering functions: ERR ");
             append_error(L, error);
         } else if (l->function_count == 0) {
             buf_append_str(error, "No functions registered");
