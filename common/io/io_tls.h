@@ -33,6 +33,8 @@ struct io_tls_context;
 #define IO_TLS_ERROR_MAX 512
 /* On failure returns NULL and puts the reason into `error` (IO_TLS_ERROR_MAX bytes). */
 struct io_tls_context *io_tls_context_create(const struct io_tls_settings *settings, char *error);
+/* Keeps a new, unused context from repeating the warnings of the one that it replaces, which may be NULL. */
+void io_tls_context_inherit_log(struct io_tls_context *context, const struct io_tls_context *previous);
 struct io_tls_context *io_tls_context_hold(struct io_tls_context *context); /* returns it; accepts NULL */
 void io_tls_context_release(struct io_tls_context *context);                /* accepts NULL */
 bool io_tls_context_accepts(const struct io_tls_context *context);

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define QUIET_US 60000000 /* peers retry, often many times a second */
+#define QUIET_S 60 /* peers retry, often many times a second */
 
 /* The oldest error of the queue is the cause. The later ones only name the layers that it passed. */
 void io_tls_explain_setup(char *out, size_t capacity) {
@@ -49,14 +49,34 @@ static uint64_t hash_text(uint64_t hash, const char *text) {
     return hash;
 }
 
+/* Returns true, and remembers the failure, if it was not logged within the last minute and a slot is free. */
+static bool is_new_failure(struct io_tls_context *context, uint32_t hash, uint32_t now_s) {
+    for (unsigned i = 0; i < IO_TLS_LOGGED_SLOTS; i++) {
+        uint64_t entry = __atomic_load_n(&context->logged[i], __ATOMIC_RELAXED);
+        if (entry >> 32 == hash && now_s < (uint32_t)entry) return false;
+    }
+    uint64_t fresh = (uint64_t)hash << 32 | (now_s + QUIET_S);
+    for (unsigned i = 0; i < IO_TLS_LOGGED_SLOTS; i++) {
+        uint64_t entry = __atomic_load_n(&context->logged[i], __ATOMIC_RELAXED);
+        if (now_s >= (uint32_t)entry && __atomic_compare_exchange_n(&context->logged[i], &entry, fresh, false,
+                                                                    __ATOMIC_RELAXED, __ATOMIC_RELAXED))
+            return true;
+        if (entry >> 32 == hash) return false; /* another thread has just logged it */
+    }
+    return false;
+}
+
+void io_tls_context_inherit_log(struct io_tls_context *context, const struct io_tls_context *previous) {
+    for (unsigned i = 0; previous && i < IO_TLS_LOGGED_SLOTS; i++)
+        context->logged[i] = __atomic_load_n(&previous->logged[i], __ATOMIC_RELAXED);
+}
+
 /* Incoming failures are told apart by their reason alone, so that many clients cannot flood the log. */
 void io_tls_log_failure(struct io_tls_context *context, bool connects, const char *peer, const char *why,
                         int64_t now_us) {
     if (context->log == NULL) return;
     uint64_t hash = hash_text(hash_text(1, why), connects ? peer : "");
-    int64_t *quiet_until_us = &context->quiet_until_us[(hash >> 32) % IO_TLS_LOGGED_SLOTS];
-    bool repeated = now_us < __atomic_load_n(quiet_until_us, __ATOMIC_RELAXED);
-    if (!repeated) __atomic_store_n(quiet_until_us, now_us + QUIET_US, __ATOMIC_RELAXED);
+    bool repeated = !is_new_failure(context, (uint32_t)(hash ^ hash >> 32), (uint32_t)(now_us / 1000000));
     log_at(context->log, repeated ? LOG_LEVEL_VERBOSE : LOG_LEVEL_WARNING,
            "The TLS connection %s %s failed: %s", connects ? "to" : "from", peer, why);
 }

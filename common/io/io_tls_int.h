@@ -10,15 +10,17 @@
  * for 5,000 clients that reconnect at once, and well below the default maxclients. */
 #define IO_TLS_HANDSHAKES_MAX 6000
 
-#define IO_TLS_LOGGED_SLOTS 64
+#define IO_TLS_LOGGED_SLOTS 256
 
 struct io_tls_context {
     int users; /* atomic reference count: the creator, and connections on any thread */
     SSL_CTX *accepts, *connects;
     bool trusts_system; /* no CA is configured: servers are verified against the system's CAs */
     bool allows_plaintext;
-    struct logger *log;                          /* borrowed; may be NULL */
-    int64_t quiet_until_us[IO_TLS_LOGGED_SLOTS]; /* atomic; by the hash of a failure that was logged */
+    struct logger *log; /* borrowed; may be NULL */
+    /* Atomic. The failures that were logged: a hash in the upper half, and in the lower half the second from
+     * which the failure is logged again. */
+    uint64_t logged[IO_TLS_LOGGED_SLOTS];
 };
 
 /* The caller frees the result with SSL_free. May read files, so call it on a helper thread. `host` is the

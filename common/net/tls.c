@@ -87,6 +87,7 @@ static bool renew(struct tls_options *tls, struct conf_error *err) {
         io_tls_context_release(context);
         return has_no_certificate(err);
     }
+    io_tls_context_inherit_log(context, tls->context);
     io_tls_context_release(tls->context);
     tls->context = context;
     tls->files = files;
@@ -169,6 +170,7 @@ static bool reload_end(struct tls_options *tls) {
     if (r->context && loses_certificate(tls, r->context)) r->outdated = true;
     bool renewed = r->context && !r->outdated;
     if (renewed) {
+        io_tls_context_inherit_log(r->context, tls->context);
         io_tls_context_release(tls->context);
         tls->context = io_tls_context_hold(r->context);
         log_notice(tls->log, "The TLS certificates have changed; new connections use the new ones");

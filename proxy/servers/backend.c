@@ -200,6 +200,7 @@ static struct backend *backend_of(struct io_stream *s) {
 
 static void on_recv(struct io_stream *s, struct io_buf buf) {
     struct backend *b = backend_of(s);
+    b->received = true;
     b->upstream->replies_bytes += buf.len;
     b->upstream->requests_failed = 0;
     for (size_t at = 0; at < buf.len && b->state == BACKEND_UP;)
@@ -279,12 +280,24 @@ static void on_connected(struct io_stream *s, int error) {
     touch(b);
 }
 
+static bool is_encrypted(const struct upstream *u) {
+    return u->is_sentinel ? u->thread->conf->sentinel_tls : u->thread->conf->server_tls;
+}
+
+/* A TLS port closes a plaintext connection without a reply. */
+static const char *tls_hint(const struct backend *b) {
+    if (b->received || is_encrypted(b->upstream)) return "";
+    return b->upstream->is_sentinel ? " (if that port uses TLS, set sentinel-tls yes)"
+                                    : " (if that port uses TLS, set server-tls yes)";
+}
+
 static void on_eof(struct io_stream *s, int error) {
     struct backend *b = backend_of(s);
     const char *why = error ? strerror(error) : "it closed the connection";
     char title[UPSTREAM_TITLE_MAX];
     if (b->state == BACKEND_UP && b->upstream->failures == 0 && !b->is_private && !b->credentials)
-        log_warning(b->upstream->thread->log, "%s: %s", upstream_title(b->upstream, title), why);
+        log_warning(b->upstream->thread->log, "%s: %s%s", upstream_title(b->upstream, title), why,
+                    tls_hint(b));
     backend_close(b, why);
 }
 
@@ -448,9 +461,8 @@ static void connect_to(struct backend *b) {
     b->state = BACKEND_CONNECTING;
     b->opened = true;
     const struct proxy_options *conf = u->thread->conf;
-    bool encrypted = u->is_sentinel ? conf->sentinel_tls : conf->server_tls;
     io_stream_connect_tls(u->thread->io, &b->stream, &backend_ops, u->lookup.host, &u->addr, NULL,
-                          encrypted ? conf->tls.context : NULL);
+                          is_encrypted(u) ? conf->tls.context : NULL);
 }
 
 static void connect_all(struct upstream *u) {

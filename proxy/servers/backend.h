@@ -30,6 +30,7 @@ struct backend {
     bool idle;       /* private, without a holder or requests, and free for the next client */
     bool retired;    /* private, and its server was demoted: it closes once its requests are answered */
     bool unasked;    /* the value being scanned is a push */
+    bool received;   /* the server has sent something */
     bool opened;     /* `stream` has been opened */
     bool identifies; /* its handshake checks the server's identity, and only that marks the server as up */
     struct io_stream stream;

@@ -465,8 +465,10 @@ static void on_eof(struct io_stream *stream, int error) {
         snprintf(why, sizeof(why), "I/O error trying to sync with MASTER: connection lost");
         if (u->transfer.ended) return; /* the transfer is complete */
     } else {
-        snprintf(why, sizeof(why), "Connection with the master ended: %s",
-                 error ? strerror(error) : "it closed the connection");
+        bool may_need_tls = u->state == UPLINK_HANDSHAKE && !u->parts.conf->encrypted;
+        snprintf(why, sizeof(why), "Connection with the master ended: %s%s",
+                 error ? strerror(error) : "it closed the connection",
+                 may_need_tls ? " (if that port uses TLS, set tls-replication yes)" : "");
     }
     if (u->state == UPLINK_LOADING)
         log_warning(u->parts.log, "Internal error in RDB reading: the connection ended before its end");

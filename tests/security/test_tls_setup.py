@@ -155,3 +155,28 @@ def test_no_message_is_lost_when_tls_cluster_changes(sandbox, certificates):
             pipeline.execute()
     assert [int(subscriber.read()[2]) for _ in range(5000)] == list(range(5000))
     wait_until(lambda: deployment.primary("two").info("clients")["plaintext_connections"] == 1, "only the subscriber is plaintext")
+
+
+def test_each_reason_is_logged_once(sandbox, certificates):
+    """One reason must not hide another, and a reload of the certificates must not repeat them."""
+    certificates.issue("foreign", signer=None)
+    certificates.issue("stranger", signer="foreign")
+    certificates.openssl("req -new -key node.key -subj /CN=expired -out expired.csr")
+    certificates.openssl("x509 -req -in expired.csr -CA ca.crt -CAkey ca.key -days -1 -out expired.crt")
+    server = sandbox.server(tls=certificates)
+    for _ in range(2):
+        for name, key in [("stranger", "stranger"), ("expired", "node"), ("foreign", "foreign")]:
+            with pytest.raises(redis.ConnectionError):
+                server.client(ssl_certfile=certificates.path(name + ".crt"), ssl_keyfile=certificates.path(key + ".key")).ping()
+        server.client().config_set("tls-cert-file", certificates.path("node.crt"))
+    for reason in ["unable to get local issuer certificate", "certificate has expired", "self-signed certificate"]:
+        assert server.log().count(reason) == 1, reason
+
+
+def test_plaintext_peers_suggest_tls(sandbox, certificates):
+    server = sandbox.server(tls=certificates)
+    wait_for_log(sandbox.server("--replicaof", "127.0.0.1", server.port), "set tls-replication yes")
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383")
+    with pytest.raises(redis.RedisError):
+        proxy.client().get("key")
+    wait_for_log(proxy, "set server-tls yes")
