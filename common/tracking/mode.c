@@ -196,7 +196,7 @@ void tracking_write_head(struct resp_writer *w) {
 
 void tracking_write_keys(struct resp_writer *w, const struct slice *keys, size_t count) {
     if (keys == NULL) {
-        resp_null_array(w);
+        resp_null(w);
         return;
     }
     resp_array(w, count);

@@ -25,7 +25,7 @@ static void push(struct client *c, struct slice keys, bool behind) {
     if (keys.len)
         resp_raw(&w, keys.ptr, keys.len);
     else
-        resp_null_array(&w);
+        resp_null(&w);
     resp_writer_move(&w, &text);
     resp_writer_deinit(&w);
     if (c->first == NULL || (client_blocks(c) && !behind)) {

@@ -1,7 +1,10 @@
 """Client caches are invalidated by changes that no write to the key's value announces."""
+import socket
+
 import pytest
 
 from lib import wait_until
+from lib.wait import TIMEOUT_S
 
 
 def tracking_client(node, *mode):
@@ -67,3 +70,19 @@ def test_consumer_groups_invalidate(sandbox):
         reader.run("XINFO", "GROUPS", "stream")
         writer.run(*change.split())
         assert receiver.read()[2] == [b"stream"], change
+
+
+@pytest.mark.parametrize("proxied", [False, True])
+def test_flush_is_a_null_bulk_in_resp2(sandbox, proxied):
+    node = sandbox.server()
+    if proxied:
+        node = sandbox.proxy("--shard", "one", node.address, "0-16383")
+    with socket.create_connection(("127.0.0.1", node.port), TIMEOUT_S) as listener, listener.makefile("rb") as lines:
+        listener.sendall(b"CLIENT ID\r\nSUBSCRIBE __redis__:invalidate\r\n")
+        listener_id = int(lines.readline()[1:])
+        assert [lines.readline() for _ in range(6)][-1] == b":1\r\n"
+        client = node.client(single_connection_client=True)
+        client.execute_command("CLIENT", "TRACKING", "ON", "REDIRECT", listener_id)
+        client.get("key")
+        client.flushall()
+        assert [lines.readline() for _ in range(6)][-1] == b"$-1\r\n"
