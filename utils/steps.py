@@ -102,7 +102,8 @@ TEST = [
     computes("check", "utils/check"),
     computes("spec-language", "tests/unit/commands/speclang_test.py"),
     computes("reply-schemas", "tests/unit/commands/reply_schema_test.py"),
-    simulation("quick-sim", "TORC_SIM_SEEDS=3 TORC_TEST_SKIP=*planted*", "build/debug/tests/sim", DEBUG, 2),
+    simulation("quick-sim", "TORC_SIM_SEEDS=3 TORC_TEST_SKIP=*planted*",  # the exhaustive searches are in sim-sentinel
+               "--without sentinel/failover_test --without sentinel/register_test build/debug/tests/sim", DEBUG, 2),
     computes("lint", "make -s --no-print-directory BUILD=debug lint-added", DEBUG, cores=2, writes="debug"),
 ]
 
