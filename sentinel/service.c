@@ -14,6 +14,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "sentinel/control/controller.h"
+#include "sentinel/health/health.h"
 #include "sentinel/members/own_address.h"
 #include "sentinel/members/shared_settings.h"
 #include "sentinel/members/withdrawal.h"
@@ -266,7 +267,8 @@ static void on_tick(struct io_timer *timer) {
     if (s->stopping) return;
     relay_tick(&s->monitored.relay, s->controller, &s->monitored.servers, now_of(s));
     bootstrap_tick(&s->bootstrap);
-    controller_probe_tick(s->controller, watch_now_us(&s->monitored.watch));
+    controller_probe_tick(s->controller, health_rejected_logins(&s->monitored, &s->peers),
+                          watch_now_us(&s->monitored.watch));
     health_requests_tick(&s->context);
     recovery_tick(&s->recovery);
     record_backup_tick(&s->backup, &s->monitored);

@@ -234,6 +234,7 @@ static void withheld_failed(void *owner, const char *error) {
 
 static bool start_guard(struct server *s) {
     struct guard_parts parts = {.io = s->io,
+                                .acl = s->acl,
                                 .log = &s->log,
                                 .exec = s->exec,
                                 .keyspace = &s->keyspace,

@@ -50,35 +50,76 @@ static bool is_down(struct slice server) {
     return has_flag(server, "s_down") || has_flag(server, "disconnected");
 }
 
+/* `primary_offset` is -1 if the primary does not work. */
+static void read_member(struct member_view *m, struct slice server, int64_t primary_offset) {
+    struct buf text = {0};
+    const char *condition = "";
+    bool linked = strcmp(ctl_field(server, "master-link-status", &text), "ok") == 0;
+    int64_t offset = number_field(server, "slave-repl-offset");
+    m->known = true;
+    if (ctl_field(server, "condition", &text)[0])
+        condition = buf_cstr(&text);
+    else if (is_down(server))
+        m->down = true;
+    else if (number_field(server, "master-sync-in-progress"))
+        condition = "full sync in progress";
+    else if (m->away && !linked)
+        condition = "needs a full sync";
+    else if (!m->primary && !linked)
+        condition = "not connected to a primary";
+    else if (!m->primary && primary_offset >= 0)
+        m->lag_bytes = offset < primary_offset ? primary_offset - offset : 0;
+    snprintf(m->condition, sizeof(m->condition), "%s", condition);
+    buf_deinit(&text);
+}
+
+/* A sentinel describes no member of a group that it hides, and no replica with `replica-announced no`. */
 static bool fetch_members(struct ctl_link *l, const struct record_group *g, struct member_view *members) {
+    struct buf primary = {0};
     const struct buf *reply = ctl_command(l, "SENTINEL", "MASTER", g->name, NULL);
     if (reply == NULL) return false;
-    bool down = is_down(buf_slice(reply));
-    int64_t offset = number_field(buf_slice(reply), "master-repl-offset");
+    bool hidden = resp_is_error(buf_slice(reply), "ERR");
+    int64_t offset = is_down(buf_slice(reply)) ? -1 : number_field(buf_slice(reply), "master-repl-offset");
+    buf_append_slice(&primary, buf_slice(reply));
     reply = ctl_command(l, "SENTINEL", "REPLICAS", g->name, NULL);
-    if (reply == NULL) return false;
-    for (unsigned i = 0; i < g->member_count; i++) {
+    for (unsigned i = 0; reply && i < g->member_count; i++) {
         const struct record_member *m = &g->members[i];
-        members[i] = (struct member_view){.primary = m == record_primary(g), .down = down, .away = m->away};
-        if (members[i].primary) continue;
+        members[i] =
+            (struct member_view){.primary = m == record_primary(g), .away = m->away, .lag_bytes = -1};
         struct slice one = find_server(buf_slice(reply), m->host, m->port);
-        members[i].down = one.ptr == NULL || is_down(one);
-        int64_t has = members[i].down ? offset : number_field(one, "slave-repl-offset");
-        members[i].lag_bytes = has < offset ? offset - has : 0;
+        if (one.ptr == NULL && members[i].primary && !hidden) one = buf_slice(&primary);
+        if (one.ptr) read_member(&members[i], one, offset);
     }
-    return true;
+    buf_deinit(&primary);
+    return reply != NULL;
 }
 
 static bool fetch_sentinels(struct view *v, struct ctl_link *l) {
     const struct record *r = &v->record;
-    if (r->group_count == 0) return true;
-    const struct buf *reply = ctl_command(l, "SENTINEL", "SENTINELS", r->groups[0].name, NULL);
-    if (reply == NULL) return false;
-    for (unsigned i = 0; i < r->sentinel_count; i++) {
+    const struct buf *reply = NULL;
+    for (unsigned i = 0; i < r->group_count && !v->sentinels_known; i++) {
+        reply = ctl_command(l, "SENTINEL", "SENTINELS", r->groups[i].name, NULL);
+        if (reply == NULL) return false;
+        v->sentinels_known = !resp_is_error(buf_slice(reply), "ERR");
+    }
+    for (unsigned i = 0; v->sentinels_known && i < r->sentinel_count; i++) {
         struct slice one = find_server(buf_slice(reply), r->sentinels[i].host, r->sentinels[i].port);
         v->sentinel_down[i] = one.ptr && is_down(one); /* a sentinel does not list itself */
     }
     return true;
+}
+
+static bool fetch_observed_states(struct view *v, struct ctl_link *l) {
+    unsigned members = 0, at_member = 0;
+    for (unsigned i = 0; i < v->record.group_count; i++)
+        members += v->record.groups[i].member_count;
+    v->members = mem_zalloc((members + 1) * sizeof(*v->members));
+    v->sentinel_down = mem_zalloc((v->record.sentinel_count + 1) * sizeof(*v->sentinel_down));
+    for (unsigned i = 0; i < v->record.group_count; i++) {
+        if (!fetch_members(l, &v->record.groups[i], v->members + at_member)) return false;
+        at_member += v->record.groups[i].member_count;
+    }
+    return fetch_sentinels(v, l);
 }
 
 /* --- health --- */
@@ -95,7 +136,7 @@ static void check_without_proof(struct view *v) {
     for (unsigned i = 0; i < r->group_count; i++)
         for (unsigned k = 0; k < r->groups[i].member_count; k++, m++) {
             const struct record_member *member = &r->groups[i].members[k];
-            if (!m->down) continue;
+            if (m->known && !m->down) continue;
             findings_add(&v->findings, m->primary ? FINDING_NOT_SERVING : FINDING_PROBLEM, r->groups[i].name,
                          "The server %s:%u of %s does not answer.", member->host, member->port,
                          r->groups[i].name);
@@ -109,14 +150,16 @@ static void check_without_proof(struct view *v) {
     }
 }
 
+/* SENTINEL HEALTH comes first, because it refreshes what the sentinel knows about the servers. */
 bool view_check(struct view *v, struct ctl_link *l) {
     const struct buf *reply = ctl_command(l, "SENTINEL", "HEALTH", NULL);
     if (reply == NULL) return false;
     if (resp_is_error(buf_slice(reply), "ERR unknown subcommand")) {
+        if (!fetch_observed_states(v, l)) return false;
         check_without_proof(v);
         return true;
     }
-    if (findings_read(&v->findings, buf_slice(reply))) return true;
+    if (findings_read(&v->findings, buf_slice(reply))) return fetch_observed_states(v, l);
     snprintf(l->why, sizeof(l->why), "SENTINEL HEALTH was answered with: %.*s",
              slice_shown(buf_slice(reply)) - 2, reply->ptr);
     return false;
@@ -140,17 +183,7 @@ bool view_fetch(struct view *v, struct ctl_link *l) {
     bool parsed = v->text.len == 0 || record_parse(&v->record, buf_slice(&v->text), &error);
     if (!parsed) snprintf(l->why, sizeof(l->why), "its record is invalid: %s", buf_cstr(&error));
     buf_deinit(&error);
-    if (!parsed) return false;
-    unsigned members = 0, at_member = 0;
-    for (unsigned i = 0; i < v->record.group_count; i++)
-        members += v->record.groups[i].member_count;
-    v->members = mem_zalloc((members + 1) * sizeof(*v->members));
-    v->sentinel_down = mem_zalloc((v->record.sentinel_count + 1) * sizeof(*v->sentinel_down));
-    for (unsigned i = 0; i < v->record.group_count; i++) {
-        if (!fetch_members(l, &v->record.groups[i], v->members + at_member)) return false;
-        at_member += v->record.groups[i].member_count;
-    }
-    return fetch_sentinels(v, l);
+    return parsed;
 }
 
 void view_deinit(struct view *v) {
@@ -174,14 +207,13 @@ static void print_slots(const struct record *r, unsigned group, struct buf *out)
     }
 }
 
-static bool has_lag(const struct member_view *m) {
-    return !m->primary && !m->down;
-}
-
 static void print_member(const struct record_member *member, const struct member_view *m, struct buf *out) {
+    const char *state = !m->known ? "state unknown to this sentinel"
+                        : m->down ? "does not answer"
+                                  : m->condition;
     buf_printf(out, "  %s  %s:%u", m->primary ? "primary" : "replica", member->host, member->port);
-    if (has_lag(m)) buf_printf(out, "  lag %lld bytes", (long long)m->lag_bytes);
-    buf_printf(out, "%s%s\n", m->down ? "  does not answer" : "", m->away ? "  full sync in progress" : "");
+    if (m->lag_bytes >= 0) buf_printf(out, "  lag %lld bytes", (long long)m->lag_bytes);
+    buf_printf(out, "%s%s\n", state[0] ? "  " : "", state);
 }
 
 static void print_findings(const struct findings *found, bool notices, struct buf *out) {
@@ -227,14 +259,18 @@ static void print_text(struct buf *out, const char *text) {
     buf_append_char(out, '"');
 }
 
+static const char *answers_json(bool known, bool down) {
+    return !known ? "null" : down ? "false" : "true";
+}
+
 static void print_members_json(const struct record_group *g, const struct member_view *m, struct buf *out) {
     for (unsigned k = 0; k < g->member_count; k++) {
         buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", k ? ", " : "", g->members[k].id);
         print_text(out, g->members[k].host);
         buf_printf(out, ", \"port\": %u, \"role\": \"%s\", \"answers\": %s, \"copying\": %s, \"lag_bytes\": ",
-                   g->members[k].port, m[k].primary ? "primary" : "replica", m[k].down ? "false" : "true",
-                   m[k].away ? "true" : "false");
-        if (has_lag(&m[k]))
+                   g->members[k].port, m[k].primary ? "primary" : "replica",
+                   answers_json(m[k].known, m[k].down), m[k].away && !m[k].down ? "true" : "false");
+        if (m[k].lag_bytes >= 0)
             buf_printf(out, "%lld}", (long long)m[k].lag_bytes);
         else
             buf_append_str(out, "null}");
@@ -290,7 +326,7 @@ void view_print_json(const struct view *v, struct buf *out) {
         buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", i ? ", " : "", r->sentinels[i].id);
         print_text(out, r->sentinels[i].host);
         buf_printf(out, ", \"port\": %u, \"answers\": %s}", r->sentinels[i].port,
-                   v->sentinel_down[i] ? "false" : "true");
+                   answers_json(v->sentinels_known, v->sentinel_down[i]));
     }
     buf_append_str(out, "], \"problems\": [");
     print_lines_json(&v->findings, false, out);

@@ -8,8 +8,11 @@
 #include "utils/ctl_link.h"
 
 struct member_view {
-    bool primary, down, away;
-    int64_t lag_bytes; /* for a reachable replica: the difference of the last reported offsets */
+    bool primary, away;
+    bool known;         /* the sentinel has described it; otherwise the fields below are unset */
+    bool down;          /* it does not answer */
+    char condition[48]; /* what else keeps it from working, in words; "": nothing */
+    int64_t lag_bytes;  /* the difference of the last reported offsets; -1 unless it is a linked replica */
 };
 
 struct view {
@@ -17,12 +20,14 @@ struct view {
     struct buf text;             /* the record as text */
     struct member_view *members; /* owned; members of all groups, in the record's order */
     bool *sentinel_down;         /* owned; in the record's order */
+    bool sentinels_known;        /* the sentinel has described the others */
     struct findings findings;
 };
 
-/* Queries the sentinel that `l` is connected to. On failure, returns false and sets l->why. */
+/* Gets the record from the sentinel that `l` is connected to. On failure, returns false and sets l->why. */
 bool view_fetch(struct view *v, struct ctl_link *l);
-/* Adds the findings to a fetched view. It waits for a probe round, which takes up to a second. */
+/* Adds the findings and the observed states to a fetched view. It waits for a probe round, which takes up to
+ * a second. */
 bool view_check(struct view *v, struct ctl_link *l);
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);

@@ -199,13 +199,14 @@ void resp_client_expect_pushes(struct resp_client *c) {
 
 /* --- connecting --- */
 
-static void send_auth(struct resp_client *c) {
+void resp_client_log_in(struct resp_client *c, resp_client_reply_fn on_reply, void *owner) {
     const struct resp_credentials *login = c->login;
-    if (login == NULL || login->password == NULL) return;
-    if (login->user)
-        resp_client_send(c, NULL, NULL, "AUTH", login->user, login->password, NULL);
+    if (!resp_client_has_password(c))
+        resp_client_send(c, on_reply, owner, "AUTH", "default", "", NULL);
+    else if (login->user)
+        resp_client_send(c, on_reply, owner, "AUTH", login->user, login->password, NULL);
     else
-        resp_client_send(c, NULL, NULL, "AUTH", login->password, NULL);
+        resp_client_send(c, on_reply, owner, "AUTH", login->password, NULL);
 }
 
 static void on_connected(struct io_stream *s, int error) {
@@ -217,7 +218,7 @@ static void on_connected(struct io_stream *s, int error) {
     }
     c->state = RESP_CLIENT_UP;
     c->heard_us = io_now_us(c->io);
-    send_auth(c);
+    if (resp_client_has_password(c)) resp_client_log_in(c, NULL, NULL);
     c->ops->up(c->owner);
 }
 

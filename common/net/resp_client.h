@@ -92,6 +92,12 @@ void resp_client_send_argv(struct resp_client *c, const struct slice *argv, unsi
 /* The same, with the arguments as C strings (at most 16) ended by NULL. */
 void resp_client_send(struct resp_client *c, resp_client_reply_fn on_reply, void *owner, ...)
     __attribute__((sentinel));
+static inline bool resp_client_has_password(const struct resp_client *c) {
+    return c->login && c->login->password;
+}
+/* Sends AUTH with the client's credentials; without a password, it asks whether the default user needs none.
+ * The reply is WRONGPASS if a new connection could not log in. This connection then keeps its user. */
+void resp_client_log_in(struct resp_client *c, resp_client_reply_fn on_reply, void *owner);
 /* Enters push mode, as for SUBSCRIBE: after the pending replies, all input goes to ops->push. */
 void resp_client_expect_pushes(struct resp_client *c);
 

@@ -1,6 +1,7 @@
 /* The replies of SENTINEL MASTER, REPLICAS and SENTINELS. Field names are Redis Sentinel's; client
  * libraries read `ip`, `port` and `flags`. Times are in milliseconds. */
 #include "sentinel/commands/commands.h"
+#include "sentinel/health/health.h"
 #include <stdio.h>
 
 struct fields {
@@ -63,6 +64,8 @@ static void common_fields(struct fields *f, const struct server *s, bool primary
          s->info.role == ROLE_UNKNOWN ? server_role_name(primary ? ROLE_PRIMARY : ROLE_REPLICA)
                                       : server_role_name(s->info.role));
     number(f, "role-reported-time", age_ms(f->context, s->info.role_us ? s->info.role_us : s->since_us));
+    const char *condition = health_member_condition(s, controller_record(f->context->controller));
+    if (condition) text(f, "condition", condition);
     buf_deinit(&flags);
 }
 
@@ -122,6 +125,7 @@ static void describe_replica(struct command_context *ctx, const struct server *s
     text(&f, "master-link-status", s->info.link_up ? "ok" : "err");
     text(&f, "master-host", s->info.primary.host[0] ? s->info.primary.host : "?");
     number(&f, "master-port", s->info.primary.port);
+    if (s->info.syncs) number(&f, "master-sync-in-progress", 1);
     number(&f, "slave-priority", s->info.priority);
     number(&f, "slave-repl-offset", offset_of(s));
     number(&f, "replica-announced", s->info.announced);

@@ -158,8 +158,11 @@ enum voter_state {
 
 /* Starts a round. With `fresh`, every voter also tests its disk now. */
 void controller_probe(struct controller *c, bool fresh, int64_t now_us);
-/* Call on every tick. It starts a round each second, and tests this sentinel's disk every ten. */
-void controller_probe_tick(struct controller *c, int64_t now_us);
+/* Call on every tick. It starts a round each second, and tests this sentinel's disk every ten.
+ * `rejected_logins` is passed on to the other sentinels in the answers to their rounds. */
+void controller_probe_tick(struct controller *c, unsigned rejected_logins, int64_t now_us);
+/* The `rejected_logins` in a sentinel's latest answer. */
+unsigned controller_rejected_logins(const struct controller *c, const char *id);
 /* What the answers to rounds that began at or after `since_us` say about a sentinel, which may be this one.
  */
 enum voter_state controller_voter_state(const struct controller *c, const char *id, int64_t since_us);

@@ -114,6 +114,7 @@ struct probe_peer {
     int64_t asked_us;           /* when its last probe arrived */
     uint64_t configuration;
     bool disk_fails, writing;
+    unsigned rejected_logins;
     int64_t owed_round; /* its fresh round, which is answered again when the write ends; 0: none */
 };
 
@@ -123,6 +124,7 @@ struct probes {
     int64_t written_us; /* when the last write of the state ended */
     int64_t writing_us; /* when a tick first saw the current write; 0: there is none */
     bool write_failed;
+    unsigned rejected_logins; /* this sentinel's own, as given to controller_probe_tick */
 };
 
 struct controller {
@@ -226,7 +228,7 @@ void report_observed_state(struct controller *c, struct watched_group *w, const 
 /* --- probe.c --- */
 void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh);
 void probe_on_answer(struct controller *c, const char *from, int64_t round, uint64_t configuration,
-                     struct slice disk);
+                     struct slice disk, unsigned rejected_logins);
 void probe_on_stored(struct controller *c, bool ok);
 
 #endif

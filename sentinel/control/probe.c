@@ -5,6 +5,9 @@
  *      probe <round> <fresh>                      if fresh is 1, write the state now and answer again then
  *      probed <round> <configuration> <disk>      configuration 0: not a member; disk: ok, writing or failed
  *
+ * If the sentinel's logins are rejected somewhere, `probed` ends with a number that says which (logins.c in
+ * sentinel/health).
+ *
  * Sentinels of release 1592ee1 ignore probes. A round's number is its start time on the asking
  * sentinel's clock. */
 #include "common/base/panic.h"
@@ -52,8 +55,10 @@ static void answer(struct controller *c, const char *to, int64_t round, bool wri
     bool fails = p->write_failed || (p->writing_us && c->now_us - p->writing_us > DISK_HANGS_US);
     uint64_t configuration = register_is_member(c->reg) ? register_configuration(c->reg) : 0;
     const char *disk = writing ? "writing" : "ok";
-    controller_send_line(c, to, 0, "probed %lld %llu %s", (long long)round, (unsigned long long)configuration,
-                         fails ? "failed" : disk);
+    char logins[16] = "";
+    if (p->rejected_logins) snprintf(logins, sizeof(logins), " %u", p->rejected_logins);
+    controller_send_line(c, to, 0, "probed %lld %llu %s%s", (long long)round,
+                         (unsigned long long)configuration, fails ? "failed" : disk, logins);
 }
 
 void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh) {
@@ -82,11 +87,12 @@ void probe_on_stored(struct controller *c, bool ok) {
 /* --- asking --- */
 
 void probe_on_answer(struct controller *c, const char *from, int64_t round, uint64_t configuration,
-                     struct slice disk) {
+                     struct slice disk, unsigned rejected_logins) {
     struct probe_peer *p = peer_entry(c, from);
     if (p == NULL || round < p->round_us || round > c->probes.round_us) return;
     p->round_us = round;
     p->configuration = configuration;
+    p->rejected_logins = rejected_logins;
     p->disk_fails = slice_is(disk, "failed");
     p->writing = slice_is(disk, "writing");
 }
@@ -101,8 +107,9 @@ void controller_probe(struct controller *c, bool fresh, int64_t now_us) {
     controller_leave(c);
 }
 
-void controller_probe_tick(struct controller *c, int64_t now_us) {
+void controller_probe_tick(struct controller *c, unsigned rejected_logins, int64_t now_us) {
     struct probes *p = &c->probes;
+    p->rejected_logins = rejected_logins;
     if (c->is_storing && p->writing_us == 0) p->writing_us = now_us;
     if (c->record.version == 0 || now_us - p->round_us < ROUND_US) return;
     controller_enter(c, now_us);
@@ -126,6 +133,11 @@ enum voter_state controller_voter_state(const struct controller *c, const char *
         return is_older_release(c, id, p) ? VOTER_UNPROVED : VOTER_SILENT;
     if (p->configuration == 0 || p->configuration != register_configuration(c->reg)) return VOTER_OUTSIDE;
     return p->disk_fails ? VOTER_DISK_FAILS : VOTER_READY;
+}
+
+unsigned controller_rejected_logins(const struct controller *c, const char *id) {
+    const struct probe_peer *p = find_peer(c, id);
+    return p ? p->rejected_logins : 0;
 }
 
 bool controller_awaits_voter(const struct controller *c, const char *id, int64_t since_us) {

@@ -22,11 +22,12 @@ static health_deployment_check *const deployment_checks[] = {
     check_record,
     check_slot_owners,
     check_voters,
+    check_sentinel_logins,
 };
 
 static health_group_check *const group_checks[] = {
     check_withdrawal, check_primary,   check_replicas, check_group_slots,
-    check_quorum,     check_elections, check_shared,
+    check_quorum,     check_elections, check_shared,   check_member_logins,
 };
 
 struct health health_of(const struct monitored *monitored, const struct peers *peers) {

@@ -35,6 +35,12 @@ unsigned health_usable_voters(const struct health *h);
 /* Whether a connected sentinel has yet to answer a round since h->since_us. */
 bool health_awaits_voters(const struct health *h);
 
+/* Why a member that is running cannot be used, as the rest of a sentence that begins with its name. NULL if
+ * it can be used, or does not answer. */
+const char *health_member_condition(const struct server *s, const struct record *r);
+/* Which of this sentinel's logins are rejected, as a set of bits for controller_probe_tick; 0: none. */
+unsigned health_rejected_logins(const struct monitored *monitored, const struct peers *peers);
+
 /* The checks that health.c lists. */
 
 /* --- voters.c --- */
@@ -45,6 +51,10 @@ health_group_check check_quorum;
 health_group_check check_primary, check_replicas;
 /* For a monitored group that the record lacks. */
 void check_unrecorded(const struct health *h, const struct group_settings *g, struct findings *out);
+
+/* --- logins.c --- */
+health_deployment_check check_sentinel_logins;
+health_group_check check_member_logins;
 
 /* --- shared.c --- */
 health_group_check check_shared;

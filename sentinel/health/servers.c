@@ -29,6 +29,31 @@ static bool begins(const char *error, const char *code) {
     return strncmp(error, code, strlen(code)) == 0;
 }
 
+static const char *plural(unsigned count) {
+    return count == 1 ? "" : "s";
+}
+
+/* Another process than the recorded one runs at the primary's address, and it has no record. */
+static bool is_wiped_primary(const struct server *s, const struct record *r) {
+    const struct record_group *g = record_group(r, slice_of(s->group->name));
+    return g && strcmp(g->primary, s->id) == 0 && g->run[0] && s->beat_us && s->beat.version == 0 &&
+           strcmp(g->run, s->beat.run) != 0;
+}
+
+const char *health_member_condition(const struct server *s, const struct record *r) {
+    if (server_rejects_login(s)) return "rejects the sentinel's login";
+    if (!server_is_up(s) || s->id[0] == '\0') return NULL;
+    if (server_is_foreign(s, r->deployment)) return "belongs to another deployment";
+    if (!server_is_member(s) || is_wiped_primary(s, r)) return "is running, but has lost its data";
+    return s->disk_fails ? "cannot save its data" : NULL;
+}
+
+/* Ends a sentence about a member for which `answers` is false. */
+static const char *absence(const struct health *h, const struct server *s) {
+    const char *condition = s ? health_member_condition(s, h->record) : NULL;
+    return condition ? condition : "does not answer";
+}
+
 /* --- any member. Each function returns true if it has found a problem --- */
 
 static bool report_login(const struct subject *x, enum finding_kind kind, struct findings *out) {
@@ -91,19 +116,38 @@ static void note_unmanaged_boot(const struct subject *x, struct findings *out) {
 
 /* --- the primary --- */
 
-static void advise_on_lost_primary(const struct record_group *g, struct findings *out) {
+/* Whether the group waits for a failover, or for its restarted primary to be confirmed. */
+static bool primary_is_lost(const struct health *h, const struct record_group *g) {
+    return !answers(h, monitored_find(h->monitored, g->primary)) ||
+           controller_observed_state(h->controller, g->primary)->state == MEMBER_FENCED;
+}
+
+static bool is_running(const struct health *h, const struct server *s) {
+    return s && (answers(h, s) || health_member_condition(s, h->record));
+}
+
+/* The harmless fix comes first. No other finding offers one that can lose writes while the group waits. */
+static void advise_on_lost_primary(const struct health *h, const struct record_group *g,
+                                   struct findings *out) {
+    struct buf fix = {0};
+    for (unsigned i = 0; i < g->member_count; i++) {
+        const struct record_member *m = &g->members[i];
+        if (is_running(h, monitored_find(h->monitored, m->id))) continue;
+        buf_printf(&fix, "%s%s:%u", fix.len ? ", " : "Start the missing servers with their files: ", m->host,
+                   m->port);
+    }
+    buf_append_str(&fix, fix.len ? ". " : "All its servers are running, so wait a moment. ");
     if (record_fence_quorum(g))
-        findings_fix(out,
-                     "%s gets a new primary once %u of its replicas are reachable with all their data, or "
-                     "all its members are back with their files. If that is "
-                     "impossible, run 'torc-ctl failover %s --force', which may lose writes.",
-                     g->name, record_fence_quorum(g), g->name);
+        buf_printf(
+            &fix,
+            "A failover needs complete data on %u of the replicas, or all members back with their files.",
+            record_fence_quorum(g));
     else
-        findings_fix(
-            out,
-            "A server of %s that has lost its data is promoted only when all the others are back. If they "
-            "are permanently lost, run 'torc-ctl failover %s --force'.",
-            g->name, g->name);
+        buf_append_str(&fix,
+                       "A server that has lost its data is promoted only when all the others are back.");
+    findings_fix(out, "%s As a last resort, run 'torc-ctl failover %s --force', which may lose writes.",
+                 buf_cstr(&fix), g->name);
+    buf_deinit(&fix);
 }
 
 static bool report_busy(const struct subject *x, enum finding_kind kind, struct findings *out) {
@@ -133,7 +177,7 @@ static void report_service(const struct health *h, const struct record_group *g,
     if (o->state == MEMBER_FENCED) {
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s has restarted, and is not confirmed yet.",
                      x->title);
-        advise_on_lost_primary(g, out);
+        advise_on_lost_primary(h, g, out);
     } else if (report_busy(x, FINDING_NOT_SERVING, out) || report_disk(x, FINDING_NOT_SERVING, out)) {
         return;
     } else if (!is_in_role(g, o) || controller_in_failover(h->controller, g->name)) {
@@ -155,8 +199,8 @@ void check_primary(const struct health *h, const struct record_group *g, struct 
         report_service(h, g, &x, out);
         note_unmanaged_boot(&x, out);
     } else if (x.s == NULL || !server_is_up(x.s) || !report_disk(&x, FINDING_NOT_SERVING, out)) {
-        findings_add(out, FINDING_NOT_SERVING, g->name, "%s does not answer.", x.title);
-        advise_on_lost_primary(g, out);
+        findings_add(out, FINDING_NOT_SERVING, g->name, "%s %s.", x.title, absence(h, x.s));
+        advise_on_lost_primary(h, g, out);
     }
 }
 
@@ -187,6 +231,8 @@ static bool report_link(const struct health *h, const struct record_group *g, co
                      "%s cannot log in to its primary: its masterauth password is wrong or missing.",
                      x->title);
         findings_fix(out, "Run 'CONFIG SET masterauth PASSWORD' on it, and set masteruser if needed.");
+    } else if (primary_is_lost(h, g)) {
+        return true; /* the primary's finding explains it */
     } else if (x->s->info.link_up || x->s->info.syncs) {
         findings_add(out, FINDING_PROBLEM, g->name, "%s has not caught up with its primary yet.", x->title);
         findings_fix(out, "Wait; 'INFO replication' on it shows the progress.");
@@ -203,8 +249,14 @@ static bool check_replica(const struct health *h, const struct record_group *g, 
     struct subject x = subject_of(monitored_find(h->monitored, m->id), g->name, m->host, m->port, false);
     if (report_login(&x, FINDING_PROBLEM, out) || report_rights(&x, FINDING_PROBLEM, out)) return false;
     if (!answers(h, x.s)) {
-        findings_add(out, FINDING_PROBLEM, g->name, "%s does not answer.", x.title);
-        findings_fix(out, "Start it. If it is permanently lost, run 'torc-ctl remove %s %s'.", g->name, x.at);
+        findings_add(out, FINDING_PROBLEM, g->name, "%s %s.", x.title, absence(h, x.s));
+        if (is_running(h, x.s))
+            findings_fix(out, "If this lasts, see its log and 'INFO replication' on it.");
+        else if (primary_is_lost(h, g))
+            findings_fix(out, "Start it.");
+        else
+            findings_fix(out, "Start it. If it is permanently lost, run 'torc-ctl remove %s %s'.", g->name,
+                         x.at);
         return false;
     }
     note_unmanaged_boot(&x, out);
@@ -220,20 +272,33 @@ void check_replicas(const struct health *h, const struct record_group *g, struct
         working++;
         willing += monitored_find(h->monitored, m->id)->info.priority != 0;
     }
+    /* Without a primary no replica is linked, and fewer acks or another replica would not end the wait. */
+    if (primary_is_lost(h, g) && working < g->member_count - 1) return;
     if (record_acks(g) > working) {
         findings_add(out, FINDING_NOT_SERVING, g->name,
-                     "%s takes no writes: each write needs %u replicas, and %u are reachable.", g->name,
-                     record_acks(g), working);
-        findings_fix(out, "Bring its replicas back, or run 'torc-ctl acks %s %u'.", g->name, working);
+                     "%s takes no writes: each write needs %u replica%s, and it has %u in working order.",
+                     g->name, record_acks(g), plural(record_acks(g)), working);
+        findings_fix(out,
+                     "Bring its replicas back. As a last resort, run 'torc-ctl acks %s %u', which protects "
+                     "writes less.",
+                     g->name, working);
+    } else if (working && record_acks(g) == working) {
+        findings_add(
+            out, FINDING_NOTICE, g->name,
+            "%s has no spare replica: each write needs %u replica%s, so writes stop if any server fails.",
+            g->name, working, plural(working));
+        if (working == g->member_count - 1)
+            findings_fix(out, "Start another server and run 'torc-ctl add %s HOST:PORT'.", g->name);
     }
     if (working == 0) {
         findings_add(out, FINDING_NO_FAILOVER, g->name,
                      "%s has no replica%s: if its primary fails, no failover is possible.", g->name,
                      g->member_count > 1 ? " that works" : "");
-        findings_fix(out, "Start a server and run 'torc-ctl add %s HOST:PORT'.", g->name);
+        findings_fix(out, "%s a server and run 'torc-ctl add %s HOST:PORT'.",
+                     g->member_count > 1 ? "Bring its replicas back, or start" : "Start", g->name);
     } else if (working < quorum) {
-        findings_add(out, FINDING_NO_FAILOVER, g->name,
-                     "A failover of %s needs %u replicas, and only %u work.", g->name, quorum, working);
+        findings_add(out, FINDING_NO_FAILOVER, g->name, "A failover of %s needs %u replicas, and only %u %s.",
+                     g->name, quorum, working, working == 1 ? "works" : "work");
         findings_fix(out, "Bring the others back, or drop them with 'torc-ctl remove %s HOST:PORT'.",
                      g->name);
     } else if (willing == 0 && quorum == 0) {

@@ -7,8 +7,8 @@ void check_slot_owners(const struct health *h, struct findings *out) {
     for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++)
         if (r->owner[slot] == SLOT_MAP_NONE && unowned++ == 0) first = slot;
     if (unowned == 0) return;
-    findings_add(out, FINDING_NOT_SERVING, NULL, "%u slots belong to no group: their keys cannot be used.",
-                 unowned);
+    findings_add(out, FINDING_NOT_SERVING, NULL, "%u %s to no group, so some keys cannot be used.", unowned,
+                 unowned == 1 ? "slot belongs" : "slots belong");
     findings_fix(
         out, "Run 'torc-ctl slots GROUP RANGES' with the group's slots and the free ones. The first is %u.",
         first);

@@ -84,13 +84,13 @@ void check_voters(const struct health *h, struct findings *out) {
         report_voter(h, &r->sentinels[i], out);
     if (usable <= r->sentinel_count / 2) {
         findings_add(out, FINDING_NO_FAILOVER, NULL,
-                     "Only %u of %u sentinels answer and can vote: no primary can be replaced.", usable,
+                     "Only %u of %u sentinels can vote: no primary can be replaced.", usable,
                      r->sentinel_count);
         findings_fix(out, "Bring the others back. If they are permanently lost, run 'torc-ctl recover'.");
     } else if (r->sentinel_count < 3) {
         findings_add(out, FINDING_PROBLEM, NULL,
-                     "There are %u sentinels. At least three are needed to tolerate the loss of one.",
-                     r->sentinel_count);
+                     "There %s. At least three are needed to tolerate the loss of one.",
+                     r->sentinel_count == 1 ? "is only one sentinel" : "are only two sentinels");
         findings_fix(out, "Start another one: torc-sentinel --sentinel monitor GROUP HOST PORT 2.");
     }
 }
@@ -100,7 +100,7 @@ void check_quorum(const struct health *h, const struct record_group *g, struct f
     int64_t quorum = record_setting_number(g, "quorum", majority);
     if (usable < majority || usable >= quorum) return;
     findings_add(out, FINDING_NO_FAILOVER, g->name,
-                 "%s has a quorum of %lld, and only %u sentinels can vote.", g->name, (long long)quorum,
-                 usable);
+                 "%s has a quorum of %lld, and only %u of the sentinels can vote.", g->name,
+                 (long long)quorum, usable);
     findings_fix(out, "Start more sentinels, or run 'SENTINEL SET %s quorum %u'.", g->name, majority);
 }

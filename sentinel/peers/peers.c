@@ -8,10 +8,11 @@
 #include "common/base/panic.h"
 #include <stdio.h>
 
-#define RETRY_MS   200
-#define CONNECT_MS 1000
-#define SILENT_MS  1000
-#define UNSENT_MAX (16u * 1024 * 1024)
+#define RETRY_MS      200
+#define LOGIN_TEST_MS 1000
+#define CONNECT_MS    1000
+#define SILENT_MS     1000
+#define UNSENT_MAX    (16u * 1024 * 1024)
 
 void peers_init(struct peers *ps, struct io *io, struct logger *log, struct resp_pool *pool,
                 const struct settings *settings, const struct peers_ops *ops, void *owner) {
@@ -210,6 +211,21 @@ static void update_down(struct peer *p, int64_t now_us) {
     p->peers->ops->down_changed(p->peers->owner, p);
 }
 
+static void on_login_tested(void *owner, struct slice reply) {
+    struct peer *p = owner;
+    p->login_is_stale = reply.ptr && resp_is_error(reply, "WRONGPASS");
+}
+
+/* An open connection stays logged in after its password is removed, so AUTH is repeated. */
+static void test_login_if_due(struct peer *p, int64_t now_us) {
+    if (!resp_client_is_up(&p->conn) || !resp_client_has_password(&p->conn)) {
+        p->login_is_stale = false;
+    } else if (now_us - p->login_tested_us >= LOGIN_TEST_MS * 1000) {
+        p->login_tested_us = now_us;
+        resp_client_log_in(&p->conn, on_login_tested, p);
+    }
+}
+
 static void tick_peer(struct peers *ps, struct peer *p, int64_t now_us) {
     if (p->leaving) {
         if (!resp_client_is_drained(&p->conn)) return;
@@ -223,6 +239,7 @@ static void tick_peer(struct peers *ps, struct peer *p, int64_t now_us) {
     bool rejects_us =
         p->rejects_us && now_us - p->connect_us > CONNECT_MS * 1000; /* reconnect to log in again */
     update_down(p, now_us);
+    test_login_if_due(p, now_us);
     if (hangs || silent || rejects_us) resp_client_close(&p->conn);
     if (resp_client_is_idle(&p->conn) && now_us - p->connect_us > RETRY_MS * 1000) open_to(p);
 }

@@ -28,8 +28,10 @@ struct peer {
     int64_t asked_us;   /* send time of the oldest unanswered message; 0: none */
     int64_t reached_us; /* last reply, or last time connected with no reply outstanding */
     bool down;
-    bool rejects_us; /* its last reply was an error, usually about the login */
-    bool leaving;    /* removed: lookups skip it, and it is freed once its connection has drained */
+    int64_t login_tested_us; /* when AUTH was last repeated */
+    bool login_is_stale;     /* that AUTH was rejected, so only the open connection still works */
+    bool rejects_us;         /* its last reply was an error, usually about the login */
+    bool leaving;            /* removed: lookups skip it, and it is freed once its connection has drained */
 };
 
 struct peers_ops {

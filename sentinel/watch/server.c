@@ -19,6 +19,7 @@
 /* Reconnect after this long without a heartbeat: the server's host may have dropped the connection
  * silently. */
 #define SILENT_MS           3000
+#define LOGIN_TEST_MS       1000
 #define PROBE_MS            10000
 #define FAST_INFO_PERIOD_MS 1000
 #define FAST_INFO_FOR_MS    15000
@@ -129,6 +130,26 @@ void server_refresh_info(struct server *s) {
     if (resp_client_is_up(&s->commands)) send_info(s);
 }
 
+/* --- testing the login: an open connection stays logged in after its password is removed --- */
+
+static void on_login_tested(void *owner, struct slice reply) {
+    if (reply.ptr) server_of(owner)->login_is_stale = resp_is_error(reply, "WRONGPASS");
+}
+
+static void test_login(struct server *s) {
+    s->login_tested_us = now_of(s);
+    s->login_tested_digest = s->shared.users_digest;
+    resp_client_log_in(&s->commands, on_login_tested, s);
+}
+
+/* Where no password is in use, the test runs only after the server's users have changed. */
+static void test_login_if_due(struct server *s) {
+    if (s->login_tested_digest == 0) s->login_tested_digest = s->shared.users_digest;
+    bool may_differ = resp_client_has_password(&s->commands) || s->login_is_stale ||
+                      s->login_tested_digest != s->shared.users_digest;
+    if (may_differ && ms_since(s, s->login_tested_us) >= LOGIN_TEST_MS) test_login(s);
+}
+
 /* --- GUARD PROBE --- */
 
 /* Older releases lack the subcommand, and prove nothing. */
@@ -147,6 +168,7 @@ static void send_guard_probe(struct server *s) {
 
 void server_probe(struct server *s) {
     if (!server_is_up(s)) return;
+    test_login(s);
     ping(s);
     send_info(s);
     send_guard_probe(s);
@@ -242,8 +264,8 @@ static void on_status(void *owner, struct slice reply) {
 static void commands_up(void *owner) {
     struct server *s = server_of(owner);
     char name[64];
-    s->refused = s->identified = false;
-    s->probed_us = now_of(s);
+    s->refused = s->identified = s->login_is_stale = false;
+    s->probed_us = s->login_tested_us = now_of(s);
     s->shared = (struct shared_copy){0};
     s->asked_us = 0;
     snprintf(name, sizeof(name), "sentinel-%.8s-cmd", s->watch->id);
@@ -436,6 +458,7 @@ void server_tick(struct server *s) {
     if (server_is_up(s)) {
         if (ms_since(s, s->last_ping_us) >= ping_period_ms(s)) ping(s);
         if (ms_since(s, s->info_us) >= info_period_ms(s)) send_info(s);
+        test_login_if_due(s);
         if (ms_since(s, s->probed_us) >= PROBE_MS) send_guard_probe(s);
         if (s->kind == SERVER_REDIS && s->guard_error[0] && s->commands.count == 0 &&
             ms_since(s, s->probed_us) >= CONNECT_MS) {

@@ -111,6 +111,10 @@ struct server {
     int64_t probed_us; /* when GUARD PROBE was last sent */
     bool probing;      /* its reply is outstanding */
 
+    int64_t login_tested_us;      /* when AUTH was last repeated on the command connection */
+    uint64_t login_tested_digest; /* shared.users_digest at that time */
+    bool login_is_stale;          /* that AUTH was rejected, so only the open connections still work */
+
     int64_t info_us; /* when INFO was last requested or received */
     struct server_info info;
     int64_t fast_info_until_us; /* until then, INFO is polled every second */

@@ -37,6 +37,12 @@ bool acl_login(struct acl *acl, const struct call *call, struct slice name, stru
     return false;
 }
 
+bool acl_would_accept(const struct acl *acl, const char *name, struct slice password) {
+    if (password.ptr == NULL) return acl_registry_is_open(&acl->registry);
+    if (name == NULL && acl_needs_no_password(acl)) return false; /* AUTH <password> is an error then */
+    return acl_registry_login(&acl->registry, slice_of(name ? name : "default"), password) != NULL;
+}
+
 const struct acl_user *acl_find(const struct acl *acl, struct slice name) {
     return users_find(&acl->registry.users, name);
 }

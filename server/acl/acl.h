@@ -44,6 +44,9 @@ void acl_destroy(struct acl **acl);
 void acl_reset_session(const struct acl *acl, struct session *s);
 /* Authenticates the session. If the name or password is wrong, adds an ACL LOG entry and returns false. */
 bool acl_login(struct acl *acl, const struct call *call, struct slice name, struct slice password);
+/* Whether a new connection would be logged in after AUTH with these arguments. `name` may be NULL. With a
+ * NULL `password.ptr`, the connection sends no AUTH. Nothing is logged. */
+bool acl_would_accept(const struct acl *acl, const char *name, struct slice password);
 /* Whether the default user is `nopass`. Any client is then accepted, unless that user is off. */
 bool acl_needs_no_password(const struct acl *acl);
 /* Sets the default user's password, for `requirepass`. Empty means `nopass`. */

@@ -9,6 +9,7 @@
 #ifndef TORC_GUARD_GUARD_H
 #define TORC_GUARD_GUARD_H
 
+#include "server/acl/acl.h"
 #include "server/cluster/cluster.h"
 #include "server/exec/promises.h"
 #include "server/guard/announcer.h"
@@ -22,6 +23,7 @@ struct guard_parts {
     struct io *io;
     struct logger *log;
     struct exec *exec;
+    const struct acl *acl;
     struct keyspace *keyspace;
     struct repl *repl;
     struct cluster *cluster;

@@ -91,7 +91,7 @@ def test_replicas_that_cannot_be_promoted(sandbox):
     deployment.set_acks(1)
     wait_until_well(deployment)
     deployment.replicas()[0].kill()
-    wait_for_problem(deployment, "no-failover", "needs 2 replicas, and only 1 work", "torc-ctl remove")
+    wait_for_problem(deployment, "no-failover", "needs 2 replicas, and only 1 works", "torc-ctl remove")
     deployment.replicas()[1].kill()
     wait_for_problem(deployment, "not-serving", "takes no writes", "torc-ctl acks")
 
@@ -145,7 +145,7 @@ def test_slots_refuses_to_hide_keys(sandbox, options):
     status, output = deployment.ctl("slots", GROUP, "0-12181,12183-16383")
     assert status == 1 and "such as slot 12182" in output and "--force" in output
     assert deployment.ctl("slots", GROUP, "1-16383").status == 0
-    wait_for_problem(deployment, "not-serving", "1 slots belong to no group", "torc-ctl slots")
+    wait_for_problem(deployment, "not-serving", "1 slot belongs to no group", "torc-ctl slots")
     assert deployment.ctl("slots", GROUP, "0-12181", "--force").status == 0
     if options:
         wait_for_problem(deployment, "problem", "keys in slots that it does not own", "torc-ctl slots")
