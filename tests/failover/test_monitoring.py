@@ -157,13 +157,13 @@ def test_ping_fails_where_clients_are_not_served(sandbox):
     deployment = started(sandbox)
     primary, replica = deployment.primary(), deployment.replicas()[0]
     assert deployment.proxy.info("shards")["proxy_state"] == "ok"
-    for node in deployment.sentinels + [replica]:
-        node.kill()
-    wait_until(lambda: "holds all commands" in error_of(primary, "PING"), "the primary without a lease fails PING")
-    assert primary.info("replication")["guard_serving"] == 0
-    wait_until(lambda: "reaches no primary" in error_of(deployment.proxy, "PING"), "the proxy fails PING")
-    wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "fail", "the proxy's INFO reports it")
-    replica.start()
+    with replica.paused():
+        for sentinel in deployment.sentinels:
+            sentinel.kill()
+        wait_until(lambda: "holds all commands" in error_of(primary, "PING"), "the primary without a lease fails PING")
+        assert primary.info("replication")["guard_serving"] == 0
+        wait_until(lambda: "reaches no primary" in error_of(deployment.proxy, "PING"), "the proxy fails PING")
+        wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "fail", "the proxy's INFO reports it")
     wait_until(lambda: error_of(primary, "PING") == "", "the replica renews the lease")
     wait_until(lambda: error_of(deployment.proxy, "PING") == "", "the proxy answers PING")
     primary.kill()
