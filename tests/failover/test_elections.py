@@ -85,7 +85,8 @@ def test_data_stays_while_it_cannot_be_kept_aside(sandbox):
     old.resume()
     wait_until(lambda: old.info("replication")["discarded_save_status"] == "saving", "the snapshot has begun")
     wait_until(lambda: "the snapshot is complete" in deployment.primary().log(), "the new data has been sent")
-    assert old.client().get("only-here") == b"1"
+    new_count = deployment.primary().client().dbsize()
+    wait_until(lambda: old.info("keyspace")["db0"]["keys"] == new_count + 1, "the old primary still has its extra key")
     old.client().config_set("discarded-data-files", 0, "rdb-key-save-delay", 0)
     wait_until_following(deployment)
     assert not discarded_files(old)
