@@ -58,7 +58,8 @@ static void session_gone(void *owner, struct session *s) {
     if (p->waiting == s) p->waiting = NULL;
     for (size_t i = 0; i < p->emptier_count; i++)
         if (p->emptiers[i] == s) p->emptiers[i--] = p->emptiers[--p->emptier_count];
-    migrate_session_gone(p->migrate, s);
+    /* An AOF load that a shutdown has interrupted ends its session after persist_deinit. */
+    if (p->migrate) migrate_session_gone(p->migrate, s);
 }
 
 static bool never(void *owner) {
