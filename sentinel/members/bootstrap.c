@@ -16,11 +16,16 @@
 #define GATHER_MS     2000  /* how long to collect hellos on a Redis primary */
 #define FALLBACK_MS   10000 /* wait for the first group's primary before using another group's */
 #define PROPOSE_MS    1000
+#define ALONE_MS      3000 /* time for the sentinels of an existing deployment to reach this one */
 #define WARN_EVERY_MS 10000
 
 void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,
                     struct controller *controller, struct logger *log) {
-    *b = (struct bootstrap){.monitored = monitored, .peers = peers, .controller = controller, .log = log};
+    *b = (struct bootstrap){.monitored = monitored,
+                            .peers = peers,
+                            .controller = controller,
+                            .log = log,
+                            .monitors_from_start = monitored->settings->count > 0};
 }
 
 static int64_t now_of(const struct bootstrap *b) {
@@ -87,6 +92,15 @@ static bool is_unmanaged_primary(const struct server *s) {
     return s->info.role == ROLE_PRIMARY && s->id[0] == '\0' && s->reported_id[0] == '\0' && server_is_up(s);
 }
 
+/* A machine that has lost its disk returns with an empty sentinel and an empty primary without replicas. That
+ * looks like a new deployment until the other sentinels reach either of them. */
+static bool awaits_existing_sentinels(struct bootstrap *b, const struct server *s) {
+    bool is_alone = s->info.role == ROLE_PRIMARY && s->info.replica_count == 0 && !b->has_heard_hello;
+    if (!is_alone || !b->monitors_from_start || s->group->quorum < 2) return false;
+    if (b->alone_us == 0) b->alone_us = now_of(b);
+    return now_of(b) - b->alone_us < ALONE_MS * 1000;
+}
+
 void bootstrap_server_up(struct bootstrap *b, struct server *s) {
     b->hello_us = 0; /* publish a hello on the next tick */
 }
@@ -114,6 +128,7 @@ void bootstrap_on_hello(struct bootstrap *b, struct server *s, struct slice hell
     if (is_foreign(b, s)) return;
     struct peer *p = peers_learn(b->peers, id, host, (uint16_t)port);
     if (p == NULL || is_member(b)) return;
+    b->has_heard_hello = true;
     p->heard_us = io_now_us(b->peers->io); /* counts as up for has_lowest_id, even before we can reach it */
     if (slice_is(hello, "1")) join(b, p->host, p->port);
 }
@@ -185,8 +200,8 @@ void bootstrap_tick(struct bootstrap *b) {
         b->warned_us = now_us;
     }
     struct server *s = hello_due && !b->joining ? rendezvous_primary(b) : NULL;
-    if (s && s->kind == SERVER_TORC)
-        send_found(b, s);
-    else if (s)
+    if (s && s->kind != SERVER_TORC)
         bootstrap_through_redis(b);
+    else if (s && !awaits_existing_sentinels(b, s))
+        send_found(b, s);
 }

@@ -25,7 +25,10 @@ struct bootstrap {
     int64_t warned_us;   /* when we last logged why we are not a member */
     int64_t proposed_us; /* when we last looked for groups whose primary is dead */
     int64_t missed_us;   /* when we began to wait for the first group's primary; 0: never */
-    bool joining;        /* we have asked to join; from then on we do not offer to start a deployment */
+    int64_t alone_us; /* when we first found a Torc primary with no replica and no other sentinel; 0: never */
+    bool has_heard_hello;     /* from another sentinel */
+    bool monitors_from_start; /* our groups come from the configuration, not from an operator's command */
+    bool joining;             /* we have asked to join; from then on we do not offer to start a deployment */
 };
 
 void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,
