@@ -98,12 +98,21 @@ static bool take_address(struct call *call, struct pending_change *change) {
 static void cmd_announce(struct call *call) {
     struct command_context *ctx = context_of(call);
     struct group_settings *g = settings_find(ctx->settings, call->argv[2]);
-    const struct record_group *recorded = record_group(controller_record(ctx->controller), call->argv[2]);
+    const struct record *known = recovery_known_record(ctx->recovery);
+    const struct record_group *recorded = record_group(known, call->argv[2]);
     struct host_port at;
     if (!read_address(call, at.host, &at.port)) return;
-    /* A replica that SENTINEL RESET dropped while it was down may not link, so only this can reveal it. */
-    if (g && recorded) monitored_announced(ctx->monitored, g, &at);
-    if (g == NULL || recorded == NULL || record_member(recorded, call->argv[3]) == NULL) {
+    bool is_member = recorded && record_member(recorded, call->argv[3]);
+    /* A replica that SENTINEL RESET dropped while it was down may not link, so only this can reveal it. A
+     * sentinel without a record could not tell such a server from another deployment's. */
+    if (g && recorded && (is_member || controller_record(ctx->controller)->version))
+        monitored_announced(ctx->monitored, g, &at);
+    if (g && known->version == 0) {
+        resp_error(call->reply, "ERR No such member is known yet: this sentinel has no record. If this "
+                                "lasts, run 'torc-ctl check'");
+        return;
+    }
+    if (g == NULL || !is_member) {
         resp_error(call->reply, "ERR No such member. If it was removed, add it again with 'torc-ctl add', "
                                 "or delete its torc.guard file to run it standalone");
         return;

@@ -62,6 +62,11 @@ void recovery_join(struct recovery *r, struct generation generation, const char 
 
 /* --- whom to ask --- */
 
+const struct record *recovery_known_record(struct recovery *r) {
+    const struct record *own = controller_record(controller_of(r));
+    return own->version ? own : rebuild_newest(&r->survey.rebuild);
+}
+
 static bool ask(struct recovery *r, const char *host, uint16_t port, const struct group_settings *g) {
     struct settings *settings = r->monitored->settings;
     if (g == NULL && settings->count) g = LIST_OWNER(settings->groups.next, struct group_settings, link);

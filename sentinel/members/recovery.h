@@ -57,6 +57,9 @@ void recovery_close(struct recovery *r);
 bool recovery_drain(struct recovery *r);
 void recovery_deinit(struct recovery *r);
 
+/* This sentinel's record or, while it has none, the newest one that its servers have reported. */
+const struct record *recovery_known_record(struct recovery *r);
+
 /* Starts to work out a plan, and takes the contents of `request`. Returns false while promises are being
  * collected. */
 bool recovery_request(struct recovery *r, struct recovery_request *request);

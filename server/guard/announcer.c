@@ -1,7 +1,7 @@
-/* The address announcer. A managed server that no sentinel watches may have come back at an address that
- * the record does not know, so it contacts the record's sentinels in turn:
+/* The address announcer. A managed server that most sentinels do not watch may have come back at an address
+ * that the record does not know, so it contacts the record's sentinels in turn:
  *
- *      no heartbeat reply for a second ─► next sentinel ─► SENTINEL ANNOUNCE <group> <member> <host> <port>
+ *      no majority of heartbeat replies for a second ─► next sentinel ─► SENTINEL ANNOUNCE <group> <member> <host> <port>
  *
  * An announcement is only a hint. The sentinel connects to the address, checks which member is there, and
  * only then changes the record. */
@@ -9,15 +9,21 @@
 #include <stdio.h>
 
 #define CHECK_US      250000
-#define UNWATCHED_US  1000000 /* silence of all sentinels after which it announces */
+#define UNWATCHED_US  1000000 /* silence of most sentinels after which it announces */
 #define TIMEOUT_US    1000000 /* for one announcement */
 #define WARN_AGAIN_US 60000000
+
+static bool is_recent(const struct announcer *b, int64_t heard_us) {
+    return heard_us && io_elapsed_us(b->caller.io) - heard_us < UNWATCHED_US;
+}
 
 static void on_answer(void *owner, struct slice reply) {
     struct announcer *b = owner;
     int64_t now_us = io_now_us(b->caller.io);
     resp_client_close(&b->caller);
-    if (reply.ptr == NULL || reply.ptr[0] != '-') return;
+    if (reply.ptr == NULL || reply.ptr[0] != '-' ||
+        is_recent(b, BOARD_GET(b->parts.heartbeat->board.heard_us)))
+        return;
     if (b->warned_us && now_us - b->warned_us < WARN_AGAIN_US) return;
     char at[IO_ADDR_TEXT_MAX];
     bool wants_login = resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM");
@@ -50,9 +56,9 @@ static void on_down(void *owner, const char *why, int error) {
 
 static const struct resp_client_ops resp_client_ops = {.up = on_up, .down = on_down};
 
+/* A minority can neither record a new address nor tell it to the sentinels that rebuild the register. */
 static bool is_watched(const struct announcer *b) {
-    int64_t heard_us = BOARD_GET(b->parts.heartbeat->board.heard_us);
-    return heard_us && io_elapsed_us(b->caller.io) - heard_us < UNWATCHED_US;
+    return is_recent(b, BOARD_GET(b->parts.heartbeat->board.majority_heard_us));
 }
 
 static void on_check(struct io_timer *timer) {
