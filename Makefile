@@ -192,7 +192,7 @@ $(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/sup
 $(SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SIM_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link,$(PLANT) -lcmocka)
 # What a server reads of its process, and a simulated one must not (tests/sim/fake_process.h).
-FAKE_PROCESS := clock_cycles_per_us clock_monotonic_us clock_thread_cpu_us getpid getrusage memory_report
+FAKE_PROCESS := clock_cycles_per_us clock_monotonic_us clock_thread_cpu_us getpid getrusage memory_report readlink
 # Functions of replication that its simulation puts faults around (tests/sim/replication/planted.h).
 REPLICATION_SIM := $(OUT)/tests/sim/replication/replication_test
 $(REPLICATION_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) apply_begin apply_end repl_stream_restore replicas_quorum_offset)

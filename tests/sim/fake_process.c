@@ -1,8 +1,12 @@
 /* See fake_process.h. */
 #include "tests/sim/fake_process.h"
 #include "server/observe/memory_report.h"
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/types.h>
+#include <unistd.h>
 
 static const struct sim_world *clock_world;
 
@@ -40,4 +44,11 @@ pid_t __wrap_getpid(void) {
 void __wrap_memory_report(struct system *sys, struct memory_report *r);
 void __wrap_memory_report(struct system *sys, struct memory_report *r) {
     *r = (struct memory_report){0};
+}
+
+/* INFO reports the program's path. Its length would change what is sent, and so the course of a world. */
+ssize_t __wrap_readlink(const char *path, char *out, size_t size);
+ssize_t __wrap_readlink(const char *path, char *out, size_t size) {
+    if (strcmp(path, "/proc/self/exe") == 0) return snprintf(out, size, "/torc");
+    return readlinkat(AT_FDCWD, path, out, size);
 }

@@ -75,7 +75,10 @@ void machine_stop(struct machine *m, enum machine_end how) {
     system_shutdown(&s->system, NULL, SHUTDOWN_NOSAVE | SHUTDOWN_NOW | SHUTDOWN_FORCE);
     while (server_turn(s))
         sim_step(m->sim);
-    if (how == END_CLEAN) sim_disk_swap(s->io, m->disk);
+    if (how == END_CLEAN) {
+        sim_disk_kill(s->io); /* releases the locks of its files */
+        sim_disk_swap(s->io, m->disk);
+    }
     server_destroy(&m->server);
     mem_account_enter(m->test_account);
     if (how != END_POWER) sim_unplug(m->sim, m->host, false);

@@ -46,6 +46,8 @@ static void start(struct run *r, seeds_world world, int variant, uint64_t seed, 
     if (r->child) return;
     for (int signo = 1; signo < 32; signo++)
         signal(signo, SIG_DFL); /* cmocka's handlers would catch a crash */
+    setenv("CMOCKA_TEST_ABORT", "1",
+           1); /* or a failed assertion would run the remaining tests in the child */
     alarm(TIMEOUT_S);
     if (quiet) discard_output();
     world(seed, variant, r->result);
