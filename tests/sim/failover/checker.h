@@ -7,12 +7,13 @@
 
 struct checker {
     bool needs_cluster;
-    void (*start)(struct world *w);
-    /* Liveness: after `expect_service`, `missing_service` returns what has not worked since, or NULL. */
+    void (*start)(struct world *w); /* optional */
+    /* Optional. Inspects the processes, about every two milliseconds. */
+    void (*poll)(struct world *w);
+    /* Liveness: after the optional `expect_service`, `missing_service` returns what has not worked since, or
+     * NULL. */
     void (*expect_service)(struct world *w);
     const char *(*missing_service)(const struct world *w);
-    /* Optional. An operator has accepted that this shard may lose acknowledged writes. */
-    void (*failover_forced)(struct world *w, int shard);
     /* Optional. Runs after the world has recovered. */
     void (*check_final_state)(struct world *w);
     /* Runs after all clients have been closed. */

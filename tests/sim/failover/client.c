@@ -1,6 +1,7 @@
 /* See client.h. */
 #include "tests/sim/failover/client.h"
 #include "common/base/panic.h"
+#include "tests/sim/failover/neighbor.h"
 #include <stdio.h>
 
 #define PROXY_TIMEOUT_US   3000000 /* the proxy holds commands during a failover */
@@ -114,21 +115,24 @@ static bool has_timed_out(const struct client *c, int64_t now_us) {
     return now_us > c->sent_us + (c->peer == PEER_PROXY ? PROXY_TIMEOUT_US : c->world->client_timeout_us);
 }
 
-/* Servers may swap addresses while a client connects, which leaves it talking to the wrong one. */
-static bool server_has_moved(const struct client *c) {
-    return c->peer == PEER_SERVER && c->port != c->world->servers[c->server].port;
+/* A client that connects directly cannot tell which process it has reached, so the world spares it the wrong
+ * ones. Servers may have swapped addresses while it connected. */
+static bool has_wrong_peer(const struct client *c) {
+    const struct world *w = c->world;
+    if (neighbor_has_port(w, c->port)) return true;
+    return c->peer == PEER_SERVER &&
+           (c->port != w->servers[c->server].port || world_server_is_unprotected(w, c->server));
 }
 
 void clients_turn(struct world *w) {
     int64_t now_us = sim_now_us(w->sim);
-    if (w->stopping) return;
     LIST_FOR(at, next, &w->clients) {
         struct client *c = LIST_OWNER(at, struct client, link);
         if (c->open && has_timed_out(c, now_us)) client_disconnect(c);
         if (now_us < c->next_us || c->pending) continue;
         if (!c->open)
             connect_to_target(c, now_us);
-        else if (server_has_moved(c))
+        else if (has_wrong_peer(c))
             client_disconnect(c);
         else if (c->connected && !io_stream_closing(&c->stream) && !io_stream_sending(&c->stream))
             send_batch(c, now_us);

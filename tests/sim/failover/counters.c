@@ -31,7 +31,7 @@ struct writer {
     int server;           /* or VIA_PROXY */
     struct counter *keys; /* owned; the last one is in use */
     unsigned key_count;
-    unsigned first_checked; /* earlier keys may have been lost in a forced failover */
+    unsigned first_checked; /* earlier keys may have been lost in a way that the record admits */
     uint64_t min_epoch;     /* the shard's latest answering epoch when the batch was sent */
     unsigned recent_acks;
 };
@@ -86,18 +86,31 @@ static void check_epoch(const struct client *c, uint64_t min_epoch) {
     }
 }
 
-static void failover_forced(struct world *w, int shard);
+static void restart_checks(struct world *w, int shard) {
+    for (int i = 0; i < w->counters->writer_count; i++) {
+        struct writer *writer = &w->counters->writers[i];
+        if (writer->shard != shard) continue;
+        client_disconnect(&writer->client);
+        take_new_key(writer);
+        writer->first_checked = writer->key_count - 1;
+    }
+    for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++)
+        client_disconnect(&w->counters->readers[i].client);
+    w->counters->epochs[shard] = 0;
+}
 
-/* With appendfsync everysec, crashes may destroy every copy of a write. When a record first admits that, the
- * shard's checks start again as after a forced failover. Returns true if the caller's reply is void then. */
+/* With appendfsync everysec, crashes of more than `acks` servers may destroy every copy of a write. When a
+ * record first admits that, the shard's checks start again. Returns true if the caller's reply is void then.
+ */
 static bool accept_admitted_loss(struct world *w, int shard) {
-    for (int i = shard * SHARD_SERVERS; !w->fsync_always && world_shard_of(i) == shard; i++) {
+    if (w->fsync_always || w->crashes[shard] <= w->acks) return false;
+    for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++) {
         const struct record_group *g = w->servers[i].server ? w->servers[i].server->guard.group : NULL;
         const char *note = g ? record_setting(g, RECORD_POSSIBLE_LOSS) : NULL;
         uint64_t epoch = note ? strtoull(note, NULL, 10) : 0;
         if (epoch <= w->counters->loss_epochs[shard]) continue;
         w->counters->loss_epochs[shard] = epoch;
-        failover_forced(w, shard);
+        restart_checks(w, shard);
         return true;
     }
     return false;
@@ -267,19 +280,6 @@ static const char *missing_service(const struct world *w) {
     return NULL;
 }
 
-static void failover_forced(struct world *w, int shard) {
-    for (int i = 0; i < w->counters->writer_count; i++) {
-        struct writer *writer = &w->counters->writers[i];
-        if (writer->shard != shard) continue;
-        client_disconnect(&writer->client);
-        take_new_key(writer);
-        writer->first_checked = writer->key_count - 1;
-    }
-    for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++)
-        client_disconnect(&w->counters->readers[i].client);
-    w->counters->epochs[shard] = 0;
-}
-
 static int64_t stored_value(struct keyspace *ks, const char *name) {
     struct slice key = slice_of(name);
     const struct entry *e = database_find(keyspace_database(ks, 0), key, hash_slice(&ks->secret, key)).entry;
@@ -318,6 +318,5 @@ static void destroy(struct world *w) {
 const struct checker counters_checker = {.start = start,
                                          .expect_service = expect_service,
                                          .missing_service = missing_service,
-                                         .failover_forced = failover_forced,
                                          .check_final_state = check_final_state,
                                          .destroy = destroy};

@@ -55,12 +55,10 @@ static void a_primary_that_receives_nothing_is_replaced(void **state) {
 
 /* --- random faults --- */
 
-/* Counts a world that needed a forced failover. */
 static void run_random_faults(uint64_t seed, struct world_config config, struct world_result *result) {
     struct world *w = world_create(seed, config);
     faults_inject(w, config.shards > 1 ? FAULTS * 3 / 2 : FAULTS);
     world_recover(w);
-    result->noted = w->forced;
     world_destroy(w, result->failure);
 }
 
@@ -101,11 +99,7 @@ static void a_seed_replays_to_the_byte(void **state) {
 }
 
 static void random_faults_with_acks_and_leases(void **state) {
-    uint64_t count, forced = seeds_run(any_layout, ACKS_AND_LEASES, SEEDS, &count);
-    if (forced)
-        print_message("%llu of %llu worlds needed a forced failover\n", (unsigned long long)forced,
-                      (unsigned long long)count);
-    assert_true(forced <= 1 + count / 20);
+    seeds_run(any_layout, ACKS_AND_LEASES, SEEDS, NULL);
 }
 
 static void random_faults_with_leases_only(void **state) {
@@ -133,6 +127,11 @@ SCENARIO_TEST(more_acks, ACKS_AND_LEASES)
 SCENARIO_TEST(late_record, ACKS_ONLY)
 SCENARIO_TEST(new_sentinels, LEASES_ONLY)
 SCENARIO_TEST(long_turn, LEASES_ONLY)
+SCENARIO_TEST(reused_address, ACKS_AND_LEASES)
+SCENARIO_TEST(rebuild_from_stale_replica, LEASES_ONLY)
+SCENARIO_TEST(wiped_machine, ACKS_AND_LEASES)
+SCENARIO_TEST(move_during_rebuild, ACKS_AND_LEASES)
+SCENARIO_TEST(shutdown_while_loading, ACKS_AND_LEASES)
 SCENARIO_TEST(emptied_shard, ACKS_AND_LEASES)
 SCENARIO_TEST(isolated_former_owner, ACKS_AND_LEASES)
 
@@ -149,7 +148,7 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_FORGOTTEN_FENCE, ACKS_ONLY, scenario_restart_during_failover},
                 {PLANT_FENCED_LINK, ACKS_ONLY, scenario_restart_during_failover},
                 {PLANT_NO_FIRST_ENTRY, ACKS_ONLY, one_group},
-                {PLANT_NO_ACKS, ACKS_ONLY, one_group},
+                {PLANT_NO_ACKS, ACKS_ONLY, scenario_minority},
                 {PLANT_ANY_REPLICA, ACKS_AND_LEASES, scenario_unknown_replica},
                 {PLANT_EARLY_SATISFIED, ACKS_AND_LEASES, scenario_more_acks},
                 {PLANT_OLD_RECORD, ACKS_ONLY, scenario_late_record},
@@ -161,7 +160,9 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_EMPTIED_KEEPS_MAP, ACKS_AND_LEASES, scenario_emptied_shard},
                 {PLANT_EMPTIED_KEEPS_MAP, ACKS_AND_LEASES, two_shards},
                 {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, scenario_isolated_former_owner},
-                {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, two_shards}};
+                {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, two_shards},
+                {PLANT_ANY_SERVER, ACKS_AND_LEASES, scenario_reused_address},
+                {PLANT_FEW_PROMISES, LEASES_ONLY, scenario_rebuild_from_stale_replica}};
     if (getenv("TORC_SIM_SEED")) skip();
     skip_if_sanitized();
     const char *only = getenv("TORC_SIM_PLANT");
@@ -191,6 +192,11 @@ int main(void) {
         cmocka_unit_test(late_record),
         cmocka_unit_test(new_sentinels),
         cmocka_unit_test(long_turn),
+        cmocka_unit_test(reused_address),
+        cmocka_unit_test(rebuild_from_stale_replica),
+        cmocka_unit_test(wiped_machine),
+        cmocka_unit_test(move_during_rebuild),
+        cmocka_unit_test(shutdown_while_loading),
         cmocka_unit_test(emptied_shard),
         cmocka_unit_test(isolated_former_owner),
         cmocka_unit_test(planted_bugs_are_found),

@@ -1,6 +1,10 @@
 /* See faults.h. Each fault gets a random server, which it may use as its victim or to pick a shard. */
 #include "tests/sim/failover/faults.h"
+#include "tests/sim/failover/losses.h"
+#include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
+
+#define SYNC_MAX_US 1000000
 
 static int random_below(struct world *w, int limit) {
     return (int)rng_below(&w->rng, (uint64_t)limit);
@@ -10,11 +14,20 @@ static unsigned random_host(struct world *w) {
     return 1 + (unsigned)rng_below(&w->rng, w->host_count);
 }
 
+static struct sentinel_host *random_sentinel(struct world *w) {
+    return &w->sentinels[random_below(w, SENTINELS)];
+}
+
 /* --- processes --- */
+
+/* A crash may destroy a copy of a write, so a shard that has already lost one gets a clean shutdown. */
+static void crash_server(struct world *w, int server, enum machine_end how) {
+    world_stop_server(w, server, losses_allow_crash(w, world_shard_of(server)) ? how : END_CLEAN);
+}
 
 static void stop_or_start(struct world *w, int server, enum machine_end how) {
     if (w->servers[server].server)
-        world_stop_server(w, server, how);
+        crash_server(w, server, how);
     else
         world_start_server(w, server);
 }
@@ -31,12 +44,28 @@ static void pause_server(struct world *w, int server) {
     world_pause_server(w, server, !w->servers[server].paused);
 }
 
+/* A sentinel without a record knows only its configured servers, so those lines must follow a move. */
+static void reconfigure_empty_sentinels(struct world *w) {
+    for (struct sentinel_host *s = w->sentinels; s < w->sentinels + SENTINELS; s++) {
+        if (s->process == NULL || sim_sentinel_record(s->process)->version) continue;
+        world_stop_sentinel(w, s);
+        world_start_sentinel(w, s);
+    }
+}
+
+/* An empty server at an unrecorded address is a new one, which only an operator can add. */
+static bool may_move_server(const struct world *w, int server) {
+    int other = world_next_in_shard(server);
+    return !w->losses.wiped[server] && (w->servers[other].server || !w->losses.wiped[other]);
+}
+
 /* The server restarts on a new port, or swaps its address with a stopped server of its shard. */
 static void move_server(struct world *w, int server) {
     struct machine *m = &w->servers[server], *other = &w->servers[world_next_in_shard(server)];
     unsigned host = m->host;
     int port = m->port;
-    world_stop_server(w, server, END_KILLED);
+    neighbor_leave_port(w, port);
+    crash_server(w, server, END_KILLED);
     if (other->server) {
         m->port += SERVERS_MAX + 1;
     } else {
@@ -45,37 +74,171 @@ static void move_server(struct world *w, int server) {
     }
     world_log(w, "server %d moves to port %d", port, m->port);
     world_start_server(w, server);
+    if (server % SHARD_SERVERS == 0 || other->port == port) reconfigure_empty_sentinels(w);
 }
 
 static void stop_sentinel(struct world *w, int server) {
-    struct sentinel_host *s = &w->sentinels[random_below(w, SENTINELS)];
+    struct sentinel_host *s = random_sentinel(w);
     if (s->process)
         world_stop_sentinel(w, s);
     else
         world_start_sentinel(w, s);
 }
 
-/* The sentinel returns with a new id and replaces its former self. Until it has, no other one may lose its
- * disk, because a majority must keep the record. */
-static void wipe_sentinel(struct world *w, int server) {
-    uint64_t configuration = 0;
-    for (int i = 0; i < SENTINELS; i++) {
-        const struct sim_sentinel *s = w->sentinels[i].process;
-        if (s == NULL || sim_sentinel_count(s) != SENTINELS) return;
-        if (i && sim_sentinel_configuration(s) != configuration) return;
-        configuration = sim_sentinel_configuration(s);
+static void pause_proxy(struct world *w, int server) {
+    world_pause_proxy(w, !w->proxy_paused);
+}
+
+/* --- restarts of many processes --- */
+
+/* Processes have numbers here: first the servers, then the sentinels, then the proxy. */
+static void stop_process(struct world *w, int process, enum machine_end how) {
+    if (process < w->server_count)
+        crash_server(w, process, how);
+    else if (process < w->server_count + SENTINELS)
+        world_stop_sentinel(w, &w->sentinels[process - w->server_count]);
+    else
+        world_stop_proxy(w);
+}
+
+static void start_process(struct world *w, int process) {
+    if (process < w->server_count)
+        world_start_server(w, process);
+    else if (process < w->server_count + SENTINELS)
+        world_start_sentinel(w, &w->sentinels[process - w->server_count]);
+    else
+        world_start_proxy(w);
+}
+
+static void shuffle(struct world *w, int *order, int first, int count) {
+    for (int i = 0; i < count; i++) {
+        int other = random_below(w, i + 1);
+        order[i] = first + i;
+        int swapped = order[other];
+        order[other] = order[i];
+        order[i] = swapped;
     }
-    if (configuration == w->wiped_configuration) return;
-    w->wiped_configuration = configuration;
-    struct sentinel_host *s = &w->sentinels[random_below(w, SENTINELS)];
-    world_stop_sentinel(w, s);
-    world_log(w, "sentinel %d loses its disk", s->port);
-    buf_clear(&s->disk);
+}
+
+/* They end at once or in quick succession, and start in another order. */
+static void restart_processes(struct world *w, int first, int count) {
+    static const enum machine_end ends[] = {END_CLEAN, END_KILLED, END_POWER, END_POWER};
+    int order[SERVERS_MAX + SENTINELS + 1], stop_gap_us = random_below(w, 2) * 300000;
+    enum machine_end how = ends[random_below(w, 4)];
+    shuffle(w, order, first, count);
+    for (int i = 0; i < count; i++) {
+        stop_process(w, order[i], how);
+        world_run(w, random_below(w, stop_gap_us + 1));
+    }
+    shuffle(w, order, first, count);
+    for (int i = 0; i < count; i++) {
+        world_run(w, random_below(w, 3000000 / count));
+        start_process(w, order[i]);
+    }
+}
+
+static void restart_shard(struct world *w, int server) {
+    restart_processes(w, server - server % SHARD_SERVERS, SHARD_SERVERS);
+}
+
+/* The proxy has no map file here, so it would take the record of a neighbor at a configured address. */
+static void restart_everything(struct world *w, int server) {
+    for (int i = 0; i < SENTINELS; i++)
+        neighbor_leave_port(w, w->sentinels[i].port);
+    restart_processes(w, 0, w->server_count + SENTINELS + 1);
+}
+
+/* --- disks --- */
+
+static bool may_wipe_server(const struct world *w, int server) {
+    return w->servers[server].server && neighbor_is_apart(w) && losses_allow_server_wipe(w, server);
+}
+
+static void wipe_server(struct world *w, int server) {
+    world_stop_server(w, server, END_WIPED);
+}
+
+/* It is back before the sentinels have replaced it. */
+static void wipe_and_restart_server(struct world *w, int server) {
+    world_stop_server(w, server, END_WIPED);
+    world_start_server(w, server);
+}
+
+static bool may_wipe_sentinel(const struct world *w, int server) {
+    return neighbor_is_apart(w) && losses_allow_sentinel_wipes(w, 1);
+}
+
+static void wipe_sentinel(struct world *w, int server) {
+    struct sentinel_host *s = random_sentinel(w);
+    world_wipe_sentinel(w, s);
     world_start_sentinel(w, s);
 }
 
-static void pause_proxy(struct world *w, int server) {
-    world_pause_proxy(w, !w->proxy_paused);
+/* The first sentinel keeps its address, because the proxy's configuration must lead to one. */
+static void replace_sentinel(struct world *w, int server) {
+    struct sentinel_host *s = &w->sentinels[1 + random_below(w, SENTINELS - 1)];
+    world_wipe_sentinel(w, s);
+    s->port += SENTINELS;
+    if (random_below(w, 2)) world_start_sentinel(w, s);
+}
+
+static bool may_wipe_machine(const struct world *w, int server) {
+    return may_wipe_server(w, server) && !losses_are_open(w);
+}
+
+/* A server and a sentinel often share a machine. losses.h says why the network has to work. */
+static void wipe_machine(struct world *w, int server) {
+    struct sentinel_host *s = random_sentinel(w);
+    world_heal(w);
+    world_pause_server(w, server, false);
+    world_stop_server(w, server, END_WIPED);
+    world_wipe_sentinel(w, s);
+    world_heal(w);
+    for (int i = 0; i < 100 && !sim_sentinel_is_voter(s->process); i++)
+        world_run(w, 50000);
+}
+
+static bool may_wipe_register(const struct world *w, int server) {
+    return neighbor_is_apart(w) && losses_allow_sentinel_wipes(w, SENTINELS);
+}
+
+/* Two sentinels or all of them lose their folders, so the record has to be rebuilt from the servers. */
+static void wipe_register(struct world *w, int server) {
+    int spared = random_below(w, 2) ? random_below(w, SENTINELS) : -1;
+    for (int i = 0; i < SENTINELS; i++)
+        if (i != spared) world_wipe_sentinel(w, &w->sentinels[i]);
+    for (int i = 0; i < SENTINELS; i++)
+        world_start_sentinel(w, &w->sentinels[i]);
+    world_run(w, random_below(w, 3000000)); /* so that the next faults often hit the rebuild */
+}
+
+static void slow_server_disk(struct world *w, int server) {
+    world_slow_server_disk(w, server, 1 + random_below(w, SYNC_MAX_US));
+}
+
+static void slow_sentinel_disks(struct world *w, int server) {
+    int delay_us = 1 + random_below(w, SYNC_MAX_US), chosen = 1 + random_below(w, (1 << SENTINELS) - 1);
+    for (int i = 0; i < SENTINELS; i++)
+        if (chosen >> i & 1) world_slow_sentinel_disk(w, &w->sentinels[i], delay_us);
+}
+
+/* --- a second deployment --- */
+
+static bool may_reuse_address(const struct world *w, int server) {
+    return !losses_are_open(w);
+}
+
+static void reuse_server_address(struct world *w, int server) {
+    neighbor_create(w);
+    crash_server(w, server, END_KILLED);
+    neighbor_take_server_address(w, server);
+}
+
+static void reuse_sentinel_address(struct world *w, int server) {
+    struct sentinel_host *s = random_sentinel(w);
+    neighbor_create(w);
+    world_stop_sentinel(w, s);
+    neighbor_take_sentinel_address(w, s);
 }
 
 /* --- the network --- */
@@ -161,30 +324,43 @@ static const struct fault {
     void (*inject)(struct world *w, int server);
     int weight;
     int min_shards;
+    bool (*is_allowed)(const struct world *w, int server); /* NULL: always */
 } faults[] = {
-    {kill_server, 6, 1},
-    {cut_power, 3, 1},
-    {pause_server, 3, 1},
-    {move_server, 3, 1},
-    {stop_sentinel, 2, 1},
-    {wipe_sentinel, 1, 1},
-    {pause_proxy, 3, 1},
-    {partition, 6, 1},
-    {break_server_links, 3, 1},
-    {break_any_links, 3, 1},
-    {cut_shard_from_sentinels, 2, 2},
-    {heal, 6, 1},
-    {planned_failover, 3, 1},
-    {move_slots, 12, 2},
-    {move_slots_from_isolated_shard, 4, 2},
-    {empty_last_shard, 6, 2},
+    {kill_server, 6, 1, NULL},
+    {cut_power, 3, 1, NULL},
+    {pause_server, 3, 1, NULL},
+    {move_server, 3, 1, may_move_server},
+    {stop_sentinel, 2, 1, NULL},
+    {pause_proxy, 3, 1, NULL},
+    {restart_shard, 1, 1, NULL},
+    {restart_everything, 1, 1, NULL},
+    {wipe_server, 2, 1, may_wipe_server},
+    {wipe_and_restart_server, 3, 1, may_wipe_server},
+    {wipe_sentinel, 1, 1, may_wipe_sentinel},
+    {replace_sentinel, 1, 1, may_wipe_sentinel},
+    {wipe_machine, 2, 1, may_wipe_machine},
+    {wipe_register, 2, 1, may_wipe_register},
+    {slow_server_disk, 2, 1, NULL},
+    {slow_sentinel_disks, 2, 1, NULL},
+    {reuse_server_address, 2, 1, may_reuse_address},
+    {reuse_sentinel_address, 1, 1, may_reuse_address},
+    {partition, 6, 1, NULL},
+    {break_server_links, 3, 1, NULL},
+    {break_any_links, 3, 1, NULL},
+    {cut_shard_from_sentinels, 2, 2, NULL},
+    {heal, 9, 1, NULL},
+    {planned_failover, 3, 1, NULL},
+    {move_slots, 12, 2, NULL},
+    {move_slots_from_isolated_shard, 4, 2, NULL},
+    {empty_last_shard, 6, 2, NULL},
 };
 
-static const struct fault *choose_fault(struct world *w) {
+static const struct fault *choose_fault(struct world *w, int server) {
     const struct fault *chosen = NULL;
     int total = 0;
     for (size_t i = 0; i < sizeof(faults) / sizeof(*faults); i++) {
         if (w->config.shards < faults[i].min_shards) continue;
+        if (faults[i].is_allowed && !faults[i].is_allowed(w, server)) continue;
         total += faults[i].weight;
         if (random_below(w, total) < faults[i].weight) chosen = &faults[i];
     }
@@ -201,6 +377,7 @@ void faults_inject(struct world *w, int count) {
     for (; count && w->failure[0] == 0; count--) {
         world_run(w, 20000 + random_below(w, random_below(w, 2) ? 200000 : 3000000));
         int server = choose_server(w);
-        choose_fault(w)->inject(w, server);
+        losses_update(w);
+        choose_fault(w, server)->inject(w, server);
     }
 }

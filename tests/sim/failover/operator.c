@@ -79,6 +79,15 @@ void operator_restore_home_ranges(struct world *w) {
     operator_move_range(w, w->config.shards - 1, w->config.shards - 1);
 }
 
+void operator_repeat_assignment(struct world *w) {
+    struct operator_client *op = w->operator_client;
+    unsigned ranges[SHARDS_MAX] = {0};
+    for (int range = 0; range < operator_range_count(w); range++)
+        ranges[owner_after(op, range, op->queued)] |= 1u << range;
+    for (int shard = 0; shard < w->config.shards; shard++)
+        queue_move(op, shard, ranges[shard]);
+}
+
 /* --- sending them --- */
 
 static void choose_target(struct client *c) {

@@ -29,6 +29,8 @@ void operator_move_range(struct world *w, int range, int shard);
 /* Gives all ranges of the last shard to another one, in one command. */
 void operator_empty_last_shard(struct world *w, int shard);
 void operator_restore_home_ranges(struct world *w);
+/* Gives each shard the ranges that it should have already. */
+void operator_repeat_assignment(struct world *w);
 /* Whether every queued move has been confirmed. */
 bool operator_is_idle(const struct world *w);
 

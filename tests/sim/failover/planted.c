@@ -92,6 +92,9 @@ void __wrap_guard_ready(struct guard *g);
 void __wrap_guard_ready(struct guard *g) {
     __real_guard_ready(g);
     if (planted == PLANT_CLAIMS_COMPLETE) g->data_complete = true;
+    /* A restarted replica's wait for a confirmed record is a second defence, which would hide these bugs. */
+    if (planted == PLANT_FORGOTTEN_FENCE || planted == PLANT_FENCED_LINK)
+        g->parts.repl->membership.unconfirmed = false;
 }
 
 unsigned __real_record_acks(const struct record_group *g);

@@ -1,4 +1,4 @@
-/* Bugs that failover_test must find. Each removes one rule that servers follow, through a function that the
+/* Bugs that failover_test must find. Each removes one rule, through a function that the
  * linker wraps around the real one. tests/sim/README.md lists all rules, including the sentinels'. */
 #ifndef TORC_TESTS_SIM_FAILOVER_PLANTED_H
 #define TORC_TESTS_SIM_FAILOVER_PLANTED_H
@@ -26,6 +26,8 @@ enum plant {
     PLANT_OLD_RECORD,        /* an older record replaces a newer one */
     PLANT_EMPTIED_KEEPS_MAP, /* a group without slots keeps its previous slot map */
     PLANT_NO_RELEASE_WAIT,   /* a new owner serves slots that are not released yet */
+    PLANT_ANY_SERVER,        /* the proxy trusts any server at a recorded address */
+    PLANT_FEW_PROMISES,      /* a rebuild and its failover use the servers that happen to answer */
     PLANTS
 };
 

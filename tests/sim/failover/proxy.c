@@ -1,5 +1,7 @@
 /* See proxy.h. */
 #include "tests/sim/failover/proxy.h"
+#include "proxy/servers/identity.h"
+#include "tests/sim/failover/planted.h"
 #include "tests/sim/proxy/program.h"
 
 struct sim_proxy {
@@ -30,4 +32,16 @@ void sim_proxy_stop(struct sim_proxy **proxy) {
 void sim_proxy_pause(struct sim_proxy *p, bool paused) {
     for (unsigned i = 0; i < p->program.crew.count; i++)
         sim_stop(p->program.threads[i]->io, paused);
+}
+
+/* --- a planted bug --- */
+
+enum identity_result __real_identity_check(const struct topology *map, struct upstream *u, struct slice reply,
+                                           const char **why);
+enum identity_result __wrap_identity_check(const struct topology *map, struct upstream *u, struct slice reply,
+                                           const char **why);
+enum identity_result __wrap_identity_check(const struct topology *map, struct upstream *u, struct slice reply,
+                                           const char **why) {
+    enum identity_result result = __real_identity_check(map, u, reply, why);
+    return planted == PLANT_ANY_SERVER ? IDENTITY_PASSED : result;
 }

@@ -3,6 +3,7 @@
 #include "common/base/mem.h"
 #include "server/guard/guard_int.h"
 #include "tests/sim/failover/counters.h"
+#include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/fake_process.h"
@@ -145,8 +146,8 @@ void scenario_late_record(uint64_t seed, int safeguards, struct world_result *re
     world_run(g.w, 2000000);
     for (unsigned host = 1; host <= g.w->host_count; host++)
         if (host != HOST_CLIENTS && host != HOST_PROXY) world_cut_both(g.w, host, primary);
-    sim_link_cut(g.w->sim, late->host, primary, false);
-    sim_link_cut(g.w->sim, primary, late->host, false);
+    world_restore_link(g.w, late->host, primary);
+    world_restore_link(g.w, primary, late->host);
     world_run(g.w, 3000000);
     finish(g.w, result);
 }
@@ -162,9 +163,9 @@ void scenario_new_sentinels(uint64_t seed, int safeguards, struct world_result *
     sim_disk_stand_still(primary, true);
     world_start_sentinel(w, &fourth);
     sim_sentinel_join(fourth.process, first->host, first->port);
-    for (int i = 0; i < 200 && sim_sentinel_count(last->process) == SENTINELS; i++)
+    for (int i = 0; i < 200 && sim_sentinel_record(last->process)->sentinel_count == SENTINELS; i++)
         world_run(w, 50000);
-    uint64_t configuration = sim_sentinel_configuration(last->process);
+    uint64_t configuration = sim_sentinel_record(last->process)->configuration;
     const unsigned far_side[] = {first->host, fourth.host, host_of(&g, g.first), host_of(&g, g.second)};
     for (int i = 0; i < 4; i++) {
         world_cut_both(w, far_side[i], host_of(&g, g.primary));
@@ -172,17 +173,19 @@ void scenario_new_sentinels(uint64_t seed, int safeguards, struct world_result *
     }
     world_cut_both(w, last->host, removed->host);
     sim_sentinel_remove(first->process, removed->process);
-    for (int i = 0; i < 5000 && sim_sentinel_configuration(last->process) == configuration; i++)
+    for (int i = 0; i < 5000 && sim_sentinel_record(last->process)->configuration == configuration; i++)
         world_run(w, 1000);
-    if (sim_sentinel_configuration(last->process) == configuration) world_fail(w, "no sentinel is removed");
+    if (sim_sentinel_record(last->process)->configuration == configuration)
+        world_fail(w, "no sentinel is removed");
     for (int i = 0; i < 4; i++)
         world_cut_both(w, far_side[i], last->host);
     world_run(w, 3000000);
     sim_disk_stand_still(primary, false);
-    world_recover(w);
+    world_stop_sentinel(w, removed);
     world_stop_sentinel(w, &fourth);
-    world_destroy(w, result->failure);
-    buf_deinit(&fourth.disk);
+    buf_deinit(&removed->disk.state);
+    *removed = fourth; /* the recovery starts it again */
+    finish(w, result);
 }
 
 static struct group long_turn_group;
@@ -211,6 +214,74 @@ void scenario_long_turn(uint64_t seed, int safeguards, struct world_result *resu
     if (planted_after_lease_check) world_fail(w, "the primary was never paused");
     planted_after_lease_check = NULL;
     finish(w, result);
+}
+
+/* --- lost folders and reused addresses --- */
+
+void scenario_reused_address(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    neighbor_create(g.w);
+    for (int i = 0; i < SENTINELS; i++)
+        world_cut_both(g.w, g.w->sentinels[i].host, HOST_PROXY);
+    world_stop_server(g.w, g.primary, END_KILLED);
+    neighbor_take_server_address(g.w, g.primary);
+    world_run(g.w, 4000000);
+    finish(g.w, result);
+}
+
+void scenario_rebuild_from_stale_replica(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    const int stale = 0; /* the sentinels' configuration names this server */
+    g.w->no_crashes = true;
+    sim_sentinel_planned_failover(g.w->sentinels[0].process, world_group_name(0));
+    world_run(g.w, 1000000);
+    if (world_primary(g.w, 0) == stale) world_fail(g.w, "the planned failover does not happen");
+    for (int i = 1; i < SHARD_SERVERS; i++)
+        cut_servers(&g, stale, i);
+    world_run(g.w, 300000);
+    for (int i = 0; i < SENTINELS; i++) {
+        world_wipe_sentinel(g.w, &g.w->sentinels[i]);
+        for (int k = 1; k < SHARD_SERVERS; k++)
+            world_cut_both(g.w, g.w->sentinels[i].host, host_of(&g, k));
+    }
+    for (int i = 0; i < SENTINELS; i++)
+        world_start_sentinel(g.w, &g.w->sentinels[i]);
+    world_run(g.w, 12000000);
+    finish(g.w, result);
+}
+
+void scenario_wiped_machine(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    struct sentinel_host *wiped = &g.w->sentinels[0];
+    for (int i = 1; i < SENTINELS; i++) {
+        world_cut_both(g.w, g.w->sentinels[i].host, wiped->host);
+        world_cut_both(g.w, g.w->sentinels[i].host, host_of(&g, g.primary));
+    }
+    world_stop_server(g.w, g.primary, END_WIPED);
+    world_wipe_sentinel(g.w, wiped);
+    world_start_server(g.w, g.primary);
+    world_start_sentinel(g.w, wiped);
+    world_run(g.w, 1000000);
+    finish(g.w, result);
+}
+
+void scenario_move_during_rebuild(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    world_wipe_sentinel(g.w, &g.w->sentinels[1]);
+    world_wipe_sentinel(g.w, &g.w->sentinels[2]);
+    world_stop_server(g.w, g.first, END_CLEAN);
+    g.w->servers[g.first].port += SERVERS_MAX;
+    world_start_server(g.w, g.first);
+    world_run(g.w, 2000000); /* only the surviving sentinel hears of the new address */
+    finish(g.w, result);
+}
+
+void scenario_shutdown_while_loading(uint64_t seed, int safeguards, struct world_result *result) {
+    struct group g = create_group(seed, safeguards);
+    world_stop_server(g.w, g.first, END_CLEAN);
+    world_start_server(g.w, g.first);
+    world_stop_server(g.w, g.first, END_CLEAN);
+    finish(g.w, result);
 }
 
 /* --- several shards --- */

@@ -33,5 +33,16 @@ void scenario_emptied_shard(uint64_t seed, int safeguards, struct world_result *
 /* A shard loses slots while it is cut off from the sentinels and its replicas renew the primary's lease. The
  * slots move on to a third shard before the partition ends. */
 void scenario_isolated_former_owner(uint64_t seed, int safeguards, struct world_result *result);
+/* The proxy is cut off from the sentinels. Another deployment's primary takes the address of ours. */
+void scenario_reused_address(uint64_t seed, int safeguards, struct world_result *result);
+/* All sentinels lose their folders, and then reach only a replica that lacks the latest writes. */
+void scenario_rebuild_from_stale_replica(uint64_t seed, int safeguards, struct world_result *result);
+/* The primary and a sentinel lose their folders together, and meet before the other sentinels reach them. */
+void scenario_wiped_machine(uint64_t seed, int safeguards, struct world_result *result);
+/* Two sentinels lose their folders, and a replica restarts at a new address before the register is rebuilt.
+ */
+void scenario_move_during_rebuild(uint64_t seed, int safeguards, struct world_result *result);
+/* A replica is shut down while it loads its AOF. */
+void scenario_shutdown_while_loading(uint64_t seed, int safeguards, struct world_result *result);
 
 #endif

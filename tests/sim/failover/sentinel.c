@@ -4,6 +4,7 @@
 #include "common/base/panic.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/service.h"
+#include "tests/sim/failover/planted.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -17,20 +18,22 @@ struct sim_sentinel {
 
 /* --- the disk: these functions replace sentinel/store.c --- */
 
-static struct buf *disks[16]; /* borrowed, by port */
+static struct sentinel_disk *disks[SENTINEL_PORTS]; /* borrowed, by port */
 
 bool store_open(struct store *s, struct io *io, struct logger *log, const char *dir, int port,
                 struct buf *state, void (*done)(void *owner, bool ok), void *owner) {
     *s = (struct store){
         .io = io, .log = log, .number = (uint64_t)(port - SENTINEL_FIRST_PORT), .done = done, .owner = owner};
-    buf_append_slice(state, buf_slice(disks[s->number]));
+    buf_append_slice(state, buf_slice(&disks[s->number]->state));
     return true;
 }
 
 static void write_disk(struct io_job *job) {
     const struct store *s = LIST_OWNER(job, struct store, job);
-    buf_clear(disks[s->number]);
-    buf_append_slice(disks[s->number], buf_slice(&s->text));
+    struct sentinel_disk *disk = disks[s->number];
+    if (disk->detached) return;
+    buf_clear(&disk->state);
+    buf_append_slice(&disk->state, buf_slice(&s->text));
 }
 
 static void write_done(struct io_job *job) {
@@ -84,13 +87,15 @@ static void print_log(void *owner, enum log_level level, const char *line, size_
 }
 
 struct sim_sentinel *sim_sentinel_start(struct sim_world *world, uint64_t seed, unsigned host, int port,
-                                        const char *groups, struct buf *disk) {
+                                        const char *groups, struct sentinel_disk *disk) {
     struct sim_sentinel *s = mem_zalloc(sizeof(*s));
     struct service *v = &s->service;
     struct buf message = {0};
     char *argv[] = {"sentinel.conf"};
     buf_printf(&s->conf, "port %d\nsentinel announce-ip 127.0.0.%u\n%s", port, host, groups);
+    must(port - SENTINEL_FIRST_PORT < SENTINEL_PORTS);
     disks[port - SENTINEL_FIRST_PORT] = disk;
+    disk->detached = false;
     s->files = (struct conf_files){
         .owner = s, .read = read_file, .replace = replace_file, .absolute = absolute, .folder = absolute};
     v->world = world;
@@ -110,6 +115,7 @@ struct sim_sentinel *sim_sentinel_start(struct sim_world *world, uint64_t seed, 
 void sim_sentinel_stop(struct sim_sentinel **stopped, struct sim_world *world) {
     struct sim_sentinel *s = *stopped;
     *stopped = NULL;
+    disks[s->service.store.number]->detached = true;
     sim_set_turn(s->service.io, NULL, NULL);
     service_stop(&s->service);
     while (service_turn(&s->service))
@@ -121,28 +127,18 @@ void sim_sentinel_stop(struct sim_sentinel **stopped, struct sim_world *world) {
     mem_free(s);
 }
 
-/* --- its record --- */
+/* --- its state --- */
 
-static const struct record *record_of(const struct sim_sentinel *s) {
+struct io *sim_sentinel_io(const struct sim_sentinel *s) {
+    return s->service.io;
+}
+
+const struct record *sim_sentinel_record(const struct sim_sentinel *s) {
     return controller_record(s->service.controller);
 }
 
-unsigned sim_sentinel_members(const struct sim_sentinel *s, const char *group) {
-    const struct record_group *g = record_group(record_of(s), slice_of(group));
-    return g ? g->member_count : 0;
-}
-
-unsigned sim_sentinel_acks(const struct sim_sentinel *s, const char *group) {
-    const struct record_group *g = record_group(record_of(s), slice_of(group));
-    return g ? g->acks : 0;
-}
-
-unsigned sim_sentinel_count(const struct sim_sentinel *s) {
-    return record_of(s)->sentinel_count;
-}
-
-uint64_t sim_sentinel_configuration(const struct sim_sentinel *s) {
-    return record_of(s)->configuration;
+bool sim_sentinel_is_voter(const struct sim_sentinel *s) {
+    return controller_membership_problem(s->service.controller)[0] == '\0';
 }
 
 /* --- operations --- */
@@ -186,17 +182,24 @@ void sim_sentinel_join(struct sim_sentinel *s, unsigned peer_host, int peer_port
     controller_join(s->service.controller, address, (uint16_t)peer_port, io_now_us(s->service.io));
 }
 
-static void start_failover(struct sim_sentinel *s, const char *group, enum failover_kind kind) {
+void sim_sentinel_planned_failover(struct sim_sentinel *s, const char *group) {
     struct buf why = {0};
-    bool ok = controller_failover(s->service.controller, group, kind, NULL, io_now_us(s->service.io), &why);
+    bool ok = controller_failover(s->service.controller, group, FAILOVER_PLANNED, NULL,
+                                  io_now_us(s->service.io), &why);
     if (!ok && getenv("TORC_TEST_LOG")) fprintf(stderr, "no failover begins: %s\n", buf_cstr(&why));
     buf_deinit(&why);
 }
 
-void sim_sentinel_planned_failover(struct sim_sentinel *s, const char *group) {
-    start_failover(s, group, FAILOVER_PLANNED);
+/* --- a planted bug --- */
+
+bool __real_rule_all_promised(unsigned promised, unsigned named);
+bool __wrap_rule_all_promised(unsigned promised, unsigned named);
+bool __wrap_rule_all_promised(unsigned promised, unsigned named) {
+    return planted == PLANT_FEW_PROMISES ? promised > 0 : __real_rule_all_promised(promised, named);
 }
 
-void sim_sentinel_force_failover(struct sim_sentinel *s, const char *group) {
-    start_failover(s, group, FAILOVER_FORCED);
+bool __real_rule_awaits_all(const struct record_group *g);
+bool __wrap_rule_awaits_all(const struct record_group *g);
+bool __wrap_rule_awaits_all(const struct record_group *g) {
+    return planted != PLANT_FEW_PROMISES && __real_rule_awaits_all(g);
 }

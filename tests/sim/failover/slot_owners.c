@@ -36,8 +36,9 @@ static void choose_target(struct client *c) {
 static unsigned write_batch(struct client *c) {
     const struct world *w = c->world;
     memcpy(probe_of(c)->min_tenure, w->slot_owners->tenure, sizeof(w->slot_owners->tenure));
+    /* The keys expire, because SENTINEL HEALTH reports keys that a move of slots has left behind. */
     for (int range = 0; range < operator_range_count(w); range++)
-        buf_printf(&c->out, "SET %sprobe 1\r\n", operator_hash_tag(w, range));
+        buf_printf(&c->out, "SET %sprobe 1 PX 100\r\n", operator_hash_tag(w, range));
     return (unsigned)operator_range_count(w);
 }
 

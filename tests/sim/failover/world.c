@@ -5,6 +5,8 @@
 #include "server/guard/guard_int.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/counters.h"
+#include "tests/sim/failover/health.h"
+#include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/slot_owners.h"
@@ -12,10 +14,11 @@
 #include <stdlib.h>
 
 #define BOOTSTRAP_US 30000000
-#define RECOVERY_US  15000000 /* longer than a sentinel works on one of the operator's commands */
+#define RECOVERY_US  30000000 /* a rebuild of the register begins after ten seconds */
 #define POLL_US      50000
 
-static const struct checker *const checkers[] = {&counters_checker, &slot_owners_checker, NULL};
+static const struct checker *const checkers[] = {&counters_checker, &slot_owners_checker, &health_checker,
+                                                 &neighbor_checker, NULL};
 
 #define FOR_EACH_CHECKER(it, w)                                                                              \
     for (const struct checker *const *it = checkers; *it; it++)                                              \
@@ -44,6 +47,42 @@ void world_run(struct world *w, int64_t us) {
     sim_run_until(w->sim, sim_now_us(w->sim) + us);
 }
 
+/* --- slow disks --- */
+
+static void set_disk_delay(struct slow_disk *disk, struct io *io, int64_t delay_max_us) {
+    *disk = (struct slow_disk){.delay_max_us = delay_max_us};
+    sim_disk_stand_still(io, delay_max_us != 0);
+}
+
+static void poll_disk(struct world *w, struct slow_disk *disk, struct io *io) {
+    if (disk->delay_max_us == 0 || sim_now_us(w->sim) < disk->next_us) return;
+    sim_disk_stand_still(io, false);
+    sim_disk_stand_still(io, true);
+    uint64_t half_us = (uint64_t)disk->delay_max_us / 2;
+    disk->next_us = sim_now_us(w->sim) + (int64_t)(half_us + rng_below(&w->rng, half_us + 1));
+}
+
+static void poll_disks(struct world *w) {
+    for (int i = 0; i < w->server_count; i++)
+        if (w->servers[i].server) poll_disk(w, &w->slow_disks[i], w->servers[i].server->io);
+    for (struct sentinel_host *s = w->sentinels; s < w->sentinels + SENTINELS; s++)
+        if (s->process) poll_disk(w, &s->slow_disk, sim_sentinel_io(s->process));
+}
+
+void world_slow_server_disk(struct world *w, int server, int64_t delay_max_us) {
+    const struct machine *m = &w->servers[server];
+    if (m->server == NULL || w->slow_disks[server].delay_max_us == delay_max_us) return;
+    world_log(w, "the disk of server %d takes up to %lld ms longer", m->port, (long long)delay_max_us / 1000);
+    set_disk_delay(&w->slow_disks[server], m->server->io, delay_max_us);
+}
+
+void world_slow_sentinel_disk(struct world *w, struct sentinel_host *s, int64_t delay_max_us) {
+    if (s->process == NULL || s->slow_disk.delay_max_us == delay_max_us) return;
+    world_log(w, "the disk of sentinel %d takes up to %lld ms longer", s->port,
+              (long long)delay_max_us / 1000);
+    set_disk_delay(&s->slow_disk, sim_sentinel_io(s->process), delay_max_us);
+}
+
 /* --- servers --- */
 
 const char *world_group_name(int shard) {
@@ -61,6 +100,11 @@ int world_primary(const struct world *w, int shard) {
     return best;
 }
 
+bool world_server_is_unprotected(const struct world *w, int server) {
+    const struct server *s = w->servers[server].server;
+    return s && !s->guard.option_managed && s->guard.group == NULL;
+}
+
 static void start_server(struct world *w, int server, const struct machine *primary) {
     const char *const options[] = {"--appendfsync", w->fsync_always ? "always" : "everysec",
                                    "--primary-needs-lease", w->leases ? "yes" : "no", "--cluster-enabled",
@@ -69,6 +113,7 @@ static void start_server(struct world *w, int server, const struct machine *prim
                                    "--sentinel-managed", server % 2 ? "no" : "yes",
                                    /* The map file would be read from the real disk. */
                                    "--cluster-map", "", NULL};
+    neighbor_leave_port(w, w->servers[server].port);
     world_log(w, "server %d starts", w->servers[server].port);
     machine_start(&w->servers[server], rng_next(&w->rng), primary, options);
 }
@@ -85,6 +130,10 @@ void world_stop_server(struct world *w, int server, enum machine_end how) {
     struct machine *m = &w->servers[server];
     if (m->server == NULL) return;
     world_log(w, "server %d %s", m->port, verbs[how]);
+    if (how != END_CLEAN) w->crashes[world_shard_of(server)]++;
+    if (how != END_CLEAN) w->losses.crashed[world_shard_of(server)] = true;
+    if (how == END_WIPED) w->losses.wiped[server] = true;
+    world_slow_server_disk(w, server, 0);
     machine_stop(m, how);
 }
 
@@ -100,6 +149,7 @@ void world_pause_server(struct world *w, int server, bool paused) {
 void world_start_sentinel(struct world *w, struct sentinel_host *s) {
     struct buf groups = {0};
     if (s->process) return;
+    neighbor_leave_port(w, s->port);
     for (int i = 0; i < w->server_count; i += SHARD_SERVERS) {
         const char *name = world_group_name(world_shard_of(i));
         buf_printf(&groups, "sentinel monitor %s 127.0.0.%u %d 2\n", name, w->servers[i].host,
@@ -115,11 +165,21 @@ void world_start_sentinel(struct world *w, struct sentinel_host *s) {
 void world_stop_sentinel(struct world *w, struct sentinel_host *s) {
     if (s->process == NULL) return;
     world_log(w, "sentinel %d stops", s->port);
+    world_slow_sentinel_disk(w, s, 0);
     sim_sentinel_stop(&s->process, w->sim);
 }
 
-static void start_proxy(struct world *w) {
+void world_wipe_sentinel(struct world *w, struct sentinel_host *s) {
+    world_stop_sentinel(w, s);
+    world_log(w, "sentinel %d loses its disk", s->port);
+    buf_clear(&s->disk.state);
+    if (++w->losses.sentinels > SENTINELS / 2) w->register_lost = true;
+}
+
+void world_start_proxy(struct world *w) {
     struct buf sentinels = {0};
+    if (w->proxy) return;
+    world_log(w, "the proxy starts");
     for (int i = 0; i < SENTINELS; i++)
         buf_printf(&sentinels, "%s127.0.0.%u:%d", i ? "," : "", w->sentinels[i].host, w->sentinels[i].port);
     sim_place(w->sim, HOST_PROXY);
@@ -127,8 +187,15 @@ static void start_proxy(struct world *w) {
     buf_deinit(&sentinels);
 }
 
+void world_stop_proxy(struct world *w) {
+    if (w->proxy == NULL) return;
+    world_log(w, "the proxy stops");
+    w->proxy_paused = false;
+    sim_proxy_stop(&w->proxy);
+}
+
 void world_pause_proxy(struct world *w, bool paused) {
-    if (w->proxy_paused == paused) return;
+    if (w->proxy == NULL || w->proxy_paused == paused) return;
     world_log(w, "the proxy %s", paused ? "is paused" : "resumes");
     w->proxy_paused = paused;
     sim_proxy_pause(w->proxy, paused);
@@ -139,7 +206,15 @@ void world_pause_proxy(struct world *w, bool paused) {
 void world_cut(struct world *w, unsigned from, unsigned to) {
     if (from == to) return;
     world_log(w, "the link from host %u to host %u is cut", from, to);
+    if (w->cut_us[from][to] == 0) w->cut_us[from][to] = sim_now_us(w->sim);
     sim_link_cut(w->sim, from, to, true);
+}
+
+void world_restore_link(struct world *w, unsigned from, unsigned to) {
+    if (from == to) return;
+    w->cut_us[from][to] = 0;
+    sim_link_cut(w->sim, from, to, false);
+    sim_link_delay(w->sim, from, to, 0);
 }
 
 void world_cut_both(struct world *w, unsigned a, unsigned b) {
@@ -155,18 +230,19 @@ void world_cut_shard_from_sentinels(struct world *w, int shard) {
 
 void world_heal(struct world *w) {
     world_log(w, "all links are restored");
-    for (unsigned from = 1; from < SIM_MACHINES; from++) {
-        for (unsigned to = 1; to < SIM_MACHINES; to++) {
-            if (from == to) continue;
-            sim_link_cut(w->sim, from, to, false);
-            sim_link_delay(w->sim, from, to, 0);
-        }
-    }
-    world_pause_proxy(w, false);
-    for (int i = 0; i < w->server_count; i++)
+    for (unsigned from = 1; from < SIM_MACHINES; from++)
+        for (unsigned to = 1; to < SIM_MACHINES; to++)
+            world_restore_link(w, from, to);
+    for (int i = 0; i < w->server_count; i++) {
+        world_slow_server_disk(w, i, 0);
         world_start_server(w, i);
-    for (int i = 0; i < SENTINELS; i++)
+    }
+    for (int i = 0; i < SENTINELS; i++) {
+        world_slow_sentinel_disk(w, &w->sentinels[i], 0);
         world_start_sentinel(w, &w->sentinels[i]);
+    }
+    world_start_proxy(w);
+    world_pause_proxy(w, false);
 }
 
 /* --- waiting for a state --- */
@@ -182,10 +258,10 @@ static const char *wait_for(struct world *w, const char *(*missing)(const struct
 static const char *missing_member(const struct world *w) {
     for (int shard = 0; shard < w->config.shards; shard++) {
         for (int i = 0; i < SENTINELS; i++) {
-            const struct sim_sentinel *s = w->sentinels[i].process;
-            if (sim_sentinel_count(s) != SENTINELS) return "the sentinels do not find each other";
-            if (sim_sentinel_members(s, world_group_name(shard)) != SHARD_SERVERS)
-                return "a server is not recorded";
+            const struct record *r = sim_sentinel_record(w->sentinels[i].process);
+            const struct record_group *g = record_group(r, slice_of(world_group_name(shard)));
+            if (r->sentinel_count != SENTINELS) return "the sentinels do not find each other";
+            if (g == NULL || g->member_count != SHARD_SERVERS) return "a server is not recorded";
         }
         if (world_primary(w, shard) < 0) return "a shard has no primary";
     }
@@ -193,10 +269,11 @@ static const char *missing_member(const struct world *w) {
 }
 
 static const char *missing_acks(const struct world *w) {
-    for (int shard = 0; shard < w->config.shards; shard++)
-        for (int i = 0; i < SENTINELS; i++)
-            if (sim_sentinel_acks(w->sentinels[i].process, world_group_name(shard)) != w->acks)
-                return "the number of acks does not take effect";
+    for (int i = 0; i < SENTINELS; i++) {
+        const struct record *r = sim_sentinel_record(w->sentinels[i].process);
+        for (unsigned k = 0; k < r->group_count; k++)
+            if (r->groups[k].acks != w->acks) return "the number of acks does not take effect";
+    }
     return NULL;
 }
 
@@ -218,7 +295,7 @@ static const char *missing_service(const struct world *w) {
 
 static const char *wait_for_service(struct world *w) {
     FOR_EACH_CHECKER(it, w) {
-        (*it)->expect_service(w);
+        if ((*it)->expect_service) (*it)->expect_service(w);
     }
     return wait_for(w, missing_service, RECOVERY_US);
 }
@@ -228,6 +305,11 @@ static const char *wait_for_service(struct world *w) {
 static void client_turn(void *owner) {
     struct world *w = owner;
     io_turn(w->client_io, 2000);
+    if (w->stopping) return;
+    poll_disks(w);
+    FOR_EACH_CHECKER(it, w) {
+        if ((*it)->poll) (*it)->poll(w);
+    }
     clients_turn(w);
 }
 
@@ -238,10 +320,11 @@ static const char *bootstrap(struct world *w) {
         sim_sentinel_set_acks(w->sentinels[0].process, world_group_name(shard), w->acks);
     if (missing == NULL) missing = wait_for(w, missing_acks, BOOTSTRAP_US);
     if (missing == NULL) missing = wait_for(w, missing_replica, BOOTSTRAP_US);
-    start_proxy(w);
+    w->deployment = sim_sentinel_record(w->sentinels[0].process)->deployment;
+    world_start_proxy(w);
     if (w->config.cluster) operator_start(w);
     FOR_EACH_CHECKER(it, w) {
-        (*it)->start(w);
+        if ((*it)->start) (*it)->start(w);
     }
     sim_set_turn(w->client_io, client_turn, w);
     return missing ? missing : wait_for_service(w);
@@ -286,21 +369,6 @@ static void log_server_state(const struct world *w, const struct machine *m) {
               (unsigned long long)s->repl.stream.applied);
 }
 
-/* After crashes, a shard may have no server that can prove that its data is complete. */
-static void force_missing_failovers(struct world *w) {
-    for (int i = 0; i < w->server_count; i++)
-        log_server_state(w, &w->servers[i]);
-    for (int shard = 0; shard < w->config.shards; shard++) {
-        if (world_primary(w, shard) >= 0) continue;
-        world_log(w, "the operator forces a failover of %s", world_group_name(shard));
-        w->forced = true;
-        FOR_EACH_CHECKER(it, w) {
-            if ((*it)->failover_forced) (*it)->failover_forced(w, shard);
-        }
-        sim_sentinel_force_failover(w->sentinels[0].process, world_group_name(shard));
-    }
-}
-
 void world_recover(struct world *w) {
     if (w->failure[0]) return;
     world_log(w, "recovery begins");
@@ -308,9 +376,12 @@ void world_recover(struct world *w) {
     for (int i = 0; i < w->server_count; i++)
         world_pause_server(w, i, false);
     if (w->config.cluster) operator_restore_home_ranges(w);
-    if (wait_for_service(w)) force_missing_failovers(w);
+    /* A rebuilt record lacks the changes that no server had stored yet. */
+    if (w->config.cluster && w->register_lost) operator_repeat_assignment(w);
     const char *missing = wait_for_service(w);
     if (missing == NULL) missing = wait_for(w, missing_replica, RECOVERY_US);
+    for (int i = 0; i < w->server_count; i++)
+        log_server_state(w, &w->servers[i]);
     if (missing) world_fail(w, "after all faults have ended, %s", missing);
     FOR_EACH_CHECKER(it, w) {
         if ((*it)->check_final_state) (*it)->check_final_state(w);
@@ -324,10 +395,10 @@ void world_destroy(struct world *w, char *failure) {
         (*it)->destroy(w);
     }
     if (w->config.cluster) operator_destroy(w);
-    sim_proxy_stop(&w->proxy);
+    world_stop_proxy(w);
     for (int i = 0; i < SENTINELS; i++) {
         world_stop_sentinel(w, &w->sentinels[i]);
-        buf_deinit(&w->sentinels[i].disk);
+        buf_deinit(&w->sentinels[i].disk.state);
     }
     for (int i = 0; i < w->server_count; i++) {
         world_stop_server(w, i, END_CLEAN);

@@ -36,10 +36,17 @@ struct world_config {
     bool cluster; /* servers have cluster-enabled; required for more than one shard */
 };
 
+/* A disk that completes its pending work only at random intervals. It recovers when its process ends. */
+struct slow_disk {
+    int64_t delay_max_us; /* 0: it is not slow */
+    int64_t next_us;
+};
+
 /* A sentinel's machine. The process comes and goes; the disk and the address stay. */
 struct sentinel_host {
     struct sim_sentinel *process; /* NULL while it is stopped */
-    struct buf disk;
+    struct sentinel_disk disk;
+    struct slow_disk slow_disk;
     unsigned host;
     int port;
 };
@@ -49,17 +56,26 @@ struct world {
     struct rng rng;
     struct sim_world *sim;
     struct machine servers[SERVERS_MAX]; /* shard by shard */
+    struct slow_disk slow_disks[SERVERS_MAX];
     int server_count;
     struct sentinel_host sentinels[SENTINELS];
     struct sim_proxy *proxy;
     bool proxy_paused;
-    unsigned host_count; /* a scenario may use the next number for a machine of its own */
+    unsigned host_count; /* the next number is for the neighbor, or a scenario's own machine */
+    int64_t cut_us[SIM_MACHINES][SIM_MACHINES]; /* when the link was cut; 0: it works */
+    uint64_t deployment;                        /* its id */
 
     unsigned acks;                /* replicas that have a write before it is acknowledged */
     bool leases;                  /* primary-needs-lease */
     bool fsync_always;            /* otherwise everysec */
     bool no_crashes;              /* set by a scenario: no write may be lost, even without acks */
-    uint64_t wiped_configuration; /* the set of sentinels in which one last lost its disk */
+    unsigned crashes[SHARDS_MAX]; /* of servers, since the world began */
+    bool register_lost;           /* most sentinels have lost their folders at some time */
+    /* What the deployment has not made up for yet (losses.h). */
+    struct {
+        bool crashed[SHARDS_MAX], wiped[SERVERS_MAX];
+        int sentinels;
+    } losses;
 
     struct io *client_io;
     struct link clients;                     /* of struct client */
@@ -68,16 +84,18 @@ struct world {
     struct operator_client *operator_client; /* owned; NULL without cluster mode */
     struct counters *counters;               /* owned */
     struct slot_owners *slot_owners;         /* owned; NULL without cluster mode */
+    struct health *health;                   /* owned */
+    struct neighbor *neighbor;               /* owned; NULL until it is needed */
 
     int64_t last_ack_us, longest_gap_us; /* of acknowledged increments */
-    bool forced;                         /* recovery needed a forced failover */
     char failure[FAILURE_MAX];
 };
 
 /* Returns once the deployment is recorded and all clients are being answered. */
 struct world *world_create(uint64_t seed, struct world_config config);
 void world_run(struct world *w, int64_t us);
-/* Ends all faults, waits until every checker has seen full service, and runs the final checks. */
+/* Ends all faults, waits until every checker has seen full service without an operator's help, and runs the
+ * final checks. */
 void world_recover(struct world *w);
 /* Copies the first failure, or "", to `failure` (FAILURE_MAX bytes). */
 void world_destroy(struct world *w, char *failure);
@@ -99,6 +117,9 @@ static inline int world_next_in_shard(int server) {
 const char *world_group_name(int shard);
 /* The shard's primary of the highest epoch; -1 if it has none. */
 int world_primary(const struct world *w, int shard);
+/* Whether it has lost its folder and runs without `sentinel-managed`, so that it would serve an empty data
+ * set. */
+bool world_server_is_unprotected(const struct world *w, int server);
 
 /* --- processes and links; each call does nothing if the state is already as asked --- */
 
@@ -107,11 +128,19 @@ void world_stop_server(struct world *w, int server, enum machine_end how);
 void world_pause_server(struct world *w, int server, bool paused);
 void world_start_sentinel(struct world *w, struct sentinel_host *s);
 void world_stop_sentinel(struct world *w, struct sentinel_host *s);
+/* Stops it, and empties its folder. */
+void world_wipe_sentinel(struct world *w, struct sentinel_host *s);
+void world_slow_server_disk(struct world *w, int server, int64_t delay_max_us);
+void world_slow_sentinel_disk(struct world *w, struct sentinel_host *s, int64_t delay_max_us);
+void world_start_proxy(struct world *w);
+void world_stop_proxy(struct world *w);
 void world_pause_proxy(struct world *w, bool paused);
 void world_cut(struct world *w, unsigned from, unsigned to); /* in this direction only */
+void world_restore_link(struct world *w, unsigned from, unsigned to);
 void world_cut_both(struct world *w, unsigned a, unsigned b);
 void world_cut_shard_from_sentinels(struct world *w, int shard);
-/* Restores all links, resumes the proxy and starts every stopped process. Paused servers stay paused. */
+/* Restores all links and disks, resumes the proxy and starts every stopped process. Paused servers stay
+ * paused. */
 void world_heal(struct world *w);
 
 #endif
