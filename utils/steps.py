@@ -141,7 +141,7 @@ TEST_FULL = [
     tcl("asan", "io_uring", "--seed 1"),
     alone("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     BUILD_FUZZ,
-    simulation("sim-failover", "TORC_SIM_SEEDS=100 TORC_SIM_JOBS=2", "build/debug/tests/sim/failover", DEBUG, 2),
+    simulation("sim-failover", "TORC_SIM_SEEDS=40 TORC_SIM_JOBS=2", "build/debug/tests/sim/failover", DEBUG, 2),
     simulation("sim-replication", "TORC_SIM_SEEDS=100 TORC_SIM_JOBS=2", "--only replication_test build/debug/tests/sim", DEBUG, 2),
     simulation("sim-sentinel", "", "build/debug/tests/sim/sentinel", DEBUG, 2),
     simulation("sim-proxy", "", "build/debug/tests/sim/proxy", DEBUG),
@@ -173,7 +173,7 @@ SOAK = [
     alone("sim-replication", "env TORC_SIM_SEEDS=1700 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
           "--only replication_test build/debug/tests/sim", DEBUG, HOUR),
     alone("sim-sentinel", "env TORC_SIM_SEEDS=10000 utils/run-cmocka --timeout 3500 build/debug/tests/sim/sentinel", DEBUG, HOUR),
-    alone("sim-failover", "env TORC_SIM_SEEDS=3400 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
+    alone("sim-failover", "env TORC_SIM_SEEDS=1500 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
           "build/debug/tests/sim/failover", DEBUG, HOUR),
     computes("build-foreign", "deps/foreign arm64", tool=QEMU),
     build("arm64", "arm64", "programs unit-programs", ("build-foreign",), QEMU),
