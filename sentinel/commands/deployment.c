@@ -148,11 +148,23 @@ static void cmd_drop(struct call *call) {
     if (take_address(call, change)) submit(call, drop_member, change);
 }
 
+/* A removal completes only when enough replicas have the acknowledged writes. With too few of them up, it
+ * would stay pending and drop the replica after its return. */
+static bool can_remove_now(const struct controller *c, const struct record_group *g) {
+    unsigned up = 0;
+    for (unsigned i = 0; i < g->member_count; i++) {
+        const struct record_member *m = &g->members[i];
+        up += strcmp(m->id, g->primary) != 0 && record_ack_counts(g, m) && !controller_is_sdown(c, m->id);
+    }
+    return up >= record_acks(g);
+}
+
 static bool drop_dead(void *arg, struct record *r, struct buf *why) {
     const struct pending_change *change = arg;
     const struct record_group *g = record_group(r, slice_of(change->group));
+    if (g == NULL || !can_remove_now(change->context->controller, g)) return false;
     bool any = false;
-    for (unsigned i = g ? g->member_count : 0; i-- > 0;)
+    for (unsigned i = g->member_count; i-- > 0;)
         if (controller_is_sdown(change->context->controller, g->members[i].id))
             any |= record_remove_member(r, change->group, g->members[i].id, why);
     return any;

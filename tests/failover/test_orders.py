@@ -183,6 +183,18 @@ def test_sentinel_reset_forgets_a_dead_replica_until_it_returns(deployment):
     settle(deployment)
 
 
+def test_sentinel_reset_begins_no_removal_that_cannot_finish(deployment):
+    """It would finish when the replicas return, and drop a healthy one."""
+    deployment.set_acks(1)
+    for replica in deployment.replicas():
+        with Events(deployment.sentinels[0]) as events:
+            replica.kill()
+            events.wait_for("+sdown", "slave " + replica.address)
+    deployment.sentinel().execute_command("SENTINEL", "RESET", "*")
+    deployment.set_down_after(9000)  # changes are applied in order
+    assert [member.flags for member in deployment.record().members] == [[]] * len(deployment.servers)
+
+
 def test_servers_of_a_removed_group_run_on_their_own(deployment):
     """A group that owns slots cannot be removed. Its servers take writes afterwards, and can form a group again."""
     primary = deployment.primary()
