@@ -39,9 +39,11 @@ static unsigned count_lagging(const struct shutdown_drain *d) {
 }
 
 /* Whether the handover is complete. The server stays up briefly as a replica, so that its clients learn that
- * there is a new primary. */
+ * there is a new primary. The wait also ends once all replicas and sentinels have gone. */
 static bool handover_is_done(struct shutdown_drain *d) {
     if (d->handed_over_us == 0 && d->keyspace->follows) d->handed_over_us = io_now_us(d->io);
+    bool alone = d->replicas->count == 0 && BOARD_GET(d->guard->heartbeat.board.watchers) == 0;
+    if (d->handed_over_us == 0 && alone) return true;
     return d->handed_over_us && io_now_us(d->io) - d->handed_over_us >= LINGER_US;
 }
 

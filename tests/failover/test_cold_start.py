@@ -38,3 +38,16 @@ def test_cold_start_takes_one_failover(sandbox):
     assert deployment.epoch() == epoch + 1
     assert "possible-loss" not in deployment.record().settings[GROUP]
     assert [server.info("replication")["discarded_files"] for server in deployment.servers] == [0, 0, 0]
+
+
+def test_primary_stops_waiting_when_all_others_have_gone(sandbox):
+    deployment = Deployment(sandbox, server_options=["--shutdown-timeout", 600], tolerant=True).start()
+    primary = deployment.primary()
+    others = deployment.sentinels + deployment.replicas()
+    for sentinel in deployment.sentinels:
+        sentinel.pause()
+    primary.popen.terminate()
+    wait_until(lambda: "asked to hand the role" in primary.log(), "the primary waits for a handover")
+    for node in others:
+        node.kill()
+    assert primary.wait() == 0
