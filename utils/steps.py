@@ -46,7 +46,7 @@ def computes(name: str, command: str, needs: tuple[str, ...] = (), timeout_s: in
 
 
 def waits(name: str, command: str, needs: tuple[str, ...], tool: Optional[str] = None) -> Step:
-    return Step(name, Kind.WAITS, 600, command, needs, tool)
+    return Step(name, Kind.WAITS, 900, command, needs, tool)
 
 
 def alone(name: str, command: str, needs: tuple[str, ...], timeout_s: int = 600, tool: Optional[str] = None,
@@ -114,8 +114,7 @@ TEST_FULL = [
     BUILD_RELEASED,
     BUILD_DEBUG,
     BUILD_ASAN,
-    alone("commands-release", "tests/unit/commands/compare_with_redis.py --start build/release/torc-server", RELEASE,
-          tool=REDIS),
+    waits("commands-release", "tests/unit/commands/compare_with_redis.py --start build/release/torc-server", RELEASE, REDIS),
     tcl("release", "epoll", "--seed 2"),
     alone("differential", "tests/differential/run", RELEASE, writes="release"),
     alone("differential-selftest", "tests/differential/selftest", RELEASE, writes="release"),
@@ -132,21 +131,21 @@ TEST_FULL = [
     waits("exchange", "tests/interop/exchange/run --server build/release/torc-server", RELEASE, REDIS),
     waits("exchange-aof", "tests/interop/exchange/aof --server build/release/torc-server", RELEASE, REDIS),
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE, REDIS),
-    alone("proxy", "tests/proxy/run", RELEASE, tool=REDIS),
-    alone("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
+    waits("proxy", "tests/proxy/run", RELEASE, tool=REDIS),
+    waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
     waits("crash", "tests/crash/run --rounds 33", RELEASE),
     alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),
     alone("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),
     tcl("asan", "io_uring", "--seed 1"),
-    alone("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
+    waits("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     BUILD_FUZZ,
     simulation("sim-failover", "TORC_SIM_SEEDS=40 TORC_SIM_JOBS=2", "build/debug/tests/sim/failover", DEBUG, 2),
     simulation("sim-replication", "TORC_SIM_SEEDS=100 TORC_SIM_JOBS=2", "--only replication_test build/debug/tests/sim", DEBUG, 2),
     simulation("sim-sentinel", "", "build/debug/tests/sim/sentinel", DEBUG, 2),
     simulation("sim-proxy", "", "build/debug/tests/sim/proxy", DEBUG),
     simulation("sim", "", "build/asan/tests/sim", ASAN, 2),
-    alone("fuzz", "utils/run-fuzz --same build/fuzz", ("build-fuzz",), tool="clang"),
+    computes("fuzz", "utils/run-fuzz --same build/fuzz", ("build-fuzz",), HOUR, 2, "clang"),
 ]
 
 FOREIGN = "build/foreign/aarch64-linux-gnu/usr/lib/aarch64-linux-gnu"
