@@ -373,7 +373,10 @@ static bool open_shared(struct server *s) {
                                  .names = &s->exec_conf.names,
                                  .dir = (const char *const *)&s->compat.dir,
                                  .loading = &s->persist.loading};
-    bool ok = shared_open(&s->shared, &parts);
+    struct state_file_owner server = {.io = s->io, .files = &s->files, .port = port_of(s)};
+    buf_append_str(&server.dbfilename, s->persist.conf.dbfilename);
+    bool ok = shared_open(&s->shared, &parts, &server);
+    buf_deinit(&server.dbfilename);
     if (ok && s->shared.value.count) server_options_apply_log(&s->options);
     return ok;
 }

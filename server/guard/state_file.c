@@ -7,6 +7,7 @@
 static void set_path(struct state_file *f, const struct state_file_owner *owner, const char *folder,
                      bool numbered) {
     buf_clear(&f->path);
+    f->numbered = numbered;
     if (numbered)
         buf_printf(&f->path, "%s/torc-%d.guard", folder, owner->port);
     else
@@ -130,6 +131,21 @@ bool state_file_write(struct state_file *f, const struct state_file_owner *owner
     buf_deinit(&port);
     buf_deinit(&name);
     return ok;
+}
+
+bool state_file_will_be_numbered(const struct state_file_owner *owner, const char *folder) {
+    struct state_file f = {0};
+    struct buf text = {0}, ignored = {0};
+    (void)state_file_open(&f, owner, folder, &text, &ignored);
+    bool numbered = f.numbered;
+    if (f.path.len == 0) { /* a torc.guard that exists belongs to another server */
+        set_path(&f, owner, folder, false);
+        numbered = exists(&f, owner);
+    }
+    state_file_close(&f);
+    buf_deinit(&text);
+    buf_deinit(&ignored);
+    return numbered;
 }
 
 void state_file_close(struct state_file *f) {

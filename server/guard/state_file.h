@@ -23,6 +23,7 @@ struct state_file_owner {
 /* The file in one folder. Zero-initialised, it has not been chosen yet. */
 struct state_file {
     struct buf path;
+    bool numbered; /* it is torc-<port>.guard */
     struct io_lockfile lock;
 };
 
@@ -34,6 +35,8 @@ bool state_file_open(struct state_file *f, const struct state_file_owner *owner,
  * to `member`. It blocks, so it runs on a helper thread. */
 bool state_file_write(struct state_file *f, const struct state_file_owner *owner, const char *folder,
                       const char *member, struct slice text, struct conf_error *err);
+/* Before the guard starts: whether this server's file is, or will be, torc-<port>.guard. */
+bool state_file_will_be_numbered(const struct state_file_owner *owner, const char *folder);
 void state_file_close(struct state_file *f);
 
 #endif

@@ -159,12 +159,18 @@ bool durable_state_parse(struct durable_state *k, struct slice text, struct buf 
 
 /* --- the file --- */
 
+static enum guard_file choice_of(const struct state_file *f) {
+    if (f->path.len == 0) return GUARD_FILE_UNCHOSEN;
+    return f->numbered ? GUARD_FILE_NUMBERED : GUARD_FILE_PLAIN;
+}
+
 bool guard_store_open(struct guard_store *k, const char *dir, struct buf *error) {
     struct buf text = {0};
     buf_append_str(&k->folders[0], dir);
     bool ok = state_file_open(&k->files[0], &k->server, dir, &text, error) &&
               durable_state_parse(&k->now, buf_slice(&text), error);
     durable_state_copy(&k->next, &k->now);
+    k->chosen[0] = choice_of(&k->files[0]);
     buf_deinit(&text);
     return ok;
 }
@@ -222,6 +228,10 @@ static void finished(struct io_job *job) {
     if (k->ok) {
         k->written = k->writing;
         durable_state_copy(&k->now, &k->in_flight);
+        for (int i = 0; i < 2; i++)
+            if (strcmp(buf_cstr(&k->write_folders[i]), buf_cstr(&k->folders[i])) == 0)
+                k->chosen[i] = choice_of(&k->files[i]);
+        if (k->on_written) k->on_written(k->observer);
     } else { /* later changes were based on the state that was not stored */
         k->written = k->wanted;
         durable_state_copy(&k->next, &k->now);
@@ -258,6 +268,7 @@ void guard_store_write_now(struct guard_store *k) {
 
 void guard_store_move(struct guard_store *k, const char *dir) {
     buf_clear(&k->folders[1]);
+    k->chosen[1] = GUARD_FILE_UNCHOSEN;
     if (strcmp(dir, buf_cstr(&k->folders[0])) != 0) buf_append_str(&k->folders[1], dir);
     if (k->next.member[0]) guard_store_write(k);
 }

@@ -31,6 +31,9 @@ void durable_state_print(const struct durable_state *k, struct buf *out);
 /* `k` must be zero-initialised. On failure the reason is appended to *error. */
 bool durable_state_parse(struct durable_state *k, struct slice text, struct buf *error);
 
+/* Which file holds the state in a folder (state_file.h). */
+enum guard_file { GUARD_FILE_UNCHOSEN, GUARD_FILE_PLAIN, GUARD_FILE_NUMBERED };
+
 struct guard_store {
     struct io *io;                  /* borrowed */
     struct state_file_owner server; /* set before guard_store_open, and constant from then on */
@@ -41,6 +44,10 @@ struct guard_store {
     /* All writes up to `written` have finished; `error` is NULL if they are on the disk. */
     void (*done)(void *owner, const char *error);
     void *owner;
+    enum guard_file chosen[2]; /* for each of `folders` */
+    /* Optional; called after each successful write, which may have changed `chosen`. */
+    void (*on_written)(void *observer);
+    void *observer;
     /* While `busy`, the fields below belong to the helper thread. */
     struct io_job job;
     bool busy;

@@ -60,9 +60,22 @@ static void on_acl_load(void *owner) {
 
 /* --- the file --- */
 
+/* The write waits until the guard has chosen its file in the folder, because torc.shared may belong to
+ * another server there. */
 void shared_save(struct shared *sh) {
-    sh->unwritten = sh->store.busy;
-    if (!sh->store.busy) shared_store_write(&sh->store, *sh->parts.dir, sh->deployment, &sh->value);
+    const struct guard_store *guard = &sh->parts.guard->store;
+    enum guard_file current = guard->chosen[guard->folders[1].len > 0], start = guard->chosen[0];
+    sh->unwritten = sh->store.busy || current == GUARD_FILE_UNCHOSEN;
+    if (sh->unwritten) return;
+    shared_store_name(sh->store.name, current == GUARD_FILE_NUMBERED, guard->server.port);
+    if (start != GUARD_FILE_UNCHOSEN)
+        shared_store_name(sh->store.start_name, start == GUARD_FILE_NUMBERED, guard->server.port);
+    shared_store_write(&sh->store, *sh->parts.dir, sh->deployment, &sh->value);
+}
+
+static void on_guard_written(void *observer) {
+    struct shared *sh = observer;
+    if (sh->unwritten && !sh->stopping) shared_save(sh);
 }
 
 static void on_stored(struct shared_store *store) {
@@ -93,19 +106,14 @@ static void assign_options(struct shared *sh) {
     }
 }
 
-bool shared_open(struct shared *sh, const struct shared_parts *parts) {
-    struct buf port = {0}, error = {0};
+bool shared_open(struct shared *sh, const struct shared_parts *parts, const struct state_file_owner *server) {
+    struct buf error = {0};
     sh->parts = *parts;
     sh->store.io = parts->io;
     sh->store.done = on_stored;
     shared_waiters_init(sh);
-    conf_print(parts->conf, "port", &port);
-    if (strcmp(buf_cstr(&port), "0") == 0) {
-        buf_clear(&port);
-        conf_print(parts->conf, "tls-port", &port);
-    }
-    bool ok =
-        shared_store_open(&sh->store, *parts->dir, buf_cstr(&port), &sh->deployment, &sh->value, &error);
+    shared_store_name(sh->store.name, state_file_will_be_numbered(server, *parts->dir), server->port);
+    bool ok = shared_store_open(&sh->store, *parts->dir, &sh->deployment, &sh->value, &error);
     if (!ok)
         log_warning(parts->log,
                     "Fatal error: %s. It holds the deployment's shared users and options. If you remove it, "
@@ -115,13 +123,14 @@ bool shared_open(struct shared *sh, const struct shared_parts *parts) {
         log_notice(parts->log, "%zu shared users and options from %s override the configuration",
                    sh->value.count, sh->store.name);
     assign_options(sh);
-    buf_deinit(&port);
     buf_deinit(&error);
     return ok;
 }
 
 void shared_start(struct shared *sh, struct exec *exec) {
     sh->exec = exec;
+    sh->parts.guard->store.on_written = on_guard_written;
+    sh->parts.guard->store.observer = sh;
     exec_add_observer(exec, &sh->observer);
     acl_on_load(sh->parts.acl, on_acl_load, sh);
     for (size_t i = 0; i < sh->value.count; i++) {

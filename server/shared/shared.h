@@ -47,7 +47,7 @@ struct shared {
 
 /* Reads the file and assigns its options. Call before any module uses its options. On failure it logs the
  * reason, and the server must not start. */
-bool shared_open(struct shared *sh, const struct shared_parts *parts);
+bool shared_open(struct shared *sh, const struct shared_parts *parts, const struct state_file_owner *server);
 /* Applies the file's users. Call after acl_start, and before clients are served. */
 void shared_start(struct shared *sh, struct exec *exec);
 /* Writes the file to the new folder after CONFIG SET dir. */

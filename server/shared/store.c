@@ -25,10 +25,16 @@ static bool parse(struct slice text, uint64_t *deployment, struct shared_value *
     return memcmp(head, text.ptr, HEAD_LEN) == 0 && shared_value_merge(value, lines) == 0;
 }
 
-bool shared_store_open(struct shared_store *store, const char *folder, const char *port, uint64_t *deployment,
+void shared_store_name(char name[SHARED_NAME_MAX], bool numbered, int port) {
+    if (numbered)
+        snprintf(name, SHARED_NAME_MAX, "torc-%d.shared", port);
+    else
+        snprintf(name, SHARED_NAME_MAX, "torc.shared");
+}
+
+bool shared_store_open(struct shared_store *store, const char *folder, uint64_t *deployment,
                        struct shared_value *value, struct buf *error) {
     struct buf text = {0};
-    snprintf(store->name, sizeof(store->name), "torc-%s.shared", port);
     buf_append_str(&store->start_folder, folder);
     int code = io_private_file_read(store->io, folder, store->name, &text);
     bool ok = code == ENOENT || (code == 0 && parse(buf_slice(&text), deployment, value));
@@ -43,8 +49,9 @@ static void work(struct io_job *job) {
     struct shared_store *store = LIST_OWNER(job, struct shared_store, job);
     struct slice text = buf_slice(&store->text);
     store->write_error = io_private_file_replace(store->io, store->folder.ptr, store->name, text);
-    if (strcmp(store->folder.ptr, store->start_folder.ptr) != 0) /* that folder may be gone */
-        (void)io_private_file_replace(store->io, store->start_folder.ptr, store->name, text);
+    if (store->start_name[0] &&
+        strcmp(store->folder.ptr, store->start_folder.ptr) != 0) /* that folder may be gone */
+        (void)io_private_file_replace(store->io, store->start_folder.ptr, store->start_name, text);
 }
 
 static void finished(struct io_job *job) {

@@ -147,7 +147,7 @@ def test_changes_that_crossed_are_merged(deployment):
 
 def test_refused_changes_change_nothing(deployment):
     make_changes(deployment)
-    files = [server.folder / ("torc-%d.shared" % server.port) for server in deployment.servers]
+    files = [server.folder / "torc.shared" for server in deployment.servers]
     wait_until(lambda: all(path.exists() for path in files) and len({path.read_text() for path in files}) == 1, "both have stored it")
     before = files[0].read_text()
     for words in [("ACL", "SETUSER", "shop", "off", "+nonsense"), ("ACL", "DELUSER", "shop", "default"),
@@ -197,12 +197,12 @@ def test_a_damaged_file_stops_the_start_and_a_foreign_one_does_not_spread(deploy
     make_changes(deployment)
     replica = deployment.replicas()[0]
     replica.stop()
-    path = replica.folder / ("torc-%d.shared" % replica.port)
+    path = replica.folder / "torc.shared"
 
     other = start(sandbox, sentinels=1)
     stranger = other.replicas()[0]
     stranger.stop()
-    shutil.copy(path, stranger.folder / ("torc-%d.shared" % stranger.port))
+    shutil.copy(path, stranger.folder / "torc.shared")
     stranger.start()
     wait_until(lambda: "former deployment are dropped" in stranger.log(), "the foreign value is dropped")
     assert users(other.primary()) == {"default", "former"}

@@ -65,10 +65,9 @@ def test_a_clone_gets_a_new_id(sandbox):
     wait_until(lambda: original.ctl("config", "set", "maxmemory-samples", 9).status == 0, "the option is shared")
     clone = Deployment(sandbox, {"mymaster": 2}, server_options=DURABLE, use_ctl=True)
     epoch = original.epoch()
-    wait_until(lambda: all((s.folder / f"torc-{s.port}.shared").exists() for s in original.servers), "the option is stored")
+    wait_until(lambda: all((s.folder / "torc.shared").exists() for s in original.servers), "the option is stored")
     for source, target in zip(original.servers, clone.servers):
         shutil.copytree(source.folder, target.folder, dirs_exist_ok=True)
-        (target.folder / f"torc-{source.port}.shared").rename(target.folder / f"torc-{target.port}.shared")
     for node in clone.servers + clone.sentinels:
         node.start()
     follow(sandbox, "Clone a deployment", clone.sentinels, CLONES=" ".join(server.address for server in clone.servers))
