@@ -1,10 +1,12 @@
 /* The option makes a server without a record reject clients, so it is set only once the server has one. */
 #include "utils/ctl_managed.h"
+#include "common/record/record.h"
 #include "common/slots/slot_map.h"
 #include <stdio.h>
 
 #define POLL_MS   20
 #define TRIES_MAX 150
+#define REACH_MS  1000 /* a server that is down may be added too */
 
 static bool is_ok(struct ctl_link *l, const struct buf *reply) {
     if (reply && reply->ptr[0] == '-')
@@ -53,6 +55,26 @@ static bool is_marked(struct ctl_link *l, const char *at) {
         is_ok(l, reply) && strcmp(ctl_field(buf_slice(reply), "sentinel-managed", &text), "yes") == 0;
     buf_deinit(&text);
     return marked;
+}
+
+bool ctl_is_foreign(struct ctl_link *l, const struct resp_credentials *server_login, const char *at,
+                    uint64_t deployment) {
+    struct resp_credentials sentinel_login = l->login;
+    struct buf text = {0};
+    l->login = *server_login;
+    const struct buf *reply =
+        ctl_link_reach(l, at, REACH_MS) ? ctl_command(l, "GUARD", "STATUS", NULL) : NULL;
+    bool member = is_ok(l, reply) && ctl_field(buf_slice(reply), "member-id", &text)[0];
+    uint64_t its =
+        member ? record_parse_deployment(slice_of(ctl_field(buf_slice(reply), "deployment", &text))) : 0;
+    bool foreign = deployment && its && its != deployment;
+    if (foreign)
+        snprintf(l->why, sizeof(l->why),
+                 "it belongs to another deployment, so nothing was changed. Run 'torc-ctl remove' there "
+                 "first, or see 'Two deployments' in docs/operations/recovery.md");
+    l->login = sentinel_login;
+    buf_deinit(&text);
+    return foreign;
 }
 
 void ctl_mark_managed(struct ctl_link *l, const struct resp_credentials *server_login,

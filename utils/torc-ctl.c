@@ -207,6 +207,8 @@ static bool monitor(struct ctl *c, const struct plan *p) {
         if (!set_if_given(c, p->name, "auth-user", c->server_login.user) ||
             !set_if_given(c, p->name, "auth-pass", c->server_login.password))
             return false;
+        /* An older sentinel rejects the option, and does not need it. */
+        if (!ctl_command(&c->link, "SENTINEL", "SET", p->name, "first-start", "yes", NULL)) return false;
     }
     return true;
 }
@@ -314,6 +316,11 @@ static int change(struct ctl *c, const char *what, const struct buf *reply) {
 }
 
 static int add(struct ctl *c, const char *group, const char *at) {
+    struct view v;
+    uint64_t deployment = view_fetch(&v, &c->link) ? v.record.deployment : 0;
+    view_deinit(&v);
+    if (ctl_is_foreign(&c->link, &c->server_login, at, deployment) || !connect_to_any(c))
+        return fail(at, c->link.why);
     printf("%s will become a replica of %s. Its current data will be replaced by the group's data.\n", at,
            group);
     if (!confirm(c)) return 1;

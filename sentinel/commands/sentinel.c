@@ -190,6 +190,12 @@ static void cmd_set(struct call *call) {
                        "deny-scripts-reconfig configuration directive in your Sentinel configuration");
             return;
         }
+        if (slice_is(option, "first-start") && slice_is(value, "yes")) {
+            g->first_start = record_group(controller_record(ctx->controller), slice_of(g->name)) == NULL;
+            monitored_refresh_info(ctx->monitored, g->name);
+            used = 1;
+            continue;
+        }
         switch (settings_set(g, option, call->argv + i + 1, call->argc - i - 1, &used, &err)) {
         case SETTINGS_UNKNOWN:
             resp_errorf(call->reply, "ERR Unknown option or number of arguments for SENTINEL SET '%.*s'",

@@ -2,6 +2,7 @@
  * which nothing is known counts as failed. */
 #include "common/resp/resp_reply.h"
 #include "sentinel/health/health.h"
+#include "sentinel/members/first_start.h"
 #include <stdio.h>
 
 #define LONG_TURN_MS 1000
@@ -204,9 +205,23 @@ void check_primary(const struct health *h, const struct record_group *g, struct 
     }
 }
 
+static bool report_held_start(const struct health *h, const struct subject *x, struct findings *out) {
+    struct buf why = {0};
+    bool held = x->s && server_is_up(x->s) && first_start_is_held(h->monitored, x->s, &why);
+    if (held) {
+        findings_add(out, FINDING_NOT_SERVING, x->group, "%s is not started as a new group. %s", x->group,
+                     buf_cstr(&why));
+        findings_fix(out, "If the group has existed, start its other servers and run 'torc-ctl recover "
+                          "HOST:PORT' with one of them. If it is new, run 'torc-ctl create'.");
+    }
+    buf_deinit(&why);
+    return held;
+}
+
 void check_unrecorded(const struct health *h, const struct group_settings *g, struct findings *out) {
     struct subject x = subject_of(monitored_primary(h->monitored, g), g->name, g->host, g->port, true);
     if (report_login(&x, FINDING_NO_FAILOVER, out) || report_rights(&x, FINDING_NO_FAILOVER, out)) return;
+    if (report_held_start(h, &x, out)) return;
     if (x.s && server_is_up(x.s)) {
         findings_add(out, FINDING_NO_FAILOVER, g->name, "This sentinel has no record of %s.", g->name);
         findings_fix(
@@ -248,6 +263,13 @@ static bool check_replica(const struct health *h, const struct record_group *g, 
                           struct findings *out) {
     struct subject x = subject_of(monitored_find(h->monitored, m->id), g->name, m->host, m->port, false);
     if (report_login(&x, FINDING_PROBLEM, out) || report_rights(&x, FINDING_PROBLEM, out)) return false;
+    if (x.s && server_is_up(x.s) && server_is_foreign(x.s, h->record->deployment)) {
+        findings_add(out, FINDING_PROBLEM, g->name, "%s belongs to another deployment.", x.title);
+        findings_fix(out,
+                     "Run 'torc-ctl remove %s %s', and see 'Two deployments' in docs/operations/recovery.md.",
+                     g->name, x.at);
+        return false;
+    }
     if (!answers(h, x.s)) {
         findings_add(out, FINDING_PROBLEM, g->name, "%s %s.", x.title, absence(h, x.s));
         if (is_running(h, x.s))

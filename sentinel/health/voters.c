@@ -91,7 +91,10 @@ void check_voters(const struct health *h, struct findings *out) {
         findings_add(out, FINDING_PROBLEM, NULL,
                      "There %s. At least three are needed to tolerate the loss of one.",
                      r->sentinel_count == 1 ? "is only one sentinel" : "are only two sentinels");
-        findings_fix(out, "Start another one: torc-sentinel --sentinel monitor GROUP HOST PORT 2.");
+        findings_fix(
+            out,
+            "Start another one: torc-sentinel --sentinel monitor GROUP HOST PORT 2. With "
+            "passwords, add --sentinel auth-pass GROUP SERVER_PASSWORD and --requirepass SENTINEL_PASSWORD.");
     }
 }
 

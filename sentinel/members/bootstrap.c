@@ -9,6 +9,7 @@
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 #include "sentinel/members/dead_primary.h"
+#include "sentinel/members/first_start.h"
 #include <stdio.h>
 
 #define HELLO_MS      2000
@@ -17,6 +18,7 @@
 #define FALLBACK_MS   10000 /* wait for the first group's primary before using another group's */
 #define PROPOSE_MS    1000
 #define ALONE_MS      3000 /* time for the sentinels of an existing deployment to reach this one */
+#define SETUP_MS      1000 /* time for the SENTINEL SET commands that follow a SENTINEL MONITOR */
 #define WARN_EVERY_MS 10000
 
 void bootstrap_init(struct bootstrap *b, struct monitored *monitored, struct peers *peers,
@@ -176,6 +178,7 @@ static struct server *rendezvous_primary(struct bootstrap *b) {
         if (first == NULL || strcmp(s->group->name, first) < 0) first = s->group->name;
         if (s->reported_id[0] && server_is_up(s)) return NULL;
         if (best && strcmp(s->group->name, best->group->name) >= 0) continue;
+        if (first_start_is_held(b->monitored, s, NULL)) continue;
         if (is_unmanaged_primary(s) || dead_primary_stand_in(b->monitored, s->group) == s) best = s;
     }
     if (best) best->wants_hellos = true;
@@ -184,11 +187,44 @@ static struct server *rendezvous_primary(struct bootstrap *b) {
     return now_of(b) - b->missed_us > FALLBACK_MS * 1000 ? best : NULL;
 }
 
+/* Logs what keeps the group of `s` out of this sentinel's record. Returns false if `s` is no obstacle. */
+static bool explain_obstacle(struct bootstrap *b, const struct server *s) {
+    const char *group = s->group->name;
+    if (s->id[0] || now_of(b) - s->since_us < SETUP_MS * 1000) return false;
+    if (record_group(controller_record(b->controller), slice_of(group))) return false;
+    if (server_rejects_login(s)) {
+        log_warning(b->log, "%s:%u %s. Set 'sentinel auth-pass %s PASSWORD', and auth-user if needed",
+                    s->host, s->port,
+                    s->group->login.password ? "rejects this sentinel's user or password"
+                                             : "requires a password, and this sentinel has none",
+                    group);
+        return true;
+    }
+    struct buf why = {0};
+    bool held = server_is_up(s) && first_start_is_held(b->monitored, s, &why);
+    if (held)
+        log_warning(
+            b->log,
+            "%s is not started as a new group. %s If the group has existed, start its other servers "
+            "and run 'torc-ctl recover HOST:PORT' with one of them. If it is new, run 'torc-ctl create'",
+            group, buf_cstr(&why));
+    buf_deinit(&why);
+    return held;
+}
+
+static void explain_obstacles(struct bootstrap *b) {
+    if (b->explained_us && now_of(b) - b->explained_us < WARN_EVERY_MS * 1000) return;
+    LIST_FOR(at, next, &b->monitored->servers) {
+        if (explain_obstacle(b, LIST_OWNER(at, struct server, link))) b->explained_us = now_of(b);
+    }
+}
+
 void bootstrap_tick(struct bootstrap *b) {
     int64_t now_us = now_of(b);
     bool all_joined = is_member(b) && controller_record(b->controller)->sentinel_count > b->peers->count;
     bool hello_due = now_us - b->hello_us >= (all_joined ? HELLO_MS : HELLO_SOON_MS) * 1000;
     if (hello_due) publish_hello(b);
+    if (hello_due) explain_obstacles(b);
     if (is_member(b) && now_us - b->proposed_us >= PROPOSE_MS * 1000) {
         b->proposed_us = now_us;
         dead_primary_propose_groups(b->monitored);

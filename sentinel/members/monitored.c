@@ -261,6 +261,7 @@ static void apply_member(struct monitored *mon, struct group_settings *g, const 
 static void apply_group(struct monitored *mon, const struct record_group *g) {
     struct group_settings *settings = settings_of(mon, g);
     if (settings == NULL) return;
+    settings->first_start = false;
     for (unsigned i = 0; i < g->member_count; i++)
         apply_member(mon, settings, &g->members[i]);
     LIST_FOR(at, next, &settings->servers) {

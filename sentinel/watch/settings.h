@@ -46,7 +46,8 @@ struct group_settings {
     char *notification_script, *reconfig_script; /* owned; NULL: none */
     struct renamed_command *renamed;
     struct known_replica *replicas;
-    bool from_record;     /* learned from the record, not from a `monitor` line or command */
+    bool first_start; /* `torc-ctl create` has asked for the group, and no record has it yet; not stored */
+    bool from_record; /* learned from the record, not from a `monitor` line or command */
     unsigned unpublished; /* bit set of shared settings that were set locally and are not yet in the record */
     unsigned publishing;  /* number of pending changes that carry those settings */
     bool loading;         /* script paths cannot be checked yet, because `dir` has not been entered */

@@ -131,16 +131,22 @@ def test_unrelated_groups_do_not_concern_the_proxy(sandbox):
 # --- sentinel-managed ---
 
 def test_managed_server_without_a_record_serves_nobody(sandbox):
-    """Neither clients nor replicas, until it is adopted. It serves again after its removal."""
+    """Neither clients nor replicas, until it is adopted. It serves again after its removal, also after a restart."""
     server = sandbox.server("--sentinel-managed", "yes")
     for words in ("GET", "a"), ("SET", "a", 1), ("PSYNC", "?", -1):
         assert "waits for its sentinels" in error_of(server.client(), *words)
     assert server.info("replication")["sentinel_managed"] == 1
     sentinel = sandbox.sentinel("--sentinel", "monitor", GROUP, server.host, server.port, 1)
+    subprocess.run([sandbox.program("torc-ctl"), "-s", sentinel.address, "--yes", "create", GROUP + "=" + server.address], check=True,
+                   timeout=TIMEOUT_S)
     wait_until(lambda: succeeds(server.client().set, "a", 1), "the adopted server takes writes")
     subprocess.run([sandbox.program("torc-ctl"), "-s", sentinel.address, "--yes", "remove", GROUP], check=True, timeout=TIMEOUT_S)
     wait_until(lambda: status(server)["state"] == "free", "the server is unmanaged")
     assert server.client().get("a") == b"1"
+    server.client().save()
+    server.restart()
+    assert server.retrying_client().get("a") == b"1"
+    assert server.client().set("a", 2)
 
 
 @pytest.mark.parametrize("mode", ["no", "yes"])

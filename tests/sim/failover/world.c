@@ -105,12 +105,11 @@ bool world_server_is_unprotected(const struct world *w, int server) {
     return s && !s->guard.option_managed && s->guard.group == NULL;
 }
 
-static void start_server(struct world *w, int server, const struct machine *primary) {
+static void start_server(struct world *w, int server, const struct machine *primary, bool managed) {
     const char *const options[] = {"--appendfsync", w->fsync_always ? "always" : "everysec",
                                    "--primary-needs-lease", w->leases ? "yes" : "no", "--cluster-enabled",
-                                   w->config.cluster ? "yes" : "no",
-                                   /* Every other server is fenced even if it has lost its disk. */
-                                   "--sentinel-managed", server % 2 ? "no" : "yes",
+                                   w->config.cluster ? "yes" : "no", "--sentinel-managed",
+                                   managed ? "yes" : "no",
                                    /* The map file would be read from the real disk. */
                                    "--cluster-map", "", NULL};
     neighbor_leave_port(w, w->servers[server].port);
@@ -118,8 +117,9 @@ static void start_server(struct world *w, int server, const struct machine *prim
     machine_start(&w->servers[server], rng_next(&w->rng), primary, options);
 }
 
+/* After the first start, every other server is fenced even if it has lost its disk. */
 void world_start_server(struct world *w, int server) {
-    if (w->servers[server].server == NULL) start_server(w, server, NULL);
+    if (w->servers[server].server == NULL) start_server(w, server, NULL, server % 2 == 0);
 }
 
 void world_stop_server(struct world *w, int server, enum machine_end how) {
@@ -347,7 +347,7 @@ struct world *world_create(uint64_t seed, struct world_config config) {
     for (int i = 0; i < w->server_count; i++) {
         int first = i - i % SHARD_SERVERS;
         machine_init(&w->servers[i], w->sim, HOST_FIRST_SERVER + (unsigned)i, 7000 + i);
-        start_server(w, i, i == first ? NULL : &w->servers[first]);
+        start_server(w, i, i == first ? NULL : &w->servers[first], false);
     }
     sim_place(w->sim, HOST_CLIENTS);
     w->client_io = io_create(&(struct io_config){.engine = IO_ENGINE_SIM, .world = w->sim}, error);
