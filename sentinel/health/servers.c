@@ -205,9 +205,9 @@ void check_primary(const struct health *h, const struct record_group *g, struct 
     }
 }
 
-static bool report_held_start(const struct health *h, const struct subject *x, struct findings *out) {
+static bool report_held_start(const struct subject *x, struct findings *out) {
     struct buf why = {0};
-    bool held = x->s && server_is_up(x->s) && first_start_is_held(h->monitored, x->s, &why);
+    bool held = x->s && server_is_up(x->s) && first_start_is_held(x->s, &why);
     if (held) {
         findings_add(out, FINDING_NOT_SERVING, x->group, "%s is not started as a new group. %s", x->group,
                      buf_cstr(&why));
@@ -221,7 +221,7 @@ static bool report_held_start(const struct health *h, const struct subject *x, s
 void check_unrecorded(const struct health *h, const struct group_settings *g, struct findings *out) {
     struct subject x = subject_of(monitored_primary(h->monitored, g), g->name, g->host, g->port, true);
     if (report_login(&x, FINDING_NO_FAILOVER, out) || report_rights(&x, FINDING_NO_FAILOVER, out)) return;
-    if (report_held_start(h, &x, out)) return;
+    if (report_held_start(&x, out)) return;
     if (x.s && server_is_up(x.s)) {
         findings_add(out, FINDING_NO_FAILOVER, g->name, "This sentinel has no record of %s.", g->name);
         findings_fix(

@@ -178,7 +178,7 @@ static struct server *rendezvous_primary(struct bootstrap *b) {
         if (first == NULL || strcmp(s->group->name, first) < 0) first = s->group->name;
         if (s->reported_id[0] && server_is_up(s)) return NULL;
         if (best && strcmp(s->group->name, best->group->name) >= 0) continue;
-        if (first_start_is_held(b->monitored, s, NULL)) continue;
+        if (first_start_is_held(s, NULL)) continue;
         if (is_unmanaged_primary(s) || dead_primary_stand_in(b->monitored, s->group) == s) best = s;
     }
     if (best) best->wants_hellos = true;
@@ -201,7 +201,7 @@ static bool explain_obstacle(struct bootstrap *b, const struct server *s) {
         return true;
     }
     struct buf why = {0};
-    bool held = server_is_up(s) && first_start_is_held(b->monitored, s, &why);
+    bool held = server_is_up(s) && first_start_is_held(s, &why);
     if (held)
         log_warning(
             b->log,

@@ -9,17 +9,19 @@ static bool expects_record(const struct server *s) {
 }
 
 /* Managed replicas do not link to a primary without a record, so one that has a replica needs no wait. */
-static const struct known_replica *awaited_replica(const struct monitored *mon, const struct server *s) {
-    if (s->info.replica_count || (watch_now_us(&mon->watch) - s->info.role_us) / 1000000 >= REPLICA_WAIT_S)
+static const struct known_replica *awaited_replica(const struct server *s) {
+    if (s->info.replica_count || (watch_now_us(s->watch) - s->info.role_us) / 1000000 >= REPLICA_WAIT_S)
         return NULL;
     for (const struct known_replica *k = s->group->replicas; k; k = k->next) {
-        const struct server *replica = monitored_find_at(mon, s->group, k->host, k->port);
-        if (replica && !server_is_up(replica)) return k;
+        LIST_FOR(at, next, &s->group->servers) {
+            const struct server *other = LIST_OWNER(at, struct server, group_link);
+            if (other->port == k->port && strcmp(other->host, k->host) == 0 && !server_is_up(other)) return k;
+        }
     }
     return NULL;
 }
 
-bool first_start_is_held(const struct monitored *mon, const struct server *s, struct buf *why) {
+bool first_start_is_held(const struct server *s, struct buf *why) {
     if (s->group->first_start || s->kind != SERVER_TORC || s->info.role != ROLE_PRIMARY || s->reported_id[0])
         return false;
     if (expects_record(s)) {
@@ -28,7 +30,7 @@ bool first_start_is_held(const struct monitored *mon, const struct server *s, st
                        s->host, s->port);
         return true;
     }
-    const struct known_replica *k = awaited_replica(mon, s);
+    const struct known_replica *k = awaited_replica(s);
     if (k && why)
         buf_printf(why, "The known replica %s:%u may have the data, and gets %d seconds to answer.", k->host,
                    k->port, REPLICA_WAIT_S);

@@ -3,10 +3,10 @@
 #ifndef TORC_SENTINEL_FIRST_START_H
 #define TORC_SENTINEL_FIRST_START_H
 
-#include "sentinel/members/monitored.h"
+#include "sentinel/watch/server.h"
 
 /* Returns true if the group of the primary `s` must not start now. Then, unless `why` is NULL, appends the
  * reason to it as a sentence. `torc-ctl create` overrides every reason. */
-bool first_start_is_held(const struct monitored *mon, const struct server *s, struct buf *why);
+bool first_start_is_held(const struct server *s, struct buf *why);
 
 #endif
