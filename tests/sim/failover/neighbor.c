@@ -20,7 +20,8 @@ static unsigned own_host(const struct world *w) {
 }
 
 static void move_server(struct world *w, unsigned host, int port) {
-    static const char *const options[] = {"--sentinel-managed", "yes", NULL};
+    /* Its sentinel would start no deployment on a server that has the option. */
+    const char *const options[] = {"--sentinel-managed", w->neighbor->deployment ? "yes" : "no", NULL};
     struct machine *m = &w->neighbor->server;
     if (m->server) machine_stop(m, END_CLEAN);
     m->host = host, m->port = port;
