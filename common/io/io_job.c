@@ -16,7 +16,7 @@
 #include <sys/resource.h>
 
 #define THREADS_PER_LANE_MAX 16
-#define KEYS_NICER_BY        10
+#define KEYS_NICER_BY        3 /* half a normal share of a busy core; with much less, handshakes time out */
 
 struct helper {
     struct io_lane_state *lane;
