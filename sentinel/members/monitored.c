@@ -245,7 +245,6 @@ static struct group_settings *settings_of(struct monitored *mon, const struct re
     }
     known->from_record = true;
     known->unpublished = 0;
-    if (record_has_withdrawn(g, controller_id(mon->controller))) known->watching = GROUP_WITHDRAWN;
     logins_restore(&mon->logins, known);
     return known;
 }
@@ -262,6 +261,10 @@ static void apply_group(struct monitored *mon, const struct record_group *g) {
     struct group_settings *settings = settings_of(mon, g);
     if (settings == NULL) return;
     settings->first_start = false;
+    /* SENTINEL REMOVE before a restart. The record that says so may be newer than the stored one. */
+    bool told_in_this_run = settings->watching_since_us != 0;
+    if (settings->from_record && !told_in_this_run && record_has_withdrawn(g, controller_id(mon->controller)))
+        settings->watching = GROUP_WITHDRAWN;
     for (unsigned i = 0; i < g->member_count; i++)
         apply_member(mon, settings, &g->members[i]);
     LIST_FOR(at, next, &settings->servers) {
