@@ -291,8 +291,8 @@ static void describe_risks(const struct rebuild *b, const struct record_group *g
                        "  AT RISK: former sentinels can still reconfigure the servers that cannot promise. "
                        "Stop them, and empty their 'dir' before they start again.\n");
     if (b->kind == REBUILD_FORCED && present && present <= g->acks)
-        buf_printf(out, "  Writes will wait for %u replicas. 'torc-ctl acks %s %u' ends that.\n", g->acks,
-                   g->name, present - 1);
+        buf_printf(out, "  Writes will wait for replicas (acks %u). 'torc-ctl acks %s %u' ends that.\n",
+                   g->acks, g->name, present - 1);
 }
 
 void rebuild_describe(struct rebuild *b, struct buf *out) {
