@@ -57,7 +57,7 @@ def test_proxy_does_not_use_another_deployments_server_at_a_known_address(sandbo
     ours, theirs = small_deployment(sandbox), small_deployment(sandbox)
     gone, stranger = ours.primary(), theirs.primary()
     gone.kill()
-    stranger.client().config_set("port", gone.port)
+    wait_until(lambda: succeeds(stranger.client().config_set, "port", gone.port), "the kernel has freed the port")
     stranger.port = gone.port
     client = restart_impatient_proxy(ours)
     wait_until(lambda: "another deployment" in error_of(client, "SET", "a", 1), "the proxy names the reason")
