@@ -2,7 +2,7 @@
 
 A declaration is a line of four fields between tabs: its kind (`proxy` or `suite`), the reason, the unit, and the test's name as
 a pattern in which only * is special. A reason that begins with `Sometimes:` marks a test that does not fail in every run. One
-that begins with `Left out:` marks a test that is not run."""
+that begins with `Left out:` marks a test that is not run; its name is given in full, or as `/` and a regular expression."""
 
 import collections
 import fnmatch
