@@ -5,7 +5,8 @@
 #include "sentinel/members/first_start.h"
 #include <stdio.h>
 
-#define LONG_TURN_MS 1000
+#define LONG_TURN_MS  1000
+#define SILENT_LINK_S 3 /* a replica acknowledges every second */
 
 /* A server, and how findings name it. */
 struct subject {
@@ -258,6 +259,19 @@ static bool report_link(const struct health *h, const struct record_group *g, co
     return true;
 }
 
+/* A link that drops packets looks connected on both sides until repl-timeout. */
+static bool report_silent_link(const struct health *h, const struct record_group *g,
+                               const struct record_member *m, const struct subject *x, struct findings *out) {
+    if (primary_is_lost(h, g)) return false;
+    const struct server *primary = monitored_find(h->monitored, g->primary);
+    int64_t lag_s = server_info_replica_lag_s(&primary->info, m->host, m->port);
+    if (lag_s < SILENT_LINK_S) return false;
+    findings_add(out, FINDING_PROBLEM, g->name, "%s has acknowledged nothing to its primary for %lld s.",
+                 x->title, (long long)lag_s);
+    findings_fix(out, "Check the network between the two, for example with 'redis-cli -h HOST PING'.");
+    return true;
+}
+
 /* Returns whether the replica works. */
 static bool check_replica(const struct health *h, const struct record_group *g, const struct record_member *m,
                           struct findings *out) {
@@ -283,7 +297,7 @@ static bool check_replica(const struct health *h, const struct record_group *g, 
     }
     note_unmanaged_boot(&x, out);
     return !report_busy(&x, FINDING_PROBLEM, out) && !report_disk(&x, FINDING_PROBLEM, out) &&
-           !report_link(h, g, m, &x, out);
+           !report_link(h, g, m, &x, out) && !report_silent_link(h, g, m, &x, out);
 }
 
 void check_replicas(const struct health *h, const struct record_group *g, struct findings *out) {

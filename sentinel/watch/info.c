@@ -119,3 +119,14 @@ struct slice server_info_field(const struct server_info *s, const char *name) {
         end++;
     return (struct slice){value, (size_t)(end - value)};
 }
+
+int64_t server_info_replica_lag_s(const struct server_info *s, const char *host, uint16_t port) {
+    for (unsigned i = 0; i < s->replica_count; i++) {
+        if (s->replicas[i].port != port || strcmp(s->replicas[i].host, host) != 0) continue;
+        char name[32];
+        struct slice lag;
+        snprintf(name, sizeof(name), "slave%u", i);
+        if (find_field(server_info_field(s, name), "lag", &lag)) return number(lag);
+    }
+    return 0;
+}

@@ -34,5 +34,7 @@ void server_info_deinit(struct server_info *s);
 void server_info_parse(struct server_info *s, struct slice text, int64_t now_us);
 /* The value of any field of the last reply, or an empty slice. It is borrowed until the next parse. */
 struct slice server_info_field(const struct server_info *s, const char *name);
+/* Seconds since the replica at this address last acknowledged; 0 if the last reply does not list it. */
+int64_t server_info_replica_lag_s(const struct server_info *s, const char *host, uint16_t port);
 
 #endif

@@ -102,6 +102,21 @@ def test_isolated_replica_disturbs_nothing(deployment):
     counters.assert_undisturbed()
 
 
+def test_check_fails_while_a_primary_is_cut_off_from_its_replicas(sandbox, network):
+    """The sentinels reach every server, and the links look connected until repl-timeout. But no write is acknowledged."""
+    *machines, third = network.add_machines(3)
+    deployment = Deployment(sandbox, {GROUP: 2}, sentinels=0, machines=machines, use_ctl=True, tolerant=True)
+    deployment.sentinels += [sandbox.sentinel(start=False, machine=third) for _ in range(3)]
+    deployment.start()
+    deployment.set_acks(1)
+    deployment.wait_until_check_passes()
+    with muted(deployment.primary(), deployment):
+        wait_until(lambda: "has acknowledged nothing" in deployment.ctl("check").output, "check names the silent link", 30)
+        status, output = deployment.ctl("check")
+        assert status == 1 and "takes no writes" in output
+    deployment.wait_until_check_passes()
+
+
 def test_full_disks_on_one_machine_do_not_block_failovers(deployment):
     """A server and a sentinel that cannot store their state take no part, and the others are a majority. The disks are full
     once on the primary's machine, and once on a replica's."""
