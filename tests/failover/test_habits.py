@@ -35,13 +35,14 @@ def test_remove_concerns_one_sentinel_until_all_are_told(sandbox):
     told.run("SENTINEL", "REMOVE", GROUP)
     wait_until(lambda: "removed-by" in Record(told.run("SENTINEL", "RECORD")).settings[GROUP], "the record lists it")
     del told.options[:len(deployment.monitor_options())]
-    for _ in range(2):
+    for restarts in (False, True):
+        if restarts:
+            told.restart()
         wait_until(lambda: primary_port(told) is None and told.info("sentinel")["sentinel_members"] == 3, "it hides the group")
         assert told.run("SENTINEL", "MASTERS") == [] and told.run("ROLE") == ["sentinel", []]
         assert told.info("sentinel")["sentinel_masters"] == 0
         assert [primary_port(other) for other in others] == [primary.port] * 2
         wait_until(lambda: "SENTINEL REMOVE" in deployment.ctl("-s", told.address, "check").output, "check names the cause")
-        told.restart()
     with pytest.raises(redis.ResponseError, match="Quorum must be 1"):
         told.run("SENTINEL", "MONITOR", GROUP, primary.host, primary.port, 0)
     for other in others:
