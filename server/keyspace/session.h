@@ -98,7 +98,7 @@ struct session {
     size_t watch_bytes;        /* memory that they take */
     struct pubsub_member *pubsub;            /* owned by pubsub; NULL without subscriptions */
     struct blocked_state *blocked;           /* owned by keyspace/waiting; NULL: it waits for no key */
-    const struct acl_user *user;             /* borrowed; NULL: nobody who would need rights */
+    const struct acl_user *user;             /* borrowed; NULL: no rights are checked */
     struct durability_wait *durability_wait; /* owned: what its replies wait for besides; NULL: nothing */
     struct replica *replica;                 /* owned by repl; NULL: it never said that it replicates */
 };
