@@ -15,7 +15,7 @@ sys.dont_write_bytecode = True
 shutil.rmtree(pathlib.Path(__file__).parent / "__pycache__", ignore_errors=True)
 pytest.register_assert_rewrite("lib")
 
-from lib import ROOT, Network, Sandbox, javascript, process  # noqa: E402
+from lib import ROOT, Network, PeerMissing, Sandbox, find_peer, javascript, process  # noqa: E402
 
 SEED = os.environ.get("TORC_TEST_SEED") or str(random.randrange(1 << 32))
 LOG_LINES = 30
@@ -70,6 +70,34 @@ def rng(request):
 def redis_server():
     """The path of Redis's own server."""
     return shutil.which("redis-server") or pytest.skip("redis-server is not installed")
+
+
+def peer_or_skip(name):
+    try:
+        return find_peer(name)
+    except PeerMissing as missing:
+        return pytest.skip(str(missing))
+
+
+@pytest.fixture(scope="session", params=["redis8", "valkey"])
+def peer(request):
+    """Runs the test once with Redis 8.8 and once with Valkey 9.1. `sandbox.server(program=peer.server)` starts one."""
+    return peer_or_skip(request.param)
+
+
+@pytest.fixture(scope="session")
+def redis7():
+    return peer_or_skip("redis7")
+
+
+@pytest.fixture(scope="session")
+def redis8():
+    return peer_or_skip("redis8")
+
+
+@pytest.fixture(scope="session")
+def valkey():
+    return peer_or_skip("valkey")
 
 
 @pytest.fixture(scope="session")

@@ -65,6 +65,7 @@ def simulation(name: str, settings: str, arguments: str, needs: tuple[str, ...],
 
 PROGRAMS, DEBUG, ASAN, RELEASE = ("build-programs",), ("build-debug",), ("build-asan",), ("build-release",)
 NPM, RELEASED = ("build-npm",), ("build-released",)
+PEERS = ("build-peers",)
 REDIS = "redis-server"
 
 
@@ -74,7 +75,7 @@ def pytest_files() -> list[Step]:
     for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
         folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
         if folder != "interop":
-            needs = RELEASE + (RELEASED if subject == "upgrade" else ())
+            needs = RELEASE + PEERS + (RELEASED if subject == "upgrade" else ())
             steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, needs))
     return steps
 
@@ -86,6 +87,7 @@ BUILD_ASAN = build("asan", "asan", "unit-programs sim-programs programs")
 BUILD_FUZZ = build("fuzz", "fuzz", "fuzz-programs", tool="clang")
 BUILD_RELEASED = computes("build-released", "utils/build-released", cores=CORES)
 BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
+BUILD_PEERS = Step("build-peers", Kind.WAITS, 600, "deps/peers")
 
 # Under ten minutes on two cores, builds included. Processor time is the limit: the summary shows what each step takes.
 TEST = [
@@ -111,6 +113,7 @@ TEST = [
 TEST_FULL = [
     BUILD_RELEASE,
     BUILD_NPM,
+    BUILD_PEERS,
     BUILD_RELEASED,
     BUILD_DEBUG,
     BUILD_ASAN,

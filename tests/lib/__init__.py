@@ -7,9 +7,11 @@ from .deployment import GROUP, Deployment
 from .events import Events
 from .manual import Host, Operator, page_blocks, page_text
 from .network import Network
+from .peers import Peer, PeerMissing, find_peer
 from .resp import Connection, ReplyError
 from .sandbox import ROOT, Sandbox
 from .wait import LEASE_S, ROUNDS, TIMEOUT_S, succeeds, wait_until
 
 __all__ = ["GROUP", "LEASE_S", "ROOT", "ROUNDS", "TIMEOUT_S", "Certificates", "Connection", "Counters", "Deployment", "Events",
-           "Host", "Network", "Operator", "ReplyError", "Sandbox", "page_blocks", "page_text", "succeeds", "wait_until"]
+           "Host", "Network", "Operator", "Peer", "PeerMissing", "ReplyError", "Sandbox", "find_peer", "page_blocks",
+           "page_text", "succeeds", "wait_until"]
