@@ -72,6 +72,7 @@ COMMON_SRC := $(call find,common,*.c)
 SERVER_SRC := $(filter-out server/main.c,$(call find,server,*.c))
 PROXY_SRC := $(filter-out proxy/main.c,$(call find,proxy,*.c))
 SENTINEL_SRC := $(filter-out sentinel/main.c,$(call find,sentinel,*.c))
+CTL_SRC := $(filter-out ctl/main.c,$(call find,ctl,*.c))
 
 # The command table and what else is generated from the one declaration of all commands.
 SPEC := $(wildcard common/commands/gen.py)
@@ -89,7 +90,7 @@ SENTINEL_LIB := $(if $(SENTINEL_SRC),$(OUT)/libtorc-sentinel.a)
 
 PROGRAMS := $(if $(wildcard server/main.c),torc-server) $(if $(wildcard proxy/main.c),torc-proxy) \
 	$(if $(wildcard sentinel/main.c),torc-sentinel) $(if $(wildcard utils/torc-check.c),torc-check) \
-	$(if $(wildcard utils/torc-ctl.c),torc-ctl)
+	$(if $(wildcard ctl/main.c),torc-ctl)
 BENCH_PROGRAMS := $(patsubst tests/bench/%.c,$(OUT)/%,$(wildcard tests/bench/*.c))
 UNIT_TESTS := $(patsubst %.c,$(OUT)/%,$(call find,tests/unit,*_test.c))
 # The proxy and the server have names in common: what links one does not link the other.
@@ -175,7 +176,7 @@ $(OUT)/torc-sentinel: $(call obj,sentinel/main.c) $(SENTINEL_LIB) $(COMMON_LIB)
 $(OUT)/torc-check: $(call obj,utils/torc-check.c utils/check_rdb.c utils/salvage.c) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link)
 
-$(OUT)/torc-ctl: $(call obj,utils/torc-ctl.c $(wildcard utils/ctl_*.c)) $(SENTINEL_LIB) $(COMMON_LIB)
+$(OUT)/torc-ctl: $(call obj,ctl/main.c $(CTL_SRC)) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link)
 
 # build/torc-server is the release build, whatever else was built.

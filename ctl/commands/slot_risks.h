@@ -4,7 +4,7 @@
 #define TORC_CTL_SLOTS_H
 
 #include "common/record/record.h"
-#include "utils/ctl_link.h"
+#include "ctl/core/link.h"
 
 /* Asks the primary of each group that would lose slots if `group` were given `ranges`. Appends a line to
  * *risks for each one that has keys in them or cannot be asked. `sentinel` lends its TLS options. An invalid

@@ -4,8 +4,8 @@
 #define TORC_CTL_VIEW_H
 
 #include "common/record/record.h"
+#include "ctl/core/link.h"
 #include "sentinel/health/findings.h"
-#include "utils/ctl_link.h"
 
 struct member_view {
     bool primary, away;

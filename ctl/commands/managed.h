@@ -3,7 +3,7 @@
 #ifndef TORC_CTL_MANAGED_H
 #define TORC_CTL_MANAGED_H
 
-#include "utils/ctl_link.h"
+#include "ctl/core/link.h"
 
 /* Whether the server at `at` says that it is a member of another deployment than `deployment`. If so, sets
  * l->why. Afterwards `l` is no longer connected to a sentinel. */

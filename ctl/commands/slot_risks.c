@@ -1,6 +1,6 @@
 /* A server in cluster mode counts its keys by slot. Any other server is scanned until one such key is found.
  */
-#include "utils/ctl_slots.h"
+#include "ctl/commands/slot_risks.h"
 #include "common/base/num.h"
 #include "common/slots/slots.h"
 #include "sentinel/record/changes.h"
@@ -14,13 +14,6 @@ struct search {
     bool lost[SLOTS_COUNT];
     int slot; /* a lost slot that has a key; -1: none was found */
 };
-
-/* Returns false for a missing reply or an error reply, and leaves the reason in s->link.why. */
-static bool is_usable(struct search *s, const struct buf *reply) {
-    if (reply && reply->ptr[0] == '-')
-        snprintf(s->link.why, sizeof(s->link.why), "%.*s", slice_shown(buf_slice(reply)) - 3, reply->ptr + 1);
-    return reply && reply->ptr[0] != '-';
-}
 
 /* Each entry is [slot, ["key-count", count]]. */
 static void read_slot_stats(struct search *s, const struct buf *reply) {
@@ -42,7 +35,7 @@ static bool scan_database(struct search *s) {
     do {
         const struct buf *reply = ctl_command(&s->link, "SCAN", cursor, "COUNT", "1000", NULL);
         struct resp_token head, token;
-        if (!is_usable(s, reply)) return false;
+        if (!ctl_is_ok(&s->link, reply)) return false;
         const char *at = reply->ptr, *end = at + reply->len;
         if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &token) ||
             !resp_token_next(&at, end, &head))
@@ -58,12 +51,12 @@ static bool scan_database(struct search *s) {
 static bool scan_databases(struct search *s) {
     const struct buf *reply = ctl_command(&s->link, "INFO", "keyspace", NULL);
     struct buf info = {0};
-    bool ok = is_usable(s, reply);
+    bool ok = ctl_is_ok(&s->link, reply);
     if (ok) buf_append_slice(&info, buf_slice(reply));
     for (const char *at = buf_cstr(&info); ok && s->slot < 0 && (at = strstr(at, "\ndb")); at++) {
         char number[16];
         snprintf(number, sizeof(number), "%.*s", (int)strspn(at + 3, "0123456789"), at + 3);
-        ok = is_usable(s, ctl_command(&s->link, "SELECT", number, NULL)) && scan_database(s);
+        ok = ctl_is_ok(&s->link, ctl_command(&s->link, "SELECT", number, NULL)) && scan_database(s);
     }
     buf_deinit(&info);
     return ok;

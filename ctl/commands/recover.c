@@ -2,9 +2,9 @@
  *
  *      pick the sentinel with the newest record ─► show its plan ─► ask ─► start ─► the others join it
  *                                                                                 ─► wait for the primaries */
-#include "utils/ctl_recover.h"
 #include "common/base/mem.h"
 #include "common/record/record.h"
+#include "ctl/commands/commands.h"
 #include <stdio.h>
 
 #define POLL_MS     100
@@ -18,16 +18,7 @@ struct sentinels {
 };
 
 static int fail(const char *why) {
-    fprintf(stderr, "torc-ctl: recover: %s\n", why);
-    return 1;
-}
-
-/* Returns false for a missing reply or an error reply, and leaves the reason in l->why. */
-static bool succeeded(struct ctl_link *l, const struct buf *reply) {
-    if (reply && reply->ptr[0] == '-')
-        snprintf(l->why, sizeof(l->why), "%.*s", (int)(reply->len < 190 ? reply->len - 3 : 190),
-                 reply->ptr + 1);
-    return reply && reply->ptr[0] != '-';
+    return ctl_fail("recover", why);
 }
 
 /* Leaves `r` empty if the sentinel has no record. */
@@ -35,14 +26,14 @@ static bool fetch_record(struct ctl_link *l, struct record *r) {
     const struct buf *reply = ctl_command(l, "SENTINEL", "RECORD", NULL);
     struct resp_token text;
     struct buf error = {0};
-    if (!succeeded(l, reply)) return false;
+    if (!ctl_is_ok(l, reply)) return false;
     const char *at = reply->ptr;
     if (resp_token_next(&at, reply->ptr + reply->len, &text)) record_parse(r, text.text, &error);
     buf_deinit(&error);
     return true;
 }
 
-static bool find_sentinels(const struct ctl_recovery *c, struct sentinels *found) {
+static bool find_sentinels(struct ctl *c, struct sentinels *found) {
     struct record newest = {0};
     for (const char *rest = c->sentinels; *rest && found->count < RECORD_SENTINELS_MAX;) {
         size_t len = strcspn(rest, ",");
@@ -50,8 +41,8 @@ static bool find_sentinels(const struct ctl_recovery *c, struct sentinels *found
         struct record r = {0};
         snprintf(at, ADDRESS_MAX, "%.*s", (int)len, rest);
         rest += len + (rest[len] == ',');
-        if (!ctl_link_open(c->link, at) || !fetch_record(c->link, &r)) {
-            printf("The sentinel at %s is left out: %s\n", at, c->link->why);
+        if (!ctl_link_open(&c->link, at) || !fetch_record(&c->link, &r)) {
+            printf("The sentinel at %s is left out: %s\n", at, c->link.why);
             continue;
         }
         if (record_compare(&r, &newest) > 0) {
@@ -61,7 +52,7 @@ static bool find_sentinels(const struct ctl_recovery *c, struct sentinels *found
         record_deinit(&r);
         found->count++;
     }
-    return found->count && ctl_link_open(c->link, found->at[found->chosen]);
+    return found->count && ctl_link_open(&c->link, found->at[found->chosen]);
 }
 
 /* --- the plan --- */
@@ -80,7 +71,7 @@ static bool await_plan(struct ctl_link *l, struct plan *p) {
     for (int64_t until_us = io_now_us(l->io) + TIMEOUT_US; io_now_us(l->io) < until_us;
          ctl_sleep(l, POLL_MS)) {
         const struct buf *reply = ctl_command(l, "SENTINEL", "RECOVER", "STATE", NULL);
-        if (!succeeded(l, reply)) return false;
+        if (!ctl_is_ok(l, reply)) return false;
         ctl_field(buf_slice(reply), "state", &p->state);
         ctl_field(buf_slice(reply), "plan", &p->text);
         ctl_field(buf_slice(reply), "digest", &p->digest);
@@ -93,9 +84,8 @@ static bool await_plan(struct ctl_link *l, struct plan *p) {
 }
 
 /* Returns whether there is a plan that can be started, and prints the reason if not. */
-static bool make_plan(const struct ctl_recovery *c, bool new_id, int count, char **addresses,
-                      struct plan *p) {
-    const struct resp_credentials *login = c->server_login;
+static bool make_plan(struct ctl *c, bool new_id, int count, char **addresses, struct plan *p) {
+    const struct resp_credentials *login = &c->server_login;
     struct slice *words = mem_alloc((6 + (size_t)count) * sizeof(*words));
     const char *const head[] = {"SENTINEL",
                                 "RECOVER",
@@ -105,12 +95,12 @@ static bool make_plan(const struct ctl_recovery *c, bool new_id, int count, char
                                 login->password ? login->password : ""};
     for (int i = 0; i < 6 + count; i++)
         words[i] = slice_of(i < 6 ? head[i] : addresses[i - 6]);
-    bool answered =
-        succeeded(c->link, ctl_command_argv(c->link, words, 6 + (unsigned)count)) && await_plan(c->link, p);
+    bool answered = ctl_is_ok(&c->link, ctl_command_argv(&c->link, words, 6 + (unsigned)count)) &&
+                    await_plan(&c->link, p);
     mem_free(words);
     if (answered && state_is(p, "ready")) return true;
     if (!answered) {
-        fail(c->link->why);
+        fail(c->link.why);
     } else if (state_is(p, "waiting")) {
         fail("a server still hears a majority of its sentinels, so the register is not lost. Nothing was "
              "changed; "
@@ -122,17 +112,9 @@ static bool make_plan(const struct ctl_recovery *c, bool new_id, int count, char
     return false;
 }
 
-static bool confirm(const struct ctl_recovery *c) {
-    char answer[8] = "";
-    if (c->yes) return true;
-    printf("Continue? [y/N] ");
-    fflush(stdout);
-    return fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y');
-}
-
 /* The sentinel drops a request while the operator reads, so the plan is made again. The sentinel starts it
  * only if it has the digest of the one that was shown. */
-static bool rebuild(const struct ctl_recovery *c, bool new_id, int count, char **addresses) {
+static bool rebuild(struct ctl *c, bool new_id, int count, char **addresses) {
     struct plan p = {0};
     char digest[24];
     bool ok = make_plan(c, new_id, count, addresses, &p);
@@ -141,16 +123,16 @@ static bool rebuild(const struct ctl_recovery *c, bool new_id, int count, char *
         printf("The sentinels' register will be rebuilt from these servers%s. Each group stops for one "
                "failover.\n%s",
                new_id ? ", as a new deployment" : "", buf_cstr(&p.text));
-        ok = confirm(c) && (c->yes || make_plan(c, new_id, count, addresses, &p));
+        ok = ctl_confirm(c) && (c->yes || make_plan(c, new_id, count, addresses, &p));
     }
     if (ok) {
         bool answered =
-            succeeded(c->link, ctl_command(c->link, "SENTINEL", "RECOVER", "START", digest, NULL)) &&
-            await_plan(c->link, &p);
+            ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "RECOVER", "START", digest, NULL)) &&
+            await_plan(&c->link, &p);
         ok = answered && state_is(&p, "done");
         if (!ok)
             fail(answered ? "the servers changed meanwhile, or one did not promise. Run the command again"
-                          : c->link->why);
+                          : c->link.why);
     }
     buf_deinit(&p.state);
     buf_deinit(&p.text);
@@ -175,25 +157,26 @@ static bool await_record(struct ctl_link *l, const struct record *rebuilt,
     return passed;
 }
 
-static bool give_login(const struct ctl_recovery *c, const struct record *r) {
-    const struct resp_credentials *login = c->server_login;
+static bool give_login(struct ctl *c, const struct record *r) {
+    const struct resp_credentials *login = &c->server_login;
     for (unsigned i = 0; login->password && i < r->group_count; i++)
-        if (!succeeded(c->link,
-                       ctl_command(c->link, "SENTINEL", "SET", r->groups[i].name, "auth-pass",
+        if (!ctl_is_ok(&c->link,
+                       ctl_command(&c->link, "SENTINEL", "SET", r->groups[i].name, "auth-pass",
                                    login->password, login->user ? "auth-user" : NULL, login->user, NULL)))
             return false;
     return true;
 }
 
-static bool join(const struct ctl_recovery *c, const char *at, const struct record *rebuilt) {
+static bool join(struct ctl *c, const char *at, const struct record *rebuilt) {
     char generation[GENERATION_TEXT_MAX], address[ADDRESS_MAX];
     const struct record_sentinel *first = &rebuilt->sentinels[0];
     snprintf(address, sizeof(address), strchr(first->host, ':') ? "[%s]:%u" : "%s:%u", first->host,
              first->port);
-    return ctl_link_open(c->link, at) &&
-           succeeded(c->link, ctl_command(c->link, "SENTINEL", "RECOVER", "JOIN",
-                                          generation_text(rebuilt->generation, generation), address, NULL)) &&
-           await_record(c->link, rebuilt, NULL) && give_login(c, rebuilt);
+    return ctl_link_open(&c->link, at) &&
+           ctl_is_ok(&c->link,
+                     ctl_command(&c->link, "SENTINEL", "RECOVER", "JOIN",
+                                 generation_text(rebuilt->generation, generation), address, NULL)) &&
+           await_record(&c->link, rebuilt, NULL) && give_login(c, rebuilt);
 }
 
 static bool all_failed_over(const struct record *r) {
@@ -202,14 +185,15 @@ static bool all_failed_over(const struct record *r) {
     return true;
 }
 
-static int finish(const struct ctl_recovery *c, const struct sentinels *found, const struct record *rebuilt) {
-    int code = give_login(c, rebuilt) ? 0 : fail(c->link->why);
+static int finish(struct ctl *c, const struct sentinels *found, const struct record *rebuilt) {
+    int code = give_login(c, rebuilt) ? 0 : fail(c->link.why);
     for (unsigned i = 0; i < found->count; i++) {
         if (i == found->chosen || join(c, found->at[i], rebuilt)) continue;
-        fprintf(stderr, "torc-ctl: recover: the sentinel at %s: %s\n", found->at[i], c->link->why);
+        fprintf(stderr, "torc-ctl: recover: the sentinel at %s: %s\n", found->at[i], c->link.why);
         code = 1;
     }
-    if (!ctl_link_open(c->link, found->at[found->chosen]) || !await_record(c->link, rebuilt, all_failed_over))
+    if (!ctl_link_open(&c->link, found->at[found->chosen]) ||
+        !await_record(&c->link, rebuilt, all_failed_over))
         return fail("the register is rebuilt, but a group has no primary yet; 'torc-ctl status' shows what "
                     "is missing");
     printf("Recovered, with %u sentinel%s.%s\n", found->count, found->count == 1 ? "" : "s",
@@ -217,7 +201,7 @@ static int finish(const struct ctl_recovery *c, const struct sentinels *found, c
     return code;
 }
 
-int ctl_recover(const struct ctl_recovery *c, int count, char **words) {
+int ctl_recover(struct ctl *c, int count, char **words) {
     bool new_id = count && strcmp(words[0], "--new-id") == 0;
     struct sentinels found = {0};
     struct record rebuilt = {0};
@@ -225,7 +209,7 @@ int ctl_recover(const struct ctl_recovery *c, int count, char **words) {
     if (!find_sentinels(c, &found))
         return fail("no sentinel answers. Start at least one; an empty one will do");
     if (!rebuild(c, new_id, count - new_id, words + new_id)) return 1;
-    int code = fetch_record(c->link, &rebuilt) ? finish(c, &found, &rebuilt) : fail(c->link->why);
+    int code = fetch_record(&c->link, &rebuilt) ? finish(c, &found, &rebuilt) : fail(c->link.why);
     record_deinit(&rebuilt);
     return code;
 }

@@ -1,9 +1,12 @@
-/* A change goes to one member with GUARD SHARE, and the sentinels carry it to the others. Options that hold a
+/* `torc-ctl user` and `torc-ctl config`: users and options of the whole deployment. They talk to the servers
+ * themselves, so they need the servers' credentials.
+ *
+ * A change goes to one member with GUARD SHARE, and the sentinels carry it to the others. Options that hold a
  * clear-text login are never shared, so they are set on each member and written to its own file. */
-#include "utils/ctl_shared.h"
 #include "common/acl/texts.h"
 #include "common/base/mem.h"
 #include "common/record/record.h"
+#include "ctl/commands/commands.h"
 #include <stdio.h>
 
 #define RETRIES  20 /* after TRYAGAIN, which a member answers until a sentinel has compared its copy */
@@ -14,11 +17,6 @@ struct members {
     struct texts addresses; /* "host:port"; the primaries come first */
 };
 
-static int fail(const char *what, const char *why) {
-    fprintf(stderr, "torc-ctl: %s: %s\n", what, why);
-    return 1;
-}
-
 static int done(void) {
     puts("Done.");
     return 0;
@@ -28,9 +26,9 @@ static int done(void) {
 static bool is_result(const struct ctl_link *link, const char *at, const struct buf *reply) {
     if (reply && reply->ptr[0] != '-') return true;
     if (reply == NULL)
-        fail(at, link->why);
+        ctl_fail(at, link->why);
     else if (resp_is_error(buf_slice(reply), "NOAUTH") || resp_is_error(buf_slice(reply), "WRONGPASS"))
-        fail(
+        ctl_fail(
             at,
             "the servers' password is missing or wrong; give --server-password, and --server-user if needed");
     else
@@ -64,7 +62,7 @@ static bool fetch_members(struct members *m) {
         add_addresses(m, &r, true);
         add_addresses(m, &r, false);
     }
-    if (m->addresses.count == 0) fail("the sentinels know no server", "run 'torc-ctl create' first");
+    if (m->addresses.count == 0) ctl_fail("the sentinels know no server", "run 'torc-ctl create' first");
     record_deinit(&r);
     buf_deinit(&error);
     return m->addresses.count > 0;
@@ -79,7 +77,7 @@ static const char *connect_to_any(const struct members *m) {
     for (size_t i = 0; i < m->addresses.count; i++)
         if (ctl_link_open(m->link, address_of(m, i)) && ctl_command(m->link, "ECHO", "", NULL))
             return address_of(m, i);
-    fail("no server answers", m->link->why);
+    ctl_fail("no server answers", m->link->why);
     return NULL;
 }
 
@@ -118,7 +116,7 @@ static const struct buf *share(struct ctl_link *link, const struct texts *words)
 
 static bool is_shared(const struct ctl_link *link, const char *at, const struct buf *reply) {
     if (reply == NULL || !resp_is_error(buf_slice(reply), "ERR unknown")) return is_result(link, at, reply);
-    fail(at, "it runs Redis or an older release, which shares nothing; make the change on each server");
+    ctl_fail(at, "it runs Redis or an older release, which shares nothing; make the change on each server");
     return false;
 }
 
@@ -130,7 +128,7 @@ static int set_login_on_each(const struct members *m, const struct texts *words)
         if (!is_result(m->link, at, ctl_link_open(m->link, at) ? send_words(m->link, words, 2) : NULL))
             code = 1;
         else if (!is_result(m->link, at, ctl_command(m->link, "CONFIG", "REWRITE", NULL)))
-            code = fail(at, "it uses the new value until it stops; put the value into its configuration");
+            code = ctl_fail(at, "it uses the new value until it stops; put the value into its configuration");
     }
     if (code == 0)
         puts("Each member has written this to its own file. A future member needs it in its configuration.");
@@ -163,9 +161,10 @@ static bool is_login_option(struct slice name) {
 static int set_options(const struct members *m, int count, char **pairs) {
     for (int i = 0; i < count; i += 2) {
         if (slice_is(slice_of(pairs[i]), "requirepass"))
-            return fail(pairs[i], "run \"torc-ctl user set default '>PASSWORD'\", which shares only a hash");
+            return ctl_fail(pairs[i],
+                            "run \"torc-ctl user set default '>PASSWORD'\", which shares only a hash");
         if (is_login_option(slice_of(pairs[i])) != is_login_option(slice_of(pairs[0])))
-            return fail(pairs[i], "set logins and other options in separate commands");
+            return ctl_fail(pairs[i], "set logins and other options in separate commands");
     }
     return change(m, "CONFIG", "SET", count, pairs);
 }
@@ -181,7 +180,7 @@ static int get_option(const struct members *m, const char *pattern) {
         struct texts pairs = {0};
         if (is_result(m->link, at, reply)) {
             read_strings(reply, &pairs);
-            if (pairs.count == 0) fail(at, "it has no such option");
+            if (pairs.count == 0) ctl_fail(at, "it has no such option");
         }
         for (size_t k = 0; k + 1 < pairs.count; k += 2)
             printf("%s %s %s\n", at, pairs.items[k].bytes, pairs.items[k + 1].bytes);
@@ -251,11 +250,10 @@ static bool run_step(struct ctl_link *link, const char *at, const struct text *s
     return ok;
 }
 
-static int sync_users(const struct members *m, const char *source, bool (*confirm)(const void *arg),
-                      const void *arg) {
+static int sync_users(const struct members *m, const char *source, const struct ctl *c) {
     struct texts wanted = {0}, plan = {0};
     if (texts_find(&m->addresses, slice_of(source)) == NULL)
-        return fail(source, "it is no member; 'torc-ctl status' lists the members");
+        return ctl_fail(source, "it is no member; 'torc-ctl status' lists the members");
     bool ok = fetch_users(m->link, source, &wanted);
     for (size_t i = 0; ok && i < m->addresses.count; i++) {
         struct texts actual = {0};
@@ -269,7 +267,7 @@ static int sync_users(const struct members *m, const char *source, bool (*confir
         printf("The user '%.*s' will be %s all members.\n", slice_shown(name), name.ptr,
                step->tag == USER_SET ? "copied to" : "deleted on");
     }
-    ok = ok && (plan.count == 0 || confirm(arg));
+    ok = ok && (plan.count == 0 || ctl_confirm(c));
     if (ok && !ctl_link_open(m->link, source)) ok = is_result(m->link, source, NULL);
     for (size_t i = 0; ok && i < plan.count; i++)
         ok = run_step(m->link, source, &plan.items[i]);
@@ -280,35 +278,38 @@ static int sync_users(const struct members *m, const char *source, bool (*confir
 
 /* --- dispatch --- */
 
-static bool is_command(char **words, const char *noun, const char *verb) {
-    return strcmp(words[0], noun) == 0 && strcmp(words[1], verb) == 0;
+static int run_user(const struct ctl *c, const struct members *m, int count, char **words) {
+    if (strcmp(words[0], "set") == 0 && count > 1) return change(m, "ACL", "SETUSER", count - 1, words + 1);
+    if (strcmp(words[0], "delete") == 0 && count > 1)
+        return change(m, "ACL", "DELUSER", count - 1, words + 1);
+    if (strcmp(words[0], "list") == 0 && count == 1) return list_users(m);
+    if (strcmp(words[0], "sync") == 0 && count == 2) return sync_users(m, words[1], c);
+    return CTL_USAGE;
 }
 
-static int dispatch(const struct members *m, bool (*confirm)(const void *arg), const void *arg, int count,
-                    char **words) {
-    if (is_command(words, "user", "set") && count > 2)
-        return change(m, "ACL", "SETUSER", count - 2, words + 2);
-    if (is_command(words, "user", "delete") && count > 2)
-        return change(m, "ACL", "DELUSER", count - 2, words + 2);
-    if (is_command(words, "user", "list") && count == 2) return list_users(m);
-    if (is_command(words, "user", "sync") && count == 3) return sync_users(m, words[2], confirm, arg);
-    if (is_command(words, "config", "set") && count > 2 && count % 2 == 0)
-        return set_options(m, count - 2, words + 2);
-    if (is_command(words, "config", "get") && count == 3) return get_option(m, words[2]);
-    return 2;
+static int run_config(const struct ctl *c, const struct members *m, int count, char **words) {
+    if (strcmp(words[0], "set") == 0 && count > 1 && count % 2 == 1)
+        return set_options(m, count - 1, words + 1);
+    if (strcmp(words[0], "get") == 0 && count == 2) return get_option(m, words[1]);
+    return CTL_USAGE;
 }
 
-int ctl_shared_run(struct ctl_link *link, struct resp_credentials server_login,
-                   bool (*confirm)(const void *arg), const void *arg, int count, char **words) {
-    struct members m = {.link = link};
-    int code = count < 2 ? 2 : 1;
-    if (count >= 2 && fetch_members(&m)) {
-        link->login = server_login;
-        code = dispatch(&m, confirm, arg, count, words);
+static int run_on_members(struct ctl *c, int (*run)(const struct ctl *, const struct members *, int, char **),
+                          int count, char **words) {
+    struct members m = {.link = &c->link};
+    int code = 1;
+    if (fetch_members(&m)) {
+        c->link.login = c->server_login;
+        code = run(c, &m, count, words);
     }
-    if (code == 2)
-        fputs("Usage: torc-ctl [options] command, where the command is one of these:\n" CTL_SHARED_USAGE,
-              stderr);
     texts_clear(&m.addresses);
     return code;
+}
+
+int ctl_user(struct ctl *c, int count, char **words) {
+    return run_on_members(c, run_user, count, words);
+}
+
+int ctl_config(struct ctl *c, int count, char **words) {
+    return run_on_members(c, run_config, count, words);
 }

@@ -1,9 +1,10 @@
 /* Builds the snapshot from SENTINEL RECORD, MASTER, REPLICAS and SENTINELS, and prints it as text or JSON.
  * The record says what should exist; the other replies say what the sentinel observes. The problems
  * and notices come from SENTINEL HEALTH. */
-#include "utils/ctl_view.h"
+#include "ctl/core/view.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "ctl/core/json.h"
 #include <stdio.h>
 
 static int64_t number_field(struct slice reply, const char *name) {
@@ -247,18 +248,6 @@ void view_print(const struct view *v, struct buf *out) {
     if (v->findings.problem_count == 0) buf_append_str(out, "Nothing is wrong.\n");
 }
 
-static void print_text(struct buf *out, const char *text) {
-    buf_append_char(out, '"');
-    for (; *text; text++)
-        if (*text == '"' || *text == '\\')
-            buf_printf(out, "\\%c", *text);
-        else if ((unsigned char)*text < ' ')
-            buf_printf(out, "\\u%04x", *text);
-        else
-            buf_append_char(out, *text);
-    buf_append_char(out, '"');
-}
-
 static const char *answers_json(bool known, bool down) {
     return !known ? "null" : down ? "false" : "true";
 }
@@ -266,7 +255,7 @@ static const char *answers_json(bool known, bool down) {
 static void print_members_json(const struct record_group *g, const struct member_view *m, struct buf *out) {
     for (unsigned k = 0; k < g->member_count; k++) {
         buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", k ? ", " : "", g->members[k].id);
-        print_text(out, g->members[k].host);
+        json_quote(out, g->members[k].host);
         buf_printf(out, ", \"port\": %u, \"role\": \"%s\", \"answers\": %s, \"copying\": %s, \"lag_bytes\": ",
                    g->members[k].port, m[k].primary ? "primary" : "replica",
                    answers_json(m[k].known, m[k].down), m[k].away && !m[k].down ? "true" : "false");
@@ -286,7 +275,7 @@ static void print_lines_json(const struct findings *found, bool notices, struct 
         if ((f->kind == FINDING_NOTICE) != notices) continue;
         buf_printf(&line, "%s%s%s", f->text, f->fix[0] ? " " : "", f->fix);
         buf_append_str(out, separator);
-        print_text(out, buf_cstr(&line));
+        json_quote(out, buf_cstr(&line));
         buf_deinit(&line);
         separator = ", ";
     }
@@ -296,11 +285,11 @@ static void print_findings_json(const struct findings *found, struct buf *out) {
     for (unsigned i = 0; i < found->count; i++) {
         const struct finding *f = &found->all[i];
         buf_printf(out, "%s{\"kind\": \"%s\", \"group\": ", i ? ", " : "", finding_kind_name(f->kind));
-        print_text(out, f->group);
+        json_quote(out, f->group);
         buf_append_str(out, ", \"text\": ");
-        print_text(out, f->text);
+        json_quote(out, f->text);
         buf_append_str(out, ", \"fix\": ");
-        print_text(out, f->fix);
+        json_quote(out, f->fix);
         buf_append_char(out, '}');
     }
 }
@@ -312,7 +301,7 @@ void view_print_json(const struct view *v, struct buf *out) {
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
         buf_append_str(out, i ? ", {\"name\": " : "{\"name\": ");
-        print_text(out, g->name);
+        json_quote(out, g->name);
         buf_printf(out, ", \"epoch\": %llu, \"acks\": %u, \"slots\": \"", (unsigned long long)g->epoch,
                    g->acks);
         print_slots(r, i, out);
@@ -324,7 +313,7 @@ void view_print_json(const struct view *v, struct buf *out) {
     buf_append_str(out, "], \"sentinels\": [");
     for (unsigned i = 0; i < r->sentinel_count; i++) {
         buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", i ? ", " : "", r->sentinels[i].id);
-        print_text(out, r->sentinels[i].host);
+        json_quote(out, r->sentinels[i].host);
         buf_printf(out, ", \"port\": %u, \"answers\": %s}", r->sentinels[i].port,
                    answers_json(v->sentinels_known, v->sentinel_down[i]));
     }

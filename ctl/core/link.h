@@ -1,4 +1,4 @@
-/* A blocking RESP connection for torc-ctl. It talks to one sentinel at a time and waits for each reply. */
+/* A blocking RESP connection for torc-ctl. It talks to one process at a time and waits for each reply. */
 #ifndef TORC_CTL_LINK_H
 #define TORC_CTL_LINK_H
 
@@ -29,6 +29,9 @@ bool ctl_link_reach(struct ctl_link *l, const char *address, int64_t timeout_ms)
 const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count);
 const struct buf *ctl_command(struct ctl_link *l, ...)
     __attribute__((sentinel)); /* the same, with C strings ended by NULL */
+/* Returns false for a missing reply or an error reply, and leaves the reason in l->why. */
+bool ctl_is_ok(struct ctl_link *l, const struct buf *reply);
+bool ctl_reply_contains(const struct buf *reply, const char *text); /* `reply` may be NULL */
 /* Returns the value of `name` in a reply of name-value pairs, or "" if it is missing. `out` holds the
  * text. */
 const char *ctl_field(struct slice reply, const char *name, struct buf *out);

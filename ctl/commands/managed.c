@@ -1,5 +1,5 @@
 /* The option makes a server without a record reject clients, so it is set only once the server has one. */
-#include "utils/ctl_managed.h"
+#include "ctl/commands/managed.h"
 #include "common/record/record.h"
 #include "common/slots/slot_map.h"
 #include <stdio.h>
@@ -8,18 +8,11 @@
 #define TRIES_MAX 150
 #define REACH_MS  1000 /* a server that is down may be added too */
 
-static bool is_ok(struct ctl_link *l, const struct buf *reply) {
-    if (reply && reply->ptr[0] == '-')
-        snprintf(l->why, sizeof(l->why), "%.*s", (int)(reply->len < 190 ? reply->len - 3 : 190),
-                 reply->ptr + 1);
-    return reply && reply->ptr[0] != '-';
-}
-
 static bool wait_for_record(struct ctl_link *l) {
     for (int tries = 0; tries < TRIES_MAX; tries++) {
         const struct buf *reply = ctl_command(l, "GUARD", "STATUS", NULL);
         struct buf text = {0};
-        if (!is_ok(l, reply)) return false;
+        if (!ctl_is_ok(l, reply)) return false;
         bool adopted = ctl_field(buf_slice(reply), "group", &text)[0] != '\0';
         buf_deinit(&text);
         if (adopted) return true;
@@ -31,8 +24,8 @@ static bool wait_for_record(struct ctl_link *l) {
 
 static void mark(struct ctl_link *l, const char *at) {
     if (ctl_link_open(l, at) && wait_for_record(l) &&
-        is_ok(l, ctl_command(l, "CONFIG", "SET", "sentinel-managed", "yes", NULL))) {
-        if (is_ok(l, ctl_command(l, "CONFIG", "REWRITE", NULL))) return;
+        ctl_is_ok(l, ctl_command(l, "CONFIG", "SET", "sentinel-managed", "yes", NULL))) {
+        if (ctl_is_ok(l, ctl_command(l, "CONFIG", "REWRITE", NULL))) return;
         /* INFO must not show a protection that the next start would lack. */
         char why[sizeof(l->why)];
         memcpy(why, l->why, sizeof(why));
@@ -52,7 +45,7 @@ static bool is_marked(struct ctl_link *l, const char *at) {
         ctl_link_open(l, at) ? ctl_command(l, "CONFIG", "GET", "sentinel-managed", NULL) : NULL;
     struct buf text = {0};
     bool marked =
-        is_ok(l, reply) && strcmp(ctl_field(buf_slice(reply), "sentinel-managed", &text), "yes") == 0;
+        ctl_is_ok(l, reply) && strcmp(ctl_field(buf_slice(reply), "sentinel-managed", &text), "yes") == 0;
     buf_deinit(&text);
     return marked;
 }
@@ -64,7 +57,7 @@ bool ctl_is_foreign(struct ctl_link *l, const struct resp_credentials *server_lo
     l->login = *server_login;
     const struct buf *reply =
         ctl_link_reach(l, at, REACH_MS) ? ctl_command(l, "GUARD", "STATUS", NULL) : NULL;
-    bool member = is_ok(l, reply) && ctl_field(buf_slice(reply), "member-id", &text)[0];
+    bool member = ctl_is_ok(l, reply) && ctl_field(buf_slice(reply), "member-id", &text)[0];
     uint64_t its =
         member ? record_parse_deployment(slice_of(ctl_field(buf_slice(reply), "deployment", &text))) : 0;
     bool foreign = deployment && its && its != deployment;

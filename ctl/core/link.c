@@ -1,6 +1,6 @@
 /* Makes the asynchronous RESP client blocking: each call runs a private event loop until the result
  * arrives or the timeout has passed. */
-#include "utils/ctl_link.h"
+#include "ctl/core/link.h"
 #include "common/slots/slot_map.h"
 #include <stdarg.h>
 #include <stdio.h>
@@ -110,6 +110,17 @@ bool ctl_link_reach(struct ctl_link *l, const char *address, int64_t timeout_ms)
                  l->login.password ? "rejects the login: the user or password is wrong"
                                    : "requires a password");
     return reply && !l->login_rejected;
+}
+
+bool ctl_is_ok(struct ctl_link *l, const struct buf *reply) {
+    if (reply && reply->ptr[0] == '-')
+        snprintf(l->why, sizeof(l->why), "%.*s", (int)(reply->len < 190 ? reply->len - 3 : 190),
+                 reply->ptr + 1);
+    return reply && reply->ptr[0] != '-';
+}
+
+bool ctl_reply_contains(const struct buf *reply, const char *text) {
+    return reply && memmem(reply->ptr, reply->len, text, strlen(text));
 }
 
 const char *ctl_field(struct slice reply, const char *name, struct buf *out) {

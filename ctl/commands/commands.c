@@ -1,0 +1,38 @@
+/* The table of commands, in the order of --help. */
+#include "ctl/commands/commands.h"
+
+const struct ctl_command ctl_commands[] = {
+    {"status", ctl_status, 0, 0, CTL_NEEDS_SENTINEL,
+     "status\tshow the servers, their roles, and any problems\n"},
+    {"check", ctl_check, 0, 0, CTL_NEEDS_SENTINEL,
+     "check\tlike status, but exit with 1 if there is a problem\n"},
+    {"create", ctl_create, 0, -1, CTL_HAS_DRY_RUN,
+     "create group=primary[,replica…] …\tcreate a deployment from running servers; the groups split the "
+     "slots\n"},
+    {"add", ctl_add, 2, 2, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+     "add group host:port\tmake a server a replica of the group; its data is discarded\n"},
+    {"remove", ctl_remove, 1, 2, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+     "remove group [host:port]\tstop managing a replica or the whole group; servers keep running\n"},
+    {"failover", ctl_failover, 1, 2, CTL_NEEDS_SENTINEL,
+     "failover group\tpromote a replica without losing writes\n"
+     "failover group --force\tpromote even if acknowledged writes may be lost\n"},
+    {"acks", ctl_acks, 2, 2, CTL_NEEDS_SENTINEL,
+     "acks group number\tset how many replicas must have a write before it is acknowledged\n"},
+    {"slots", ctl_slots, 2, 3, CTL_NEEDS_SENTINEL,
+     "slots group ranges\tset the slots that the group owns, such as 0-5460,9000\n"
+     "slots group ranges --force\tthe same, even if it hides keys (--yes too)\n"},
+    {"user", ctl_user, 1, -1, CTL_NEEDS_SENTINEL | CTL_RAW_WORDS,
+     "user set name rule…\tcreate or change a user on all members, as ACL SETUSER does\n"
+     "user delete name…\tdelete users on all members\n"
+     "user list\tprint the users\n"
+     "user sync host:port\tgive all members the users that this member has\n"},
+    {"config", ctl_config, 1, -1, CTL_NEEDS_SENTINEL | CTL_RAW_WORDS,
+     "config set option value …\tset options on all members\n"
+     "config get option\tprint each member's value\n"},
+    {"recover", ctl_recover, 0, -1, 0,
+     "recover [host:port …]\trebuild the sentinels' lost register from the servers\n"
+     "recover --new-id host:port …\tmake a new deployment of these clones of servers\n"},
+    {"export", ctl_export, 0, 0, CTL_NEEDS_SENTINEL,
+     "export\tprint the record that the sentinels agreed on\n"},
+    {0},
+};

@@ -1,0 +1,35 @@
+/* The commands of torc-ctl. A new one is a file in this folder, its declaration here, and a row in
+ * commands.c. */
+#ifndef TORC_CTL_COMMANDS_H
+#define TORC_CTL_COMMANDS_H
+
+#include "ctl/core/ctl.h"
+
+/* `words` are the arguments after the command's name, without the common options. Returns the exit code. */
+typedef int ctl_command_fn(struct ctl *c, int count, char **words);
+
+enum {
+    CTL_NEEDS_SENTINEL = 1, /* c->link is connected to a sentinel before the command runs */
+    CTL_HAS_DRY_RUN = 2,    /* it changes nothing before ctl_confirm; other commands refuse --dry-run */
+    CTL_RAW_WORDS = 4,      /* its arguments may look like options, so common options must precede its name */
+};
+
+struct ctl_command {
+    const char *name;
+    ctl_command_fn *run;
+    int words_min, words_max; /* words_max -1: any number */
+    unsigned flags;
+    const char *usage; /* a line "syntax\tpurpose\n" for each form */
+};
+
+extern const struct ctl_command ctl_commands[]; /* ends with {0} */
+
+ctl_command_fn ctl_status, ctl_check, ctl_export;
+ctl_command_fn ctl_create;
+ctl_command_fn ctl_add, ctl_remove, ctl_acks;
+ctl_command_fn ctl_failover;
+ctl_command_fn ctl_slots;
+ctl_command_fn ctl_user, ctl_config;
+ctl_command_fn ctl_recover;
+
+#endif

@@ -1,0 +1,164 @@
+/* `torc-ctl create`: makes groups of running servers. It is the only command that contacts all sentinels. */
+#include "common/base/mem.h"
+#include "ctl/commands/commands.h"
+#include "ctl/commands/managed.h"
+#include "ctl/core/view.h"
+#include <stdio.h>
+
+struct plan {
+    char name[RECORD_NAME_MAX + 1];
+    const char *members; /* "host:port,host:port": the primary first */
+    char slots[32];      /* "" if the deployment has only one group */
+};
+
+static bool read_plan(struct plan *p, const char *word) {
+    const char *equals = strchr(word, '=');
+    if (equals == NULL || equals == word || (size_t)(equals - word) > RECORD_NAME_MAX || equals[1] == '\0')
+        return false;
+    snprintf(p->name, sizeof(p->name), "%.*s", (int)(equals - word), word);
+    p->members = equals + 1;
+    return true;
+}
+
+static void show_plan(const struct plan *p) {
+    const char *rest = p->members;
+    char at[SLOT_MAP_HOST_MAX + 16];
+    printf("%s%s%s\n", p->name, p->slots[0] ? ": slots " : "", p->slots);
+    for (bool first = true; ctl_next_item(&rest, at, sizeof(at)); first = false)
+        printf("  %s  %s%s\n", first ? "primary" : "replica", at,
+               first ? "" : "  its current data will be replaced");
+}
+
+static unsigned count_sentinels(const struct ctl *c) {
+    const char *rest = c->sentinels;
+    char at[SLOT_MAP_HOST_MAX + 16];
+    unsigned count = 0;
+    while (ctl_next_item(&rest, at, sizeof(at)))
+        count++;
+    return count;
+}
+
+static bool set_if_given(struct ctl *c, const char *group, const char *option, const char *value) {
+    return value == NULL ||
+           ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "SET", group, option, value, NULL));
+}
+
+/* Sends SENTINEL MONITOR to every sentinel, because they find each other through the primary. */
+static bool monitor(struct ctl *c, const struct plan *p) {
+    const char *rest = c->sentinels, *members = p->members;
+    char at[SLOT_MAP_HOST_MAX + 16], primary[SLOT_MAP_HOST_MAX + 16], quorum[12];
+    ctl_next_item(&members, primary, sizeof(primary));
+    snprintf(quorum, sizeof(quorum), "%u", count_sentinels(c) / 2 + 1);
+    while (ctl_next_item(&rest, at, sizeof(at))) {
+        if (!ctl_link_reach(&c->link, at, CTL_GIVE_UP_MS)) return false;
+        if (!ctl_send_with_address(c, "MONITOR", p->name, primary, quorum) &&
+            !strstr(c->link.why, "Duplicate"))
+            return false;
+        if (!set_if_given(c, p->name, "auth-user", c->server_login.user) ||
+            !set_if_given(c, p->name, "auth-pass", c->server_login.password))
+            return false;
+        /* An older sentinel rejects the option, and does not need it. */
+        if (!ctl_command(&c->link, "SENTINEL", "SET", p->name, "first-start", "yes", NULL)) return false;
+    }
+    return true;
+}
+
+/* Whether the record contains the group and at least as many sentinels as were named. */
+static bool is_recorded(struct ctl *c, const char *group) {
+    struct view v;
+    bool there = view_fetch(&v, &c->link) && record_group(&v.record, slice_of(group)) &&
+                 v.record.sentinel_count >= count_sentinels(c);
+    view_deinit(&v);
+    return there;
+}
+
+static bool primary_rejects_login(struct ctl *c, const char *group) {
+    if (!ctl_reply_contains(ctl_command(&c->link, "SENTINEL", "MASTER", group, NULL), "login-error"))
+        return false;
+    snprintf(c->link.why, sizeof(c->link.why), "its primary %s (--server-password, --server-user)",
+             c->server_login.password ? "rejects the login: the user or password is wrong"
+                                      : "requires a password");
+    return true;
+}
+
+/* A server in cluster mode serves only the slots that it owns, so the only group needs all of them. */
+static bool needs_all_slots(struct ctl *c, const char *group) {
+    struct view v;
+    bool alone = view_fetch(&v, &c->link) && v.record.group_count == 1 && v.record.owner == NULL;
+    view_deinit(&v);
+    for (int tries = 0; alone && tries < CTL_RELEASE_TRIES_MAX; tries++) {
+        const struct buf *info = ctl_command(&c->link, "SENTINEL", "INFO-CACHE", group, NULL);
+        if (info == NULL || ctl_reply_contains(info, "run_id:"))
+            return ctl_reply_contains(info, "cluster_enabled:1");
+        ctl_sleep(&c->link, CTL_POLL_MS);
+    }
+    return false;
+}
+
+static bool make_group(struct ctl *c, const struct plan *p) {
+    const char *rest = p->members;
+    char at[SLOT_MAP_HOST_MAX + 16];
+    if (!monitor(c, p)) return false;
+    for (int tries = 0; !is_recorded(c, p->name); tries++) {
+        if (primary_rejects_login(c, p->name)) return false;
+        if (tries == CTL_TRIES_MAX) {
+            snprintf(c->link.why, sizeof(c->link.why),
+                     "the sentinels have not agreed on the group; check their logs, and that they can reach "
+                     "its primary");
+            return false;
+        }
+        ctl_sleep(&c->link, CTL_POLL_MS);
+    }
+    ctl_next_item(&rest, at, sizeof(at));
+    while (ctl_next_item(&rest, at, sizeof(at)))
+        if (!ctl_send_with_address(c, "ADD", p->name, at, NULL)) return false;
+    const char *slots = p->slots[0] == '\0' && needs_all_slots(c, p->name) ? "0-16383" : p->slots;
+    return slots[0] == '\0' ||
+           ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "SLOTS", p->name, slots, NULL));
+}
+
+/* Whether the sentinels already have a group that `words` do not name. Its slots must stay where they are. */
+static bool has_other_groups(struct ctl *c, int count, char **words) {
+    struct view v;
+    struct plan p;
+    unsigned named = 0;
+    if (!ctl_connect_sentinel(c)) return false;
+    bool known = view_fetch(&v, &c->link);
+    for (int i = 0; known && i < count; i++)
+        named += read_plan(&p, words[i]) && record_group(&v.record, slice_of(p.name));
+    bool others = known && v.record.group_count > named;
+    view_deinit(&v);
+    return others;
+}
+
+int ctl_create(struct ctl *c, int count, char **words) {
+    struct plan *plans = mem_zalloc(((size_t)count + 1) * sizeof(*plans));
+    int code = 1, made = 0;
+    bool adds_to_others = count > 1 && has_other_groups(c, count, words);
+    if (count == 0) ctl_fail("create", "give at least one group, such as one=10.0.0.1:6379,10.0.0.2:6379");
+    for (int i = 0; i < count; i++) {
+        if (!read_plan(&plans[i], words[i])) {
+            ctl_fail(words[i], "a group is name=host:port,host:port, its primary first");
+            goto end;
+        }
+        if (count > 1 && !adds_to_others)
+            snprintf(plans[i].slots, sizeof(plans[i].slots), "%d-%d", SLOTS_COUNT * i / count,
+                     SLOTS_COUNT * (i + 1) / count - 1);
+        show_plan(&plans[i]);
+    }
+    if (count == 0) goto end;
+    if (!ctl_confirm(c)) {
+        code = ctl_declined(c);
+        goto end;
+    }
+    while (made < count && make_group(c, &plans[made])) {
+        printf("Created %s.\n", plans[made].name);
+        made++;
+    }
+    code = made < count ? ctl_fail(plans[made].name, c->link.why) : 0;
+    for (int i = 0; i < made; i++)
+        ctl_mark_managed(&c->link, &c->server_login, plans[i].members);
+end:
+    mem_free(plans);
+    return code;
+}

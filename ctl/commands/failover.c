@@ -1,0 +1,55 @@
+/* `torc-ctl failover`: asks the sentinels for a new primary, and waits until the group has one. */
+#include "common/record/record.h"
+#include "ctl/commands/commands.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+/* A group's epoch and the address of its primary. */
+struct primary_info {
+    uint64_t epoch;
+    char at[RECORD_HOST_MAX + 8];
+};
+
+static bool fetch_primary(struct ctl *c, const char *group, struct primary_info *out) {
+    const struct buf *reply = ctl_command(&c->link, "SENTINEL", "MASTER", group, NULL);
+    struct buf host = {0}, text = {0};
+    if (!ctl_is_ok(&c->link, reply)) return false;
+    out->epoch = strtoull(ctl_field(buf_slice(reply), "config-epoch", &text), NULL, 10);
+    snprintf(out->at, sizeof(out->at), "%s:%s", ctl_field(buf_slice(reply), "ip", &host),
+             ctl_field(buf_slice(reply), "port", &text));
+    buf_deinit(&host);
+    buf_deinit(&text);
+    return true;
+}
+
+/* Returns only when the new primary is in place, so that a script can stop the old one next. */
+int ctl_failover(struct ctl *c, int count, char **words) {
+    bool forced = false;
+    const struct ctl_option options[] = {{"--force", .flag = &forced}, {0}};
+    if (!ctl_take_options(options, &count, words) || count != 1) return CTL_USAGE;
+    const char *group = words[0];
+    struct primary_info old, now;
+    if (!fetch_primary(c, group, &old)) return ctl_fail(group, c->link.why);
+    if (forced)
+        printf("The most up-to-date server of %s will become its primary. Writes that only unreachable "
+               "servers have are "
+               "lost for good, even if they were acknowledged.\n",
+               group);
+    else
+        printf("A replica will replace %s, the primary of %s.\n", old.at, group);
+    if (forced && !ctl_confirm(c)) return 1;
+    if (!ctl_is_ok(&c->link,
+                   ctl_command(&c->link, "SENTINEL", "FAILOVER", group, forced ? "FORCE" : NULL, NULL)))
+        return ctl_fail(group, c->link.why);
+    now = old;
+    for (int tries = 0; now.epoch == old.epoch; tries++) {
+        if (tries == CTL_TRIES_MAX)
+            return ctl_fail(group, "it has no new primary yet; 'torc-ctl status' shows what is missing");
+        ctl_sleep(&c->link, CTL_POLL_MS);
+        if (!fetch_primary(c, group, &now)) return ctl_fail(group, c->link.why);
+    }
+    if (!forced && strcmp(now.at, old.at) == 0)
+        return ctl_fail(group, "no replica caught up in time, so the primary stays");
+    printf("%s is the primary now.\n", now.at);
+    return 0;
+}

@@ -1,0 +1,133 @@
+/* What all commands share. With --json, standard output holds only JSON, so sentences go to standard error.
+ */
+#include "ctl/core/ctl.h"
+#include "common/slots/slot_map.h"
+#include <stdio.h>
+
+#define SKIP_AFTER_MS 1000 /* a sentinel that takes longer is skipped, if another one answers */
+
+int ctl_fail(const char *what, const char *why) {
+    fprintf(stderr, "torc-ctl: %s: %s\n", what, why);
+    return 1;
+}
+
+bool ctl_next_item(const char **rest, char *out, size_t size) {
+    size_t len = strcspn(*rest, ",");
+    if (len == 0) return false;
+    snprintf(out, size, "%.*s", (int)len, *rest);
+    *rest += len + ((*rest)[len] == ',');
+    return true;
+}
+
+/* Connects to the first sentinel that has a majority, or else to the first that answers.
+ * Sets *slow if a sentinel was skipped for lack of an answer. */
+static bool connect_within(struct ctl *c, int64_t timeout_ms, bool *slow) {
+    const char *rest = c->sentinels;
+    char at[SLOT_MAP_HOST_MAX + 16], fallback[sizeof(at)] = "", rejected[sizeof(c->link.why)] = "";
+    while (ctl_next_item(&rest, at, sizeof(at))) {
+        if (ctl_link_reach(&c->link, at, timeout_ms)) {
+            if (!ctl_reply_contains(ctl_command(&c->link, "INFO", "sentinel", NULL),
+                                    "sentinel_majority:lost"))
+                return true;
+            if (fallback[0] == '\0') memcpy(fallback, at, sizeof(at));
+        }
+        if (c->link.login_rejected) memcpy(rejected, c->link.why, sizeof(rejected));
+        *slow |= c->link.timed_out;
+    }
+    if (fallback[0]) return ctl_link_reach(&c->link, fallback, timeout_ms);
+    if (rejected[0] == '\0') return false;
+    snprintf(c->link.why, sizeof(c->link.why), "%.170s (-a, --user)", rejected);
+    c->link.login_rejected = true;
+    return false;
+}
+
+bool ctl_connect_sentinel(struct ctl *c) {
+    bool slow = false;
+    if (connect_within(c, SKIP_AFTER_MS, &slow)) return true;
+    return slow && !c->link.login_rejected && connect_within(c, CTL_GIVE_UP_MS, &slow);
+}
+
+int ctl_no_sentinel(const struct ctl *c) {
+    return ctl_fail(c->link.login_rejected ? "cannot log in" : "no sentinel answers", c->link.why);
+}
+
+bool ctl_server_link_init(const struct ctl *c, struct ctl_link *l) {
+    *l = (struct ctl_link){.login = c->server_login.password ? c->server_login : c->link.login,
+                           .tls.conf = c->link.tls.conf,
+                           .use_tls = c->link.use_tls};
+    return ctl_link_init(l);
+}
+
+void ctl_say(const struct ctl *c, const char *format, ...) {
+    FILE *out = c->json ? stderr : stdout;
+    va_list args;
+    va_start(args, format);
+    vfprintf(out, format, args);
+    va_end(args);
+    fflush(out);
+}
+
+bool ctl_confirm(const struct ctl *c) {
+    char answer[8] = "";
+    if (c->dry_run) {
+        ctl_say(c, "This is a dry run; nothing was changed.\n");
+        return false;
+    }
+    if (c->yes) return true;
+    ctl_say(c, "Continue? [y/N] ");
+    return fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+}
+
+int ctl_declined(const struct ctl *c) {
+    return !c->dry_run;
+}
+
+bool ctl_send_with_address(struct ctl *c, const char *word, const char *group, const char *at,
+                           const char *more) {
+    char host[SLOT_MAP_HOST_MAX + 1], digits[8];
+    uint16_t port;
+    if (!slot_map_parse_address(slice_of(at), host, &port)) {
+        snprintf(c->link.why, sizeof(c->link.why), "'%.100s' is not host:port", at);
+        return false;
+    }
+    snprintf(digits, sizeof(digits), "%u", port);
+    return ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", word, group, host, digits, more, NULL));
+}
+
+int ctl_report(struct ctl *c, const char *what, const struct buf *reply) {
+    if (!ctl_is_ok(&c->link, reply)) return ctl_fail(what, c->link.why);
+    puts("Done.");
+    return 0;
+}
+
+static const struct ctl_option *find_option(const struct ctl_option *options, const char *word) {
+    for (; options->name; options++)
+        if (strcmp(options->name, word) == 0) return options;
+    return NULL;
+}
+
+int ctl_take_option(const struct ctl_option *options, int count, char **words) {
+    const struct ctl_option *option = find_option(options, words[0]);
+    if (option == NULL || (option->value && count < 2)) return 0;
+    if (option->value)
+        *option->value = words[1];
+    else
+        *option->flag = true;
+    return option->value ? 2 : 1;
+}
+
+bool ctl_take_options(const struct ctl_option *options, int *count, char **words) {
+    int kept = 0;
+    for (int i = 0; i < *count;) {
+        int taken = ctl_take_option(options, *count - i, words + i);
+        if (taken == 0 && strncmp(words[i], "--", 2) == 0) {
+            ctl_fail(words[i],
+                     find_option(options, words[i]) ? "it needs a value" : "the command has no such option");
+            return false;
+        }
+        if (taken == 0) words[kept++] = words[i++];
+        i += taken;
+    }
+    *count = kept;
+    return true;
+}

@@ -1,0 +1,65 @@
+/* What every command of torc-ctl gets: the common options, a connection for the sentinels, and the ways to
+ * talk to the operator. */
+#ifndef TORC_CTL_CTL_H
+#define TORC_CTL_CTL_H
+
+#include "ctl/core/link.h"
+
+#define CTL_USAGE 2 /* the exit code for wrong arguments; main then prints the command's usage */
+
+#define CTL_POLL_MS           100 /* interval for polling whether the sentinels are done */
+#define CTL_TRIES_MAX         200
+#define CTL_RELEASE_TRIES_MAX 30 /* enough for a failover of a slot's former owner */
+#define CTL_GIVE_UP_MS        5000
+
+struct ctl {
+    struct ctl_link link; /* to a sentinel */
+    char *sentinels;      /* "host:port,host:port" */
+    struct resp_credentials server_login;
+    bool json, yes, dry_run;
+};
+
+/* --- the operator --- */
+
+/* Prints "torc-ctl: what: why" to standard error, and returns the exit code 1. */
+int ctl_fail(const char *what, const char *why);
+/* Prints a text for a human reader: to standard output, or with --json to standard error. */
+void ctl_say(const struct ctl *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Call it after describing a change and before making it. Returns whether to go on: never with --dry-run,
+ * always with --yes, and otherwise if the operator answers yes. */
+bool ctl_confirm(const struct ctl *c);
+/* The exit code after ctl_confirm returned false: 0 for a dry run, otherwise 1. */
+int ctl_declined(const struct ctl *c);
+/* Prints "Done." or the error of a reply on c->link, and returns the exit code. */
+int ctl_report(struct ctl *c, const char *what, const struct buf *reply);
+
+/* --- arguments --- */
+
+/* An option sets `flag`, or stores the next word in `value`. A table of options ends with {0}. */
+struct ctl_option {
+    const char *name;
+    bool *flag;
+    char **value;
+};
+
+/* Applies the option at words[0]. Returns the number of words used, or 0 if it is none of `options`. */
+int ctl_take_option(const struct ctl_option *options, int count, char **words);
+/* Applies the options among `words` and removes them. Prints an error and returns false if another word
+ * begins with "--". */
+bool ctl_take_options(const struct ctl_option *options, int *count, char **words);
+/* Copies the next item of a comma-separated list to `out`. Returns false at the end. */
+bool ctl_next_item(const char **rest, char *out, size_t size);
+
+/* --- connections --- */
+
+/* Connects c->link to the first sentinel that has a majority, or else to the first that answers. */
+bool ctl_connect_sentinel(struct ctl *c);
+/* Prints why ctl_connect_sentinel failed, and returns the exit code. */
+int ctl_no_sentinel(const struct ctl *c);
+/* Sends SENTINEL <word> <group> <host> <port> [<more>]. On failure, sets c->link.why. */
+bool ctl_send_with_address(struct ctl *c, const char *word, const char *group, const char *at,
+                           const char *more);
+/* Initialises a further link for servers, with their login (or else the sentinels') and the TLS options. */
+bool ctl_server_link_init(const struct ctl *c, struct ctl_link *l);
+
+#endif

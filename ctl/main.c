@@ -1,0 +1,124 @@
+/* torc-ctl: creates a deployment from running servers, shows its state, and changes it.
+ *
+ * This file reads the common options, finds the command in the table, and runs it. */
+#include "common/base/version.h"
+#include "ctl/commands/commands.h"
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define SYNTAX_COLUMNS 36
+
+static const char usage_head[] = "Usage: torc-ctl [-s sentinel[,sentinel…]] [--user name] [-a password] "
+                                 "[--tls …] [--json] [--yes] command\n\n";
+static const char usage_tail[] =
+    "\n"
+    "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations, and --dry-run shows a\n"
+    "change without making it. For TLS, use --tls with --cacert file, --cert file, --key file as in\n"
+    "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
+    "them to each sentinel.\n";
+
+static void print_forms(const struct ctl_command *command, FILE *out) {
+    for (const char *line = command->usage; *line;) {
+        int syntax_len = (int)strcspn(line, "\t"), line_len = (int)strcspn(line, "\n"), columns = 0;
+        for (int i = 0; i < syntax_len; i++)
+            columns += (line[i] & 0xc0) != 0x80; /* a character of UTF-8 counts once */
+        fprintf(out, "  %.*s%*s %.*s\n", syntax_len, line,
+                columns < SYNTAX_COLUMNS ? SYNTAX_COLUMNS - columns : 1, "", line_len - syntax_len - 1,
+                line + syntax_len + 1);
+        line += line_len + 1;
+    }
+}
+
+/* Prints the usage of one command, or of all if `command` is NULL. Returns `code`. */
+static int print_usage(const struct ctl_command *command, int code) {
+    FILE *out = code ? stderr : stdout;
+    fputs(usage_head, out);
+    for (const struct ctl_command *row = ctl_commands; row->name; row++)
+        if (command == NULL || row == command) print_forms(row, out);
+    if (command == NULL) fputs(usage_tail, out);
+    return code;
+}
+
+static const struct ctl_command *find_command(const char *name) {
+    for (const struct ctl_command *row = ctl_commands; row->name; row++)
+        if (strcmp(row->name, name) == 0) return row;
+    return NULL;
+}
+
+struct command_line {
+    const struct ctl_command *command; /* NULL: none was given */
+    int count;                         /* of the command's own words, which are moved to the front of argv */
+    bool help, version;
+};
+
+static bool read_command_line(struct ctl *c, struct command_line *line, int argc, char **argv) {
+    struct tls_conf *tls = &c->link.tls.conf;
+    const struct ctl_option options[] = {
+        {"-s", .value = &c->sentinels},
+        {"-a", .value = &c->link.login.password},
+        {"--user", .value = &c->link.login.user},
+        {"--server-user", .value = &c->server_login.user},
+        {"--server-password", .value = &c->server_login.password},
+        {"--tls", .flag = &c->link.use_tls},
+        {"--cacert", .value = &tls->ca_file},
+        {"--cert", .value = &tls->client_cert_file},
+        {"--key", .value = &tls->client_key_file},
+        {"--json", .flag = &c->json},
+        {"--yes", .flag = &c->yes},
+        {"--dry-run", .flag = &c->dry_run},
+        {"--help", .flag = &line->help},
+        {"-h", .flag = &line->help},
+        {"--version", .flag = &line->version},
+        {"-v", .flag = &line->version},
+        {0},
+    };
+    for (int at = 1; at < argc;) {
+        bool raw = line->command && (line->command->flags & CTL_RAW_WORDS);
+        int taken = raw ? 0 : ctl_take_option(options, argc - at, argv + at);
+        at += taken;
+        if (taken) continue;
+        if (line->command)
+            argv[line->count++] = argv[at];
+        else
+            line->command = find_command(argv[at]);
+        if (line->command == NULL) return false;
+        at++;
+    }
+    return true;
+}
+
+static int run(struct ctl *c, const struct ctl_command *command, int count, char **words) {
+    if (!ctl_link_init(&c->link)) return ctl_fail("cannot start the I/O engine", c->link.why);
+    bool ready = !(command->flags & CTL_NEEDS_SENTINEL) || ctl_connect_sentinel(c);
+    int code = ready ? command->run(c, count, words) : ctl_no_sentinel(c);
+    ctl_link_deinit(&c->link);
+    return code == CTL_USAGE ? print_usage(command, code) : code;
+}
+
+int main(int argc, char **argv) {
+    struct ctl c = {.sentinels = "127.0.0.1:26379", .link.login.password = getenv("REDISCLI_AUTH")};
+    struct command_line line = {0};
+    bool understood = read_command_line(&c, &line, argc, argv);
+    const struct ctl_command *command = line.command;
+    const struct tls_conf *tls = &c.link.tls.conf;
+    if (line.version) {
+        printf("torc-ctl %s\n", TORC_VERSION);
+        return 0;
+    }
+    if (line.help) return print_usage(command, 0);
+    if (!c.link.use_tls && (tls->ca_file || tls->client_cert_file || tls->client_key_file)) {
+        fputs("torc-ctl: --cacert, --cert and --key need --tls\n", stderr);
+        return CTL_USAGE;
+    }
+    if (!understood || command == NULL || line.count < command->words_min ||
+        (command->words_max >= 0 && line.count > command->words_max))
+        return print_usage(command, CTL_USAGE);
+    if (c.dry_run && !(command->flags & CTL_HAS_DRY_RUN)) {
+        ctl_fail(command->name, "it has no --dry-run; nothing was done");
+        return CTL_USAGE;
+    }
+    signal(SIGPIPE, SIG_IGN);
+    setvbuf(stdout, NULL, _IOLBF, 0); /* show each announcement before waiting, even in a pipe */
+    return run(&c, command, line.count, argv);
+}
