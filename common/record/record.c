@@ -112,6 +112,7 @@ void record_print(const struct record *r, struct buf *out) {
     for (unsigned i = 0; i < r->group_count; i++)
         print_group(&r->groups[i], out);
     print_slots(r, out);
+    move_print(&r->move, out);
     for (unsigned i = 0; i < r->forgotten_count; i++)
         buf_printf(out, "forgotten %s\n", r->forgotten[i]);
     buf_append_slice(out, buf_slice(&r->others));
@@ -121,9 +122,11 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
     print_head(r, out);
     if (g == NULL) return;
     for (unsigned i = 0; i < r->group_count; i++)
-        if (&r->groups[i] == g || r->groups[i].slots || r->groups[i].release_version)
+        if (&r->groups[i] == g || r->groups[i].slots || r->groups[i].release_version ||
+            move_involves(&r->move, r->groups[i].name))
             print_group(&r->groups[i], out);
     print_slots(r, out);
+    move_print(&r->move, out);
     buf_append_slice(out, buf_slice(&r->others));
 }
 

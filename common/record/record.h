@@ -12,6 +12,7 @@
  *      member <group> <member-id> <host:port> [away] [leaving]
  *      slots <group> 0-5460,9000
  *      releasing <group> <version> 100-199
+ *      move …                                     the latest slot migration (move_line.h)
  *      setting <group> <name> <value…>
  *
  * Ids are 40 hex digits, and setting values are quoted as in redis.conf. A `group` line precedes all other
@@ -35,6 +36,7 @@
 #include "common/base/buf.h"
 #include "common/base/slice.h"
 #include "common/record/generation.h"
+#include "common/record/move_line.h"
 #include "common/slots/slot_map.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -104,7 +106,8 @@ struct record {
     /* Owned; maps each slot to a group index or SLOT_MAP_NONE; may be NULL if no slot is assigned. */
     uint16_t *owner;
     uint16_t *releaser; /* owned, like `owner`: the former owner that may still serve the slot */
-    struct buf others;  /* unknown lines, preserved verbatim */
+    struct move move;
+    struct buf others; /* unknown lines, preserved verbatim */
 };
 
 /* Frees the contents and leaves an empty record. A zero-initialised record is empty too. */
@@ -118,7 +121,8 @@ bool record_parse(struct record *r, struct slice text, struct buf *error);
 /* Appends the record as text. Equal records print identically. */
 void record_print(const struct record *r, struct buf *out);
 /* Appends what a member of `g` needs, as a record of the same version: the sentinels, its own group, the
- * slots, and every group that owns or is releasing slots. `g` is NULL if the member's group was removed. */
+ * slots, the move, and every group that owns, releases or moves slots. `g` is NULL if the member's group was
+ * removed. */
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out);
 /* Reads just the version from the first line. Returns 0 if the text does not start like a record. */
 uint64_t record_version(struct slice text);

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/record/record.h"
+#include "common/record/words.h"
 #include <ctype.h>
 #include <stdio.h>
 
@@ -32,25 +33,8 @@ static bool fail(struct reader *r, const char *fmt, ...) {
 
 /* --- words --- */
 
-/* Consumes the next word and the spaces after it. Returns an empty slice at the end of the line. */
-static struct slice next_word(struct slice *rest) {
-    size_t len = 0;
-    while (len < rest->len && rest->ptr[len] != ' ')
-        len++;
-    struct slice word = {rest->ptr, len};
-    while (len < rest->len && rest->ptr[len] == ' ')
-        len++;
-    *rest = (struct slice){rest->ptr + len, rest->len - len};
-    return word;
-}
-
 static int shown_len(struct slice word) { /* limits how much of a word an error message quotes */
     return word.len < 64 ? (int)word.len : 64;
-}
-
-static bool take_number(struct slice *rest, uint64_t *out) {
-    struct slice word = next_word(rest);
-    return num_parse_uint64(word.ptr, word.len, out);
 }
 
 bool record_is_id(struct slice text) {
@@ -288,6 +272,18 @@ static bool take_setting(struct reader *r, struct slice rest) {
     return true;
 }
 
+/* A sentinel of an older release keeps this line even when it removes one of the groups. The move is then
+ * over. */
+static bool take_move(struct reader *r, struct slice rest) {
+    struct move *m = &r->record->move;
+    if (m->state != MOVE_NONE) return fail(r, "duplicate move");
+    if (!move_parse(m, rest)) return fail(r, "invalid move");
+    if (move_is_active(m) &&
+        !(map_get(&r->names, slice_of(m->source)) && map_get(&r->names, slice_of(m->target))))
+        m->state = m->state == MOVE_COPY ? MOVE_ABORTED : MOVE_DONE;
+    return true;
+}
+
 static bool take_line(struct reader *r, struct slice line) {
     struct slice rest = line, word = next_word(&rest);
     if (slice_eq(word, SLICE("version")))
@@ -305,6 +301,7 @@ static bool take_line(struct reader *r, struct slice line) {
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
     if (slice_eq(word, SLICE("slots"))) return take_slots(r, rest);
     if (slice_eq(word, SLICE("releasing"))) return take_releasing(r, rest);
+    if (slice_eq(word, SLICE("move"))) return take_move(r, rest);
     if (slice_eq(word, SLICE("setting"))) return take_setting(r, rest);
     buf_append_slice(&r->record->others, line);
     buf_append_char(&r->record->others, '\n');

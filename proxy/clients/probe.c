@@ -83,7 +83,7 @@ static void resume_waiting(struct clients *c, uint32_t place) {
 
 /* --- publishing the new owner --- */
 
-struct move {
+struct redirect {
     struct proposal proposal;
     struct clients *clients;
     uint16_t slot;
@@ -92,18 +92,18 @@ struct move {
 };
 
 static bool apply(struct proposal *p, struct topology **next) {
-    const struct move *move = LIST_OWNER(p, struct move, proposal);
+    const struct redirect *move = LIST_OWNER(p, struct redirect, proposal);
     return !(*next)->is_pool && topology_move(*next, move->slot, move->at);
 }
 
 static void known(struct proposal *p) {
-    struct move *move = LIST_OWNER(p, struct move, proposal);
+    struct redirect *move = LIST_OWNER(p, struct redirect, proposal);
     if (move->is_awaited) resume_waiting(move->clients, move->slot);
     mem_free_sized(move, sizeof(*move));
 }
 
 static void propose(struct clients *c, uint32_t place, const char *at, bool is_awaited) {
-    struct move *move = mem_zalloc(sizeof(*move));
+    struct redirect *move = mem_zalloc(sizeof(*move));
     move->proposal.apply = apply;
     move->proposal.known = known;
     move->clients = c;
