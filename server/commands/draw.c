@@ -1,6 +1,20 @@
 /* See draw.h. */
 #include "server/commands/draw.h"
 
+/* A script cannot be interrupted inside a command, so what it may draw with repetition is limited. */
+#define SCRIPT_DRAWS_MAX  (1u << 24)
+#define SCRIPT_DRAW_MB_MAX 128
+
+static bool fits_script(struct call *call, const struct draw *draw) {
+    struct resp_writer *reply = call->reply;
+    if (!draw->repeat || reply->limit_mb == 0) return true; /* only a script's replies have this limit */
+    if (reply->limit_mb > SCRIPT_DRAW_MB_MAX) reply->limit_mb = SCRIPT_DRAW_MB_MAX;
+    if (draw->count <= SCRIPT_DRAWS_MAX) return true;
+    resp_errorf(reply, "ERR value is out of range: a script may draw at most %u elements in one call",
+                SCRIPT_DRAWS_MAX);
+    return false;
+}
+
 bool draw_parse(struct call *call, const char *word, struct draw *out) {
     *out = (struct draw){.single = call->argc == 2, .count = 1};
     if (out->single) return true;
@@ -21,5 +35,5 @@ bool draw_parse(struct call *call, const char *word, struct draw *out) {
     }
     out->repeat = count < 0;
     out->count = out->repeat ? (size_t)-count : (size_t)count;
-    return true;
+    return fits_script(call, out);
 }

@@ -36,6 +36,15 @@ def test_replies_to_a_script_count_against_its_memory(sandbox):
 
 
 @pytest.mark.parametrize("command, key", DRAWS)
+def test_random_draws_of_a_script_are_limited_without_maxmemory(sandbox, command, key):
+    client = filled(sandbox.server())
+    with pytest.raises(redis.ResponseError, match="may draw at most 16777216 elements"):
+        client.eval("return redis.call('%s', '%s', -2^31)" % (command, key), 0)
+    with pytest.raises(redis.ResponseError, match=TOO_LARGE):
+        client.eval("return redis.call('%s', '%s', -2^24)" % (command, key), 0)
+
+
+@pytest.mark.parametrize("command, key", DRAWS)
 def test_random_draws_end_at_the_output_limit(sandbox, command, key):
     server = sandbox.server()
     client = filled(server)
