@@ -206,6 +206,10 @@ bool record_may_lead(const struct record_group *g, const char *run, bool managed
     return g->run[0] ? strcmp(g->run, run) == 0 : !managed;
 }
 
+bool record_primary_may_be_alone(const struct record_group *g, uint64_t version) {
+    return version < (uint64_t)record_setting_number(g, RECORD_FIRST_REPLICA, 0);
+}
+
 bool record_group_is_rebuilt(const struct record_group *g) {
     return strcmp(g->run, RECORD_NO_RUN) == 0;
 }

@@ -57,6 +57,8 @@
 /* "<epoch> <offset> crash|forced": that epoch began at that offset, without proof that its primary had every
  * acknowledged write. */
 #define RECORD_POSSIBLE_LOSS "possible-loss"
+/* The version that gave the group its first replica, until the primary is known to have that version. */
+#define RECORD_FIRST_REPLICA "first-replica-version"
 
 struct record_sentinel {
     char id[RECORD_ID_LEN + 1];
@@ -166,6 +168,10 @@ bool record_continues(const struct record_group *before, const struct record_gro
 /* Whether this run of the recorded primary may act as primary in the group's epoch. `managed` says that
  * the server had a record before this one. */
 bool record_may_lead(const struct record_group *g, const char *run, bool managed);
+
+/* Whether a primary that reported record `version` may still believe that it has no replica. Such a primary
+ * needs no lease, so nothing stops it from answering clients after a failover. */
+bool record_primary_may_be_alone(const struct record_group *g, uint64_t version);
 
 /* Whether the group has not failed over since the register was rebuilt. */
 bool record_group_is_rebuilt(const struct record_group *g);

@@ -125,7 +125,7 @@ static bool add_member(void *arg, struct record *r, struct buf *why) {
     const struct record_group *g = record_group(r, slice_of(change->group));
     change->already_applied = g && record_member_at(g, change->host, change->port);
     return !change->already_applied &&
-           record_add_member(r, change->group, change->id, change->host, change->port, why);
+           record_add_replica(r, change->group, change->id, change->host, change->port, why);
 }
 
 static void cmd_add(struct call *call) {

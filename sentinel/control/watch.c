@@ -293,6 +293,7 @@ enum repair_kind {
     REPAIR_READMIT,
     REPAIR_RELEASE,
     REPAIR_PROMISED,
+    REPAIR_FIRST_REPLICA,
     REPAIR_FORGET_LOSS
 };
 
@@ -314,6 +315,7 @@ static bool apply_repair(void *arg, struct record *r, struct buf *why) {
     case REPAIR_READMIT: return record_readmit_member(r, x->group, x->member, x->epoch, why);
     case REPAIR_RELEASE: return record_confirm_release(r, x->group, x->epoch, x->version, why);
     case REPAIR_PROMISED: return record_set_promised(r, x->group, x->epoch, x->promised, why);
+    case REPAIR_FIRST_REPLICA: return record_confirm_first_replica(r, x->group, x->epoch, x->version, why);
     case REPAIR_FORGET_LOSS: return record_set(r, x->group, RECORD_POSSIBLE_LOSS, NULL, why);
     case REPAIR_NONE: break;
     }
@@ -357,9 +359,12 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
         if (lost_its_disk(c, w, m)) return REPAIR_REPLACE;
         return g->members[m->index].away && caught_up ? REPAIR_READMIT : REPAIR_NONE;
     }
+    bool first_replica = record_setting(g, RECORD_FIRST_REPLICA) != NULL;
+    if (!s->guarded && first_replica) return REPAIR_FIRST_REPLICA;
     if (!s->guarded) return g->release_version ? REPAIR_RELEASE : REPAIR_NONE;
     if (s->state != MEMBER_LEADING || s->epoch != g->epoch) return REPAIR_NONE;
     if (g->run[0] == '\0') return REPAIR_RUN;
+    if (first_replica && !record_primary_may_be_alone(g, s->version)) return REPAIR_FIRST_REPLICA;
     if (g->release_version && s->version >= g->release_version) return REPAIR_RELEASE;
     if (s->promised != record_setting_number(g, RECORD_PROMISED, 0)) return REPAIR_PROMISED;
     int64_t stable_us = c->now_us - (w->promoted_us ? w->promoted_us : c->started_us);

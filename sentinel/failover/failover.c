@@ -112,6 +112,7 @@ static int64_t renewed_by_replicas_us(const struct failover *f) {
 static int64_t lease_ends_us(const struct failover *f) {
     if (has_stopped(f)) return f->began_us;
     if (is_real_redis(&f->members[f->primary])) return f->began_us;
+    if (f->primary_may_be_alone && !f->forced) return INT64_MAX;
     int64_t last_us = renewed_by_sentinels_us(f), replicas_us = renewed_by_replicas_us(f);
     if (replicas_us == INT64_MAX) return INT64_MAX;
     if (replicas_us > last_us) last_us = replicas_us;
@@ -460,6 +461,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         if (strcmp(m->id, g->primary) != 0) continue;
         f->primary = f->member_count;
         f->members_unconfirmed = m->guarded && observed[f->member_count].version < g->changed;
+        f->primary_may_be_alone = record_primary_may_be_alone(g, observed[f->member_count].version);
         memcpy(f->primary_run, m->run, sizeof(f->primary_run));
     }
     must(strcmp(f->members[f->primary].id, g->primary) == 0);
@@ -527,6 +529,8 @@ void failover_record(struct failover *f, const struct record *r, int64_t now_us)
         end(f, NULL);
     else if (g->changed != f->promotion.changed || r->configuration != f->promotion.configuration)
         end(f, "the group or the sentinels changed");
+    else if (record_setting(g, RECORD_FIRST_REPLICA) == NULL)
+        f->primary_may_be_alone = false;
     advance(f, now_us);
 }
 

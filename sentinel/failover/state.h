@@ -54,9 +54,10 @@ struct failover {
     bool forced; /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     bool propose, end_due;
-    bool awaits_all;          /* no member is chosen until all that are not away have reported */
-    bool members_unconfirmed; /* the primary may not know all of its recorded replicas yet */
-    bool any_priority;        /* planned: the replicas with the best priority did not catch up in time */
+    bool awaits_all;           /* no member is chosen until all that are not away have reported */
+    bool members_unconfirmed;  /* the primary may not know all of its recorded replicas yet */
+    bool primary_may_be_alone; /* it may know none of them, and then it needs no lease */
+    bool any_priority;         /* planned: the replicas with the best priority did not catch up in time */
     const char *why;
     unsigned sentinel_count, member_count, primary; /* `primary` is an index into `members` */
     struct failover_sentinel sentinels[RECORD_SENTINELS_MAX];

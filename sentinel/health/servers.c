@@ -128,6 +128,11 @@ static bool is_running(const struct health *h, const struct server *s) {
     return s && (answers(h, s) || health_member_condition(s, h->record));
 }
 
+static bool primary_may_be_alone(const struct health *h, const struct record_group *g) {
+    const struct observed_state *o = controller_observed_state(h->controller, g->primary);
+    return (o->guarded || o->run[0] == '\0') && record_primary_may_be_alone(g, o->version);
+}
+
 /* The harmless fix comes first. No other finding offers one that can lose writes while the group waits. */
 static void advise_on_lost_primary(const struct health *h, const struct record_group *g,
                                    struct findings *out) {
@@ -139,7 +144,11 @@ static void advise_on_lost_primary(const struct health *h, const struct record_g
                    m->port);
     }
     buf_append_str(&fix, fix.len ? ". " : "All its servers are running, so wait a moment. ");
-    if (record_fence_quorum(g))
+    if (primary_may_be_alone(h, g))
+        buf_append_str(&fix,
+                       "The primary has not learned of its first replica, so it may still serve clients "
+                       "without a lease. Make sure that it is stopped.");
+    else if (record_fence_quorum(g))
         buf_printf(
             &fix,
             "A failover needs complete data on %u of the replicas, or all members back with their files.",
@@ -341,5 +350,9 @@ void check_replicas(const struct health *h, const struct record_group *g, struct
         findings_add(out, FINDING_NO_FAILOVER, g->name,
                      "No replica of %s may be promoted: all that work have replica-priority 0.", g->name);
         findings_fix(out, "Run 'CONFIG SET replica-priority 100' on one of them.");
+    } else if (primary_may_be_alone(h, g)) {
+        findings_add(out, FINDING_NO_FAILOVER, g->name,
+                     "The primary of %s has not learned of its first replica yet.", g->name);
+        findings_fix(out, "Run 'torc-ctl check' again in a moment. If this lasts, see the primary's log.");
     }
 }

@@ -28,7 +28,7 @@ static bool apply_member_change(void *arg, struct record *r, struct buf *why) {
         return record_move_member(r, n->group, n->id, n->host, n->port, why);
     if (g && record_member_at(g, n->host, n->port)) return true; /* another sentinel added it first */
     if (n->is_primary) return g || record_add_group(r, n->group, n->id, n->host, n->port, why);
-    return record_add_member(r, n->group, n->id, n->host, n->port, why);
+    return record_add_replica(r, n->group, n->id, n->host, n->port, why);
 }
 
 static void member_change_done(void *arg, const char *why_not) {

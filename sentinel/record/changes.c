@@ -319,6 +319,27 @@ bool record_add_member(struct record *r, const char *group, const char *member_i
     return bump_version(r, g);
 }
 
+bool record_add_replica(struct record *r, const char *group, const char *member_id, const char *host,
+                        uint16_t port, struct buf *why) {
+    if (!record_add_member(r, group, member_id, host, port, why)) return false;
+    struct record_group *g = group_named(r, group, why);
+    char text[24];
+    snprintf(text, sizeof(text), "%llu", (unsigned long long)r->version);
+    if (g->member_count == 2) put_setting(g, RECORD_FIRST_REPLICA, text);
+    return true;
+}
+
+bool record_confirm_first_replica(struct record *r, const char *group, uint64_t epoch, uint64_t version,
+                                  struct buf *why) {
+    struct record_group *g = group_named(r, group, why);
+    if (g == NULL) return false;
+    if (g->epoch != epoch || !record_setting(g, RECORD_FIRST_REPLICA) ||
+        record_primary_may_be_alone(g, version))
+        return fail(why, "group '%s' changed meanwhile", group);
+    put_setting(g, RECORD_FIRST_REPLICA, NULL);
+    return bump_version(r, NULL);
+}
+
 bool record_move_member(struct record *r, const char *group, const char *member_id, const char *host,
                         uint16_t port, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
@@ -448,6 +469,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     if (!rule_still_applies(r, g, p)) return fail(why, "group '%s' changed meanwhile", p->group);
     rule_assert_next_epoch(g, p->epoch + 1);
     next->away = false;
+    if (strcmp(g->primary, next->id) != 0) put_setting(g, RECORD_FIRST_REPLICA, NULL);
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));
     g->epoch = p->epoch + 1;

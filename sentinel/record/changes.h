@@ -47,8 +47,16 @@ bool record_confirm_release(struct record *r, const char *group, uint64_t epoch,
 
 /* --- members --- */
 
+/* Adds a member in the change that creates the group. */
 bool record_add_member(struct record *r, const char *group, const char *member_id, const char *host,
                        uint16_t port, struct buf *why);
+/* Adds a member to a group whose primary may be serving already. The first replica sets
+ * RECORD_FIRST_REPLICA, which holds back failovers until record_confirm_first_replica. */
+bool record_add_replica(struct record *r, const char *group, const char *member_id, const char *host,
+                        uint16_t port, struct buf *why);
+/* The primary of `epoch` has reported that it acts on record `version`. */
+bool record_confirm_first_replica(struct record *r, const char *group, uint64_t epoch, uint64_t version,
+                                  struct buf *why);
 /* Changes a member's address; its identity is its id. A previous holder of the new address gets this
  * member's old one. */
 bool record_move_member(struct record *r, const char *group, const char *member_id, const char *host,

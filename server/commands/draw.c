@@ -2,7 +2,7 @@
 #include "server/commands/draw.h"
 
 /* A script cannot be interrupted inside a command, so what it may draw with repetition is limited. */
-#define SCRIPT_DRAWS_MAX  (1u << 24)
+#define SCRIPT_DRAWS_MAX   (1u << 24)
 #define SCRIPT_DRAW_MB_MAX 128
 
 static bool fits_script(struct call *call, const struct draw *draw) {

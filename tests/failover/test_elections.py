@@ -143,6 +143,32 @@ def test_stale_replica_waits_for_a_rebooting_primary(sandbox):
     assert deployment.proxy.client().get("later") == b"1"
 
 
+@pytest.mark.parametrize("outcome", ["returns", "forced"])
+def test_primary_that_has_not_learned_of_its_first_replica_is_not_replaced(sandbox, outcome):
+    """Without a replica it needs no lease, so it would answer with old data after a failover."""
+    deployment = Deployment(sandbox, {GROUP: 1}, server_options=NO_FILES).start()
+    old, replica = deployment.primary(), sandbox.server(*NO_FILES, "--replica-announced", "no")
+    old.client().set("key", "value")
+    replica.follow(old)
+    wait_until(lambda: replica.client().get("key") == b"value", "the replica has the key")
+    old.pause()
+    replica.client().config_set("replica-announced", "yes")
+    with Events(*deployment.sentinels) as events:
+        deployment.sentinels[0].run("SENTINEL", "ADD", GROUP, replica.host, replica.port)
+        deployment.groups[GROUP].append(replica)
+        events.wait_for("+try-failover")
+    wait_for_notice(deployment, "has not learned of its first replica")
+    time.sleep(2)  # several leases
+    assert deployment.primary() is old
+    if outcome == "forced":
+        deployment.order("--yes", "failover", GROUP, "--force")
+        wait_until(lambda: deployment.primary() is replica, "the replica is promoted")
+    old.resume()
+    deployment.wait_until_healthy()
+    deployment.wait_for_writes()
+    assert deployment.proxy.client().get("key") == b"value"
+
+
 def test_promised_key_survives_a_failover(sandbox):
     """The sentinels wait for the paused replica, which is the only one that has the key."""
     deployment = Deployment(sandbox, server_options=[*SYNCED, "--promise", "order:*", "replicas", 1]).start()

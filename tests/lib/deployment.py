@@ -149,7 +149,7 @@ class Deployment:
         record = self.record()
         if len(record.sentinels) != len(self.sentinels) or record.member_ports() != {server.port for server in self.servers}:
             return False
-        if any(member.flags for member in record.members):
+        if any(member.flags for member in record.members) or "first-replica-version" in record.text:
             return False
         for name, servers in self.groups.items():
             primary = next(server for server in servers if server.port == record.primary_port(name))

@@ -173,6 +173,37 @@ static void a_restarted_member_is_fenced_again(void **state) {
     outage_end(&o);
 }
 
+/* The member that is proposed when a primary goes silent after reporting a record that is `behind` versions
+ * older than the one with its first replica. */
+static unsigned after_first_replica(enum failover_kind kind, uint64_t behind) {
+    struct outage o = {.now_us = 1};
+    struct record *r = &o.record;
+    struct buf why = {0};
+    record_bootstrap(r, "9999999999999999999999999999999999999999", "h", 99);
+    assert_true(record_add_group(r, "g", "1111111111111111111111111111111111111111", "h", 1, &why));
+    assert_true(record_add_replica(r, "g", "2222222222222222222222222222222222222222", "h", 2, &why));
+    const struct observed_state observed[] = {
+        {.state = MEMBER_SILENT,
+         .guarded = true,
+         .run = "dead",
+         .offset = 200,
+         .version = r->version - behind},
+        {.state = MEMBER_SILENT, .guarded = true},
+    };
+    o.failover =
+        failover_create(kind, r, r->groups, observed, &(struct last_heartbeat){0}, NULL, 0, o.now_us);
+    failover_sentinel_fenced(o.failover, r->sentinels[0].id, 2, 0, o.now_us);
+    come_back(&o, AHEAD, 1, 200);
+    pass(&o, MINUTE_US);
+    return outage_end(&o);
+}
+
+static void a_primary_that_may_need_no_lease_is_replaced_only_by_force(void **state) {
+    assert_int_equal(after_first_replica(FAILOVER_UNPLANNED, 0), AHEAD);
+    assert_int_equal(after_first_replica(FAILOVER_UNPLANNED, 1), MEMBERS);
+    assert_int_equal(after_first_replica(FAILOVER_FORCED, 1), AHEAD);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_unplanned_failover_picks_the_most_data),
@@ -183,6 +214,7 @@ int main(void) {
         cmocka_unit_test(an_empty_member_is_promoted_if_all_are_empty_or_by_force),
         cmocka_unit_test(data_from_before_the_first_epoch_counts),
         cmocka_unit_test(a_restarted_member_is_fenced_again),
+        cmocka_unit_test(a_primary_that_may_need_no_lease_is_replaced_only_by_force),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
