@@ -13,6 +13,8 @@
 #include "common/base/num.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_records.h"
+#include "server/persist/rdb_skim.h"
+#include "server/persist/rdb_version.h"
 #include "server/types/value.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +25,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#define HEADER_BYTES   (RDB_MAGIC_LEN + RDB_VERSION_LEN)
 #define PROGRESS_BYTES ((size_t)64 << 20)
 #define KEY_SHOWN_MAX  80
 #define MENDED_SHOWN   100
@@ -128,129 +129,15 @@ static void note_good(struct scan *s, size_t from, size_t to) {
 
 /* --- skimming over a value that cannot be read --- */
 
-static bool skip(struct rdb_in *in, uint64_t bytes) {
-    if (!rdb_need(in, bytes)) return false;
-    in->at += bytes;
-    return true;
-}
-
-static bool skim_string(struct rdb_in *in) {
-    uint64_t len, plain;
-    if (!rdb_need(in, 1)) return false;
-    if ((*in->at & RDB_LENGTH_ENCODED) != RDB_LENGTH_ENCODED)
-        return rdb_get_length(in, &len) && skip(in, len);
-    uint8_t encoding = *in->at++ & 0x3f;
-    if (encoding <= RDB_INT32) return skip(in, (uint64_t)1 << encoding);
-    return encoding == RDB_LZF && rdb_get_length(in, &len) && rdb_get_length(in, &plain) && skip(in, len);
-}
-
-static bool skim_strings(struct rdb_in *in, uint64_t count) {
-    while (count-- > 0)
-        if (!skim_string(in)) return false;
-    return true;
-}
-
-static bool skim_lengths(struct rdb_in *in, unsigned count) {
-    uint64_t ignored;
-    while (count-- > 0)
-        if (!rdb_get_length(in, &ignored)) return false;
-    return true;
-}
-
-static bool skim_digits(struct rdb_in *in) {
-    uint8_t len;
-    return rdb_get_byte(in, &len) && (len >= 253 || skip(in, len));
-}
-
-static bool skim_element(struct rdb_in *in, uint8_t type) {
-    switch (type) {
-    case RDB_HASH: return skim_strings(in, 2);
-    case RDB_HASH_FIELD_TTLS: return skim_lengths(in, 1) && skim_strings(in, 2);
-    case RDB_ZSET: return skim_string(in) && skim_digits(in);
-    case RDB_ZSET_2: return skim_string(in) && skip(in, 8);
-    case RDB_LIST_QUICKLIST_2: return skim_lengths(in, 1) && skim_string(in);
-    default: return skim_string(in);
-    }
-}
-
-static bool skim_consumer(struct rdb_in *in, uint8_t type) {
-    uint64_t pending;
-    return skim_string(in) && skip(in, type == RDB_STREAM_3 ? 16 : 8) && rdb_get_count(in, 16, &pending) &&
-           skip(in, pending * 16);
-}
-
-static bool skim_group(struct rdb_in *in, uint8_t type) {
-    uint64_t pending, consumers;
-    if (!skim_string(in) || !skim_lengths(in, type == RDB_STREAM ? 2 : 3) || !rdb_get_count(in, 25, &pending))
-        return false;
-    while (pending-- > 0)
-        if (!skip(in, 24) || !skim_lengths(in, 1)) return false;
-    if (!rdb_get_count(in, 10, &consumers)) return false;
-    while (consumers-- > 0)
-        if (!skim_consumer(in, type)) return false;
-    return true;
-}
-
-static bool skim_stream(struct rdb_in *in, uint8_t type) {
-    uint64_t nodes, groups;
-    if (!rdb_get_count(in, 18, &nodes) || !skim_strings(in, 2 * nodes)) return false;
-    if (!skim_lengths(in, type == RDB_STREAM ? 3 : 8) || !rdb_get_count(in, 4, &groups)) return false;
-    while (groups-- > 0)
-        if (!skim_group(in, type)) return false;
-    return true;
-}
-
-/* What a module wrote: each item says of which kind it is, up to the end mark. */
-static bool skim_module(struct rdb_in *in) {
-    enum { END, SIGNED, UNSIGNED, FLOAT, DOUBLE, STRING };
-    uint64_t kind;
-    if (!skim_lengths(in, 1)) return false; /* the module's id */
-    for (;;) {
-        if (!rdb_get_length(in, &kind)) return false;
-        bool ok = kind == FLOAT                        ? skip(in, 4)
-                  : kind == DOUBLE                     ? skip(in, 8)
-                  : kind == STRING                     ? skim_string(in)
-                  : kind == SIGNED || kind == UNSIGNED ? skim_lengths(in, 1)
-                                                       : kind == END;
-        if (!ok || kind == END) return ok;
-    }
-}
-
-static bool skim_value(struct rdb_in *in, uint8_t type) {
-    uint64_t count;
-    switch (type) {
-    case RDB_STREAM:
-    case RDB_STREAM_2:
-    case RDB_STREAM_3: return skim_stream(in, type);
-    case RDB_MODULE_2: return skim_module(in);
-    case RDB_HASH_LISTPACK_TTLS: return skip(in, 8) && skim_string(in);
-    case RDB_LIST:
-    case RDB_SET:
-    case RDB_ZSET:
-    case RDB_HASH:
-    case RDB_ZSET_2:
-    case RDB_LIST_QUICKLIST:
-    case RDB_LIST_QUICKLIST_2:
-    case RDB_HASH_FIELD_TTLS:
-        if (type == RDB_HASH_FIELD_TTLS && !skip(in, 8)) return false;
-        if (!rdb_get_count(in, 1, &count)) return false;
-        while (count-- > 0)
-            if (!skim_element(in, type)) return false;
-        return true;
-    case RDB_MODULE: return false; /* which does not tell how long it is */
-    default: return type <= RDB_SET_LISTPACK && skim_string(in);
-    }
-}
-
 /* Goes behind the record that failed; false: nobody knows where that is. */
 static bool skim(struct scan *s) {
     struct rdb_in in;
     bool in_value = s->records.in_value;
     size_t from = in_value ? s->value_at : s->record_at;
-    if (!in_value && s->bytes[from] != RDB_MODULE_AUX) return false;
-    if (!in_value) from++;
+    int version = s->records.version;
     rdb_in_init(&in, (struct slice){(const char *)s->bytes + from, s->size - from}, 0);
-    if (!(in_value ? skim_value(&in, s->records.value.type) : skim_module(&in))) return false;
+    if (!(in_value ? rdb_skim_value(&in, s->records.value.type, version) : rdb_skim_record(&in, version)))
+        return false;
     s->in.at = in.at;
     rdb_records_skip(&s->records);
     return true;
@@ -276,7 +163,8 @@ static void show_damage(const struct scan *s) {
 
 /* Between two records: what belongs to the next key has not begun. */
 static bool between(const struct rdb_records *r) {
-    return !r->in_value && r->deadline_ms == ENTRY_NO_DEADLINE && r->idle_s < 0 && r->frequency < 0;
+    return !r->in_value && !r->has_metadata && r->deadline_ms == ENTRY_NO_DEADLINE && r->idle_s < 0 &&
+           r->frequency < 0;
 }
 
 static void check_checksum(struct scan *s) {
@@ -307,11 +195,11 @@ static void look_through(struct scan *s) {
             show_damage(s);
             s->cause = s->in.cause;
             s->damaged++;
-            if (before < HEADER_BYTES || !skim(s)) return;
+            if (before < RDB_HEADER_LEN || !skim(s)) return;
             printf("[info] this costs the bytes from offset %zu to %zu\n", s->record_at, offset(s));
             s->record_at = offset(s);
         } else if (between(&s->records)) {
-            if (before >= HEADER_BYTES) note_good(s, s->record_at, offset(s));
+            if (before >= RDB_HEADER_LEN) note_good(s, s->record_at, offset(s));
             s->record_at = offset(s);
         }
         show_progress(s, &shown);
@@ -347,10 +235,11 @@ static bool write_all(int fd, const void *bytes, size_t len, uint64_t *crc) {
 
 static bool put_good(const struct scan *s, int fd) {
     uint64_t crc = 0, ignored = 0;
-    char header[32];
+    struct buf header = {0};
     int version = s->records.version < RDB_VERSION_CHECKSUM ? RDB_VERSION_CHECKSUM : s->records.version;
-    snprintf(header, sizeof(header), RDB_MAGIC "%04d", version);
-    bool ok = write_all(fd, header, HEADER_BYTES, &crc);
+    rdb_put_header(&header, version);
+    bool ok = write_all(fd, header.ptr, header.len, &crc);
+    buf_deinit(&header);
     for (size_t i = 0; ok && i < s->good_count; i++)
         ok = write_all(fd, s->bytes + s->good[i].from, s->good[i].to - s->good[i].from, &crc);
     uint8_t end = RDB_EOF;
@@ -406,7 +295,7 @@ bool check_rdb_is_one(const char *path) {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) return false;
     bool is = read(fd, magic, sizeof(magic)) == (ssize_t)sizeof(magic) &&
-              memcmp(magic, RDB_MAGIC, sizeof(magic)) == 0;
+              rdb_has_magic((struct slice){magic, sizeof(magic)});
     close(fd);
     return is;
 }
@@ -456,7 +345,7 @@ static struct scan *scan_file(const char *path) {
                              .mended = on_mended,
                              .aux = on_aux,
                              .function = on_function};
-    *s = (struct scan){.path = path, .now_ms = (int64_t)time(NULL) * 1000, .record_at = HEADER_BYTES};
+    *s = (struct scan){.path = path, .now_ms = (int64_t)time(NULL) * 1000, .record_at = RDB_HEADER_LEN};
     s->rules = (struct rdb_rules){.mends = true,
                                   .hash = {&s->secret, 128, 64, s->now_ms},
                                   .set = {&s->secret, 512, 128, 64},

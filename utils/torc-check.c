@@ -11,6 +11,7 @@
 #include "server/persist/aof_files.h"
 #include "server/persist/aof_rdb.h"
 #include "server/persist/aof_reader.h"
+#include "server/persist/rdb_version.h"
 #include "utils/check_rdb.h"
 #include "utils/salvage.h"
 #include <errno.h>
@@ -374,7 +375,8 @@ static bool has_preamble(struct check *c, const char *name) {
     char magic[5] = "";
     int fd = aof_file_open(&c->place, name, &size);
     if (fd < 0) return false;
-    bool is = io_disk_read(c->io, fd, magic, sizeof(magic), 0) == 5 && memcmp(magic, "REDIS", 5) == 0;
+    bool is = io_disk_read(c->io, fd, magic, sizeof(magic), 0) == 5 &&
+              rdb_has_magic((struct slice){magic, sizeof(magic)});
     io_disk_close(c->io, fd);
     return is;
 }

@@ -18,6 +18,7 @@
 #include "server/persist/load.h"
 #include "server/persist/persist.h"
 #include "server/persist/rdb_format.h"
+#include "server/persist/rdb_version.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -556,7 +557,7 @@ static enum aof_load_state read_rdb(struct aof_load *l) {
 static bool begins_as_rdb(struct aof_load *l) {
     char magic[RDB_MAGIC_LEN];
     return io_disk_read(l->aof->parts.io, l->fd, magic, RDB_MAGIC_LEN, 0) == RDB_MAGIC_LEN &&
-           memcmp(magic, RDB_MAGIC, RDB_MAGIC_LEN) == 0;
+           rdb_has_magic((struct slice){magic, sizeof(magic)});
 }
 
 static enum aof_load_state open_file(struct aof_load *l) {

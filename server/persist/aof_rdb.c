@@ -6,6 +6,7 @@
 #include "common/base/version.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_out.h"
+#include "server/persist/rdb_version.h"
 #include "server/types/value.h"
 #include <stdio.h>
 
@@ -76,8 +77,7 @@ enum aof_rdb_state aof_rdb_read(struct aof_rdb *rdb, struct slice window, uint64
     *used = 0;
     if (rdb->records.version == 0) { /* at the beginning */
         if (window.len < RDB_MAGIC_LEN && beyond) return AOF_RDB_FEED;
-        if (window.len < RDB_MAGIC_LEN || memcmp(window.ptr, RDB_MAGIC, RDB_MAGIC_LEN) != 0)
-            return AOF_RDB_DONE;
+        if (!rdb_has_magic(window)) return AOF_RDB_DONE;
     }
     struct rdb_in in;
     rdb_in_init(&in, window, beyond);
@@ -107,7 +107,7 @@ void aof_rdb_put_empty(struct buf *to, const struct origin *origin, int64_t now_
     struct buf told = {0};
     struct rdb_out out = {.unmarked = true};
     char digits[24];
-    buf_printf(&out.bytes, RDB_MAGIC "%04d", RDB_VERSION_MIN_WRITTEN);
+    rdb_put_header(&out.bytes, RDB_VERSION_MIN_WRITTEN);
     put_aux(&out, "redis-ver", slice_of(REDIS_VERSION));
     put_aux(&out, "redis-bits", SLICE("64"));
     snprintf(digits, sizeof(digits), "%lld", (long long)now_s);

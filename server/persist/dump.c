@@ -11,9 +11,12 @@
 #include "server/persist/migrate.h"
 #include "server/persist/persist.h"
 #include "server/persist/rdb_format.h"
+#include "server/persist/rdb_module.h"
 #include "server/persist/rdb_out.h"
 #include "server/persist/rdb_read.h"
+#include "server/persist/rdb_version.h"
 #include "server/persist/rdb_write.h"
+#include "server/types/hash_deadlines.h"
 #include "server/types/value.h"
 
 #define ERR_BUSY_KEY "BUSYKEY Target key name already exists."
@@ -25,41 +28,57 @@
 
 /* --- bytes --- */
 
-void dump_write(const struct entry *e, int version, bool compress, struct buf *to) {
-    struct rdb_out out = {.unmarked = !compress};
-    version = rdb_version_for(e, version);
-    rdb_put_byte(&out, rdb_type_of(e, version));
-    rdb_put_value(&out, e, version);
+/* Appends `out`, which has a type and a value, and the footer. */
+static void finish_payload(struct rdb_out *out, int version, struct buf *to) {
     size_t start = to->len;
-    rdb_pack(&out, to);
-    rdb_out_deinit(&out);
+    rdb_pack(out, to);
+    rdb_out_deinit(out);
     uint16_t written = (uint16_t)version;
     buf_append(to, &written, sizeof(written)); /* little-endian, as this machine is */
     uint64_t crc = crc64(0, to->ptr + start, to->len - start);
     buf_append(to, &crc, sizeof(crc));
 }
 
-static bool footer_is_right(struct slice payload, bool unchecked) {
-    if (payload.len < RDB_FOOTER_LEN) return false;
-    const char *footer = payload.ptr + payload.len - RDB_FOOTER_LEN;
+void dump_write(const struct entry *e, int version, bool compress, struct buf *to) {
+    struct rdb_out out = {.unmarked = !compress};
+    version = rdb_version_for(e, version);
+    rdb_put_byte(&out, rdb_type_of(e, version));
+    rdb_put_value(&out, e, version);
+    finish_payload(&out, version, to);
+}
+
+static int version_of(struct slice payload) {
     uint16_t version;
+    memcpy(&version, payload.ptr + payload.len - RDB_FOOTER_LEN, sizeof(version));
+    return version;
+}
+
+static bool footer_is_right(struct slice payload, bool unchecked) {
     uint64_t crc;
-    memcpy(&version, footer, sizeof(version));
-    memcpy(&crc, footer + sizeof(version), sizeof(crc));
-    if (version > RDB_VERSION_MAX) return false;
+    if (payload.len < RDB_FOOTER_LEN || !rdb_version_is_known(version_of(payload))) return false;
+    memcpy(&crc, payload.ptr + payload.len - sizeof(crc), sizeof(crc));
     return unchecked || crc == crc64(0, payload.ptr, payload.len - sizeof(crc));
+}
+
+/* Reads the type, which metadata of modules may precede. */
+static bool read_type(struct rdb_in *in, bool valkey, uint8_t *type) {
+    char lost[RDB_METADATA_NAME_CHARS + 1];
+    if (!rdb_get_byte(in, type)) return false;
+    if (*type != RDB_KEY_METADATA || valkey) return true;
+    if (!rdb_read_key_metadata(in, lost)) return false;
+    return lost[0] ? rdb_refuse_key_metadata(in, lost) : rdb_get_byte(in, type);
 }
 
 enum dump_result dump_read(struct slice payload, struct slice key, const struct rdb_rules *rules,
                            bool unchecked, struct entry **out, char *reason) {
     if (!footer_is_right(payload, unchecked)) return DUMP_REFUSED;
+    struct rdb_value value = {.valkey = version_of(payload) == RDB_VERSION_VALKEY};
     payload.len -= RDB_FOOTER_LEN;
     struct rdb_in in;
-    struct rdb_value value = {0};
     uint8_t type;
     rdb_in_init(&in, payload, 0);
     *out = NULL;
-    if (rdb_get_byte(&in, &type)) {
+    if (read_type(&in, value.valkey, &type)) {
         rdb_value_begin(&value, rules, type, key);
         enum rdb_status status;
         do
@@ -71,7 +90,7 @@ enum dump_result dump_read(struct slice payload, struct slice key, const struct 
     rdb_value_deinit(&value);
     _Static_assert(sizeof(in.error) == DUMP_REASON_CHARS, "the reason fits");
     if (reason) memcpy(reason, in.error, sizeof(in.error));
-    return *out ? DUMP_OK : DUMP_DAMAGED;
+    return *out ? DUMP_OK : in.cause == RDB_UNSUPPORTED ? DUMP_UNSUPPORTED : DUMP_DAMAGED;
 }
 
 /* --- commands --- */
@@ -142,6 +161,7 @@ static struct entry *restore_value(struct call *call) {
     switch (dump_read(call->argv[3], call->argv[1], &rules, p->checksum_skipped, &e, reason)) {
     case DUMP_OK: return e;
     case DUMP_REFUSED: resp_error(call->reply, ERR_REFUSED); return NULL;
+    case DUMP_UNSUPPORTED: resp_errorf(call->reply, ERR_DAMAGED ": %s", reason); return NULL;
     case DUMP_DAMAGED: break;
     }
     if (p->log) log_warning(p->log, "A payload that came by RESTORE is refused: %s", reason);
@@ -161,16 +181,14 @@ static void restore_nothing(struct call *call, struct key_ref *ref) {
     resp_ok(call->reply);
 }
 
-/* A time to live that counts from now becomes a deadline in the journal. */
-static void journal_restore(struct call *call, const struct restore *r) {
-    if (r->ttl == 0 || r->absolute) return;
+static void journal_payload(struct call *call, const struct restore *r, struct slice payload) {
     struct slice argv[16];
     char digits[NUM_INT64_CHARS_MAX];
     int argc = 0;
     argv[argc++] = SLICE("RESTORE");
     argv[argc++] = call->argv[1];
     argv[argc++] = (struct slice){digits, num_format_int64(digits, r->ttl)};
-    argv[argc++] = call->argv[3];
+    argv[argc++] = payload;
     if (r->replace) argv[argc++] = SLICE("REPLACE");
     argv[argc++] = SLICE("ABSTTL");
     char number[NUM_INT64_CHARS_MAX];
@@ -180,6 +198,44 @@ static void journal_restore(struct call *call, const struct restore *r) {
         argv[argc++] = (struct slice){number, num_format_int64(number, idle ? r->idle_s : r->frequency)};
     }
     unit_journal(call, argv, argc);
+}
+
+static void put_field(void *out, struct slice field, struct slice value) {
+    rdb_put_string(out, field);
+    rdb_put_string(out, value);
+}
+
+static void journal_field_deadline(void *arg, struct slice field, struct slice value, int64_t deadline_ms) {
+    struct call *call = arg;
+    char digits[NUM_INT64_CHARS_MAX];
+    if (deadline_ms == ENTRY_NO_DEADLINE) return;
+    struct slice when = {digits, num_format_int64(digits, deadline_ms)};
+    struct slice argv[] = {SLICE("HPEXPIREAT"), call->argv[1], when, SLICE("FIELDS"), SLICE("1"), field};
+    unit_journal(call, argv, 6);
+}
+
+/* A time to live that counts from now becomes a deadline. A payload that not all replicas can read is written
+ * again in the lowest version. Redis and Valkey share no payload format for the deadlines of fields, so those
+ * follow as commands. */
+static void journal_restore(struct call *call, const struct restore *r, const struct entry *e) {
+    if (version_of(call->argv[3]) <= RDB_VERSION_SETS) {
+        if (r->ttl && !r->absolute) journal_payload(call, r, call->argv[3]);
+        return;
+    }
+    struct buf payload = {0};
+    bool dated = entry_type(e) == VALUE_HASH && entry_fields_expire(e);
+    if (dated) {
+        struct rdb_out out = {.unmarked = true};
+        rdb_put_byte(&out, RDB_HASH);
+        rdb_put_length(&out, hash_count_exact(e));
+        hash_each(e, put_field, &out);
+        finish_payload(&out, RDB_VERSION_MIN_WRITTEN, &payload);
+    } else {
+        dump_write(e, RDB_VERSION_MIN_WRITTEN, false, &payload);
+    }
+    journal_payload(call, r, buf_slice(&payload));
+    if (dated) hash_each_deadline(e, journal_field_deadline, call);
+    buf_deinit(&payload);
 }
 
 static void note_restored(const struct call *call, const struct key_ref *ref) {
@@ -213,7 +269,7 @@ static void cmd_restore(struct call *call) {
     key_store(call, &ref, e);
     if (replaced) unit_event(call->keyspace, ref.db, ref.name, NOTIFY_NEW, "new");
     access_set(call->keyspace, e, r.idle_s, r.frequency);
-    journal_restore(call, &r);
+    journal_restore(call, &r, e);
     note_restored(call, &ref);
     key_changed(call, &ref, NOTIFY_GENERIC, "restore");
     resp_ok(call->reply);

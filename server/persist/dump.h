@@ -12,8 +12,9 @@ void dump_write(const struct entry *e, int version, bool compress, struct buf *o
 
 enum dump_result {
     DUMP_OK,
-    DUMP_REFUSED, /* the version is unknown or the checksum differs */
-    DUMP_DAMAGED, /* what the bytes say is no value */
+    DUMP_REFUSED,     /* the version is unknown or the checksum differs */
+    DUMP_DAMAGED,     /* what the bytes say is no value */
+    DUMP_UNSUPPORTED, /* a value of a type that Torc does not have */
 };
 /* Makes *out, the caller's, an entry of that key without a deadline. With `unchecked`, the checksum may be
  * wrong. `reason` (DUMP_REASON_CHARS, or NULL) tells what is damaged. */

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_out.h"
+#include "server/persist/rdb_version.h"
 
 /* Returns the name from the first line, "#!lua name=<name>"; the whole text if there is none. */
 static struct slice name_of(struct slice text) {
@@ -63,7 +64,7 @@ void libraries_take(struct libraries *l, struct libraries *from) {
 
 void libraries_put_rdb(const struct libraries *l, struct buf *out) {
     struct rdb_out rdb = {.unmarked = true};
-    buf_printf(&rdb.bytes, RDB_MAGIC "%04d", RDB_VERSION_MIN_WRITTEN);
+    rdb_put_header(&rdb.bytes, RDB_VERSION_MIN_WRITTEN);
     for (size_t i = 0; i < l->count; i++) {
         rdb_put_byte(&rdb, RDB_FUNCTION);
         rdb_put_string(&rdb, l->list[i]);

@@ -6,6 +6,7 @@
 #include "server/persist/aof_format.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_in.h"
+#include "server/persist/rdb_version.h"
 #include <fcntl.h>
 #include <string.h>
 
@@ -46,7 +47,7 @@ static void read_rdb(struct slice bytes, uint64_t beyond, struct file_head *head
     uint64_t number;
     uint8_t opcode;
     rdb_in_init(&in, bytes, beyond);
-    in.at += RDB_MAGIC_LEN + RDB_VERSION_LEN;
+    in.at += RDB_HEADER_LEN;
     while (!head->has_keys && rdb_get_byte(&in, &opcode)) {
         if (opcode == RDB_AUX) {
             if (!rdb_get_text(&in, &name) || !rdb_get_text(&in, &value)) break;
@@ -90,7 +91,7 @@ int file_head_read(struct io *io, const char *path, struct file_head *out) {
     ssize_t len = io_disk_read(io, fd, buffer, HEAD_BYTES, 0);
     io_disk_close(io, fd);
     struct slice bytes = {buffer, len > 0 ? (size_t)len : 0};
-    if (begins(bytes, RDB_MAGIC) && bytes.len >= RDB_MAGIC_LEN + RDB_VERSION_LEN)
+    if (rdb_has_magic(bytes) && bytes.len >= RDB_HEADER_LEN)
         read_rdb(bytes, (uint64_t)(out->file.size - len), out);
     else
         read_line(bytes, out);

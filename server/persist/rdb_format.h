@@ -1,7 +1,7 @@
 /* The numbers of the RDB format: what begins a record, what kinds of values there are, how lengths and
  * strings are written. The reader knows all of them, the writer uses those that its version allows.
  *
- *      file     "REDIS" version (4 digits) | record … | EOF | CRC64 (8, LE; 0: not computed)
+ *      file     header (rdb_version.h) | record … | EOF | CRC64 (8, LE; 0: not computed)
  *      record   opcode and what belongs to it, or type (1) | key | value
  *      DUMP     type (1) | value | version (2, LE) | CRC64 (8, LE)
  *
@@ -12,21 +12,25 @@
 #ifndef TORC_PERSIST_RDB_FORMAT_H
 #define TORC_PERSIST_RDB_FORMAT_H
 
-#define RDB_VERSION_MAX         12 /* the newest that is read */
+#define RDB_VERSION_MAX         14 /* the newest of Redis that is read */
 #define RDB_VERSION_MIN_WRITTEN 10 /* Redis 7.0 and everything since reads it */
 #define RDB_VERSION_SETS        11 /* sets as listpacks, times of a stream's consumers */
 #define RDB_VERSION_FIELD_TTLS  12 /* hashes whose fields have deadlines */
+#define RDB_VERSION_VALKEY      80 /* of Valkey 9: it has the types of 11, and RDB_HASH_VALKEY_TTLS */
 #define RDB_VERSION_CHECKSUM    5  /* the first with a CRC64 at the end */
 
 #define RDB_MAGIC        "REDIS"
 #define RDB_MAGIC_LEN    5
-#define RDB_VERSION_LEN  4
+#define RDB_HEADER_LEN   9
 #define RDB_CHECKSUM_LEN 8
 #define RDB_FOOTER_LEN   10 /* of what DUMP answers */
 
 enum rdb_opcode {
-    RDB_SLOT_INFO = 244,      /* three lengths: slot, keys, keys with a deadline */
-    RDB_FUNCTION = 245,       /* a library: string */
+    RDB_KEY_METADATA = 243, /* from Redis: data of modules about the next key (rdb_module.h) */
+    RDB_SLOT_IMPORT =
+        243,             /* from Valkey: the name of a migration, a count, and pairs of first and last slot */
+    RDB_SLOT_INFO = 244, /* three lengths: slot, keys, keys with a deadline */
+    RDB_FUNCTION = 245,  /* a library: string */
     RDB_FUNCTION_OLD = 246,   /* of release candidates only */
     RDB_MODULE_AUX = 247,     /* module id and whatever it likes */
     RDB_IDLE = 248,           /* seconds since the next key was used: length */
@@ -63,9 +67,11 @@ enum rdb_type {
     RDB_SET_LISTPACK = 20,
     RDB_STREAM_3 = 21,               /* with the time of a consumer's last success */
     RDB_HASH_FIELD_TTLS_OLD = 22,    /* of release candidates: deadlines as they are */
+    RDB_HASH_VALKEY_TTLS = 22,       /* from Valkey: count, field, value, deadline (8, LE; -1: none) */
     RDB_HASH_LISTPACK_TTLS_OLD = 23, /* the same, as a listpack of triples */
     RDB_HASH_FIELD_TTLS = 24,    /* earliest deadline, count, (deadline - earliest + 1 or 0), field, value */
     RDB_HASH_LISTPACK_TTLS = 25, /* earliest deadline, listpack of field, value, deadline or 0 */
+    RDB_ARRAY = 28,              /* of Redis 8.8; not supported (rdb_skim.c has its layout) */
 };
 
 enum rdb_node { RDB_NODE_PLAIN = 1, RDB_NODE_PACKED = 2 }; /* of RDB_LIST_QUICKLIST_2 */

@@ -219,3 +219,28 @@ bool rdb_get_text(struct rdb_in *in, struct rdb_text *text) {
     default: return rdb_fail(in, "unknown string encoding %d", (int)len);
     }
 }
+
+/* --- skipping --- */
+
+bool rdb_skip(struct rdb_in *in, uint64_t bytes) {
+    if (!rdb_need(in, bytes)) return false;
+    in->at += bytes;
+    return true;
+}
+
+bool rdb_skip_lengths(struct rdb_in *in, unsigned count) {
+    uint64_t ignored;
+    while (count-- > 0)
+        if (!rdb_get_length(in, &ignored)) return false;
+    return true;
+}
+
+bool rdb_skip_text(struct rdb_in *in) {
+    uint64_t len;
+    bool encoded;
+    if (!get_length(in, &len, &encoded)) return false;
+    if (!encoded) return rdb_skip(in, len);
+    if (len <= RDB_INT32) return rdb_skip(in, (uint64_t)1 << len);
+    if (len != RDB_LZF) return rdb_fail(in, "a string has an unknown encoding");
+    return rdb_get_length(in, &len) && rdb_skip_lengths(in, 1) && rdb_skip(in, len);
+}

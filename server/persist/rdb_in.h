@@ -83,6 +83,9 @@ struct rdb_text_head {
 bool rdb_get_text_head(struct rdb_in *in, struct rdb_text_head *out); /* an integer is left, with length 0 */
 /* Valid until the window goes or the text is used again. */
 bool rdb_get_text(struct rdb_in *in, struct rdb_text *text);
+bool rdb_skip(struct rdb_in *in, uint64_t bytes);
+bool rdb_skip_lengths(struct rdb_in *in, unsigned count);
+bool rdb_skip_text(struct rdb_in *in); /* without decompressing it */
 void rdb_text_deinit(struct rdb_text *text);
 
 #endif

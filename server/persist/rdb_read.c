@@ -5,6 +5,7 @@
 #include "common/base/panic.h"
 #include "server/persist/rdb_blob.h"
 #include "server/persist/rdb_format.h"
+#include "server/persist/rdb_module.h"
 #include "server/types/string.h"
 #include "server/types/value.h"
 
@@ -41,25 +42,6 @@ void rdb_value_deinit(struct rdb_value *v) {
     rdb_value_drop(v);
     rdb_build_deinit(&v->build);
     rdb_text_deinit(&v->text);
-}
-
-/* --- modules --- */
-
-void rdb_module_name(uint64_t id, char *name) {
-    static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    for (int i = RDB_MODULE_NAME_CHARS - 1; i >= 0; i--)
-        name[i] = letters[id >> (10 + 6 * (RDB_MODULE_NAME_CHARS - 1 - i)) & 63];
-    name[RDB_MODULE_NAME_CHARS] = 0;
-}
-
-static enum rdb_status refuse_module(struct rdb_in *in) {
-    uint64_t id;
-    char name[RDB_MODULE_NAME_CHARS + 1];
-    const uint8_t *start = in->at;
-    if (!rdb_get_length(in, &id)) return rdb_in_rewind(in, start);
-    rdb_module_name(id, name);
-    rdb_refuse(in, RDB_UNSUPPORTED, "it is a value of module '%s', and modules are not supported", name);
-    return RDB_BAD;
 }
 
 /* --- values of one string --- */
@@ -106,6 +88,15 @@ static bool read_deadline(struct rdb_value *v, struct rdb_in *in) {
     return true;
 }
 
+static bool read_valkey_deadline(struct rdb_value *v, struct rdb_in *in) {
+    uint64_t deadline_ms;
+    if (!rdb_get_u64(in, &deadline_ms)) return false;
+    bool dated = deadline_ms != UINT64_MAX;
+    if (dated && deadline_ms > INT64_MAX) return rdb_fail(in, "the deadline of a field is out of range");
+    v->build.deadline[v->build.held] = dated ? (int64_t)deadline_ms : ENTRY_NO_DEADLINE;
+    return true;
+}
+
 static bool read_element(struct rdb_value *v, struct rdb_in *in) {
     struct rdb_build *b = &v->build;
     struct rdb_text *text = rdb_build_slot(b);
@@ -114,6 +105,7 @@ static bool read_element(struct rdb_value *v, struct rdb_in *in) {
     switch (v->type) {
     case RDB_HASH:
     case RDB_HASH_FIELD_TTLS: return rdb_get_text(in, text + 1);
+    case RDB_HASH_VALKEY_TTLS: return rdb_get_text(in, text + 1) && read_valkey_deadline(v, in);
     case RDB_ZSET: return rdb_get_digits(in, &b->score[b->held]);
     case RDB_ZSET_2: return rdb_get_double(in, &b->score[b->held]);
     default: return true;
@@ -130,7 +122,7 @@ static bool read_count(struct rdb_value *v, enum value_type type, struct rdb_in 
     }
     v->counted = true;
     if (v->left) rdb_build_begin(&v->build, v->rules, type, v->key, v->left);
-    v->build.dated = dated;
+    v->build.dated = dated || v->type == RDB_HASH_VALKEY_TTLS;
     return true;
 }
 
@@ -180,7 +172,16 @@ static enum rdb_status read_nodes(struct rdb_value *v, struct rdb_in *in, size_t
     return RDB_DONE;
 }
 
+static enum rdb_status fail_unknown_type(const struct rdb_value *v, struct rdb_in *in) {
+    rdb_fail(in, "unknown value type %d", v->type);
+    return RDB_BAD;
+}
+
 enum rdb_status rdb_value_step(struct rdb_value *v, struct rdb_in *in, size_t budget) {
+    const uint8_t *start = in->at;
+    /* From this number on, Redis and Valkey have different types. */
+    if (unlikely(v->type >= RDB_HASH_VALKEY_TTLS) && v->valkey != (v->type == RDB_HASH_VALKEY_TTLS))
+        return fail_unknown_type(v, in);
     switch (v->type) {
     case RDB_STRING: return read_string(v, in);
     case RDB_LIST: return read_elements(v, VALUE_LIST, in, budget);
@@ -188,6 +189,7 @@ enum rdb_status rdb_value_step(struct rdb_value *v, struct rdb_in *in, size_t bu
     case RDB_LIST_QUICKLIST_2: return read_nodes(v, in, budget);
     case RDB_SET: return read_elements(v, VALUE_SET, in, budget);
     case RDB_HASH:
+    case RDB_HASH_VALKEY_TTLS:
     case RDB_HASH_FIELD_TTLS: return read_elements(v, VALUE_HASH, in, budget);
     case RDB_ZSET:
     case RDB_ZSET_2: return read_elements(v, VALUE_ZSET, in, budget);
@@ -196,13 +198,14 @@ enum rdb_status rdb_value_step(struct rdb_value *v, struct rdb_in *in, size_t bu
     case RDB_STREAM_3:
         v->stream.mends = v->rules->mends;
         return rdb_stream_step(&v->stream, v->type, v->key, in, budget, &v->entry);
-    case RDB_MODULE_2: return refuse_module(in);
+    case RDB_ARRAY:
+        rdb_refuse(in, RDB_UNSUPPORTED, "it is an array, and that type is not supported");
+        return RDB_BAD;
+    case RDB_MODULE_2: rdb_refuse_module_value(in); return rdb_in_rewind(in, start);
     case RDB_MODULE:
         rdb_fail(in, "it is a value of a module as a release candidate wrote it");
         return RDB_BAD;
     default: break;
     }
-    if (rdb_blob_is_type(v->type)) return read_string(v, in);
-    rdb_fail(in, "unknown value type %d", v->type);
-    return RDB_BAD;
+    return rdb_blob_is_type(v->type) ? read_string(v, in) : fail_unknown_type(v, in);
 }

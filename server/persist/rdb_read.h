@@ -12,6 +12,7 @@
 struct rdb_value {
     const struct rdb_rules *rules; /* borrowed, as is the key */
     uint8_t type;                  /* enum rdb_type */
+    bool valkey;                   /* the types are those of RDB_VERSION_VALKEY; the owner sets it */
     bool counted;                  /* the number of elements was read */
     struct slice key;
     uint64_t left;     /* elements still to be read */
@@ -35,10 +36,5 @@ const char *rdb_value_mended(const struct rdb_value *v);
 /* Frees what was made of the value under way. */
 void rdb_value_drop(struct rdb_value *v);
 void rdb_value_deinit(struct rdb_value *v);
-
-/* The module that an id of a module value names; `name` has room for RDB_MODULE_NAME_CHARS and a terminator.
- */
-#define RDB_MODULE_NAME_CHARS 9
-void rdb_module_name(uint64_t id, char *name);
 
 #endif

@@ -1,14 +1,16 @@
 /* See rdb_records.h. A record is read whole or not at all, but for the value of a key, which goes on where it
  * was left: so between two steps only the key and its value under way have to be kept. */
 #include "server/persist/rdb_records.h"
-#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/persist/rdb_format.h"
+#include "server/persist/rdb_version.h"
 #include "server/types/value.h"
 
 static void forget_attributes(struct rdb_records *r) {
     r->deadline_ms = ENTRY_NO_DEADLINE;
     r->idle_s = r->frequency = -1;
+    r->has_metadata = false;
+    r->lost_metadata[0] = 0;
 }
 
 void rdb_records_init(struct rdb_records *r, const struct rdb_rules *rules, const struct rdb_sink *sink) {
@@ -36,23 +38,8 @@ struct slice rdb_records_key(const struct rdb_records *r) {
 /* --- header and end --- */
 
 static bool read_header(struct rdb_records *r, struct rdb_in *in) {
-    int64_t version;
-    if (!rdb_need(in, RDB_MAGIC_LEN + RDB_VERSION_LEN)) return false;
-    if (memcmp(in->at, RDB_MAGIC, RDB_MAGIC_LEN) != 0)
-        return rdb_fail(in, "Wrong signature trying to load DB from file");
-    const char *digits = (const char *)in->at + RDB_MAGIC_LEN;
-    size_t zeros = 0;
-    while (zeros < RDB_VERSION_LEN - 1 && digits[zeros] == '0')
-        zeros++;
-    if (!num_parse_int64(digits + zeros, RDB_VERSION_LEN - zeros, &version) || version < 1)
-        return rdb_fail(in, "Can't handle RDB format version %.4s", digits);
-    if (version > RDB_VERSION_MAX)
-        return rdb_refuse(
-            in, RDB_TOO_NEW,
-            "Can't handle RDB format version %.4s: a newer server made it, and this one reads up to %d",
-            digits, RDB_VERSION_MAX);
-    r->version = (int)version;
-    in->at += RDB_MAGIC_LEN + RDB_VERSION_LEN;
+    if (!rdb_get_header(in, &r->version)) return false;
+    r->value.valkey = r->version == RDB_VERSION_VALKEY;
     return true;
 }
 
@@ -62,13 +49,13 @@ static bool read_end(struct rdb_records *r, struct rdb_in *in) {
 
 /* --- records without a value --- */
 
-static bool refuse_module(struct rdb_in *in) {
-    uint64_t id;
-    char name[RDB_MODULE_NAME_CHARS + 1];
-    if (!rdb_get_length(in, &id)) return false;
-    rdb_module_name(id, name);
-    return rdb_refuse(in, RDB_UNSUPPORTED, "it holds data of module '%s', and modules are not supported",
-                      name);
+/* Valkey uses the opcode for something else. */
+static bool read_metadata(struct rdb_records *r, struct rdb_in *in) {
+    if (r->version == RDB_VERSION_VALKEY)
+        return rdb_refuse(in, RDB_UNSUPPORTED,
+                          "it was saved during a slot migration, and holds only a part of those slots");
+    r->has_metadata = true;
+    return rdb_read_key_metadata(in, r->lost_metadata);
 }
 
 static bool read_database(struct rdb_records *r, struct rdb_in *in) {
@@ -76,13 +63,6 @@ static bool read_database(struct rdb_records *r, struct rdb_in *in) {
     if (!rdb_get_length(in, &index)) return false;
     if (!r->sink->database(r->sink->owner, index, in)) return false;
     r->db_index = (int)index;
-    return true;
-}
-
-static bool read_lengths(struct rdb_in *in, unsigned count) {
-    uint64_t ignored;
-    while (count-- > 0)
-        if (!rdb_get_length(in, &ignored)) return false;
     return true;
 }
 
@@ -131,15 +111,16 @@ static bool read_record(struct rdb_records *r, struct rdb_in *in, bool *ended) {
     uint8_t opcode;
     if (!rdb_get_byte(in, &opcode)) return false;
     switch (opcode) {
-    case RDB_SLOT_INFO: return read_lengths(in, 3);
+    case RDB_KEY_METADATA: return read_metadata(r, in);
+    case RDB_SLOT_INFO: return rdb_skip_lengths(in, 3);
     case RDB_FUNCTION:
         return rdb_get_text(in, &r->text[0]) && r->sink->function(r->sink->owner, r->text[0].s, in);
     case RDB_FUNCTION_OLD: return rdb_fail(in, "it holds functions as a release candidate wrote them");
-    case RDB_MODULE_AUX: return refuse_module(in);
+    case RDB_MODULE_AUX: return rdb_read_module_aux(in);
     case RDB_IDLE: return read_idle(r, in);
     case RDB_FREQ: return read_frequency(r, in);
     case RDB_AUX: return read_aux(r, in);
-    case RDB_RESIZE_DB: return read_lengths(in, 2);
+    case RDB_RESIZE_DB: return rdb_skip_lengths(in, 2);
     case RDB_EXPIRE_MS: return read_deadline(r, in, false);
     case RDB_EXPIRE_SECONDS: return read_deadline(r, in, true);
     case RDB_SELECT_DB: return read_database(r, in);
@@ -169,6 +150,11 @@ static enum rdb_status end_key(struct rdb_records *r, struct rdb_in *in, enum rd
 enum rdb_status rdb_records_step(struct rdb_records *r, struct rdb_in *in, size_t budget) {
     bool ended = false;
     while (budget > 0) {
+        if (r->in_value && unlikely(r->lost_metadata[0])) {
+            rdb_refuse_key_metadata(in, r->lost_metadata);
+            r->lost_metadata[0] = 0;
+            return RDB_BAD;
+        }
         if (r->in_value) {
             size_t elements = budget;
             enum rdb_status status = rdb_value_step(&r->value, in, elements);

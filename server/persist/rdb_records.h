@@ -7,6 +7,7 @@
 #define TORC_PERSIST_RDB_RECORDS_H
 
 #include "common/base/buf.h"
+#include "server/persist/rdb_module.h"
 #include "server/persist/rdb_read.h"
 
 /* A key as a file tells it. */
@@ -35,6 +36,10 @@ struct rdb_records {
     int db_index;
     bool in_value;
     int64_t deadline_ms, idle_s, frequency; /* of the next key */
+    bool has_metadata;                      /* modules have attached some to the next key */
+    /* A class of it that has data. The key is refused once for that; a caller that reads on gets the key
+     * without its metadata. */
+    char lost_metadata[RDB_METADATA_NAME_CHARS + 1];
     struct buf key;
     struct rdb_text text[2];
     struct rdb_value value;

@@ -18,9 +18,14 @@ int rdb_version_for(const struct entry *e, int version) {
     return fields_expire(e) && version < RDB_VERSION_FIELD_TTLS ? RDB_VERSION_FIELD_TTLS : version;
 }
 
-static uint8_t type_of_hash(const struct entry *e) {
+uint8_t rdb_dated_hash_type(int version) {
+    return version == RDB_VERSION_VALKEY ? RDB_HASH_VALKEY_TTLS : RDB_HASH_FIELD_TTLS;
+}
+
+static uint8_t type_of_hash(const struct entry *e, int version) {
     bool small = entry_encoding(e) == ENC_LISTPACK;
-    if (fields_expire(e)) return small ? RDB_HASH_LISTPACK_TTLS : RDB_HASH_FIELD_TTLS;
+    if (fields_expire(e))
+        return small && version != RDB_VERSION_VALKEY ? RDB_HASH_LISTPACK_TTLS : rdb_dated_hash_type(version);
     return small && !entry_fields_expire(e) ? RDB_HASH_LISTPACK : RDB_HASH;
 }
 
@@ -36,7 +41,7 @@ uint8_t rdb_type_of(const struct entry *e, int version) {
     case VALUE_LIST: return RDB_LIST_QUICKLIST_2;
     case VALUE_SET: return type_of_set(e, version);
     case VALUE_ZSET: return small ? RDB_ZSET_LISTPACK : RDB_ZSET_2;
-    case VALUE_HASH: return type_of_hash(e);
+    case VALUE_HASH: return type_of_hash(e, version);
     case VALUE_STREAM: return rdb_stream_type(version);
     default: panic("no RDB type for values of type %d", (int)entry_type(e));
     }
@@ -47,21 +52,18 @@ static void put_field(void *arg, struct slice field, struct slice value) {
     rdb_put_string(arg, value);
 }
 
-struct dated_fields {
-    struct rdb_out *out;
-    int64_t earliest;
-};
-
 static void find_earliest(void *arg, struct slice field, struct slice value, int64_t deadline_ms) {
-    struct dated_fields *d = arg;
+    struct rdb_dated_fields *d = arg;
     if (deadline_ms != ENTRY_NO_DEADLINE && deadline_ms < d->earliest) d->earliest = deadline_ms;
 }
 
-static void put_dated(void *arg, struct slice field, struct slice value, int64_t deadline_ms) {
-    struct dated_fields *d = arg;
+void rdb_put_dated_field(void *fields, struct slice field, struct slice value, int64_t deadline_ms) {
+    const struct rdb_dated_fields *d = fields;
     bool dated = deadline_ms != ENTRY_NO_DEADLINE;
-    rdb_put_length(d->out, dated ? (uint64_t)(deadline_ms - d->earliest) + 1 : 0);
+    if (d->type == RDB_HASH_FIELD_TTLS)
+        rdb_put_length(d->out, dated ? (uint64_t)(deadline_ms - d->earliest) + 1 : 0);
     put_field(d->out, field, value);
+    if (d->type == RDB_HASH_VALKEY_TTLS) rdb_put_u64(d->out, dated ? (uint64_t)deadline_ms : UINT64_MAX);
 }
 
 static void put_scored(void *arg, struct slice member, double score) {
@@ -130,12 +132,16 @@ void rdb_put_value(struct rdb_out *out, const struct entry *e, int version) {
         rdb_put_u64(out, (uint64_t)hash_next_deadline(e));
         put_blob(out, e);
         break;
+    case RDB_HASH_VALKEY_TTLS:
+        rdb_put_length(out, hash_count_exact(e));
+        hash_each_deadline(e, rdb_put_dated_field, &(struct rdb_dated_fields){out, RDB_HASH_VALKEY_TTLS, 0});
+        break;
     case RDB_HASH_FIELD_TTLS: {
-        struct dated_fields dated = {out, INT64_MAX};
+        struct rdb_dated_fields dated = {out, RDB_HASH_FIELD_TTLS, INT64_MAX};
         hash_each_deadline(e, find_earliest, &dated);
         rdb_put_u64(out, (uint64_t)dated.earliest);
         rdb_put_length(out, hash_count_exact(e));
-        hash_each_deadline(e, put_dated, &dated);
+        hash_each_deadline(e, rdb_put_dated_field, &dated);
         break;
     }
     case RDB_ZSET_2:

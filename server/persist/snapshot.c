@@ -23,6 +23,7 @@
 #include "server/keyspace/walk.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_stream.h"
+#include "server/persist/rdb_version.h"
 #include "server/persist/rdb_write.h"
 #include "server/persist/script_store.h"
 #include "server/persist/snapshot_file.h"
@@ -263,7 +264,7 @@ static uint8_t large_type(const struct snapshot *s, const struct walk_value *v) 
     case VALUE_SET: return RDB_SET;
     case VALUE_ZSET: return RDB_ZSET_2;
     case VALUE_STREAM: return rdb_stream_type(s->conf.version);
-    default: return is_dated(v) ? RDB_HASH_FIELD_TTLS : RDB_HASH;
+    default: return is_dated(v) ? rdb_dated_hash_type(s->conf.version) : RDB_HASH;
     }
 }
 
@@ -288,7 +289,7 @@ static void sink_begin(void *owner, struct walk_value *v) {
     s->turn = v;
     entry_set_access(&use, v->access);
     put_head(s, &s->main.out, &s->main.db, v->db_index, v->deadline_ms, &use, large_type(s, v), v->key);
-    if (is_dated(v)) rdb_put_u64(&s->main.out, (uint64_t)v->next_deadline_ms);
+    if (large_type(s, v) == RDB_HASH_FIELD_TTLS) rdb_put_u64(&s->main.out, (uint64_t)v->next_deadline_ms);
     if (v->type == VALUE_STRING)
         rdb_put_string_head(&s->main.out, v->count, is_in_one_chunk(v));
     else
@@ -306,10 +307,12 @@ static struct pieces *early_elements(struct snapshot *s, struct walk_value *v) {
     return v->sink_data;
 }
 
-static void put_member(const struct walk_value *v, struct rdb_out *to, const struct value_element *element) {
+static void put_member(const struct snapshot *s, const struct walk_value *v, struct rdb_out *to,
+                       const struct value_element *element) {
     if (is_dated(v)) {
-        bool dated = element->deadline_ms != ENTRY_NO_DEADLINE;
-        rdb_put_length(to, dated ? (uint64_t)(element->deadline_ms - v->next_deadline_ms) + 1 : 0);
+        struct rdb_dated_fields fields = {to, rdb_dated_hash_type(s->conf.version), v->next_deadline_ms};
+        rdb_put_dated_field(&fields, element->name, element->value, element->deadline_ms);
+        return;
     }
     rdb_put_string(to, element->name);
     if (v->type == VALUE_HASH) rdb_put_string(to, element->value);
@@ -337,7 +340,7 @@ static void sink_element(void *owner, struct walk_value *v, const struct value_e
     case VALUE_STRING: buf_append_slice(&to->bytes, element->name); break;
     case VALUE_LIST: rdb_put_pack(to, element->pack); break;
     case VALUE_STREAM: put_part(s, v, to, element); break;
-    default: put_member(v, to, element);
+    default: put_member(s, v, to, element);
     }
     if (!turn)
         pieces_cut(s, v->sink_data);
@@ -515,9 +518,7 @@ static void put_script(void *snapshot, struct slice text, bool loaded) {
 
 static void put_header(struct snapshot *s) {
     const struct keyspace *ks = s->conf.keyspace;
-    char magic[16];
-    int len = snprintf(magic, sizeof(magic), RDB_MAGIC "%04d", s->conf.version);
-    buf_append(&s->main.out.bytes, magic, (size_t)len);
+    rdb_put_header(&s->main.out.bytes, s->conf.version);
     put_aux(s, "redis-ver", slice_of(s->conf.redis_version));
     put_aux_int(s, "redis-bits", (int64_t)sizeof(void *) * 8);
     put_aux_int(s, "ctime", ks->now_ms / 1000);

@@ -12,6 +12,9 @@
  * sent, the allowance grows with the part that is done. While the replica loads, writes continue at a rate
  * that never uses up the rest (server/persist/backpressure.h).
  *
+ * Valkey cannot read the RDB versions that Redis introduced after 7.2, so its replicas get a snapshot of
+ * their own, in its format.
+ *
  *      to Torc:    $FRAMES ─ S<len> snapshot bytes ─ L<len> stream bytes ─ S… ─ L… ─ E ─ the stream
  *      to Redis:   $EOF:<mark> ─ the snapshot ─ <mark> ─ the stream, after the first REPLCONF ACK
  *      to others:  $<length> ─ the snapshot, written to a file first (spool.h) ─ the stream */
@@ -19,6 +22,7 @@
 #include "common/base/panic.h"
 #include "common/io/io_stream.h"
 #include "server/keyspace/walk.h"
+#include "server/persist/rdb_format.h"
 #include "server/repl/shared_chunk.h"
 #include <stdio.h>
 
@@ -46,6 +50,11 @@ static void each(struct full_sync *f, enum replica_state state,
 
 static bool accepts_diskless(const struct replica *replica) {
     return replica->capa_eof || replica->capa_frames;
+}
+
+/* Torc announces a version of Valkey too, but needs the format that loses nothing. */
+static bool needs_valkey_format(const struct replica *replica) {
+    return replica->reads_valkey_format && !replica->capa_frames;
 }
 
 static void write_to(const struct replica *replica, const char *bytes, size_t len) {
@@ -188,14 +197,32 @@ static void length_known(void *owner, int64_t bytes) {
     each(owner, REPLICA_SYNCING, send_length, &length);
 }
 
+struct format {
+    bool streamed, valkey;
+};
+
+/* Replicas that need another format wait for the next snapshot. */
+static struct format choose_format(const struct full_sync *f) {
+    struct format format = {.streamed = false, .valkey = true};
+    LIST_FOR(at, next, &f->parts.replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state != REPLICA_WAITING || (replica->session->flags & SESSION_CLOSE_NOW)) continue;
+        if (accepts_diskless(replica) && !format.streamed)
+            format = (struct format){.streamed = true, .valkey = true};
+        if (accepts_diskless(replica) == format.streamed) format.valkey &= needs_valkey_format(replica);
+    }
+    return format;
+}
+
 /* Adds a waiting replica to this full sync, if it accepts the format. All of them start at the same
  * offset. */
 static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
-    bool streamed = *(const bool *)arg;
+    const struct format *format = arg;
+    bool streamed = format->streamed;
     const struct repl_stream *stream = f->parts.stream;
     char line[128];
     int len = 0;
-    if (accepts_diskless(replica) != streamed) return;
+    if (accepts_diskless(replica) != streamed || needs_valkey_format(replica) != format->valkey) return;
     replica->state = REPLICA_SYNCING;
     replica->sent = stream->applied;
     replica->moved_us = io_now_us(f->parts.io);
@@ -212,23 +239,20 @@ static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
 
 static void begin(struct full_sync *f) {
     const struct full_sync_parts *parts = &f->parts;
-    bool streamed = false;
+    struct format format = choose_format(f);
     must(!full_sync_active(f));
-    LIST_FOR(at, next, &parts->replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        streamed |= replica->state == REPLICA_WAITING && accepts_diskless(replica);
-    }
     if (!parts->stream->follows) parts->stream->db = -1; /* the replicas begin with database 0 */
     rng_hex(&parts->keyspace->rng, f->mark, 40);
     log_notice(parts->log, "Starting BGSAVE for SYNC with target: %s",
-               streamed ? "replicas sockets" : "disk");
-    each(f, REPLICA_WAITING, enrol, &streamed);
+               format.streamed ? "replicas sockets" : "disk");
+    each(f, REPLICA_WAITING, enrol, &format);
     struct snapshot_conf conf;
     persist_snapshot_conf(parts->persist, &conf);
     conf.folder = *parts->persist->folder;
     persist_hold(parts->persist, PERSIST_SYNC, true);
     parts->persist->sending = true;
-    if (streamed) {
+    if (format.valkey) conf.version = RDB_VERSION_VALKEY;
+    if (format.streamed) {
         conf.target = &f->target;
         f->snapshot = snapshot_begin(&conf, snapshot_done, f);
     } else {

@@ -21,6 +21,15 @@ static bool parse_capability(struct replica *replica, struct slice name) {
     return true; /* unknown capabilities are ignored */
 }
 
+/* Valkey sends its version, such as "9.1.0". */
+static bool parse_version(struct replica *replica, struct slice version) {
+    const char *dot = memchr(version.ptr, '.', version.len);
+    int64_t major;
+    replica->reads_valkey_format =
+        dot && num_parse_int64(version.ptr, (size_t)(dot - version.ptr), &major) && major >= 9;
+    return true;
+}
+
 static bool parse_offset(struct slice word, uint64_t *out) {
     int64_t offset;
     if (!num_parse_int64(word.ptr, word.len, &offset) || offset < 0) return false;
@@ -123,7 +132,7 @@ static bool handle_option(struct call *call, int at) {
         replica->epoch = (uint64_t)number;
         return true;
     }
-    if (slice_is(name, "version")) return true; /* sent by Valkey; ignored */
+    if (slice_is(name, "version")) return parse_version(replica, value);
     resp_errorf(call->reply, "ERR Unrecognized REPLCONF option: %.*s", name.len < 128 ? (int)name.len : 128,
                 name.ptr);
     return false;

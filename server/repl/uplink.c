@@ -29,7 +29,9 @@
 #define FIRST_RETRY_US 20000
 /* The connection stops reading while more than this of the stream waits to be parsed. */
 #define AHEAD_MAX ((uint64_t)8 << 20)
-#define MAGIC     0x55504c4bu
+/* Valkey sends hashes with field TTLs only to replicas that announce this version. */
+#define VALKEY_VERSION "9.0.0"
+#define MAGIC          0x55504c4bu
 
 enum step {
     STEP_PING,
@@ -37,6 +39,7 @@ enum step {
     STEP_PORT,
     STEP_ADDRESS,
     STEP_CAPA,
+    STEP_VERSION,
     STEP_MEMBER,
     STEP_GROUP,
     STEP_GENERATION,
@@ -191,6 +194,8 @@ static void send_handshake(struct connection *c) {
     }
     queue_command(c, 7, "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "frames");
     expect_reply(c, STEP_CAPA);
+    queue_command(c, 3, "REPLCONF", "version", VALKEY_VERSION);
+    expect_reply(c, STEP_VERSION);
     u->sent_member_id = repl_is_managed(u->parts.membership);
     if (u->sent_member_id) {
         char epoch[24];
@@ -394,6 +399,7 @@ static bool handle_reply(struct connection *c, struct slice line) {
             log_notice(u->parts.log, "(Non critical) Master does not understand REPLCONF capa: %.*s",
                        TEXT(line));
         break;
+    case STEP_VERSION: break; /* Redis replies with an error */
     case STEP_MEMBER: c->foreign = error; break;
     case STEP_GROUP:
     case STEP_GENERATION: /* older releases reply with a plain error */

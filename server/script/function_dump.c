@@ -4,6 +4,7 @@
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_in.h"
 #include "server/persist/rdb_out.h"
+#include "server/persist/rdb_version.h"
 
 void function_dump_write(const struct libraries *libraries, struct buf *out) {
     struct rdb_out rdb = {.unmarked = true};
@@ -23,7 +24,7 @@ static bool is_sound(struct slice payload) {
     if (payload.len < RDB_FOOTER_LEN) return false;
     memcpy(&version, payload.ptr + payload.len - RDB_FOOTER_LEN, sizeof(version));
     memcpy(&crc, payload.ptr + payload.len - sizeof(crc), sizeof(crc));
-    return version <= RDB_VERSION_MAX && crc == crc64(0, payload.ptr, payload.len - sizeof(crc));
+    return rdb_version_is_known(version) && crc == crc64(0, payload.ptr, payload.len - sizeof(crc));
 }
 
 bool function_dump_read(struct slice payload, struct libraries *libraries, struct buf *error) {

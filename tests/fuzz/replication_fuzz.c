@@ -153,7 +153,7 @@ static void send_opening(struct connection *t) {
 
 /* Answers the replica's handshake as a primary would, and replies to PSYNC with the opening. */
 static void answer_handshake(struct connection *t) {
-    static const char answers[] = "+PONG\r\n+OK\r\n+OK\r\n";
+    static const char answers[] = "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n";
     if (memmem(t->received.ptr, t->received.len, "PSYNC", 5)) {
         send_opening(t);
     } else if (t->read == 0) {

@@ -175,8 +175,8 @@ static void expect_refused(const char *reason) {
 }
 
 static void test_refused(void **state) {
-    begin("0013");
-    expect_refused("Can't handle RDB format version 0013");
+    begin("0015");
+    expect_refused("Can't handle RDB format version 0015");
     begin("00x1");
     expect_refused("Can't handle");
     begin("0000");
