@@ -133,6 +133,9 @@ static void on_record(void *owner, const struct record *before, const struct rec
                        (unsigned long long)g->epoch);
             monitored_refresh_info(&s->monitored, g->name);
         }
+        /* The health checks must not judge the group by an INFO from the middle of a move. */
+        if (record_is_moving(before, g->name) && !record_is_moving(now, g->name))
+            monitored_refresh_info(&s->monitored, g->name);
         switch_primary(s, g);
     }
 }
@@ -269,6 +272,7 @@ static void on_tick(struct io_timer *timer) {
     bootstrap_tick(&s->bootstrap);
     controller_probe_tick(s->controller, health_rejected_logins(&s->monitored, &s->peers),
                           watch_now_us(&s->monitored.watch));
+    controller_plan_tick(s->controller, (uint64_t)io_wall_us(s->io) / 1000, now_of(s));
     health_requests_tick(&s->context);
     recovery_tick(&s->recovery);
     record_backup_tick(&s->backup, &s->monitored);

@@ -3,8 +3,11 @@
 #include "common/record/move.h"
 #include "common/record/move_rules.h"
 
+#define NO_GROUP UINT64_MAX
+
 static uint64_t epoch_of(const struct record *r, const char *group) {
-    return record_group(r, slice_of(group))->epoch;
+    const struct record_group *g = record_group(r, slice_of(group));
+    return g ? g->epoch : NO_GROUP;
 }
 
 static bool has_original_epochs(const struct record *r) {
@@ -31,7 +34,7 @@ struct move_source_step move_source_step(const struct record *r, const struct re
     } else {
         /* The keys no longer change, so a copy that is fetched now is complete without a freeze. */
         step.keep = true;
-        step.may_send = m->state == MOVE_MOVED;
+        step.may_send = m->state == MOVE_MOVED && epoch_of(r, m->target) != NO_GROUP;
         if (step.may_send && in->sending) step.phase = PHASE_COPYING;
     }
     return step;
@@ -54,7 +57,7 @@ static struct move_target_step fill_copy(const struct record *r, const struct mo
             step.phase = rule_target_may_report(in->replicated) ? PHASE_READY : PHASE_COPYING;
     } else if (in->copy_id && (in->copy_id != m->id || !in->fetching)) {
         step.action = TARGET_DISCARD;
-    } else {
+    } else if (epoch_of(r, m->source) != NO_GROUP) {
         step.action = in->fetching ? TARGET_WAIT : TARGET_FETCH;
         step.phase = PHASE_COPYING;
     }

@@ -22,7 +22,8 @@ struct move {
     uint64_t id; /* random, above 0 and below 2^63 */
     enum move_state state;
     uint64_t version; /* the version of the record in which the move entered this state */
-    /* Invariant: both groups are in the record, and in every excerpt, while move_is_active. */
+    /* While move_is_active, both groups are in the record and in every excerpt, unless a sentinel of an older
+     * release wrote it. */
     char source[SLOT_MAP_NAME_MAX + 1], target[SLOT_MAP_NAME_MAX + 1];
     uint64_t source_epoch, target_epoch; /* the groups' epochs when COPY was recorded */
     uint64_t bytes_per_second;           /* the limit for the copy; 0: none */

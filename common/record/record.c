@@ -12,6 +12,7 @@ void record_deinit(struct record *r) {
     mem_free(r->groups);
     mem_free(r->owner);
     mem_free(r->releaser);
+    move_plan_deinit(&r->plan);
     buf_deinit(&r->others);
     *r = (struct record){0};
 }
@@ -113,6 +114,7 @@ void record_print(const struct record *r, struct buf *out) {
         print_group(&r->groups[i], out);
     print_slots(r, out);
     move_print(&r->move, out);
+    move_plan_print(&r->plan, out);
     for (unsigned i = 0; i < r->forgotten_count; i++)
         buf_printf(out, "forgotten %s\n", r->forgotten[i]);
     buf_append_slice(out, buf_slice(&r->others));
@@ -123,10 +125,11 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
     if (g == NULL) return;
     for (unsigned i = 0; i < r->group_count; i++)
         if (&r->groups[i] == g || r->groups[i].slots || r->groups[i].release_version ||
-            move_involves(&r->move, r->groups[i].name))
+            record_is_moving(r, r->groups[i].name))
             print_group(&r->groups[i], out);
     print_slots(r, out);
     move_print(&r->move, out);
+    move_plan_print(&r->plan, out);
     buf_append_slice(out, buf_slice(&r->others));
 }
 
@@ -208,6 +211,11 @@ bool record_may_lead(const struct record_group *g, const char *run, bool managed
 
 bool record_primary_may_be_alone(const struct record_group *g, uint64_t version) {
     return version < (uint64_t)record_setting_number(g, RECORD_FIRST_REPLICA, 0);
+}
+
+bool record_is_moving(const struct record *r, const char *group) {
+    return move_involves(&r->move, group) ||
+           (move_plan_is_active(&r->plan) && move_plan_names(&r->plan, group));
 }
 
 bool record_group_is_rebuilt(const struct record_group *g) {

@@ -13,6 +13,7 @@
  *      slots <group> 0-5460,9000
  *      releasing <group> <version> 100-199
  *      move …                                     the latest slot migration (move_line.h)
+ *      plan …                                     the latest plan of moves (move_plan.h)
  *      setting <group> <name> <value…>
  *
  * Ids are 40 hex digits, and setting values are quoted as in redis.conf. A `group` line precedes all other
@@ -37,6 +38,7 @@
 #include "common/base/slice.h"
 #include "common/record/generation.h"
 #include "common/record/move_line.h"
+#include "common/record/move_plan.h"
 #include "common/slots/slot_map.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -109,6 +111,7 @@ struct record {
     uint16_t *owner;
     uint16_t *releaser; /* owned, like `owner`: the former owner that may still serve the slot */
     struct move move;
+    struct move_plan plan;
     struct buf others; /* unknown lines, preserved verbatim */
 };
 
@@ -123,8 +126,8 @@ bool record_parse(struct record *r, struct slice text, struct buf *error);
 /* Appends the record as text. Equal records print identically. */
 void record_print(const struct record *r, struct buf *out);
 /* Appends what a member of `g` needs, as a record of the same version: the sentinels, its own group, the
- * slots, the move, and every group that owns, releases or moves slots. `g` is NULL if the member's group was
- * removed. */
+ * slots, the move, the plan, and every group that owns, releases or moves slots. `g` is NULL if the member's
+ * group was removed. */
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out);
 /* Reads just the version from the first line. Returns 0 if the text does not start like a record. */
 uint64_t record_version(struct slice text);
@@ -172,6 +175,9 @@ bool record_may_lead(const struct record_group *g, const char *run, bool managed
 /* Whether a primary that reported record `version` may still believe that it has no replica. Such a primary
  * needs no lease, so nothing stops it from answering clients after a failover. */
 bool record_primary_may_be_alone(const struct record_group *g, uint64_t version);
+
+/* Whether the group takes part in a move or a plan that has not ended. */
+bool record_is_moving(const struct record *r, const char *group);
 
 /* Whether the group has not failed over since the register was rebuilt. */
 bool record_group_is_rebuilt(const struct record_group *g);

@@ -272,18 +272,6 @@ static bool take_setting(struct reader *r, struct slice rest) {
     return true;
 }
 
-/* A sentinel of an older release keeps this line even when it removes one of the groups. The move is then
- * over. */
-static bool take_move(struct reader *r, struct slice rest) {
-    struct move *m = &r->record->move;
-    if (m->state != MOVE_NONE) return fail(r, "duplicate move");
-    if (!move_parse(m, rest)) return fail(r, "invalid move");
-    if (move_is_active(m) &&
-        !(map_get(&r->names, slice_of(m->source)) && map_get(&r->names, slice_of(m->target))))
-        m->state = m->state == MOVE_COPY ? MOVE_ABORTED : MOVE_DONE;
-    return true;
-}
-
 static bool take_line(struct reader *r, struct slice line) {
     struct slice rest = line, word = next_word(&rest);
     if (slice_eq(word, SLICE("version")))
@@ -301,7 +289,11 @@ static bool take_line(struct reader *r, struct slice line) {
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
     if (slice_eq(word, SLICE("slots"))) return take_slots(r, rest);
     if (slice_eq(word, SLICE("releasing"))) return take_releasing(r, rest);
-    if (slice_eq(word, SLICE("move"))) return take_move(r, rest);
+    if (slice_eq(word, SLICE("move")))
+        return (r->record->move.state == MOVE_NONE && move_parse(&r->record->move, rest)) ||
+               fail(r, "invalid move");
+    if (move_plan_has_line(word))
+        return move_plan_parse_line(&r->record->plan, word, rest) || fail(r, "invalid plan");
     if (slice_eq(word, SLICE("setting"))) return take_setting(r, rest);
     buf_append_slice(&r->record->others, line);
     buf_append_char(&r->record->others, '\n');

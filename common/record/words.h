@@ -1,4 +1,4 @@
-/* Splits a line of the record into words. Only this folder uses it. */
+/* Splits a line of the record, or a message about it, into words. */
 #ifndef TORC_RECORD_WORDS_H
 #define TORC_RECORD_WORDS_H
 

@@ -274,6 +274,7 @@ static void read_record(struct controller *c) {
     buf_append_slice(&c->text, register_value(c->reg));
     membership_record(c);
     watch_record(c, &before);
+    migration_record(c, &before);
     if (c->announced) c->ops->record(c->owner, &before, &c->record);
     record_deinit(&before);
 }

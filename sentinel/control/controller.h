@@ -14,6 +14,7 @@
 
 #include "common/record/record.h"
 #include "sentinel/failover/failover.h"
+#include "sentinel/record/moves.h"
 
 struct controller;
 
@@ -145,6 +146,32 @@ int64_t controller_extra_down_after_us(const struct controller *c, const char *g
 const char *controller_promoter(const struct controller *c, const char *group);
 /* Whether this sentinel has recently heard from a majority of sentinels, counting itself. */
 bool controller_has_majority(const struct controller *c);
+
+/* --- the plan of slot moves (migration.c) --- */
+
+/* Call on every tick. The wall clock only dates plans. */
+void controller_plan_tick(struct controller *c, uint64_t wall_ms, int64_t now_us);
+/* A member has sent `MOVE <text>` (common/record/move_line.h). */
+void controller_move_reported(struct controller *c, const char *member_id, struct slice text, int64_t now_us);
+/* A member has sent `MIGRATE <text>` to all sentinels, because a client asked it to:
+ *
+ *      start <plan id> <id of the plan in its record, or -> (<member id of a target> <slots>)…
+ *      cancel <plan id>
+ *
+ * There is no reply. The member sees the result in the record, where a refused plan is a failed one. */
+void controller_plan_requested(struct controller *c, struct slice text, int64_t now_us);
+
+/* Changes of the record for controller_change. Starting also checks the releases and modes of the processes.
+ * `force` gives up a move that cannot finish because one of its groups is down. */
+bool controller_plan_start(const struct controller *c, struct record *r, const struct plan_request *request,
+                           struct buf *why);
+bool controller_plan_cancel(const struct controller *c, struct record *r, bool force, struct buf *why);
+
+/* The latest reports about the record's move. A side that has not reported has PHASE_NONE. */
+const struct move_evidence *controller_move_evidence(const struct controller *c);
+/* Whether the plan has stood still for so long that it needs an operator. If so, appends what it waits for.
+ */
+bool controller_plan_is_stuck(const struct controller *c, struct buf *why);
 
 /* --- proof that the voters work (probe.c) --- */
 

@@ -6,6 +6,7 @@
  *      watch.c          members' observed state, failure detection, lease renewal, repairs
  *      coordinator.c    starts failovers and carries out their actions; this sentinel's fences
  *      stalls.c         extra time for a primary after needless failovers
+ *      migration.c      carries out the plan of slot moves
  *      probe.c          proof that the voters work
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
@@ -15,6 +16,7 @@
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/control/stalls.h"
+#include "sentinel/record/moves.h"
 #include "sentinel/register/register.h"
 
 enum reconf { RECONF_DUE, RECONF_SENT, RECONF_IN_PROGRESS, RECONF_DONE };
@@ -127,6 +129,19 @@ struct probes {
     unsigned rejected_logins; /* this sentinel's own, as given to controller_probe_tick */
 };
 
+struct migration {
+    struct move_evidence evidence;          /* about the record's move */
+    const struct move_plan_step *next_step; /* borrowed from the record; NULL if no slots are left to move */
+    uint64_t wall_ms;
+    int64_t changed_us;        /* when the move or the plan last changed its state */
+    int64_t progress_us;       /* the same, or when a report last differed from the one before */
+    int64_t frozen_us;         /* since when the source has reported PHASE_FROZEN, or 0 */
+    int64_t due_us;            /* since when the record has needed a change, or 0 */
+    int64_t retry_us;          /* after a failed change, propose none before this time */
+    int64_t older_sentinel_us; /* since when some sentinel has looked like an older release, or 0 */
+    bool changing;             /* a change is queued */
+};
+
 struct controller {
     const struct controller_ops *ops;
     void *owner;
@@ -144,6 +159,7 @@ struct controller {
     struct map members; /* id -> struct watched_member, owned */
     int64_t sentinels_heard_us[RECORD_SENTINELS_MAX];
     struct probes probes;
+    struct migration migration;
 
     struct pending_change *pending; /* owned; the first `in_flight` entries are in the register */
     unsigned pending_count, in_flight, run;
@@ -224,6 +240,12 @@ void report_reconfiguration(struct controller *c, struct watched_group *w);
 /* Emits +reboot and role-change events. Call it before `next` replaces the member's observed state. */
 void report_observed_state(struct controller *c, struct watched_group *w, const struct watched_member *m,
                            const struct observed_state *next);
+
+/* --- migration.c --- */
+/* Whether the move or the plan has another id or state. */
+bool migration_differs(const struct record *a, const struct record *b);
+/* Call after c->record has been replaced, and after watch_record. */
+void migration_record(struct controller *c, const struct record *before);
 
 /* --- probe.c --- */
 void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh);

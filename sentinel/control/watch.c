@@ -153,8 +153,8 @@ void watch_record(struct controller *c, const struct record *before) {
     struct watched_group *old = c->groups;
     unsigned old_count = c->group_count;
     bool sentinels = same_sentinels(before, &c->record);
-    bool map =
-        !same_table(before->owner, c->record.owner) || !same_table(before->releaser, c->record.releaser);
+    bool map = !same_table(before->owner, c->record.owner) ||
+               !same_table(before->releaser, c->record.releaser) || migration_differs(before, &c->record);
     c->group_count = c->record.group_count;
     c->groups = mem_zalloc((c->group_count + 1) * sizeof(*c->groups));
     struct map names;
@@ -174,7 +174,7 @@ void watch_record(struct controller *c, const struct record *before) {
         memcpy(w->name, g->name, sizeof(g->name));
         if (!same || !sentinels || before->deployment != c->record.deployment)
             w->required_version = c->record.version;
-        if (!same && (g->slots || g->release_version)) map = true;
+        if (!same && (g->slots || g->release_version || record_is_moving(&c->record, g->name))) map = true;
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
         if (w->last_us == 0) w->last_us = c->now_us;

@@ -60,7 +60,7 @@ health_group_check check_member_logins;
 health_group_check check_shared;
 
 /* --- slots.c --- */
-health_deployment_check check_slot_owners;
+health_deployment_check check_slot_owners, check_plan;
 health_group_check check_group_slots;
 
 /* --- elections.c --- */

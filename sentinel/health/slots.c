@@ -1,4 +1,5 @@
-/* Checks that every slot has one owner, and that no primary holds keys in the slots of others. */
+/* Checks that every slot has one owner, that no primary holds keys in the slots of others, and that slot
+ * moves make progress. */
 #include "sentinel/health/health.h"
 
 void check_slot_owners(const struct health *h, struct findings *out) {
@@ -12,6 +13,25 @@ void check_slot_owners(const struct health *h, struct findings *out) {
     findings_fix(
         out, "Run 'torc-ctl slots GROUP RANGES' with the group's slots and the free ones. The first is %u.",
         first);
+}
+
+void check_plan(const struct health *h, struct findings *out) {
+    const struct move_plan *p = &h->record->plan;
+    struct buf why = {0};
+    if (controller_plan_is_stuck(h->controller, &why)) {
+        /* The target of a committed move holds its clients' commands until it has the keys. */
+        bool unserved = h->record->move.state == MOVE_MOVED &&
+                        controller_move_evidence(h->controller)->target.phase == PHASE_COPYING;
+        findings_add(out, unserved ? FINDING_NOT_SERVING : FINDING_PROBLEM, NULL,
+                     "The slot migration has made no progress for 30 seconds: %s.", buf_cstr(&why));
+        findings_fix(out,
+                     "Start the servers that are down, or run 'torc-ctl cancel'. Add --force if one of the "
+                     "two groups is gone for good.");
+    } else if (move_plan_is_active(p)) {
+        findings_add(out, FINDING_NOTICE, NULL, "Slots are being moved: %llu of %u are done.",
+                     (unsigned long long)p->slots_done, move_plan_slot_count(p));
+    }
+    buf_deinit(&why);
 }
 
 void check_group_slots(const struct health *h, const struct record_group *g, struct findings *out) {
@@ -29,7 +49,7 @@ void check_group_slots(const struct health *h, const struct record_group *g, str
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s runs in cluster mode and has no slots, so it serves no key.", g->name);
         findings_fix(out, "Run 'torc-ctl slots %s 0-%d'.", g->name, SLOTS_COUNT - 1);
-    } else if (hidden.len && !slice_is(hidden, "0")) {
+    } else if (hidden.len && !slice_is(hidden, "0") && !record_is_moving(h->record, g->name)) {
         findings_add(out, FINDING_PROBLEM, g->name,
                      "%s holds %.*s keys in slots that it does not own, so clients cannot reach them.",
                      g->name, (int)hidden.len, hidden.ptr);

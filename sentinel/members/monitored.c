@@ -163,6 +163,8 @@ static struct observed_state observe(const struct server *s) {
         observed.busy = s->beat.turn_ms > LONG_TURN_MS;
         observed.link_down = observed.is_replica && s->beat.unlinked;
         observed.promised = s->beat.promised < RECORD_MEMBERS_MAX ? (unsigned)s->beat.promised : 1;
+        observed.moves =
+            s->beat.moves <= MOVE_NO_CLUSTER_MODE ? (enum move_support)s->beat.moves : MOVE_UNSUPPORTED;
         observed.epoch = s->beat.epoch;
         observed.version = s->beat.version;
         observed.offset = s->beat.offset;
@@ -357,6 +359,15 @@ static void on_stay(struct server *s) {
     if (s == monitored_primary(mon, s->group))
         controller_abort_failover(mon->controller, s->group->name, watch_now_us(&mon->watch));
 }
+static void on_move(struct server *s, struct slice report) {
+    struct monitored *mon = s->watch->owner;
+    if (server_is_member(s))
+        controller_move_reported(mon->controller, s->id, report, watch_now_us(&mon->watch));
+}
+static void on_migrate(struct server *s, struct slice request) {
+    struct monitored *mon = s->watch->owner;
+    if (server_is_member(s)) controller_plan_requested(mon->controller, request, watch_now_us(&mon->watch));
+}
 
 static const struct watch_ops watch_ops = {.up = up,
                                            .alive = alive,
@@ -365,6 +376,8 @@ static const struct watch_ops watch_ops = {.up = up,
                                            .beats = beats,
                                            .on_bye = on_bye,
                                            .on_stay = on_stay,
+                                           .on_move = on_move,
+                                           .on_migrate = on_migrate,
                                            .on_hello_message = on_hello_message};
 
 /* --- start and stop --- */

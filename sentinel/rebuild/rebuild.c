@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "sentinel/rebuild/rules.h"
+#include "sentinel/record/moves.h"
 #include <stdio.h>
 
 /* A server that did not promise may have seen more failovers than any that did. A forced rebuild skips this
@@ -256,6 +257,7 @@ void rebuild_finish(struct rebuild *b, const struct record_sentinel *self, uint6
     if (b->kind == REBUILD_CLONE || r->deployment == 0) r->deployment = fresh_id;
     for (unsigned i = 0; i < r->group_count; i++)
         rebuild_group(b, &r->groups[i], r->version);
+    record_rebuild_plan(r, b->kind == REBUILD_AUTOMATIC);
     record_print(r, text);
 }
 

@@ -198,6 +198,9 @@ static void remove_from_table(uint16_t *table, unsigned index) {
 bool record_remove_group(struct record *r, const char *name, struct buf *why) {
     struct record_group *g = group_named(r, name, why);
     if (g == NULL) return false;
+    if (record_is_moving(r, name))
+        return fail(why, "group '%s' is moving slots; wait for that, or stop it with 'torc-ctl cancel'",
+                    name);
     if (g->slots) return fail(why, "group '%s' owns %u slots; give them to others first", name, g->slots);
     unsigned at = (unsigned)(g - r->groups);
     record_group_deinit(g);
@@ -257,9 +260,11 @@ bool record_set_withdrawn(struct record *r, const char *group, const char *senti
     return ok;
 }
 
-/* Changes the owner of one slot in the record's next version. At most one group can be serving a slot: its
+/* At most one group can be serving a slot: its
  * releaser if it has one, and otherwise its owner. An owner that was still waiting has nothing to release. */
-static void set_owner(struct record *r, unsigned slot, uint16_t owner) {
+void record_set_owner(struct record *r, unsigned slot, uint16_t owner) {
+    if (r->owner == NULL) r->owner = record_slot_table();
+    if (r->releaser == NULL) r->releaser = record_slot_table();
     uint16_t former = r->owner[slot];
     if (former == owner) return;
     if (former != SLOT_MAP_NONE) r->groups[former].slots--;
@@ -276,12 +281,13 @@ static void set_owner(struct record *r, unsigned slot, uint16_t owner) {
 bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
+    if (move_plan_is_active(&r->plan) || move_is_active(&r->move))
+        return fail(why, "slots are being moved; wait for that, or stop it with 'torc-ctl cancel'");
     unsigned first, last;
     for (struct slice rest = slice_of(slots); rest.len;)
         if (!slots_next_range(&rest, &first, &last))
             return fail(why, "'%.64s' is not a list of slots such as 0-5460,9000", slots);
     if (r->owner == NULL) r->owner = record_slot_table();
-    if (r->releaser == NULL) r->releaser = record_slot_table();
     uint16_t index = (uint16_t)(g - r->groups);
     bool listed[SLOTS_COUNT] = {0};
     for (struct slice rest = slice_of(slots); rest.len;) {
@@ -290,7 +296,8 @@ bool record_assign_slots(struct record *r, const char *group, const char *slots,
             listed[slot] = true;
     }
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
-        if (listed[slot] || r->owner[slot] == index) set_owner(r, slot, listed[slot] ? index : SLOT_MAP_NONE);
+        if (listed[slot] || r->owner[slot] == index)
+            record_set_owner(r, slot, listed[slot] ? index : SLOT_MAP_NONE);
     return bump_version(r, NULL);
 }
 

@@ -39,6 +39,9 @@ bool record_has_withdrawn(const struct record_group *g, const char *sentinel_id)
 /* Makes the group own exactly `slots` ("0-5460,9000", or "" for none), taking them from their current
  * owners. */
 bool record_assign_slots(struct record *r, const char *group, const char *slots, struct buf *why);
+/* Changes the owner of one slot, by group index, in the record's next version. The caller raises the version.
+ */
+void record_set_owner(struct record *r, unsigned slot, uint16_t owner);
 /* Lets the new owners serve the slots that the group is releasing, because its primary of `epoch` acts on
  * record `version`. Earlier primaries are fenced, and later ones start from a newer record. Removing the
  * group also ends its release: that is the operator's way out when the whole group is gone. */

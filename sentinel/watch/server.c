@@ -321,7 +321,7 @@ static uint64_t parse_uint(struct slice word) {
     return value;
 }
 
-/* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> <promised> <linked>
+/* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> <promised> <linked> <moves>
  * Words that were not sent are empty. */
 static void handle_beat(struct server *s, const struct slice *words) {
     struct slice run = words[8].len ? words[8] : SLICE("");
@@ -336,6 +336,7 @@ static void handle_beat(struct server *s, const struct slice *words) {
                             .offset = parse_uint(words[5]),
                             .turn_ms = (int64_t)parse_uint(words[6]),
                             .promised = words[9].len ? parse_uint(words[9]) : 0,
+                            .moves = words[11].len ? parse_uint(words[11]) : MOVE_UNSUPPORTED,
                             .unlinked = words[10].len && parse_uint(words[10]) == 0};
     snprintf(s->beat.state, sizeof(s->beat.state), "%.*s", (int)(words[7].len < 15 ? words[7].len : 15),
              words[7].ptr);
@@ -355,11 +356,11 @@ static void handle_bye(struct server *s, struct slice candidate) {
 static void on_beat(void *owner, struct slice message) {
     struct server *s = server_of(owner);
     struct resp_token token;
-    struct slice words[11] = {0};
+    struct slice words[12] = {0};
     const char *at = message.ptr, *end = message.ptr + message.len;
     int count = 0;
     if (!resp_token_next(&at, end, &token) || (token.type != '*' && token.type != '>')) return;
-    while (count < 11 && resp_token_next(&at, end, &token))
+    while (count < 12 && resp_token_next(&at, end, &token))
         words[count++] = token.text;
     if (count >= 8 && slice_is(words[0], "BEAT"))
         handle_beat(s, words);
@@ -367,6 +368,10 @@ static void on_beat(void *owner, struct slice message) {
         handle_bye(s, words[1]);
     else if (count >= 2 && slice_is(words[0], "PROMISED"))
         generation_parse(words[1], &s->generation);
+    else if (count >= 2 && slice_is(words[0], "MOVE"))
+        s->watch->ops->on_move(s, words[1]);
+    else if (count >= 2 && slice_is(words[0], "MIGRATE"))
+        s->watch->ops->on_migrate(s, words[1]);
     else if (count && slice_is(words[0], "STAY"))
         s->watch->ops->on_stay(s);
     else if (count && slice_is(words[0], "SHARED"))

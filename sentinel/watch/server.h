@@ -33,6 +33,7 @@ struct beat {
     uint64_t seq, epoch, version, offset;
     int64_t turn_ms;
     uint64_t promised; /* replicas that its configuration promises for some writes; 0: none, or not sent */
+    uint64_t moves;    /* enum move_support */
     bool unlinked;     /* it says that it has no link to a primary */
     enum server_role role;
     char state[16];
@@ -40,13 +41,15 @@ struct beat {
 };
 
 struct watch_ops {
-    void (*up)(struct server *s);             /* connected, and its kind and id are known */
-    void (*alive)(struct server *s);          /* a valid reply to PING */
-    void (*refused)(struct server *s);        /* the connection was refused */
-    void (*on_info_parsed)(struct server *s); /* `info` was updated */
-    void (*beats)(struct server *s);          /* a new `beat`; reply with server_answer_beat */
-    void (*on_bye)(struct server *s);         /* BYE: it asks to be replaced */
-    void (*on_stay)(struct server *s);        /* STAY: it withdraws its BYE */
+    void (*up)(struct server *s);                           /* connected, and its kind and id are known */
+    void (*alive)(struct server *s);                        /* a valid reply to PING */
+    void (*refused)(struct server *s);                      /* the connection was refused */
+    void (*on_info_parsed)(struct server *s);               /* `info` was updated */
+    void (*beats)(struct server *s);                        /* a new `beat`; reply with server_answer_beat */
+    void (*on_bye)(struct server *s);                       /* BYE: it asks to be replaced */
+    void (*on_stay)(struct server *s);                      /* STAY: it withdraws its BYE */
+    void (*on_move)(struct server *s, struct slice report); /* MOVE: its part in a slot move */
+    void (*on_migrate)(struct server *s, struct slice request);     /* MIGRATE: a client asks for a move */
     void (*on_hello_message)(struct server *s, struct slice hello); /* another sentinel's hello */
 };
 
