@@ -172,6 +172,7 @@ enum key_extractor {
     KEY_EXTRACTOR_MIGRATE,
     KEY_EXTRACTOR_SET,
     KEY_EXTRACTOR_BITFIELD,
+    KEY_EXTRACTOR_DELEX,
 };
 
 enum command_doc_flag { COMMAND_DOC_DEPRECATED = 1 << 0, COMMAND_DOC_SYSCMD = 1 << 1 };

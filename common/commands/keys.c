@@ -1,4 +1,4 @@
-/* Keys by specs, and four extractors for what specs cannot say.
+/* Keys by specs, and extractors for what specs cannot say.
  *
  * A key spec works in two steps. The first finds where a run of keys begins: at an index, or behind a
  * keyword. The second finds where it ends: a range relative to its begin or to the end of the command, or a
@@ -12,7 +12,8 @@
  * Extractors (the `extract` line of a spec):
  *   sort     STORE may stand anywhere among the options, the last one counts; BY and GET name no key here
  *   migrate  KEYS … to the end replaces the empty third argument
- *   set      with GET the old value is read, else the key is only overwritten
+ *   set      with GET the old value is returned, with a comparison it is read, else only overwritten
+ *   delex    with a comparison the value is read, else only removed
  *   bitfield nothing but GET and OVERFLOW only reads
  *
  * What does not fit the command's shape is KEYS_INVALID. Commands with no_mandatory_keys (EVAL, FCALL) then
@@ -145,11 +146,22 @@ static bool extract_migrate(const struct command_spec *spec, const struct slice 
     return true;
 }
 
+static bool is_comparison(struct slice word) {
+    return slice_is(word, "ifeq") || slice_is(word, "ifne") || slice_is(word, "ifdeq") ||
+           slice_is(word, "ifdne");
+}
+
 static void extract_set(const struct slice *argv, int argc, struct key_refs *out) {
     unsigned flags = KEY_OW | KEY_UPDATE;
-    for (int i = 3; i < argc; i++)
+    for (int i = 3; i < argc; i++) {
         if (slice_is(argv[i], "get")) flags = KEY_RW | KEY_ACCESS | KEY_UPDATE;
+        if ((flags & KEY_OW) && is_comparison(argv[i])) flags = KEY_RW | KEY_UPDATE;
+    }
     add(out, 1, flags);
+}
+
+static void extract_delex(const struct slice *argv, int argc, struct key_refs *out) {
+    add(out, 1, (argc > 2 && is_comparison(argv[2]) ? KEY_RW : KEY_RM) | KEY_DELETE);
 }
 
 static void extract_bitfield(const struct slice *argv, int argc, struct key_refs *out) {
@@ -175,6 +187,7 @@ static bool extract(const struct command_spec *spec, const struct slice *argv, i
     case KEY_EXTRACTOR_MIGRATE: return extract_migrate(spec, argv, argc, out);
     case KEY_EXTRACTOR_SET: extract_set(argv, argc, out); return true;
     case KEY_EXTRACTOR_BITFIELD: extract_bitfield(argv, argc, out); return true;
+    case KEY_EXTRACTOR_DELEX: extract_delex(argv, argc, out); return true;
     case KEY_EXTRACTOR_NONE: break;
     }
     for (int i = 0; i < spec->key_spec_count; i++) {

@@ -14,13 +14,13 @@ ARGUMENT_TYPES = {"string": "string", "integer": "integer", "double": "double", 
                   "unix-time": "unix-time", "token": "pure-token", "oneof": "oneof", "block": "block"}
 ROUTES = {
     "one-slot": ("", "channel"),
-    "split": ("sum", "ok", "gather"),
+    "split": ("sum", "ok", "min", "gather"),
     "all-shards": ("sum", "ok", "concat", "any", "all", "min", "cursor", "pairs-sum", "one-ok"),
     "local": ("",),
     "refused": ("",),
     "private": ("blocking", "block-option", "transaction", "subscription", "monitor", "wait"),
 }
-EXTRACTORS = ("sort", "migrate", "set", "bitfield")
+EXTRACTORS = ("sort", "migrate", "set", "bitfield", "delex")
 HEADER = re.compile(r"([A-Z][A-Z0-9_-]*)(?: ([A-Z][A-Z0-9-]*))? (-?\d+)$")
 VERSION = re.compile(r"\d+\.\d+\.\d+$")
 KEY = re.compile(r"(?P<flags>[A-Za-z_ ]+?) (?:(?P<unknown>unknown)|at (?P<at>\d+)|after (?P<word>\S+) from (?P<start>-?\d+))"

@@ -12,6 +12,7 @@
 #include "commands/command_ids.h"
 #include "common/base/log.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/commands/describe.h"
 #include "proxy/clients/monitor.h"
@@ -179,19 +180,39 @@ static void route_by_keys(const struct way *way) {
     send_to(way, (uint32_t)(place < 0 ? 0 : place));
 }
 
+/* The keys of MSETEX. False: it cannot be split, because NX and XX are about all keys at once, or because its
+ * count is wrong, which a server will say. */
+static bool counted_keys(const struct way *way, struct split_keys *keys) {
+    int64_t count;
+    if (!num_parse_int64(way->argv[1].ptr, way->argv[1].len, &count) || count < 1 ||
+        count > (way->argc - 2) / 2)
+        return false;
+    *keys = (struct split_keys){.first = 2, .step = 2, .count = (unsigned)count, .counted = true};
+    for (int i = 2 + 2 * (int)count; i < way->argc; i++)
+        if (slice_is(way->argv[i], "nx") || slice_is(way->argv[i], "xx")) return false;
+    return true;
+}
+
 static void route_split(const struct way *way) {
-    unsigned step = (unsigned)way->spec->key_step, words = (unsigned)(way->argc - way->spec->first_key);
-    unsigned count = words / step;
+    struct split_keys keys = {.first = (unsigned)way->spec->first_key, .step = (unsigned)way->spec->key_step};
+    if (likely(way->spec->id != CMD_MSETEX)) {
+        keys.count = ((unsigned)way->argc - keys.first) / keys.step;
+    } else if (!counted_keys(way, &keys)) {
+        route_by_keys(way);
+        return;
+    }
+    unsigned count = keys.count;
     uint32_t few[64], *places = count <= 64 ? few : mem_alloc(count * sizeof(*places));
     bool same = true;
     for (unsigned i = 0; i < count; i++) {
-        places[i] = place_of_key(way, way->argv[(unsigned)way->spec->first_key + i * step]);
+        places[i] = place_of_key(way, way->argv[keys.first + i * keys.step]);
         same = same && together(way, places[i], places[0]);
     }
-    if (same || words % step) /* an odd MSET: the server says what is wrong with it */
+    bool odd = !keys.counted && ((unsigned)way->argc - keys.first) % keys.step;
+    if (same || odd) /* an odd MSET: the server says what is wrong with it */
         send_to(way, places[0]);
     else
-        gather_split(way->client, way->spec, way->argv, way->argc, places, count, way->text.len);
+        gather_split(way->client, way->spec, way->argv, way->argc, places, keys, way->text.len);
     if (places != few) mem_free(places);
 }
 

@@ -3,6 +3,7 @@
 #include "proxy/commands/gather.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/private.h"
@@ -172,10 +173,10 @@ static int compare(const void *a, const void *b) {
 }
 
 void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
-                  const uint32_t *places, unsigned key_count, size_t cost) {
+                  const uint32_t *places, struct split_keys keys, size_t cost) {
     struct thread *t = c->thread;
     const struct router *router = &c->servers->router;
-    unsigned step = (unsigned)spec->key_step, part_count = 0;
+    unsigned key_count = keys.count, step = keys.step, part_count = 0;
     uint64_t *order =
         mem_alloc(key_count * sizeof(*order)); /* group and index: parts side by side, keys in order */
     for (unsigned i = 0; i < key_count; i++)
@@ -191,15 +192,19 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
     for (unsigned at = 0, part = 0; at < key_count; part++) {
         uint64_t group = order[at] >> 32;
         uint32_t place = places[(uint32_t)order[at]];
-        int count = 1;
+        int count = (int)keys.first;
         g->parts[part].first = at;
         for (; at < key_count && order[at] >> 32 == group; at++) {
             unsigned key = (uint32_t)order[at];
             g->positions[at] = key;
             for (unsigned i = 0; i < step; i++)
-                words[count++] = argv[(unsigned)spec->first_key + key * step + i];
+                words[count++] = argv[keys.first + key * step + i];
         }
         g->parts[part].count = at - g->parts[part].first;
+        char digits[NUM_INT64_CHARS_MAX];
+        if (keys.counted) words[1] = (struct slice){digits, num_format_uint64(digits, g->parts[part].count)};
+        for (unsigned i = keys.first + key_count * step; i < (unsigned)argc; i++)
+            words[count++] = argv[i];
         if (spec->flags & COMMAND_WRITE && router->copies > 1) {
             send_copies(g, c, part, place, words, count);
             continue;

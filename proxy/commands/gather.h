@@ -23,10 +23,18 @@ struct gather {
     struct merge_part parts[];
 };
 
+/* Where the keys of a command that is split stand: `count` of them from argv[first] on, each with `step` - 1
+ * arguments behind it. If `counted`, the argument before them is their number. What follows them goes into
+ * every part. */
+struct split_keys {
+    unsigned first, step, count;
+    bool counted;
+};
+
 /* Both queue a request of the client. `places[i]` is the place of the i-th key (router.h); they are of
  * several groups; `cost` as in client_queue. */
 void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
-                  const uint32_t *places, unsigned key_count, size_t cost);
+                  const uint32_t *places, struct split_keys keys, size_t cost);
 void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
                        bool (*finished)(struct gather *g), void *owner);
 

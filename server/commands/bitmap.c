@@ -9,6 +9,7 @@
 #include "server/commands/families.h"
 #include "server/commands/string_common.h"
 #include "server/ds/bits.h"
+#include <strings.h>
 
 bool bitmap_offset(struct call *call, struct slice text, uint64_t unit_bits, uint64_t *offset) {
     int64_t value;
@@ -88,11 +89,12 @@ static void cmd_bitcount(struct call *call) {
     }
     int64_t first = 0, last = -1;
     bool in_bits = false;
-    if (call->argc == 3 || call->argc > 5) {
+    if (call->argc > 5) {
         resp_error(call->reply, ERR_SYNTAX);
         return;
     }
-    if (call->argc > 3 && (!call_int64(call, 2, &first) || !call_int64(call, 3, &last))) return;
+    if (call->argc > 2 && !call_int64(call, 2, &first)) return;
+    if (call->argc > 3 && !call_int64(call, 3, &last)) return;
     bool backwards = first < 0 && last < 0 && first > last; /* also where both lie before the beginning */
     if (!backwards && call->argc == 5 && !parse_unit(call, 4, &in_bits)) return;
 
@@ -141,11 +143,13 @@ static void cmd_bitpos(struct call *call) {
 
 /* --- BITOP --- */
 
+static const char *const op_names[] = {
+    [BITS_AND] = "AND",   [BITS_OR] = "OR",       [BITS_XOR] = "XOR",     [BITS_NOT] = "NOT",
+    [BITS_DIFF] = "DIFF", [BITS_DIFF1] = "DIFF1", [BITS_ANDOR] = "ANDOR", [BITS_ONE] = "ONE"};
+
 static bool parse_op(struct slice word, enum bits_op *op) {
-    static const char *const names[] = {
-        [BITS_AND] = "and", [BITS_OR] = "or", [BITS_XOR] = "xor", [BITS_NOT] = "not"};
-    for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-        if (slice_is(word, names[i])) {
+    for (unsigned i = 0; i < sizeof(op_names) / sizeof(op_names[0]); i++)
+        if (word.len == strlen(op_names[i]) && strncasecmp(word.ptr, op_names[i], word.len) == 0) {
             *op = (enum bits_op)i;
             return true;
         }
@@ -169,13 +173,19 @@ static bool read_sources(struct call *call, struct slice *slices, char *digits, 
 static void store_combined(struct call *call, enum bits_op op, const struct slice *sources, size_t count,
                            size_t len) {
     struct entry *result = NULL;
+    char *bytes = NULL;
     if (len) {
-        char *bytes;
         result = string_create_raw(call->argv[2], len, ENTRY_NO_DEADLINE, &bytes);
         bits_combine(op, bytes, len, sources, count);
     }
     /* The destination may be a source: it is replaced when all is read. */
     key_store_result(call, 2, result, NOTIFY_STRING, "set", 1);
+    if (op <= BITS_NOT) return;
+    /* Redis 7 and Valkey lack the other operations, so the journal gets the result. */
+    if (len)
+        string_journal_set(call, call->argv[2], (struct slice){bytes, len}, ENTRY_NO_DEADLINE);
+    else if (call->keyspace->unit.dirty)
+        unit_journal(call, (struct slice[]){SLICE("DEL"), call->argv[2]}, 2);
 }
 
 static void cmd_bitop(struct call *call) {
@@ -187,6 +197,10 @@ static void cmd_bitop(struct call *call) {
     size_t count = (size_t)call->argc - 3, len;
     if (op == BITS_NOT && count != 1) {
         resp_error(call->reply, "ERR BITOP NOT must be called with a single source key.");
+        return;
+    }
+    if (bits_op_needs_two(op) && count < 2) {
+        resp_errorf(call->reply, "ERR BITOP %s must be called with at least two source keys.", op_names[op]);
         return;
     }
     struct slice *sources = mem_alloc(count * (sizeof(*sources) + STRING_VIEW_CHARS));

@@ -66,14 +66,22 @@ static void cmd_dbsize(struct call *call) {
 
 /* --- renaming, copying, moving --- */
 
+/* What store_anew found at the key, for the events that follow the command's own. */
+struct replaced {
+    bool existed;
+    enum value_type type;
+};
+
 /* Stores over whatever was there: the old key goes and another one comes, so that `new` is told either way,
  * and the entry keeps what is known of its own use. */
-static void store_anew(struct call *call, struct key_ref *to, struct entry *entry) {
-    bool replaces = key_entry(to) != NULL;
+static struct replaced store_anew(struct call *call, struct key_ref *to, struct entry *entry) {
+    struct replaced old = {.existed = key_entry(to) != NULL};
+    if (old.existed) old.type = entry_type(key_entry(to));
     uint32_t access = entry_access(entry);
     key_store(call, to, entry);
     entry_set_access(entry, access);
-    if (replaces) unit_event(call->keyspace, to->db, to->name, NOTIFY_NEW, "new");
+    if (old.existed) unit_event(call->keyspace, to->db, to->name, NOTIFY_NEW, "new");
+    return old;
 }
 
 /* True if the key was renamed, or has that name already; otherwise the reply was written. */
@@ -96,9 +104,10 @@ static bool rename_key(struct call *call, bool only_new) {
     key_open(call, 1, &from); /* opening the other may have deleted it, being due, and moved this one */
     struct entry *e = entry_rename(key_take(call, &from), call->argv[2]);
     key_open(call, 2, &to);
-    store_anew(call, &to, e);
+    struct replaced old = store_anew(call, &to, e);
     key_changed(call, &from, NOTIFY_GENERIC, "rename_from");
     unit_changed_too(call->keyspace, call->db, to.name, NOTIFY_GENERIC, "rename_to");
+    if (old.existed) key_overwritten(call, &to, old.type, entry_type(e));
     return true;
 }
 
@@ -150,8 +159,9 @@ static void cmd_copy(struct call *call) {
     }
     struct entry *copy = value_copy(from, call->argv[2], entry_deadline(from));
     access_init_entry(call->keyspace, copy);
-    store_anew(call, &to, copy);
+    struct replaced old = store_anew(call, &to, copy);
     key_changed(call, &to, NOTIFY_GENERIC, "copy_to");
+    if (old.existed) key_overwritten(call, &to, old.type, entry_type(copy));
     resp_int(call->reply, 1);
 }
 

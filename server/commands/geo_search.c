@@ -1,5 +1,5 @@
-/* Searching for positions within a circle or a box: GEOSEARCH, GEOSEARCHSTORE, and the older GEORADIUS
- * family, which is the same with its shape in fixed places.
+/* Searching for positions within a circle, a box or a polygon: GEOSEARCH, GEOSEARCHSTORE, and the older
+ * GEORADIUS family, which is the same with its shape in fixed places.
  *
  *      words ──► request ──► shape ──► ranges of codes ──► members in them ──► hits ──► reply, or sorted set
  *                                      (ds/geo_cover.c)    (zset_visit_spans)
@@ -35,6 +35,8 @@ struct request {
     const struct entry *e; /* the geo set, or NULL; borrowed */
     bool from_member, from_point, by_circle, by_box;
     struct geo_point centre;
+    struct geo_point *vertices; /* of a polygon; owned */
+    size_t vertex_count;
     double width, height, radius; /* in units */
     double unit;                  /* in metres */
     enum order order;
@@ -74,6 +76,20 @@ static bool read_box(struct call *call, int arg, struct request *r) {
     if (!read_length(call, arg + 1, "ERR need numeric height", &r->height)) return false;
     if (r->width < 0 || r->height < 0) return fail(call, "ERR height or width cannot be negative");
     return geo_read_unit(call, arg + 2, &r->unit);
+}
+
+/* The number of vertices at argv[arg], and their positions. */
+static bool read_polygon(struct call *call, int arg, struct request *r) {
+    int64_t count;
+    if (!call_int64_range(call, arg, INT32_MIN, INT32_MAX, &count, "ERR invalid number of vertices"))
+        return false;
+    if (count < 3 || 2 * count > call->argc - arg - 1)
+        return fail(call, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+    r->vertex_count = (size_t)count;
+    r->vertices = mem_realloc(r->vertices, r->vertex_count * sizeof(*r->vertices));
+    for (int i = 0; i < count; i++)
+        if (!geo_read_point(call, arg + 1 + 2 * i, &r->vertices[i])) return false;
+    return true;
 }
 
 /* An option that all forms know; *taken is how many words it is, 0 if it is none. */
@@ -117,6 +133,18 @@ static bool read_search_option(struct call *call, int arg, struct request *r, in
     struct slice word = call->argv[arg];
     int behind = call->argc - arg - 1;
     *taken = 0;
+    if (slice_is(word, "storedist") && (r->form & FORM_STORES)) {
+        r->store_distance = true;
+        *taken = 1;
+        return true;
+    }
+    if (slice_is(word, "bypolygon") && behind >= 2 && !r->from_member && !r->from_point && !r->by_circle &&
+        !r->by_box) {
+        if (!read_polygon(call, arg + 1, r)) return false;
+        *taken = 2 + 2 * (int)r->vertex_count;
+        return true;
+    }
+    if (r->vertices) return true; /* a polygon has no centre, and excludes the other shapes */
     if (slice_is(word, "frommember") && behind >= 1 && !r->from_point) {
         r->from_member = true;
         *taken = 2;
@@ -137,10 +165,6 @@ static bool read_search_option(struct call *call, int arg, struct request *r, in
         *taken = 4;
         return read_box(call, arg + 1, r);
     }
-    if (slice_is(word, "storedist") && (r->form & FORM_STORES)) {
-        r->store_distance = true;
-        *taken = 1;
-    }
     return true;
 }
 
@@ -151,7 +175,7 @@ static bool check_request(struct call *call, const struct request *r) {
                     search ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS");
         return false;
     }
-    const char *missing = !search                             ? NULL
+    const char *missing = !search || r->vertices              ? NULL
                           : !r->from_member && !r->from_point ? "FROMMEMBER or FROMLONLAT"
                           : !r->by_circle && !r->by_box       ? "BYRADIUS and BYBOX"
                                                               : NULL;
@@ -293,8 +317,9 @@ static void search(const struct request *r, struct hits *h) {
     h->hit = NULL;
     h->copies = r->e && zset_is_small(r->e);
     if (!r->e) return;
-    h->shape = r->by_box ? geo_box(r->centre, r->width * r->unit, r->height * r->unit)
-                         : geo_circle(r->centre, r->radius * r->unit);
+    h->shape = r->vertices ? geo_polygon(r->vertices, r->vertex_count)
+               : r->by_box ? geo_box(r->centre, r->width * r->unit, r->height * r->unit)
+                           : geo_circle(r->centre, r->radius * r->unit);
     struct zset_span spans[GEO_RANGES_MAX];
     size_t count = geo_cover(&h->shape, h->ranges);
     for (size_t i = 0; i < count; i++)
@@ -327,6 +352,7 @@ static void store_hits(struct call *call, const struct request *r, const struct 
         zset_build_add(&build, h->hit[i].member,
                        r->store_distance ? h->hit[i].distance / r->unit : h->hit[i].score);
     zset_build_sort(&build);
+    if (r->vertices) zset_journal_result(call, &build);
     zset_store_at(call, r->store, &build, r->form & FORM_RADIUS ? "georadiusstore" : "geosearchstore");
     zset_build_deinit(&build);
 }
@@ -334,15 +360,17 @@ static void store_hits(struct call *call, const struct request *r, const struct 
 static void answer(struct call *call, unsigned form) {
     struct request r = {.form = form, .unit = 1, .store = form & FORM_STORES ? 1 : 0};
     if (!key_read_typed(call, form & FORM_STORES ? 2 : 1, VALUE_ZSET, &r.e)) return;
-    if (!read_request(call, &r)) return;
 
-    struct hits h;
-    search(&r, &h);
-    if (r.store)
-        store_hits(call, &r, &h);
-    else
-        reply_hits(call, &r, &h);
-    hits_deinit(&h);
+    if (read_request(call, &r)) {
+        struct hits h;
+        search(&r, &h);
+        if (r.store)
+            store_hits(call, &r, &h);
+        else
+            reply_hits(call, &r, &h);
+        hits_deinit(&h);
+    }
+    if (r.vertices) mem_free(r.vertices);
 }
 
 static void cmd_geosearch(struct call *call) {

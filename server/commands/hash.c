@@ -5,6 +5,8 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "server/commands/families.h"
+#include "server/commands/hash_arguments.h"
+#include "server/commands/hash_common.h"
 #include "server/commands/journal.h"
 #include "server/keyspace/keys.h"
 #include "server/keyspace/rules.h"
@@ -26,8 +28,7 @@ static size_t store_new(struct call *call, struct key_ref *ref, const struct sli
     return created;
 }
 
-/* Sets fields of an opened key, which it makes if it is absent; returns how many fields are new. */
-static size_t set_fields(struct call *call, struct key_ref *ref, const struct slice *pairs, size_t count) {
+size_t hash_set_fields(struct call *call, struct key_ref *ref, const struct slice *pairs, size_t count) {
     struct entry *e = key_entry(ref);
     if (e == NULL) return store_new(call, ref, pairs, count);
     struct hash_rules rules = keyspace_hash_rules(call->keyspace);
@@ -37,8 +38,7 @@ static size_t set_fields(struct call *call, struct key_ref *ref, const struct sl
     return created;
 }
 
-/* The same for one field, which keeps its deadline. */
-static void update_field(struct call *call, struct key_ref *ref, const struct slice pair[2]) {
+void hash_update_field(struct call *call, struct key_ref *ref, const struct slice pair[2]) {
     struct entry *e = key_entry(ref);
     if (e == NULL) {
         store_new(call, ref, pair, 1);
@@ -57,7 +57,8 @@ static bool set_all(struct call *call, size_t *created) {
     struct key_ref ref;
     if (!key_open_typed(call, 1, VALUE_HASH, &ref)) return false;
     size_t count = (size_t)(call->argc - 2) / 2;
-    *created = set_fields(call, &ref, call->argv + 2, count);
+    *created = hash_set_fields(call, &ref, call->argv + 2, count);
+    unit_subkeys(&call->keyspace->unit, call->argv + 2, count, 2);
     key_changed_by(call, &ref, NOTIFY_HASH, "hset", count);
     return true;
 }
@@ -72,7 +73,7 @@ static void cmd_hmset(struct call *call) {
     if (set_all(call, &created)) resp_ok(call->reply);
 }
 
-static bool has_field(const struct entry *e, struct slice field) {
+bool hash_has_field(const struct entry *e, struct slice field) {
     char scratch[LISTPACK_INT_CHARS];
     struct slice value;
     return e && hash_get(e, field, scratch, &value);
@@ -85,32 +86,42 @@ static void journal_new_field(struct call *call, const struct entry *e, const st
     unit_journal(call, (struct slice[]){SLICE("HSET"), call->argv[1], pair[0], pair[1]}, 4);
 }
 
+/* The change of the field argv[2] is done. */
+static void field_changed(struct call *call, struct key_ref *ref, const char *event) {
+    unit_subkey(&call->keyspace->unit, call->argv[2]);
+    key_changed(call, ref, NOTIFY_HASH, event);
+}
+
 static void cmd_hsetnx(struct call *call) {
     struct key_ref ref;
     if (!key_open_typed(call, 1, VALUE_HASH, &ref)) return;
 
-    if (has_field(key_entry(&ref), call->argv[2])) {
+    if (hash_has_field(key_entry(&ref), call->argv[2])) {
         resp_int(call->reply, 0);
         return;
     }
 
-    set_fields(call, &ref, call->argv + 2, 1);
-    key_changed(call, &ref, NOTIFY_HASH, "hset");
+    hash_set_fields(call, &ref, call->argv + 2, 1);
+    field_changed(call, &ref, "hset");
     journal_new_field(call, key_entry(&ref), call->argv + 2);
 
     resp_int(call->reply, 1);
+}
+
+void hash_reply_field(struct call *call, const struct entry *e, struct slice field) {
+    char scratch[LISTPACK_INT_CHARS];
+    struct slice value;
+    if (e && hash_get(e, field, scratch, &value))
+        resp_bulk_slice(call->reply, value);
+    else
+        resp_null(call->reply);
 }
 
 static void cmd_hget(struct call *call) {
     const struct entry *e;
     if (!key_read_typed(call, 1, VALUE_HASH, &e)) return;
 
-    char scratch[LISTPACK_INT_CHARS];
-    struct slice value;
-    if (e && hash_get(e, call->argv[2], scratch, &value))
-        resp_bulk_slice(call->reply, value);
-    else
-        resp_null(call->reply);
+    hash_reply_field(call, e, call->argv[2]);
 }
 
 static void cmd_hmget(struct call *call) {
@@ -156,37 +167,60 @@ static void cmd_hexists(struct call *call) {
     const struct entry *e;
     if (!key_read_typed(call, 1, VALUE_HASH, &e)) return;
 
-    resp_int(call->reply, has_field(e, call->argv[2]));
+    resp_int(call->reply, hash_has_field(e, call->argv[2]));
 }
 
-/* Deletes fields of a hash with deadlines, and journals those that were there: others may be due and wait to
- * be deleted, and keep the key as long as they do. */
-static struct entry *delete_expiring(struct call *call, struct entry *e, size_t *deleted) {
+/* Deletes fields one by one, and journals those that were there: others may be due and wait to be deleted,
+ * and keep the key as long as they do. With `replies`, each value is replied first. */
+static struct entry *delete_each(struct call *call, struct entry *e, struct hash_fields fields, bool replies,
+                                 size_t *deleted) {
     struct journal_elements journal = {.call = call, .name = SLICE("HDEL"), .key = call->argv[1]};
-    for (int i = 2; i < call->argc; i++) {
+    for (size_t i = 0; i < fields.count; i++) {
         size_t before = *deleted;
-        e = hash_delete(e, &call->argv[i], 1, deleted);
-        if (*deleted > before) journal_element(&journal, call->argv[i]);
+        if (replies) hash_reply_field(call, e, fields.field[i]);
+        e = hash_delete(e, &fields.field[i], 1, deleted);
+        if (*deleted == before) continue;
+        journal_element(&journal, fields.field[i]);
+        unit_subkey(&call->keyspace->unit, fields.field[i]);
     }
     journal_elements_end(&journal);
     return e;
+}
+
+/* Of an opened hash; returns how many were there. */
+static size_t delete_fields(struct call *call, struct key_ref *ref, struct hash_fields fields, bool replies) {
+    size_t deleted = 0;
+    struct entry *e = key_entry(ref);
+    int64_t next = hash_next_deadline(e);
+    if (replies || entry_fields_expire(e) || unlikely(call->keyspace->unit.wanted & NOTIFY_SUBKEYS))
+        e = delete_each(call, e, fields, replies, &deleted);
+    else
+        e = hash_delete(e, fields.field, fields.count, &deleted);
+    changed_to(ref, e, next);
+    if (deleted > 0) key_lost(call, ref, NOTIFY_HASH, "hdel", deleted, hash_count(e) == 0);
+    return deleted;
 }
 
 static void cmd_hdel(struct call *call) {
     struct key_ref ref;
     if (!key_open_typed(call, 1, VALUE_HASH, &ref)) return;
 
-    size_t deleted = 0;
-    struct entry *e = key_entry(&ref);
-    if (e) {
-        int64_t next = hash_next_deadline(e);
-        e = entry_fields_expire(e) ? delete_expiring(call, e, &deleted)
-                                   : hash_delete(e, call->argv + 2, (size_t)call->argc - 2, &deleted);
-        changed_to(&ref, e, next);
-    }
+    struct hash_fields fields = {call->argv + 2, (size_t)call->argc - 2};
+    resp_int(call->reply, key_entry(&ref) ? (int64_t)delete_fields(call, &ref, fields, false) : 0);
+}
 
-    if (deleted > 0) key_lost(call, &ref, NOTIFY_HASH, "hdel", deleted, hash_count(key_entry(&ref)) == 0);
-    resp_int(call->reply, (int64_t)deleted);
+static void cmd_hgetdel(struct call *call) {
+    struct key_ref ref;
+    struct hash_fields fields;
+    if (!key_open_typed(call, 1, VALUE_HASH, &ref) || !hash_parse_fields(call, &fields)) return;
+
+    resp_array(call->reply, fields.count);
+    if (key_entry(&ref)) {
+        delete_fields(call, &ref, fields, true);
+        return;
+    }
+    for (size_t i = 0; i < fields.count; i++)
+        resp_null(call->reply);
 }
 
 /* --- increments --- */
@@ -210,20 +244,19 @@ static void cmd_hincrby(struct call *call) {
     }
 
     struct slice pair[2] = {call->argv[2], {digits, num_format_int64(digits, value)}};
-    update_field(call, &ref, pair);
-    key_changed(call, &ref, NOTIFY_HASH, "hincrby");
+    hash_update_field(call, &ref, pair);
+    field_changed(call, &ref, "hincrby");
     if (!found) journal_new_field(call, key_entry(&ref), pair);
 
     resp_int(call->reply, value);
 }
 
-/* A replayed HSET takes the deadline of argv[2] away, which the field keeps. */
-static void journal_deadline(struct call *call, const struct entry *e) {
+void hash_journal_deadline(struct call *call, const struct entry *e, struct slice field) {
     int64_t when;
-    if (likely(!hash_deadline(e, call->argv[2], &when) || when == ENTRY_NO_DEADLINE)) return;
+    if (likely(!hash_deadline(e, field, &when) || when == ENTRY_NO_DEADLINE)) return;
     char digits[NUM_INT64_CHARS_MAX];
     struct slice record[6] = {SLICE("HPEXPIREAT"), call->argv[1], {digits, num_format_int64(digits, when)},
-                              SLICE("FIELDS"),     SLICE("1"),    call->argv[2]};
+                              SLICE("FIELDS"),     SLICE("1"),    field};
     unit_journal(call, record, 6);
 }
 
@@ -253,25 +286,18 @@ static void cmd_hincrbyfloat(struct call *call) {
     char text[NUM_LONG_DOUBLE_CHARS_MAX];
     struct slice set[4] = {
         SLICE("HSET"), call->argv[1], call->argv[2], {text, num_format_long_double(text, value)}};
-    update_field(call, &ref, set + 2);
-    key_changed(call, &ref, NOTIFY_HASH, "hincrbyfloat");
+    hash_update_field(call, &ref, set + 2);
+    field_changed(call, &ref, "hincrbyfloat");
     unit_journal(call, set, 4);
-    journal_deadline(call, key_entry(&ref));
+    hash_journal_deadline(call, key_entry(&ref), call->argv[2]);
 
     resp_bulk_slice(call->reply, set[3]);
 }
 
 const struct command_binding hash_bindings[] = {
-    {CMD_HSET, cmd_hset},
-    {CMD_HMSET, cmd_hmset},
-    {CMD_HSETNX, cmd_hsetnx},
-    {CMD_HGET, cmd_hget},
-    {CMD_HMGET, cmd_hmget},
-    {CMD_HLEN, cmd_hlen},
-    {CMD_HSTRLEN, cmd_hstrlen},
-    {CMD_HEXISTS, cmd_hexists},
-    {CMD_HDEL, cmd_hdel},
-    {CMD_HINCRBY, cmd_hincrby},
-    {CMD_HINCRBYFLOAT, cmd_hincrbyfloat},
+    {CMD_HSET, cmd_hset},       {CMD_HMSET, cmd_hmset},     {CMD_HSETNX, cmd_hsetnx},
+    {CMD_HGET, cmd_hget},       {CMD_HMGET, cmd_hmget},     {CMD_HLEN, cmd_hlen},
+    {CMD_HSTRLEN, cmd_hstrlen}, {CMD_HEXISTS, cmd_hexists}, {CMD_HDEL, cmd_hdel},
+    {CMD_HGETDEL, cmd_hgetdel}, {CMD_HINCRBY, cmd_hincrby}, {CMD_HINCRBYFLOAT, cmd_hincrbyfloat},
     COMMAND_BINDINGS_END,
 };

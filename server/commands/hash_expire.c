@@ -1,94 +1,22 @@
-/* Hashes: deadlines of single fields, as Redis 7.4 has them.
+/* Hashes: deadlines of single fields. HEXPIRE, HTTL, HPERSIST and their relatives, HGETEX and HSETEX.
  *
- * Every reply is one number per field. Whatever form the client used, the journal gets the absolute one in
- * milliseconds (HPEXPIREAT) with the fields that it took effect on, or HDEL when the time had passed already.
- */
+ * The journal gets effects, in the commands that every server with such deadlines has: HSET, HPEXPIREAT and
+ * HPERSIST with the fields that changed, or HDEL when the time had passed already. A replayed command never
+ * deletes a field for its time: the primary, or the rest of the journal, says when it goes. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
+#include "server/commands/hash_arguments.h"
+#include "server/commands/hash_common.h"
 #include "server/keyspace/rules.h"
 #include "server/keyspace/unit.h"
 #include "server/types/hash_deadlines.h"
 
-#define TIME_MAX_MS (((int64_t)1 << 46) - 1) /* the latest deadline that Redis takes */
+/* What HEXPIRE and HPERSIST reply for a field. */
+enum outcome { NO_FIELD = -2, NO_DEADLINE = -1, UNMET = 0, DONE = 1, DELETED = 2 };
 
-enum reply { NO_FIELD = -2, NO_DEADLINE = -1, UNMET = 0, DONE = 1, DELETED = 2 };
-
-enum condition { ALWAYS, IF_NONE, IF_ANY, IF_GREATER, IF_LESS };
-
-struct fields {
-    const struct slice *field; /* borrowed from argv */
-    size_t count;
-};
-
-/* Reads FIELDS, their number and the fields from argv[at] on; false: the error was replied. */
-static bool parse_fields(struct call *call, int at, const char *count_error, struct fields *out) {
-    if (!slice_is(call->argv[at], "fields")) {
-        resp_error(call->reply, "ERR Mandatory argument FIELDS is missing or not at the right position");
-        return false;
-    }
-    int64_t count;
-    if (!call_int64_range(call, at + 1, 1, INT64_MAX, &count, count_error)) return false;
-    if (count != call->argc - at - 2) {
-        resp_error(call->reply, "ERR The `numfields` parameter must match the number of arguments");
-        return false;
-    }
-    *out = (struct fields){call->argv + at + 2, (size_t)count};
-    return true;
-}
-
-/* --- setting --- */
-
-struct expiry {
-    int64_t when_ms;
-    enum condition condition;
-    struct fields fields;
-};
-
-static enum condition condition_of(struct slice word) {
-    static const char *const words[] = {
-        [IF_NONE] = "nx", [IF_ANY] = "xx", [IF_GREATER] = "gt", [IF_LESS] = "lt"};
-    for (enum condition c = IF_NONE; c <= IF_LESS; c++)
-        if (slice_is(word, words[c])) return c;
-    return ALWAYS;
-}
-
-static bool parse_time(struct call *call, int64_t base_ms, int64_t unit_ms, int64_t *when_ms) {
-    int64_t when;
-    if (!call_int64(call, 2, &when)) return false;
-    if (when < 0) {
-        resp_error(call->reply, "ERR invalid expire time, must be >= 0");
-        return false;
-    }
-    if (when > TIME_MAX_MS / unit_ms || when * unit_ms > TIME_MAX_MS - base_ms) {
-        resp_errorf(call->reply, "ERR invalid expire time in '%s' command", call->spec->name);
-        return false;
-    }
-    *when_ms = when * unit_ms + base_ms;
-    return true;
-}
-
-static bool parse_expiry(struct call *call, int64_t base_ms, int64_t unit_ms, struct expiry *x) {
-    if (!parse_time(call, base_ms, unit_ms, &x->when_ms)) return false;
-    x->condition = condition_of(call->argv[3]);
-    return parse_fields(call, x->condition == ALWAYS ? 3 : 4,
-                        "ERR Parameter `numFields` should be greater than 0", &x->fields);
-}
-
-/* A field without a deadline counts as one that dies never, later than any other. */
-static bool condition_holds(const struct expiry *x, int64_t current) {
-    bool has = current != ENTRY_NO_DEADLINE;
-    switch (x->condition) {
-    case ALWAYS: return true;
-    case IF_NONE: return !has;
-    case IF_ANY: return has;
-    case IF_GREATER: return has && x->when_ms > current;
-    case IF_LESS: return !has || x->when_ms < current;
-    }
-    return true;
-}
+/* --- journal --- */
 
 /* The record that the journal gets: some words, then the fields that changed. Others may have been due and
  * wait to be deleted: whoever replays the command still has those. */
@@ -127,101 +55,184 @@ static size_t record_close(struct record *r, struct call *call) {
     return changed;
 }
 
-static enum reply expire_one(struct call *call, struct key_ref *ref, const struct expiry *x,
-                             struct slice field, bool deletes) {
+/* --- changing --- */
+
+/* A field without a deadline counts as one that dies never, later than any other. */
+static bool conditions_hold(const struct hash_request *r, int64_t current) {
+    if (current == ENTRY_NO_DEADLINE) return !(r->conditions & (HASH_XX | HASH_GT));
+    if (r->conditions & HASH_GT) return r->deadline_ms > current;
+    if (r->conditions & HASH_LT) return r->deadline_ms < current;
+    return !(r->conditions & HASH_NX);
+}
+
+static bool has_passed(const struct call *call, int64_t deadline_ms) {
+    return deadline_ms != ENTRY_NO_DEADLINE && deadline_ms <= call->now_ms &&
+           call->keyspace->expire_on_access;
+}
+
+static enum outcome change_one(struct call *call, struct key_ref *ref, const struct hash_request *r,
+                               struct slice field) {
     int64_t current;
-    if (!hash_deadline(key_entry(ref), field, &current)) return NO_FIELD;
-    if (!condition_holds(x, current)) return UNMET;
-    if (deletes) {
+    if (!key_entry(ref) || !hash_deadline(key_entry(ref), field, &current)) return NO_FIELD;
+    if (r->deadline_ms == ENTRY_NO_DEADLINE && current == ENTRY_NO_DEADLINE) return NO_DEADLINE;
+    if (!conditions_hold(r, current)) return UNMET;
+    if (has_passed(call, r->deadline_ms)) {
         size_t deleted = 0;
         key_moved(ref, hash_delete(key_entry(ref), &field, 1, &deleted));
         return DELETED;
     }
     struct hash_rules rules = keyspace_hash_rules(call->keyspace);
-    key_moved(ref, hash_set_deadline(key_entry(ref), field, x->when_ms, &rules));
+    key_moved(ref, hash_set_deadline(key_entry(ref), field, r->deadline_ms, &rules));
     return DONE;
 }
 
-static void answer_no_fields(struct call *call, size_t count) {
-    resp_array(call->reply, count);
-    for (size_t i = 0; i < count; i++)
-        resp_int(call->reply, NO_FIELD);
-}
+/* Which command changes deadlines decides what is replied for each field. */
+enum answer { ANSWER_OUTCOME, ANSWER_VALUE, ANSWER_NOTHING /* HSETEX: values stand between the fields */ };
 
-static void expire_fields(struct call *call, struct key_ref *ref, const struct expiry *x) {
-    bool deletes = x->when_ms <= call->now_ms && call->keyspace->expire_on_access;
-    int64_t next = hash_next_deadline(key_entry(ref));
+/* Gives the fields of an opened key, which may be absent, the request's deadline or takes theirs away. */
+static void change_deadlines(struct call *call, struct key_ref *ref, const struct hash_request *r,
+                             enum answer answer) {
+    bool persists = r->deadline_ms == ENTRY_NO_DEADLINE, deletes = has_passed(call, r->deadline_ms);
+    int64_t next = key_entry(ref) ? hash_next_deadline(key_entry(ref)) : ENTRY_NO_DEADLINE;
     char time[NUM_INT64_CHARS_MAX];
     struct record record;
-    record_open(&record, call, deletes ? SLICE("HDEL") : SLICE("HPEXPIREAT"), x->fields.count);
-    if (!deletes) {
-        record_word(&record, (struct slice){time, num_format_int64(time, x->when_ms)});
-        if (x->condition != ALWAYS) record_word(&record, call->argv[3]);
-        record_count(&record);
+    record_open(&record, call,
+                slice_of(persists  ? "HPERSIST"
+                         : deletes ? "HDEL"
+                                   : "HPEXPIREAT"),
+                r->fields.count);
+    if (!persists && !deletes) {
+        record_word(&record, (struct slice){time, num_format_int64(time, r->deadline_ms)});
+        if (r->condition_arg) record_word(&record, call->argv[r->condition_arg]); /* Redis takes only one */
     }
+    if (!deletes) record_count(&record);
 
-    resp_array(call->reply, x->fields.count);
-    for (size_t i = 0; i < x->fields.count; i++) {
-        enum reply reply = expire_one(call, ref, x, x->fields.field[i], deletes);
-        if (reply > UNMET) record_word(&record, x->fields.field[i]);
-        resp_int(call->reply, reply);
+    if (answer != ANSWER_NOTHING) resp_array(call->reply, r->fields.count);
+    for (size_t i = 0; i < r->fields.count; i++) {
+        struct slice field = r->fields.field[answer == ANSWER_NOTHING ? 2 * i : i];
+        if (answer == ANSWER_VALUE) hash_reply_field(call, key_entry(ref), field);
+        enum outcome outcome = change_one(call, ref, r, field);
+        if (answer == ANSWER_OUTCOME) resp_int(call->reply, outcome);
+        if (outcome <= UNMET) continue;
+        record_word(&record, field);
+        unit_subkey(&call->keyspace->unit, field);
     }
-    key_fields_changed(ref, next);
 
     size_t changed = record_close(&record, call);
-    if (changed && deletes)
+    if (changed == 0) return;
+    key_fields_changed(ref, next);
+    if (deletes)
         key_lost(call, ref, NOTIFY_HASH, "hdel", changed, hash_count(key_entry(ref)) == 0);
-    else if (changed)
-        key_changed_by(call, ref, NOTIFY_HASH, "hexpire", changed);
+    else
+        key_changed_by(call, ref, NOTIFY_HASH, persists ? "hpersist" : "hexpire", changed);
 }
 
-static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) {
+static void expire_generic(struct call *call, enum expiry_word unit) {
     struct key_ref ref;
-    struct expiry x;
-    if (!key_open_typed(call, 1, VALUE_HASH, &ref)) return;
-    if (!parse_expiry(call, base_ms, unit_ms, &x)) return;
-    if (key_entry(&ref))
-        expire_fields(call, &ref, &x);
-    else
-        answer_no_fields(call, x.fields.count);
+    struct hash_request request;
+    if (!key_open_typed(call, 1, VALUE_HASH, &ref) || !hash_parse_hexpire(call, unit, &request)) return;
+
+    change_deadlines(call, &ref, &request, ANSWER_OUTCOME);
 }
 
 static void cmd_hexpire(struct call *call) {
-    expire_generic(call, call->now_ms, 1000);
+    expire_generic(call, EXPIRY_EX);
 }
 static void cmd_hexpireat(struct call *call) {
-    expire_generic(call, 0, 1000);
+    expire_generic(call, EXPIRY_EXAT);
 }
 static void cmd_hpexpire(struct call *call) {
-    expire_generic(call, call->now_ms, 1);
+    expire_generic(call, EXPIRY_PX);
 }
 static void cmd_hpexpireat(struct call *call) {
-    expire_generic(call, 0, 1);
+    expire_generic(call, EXPIRY_PXAT);
+}
+
+static void cmd_hpersist(struct call *call) {
+    struct key_ref ref;
+    struct hash_request request = {.deadline_ms = ENTRY_NO_DEADLINE};
+    if (!key_open_typed(call, 1, VALUE_HASH, &ref) || !hash_parse_fields(call, &request.fields)) return;
+
+    change_deadlines(call, &ref, &request, ANSWER_OUTCOME);
+}
+
+static void cmd_hgetex(struct call *call) {
+    struct key_ref ref;
+    struct hash_request request;
+    if (!key_open_typed(call, 1, VALUE_HASH, &ref) || !hash_parse_hgetex(call, &request)) return;
+
+    if (request.expiry != EXPIRY_NONE) {
+        change_deadlines(call, &ref, &request, ANSWER_VALUE);
+        return;
+    }
+    resp_array(call->reply, request.fields.count);
+    for (size_t i = 0; i < request.fields.count; i++)
+        hash_reply_field(call, key_entry(&ref), request.fields.field[i]);
+}
+
+/* --- HSETEX --- */
+
+static bool may_set(const struct entry *e, const struct hash_request *r) {
+    if (r->conditions & (e ? HASH_NX : HASH_XX)) return false;
+    if (!(r->conditions & (HASH_FNX | HASH_FXX))) return true;
+    for (size_t i = 0; i < r->fields.count; i++)
+        if (r->conditions & (hash_has_field(e, r->fields.field[2 * i]) ? HASH_FNX : HASH_FXX)) return false;
+    return true;
+}
+
+static void journal_values(struct call *call, const struct entry *e, const struct hash_request *r) {
+    if (call->keyspace->unit.journal == NULL) return;
+    struct record record;
+    record_open(&record, call, SLICE("HSET"), 2 * r->fields.count);
+    for (size_t i = 0; i < 2 * r->fields.count; i++)
+        record_word(&record, r->fields.field[i]);
+    record_close(&record, call);
+    for (size_t i = 0; r->expiry == EXPIRY_KEEP && i < r->fields.count; i++)
+        hash_journal_deadline(call, e, r->fields.field[2 * i]);
+}
+
+static void cmd_hsetex(struct call *call) {
+    struct key_ref ref;
+    struct hash_request request;
+    if (!hash_parse_hsetex(call, &request) || !key_open_typed(call, 1, VALUE_HASH, &ref)) return;
+    if (!may_set(key_entry(&ref), &request)) {
+        resp_int(call->reply, 0);
+        return;
+    }
+
+    struct hash_fields pairs = request.fields;
+    if (request.expiry == EXPIRY_KEEP)
+        for (size_t i = 0; i < pairs.count; i++)
+            hash_update_field(call, &ref, pairs.field + 2 * i);
+    else
+        hash_set_fields(call, &ref, pairs.field, pairs.count);
+    unit_subkeys(&call->keyspace->unit, pairs.field, pairs.count, 2);
+    key_changed_by(call, &ref, NOTIFY_HASH, "hset", pairs.count);
+    journal_values(call, key_entry(&ref), &request);
+    request.conditions = 0; /* they were about the values, not the deadlines */
+    if (request.deadline_ms != ENTRY_NO_DEADLINE) change_deadlines(call, &ref, &request, ANSWER_NOTHING);
+
+    resp_int(call->reply, 1);
 }
 
 /* --- asking --- */
 
-#define COUNT_ERROR "ERR Number of fields must be a positive integer"
-
 /* From `base_ms` on, rounded up to the unit. */
 static void ttl_generic(struct call *call, int64_t base_ms, int64_t unit_ms) {
     const struct entry *e;
-    struct fields fields;
-    if (!key_read_typed(call, 1, VALUE_HASH, &e) || !parse_fields(call, 2, COUNT_ERROR, &fields)) return;
-    if (e == NULL) {
-        answer_no_fields(call, fields.count);
-        return;
-    }
+    struct hash_fields fields;
+    if (!key_read_typed(call, 1, VALUE_HASH, &e) || !hash_parse_fields(call, &fields)) return;
+
     resp_array(call->reply, fields.count);
     for (size_t i = 0; i < fields.count; i++) {
         int64_t when;
-        bool found = hash_deadline(e, fields.field[i], &when);
+        bool found = e && hash_deadline(e, fields.field[i], &when);
         if (!found || when == ENTRY_NO_DEADLINE) {
             resp_int(call->reply, found ? NO_DEADLINE : NO_FIELD);
             continue;
         }
         int64_t left = when > base_ms ? when - base_ms : 0;
-        resp_int(call->reply, (left + unit_ms - 1) / unit_ms);
+        resp_int(call->reply, left / unit_ms + (left % unit_ms != 0));
     }
 }
 
@@ -238,42 +249,6 @@ static void cmd_hpexpiretime(struct call *call) {
     ttl_generic(call, 0, 1);
 }
 
-/* --- taking away --- */
-
-static enum reply persist_one(struct call *call, struct key_ref *ref, struct slice field) {
-    int64_t current;
-    if (!hash_deadline(key_entry(ref), field, &current)) return NO_FIELD;
-    if (current == ENTRY_NO_DEADLINE) return NO_DEADLINE;
-    struct hash_rules rules = keyspace_hash_rules(call->keyspace);
-    key_moved(ref, hash_set_deadline(key_entry(ref), field, ENTRY_NO_DEADLINE, &rules));
-    return DONE;
-}
-
-static void cmd_hpersist(struct call *call) {
-    struct key_ref ref;
-    struct fields fields;
-    if (!key_open_typed(call, 1, VALUE_HASH, &ref) || !parse_fields(call, 2, COUNT_ERROR, &fields)) return;
-    if (key_entry(&ref) == NULL) {
-        answer_no_fields(call, fields.count);
-        return;
-    }
-
-    int64_t next = hash_next_deadline(key_entry(&ref));
-    struct record record;
-    record_open(&record, call, SLICE("HPERSIST"), fields.count);
-    record_count(&record);
-    resp_array(call->reply, fields.count);
-    for (size_t i = 0; i < fields.count; i++) {
-        enum reply reply = persist_one(call, &ref, fields.field[i]);
-        if (reply == DONE) record_word(&record, fields.field[i]);
-        resp_int(call->reply, reply);
-    }
-    size_t changed = record_close(&record, call);
-    if (changed == 0) return;
-    key_fields_changed(&ref, next);
-    key_changed_by(call, &ref, NOTIFY_HASH, "hpersist", changed);
-}
-
 const struct command_binding hash_expire_bindings[] = {
     {CMD_HEXPIRE, cmd_hexpire},
     {CMD_HEXPIREAT, cmd_hexpireat},
@@ -284,5 +259,7 @@ const struct command_binding hash_expire_bindings[] = {
     {CMD_HEXPIRETIME, cmd_hexpiretime},
     {CMD_HPEXPIRETIME, cmd_hpexpiretime},
     {CMD_HPERSIST, cmd_hpersist},
+    {CMD_HGETEX, cmd_hgetex},
+    {CMD_HSETEX, cmd_hsetex},
     COMMAND_BINDINGS_END,
 };

@@ -89,8 +89,8 @@ static void scan_large(struct call *call, const struct entry *e, uint64_t cursor
     cursor = hash_scan(e, cursor, options->count, pairs_add, &pairs);
 
     scan_answer_cursor(call, cursor);
-    resp_array(call->reply, 2 * pairs.count);
-    for (size_t i = 0; i < 2 * pairs.count; i++)
+    resp_array(call->reply, (options->names_only ? 1 : 2) * pairs.count);
+    for (size_t i = 0; i < 2 * pairs.count; i += options->names_only ? 2 : 1)
         resp_bulk_slice(call->reply, pairs.slices[i]);
     if (pairs.slices != pairs.stack) mem_free(pairs.slices);
 }
@@ -110,11 +110,12 @@ static void answer_matching(void *arg, struct slice field, struct slice value) {
 
 /* A small hash is answered whole, and its cursor is known beforehand. */
 static void scan_small(struct call *call, const struct entry *e, const struct scan_options *options) {
-    struct matching matching = {{call->reply, FIELDS | VALUES, call->session}, options, 0};
+    unsigned parts = options->names_only ? FIELDS : FIELDS | VALUES;
+    struct matching matching = {{call->reply, parts, call->session}, options, 0};
     scan_answer_cursor(call, 0);
     struct resp_deferred head = resp_deferred(call->reply);
     hash_each(e, answer_matching, &matching);
-    resp_deferred_fill(call->reply, head, RESP_ARRAY, 2 * matching.count);
+    resp_deferred_fill(call->reply, head, RESP_ARRAY, (options->names_only ? 1 : 2) * matching.count);
 }
 
 static void cmd_hscan(struct call *call) {

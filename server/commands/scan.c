@@ -39,7 +39,7 @@ static bool wanted(const struct scan_options *options, const struct entry *e, in
 static void cmd_scan(struct call *call) {
     uint64_t cursor;
     struct scan_options options;
-    if (!scan_parse_cursor(call, 1, &cursor) || !scan_parse_options(call, 2, true, &options)) return;
+    if (!scan_parse_cursor(call, 1, &cursor) || !scan_parse_options(call, 2, &options)) return;
 
     struct found f = {0};
     size_t steps =

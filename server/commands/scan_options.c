@@ -1,6 +1,7 @@
 /* Cursors are numbers as strtoul reads them: clients only hand back what they got, but Redis takes a sign and
  * an empty text as well, and stops at a zero byte, and so do we. */
 #include "server/commands/scan_options.h"
+#include "commands/command_ids.h"
 #include "common/base/glob.h"
 #include "common/base/num.h"
 #include "server/keyspace/keys.h"
@@ -34,7 +35,7 @@ bool scan_parse_cursor(struct call *call, int arg, uint64_t *cursor) {
     return false;
 }
 
-bool scan_parse_options(struct call *call, int arg, bool with_type, struct scan_options *out) {
+bool scan_parse_options(struct call *call, int arg, struct scan_options *out) {
     *out = (struct scan_options){.count = COUNT_DEFAULT};
     for (; arg < call->argc; arg += 2) {
         struct slice name = call->argv[arg];
@@ -51,8 +52,12 @@ bool scan_parse_options(struct call *call, int arg, bool with_type, struct scan_
             out->pattern = call->argv[arg + 1];
             /* a lone star is no filter */
             if (slice_eq(out->pattern, SLICE("*"))) out->pattern = (struct slice){NULL, 0};
-        } else if (has_value && with_type && slice_is(name, "type")) {
+        } else if (has_value && call->spec->id == CMD_SCAN && slice_is(name, "type")) {
             out->type = call->argv[arg + 1];
+        } else if ((call->spec->id == CMD_HSCAN && slice_is(name, "novalues")) ||
+                   (call->spec->id == CMD_ZSCAN && slice_is(name, "noscores"))) {
+            out->names_only = true;
+            arg--; /* it takes no value */
         } else {
             resp_error(call->reply, ERR_SYNTAX);
             return false;
@@ -75,7 +80,7 @@ void scan_answer_cursor(struct call *call, uint64_t cursor) {
 bool scan_begin(struct call *call, enum value_type type, const struct entry **e, uint64_t *cursor,
                 struct scan_options *options) {
     if (!scan_parse_cursor(call, 2, cursor) || !key_read_typed(call, 1, type, e)) return false;
-    if (*e) return scan_parse_options(call, 3, false, options);
+    if (*e) return scan_parse_options(call, 3, options);
     /* like Redis, an absent key is answered before the options are looked at */
     scan_answer_cursor(call, 0);
     resp_array(call->reply, 0);

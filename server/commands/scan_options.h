@@ -9,12 +9,13 @@ struct scan_options {
     size_t count;         /* at least 1; 10 if not asked for */
     struct slice pattern; /* ptr NULL: everything matches */
     struct slice type;    /* SCAN only; ptr NULL: any */
+    bool names_only;      /* HSCAN NOVALUES, ZSCAN NOSCORES */
 };
 
 /* The cursor in argv[arg]; false: ERR invalid cursor was replied. */
 bool scan_parse_cursor(struct call *call, int arg, uint64_t *cursor);
-/* The options from argv[arg] on; TYPE is one of them if `with_type`. False: the error was replied. */
-bool scan_parse_options(struct call *call, int arg, bool with_type, struct scan_options *out);
+/* The options from argv[arg] on that the command takes. False: the error was replied. */
+bool scan_parse_options(struct call *call, int arg, struct scan_options *out);
 
 /* All of that for a collection, whose key is argv[1]. False: it was answered, with an error or because the
  * key is absent. */

@@ -8,14 +8,17 @@
  * memory that it was received into, and so does a reply that was not sent yet.
  *
  * The journal must mean the same whenever it is read. What depends on the clock or on the old value is
- * recorded as its effect: SET key value PXAT ms, PEXPIREAT, PERSIST, DEL. */
+ * recorded as its effect: SET key value PXAT ms, PEXPIREAT, PERSIST, DEL. So is what Redis 7 lacks: IFEQ and
+ * its relatives, and MSETEX. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "server/commands/expiry_words.h"
 #include "server/commands/families.h"
 #include "server/commands/journal.h"
 #include "server/commands/string_common.h"
+#include "server/commands/string_compare.h"
 #include "server/keyspace/reaper.h"
 
 /* The memory that a large argument was received into; NULL: it has none of its own. */
@@ -29,6 +32,7 @@ static void put_value(struct call *call, struct key_ref *ref, struct slice value
     struct heap_string *heap =
         unlikely(call->session->large != NULL) ? find_large(call->session, value) : NULL;
     struct entry *e = key_entry(ref);
+    if (e) key_overwritten(call, ref, entry_type(e), VALUE_STRING);
     if (unlikely(e == NULL || entry_type(e) != VALUE_STRING ||
                  (entry_encoding(e) == ENC_HEAP && value_effort(e) >= REAPER_EFFORT_MIN))) {
         key_store(call, ref,
@@ -41,64 +45,7 @@ static void put_value(struct call *call, struct key_ref *ref, struct slice value
     if (unlikely(deadline_ms != entry_deadline(e))) key_set_deadline(call, ref, deadline_ms);
 }
 
-/* --- the expiry words of SET and GETEX --- */
-
-enum expiry_word { EXPIRY_NONE, EXPIRY_EX, EXPIRY_PX, EXPIRY_EXAT, EXPIRY_PXAT, EXPIRY_KEEP, EXPIRY_PERSIST };
-
-struct expiry {
-    enum expiry_word word;
-    int arg; /* where its time stands */
-};
-
-/* Takes argv[*at] if it is an expiry word (of those up to `last`), and the time behind it; false: it is none,
- * it lacks its time, or another word was there before. */
-static bool expiry_parse(const struct call *call, int *at, enum expiry_word extra, struct expiry *expiry) {
-    struct slice arg = call->argv[*at];
-    enum expiry_word word = EXPIRY_NONE;
-    if (slice_is(arg, "ex"))
-        word = EXPIRY_EX;
-    else if (slice_is(arg, "px"))
-        word = EXPIRY_PX;
-    else if (slice_is(arg, "exat"))
-        word = EXPIRY_EXAT;
-    else if (slice_is(arg, "pxat"))
-        word = EXPIRY_PXAT;
-    else if (slice_is(arg, extra == EXPIRY_KEEP ? "keepttl" : "persist"))
-        word = extra;
-    if (word == EXPIRY_NONE || (expiry->word != EXPIRY_NONE && expiry->word != word)) return false;
-    expiry->word = word;
-    if (word == extra) return true;
-    expiry->arg = ++*at;
-    return *at < call->argc;
-}
-
-/* The deadline that a time means; false: it is no valid one, and the error was replied. */
-static bool expiry_deadline(struct call *call, struct expiry expiry, int64_t *deadline_ms) {
-    int64_t when;
-    if (!call_int64(call, expiry.arg, &when)) return false;
-    bool seconds = expiry.word == EXPIRY_EX || expiry.word == EXPIRY_EXAT;
-    bool relative = expiry.word == EXPIRY_EX || expiry.word == EXPIRY_PX;
-    if (when <= 0 || (seconds && __builtin_mul_overflow(when, 1000, &when)) ||
-        (relative && __builtin_add_overflow(when, call->now_ms, &when))) {
-        resp_errorf(call->reply, "ERR invalid expire time in '%s' command", call->spec->name);
-        return false;
-    }
-    *deadline_ms = when;
-    return true;
-}
-
 /* --- journal --- */
-
-static void journal_set(struct call *call, struct slice key, struct slice value, int64_t deadline_ms) {
-    char digits[NUM_INT64_CHARS_MAX];
-    struct slice argv[5] = {SLICE("SET"), key, value, SLICE("PXAT")};
-    if (deadline_ms == ENTRY_NO_DEADLINE) {
-        unit_journal(call, argv, 3);
-        return;
-    }
-    argv[4] = (struct slice){digits, num_format_int64(digits, deadline_ms)};
-    unit_journal(call, argv, 5);
-}
 
 /* As it was sent, but for the words GET. */
 static void journal_without_get(struct call *call) {
@@ -116,20 +63,35 @@ static void journal_without_get(struct call *call) {
 
 struct set_options {
     bool nx, xx, get;
+    struct string_condition condition;
     struct expiry expiry;
 };
 
+/* Takes argv[*at] if it is one of the options that SET and MSETEX share. */
+static bool parse_shared_option(const struct call *call, int *at, struct set_options *options) {
+    if (slice_is(call->argv[*at], "nx") && !options->xx)
+        options->nx = true;
+    else if (slice_is(call->argv[*at], "xx") && !options->nx)
+        options->xx = true;
+    else
+        return expiry_parse(call, at, EXPIRY_KEEP, &options->expiry);
+    return true;
+}
+
+/* As in Redis 8.8, NX or XX may follow a comparison but not precede it. */
 static bool set_parse(const struct call *call, struct set_options *options) {
     for (int i = 3; i < call->argc; i++) {
-        struct slice arg = call->argv[i];
-        if (slice_is(arg, "nx") && !options->xx)
-            options->nx = true;
-        else if (slice_is(arg, "xx") && !options->nx)
-            options->xx = true;
-        else if (slice_is(arg, "get"))
+        if (parse_shared_option(call, &i, options)) continue;
+        if (i == call->argc) return false; /* a time is missing */
+        if (slice_is(call->argv[i], "get")) {
             options->get = true;
-        else if (!expiry_parse(call, &i, EXPIRY_KEEP, &options->expiry))
+            continue;
+        }
+        enum string_comparison comparison = string_comparison_of(call->argv[i]);
+        if (comparison == STRING_ALWAYS || options->nx || options->xx || ++i == call->argc) return false;
+        if (options->condition.comparison != STRING_ALWAYS && options->condition.comparison != comparison)
             return false;
+        options->condition = (struct string_condition){comparison, call->argv[i]};
     }
     return true;
 }
@@ -153,22 +115,27 @@ static void set_with_options(struct call *call) {
     }
     int64_t deadline_ms = ENTRY_NO_DEADLINE;
     bool expires = options.expiry.arg != 0;
-    if (expires && !expiry_deadline(call, options.expiry, &deadline_ms)) return;
-    if (options.get && !reply_old_value(call)) return;
+    if (expires && !expiry_key_deadline(call, options.expiry, &deadline_ms)) return;
+    bool compares = options.condition.comparison != STRING_ALWAYS;
+    const struct entry *old = NULL;
+    if (options.get && !key_read_typed(call, 1, VALUE_STRING, &old)) return;
 
     struct key_ref ref;
     key_open(call, 1, &ref);
-    if (key_entry(&ref) ? options.nx : options.xx) {
-        if (!options.get) resp_null(call->reply);
-        return;
-    }
+    bool met = key_entry(&ref) ? !options.nx : !options.xx;
+    if (met && compares && !string_condition_test(call, key_entry(&ref), options.condition, &met)) return;
+    if (options.get && old)
+        string_reply(call, key_entry(&ref));
+    else if (options.get || !met)
+        resp_null(call->reply);
+    if (!met) return;
 
     if (options.expiry.word == EXPIRY_KEEP && key_entry(&ref)) deadline_ms = entry_deadline(key_entry(&ref));
     put_value(call, &ref, call->argv[2], deadline_ms);
     key_changed(call, &ref, NOTIFY_STRING, "set");
     if (expires) unit_event(call->keyspace, ref.db, ref.name, NOTIFY_GENERIC, "expire");
-    if (expires && options.expiry.word != EXPIRY_PXAT)
-        journal_set(call, ref.name, call->argv[2], deadline_ms);
+    if (compares || (expires && options.expiry.word != EXPIRY_PXAT))
+        string_journal_set(call, ref.name, call->argv[2], deadline_ms);
     else if (options.get)
         journal_without_get(call);
 
@@ -204,14 +171,14 @@ static void cmd_setnx(struct call *call) {
 
 static void set_expiring(struct call *call, enum expiry_word unit) {
     int64_t deadline_ms;
-    if (!expiry_deadline(call, (struct expiry){unit, 2}, &deadline_ms)) return;
+    if (!expiry_key_deadline(call, (struct expiry){unit, 2}, &deadline_ms)) return;
     struct key_ref ref;
     key_open(call, 1, &ref);
 
     put_value(call, &ref, call->argv[3], deadline_ms);
     key_changed(call, &ref, NOTIFY_STRING, "set");
     unit_event(call->keyspace, ref.db, ref.name, NOTIFY_GENERIC, "expire");
-    journal_set(call, ref.name, call->argv[3], deadline_ms);
+    string_journal_set(call, ref.name, call->argv[3], deadline_ms);
 
     resp_ok(call->reply);
 }
@@ -231,27 +198,10 @@ static void cmd_getset(struct call *call) {
 
     put_value(call, &ref, call->argv[2], ENTRY_NO_DEADLINE);
     key_changed(call, &ref, NOTIFY_STRING, "set");
-    journal_set(call, ref.name, call->argv[2], ENTRY_NO_DEADLINE);
+    string_journal_set(call, ref.name, call->argv[2], ENTRY_NO_DEADLINE);
 }
 
 /* --- GET --- */
-
-#define LEND_MIN ((size_t)32 << 10)
-
-static void hold(void *heap) {
-    string_heap_hold(heap);
-}
-static void release(void *heap) {
-    string_heap_release(heap);
-}
-static const struct resp_lender lender = {hold, release};
-
-void string_reply_heap(struct resp_writer *reply, struct heap_string *heap, size_t from, size_t len) {
-    if (len >= LEND_MIN)
-        resp_bulk_lend(reply, heap->bytes + from, len, &lender, heap);
-    else
-        resp_bulk(reply, heap->bytes + from, len);
-}
 
 static void cmd_get(struct call *call) {
     const struct entry *e;
@@ -320,7 +270,7 @@ static void cmd_getex(struct call *call) {
         return;
     }
     int64_t deadline_ms = ENTRY_NO_DEADLINE;
-    if (expiry.arg && !expiry_deadline(call, expiry, &deadline_ms)) return;
+    if (expiry.arg && !expiry_key_deadline(call, expiry, &deadline_ms)) return;
     string_reply(call, e);
 
     if (expiry.arg)
@@ -378,8 +328,52 @@ static void cmd_msetnx(struct call *call) {
     resp_int(call->reply, 1);
 }
 
+/* MSETEX n key value … options; false: the error was replied. *end is the position of the options. */
+static bool msetex_parse(struct call *call, int *end, struct set_options *options) {
+    int64_t count;
+    if (!call_int64_range(call, 1, 1, INT32_MAX, &count, "ERR invalid numkeys value")) return false;
+    if (2 * count > call->argc - 2) {
+        resp_error(call->reply, "ERR wrong number of key-value pairs");
+        return false;
+    }
+    *end = 2 + 2 * (int)count;
+    for (int i = *end; i < call->argc; i++)
+        if (!parse_shared_option(call, &i, options)) {
+            resp_error(call->reply, ERR_SYNTAX);
+            return false;
+        }
+    return true;
+}
+
+static void cmd_msetex(struct call *call) {
+    int end;
+    struct set_options options = {0};
+    int64_t deadline_ms = ENTRY_NO_DEADLINE;
+    if (!msetex_parse(call, &end, &options)) return;
+    if (options.expiry.arg && !expiry_key_deadline(call, options.expiry, &deadline_ms)) return;
+    for (int i = 2; i < end && (options.nx || options.xx); i += 2)
+        if (key_read(call, i, KEY_NO_STATS) ? options.nx : options.xx) {
+            resp_int(call->reply, 0);
+            return;
+        }
+
+    for (int i = 2; i < end; i += 2) {
+        struct key_ref ref;
+        key_open(call, i, &ref);
+        bool keeps = options.expiry.word == EXPIRY_KEEP && key_entry(&ref);
+        int64_t own_deadline_ms = keeps ? entry_deadline(key_entry(&ref)) : deadline_ms;
+        put_value(call, &ref, call->argv[i + 1], own_deadline_ms);
+        key_changed(call, &ref, NOTIFY_STRING, "set");
+        if (options.expiry.arg) unit_event(call->keyspace, ref.db, ref.name, NOTIFY_GENERIC, "expire");
+        string_journal_set(call, ref.name, call->argv[i + 1], own_deadline_ms);
+    }
+
+    resp_int(call->reply, 1);
+}
+
 const struct command_binding string_bindings[] = {
-    {CMD_GET, cmd_get},       {CMD_SET, cmd_set},       {CMD_SETNX, cmd_setnx},   {CMD_SETEX, cmd_setex},
-    {CMD_PSETEX, cmd_psetex}, {CMD_GETSET, cmd_getset}, {CMD_GETEX, cmd_getex},   {CMD_GETDEL, cmd_getdel},
-    {CMD_MGET, cmd_mget},     {CMD_MSET, cmd_mset},     {CMD_MSETNX, cmd_msetnx}, COMMAND_BINDINGS_END,
+    {CMD_MSETEX, cmd_msetex}, {CMD_GET, cmd_get},       {CMD_SET, cmd_set},       {CMD_SETNX, cmd_setnx},
+    {CMD_SETEX, cmd_setex},   {CMD_PSETEX, cmd_psetex}, {CMD_GETSET, cmd_getset}, {CMD_GETEX, cmd_getex},
+    {CMD_GETDEL, cmd_getdel}, {CMD_MGET, cmd_mget},     {CMD_MSET, cmd_mset},     {CMD_MSETNX, cmd_msetnx},
+    COMMAND_BINDINGS_END,
 };

@@ -45,6 +45,9 @@ static inline bool range_clamp(int64_t *first, int64_t *last, int64_t len) {
     return *first <= *last;
 }
 
+/* Journals SET key value, with PXAT unless the deadline is ENTRY_NO_DEADLINE. */
+void string_journal_set(struct call *call, struct slice key, struct slice value, int64_t deadline_ms);
+
 /* Opens argv[1] and makes it a raw string of at least `len` bytes, creating it where it is absent. NULL: it
  * has another type or no room, which was replied. *before is its old length, -1 if it was absent. */
 char *string_open_grown(struct call *call, struct key_ref *ref, size_t len, int64_t *before);

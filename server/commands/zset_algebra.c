@@ -19,7 +19,7 @@
 #include <stdlib.h>
 
 enum operation { UNION, INTERSECTION, DIFFERENCE };
-enum aggregate { SUM, MIN, MAX };
+enum aggregate { SUM, MIN, MAX, COUNT /* a sum in which every score is 1 */ };
 
 struct request {
     enum operation operation;
@@ -28,6 +28,7 @@ struct request {
     size_t count;
     struct zset_input *inputs;
     enum aggregate aggregate;
+    bool count_named; /* AGGREGATE COUNT is among the arguments, even if a later one overrides it */
     bool with_scores;
     size_t limit; /* of the count; SIZE_MAX: none */
 };
@@ -45,8 +46,8 @@ static bool parse_weights(struct call *call, int arg, struct request *r) {
 }
 
 static bool parse_aggregate(struct slice word, enum aggregate *out) {
-    static const char *const words[] = {"sum", "min", "max"};
-    for (unsigned i = 0; i < 3; i++)
+    static const char *const words[] = {"sum", "min", "max", "count"};
+    for (unsigned i = 0; i <= COUNT; i++)
         if (slice_is(word, words[i])) {
             *out = (enum aggregate)i;
             return true;
@@ -63,8 +64,10 @@ static int parse_option(struct call *call, int arg, struct request *r) {
     if (combines && slice_is(word, "weights") && (size_t)left > r->count)
         return parse_weights(call, arg + 1, r) ? (int)r->count + 1 : 0;
     if (combines && slice_is(word, "aggregate") && left >= 2 &&
-        parse_aggregate(call->argv[arg + 1], &r->aggregate))
+        parse_aggregate(call->argv[arg + 1], &r->aggregate)) {
+        r->count_named |= r->aggregate == COUNT;
         return 2;
+    }
     if (!r->stores && !r->counts && slice_is(word, "withscores")) {
         r->with_scores = true;
         return 1;
@@ -98,6 +101,8 @@ static bool parse(struct call *call, struct request *r) {
         if (took == 0) return false;
         arg += took;
     }
+    for (size_t i = 0; i < r->count; i++)
+        r->inputs[i].ignores_scores = r->aggregate == COUNT;
     return true;
 }
 
@@ -107,7 +112,8 @@ static double combine(enum aggregate how, double a, double b) {
     switch (how) {
     case MIN: return b < a ? b : a;
     case MAX: return b > a ? b : a;
-    case SUM: break;
+    case SUM:
+    case COUNT: break;
     }
     double sum = a + b;
     return isnan(sum) ? 0 : sum; /* infinities that cancel out */
@@ -204,6 +210,7 @@ static void operate(struct call *call, struct request *r) {
     run(r, &build);
     zset_build_sort(&build);
     static const char *const events[] = {"zunionstore", "zinterstore", "zdiffstore"};
+    if (r->stores && r->count_named) zset_journal_result(call, &build);
     if (r->stores)
         zset_store(call, &build, events[r->operation]);
     else

@@ -5,6 +5,7 @@
 #include "server/commands/zset_common.h"
 #include "common/base/num.h"
 #include "server/commands/index_range.h"
+#include "server/commands/journal.h"
 #include "server/keyspace/unit.h"
 
 /* --- replies --- */
@@ -130,6 +131,20 @@ void zset_limits_ranks(const struct entry *e, const struct zset_limits *limits, 
 }
 
 /* --- storing --- */
+
+void zset_journal_result(struct call *call, const struct zset_build *b) {
+    if (call->keyspace->unit.journal == NULL) return;
+    if (key_read(call, 1, KEY_NO_TOUCH | KEY_NO_STATS))
+        unit_journal(call, (struct slice[]){SLICE("DEL"), call->argv[1]}, 2);
+    _Static_assert(JOURNAL_ELEMENTS_MAX % 2 == 0, "a score and its member stay in one record");
+    struct journal_elements journal = {.call = call, .name = SLICE("ZADD"), .key = call->argv[1]};
+    for (size_t i = 0; i < b->count; i++) {
+        char digits[NUM_DOUBLE_CHARS_MAX];
+        journal_element(&journal, (struct slice){digits, num_format_double(digits, b->pairs[i].item->score)});
+        journal_element(&journal, rank_item_member(b->pairs[i].item));
+    }
+    journal_elements_end(&journal);
+}
 
 void zset_store(struct call *call, struct zset_build *b, const char *event) {
     zset_store_at(call, 1, b, event);

@@ -67,6 +67,9 @@ void zset_add_and_reply(struct call *call, const struct zset_pair *pairs, size_t
  * the count. */
 void zset_store(struct call *call, struct zset_build *b, const char *event);
 void zset_store_at(struct call *call, int arg, struct zset_build *b, const char *event);
+/* Before it is stored at argv[1]: journals the result as DEL and ZADD, for a command that not every replica
+ * knows. */
+void zset_journal_result(struct call *call, const struct zset_build *b);
 /* After members were removed: counts them, deletes what is empty, tells. */
 void zset_removed(struct call *call, struct key_ref *ref, size_t removed, const char *event);
 /* Removes the members of ranks start to start + count - 1, which must be there, and does all that. */

@@ -12,7 +12,7 @@
 bool zset_inputs_read(struct call *call, int first, size_t count, struct zset_input *inputs) {
     for (size_t i = 0; i < count; i++) {
         const struct entry *e = key_read(call, first + (int)i, KEY_TOUCH);
-        inputs[i] = (struct zset_input){e, 1};
+        inputs[i] = (struct zset_input){.e = e, .weight = 1};
         if (e == NULL || entry_type(e) == VALUE_ZSET || entry_type(e) == VALUE_SET) continue;
         resp_error(call->reply, ERR_WRONG_TYPE);
         return false;
@@ -26,7 +26,7 @@ size_t zset_input_count(const struct zset_input *in) {
 }
 
 static double weighted(const struct zset_input *in, double score) {
-    score *= in->weight;
+    score = in->ignores_scores ? in->weight : score * in->weight;
     return isnan(score) ? 0 : score;
 }
 
@@ -34,7 +34,7 @@ bool zset_input_score(const struct zset_input *in, struct slice member, double *
     if (in->e == NULL) return false;
     *score = 1;
     bool found = entry_type(in->e) == VALUE_SET ? set_has(in->e, member) : zset_score(in->e, member, score);
-    *score *= in->weight;
+    *score = in->ignores_scores ? in->weight : *score * in->weight;
     return found;
 }
 

@@ -8,6 +8,7 @@
 struct zset_input {
     const struct entry *e; /* borrowed; NULL: no such key, no members */
     double weight;
+    bool ignores_scores; /* every member counts as having the score 1 */
 };
 
 /* Reads `count` keys from argv[first] on, with weight 1 each; false: one is of another type, and the error

@@ -43,10 +43,10 @@ static void scan_large(struct call *call, const struct entry *e, uint64_t cursor
     cursor = zset_scan(e, cursor, options->count, find, &f);
 
     scan_answer_cursor(call, cursor);
-    resp_array(call->reply, 2 * f.count);
+    resp_array(call->reply, (options->names_only ? 1 : 2) * f.count);
     for (size_t i = 0; i < f.count; i++) {
         resp_bulk_slice(call->reply, f.pairs[i].member);
-        answer_long_score(call->reply, f.pairs[i].score);
+        if (!options->names_only) answer_long_score(call->reply, f.pairs[i].score);
     }
     if (f.cap) mem_free_sized(f.pairs, f.cap * sizeof(*f.pairs));
 }
@@ -62,7 +62,7 @@ static void answer_matching(void *arg, struct slice member, double score) {
     if (!scan_matches(m->options, member)) return;
     char digits[NUM_DOUBLE_CHARS_MAX];
     resp_bulk_slice(m->reply, member);
-    resp_bulk(m->reply, digits, num_format_double(digits, score));
+    if (!m->options->names_only) resp_bulk(m->reply, digits, num_format_double(digits, score));
     m->count++;
 }
 
@@ -72,7 +72,7 @@ static void scan_small(struct call *call, const struct entry *e, const struct sc
     scan_answer_cursor(call, 0);
     struct resp_deferred head = resp_deferred(call->reply);
     zset_scan(e, 0, options->count, answer_matching, &m);
-    resp_deferred_fill(call->reply, head, RESP_ARRAY, 2 * m.count);
+    resp_deferred_fill(call->reply, head, RESP_ARRAY, (options->names_only ? 1 : 2) * m.count);
 }
 
 static void cmd_zscan(struct call *call) {

@@ -168,11 +168,42 @@ static void combine_block(enum bits_op op, uint8_t *dst, size_t at, size_t len, 
     }
 }
 
+/* DIFF, DIFF1 and ANDOR: the first source against the union of the others. */
+static void combine_with_union(enum bits_op op, uint8_t *restrict dst, size_t at, size_t len,
+                               const struct slice *sources, size_t count) {
+    uint8_t first[COMBINE_BLOCK];
+    combine_block(op == BITS_DIFF1 ? BITS_NOT : BITS_OR, first, at, len, sources, 1);
+    combine_block(BITS_OR, dst, at, len, sources + 1, count - 1);
+    if (op == BITS_DIFF) not_in_place(dst, len);
+    and_into(dst, first, len);
+}
+
+static void combine_one(uint8_t *restrict dst, size_t at, size_t len, const struct slice *sources,
+                        size_t count) {
+    uint8_t repeated[COMBINE_BLOCK]; /* set in more than one source */
+    memset(repeated, 0, len);
+    memset(dst, 0, len);
+    for (size_t s = 0; s < count; s++) {
+        size_t have = part_len(sources[s], at, len);
+        const uint8_t *src = (const uint8_t *)sources[s].ptr + (have ? at : 0);
+        for (size_t i = 0; i < have; i++) {
+            repeated[i] |= dst[i] & src[i];
+            dst[i] |= src[i];
+        }
+    }
+    xor_into(dst, repeated, len);
+}
+
 void bits_combine(enum bits_op op, void *dst, size_t len, const struct slice *sources, size_t count) {
-    must(count > 0 && (op != BITS_NOT || count == 1));
+    must(count > 0 && (op != BITS_NOT || count == 1) && (!bits_op_needs_two(op) || count > 1));
     for (size_t at = 0; at < len; at += COMBINE_BLOCK) {
         size_t block = len - at < COMBINE_BLOCK ? len - at : COMBINE_BLOCK;
-        combine_block(op, (uint8_t *)dst + at, at, block, sources, count);
+        if (op <= BITS_NOT)
+            combine_block(op, (uint8_t *)dst + at, at, block, sources, count);
+        else if (op == BITS_ONE)
+            combine_one((uint8_t *)dst + at, at, block, sources, count);
+        else
+            combine_with_union(op, (uint8_t *)dst + at, at, block, sources, count);
     }
 }
 

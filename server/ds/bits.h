@@ -16,7 +16,19 @@ int64_t bits_find_range(const void *bytes, uint64_t first, uint64_t last, bool b
 
 /* dst[0 … len) becomes the combination of all sources, each as if followed by zeros up to `len`, which is at
  * least the longest one's length. BITS_NOT takes one source. dst overlaps no source. */
-enum bits_op { BITS_AND, BITS_OR, BITS_XOR, BITS_NOT };
+enum bits_op {
+    BITS_AND,
+    BITS_OR,
+    BITS_XOR,
+    BITS_NOT,
+    BITS_DIFF,  /* set in the first source, and in none of the others */
+    BITS_DIFF1, /* set in any of the others, and not in the first */
+    BITS_ANDOR, /* set in the first, and in any of the others */
+    BITS_ONE,   /* set in exactly one source */
+};
+static inline bool bits_op_needs_two(enum bits_op op) { /* sources, at least */
+    return op == BITS_DIFF || op == BITS_DIFF1 || op == BITS_ANDOR;
+}
 void bits_combine(enum bits_op op, void *dst, size_t len, const struct slice *sources, size_t count);
 
 /* `width` bits (1 … 64) from `offset` on as an unsigned number, high bit first. Bits beyond `len` bytes read

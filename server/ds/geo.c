@@ -125,6 +125,47 @@ struct geo_shape geo_box(struct geo_point centre, double width_m, double height_
     return shape;
 }
 
+/* The direction of the sum of the vertices, taken as vectors from the middle of the globe. */
+static struct geo_point centroid_of(const struct geo_point *vertices, size_t count) {
+    double x = 0, y = 0, z = 0;
+    for (size_t i = 0; i < count; i++) {
+        double lon = vertices[i].lon * RADIANS, lat = vertices[i].lat * RADIANS;
+        x += cos(lat) * cos(lon);
+        y += cos(lat) * sin(lon);
+        z += sin(lat);
+    }
+    return (struct geo_point){atan2(y, x) / RADIANS, atan2(z, hypot(x, y)) / RADIANS};
+}
+
+struct geo_shape geo_polygon(const struct geo_point *vertices, size_t count) {
+    struct geo_point min = vertices[0], max = vertices[0];
+    for (size_t i = 1; i < count; i++) {
+        min = (struct geo_point){fmin(min.lon, vertices[i].lon), fmin(min.lat, vertices[i].lat)};
+        max = (struct geo_point){fmax(max.lon, vertices[i].lon), fmax(max.lat, vertices[i].lat)};
+    }
+    struct geo_shape shape = shape_at((struct geo_point){(min.lon + max.lon) / 2, (min.lat + max.lat) / 2});
+    shape.vertices = vertices;
+    shape.vertex_count = count;
+    shape.half_lon = (max.lon - min.lon) / 2 * RADIANS;
+    shape.half_lat = (max.lat - min.lat) / 2 * RADIANS;
+    shape.centroid = centroid_of(vertices, count);
+    return shape;
+}
+
+/* A position is inside if the way east from it crosses an odd number of edges. */
+static bool polygon_has(const struct geo_shape *shape, struct geo_point p, double *distance) {
+    bool inside = false;
+    struct geo_point from = shape->vertices[shape->vertex_count - 1];
+    for (size_t i = 0; i < shape->vertex_count; from = shape->vertices[i++]) {
+        struct geo_point to = shape->vertices[i];
+        if ((from.lat > p.lat) == (to.lat > p.lat)) continue;
+        double crossing = to.lon + (from.lon - to.lon) * (p.lat - to.lat) / (from.lat - to.lat);
+        if (p.lon < crossing) inside = !inside;
+    }
+    if (inside && distance) *distance = geo_distance(shape->centroid, p);
+    return inside;
+}
+
 static bool circle_has(const struct geo_shape *shape, double lon, double lat, double *distance) {
     double h = haversine(shape->lon, shape->lat, shape->cos_lat, lon, lat);
     if (h > shape->surely_out) return false;
@@ -143,6 +184,7 @@ static bool box_has(const struct geo_shape *shape, double lon, double lat, doubl
 }
 
 bool geo_shape_has(const struct geo_shape *shape, struct geo_point p, double *distance) {
+    if (shape->vertices) return polygon_has(shape, p, distance);
     double lon = p.lon * RADIANS, lat = p.lat * RADIANS;
     return shape->box ? box_has(shape, lon, lat, distance) : circle_has(shape, lon, lat, distance);
 }

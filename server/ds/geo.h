@@ -38,10 +38,18 @@ struct geo_shape {
     double width_m, height_m;     /* of a box */
     double lon, lat, cos_lat;     /* of the centre, in radians */
     double surely_in, surely_out; /* of a circle: bounds for what geo_haversine returns */
+    /* Of a polygon, whose `centre` is that of the rectangle of longitudes and latitudes around it. */
+    const struct geo_point *vertices; /* borrowed; NULL: it is no polygon */
+    size_t vertex_count;
+    double half_lon, half_lat; /* of that rectangle, in radians */
+    struct geo_point centroid; /* where distances are measured from */
 };
 
 struct geo_shape geo_circle(struct geo_point centre, double radius_m);
 struct geo_shape geo_box(struct geo_point centre, double width_m, double height_m);
+/* Three or more vertices (borrowed). Edges are straight lines in longitude and latitude, so none crosses the
+ * 180th meridian. Where edges cross each other, the even-odd rule says what is inside. */
+struct geo_shape geo_polygon(const struct geo_point *vertices, size_t count);
 /* Whether a position is within; with `distance` not NULL also how many metres from the centre. */
 bool geo_shape_has(const struct geo_shape *shape, struct geo_point p, double *distance);
 

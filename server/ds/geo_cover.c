@@ -10,7 +10,7 @@
  * Half the angle of longitude that a shape spans at a latitude, its reach, has one maximum: at the tangent
  * meridian for a circle (at the pole, if it holds one), at the latitude nearest to a pole for a box. So the
  * widest extent of a row is at that latitude or at the row's end next to it, the narrowest at one of its
- * ends.
+ * ends. A polygon is covered as the rectangle around it, and no cell counts as inside.
  *
  * Cells are visited in the order of their codes, by quartering the block around the grid, and runs of
  * neighbours become one range. Longitude is a ring: extents may go beyond its ends, so they are compared with
@@ -46,6 +46,7 @@ struct cover {
 
 /* Half the angle of longitude that the shape spans at a latitude: negative if none, at least pi if all. */
 static double reach(const struct geo_shape *shape, double lat) {
+    if (shape->vertices) return shape->half_lon;
     double half; /* the sine of half of it */
     if (shape->box) {
         double angle = shape->width_m / 2 / (2 * EARTH_RADIUS);
@@ -75,6 +76,7 @@ static double widest_between(const struct geo_shape *shape, double low, double h
 
 /* Half the angle of latitude that it spans. */
 static double half_height(const struct geo_shape *shape) {
+    if (shape->vertices) return shape->half_lat;
     return (shape->box ? shape->height_m / 2 : shape->radius_m) / EARTH_RADIUS;
 }
 
@@ -125,7 +127,7 @@ static void measure_row(struct cover *c, int64_t row) {
     }
     c->touched[row] = columns_of(shape, reach(shape, widest_between(shape, low, high)), 1);
     c->inside[row] = (struct interval){1, 0};
-    if (!height_inside(shape, low, high)) return;
+    if (shape->vertices || !height_inside(shape, low, high)) return;
     double narrowest = fmin(reach(shape, low), reach(shape, high));
     if (shape->box && low < 0 && high > 0) narrowest = reach(shape, 0);
     c->inside[row] = columns_of(shape, narrowest, -1);

@@ -83,6 +83,7 @@ static void journal_gone(struct gone_fields *g) {
 
 static void note_gone(void *arg, struct slice field) {
     struct gone_fields *g = arg;
+    unit_subkey(&g->keyspace->unit, field);
     if (g->keyspace->unit.journal == NULL) return;
     buf_append_slice(&g->bytes, field);
     g->ends[g->count++] = g->bytes.len;
@@ -293,6 +294,7 @@ void key_store_result(struct call *call, int arg, struct entry *result, uint32_t
     struct key_ref ref;
     key_open(call, arg, &ref);
     if (result) {
+        if (key_entry(&ref)) key_overwritten(call, &ref, entry_type(key_entry(&ref)), entry_type(result));
         key_store(call, &ref, result);
         key_changed_by(call, &ref, class, event, count);
     } else if (key_entry(&ref)) {

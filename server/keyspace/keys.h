@@ -51,6 +51,14 @@ void key_open_name(struct call *call, struct database *db, struct slice name, st
 /* Puts `entry` (taken; its key must be ref->name) in the place of whatever was there, freeing that. Events
  * are the caller's business, but for "new" when the key was absent. */
 void key_store(struct call *call, struct key_ref *ref, struct entry *entry);
+/* The events "overwritten" and "type_changed": a value of type `before` is replaced as a whole. */
+static inline void key_overwritten(struct call *call, const struct key_ref *ref, enum value_type before,
+                                   enum value_type after) {
+    if (__builtin_expect(!(call->keyspace->unit.wanted & (NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED)), 1))
+        return;
+    unit_event(call->keyspace, ref->db, ref->name, NOTIFY_OVERWRITTEN, "overwritten");
+    if (before != after) unit_event(call->keyspace, ref->db, ref->name, NOTIFY_TYPE_CHANGED, "type_changed");
+}
 /* The entry was reshaped and may have moved: puts it back at its place. */
 void key_moved(struct key_ref *ref, struct entry *entry);
 /* Deletes it: large values go to the reaper. No event of its own (callers send "del" or another). */

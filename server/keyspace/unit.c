@@ -20,7 +20,7 @@
 
 struct unit_change {
     struct database *db;
-    size_t key_at, key_len; /* in unit.keys */
+    size_t key_at, key_len, subkeys_len; /* in unit.keys */
     uint32_t class;
     const char *event;
 };
@@ -56,8 +56,18 @@ static void record(struct unit *u, struct database *db, struct slice key, uint32
         u->change_cap = u->change_cap ? u->change_cap * 2 : 16;
         u->changes = mem_realloc(u->changes, u->change_cap * sizeof(*u->changes));
     }
-    u->changes[u->change_count++] = (struct unit_change){db, u->keys.len, key.len, class, event};
+    size_t subkeys_len = class == NOTIFY_HASH ? u->subkeys.len : 0;
+    u->changes[u->change_count++] = (struct unit_change){db, u->keys.len, key.len, subkeys_len, class, event};
     buf_append_slice(&u->keys, key);
+    if (likely(subkeys_len == 0)) return;
+    buf_append_slice(&u->keys, buf_slice(&u->subkeys));
+    buf_recycle(&u->subkeys);
+}
+
+void unit_add_subkey(struct unit *u, struct slice field) {
+    must(u->wanted & NOTIFY_HASH); /* or no event would take it */
+    buf_printf(&u->subkeys, "%s%zu:", u->subkeys.len ? "," : "", field.len);
+    buf_append_slice(&u->subkeys, field);
 }
 
 void unit_changed(struct keyspace *ks, struct database *db, struct slice key, uint32_t class,
@@ -270,7 +280,9 @@ void unit_journal_before(struct keyspace *ks, struct database *db, const struct 
 static void hand_out_changes(struct unit *u) {
     for (uint32_t i = 0; i < u->change_count; i++) {
         const struct unit_change *c = &u->changes[i];
-        struct change change = {c->db, {u->keys.ptr + c->key_at, c->key_len}, c->class, c->event};
+        const char *key = u->keys.ptr + c->key_at;
+        struct change change = {
+            c->db, {key, c->key_len}, c->class, c->event, {key + c->key_len, c->subkeys_len}};
         for (unsigned o = 0; o < u->observer_count; o++)
             if (u->observers[o]->wanted & (c->class | NOTIFY_ANY_CHANGE))
                 u->observers[o]->changed(u->observers[o]->owner, &change);
@@ -320,6 +332,7 @@ void unit_exec_end(struct keyspace *ks) {
 
 void unit_deinit(struct keyspace *ks) {
     buf_deinit(&ks->unit.keys);
+    buf_deinit(&ks->unit.subkeys);
     buf_deinit(&ks->unit.records);
     buf_deinit(&ks->unit.held);
     mem_free(ks->unit.changes);

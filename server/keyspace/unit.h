@@ -31,8 +31,18 @@ enum notify_class {
     NOTIFY_STREAM = 1 << 10,   /* t */
     NOTIFY_KEY_MISS = 1 << 11, /* m, not part of A */
     NOTIFY_LOADED = 1 << 12,
-    NOTIFY_MODULE = 1 << 13, /* d */
-    NOTIFY_NEW = 1 << 14,    /* n, not part of A */
+    NOTIFY_MODULE = 1 << 13,       /* d */
+    NOTIFY_NEW = 1 << 14,          /* n, not part of A */
+    NOTIFY_OVERWRITTEN = 1 << 15,  /* o, not part of A */
+    NOTIFY_TYPE_CHANGED = 1 << 16, /* c, not part of A */
+    NOTIFY_ARRAY = 1 << 17,        /* a: Redis 8's arrays, which Torc lacks; never sent */
+    /* Channels that name the fields of a hash, beside K and E. */
+    NOTIFY_SUBKEYSPACE = 1 << 18,       /* S */
+    NOTIFY_SUBKEYEVENT = 1 << 19,       /* T */
+    NOTIFY_SUBKEYSPACE_ITEM = 1 << 20,  /* I */
+    NOTIFY_SUBKEYSPACE_EVENT = 1 << 21, /* V */
+    NOTIFY_SUBKEYS =
+        NOTIFY_SUBKEYSPACE | NOTIFY_SUBKEYEVENT | NOTIFY_SUBKEYSPACE_ITEM | NOTIFY_SUBKEYSPACE_EVENT,
     NOTIFY_ALL = NOTIFY_GENERIC | NOTIFY_STRING | NOTIFY_LIST | NOTIFY_SET | NOTIFY_HASH | NOTIFY_ZSET |
                  NOTIFY_EXPIRED | NOTIFY_EVICTED | NOTIFY_STREAM | NOTIFY_MODULE, /* A */
 };
@@ -41,8 +51,9 @@ enum notify_class {
 struct change {
     struct database *db;
     struct slice key;
-    uint32_t class;    /* one notify_class */
-    const char *event; /* "set", "del", …; NULL: changed without an event */
+    uint32_t class;       /* one notify_class */
+    const char *event;    /* "set", "del", …; NULL: changed without an event */
+    struct slice subkeys; /* the fields of an event of a hash, as "1:a,2:bc"; empty unless they are wanted */
 };
 
 /* Called for each change once its command has run. Registered at boot; `wanted` says which classes matter now
@@ -75,7 +86,8 @@ struct unit {
     const struct journal_sink *file, *stream;   /* borrowed; NULL: there is none */
     uint64_t journal_position, stream_position; /* what they returned last */
     /* records of the command under way, filled only when somebody listens */
-    struct buf keys; /* bytes of the keys */
+    struct buf keys;    /* bytes of the keys, each followed by its subkeys */
+    struct buf subkeys; /* for the next event of a hash */
     struct unit_change *changes;
     uint32_t change_count, change_cap;
     /* what replaces the command's own text in the journal: argument counts and arguments, flattened */
@@ -100,6 +112,17 @@ void unit_changed(struct keyspace *ks, struct database *db, struct slice key, ui
 /* A further key of a change that is counted already (the second key of RENAME). */
 void unit_changed_too(struct keyspace *ks, struct database *db, struct slice key, uint32_t class,
                       const char *event);
+/* Names a field (copied) that the next event of class NOTIFY_HASH concerns. */
+void unit_add_subkey(struct unit *u, struct slice field);
+static inline void unit_subkey(struct unit *u, struct slice field) {
+    if (__builtin_expect(u->wanted & NOTIFY_SUBKEYS, 0)) unit_add_subkey(u, field);
+}
+/* The same for `count` fields: every `step`-th slice. */
+static inline void unit_subkeys(struct unit *u, const struct slice *fields, size_t count, size_t step) {
+    if (__builtin_expect(!(u->wanted & NOTIFY_SUBKEYS), 1)) return;
+    for (size_t i = 0; i < count; i++)
+        unit_add_subkey(u, fields[i * step]);
+}
 /* All keys of a database changed at once. */
 void unit_emptied(struct keyspace *ks);
 /* An event without a change (keymiss). */

@@ -266,12 +266,14 @@ static void cmd_restore(struct call *call) {
 
     if (r.ttl) e = entry_set_deadline(e, r.ttl);
     bool replaced = key_entry(&ref) != NULL;
+    enum value_type old_type = entry_type(replaced ? key_entry(&ref) : e);
     key_store(call, &ref, e);
     if (replaced) unit_event(call->keyspace, ref.db, ref.name, NOTIFY_NEW, "new");
     access_set(call->keyspace, e, r.idle_s, r.frequency);
     journal_restore(call, &r, e);
     note_restored(call, &ref);
     key_changed(call, &ref, NOTIFY_GENERIC, "restore");
+    if (replaced) key_overwritten(call, &ref, old_type, entry_type(e));
     resp_ok(call->reply);
 }
 

@@ -4,11 +4,18 @@
  *          __keyspace@0__:foo  ◄─ "set"
  *          __keyevent@0__:set  ◄─ "foo"
  *
+ *      HSET h a 1 bc 2, with "hSTIV"; the fields are its subkeys:
+ *          __subkeyspace@0__:h            ◄─ "hset|1:a,2:bc"
+ *          __subkeyevent@0__:hset         ◄─ "1:h|1:a,2:bc"
+ *          __subkeyspaceitem@0__:h\na     ◄─ "hset"             and so for each field
+ *          __subkeyspaceevent@0__:hset|h  ◄─ "1:a,2:bc"
+ *
  * The unit hands changes over once their command has run, so nobody hears of a change that cannot be seen
  * yet. While the option is empty the unit records nothing for us. */
 #include "common/base/buf.h"
 #include "server/keyspace/database.h"
 #include "server/pubsub/pubsub_int.h"
+#include <stdlib.h>
 
 /* --- the option: letters --- */
 
@@ -17,10 +24,27 @@ static const struct event_letter {
     int class;
 } letters[] = {
     /* in the order in which CONFIG GET shows them */
-    {'g', NOTIFY_GENERIC},  {'$', NOTIFY_STRING}, {'l', NOTIFY_LIST},     {'s', NOTIFY_SET},
-    {'h', NOTIFY_HASH},     {'z', NOTIFY_ZSET},   {'x', NOTIFY_EXPIRED},  {'e', NOTIFY_EVICTED},
-    {'t', NOTIFY_STREAM},   {'d', NOTIFY_MODULE}, {'K', NOTIFY_KEYSPACE}, {'E', NOTIFY_KEYEVENT},
-    {'m', NOTIFY_KEY_MISS}, {'n', NOTIFY_NEW},
+    {'g', NOTIFY_GENERIC},
+    {'$', NOTIFY_STRING},
+    {'l', NOTIFY_LIST},
+    {'s', NOTIFY_SET},
+    {'h', NOTIFY_HASH},
+    {'z', NOTIFY_ZSET},
+    {'x', NOTIFY_EXPIRED},
+    {'e', NOTIFY_EVICTED},
+    {'t', NOTIFY_STREAM},
+    {'d', NOTIFY_MODULE},
+    {'a', NOTIFY_ARRAY},
+    {'K', NOTIFY_KEYSPACE},
+    {'E', NOTIFY_KEYEVENT},
+    {'m', NOTIFY_KEY_MISS},
+    {'n', NOTIFY_NEW},
+    {'o', NOTIFY_OVERWRITTEN},
+    {'c', NOTIFY_TYPE_CHANGED},
+    {'S', NOTIFY_SUBKEYSPACE},
+    {'T', NOTIFY_SUBKEYEVENT},
+    {'I', NOTIFY_SUBKEYSPACE_ITEM},
+    {'V', NOTIFY_SUBKEYSPACE_EVENT},
 };
 
 static bool parse_events(void *value, const struct slice *words, int count, bool in_file, bool first,
@@ -42,7 +66,7 @@ static void print_events(const void *value, struct buf *out) {
     bool all = (events & NOTIFY_ALL) == NOTIFY_ALL;
     if (all) buf_append_char(out, 'A');
     for (size_t k = 0; k < CONF_COUNT(letters); k++)
-        if ((events & letters[k].class) && !(all && (letters[k].class & NOTIFY_ALL)))
+        if ((events & letters[k].class) && !(all && (letters[k].class & (NOTIFY_ALL | NOTIFY_ARRAY))))
             buf_append_char(out, letters[k].letter);
 }
 
@@ -52,7 +76,9 @@ static const struct conf_custom events_type = {
 static bool apply_events(void *owner, struct conf_error *err) {
     struct pubsub *ps = owner;
     int where = ps->notify & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT);
-    ps->observer.wanted = where ? (uint32_t)(ps->notify & ~where) : 0;
+    ps->observer.wanted = where ? (uint32_t)(ps->notify & ~(where | NOTIFY_SUBKEYS)) : 0;
+    if ((ps->notify & NOTIFY_SUBKEYS) && (ps->notify & NOTIFY_HASH))
+        ps->observer.wanted |= NOTIFY_HASH | NOTIFY_SUBKEYS;
     if (ps->keyspace) unit_observers_changed(ps->keyspace);
     return true;
 }
@@ -66,6 +92,53 @@ void notify_register_options(struct pubsub *ps, struct conf *conf) {
 }
 
 /* --- the messages --- */
+
+/* One message for each field. A line break ends the key in the channel's name, so a key that holds one gets
+ * no such message. */
+static void publish_items(struct pubsub *ps, const struct change *change, struct buf *channel) {
+    if (memchr(change->key.ptr, '\n', change->key.len)) return;
+    for (size_t at = 0; at < change->subkeys.len;) {
+        char *colon;
+        size_t len = strtoull(change->subkeys.ptr + at, &colon, 10);
+        buf_clear(channel);
+        buf_printf(channel, "__subkeyspaceitem@%d__:", change->db->index);
+        buf_append_slice(channel, change->key);
+        buf_append_char(channel, '\n');
+        buf_append(channel, colon + 1, len);
+        pubsub_publish(ps, buf_slice(channel), slice_of(change->event), false);
+        at = (size_t)(colon - change->subkeys.ptr) + 1 + len + 1;
+    }
+}
+
+static void publish_subkeys(struct pubsub *ps, const struct change *change, struct buf *channel) {
+    struct buf message = {0};
+    if (ps->notify & NOTIFY_SUBKEYSPACE) {
+        buf_clear(channel);
+        buf_printf(channel, "__subkeyspace@%d__:", change->db->index);
+        buf_append_slice(channel, change->key);
+        buf_printf(&message, "%s|", change->event);
+        buf_append_slice(&message, change->subkeys);
+        pubsub_publish(ps, buf_slice(channel), buf_slice(&message), false);
+    }
+    if (ps->notify & NOTIFY_SUBKEYEVENT) {
+        buf_clear(channel);
+        buf_printf(channel, "__subkeyevent@%d__:%s", change->db->index, change->event);
+        buf_clear(&message);
+        buf_printf(&message, "%zu:", change->key.len);
+        buf_append_slice(&message, change->key);
+        buf_append_char(&message, '|');
+        buf_append_slice(&message, change->subkeys);
+        pubsub_publish(ps, buf_slice(channel), buf_slice(&message), false);
+    }
+    if (ps->notify & NOTIFY_SUBKEYSPACE_ITEM) publish_items(ps, change, channel);
+    if (ps->notify & NOTIFY_SUBKEYSPACE_EVENT) {
+        buf_clear(channel);
+        buf_printf(channel, "__subkeyspaceevent@%d__:%s|", change->db->index, change->event);
+        buf_append_slice(channel, change->key);
+        pubsub_publish(ps, buf_slice(channel), change->subkeys, false);
+    }
+    buf_deinit(&message);
+}
 
 static void changed(void *owner, const struct change *change) {
     struct pubsub *ps = owner;
@@ -82,6 +155,7 @@ static void changed(void *owner, const struct change *change) {
         buf_printf(&channel, "__keyevent@%d__:%s", change->db->index, change->event);
         pubsub_publish(ps, buf_slice(&channel), change->key, false);
     }
+    if (change->subkeys.len) publish_subkeys(ps, change, &channel);
     buf_deinit(&channel);
 }
 

@@ -14,10 +14,11 @@ BITCOUNT -2
     key key @0
     range? block
       start integer
-      end integer
-      unit? oneof since=7.0.0
-        byte token BYTE
-        bit token BIT
+      end-unit-block? block
+        end integer
+        unit? oneof since=7.0.0
+          byte token BYTE
+          bit token BIT
   reply       int >=0
 
 BITFIELD -2
@@ -73,6 +74,7 @@ BITOP -4
   since       2.6.0
   flags       write denyoom
   complexity  O(N)
+  history     8.2.0 Added the `DIFF`, `DIFF1`, `ANDOR` and `ONE` operations.
   key         OW update at 2
   key         RO access at 3 to -1
   route       one-slot
@@ -82,6 +84,10 @@ BITOP -4
       or token OR
       xor token XOR
       not token NOT
+      diff token DIFF since=8.2.0
+      diff1 token DIFF1 since=8.2.0
+      andor token ANDOR since=8.2.0
+      one token ONE since=8.2.0
     destkey key @0
     key+ key @1
   reply       int >=0

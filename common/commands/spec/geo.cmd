@@ -205,7 +205,7 @@ GEORADIUSBYMEMBER_RO -5
 
 GEOSEARCH -7
   status      built
-  summary     Members within a circle or a box
+  summary     Members within a circle, a box or a polygon
   since       6.2.0
   flags       readonly
   complexity  O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area
@@ -215,7 +215,7 @@ GEOSEARCH -7
   route       one-slot
   args
     key key @0
-    from oneof
+    from? oneof
       member string FROMMEMBER
       fromlonlat block FROMLONLAT
         longitude double
@@ -236,6 +236,11 @@ GEOSEARCH -7
           km token KM
           ft token FT
           mi token MI
+      polygon block BYPOLYGON
+        num-vertices integer
+        vertices+ block
+          longitude double
+          latitude double
     order? oneof
       asc token ASC
       desc token DESC
@@ -249,7 +254,7 @@ GEOSEARCH -7
 
 GEOSEARCHSTORE -8
   status      built
-  summary     Store the members within a circle or a box
+  summary     Store the members within a circle, a box or a polygon
   since       6.2.0
   flags       write denyoom
   complexity  O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area
@@ -261,7 +266,7 @@ GEOSEARCHSTORE -8
   args
     destination key @0
     source key @1
-    from oneof
+    from? oneof
       member string FROMMEMBER
       fromlonlat block FROMLONLAT
         longitude double
@@ -282,6 +287,11 @@ GEOSEARCHSTORE -8
           km token KM
           ft token FT
           mi token MI
+      polygon block BYPOLYGON
+        num-vertices integer
+        vertices+ block
+          longitude double
+          latitude double
     order? oneof
       asc token ASC
       desc token DESC

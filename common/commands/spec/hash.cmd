@@ -111,6 +111,43 @@ HGETALL 2
     key key @0
   reply       map of bulk -> bulk
 
+HGETDEL -5
+  status      built
+  summary     The values of fields of a hash, which are then removed
+  since       8.0.0
+  flags       write fast
+  complexity  O(N) where N is the number of specified fields
+  key         RW access delete at 1
+  route       one-slot
+  args
+    key key @0
+    fields block FIELDS
+      numfields integer
+      field+ string
+  reply       array of (bulk | null)
+
+HGETEX -5
+  status      built
+  summary     The values of fields of a hash, setting or clearing their time to live
+  since       8.0.0
+  flags       write fast
+  complexity  O(N) where N is the number of specified fields
+  key         RW access update at 1
+  note        RW and UPDATE because it changes the TTL
+  route       one-slot
+  args
+    key key @0
+    expiration? oneof
+      seconds integer EX
+      milliseconds integer PX
+      unix-time-seconds unix-time EXAT
+      unix-time-milliseconds unix-time PXAT
+      persist token PERSIST
+    fields block FIELDS
+      numfields integer
+      field+ string
+  reply       array of (bulk | null)
+
 HINCRBY 4
   status      built
   summary     Add to the number in a field of a hash
@@ -304,6 +341,7 @@ HSCAN -3
   tips        nondeterministic_output
   complexity  O(1) for every call. O(N) for a complete iteration, including enough command calls for
               the cursor to return back to 0. N is the number of elements inside the collection.
+  history     7.4.0 Added the `NOVALUES` option.
   key         RO access at 1
   route       one-slot
   args
@@ -311,6 +349,7 @@ HSCAN -3
     cursor integer
     pattern? pattern MATCH
     count? integer COUNT
+    novalues? token NOVALUES since=7.4.0
   reply       [bulk, array of bulk]
 
 HSET -4
@@ -329,6 +368,35 @@ HSET -4
       field string
       value string
   reply       int >=0
+
+HSETEX -6
+  status      built
+  summary     Set fields of a hash, with conditions and a time to live if wanted
+  since       8.0.0
+  flags       write denyoom fast
+  complexity  O(N) where N is the number of fields being set.
+  key         RW update at 1
+  route       one-slot
+  args
+    key key @0
+    key-condition? oneof
+      nx token NX
+      xx token XX
+    condition? oneof
+      fnx token FNX
+      fxx token FXX
+    expiration? oneof
+      seconds integer EX
+      milliseconds integer PX
+      unix-time-seconds unix-time EXAT
+      unix-time-milliseconds unix-time PXAT
+      keepttl token KEEPTTL
+    fields block FIELDS
+      numfields integer
+      data+ block
+        field string
+        value string
+  reply       int 0..1
 
 HSETNX 4
   status      built

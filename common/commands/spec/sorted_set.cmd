@@ -153,6 +153,7 @@ ZINTER -3
   complexity  O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the
               number of input sorted sets and M being the number of elements in the resulting sorted
               set.
+  history     8.8.0 Added the `COUNT` aggregate.
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -163,6 +164,7 @@ ZINTER -3
       sum token SUM
       min token MIN
       max token MAX
+      count token COUNT since=8.8.0
     withscores? token WITHSCORES
   reply       array of bulk | pairs of bulk, double
 
@@ -189,6 +191,7 @@ ZINTERSTORE -4
   complexity  O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the
               number of input sorted sets and M being the number of elements in the resulting sorted
               set.
+  history     8.8.0 Added the `COUNT` aggregate.
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
@@ -201,6 +204,7 @@ ZINTERSTORE -4
       sum token SUM
       min token MIN
       max token MAX
+      count token COUNT since=8.8.0
   reply       int >=0
 
 ZLEXCOUNT 4
@@ -546,6 +550,7 @@ ZSCAN -3
     cursor integer
     pattern? pattern MATCH
     count? integer COUNT
+    noscores? token NOSCORES
   reply       [bulk, array of bulk]
 
 ZSCORE 3
@@ -568,6 +573,7 @@ ZUNION -3
   flags       readonly
   complexity  O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and M
               being the number of elements in the resulting sorted set.
+  history     8.8.0 Added the `COUNT` aggregate.
   key         RO access at 1 count 0 first 1
   route       one-slot
   args
@@ -578,6 +584,7 @@ ZUNION -3
       sum token SUM
       min token MIN
       max token MAX
+      count token COUNT since=8.8.0
     withscores? token WITHSCORES
   reply       array of bulk | pairs of bulk, double
 
@@ -588,6 +595,7 @@ ZUNIONSTORE -4
   flags       write denyoom
   complexity  O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and M
               being the number of elements in the resulting sorted set.
+  history     8.8.0 Added the `COUNT` aggregate.
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
@@ -600,4 +608,5 @@ ZUNIONSTORE -4
       sum token SUM
       min token MIN
       max token MAX
+      count token COUNT since=8.8.0
   reply       int >=0

@@ -41,6 +41,49 @@ DECRBY 3
     decrement integer
   reply       int
 
+DELEX -2
+  status      built
+  summary     Remove a key, if wanted only when its value or its digest compares as given
+  since       8.4.0
+  flags       write fast
+  complexity  O(1) without a condition, otherwise O(N) where N is the length of the value.
+  key         RW delete variable_flags at 1
+  extract     delex
+  route       one-slot
+  args
+    key key @0
+    condition? oneof
+      ifeq-value string IFEQ
+      ifne-value string IFNE
+      ifdeq-digest string IFDEQ
+      ifdne-digest string IFDNE
+  reply       int 0..1
+
+DELIFEQ 3
+  status      built
+  summary     Remove a string key if it has the given value
+  since       8.4.0
+  flags       write fast
+  complexity  O(N) where N is the length of the value.
+  key         RM delete at 1
+  route       one-slot
+  args
+    key key @0
+    value string
+  reply       int 0..1
+
+DIGEST 2
+  status      built
+  summary     The XXH3 hash of a string, for the conditions of SET and DELEX
+  since       8.4.0
+  flags       readonly fast
+  complexity  O(N) where N is the length of the value.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+  reply       bulk | null
+
 GET 2
   status      built
   summary     The value of a string key
@@ -152,6 +195,31 @@ INCRBYFLOAT 3
     increment double
   reply       bulk
 
+INCREX -2
+  status      built
+  summary     Add to a number within bounds, setting or clearing its time to live
+  since       8.8.0
+  flags       write denyoom fast
+  complexity  O(1)
+  key         RW access update at 1
+  route       one-slot
+  args
+    key key @0
+    increment? oneof
+      float double BYFLOAT
+      integer integer BYINT
+    saturate? token SATURATE
+    lowerbound? integer LBOUND
+    upperbound? integer UBOUND
+    expiration? oneof
+      seconds integer EX
+      milliseconds integer PX
+      unix-time-seconds unix-time EXAT
+      unix-time-milliseconds unix-time PXAT
+      persist token PERSIST
+    enx? token ENX
+  reply       [int, int] | [double, double]
+
 LCS -3
   status      built
   summary     The longest common subsequence of two strings
@@ -198,6 +266,31 @@ MSET -3
       value string
   reply       simple "OK"
 
+MSETEX -4
+  status      built
+  summary     Set several keys at once, with a condition and a time to live if wanted
+  since       8.4.0
+  flags       write denyoom
+  tips        request_policy:multi_shard response_policy:all_succeeded
+  complexity  O(N) where N is the number of keys to set.
+  key         OW update at 1 count 0 first 1 step 2
+  route       split:min
+  args
+    numkeys integer
+    data+ block
+      key key @0
+      value string
+    condition? oneof
+      nx token NX
+      xx token XX
+    expiration? oneof
+      seconds integer EX
+      milliseconds integer PX
+      unix-time-seconds unix-time EXAT
+      unix-time-milliseconds unix-time PXAT
+      keepttl token KEEPTTL
+  reply       int 0..1
+
 MSETNX -3
   status      built
   summary     Set several keys, or none if one of them is there already
@@ -237,6 +330,7 @@ SET -3
   history     6.0.0 Added the `KEEPTTL` option.
   history     6.2.0 Added the `GET`, `EXAT` and `PXAT` option.
   history     7.0.0 Allowed the `NX` and `GET` options to be used together.
+  history     8.4.0 Added the `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` options.
   key         RW access update variable_flags at 1
   note        RW and ACCESS due to the optional `GET` argument
   extract     set
@@ -247,6 +341,10 @@ SET -3
     condition? oneof since=2.6.12
       nx token NX
       xx token XX
+      ifeq-value string IFEQ since=8.4.0
+      ifne-value string IFNE since=8.4.0
+      ifdeq-digest string IFDEQ since=8.4.0
+      ifdne-digest string IFDNE since=8.4.0
     get? token GET since=6.2.0
     expiration? oneof
       seconds integer EX since=2.6.12

@@ -64,7 +64,6 @@ start_server {tags {bitops}} {
             {bitcount k -100 0}         4
             {bitcount nothing}          0
             {bitcount nothing 0 -1}     0
-            {bitcount k 0}              $::syntax
             {bitcount k 0 1 nosuch}     $::syntax
             {bitcount k 0 1 bit bit}    $::syntax
             {bitcount k a 1}            $::not_integer

@@ -74,7 +74,7 @@ static void test_count(void **state) {
     expect_reply(&f, ":4\n", "BITCOUNT s -200 -100");
     expect_reply(&f, ":0\n", "BITCOUNT s -100 -200 foo");
     expect_reply(&f, ":0\n", "BITCOUNT s 6 7");
-    expect_reply(&f, SYNTAX, "BITCOUNT s 0");
+    expect_reply(&f, ":22\n", "BITCOUNT s 1");
     expect_reply(&f, SYNTAX, "BITCOUNT s 0 0 foo");
     expect_reply(&f, SYNTAX, "BITCOUNT s 0 0 bit bit");
     expect_reply(&f, NOT_INT, "BITCOUNT s 0 x foo");
