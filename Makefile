@@ -221,7 +221,7 @@ $(PROXY_SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(PROXY_HELPERS)) $(PROX
 $(OUT)/tests/sim/proxy/faults_test: PLANT := $(addprefix -Wl$(,)--wrap=,$(PLANTED))
 $(OUT)/tests/sim/proxy/faults_test: $(call obj,tests/sim/proxy/planted/planted.c)
 # Every rule of the sentinel is a function that its tests can take away (tests/sim/sentinel/planted.h).
-SENTINEL_RULES := $(shell grep -ohs 'rule_[a-z_]*' sentinel/*/rules.h common/record/server_rules.h | sort -u)
+SENTINEL_RULES := $(shell grep -ohs 'rule_[a-z_]*' sentinel/*/rules.h common/record/*_rules.h | sort -u)
 $(SENTINEL_SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SENTINEL_SIM_HELPERS)) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link,$(addprefix -Wl$(,)--wrap=,$(SENTINEL_RULES)) -lcmocka)
 $(OUT)/differential: $(call obj,$(DIFFERENTIAL_SRC)) $(COMMON_LIB)

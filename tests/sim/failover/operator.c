@@ -10,7 +10,7 @@
 #define PAUSE_US  50000
 
 /* The shard gets these ranges in addition to those that it has. */
-struct move {
+struct assignment {
     int shard;
     unsigned ranges; /* a bit for each */
 };
@@ -18,7 +18,7 @@ struct move {
 struct operator_client {
     struct client client;
     char tags[RANGES_MAX][16];
-    struct move moves[MOVES_MAX];
+    struct assignment moves[MOVES_MAX];
     unsigned confirmed, sent, queued; /* counts of moves, in rising order */
 };
 
@@ -56,7 +56,7 @@ const char *operator_hash_tag(const struct world *w, int range) {
 
 static void queue_move(struct operator_client *op, int shard, unsigned ranges) {
     must(op->queued < MOVES_MAX);
-    if (ranges) op->moves[op->queued++] = (struct move){shard, ranges};
+    if (ranges) op->moves[op->queued++] = (struct assignment){shard, ranges};
 }
 
 void operator_move_range(struct world *w, int range, int shard) {

@@ -45,6 +45,17 @@ enum plant {
     PLANT_EPOCH_RESTARTS,       /* a rebuilt group starts again at epoch 1 */
     PLANT_PRIMARY_CONTINUES,    /* the recorded primary leads a rebuilt group without a failover */
     PLANT_QUORUM_AFTER_REBUILD, /* the failover after a rebuild needs only the usual quorum */
+    PLANT_ACTS_UNSTORED,        /* a primary acts on a move's state before its replicas have stored it */
+    PLANT_THAWS_EARLY,          /* the source unfreezes slots without a word from the record */
+    PLANT_ANY_OFFSET,           /* a copy is complete before it has the source's last writes */
+    PLANT_ANY_DIGEST,           /* a copy is complete although its digest differs */
+    PLANT_EARLY_REPORT,         /* the target reports what its replicas lack */
+    PLANT_ANY_EPOCHS,           /* a move is committed after a failover */
+    PLANT_LATE_ABORT,           /* a committed move can be aborted */
+    PLANT_STALE_REPORT,         /* a report of a replaced primary counts */
+    PLANT_PARTIAL_COPY,         /* the target serves an incomplete copy */
+    PLANT_FETCHES_TWICE,        /* the target forgets that its copy is live */
+    PLANT_EARLY_DROP,           /* the source drops its keys as soon as the move is committed */
     PLANTS
 };
 
@@ -57,6 +68,14 @@ extern enum plant planted;
     void __wrap_##name parameters;                                                                           \
     void __wrap_##name parameters {                                                                          \
         if (planted == PLANT_NONE) __real_##name arguments;                                                  \
+    }
+
+/* The rule returns `broken` while `plant` is selected. */
+#define PLANTED_RULE(type, name, parameters, arguments, plant, broken)                                       \
+    type __real_##name parameters;                                                                           \
+    type __wrap_##name parameters;                                                                           \
+    type __wrap_##name parameters {                                                                          \
+        return planted == (plant) ? (broken) : __real_##name arguments;                                      \
     }
 
 #endif

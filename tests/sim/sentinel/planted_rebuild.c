@@ -4,14 +4,6 @@
 #include "sentinel/rebuild/rules.h"
 #include "tests/sim/sentinel/planted.h"
 
-/* The rule returns `broken` while `plant` is selected. */
-#define PLANTED_RULE(type, name, parameters, arguments, plant, broken)                                       \
-    type __real_##name parameters;                                                                           \
-    type __wrap_##name parameters;                                                                           \
-    type __wrap_##name parameters {                                                                          \
-        return planted == (plant) ? (broken) : __real_##name arguments;                                      \
-    }
-
 PLANTED_RULE(bool, rule_may_promise, (struct generation promised, struct generation asked), (promised, asked),
              PLANT_ANY_GENERATION, true)
 PLANTED_RULE(bool, rule_obeys, (struct generation promised, struct generation sender), (promised, sender),

@@ -51,7 +51,7 @@ struct world {
     uint8_t latest_generation, latest_epoch, latest_primary, latest_has_write;
 };
 
-enum move {
+enum event {
     PROMISE,
     ANSWER_EMPTY,
     FINISH,
@@ -303,7 +303,7 @@ static void restore(struct world *w) {
 static void move(void *state, unsigned number) {
     struct world *w = state;
     unsigned a = number / SERVERS % SERVERS, b = number % SERVERS;
-    switch ((enum move)(number / (SERVERS * SERVERS))) {
+    switch ((enum event)(number / (SERVERS * SERVERS))) {
     case PROMISE: promise(w, a, b, false); break;
     case ANSWER_EMPTY: promise(w, a, b, true); break;
     case FINISH: finish(w, a); break;
@@ -320,7 +320,7 @@ static void move(void *state, unsigned number) {
 }
 
 static bool has_valid_operands(unsigned number) {
-    enum move kind = (enum move)(number / (SERVERS * SERVERS));
+    enum event kind = (enum event)(number / (SERVERS * SERVERS));
     unsigned a = number / SERVERS % SERVERS, b = number % SERVERS,
              servers = bounds.members + bounds.newcomers;
     if (kind == ADD || kind == RESTORE) return a == 0 && b == 0;
