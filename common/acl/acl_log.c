@@ -130,7 +130,10 @@ void acl_log_merge(struct acl_log *log, const struct acl_log *from) {
 }
 
 static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t now_ms) {
-    static const char *const reasons[] = {"unknown", "command", "key", "auth", "channel"};
+    static const char *const reasons[] = {[DENIED_NOTHING] = "unknown",     [DENIED_COMMAND] = "command",
+                                          [DENIED_DATABASE] = "database",   [DENIED_KEY] = "key",
+                                          [DENIED_CHANNEL] = "channel",     [DENIED_AUTH] = "auth",
+                                          [DENIED_CERTIFICATE] = "tls-cert"};
     static const char *const contexts[] = {"toplevel", "multi", "lua"};
     resp_map(w, 10);
     resp_bulk_cstr(w, "count");

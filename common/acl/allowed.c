@@ -1,6 +1,7 @@
 /* Applies command rules to the bitmap, and keeps the list of rule texts free of overridden rules. See
  * allowed.h. */
 #include "common/acl/allowed.h"
+#include "common/acl/absent.h"
 #include "common/base/mem.h"
 #include <ctype.h>
 
@@ -49,7 +50,7 @@ static bool set_category(struct allowed *a, struct slice name, bool allow) {
         }
         return true;
     }
-    return false;
+    return absent_category(name);
 }
 
 /* --- the rules as texts --- */
@@ -111,7 +112,7 @@ const char *allowed_rule(struct allowed *a, struct slice rule) {
         const struct command_spec *spec = command_lookup_full(name.ptr, name.len);
         if (spec) {
             set_command(a, spec, allow);
-        } else {
+        } else if (!absent_command(name)) {
             const char *error = allow ? allow_with_argument(a, name) : ACL_UNKNOWN_RULE;
             if (error) return error;
         }

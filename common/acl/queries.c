@@ -1,5 +1,6 @@
 /* The read-only ACL subcommands, one function each. See queries.h. */
 #include "common/acl/queries.h"
+#include "common/acl/absent.h"
 #include "common/acl/rights.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
@@ -10,7 +11,7 @@
 struct query {
     const struct users *users;
     const struct slice *argv;
-    int argc;
+    int argc, db;
     struct resp_writer *w;
 };
 
@@ -40,7 +41,14 @@ static void answer_list(const struct query *q) {
     buf_deinit(&line);
 }
 
-static void reply_selector(struct resp_writer *w, const struct selector *s) {
+/* Only such a user has the field `databases`. For all others, the reply is that of Redis. */
+static bool has_database_rules(const struct acl_user *u) {
+    for (size_t i = 0; i < u->selector_count; i++)
+        if (u->selectors[i]->databases.limited) return true;
+    return false;
+}
+
+static void reply_selector(struct resp_writer *w, const struct selector *s, bool with_databases) {
     static const struct {
         const char *name;
         void (*describe)(const struct selector *s, struct buf *out);
@@ -55,6 +63,12 @@ static void reply_selector(struct resp_writer *w, const struct selector *s) {
         resp_bulk_cstr(w, fields[i].name);
         resp_bulk_cstr(w, buf_cstr(&text));
     }
+    if (with_databases) {
+        buf_clear(&text);
+        databases_describe(&s->databases, &text);
+        resp_bulk_cstr(w, "databases");
+        resp_bulk_cstr(w, buf_cstr(&text));
+    }
     buf_deinit(&text);
 }
 
@@ -65,7 +79,8 @@ static void answer_getuser(const struct query *q) {
         resp_null(w);
         return;
     }
-    resp_map(w, 6);
+    bool with_databases = has_database_rules(u);
+    resp_map(w, 6 + with_databases);
     resp_bulk_cstr(w, "flags");
     resp_set(w, u->any_password ? 3 : 2);
     resp_bulk_cstr(w, u->on ? "on" : "off");
@@ -75,12 +90,12 @@ static void answer_getuser(const struct query *q) {
     resp_array(w, u->passwords.count);
     for (size_t i = 0; i < u->passwords.count; i++)
         resp_bulk_cstr(w, u->passwords.items[i].bytes);
-    reply_selector(w, u->selectors[0]);
+    reply_selector(w, u->selectors[0], with_databases);
     resp_bulk_cstr(w, "selectors");
     resp_array(w, u->selector_count - 1);
     for (size_t i = 1; i < u->selector_count; i++) {
-        resp_map(w, 3);
-        reply_selector(w, u->selectors[i]);
+        resp_map(w, 3 + with_databases);
+        reply_selector(w, u->selectors[i], with_databases);
     }
 }
 
@@ -109,12 +124,15 @@ static void answer_dryrun(const struct query *q) {
     }
     const struct command_spec *spec = find_command(q);
     if (spec == NULL) return;
-    struct verdict v = rights_check(user, spec, q->argv + 3, q->argc - 3);
-    struct slice object = q->argv[3 + v.at];
+    struct verdict v = rights_check(user, spec, q->argv + 3, q->argc - 3, q->db);
+    struct slice object = rights_object(v, spec, q->argv + 3);
     if (v.denied == DENIED_NOTHING)
         resp_ok(q->w);
     else if (v.denied == DENIED_COMMAND)
         resp_bulkf(q->w, "User %s has no permissions to run the '%s' command", user->name, spec->name);
+    else if (v.denied == DENIED_DATABASE)
+        resp_bulkf(q->w, "User %s has no permissions to access database %.*s", user->name,
+                   slice_shown(object), object.ptr);
     else
         resp_bulkf(q->w, "User %s has no permissions to access the '%.*s' %s", user->name,
                    slice_shown(object), object.ptr, v.denied == DENIED_KEY ? "key" : "channel");
@@ -140,6 +158,10 @@ static void answer_cat(const struct query *q) {
             list_category(q, count);
             return;
         }
+    if (q->argc == 3 && absent_category(q->argv[2])) {
+        resp_array(q->w, 0);
+        return;
+    }
     if (q->argc == 3) {
         resp_errorf(q->w, "ERR Unknown category '%.*s'", slice_shown(q->argv[2]), q->argv[2].ptr);
         return;
@@ -183,8 +205,8 @@ static void answer_help(const struct query *q) {
 }
 
 void acl_run_query(const struct users *users, const struct command_spec *spec, const struct slice *argv,
-                   int argc, struct resp_writer *w) {
-    struct query q = {users, argv, argc, w};
+                   int argc, int db, struct resp_writer *w) {
+    struct query q = {users, argv, argc, db, w};
     switch (spec->id) {
     case CMD_ACL_CAT: answer_cat(&q); break;
     case CMD_ACL_DRYRUN: answer_dryrun(&q); break;

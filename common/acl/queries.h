@@ -5,8 +5,9 @@
 #include "common/acl/users.h"
 #include "common/resp/resp_writer.h"
 
-/* Runs one of them; its arity has been checked. All arguments are borrowed for the call. */
+/* Runs one of them; its arity has been checked. All arguments are borrowed for the call. `db` is the caller's
+ * database, in which DRYRUN judges. */
 void acl_run_query(const struct users *users, const struct command_spec *spec, const struct slice *argv,
-                   int argc, struct resp_writer *w);
+                   int argc, int db, struct resp_writer *w);
 
 #endif

@@ -42,7 +42,7 @@ struct acl_registry {
     unsigned line_count;
     struct users declared; /* the users of those lines, until acl_registry_start */
     struct acl_log denials;
-    uint64_t denied[DENIED_CHANNEL + 1]; /* counters, indexed by enum denied */
+    uint64_t denied[DENIED_REASONS]; /* counters, indexed by enum denied */
 };
 
 /* Registers the options; call before loading the configuration. `conf` must also have `requirepass`, and `r`
@@ -69,6 +69,7 @@ struct acl_request {
     const struct command_spec *spec;
     const struct slice *argv;
     int argc;
+    int db; /* the caller's database */
     struct resp_writer *reply;
     int64_t now_ms;
     void *by;

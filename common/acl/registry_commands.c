@@ -122,6 +122,6 @@ void acl_registry_run(struct acl_registry *r, const struct acl_request *q) {
     case CMD_ACL_DELUSER: run_deluser(r, q); break;
     case CMD_ACL_LOAD: run_load(r, q); break;
     case CMD_ACL_SAVE: run_save(r, q); break;
-    default: acl_run_query(&r->users, q->spec, q->argv, q->argc, q->reply);
+    default: acl_run_query(&r->users, q->spec, q->argv, q->argc, q->db, q->reply);
     }
 }

@@ -1,6 +1,6 @@
 /* The permission check (see rights.h). A fast path handles single-key commands that the first selector
- * allows. Otherwise the keys are extracted, and each selector is tried on the command, its keys and its
- * channels, in that order. */
+ * allows. Otherwise the keys are extracted, and each selector is tried on the command, its databases, its
+ * keys and its channels, in that order. */
 #include "common/acl/rights.h"
 #include "common/base/glob.h"
 #include "common/commands/keys.h"
@@ -8,7 +8,7 @@
 struct checked_command {
     const struct command_spec *spec;
     const struct slice *argv;
-    int argc;
+    int argc, db;
     struct key_refs keys;
 };
 
@@ -64,6 +64,9 @@ static struct channels channels_of(const struct command_spec *spec, int argc) {
 static struct verdict check_selector(const struct selector *s, const struct checked_command *j) {
     if (!(j->spec->flags & COMMAND_NO_AUTH) && !allowed_has(&s->commands, j->spec, j->argv, j->argc))
         return (struct verdict){DENIED_COMMAND, 0};
+    int at;
+    if (s->databases.limited && !databases_allow(&s->databases, j->spec, j->argv, j->argc, j->db, &at))
+        return (struct verdict){DENIED_DATABASE, at};
     for (int i = 0; !s->all_keys && i < j->keys.count; i++) {
         struct key_position key = j->keys.refs[i];
         if (!has_key(s, j->argv[key.pos], rights_for(key.flags)))
@@ -80,8 +83,9 @@ static struct verdict check_selector(const struct selector *s, const struct chec
  * checks. */
 __attribute__((noinline)) static struct verdict check_all_selectors(const struct acl_user *u,
                                                                     const struct command_spec *spec,
-                                                                    const struct slice *argv, int argc) {
-    struct checked_command j = {spec, argv, argc, {0}};
+                                                                    const struct slice *argv, int argc,
+                                                                    int db) {
+    struct checked_command j = {spec, argv, argc, db, {0}};
     struct verdict worst = {DENIED_COMMAND, 0};
     key_refs_init(&j.keys);
     /* Malformed arguments yield no keys; the command will fail anyway. */
@@ -109,9 +113,11 @@ static inline bool allows_fast(const struct selector *s, const struct command_sp
 }
 
 struct verdict rights_check(const struct acl_user *u, const struct command_spec *spec,
-                            const struct slice *argv, int argc) {
-    if (allows_fast(u->selectors[0], spec, argv, argc)) return (struct verdict){DENIED_NOTHING, 0};
-    return check_all_selectors(u, spec, argv, argc);
+                            const struct slice *argv, int argc, int db) {
+    const struct selector *first = u->selectors[0];
+    if (!first->databases.limited && allows_fast(first, spec, argv, argc))
+        return (struct verdict){DENIED_NOTHING, 0};
+    return check_all_selectors(u, spec, argv, argc, db);
 }
 
 static bool reads_all(const struct selector *s) {
@@ -121,8 +127,8 @@ static bool reads_all(const struct selector *s) {
 
 /* Whether one selector both allows this command and may read every key. */
 static bool may_read_all(const struct acl_user *u, const struct command_spec *spec, const struct slice *argv,
-                         int argc) {
-    struct checked_command j = {spec, argv, argc, {0}};
+                         int argc, int db) {
+    struct checked_command j = {spec, argv, argc, db, {0}};
     bool found = false;
     key_refs_init(&j.keys);
     (void)command_keys(spec, argv, argc, &j.keys);
@@ -133,8 +139,8 @@ static bool may_read_all(const struct acl_user *u, const struct command_spec *sp
 }
 
 const char *rights_check_sort(const struct acl_user *u, const struct command_spec *spec,
-                              const struct slice *argv, int argc) {
-    if (may_read_all(u, spec, argv, argc)) return NULL;
+                              const struct slice *argv, int argc, int db) {
+    if (may_read_all(u, spec, argv, argc, db)) return NULL;
     for (int i = 2; i + 1 < argc; i++) {
         struct slice word = argv[i], value = argv[i + 1];
         if (slice_is(word, "get"))
@@ -159,6 +165,8 @@ void rights_explain(struct buf *text, const struct acl_user *u, const struct com
                     enum denied denied) {
     if (denied == DENIED_COMMAND)
         buf_printf(text, "User %s has no permissions to run the '%s' command", u->name, spec->name);
+    else if (denied == DENIED_DATABASE)
+        buf_append_str(text, "No permissions to access database");
     else
         buf_printf(text, "No permissions to access a %s", denied == DENIED_KEY ? "key" : "channel");
 }
@@ -166,6 +174,7 @@ void rights_explain(struct buf *text, const struct acl_user *u, const struct com
 void rights_explain_change(struct buf *text, enum denied denied) {
     static const char *const reasons[] = {
         [DENIED_COMMAND] = "no permission to execute the command or subcommand",
+        [DENIED_DATABASE] = "no permission to access the specified database",
         [DENIED_KEY] = "no permission to touch the specified keys",
         [DENIED_CHANNEL] = "no permission to access one of the channels used as arguments to the command"};
     buf_printf(text,

@@ -1,5 +1,5 @@
-/* Parses and prints the key and channel rules of a selector; command rules go to allowed.c. See
- * selector.h. */
+/* Parses and prints the key and channel rules of a selector; command rules go to allowed.c, and database
+ * rules to databases.c. See selector.h. */
 #include "common/acl/selector.h"
 #include "common/base/glob.h"
 #include "common/base/mem.h"
@@ -24,6 +24,7 @@ struct selector *selector_copy(const struct selector *from) {
     allowed_copy(&s->commands, &from->commands);
     texts_copy(&s->keys, &from->keys);
     texts_copy(&s->channels, &from->channels);
+    databases_copy(&s->databases, &from->databases);
     return s;
 }
 
@@ -31,6 +32,7 @@ void selector_destroy(struct selector *s) {
     allowed_clear(&s->commands);
     texts_clear(&s->keys);
     texts_clear(&s->channels);
+    databases_clear(&s->databases);
     mem_free_sized(s, sizeof(*s));
 }
 
@@ -91,6 +93,8 @@ const char *selector_rule(struct selector *s, struct slice rule) {
         return allowed_rule(&s->commands, SLICE("+@all"));
     } else if (slice_is(rule, "nocommands")) {
         return allowed_rule(&s->commands, SLICE("-@all"));
+    } else if (databases_is_rule(rule)) {
+        return databases_rule(&s->databases, rule);
     } else if (rule.len == 0) {
         return ACL_SYNTAX;
     } else if (rule.ptr[0] == '~' || rule.ptr[0] == '%') {
@@ -120,7 +124,7 @@ bool selector_has_channel(const struct selector *s, struct slice channel, bool i
 }
 
 bool selector_has_everything(const struct selector *s) {
-    return s->all_keys && s->all_channels && allowed_has_all(&s->commands);
+    return s->all_keys && s->all_channels && !s->databases.limited && allowed_has_all(&s->commands);
 }
 
 /* --- printing --- */
@@ -147,6 +151,10 @@ void selector_describe(const struct selector *s, struct buf *out) {
     if (s->all_channels || s->channels.count) {
         selector_describe_channels(s, out);
         buf_append_char(out, ' ');
+    }
+    if (s->databases.limited) {
+        databases_describe(&s->databases, out);
+        buf_append_str(out, s->databases.count ? " " : "resetdbs ");
     }
     allowed_describe(&s->commands, out);
 }

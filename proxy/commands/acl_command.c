@@ -20,7 +20,7 @@ void acl_command_whoami(struct local_call *call) {
 
 /* If the servers do not list their users, clients of the proxy see only the default user. */
 static void answer(const struct clients *clients, const struct command_spec *spec, const struct slice *argv,
-                   int argc, struct resp_writer *w) {
+                   int argc, int db, struct resp_writer *w) {
     const struct users *users = access_users(clients);
     struct users alone = {0};
     if (users == NULL) {
@@ -29,12 +29,12 @@ static void answer(const struct clients *clients, const struct command_spec *spe
         acl_user_set_password(alone.list[0], secret ? slice_of(secret) : SLICE(""));
         users = &alone;
     }
-    acl_run_query(users, spec, argv, argc, w);
+    acl_run_query(users, spec, argv, argc, db, w);
     users_clear(&alone);
 }
 
 void acl_command_answer(struct local_call *call) {
-    answer(call->client->clients, call->spec, call->argv, call->argc, call->reply);
+    answer(call->client->clients, call->spec, call->argv, call->argc, call->client->db, call->reply);
 }
 
 struct pending_query {
@@ -50,7 +50,8 @@ static void known(struct acl_poller_wait *wait) {
     struct thread *t = wait->call.origin;
     if (q->whole->client) q->whole->client->flags &= ~(uint32_t)CLIENT_ACL_PENDING;
     if (q->argv && q->whole->client) {
-        answer(q->clients, q->whole->spec, q->argv, q->argc, deferred_begin(t, q->whole));
+        answer(q->clients, q->whole->spec, q->argv, q->argc, q->whole->client->db,
+               deferred_begin(t, q->whole));
         deferred_end(t, q->whole);
     }
     deferred_finish(t, q->whole);

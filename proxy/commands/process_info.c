@@ -72,6 +72,7 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
                 {"acl_access_denied_cmd", st->denied_command},
                 {"acl_access_denied_key", st->denied_key},
                 {"acl_access_denied_channel", st->denied_channel},
+                {"acl_access_denied_db", st->denied_database},
                 {"client_output_buffer_limit_disconnections", st->unread},
                 {"protocol_errors", st->protocol_errors},
                 {"proxy_forwarded", st->forwarded},

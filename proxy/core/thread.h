@@ -64,7 +64,8 @@ struct thread_stats {
     uint64_t copies_missed;       /* writes that failed on a server with a copy */
     uint64_t given_back;          /* pops that were undone for disconnected clients (requeue.h) */
     uint64_t bytes_in, bytes_out; /* client traffic */
-    uint64_t denied_auth, denied_command, denied_key, denied_channel; /* ACL denials (access.h) */
+    uint64_t denied_auth, denied_command, denied_key, denied_channel,
+        denied_database; /* ACL denials (access.h) */
 };
 
 struct thread {

@@ -106,7 +106,7 @@ bool access_may_list_keys(const struct client *c) {
     const struct slice argv[] = {SLICE("MEMORY"), SLICE("HOTKEYS")};
     const struct acl_user *by;
     return !(c->flags & CLIENT_RESTRICTED) ||
-           user_entry_check(c->user, command_by_id(CMD_MEMORY_HOTKEYS), argv, 2, &by).denied ==
+           user_entry_check(c->user, command_by_id(CMD_MEMORY_HOTKEYS), argv, 2, c->db, &by).denied ==
                DENIED_NOTHING;
 }
 
@@ -195,6 +195,7 @@ static void note(struct client *c, enum denied reason, struct slice object, stru
     case DENIED_AUTH: stats->denied_auth++; break;
     case DENIED_KEY: stats->denied_key++; break;
     case DENIED_CHANNEL: stats->denied_channel++; break;
+    case DENIED_DATABASE: stats->denied_database++; break;
     default: stats->denied_command++;
     }
 }
@@ -208,13 +209,12 @@ const char *access_refusal(struct client *c, const struct command_spec *spec, co
     struct access *a = c->clients->access;
     const struct acl_user *by = NULL;
     must(c->user != NULL); /* only a client with an entry can be restricted */
-    struct verdict v = user_entry_check(c->user, spec, argv, argc, &by);
+    struct verdict v = user_entry_check(c->user, spec, argv, argc, c->db, &by);
     if (v.denied == DENIED_NOTHING) {
         bool sorts = spec->id == CMD_SORT || spec->id == CMD_SORT_RO;
-        return sorts ? user_entry_refuse_sort(c->user, spec, argv, argc) : NULL;
+        return sorts ? user_entry_refuse_sort(c->user, spec, argv, argc, c->db) : NULL;
     }
-    note(c, v.denied, v.denied == DENIED_COMMAND ? slice_of(spec->name) : argv[v.at], slice_of(c->user_name),
-         in_multi);
+    note(c, v.denied, rights_object(v, spec, argv), slice_of(c->user_name), in_multi);
     buf_clear(&a->text);
     buf_append_str(&a->text, "NOPERM ");
     rights_explain(&a->text, by, spec, v.denied);

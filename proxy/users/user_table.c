@@ -151,20 +151,20 @@ bool user_entry_needs_no_password(const struct user_entry *m) {
 }
 
 struct verdict user_entry_check(const struct user_entry *m, const struct command_spec *spec,
-                                const struct slice *argv, int argc, const struct acl_user **by) {
+                                const struct slice *argv, int argc, int db, const struct acl_user **by) {
     struct verdict v = {DENIED_NOTHING, 0};
     for (unsigned i = 0; i < m->view_count && v.denied == DENIED_NOTHING; i++) {
         *by = m->views[i];
-        if (!(*by)->unrestricted) v = rights_check(*by, spec, argv, argc);
+        if (!(*by)->unrestricted) v = rights_check(*by, spec, argv, argc, db);
     }
     return v;
 }
 
 const char *user_entry_refuse_sort(const struct user_entry *m, const struct command_spec *spec,
-                                   const struct slice *argv, int argc) {
+                                   const struct slice *argv, int argc, int db) {
     const char *error = NULL;
     for (unsigned i = 0; i < m->view_count && error == NULL; i++)
-        if (!m->views[i]->unrestricted) error = rights_check_sort(m->views[i], spec, argv, argc);
+        if (!m->views[i]->unrestricted) error = rights_check_sort(m->views[i], spec, argv, argc, db);
     return error;
 }
 

@@ -43,9 +43,9 @@ bool user_entry_may_log_in(const struct user_entry *m, struct slice password);
 bool user_entry_needs_no_password(const struct user_entry *m);
 /* Checks a command against every view (rights.h). On denial, *by is the view that denied it. */
 struct verdict user_entry_check(const struct user_entry *m, const struct command_spec *spec,
-                                const struct slice *argv, int argc, const struct acl_user **by);
+                                const struct slice *argv, int argc, int db, const struct acl_user **by);
 const char *user_entry_refuse_sort(const struct user_entry *m, const struct command_spec *spec,
-                                   const struct slice *argv, int argc);
+                                   const struct slice *argv, int argc, int db);
 bool user_entry_keeps_channel(const struct user_entry *m, struct slice channel, bool is_pattern);
 
 #endif

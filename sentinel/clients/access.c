@@ -42,10 +42,9 @@ const char *client_check_acl(struct client *c, const struct command_spec *spec, 
                              int argc) {
     struct buf *text = &c->clients->acl_error;
     if (c->user->unrestricted) return NULL;
-    struct verdict v = rights_check(c->user, spec, argv, argc);
+    struct verdict v = rights_check(c->user, spec, argv, argc, 0);
     if (v.denied == DENIED_NOTHING) return NULL;
-    log_denial(c, v.denied, v.denied == DENIED_COMMAND ? slice_of(spec->name) : argv[v.at],
-               slice_of(c->user->name));
+    log_denial(c, v.denied, rights_object(v, spec, argv), slice_of(c->user->name));
     buf_clear(text);
     buf_append_str(text, "NOPERM ");
     rights_explain(text, c->user, spec, v.denied);

@@ -145,8 +145,8 @@ static void write_stats(struct buf *out, void *module) {
     static const struct {
         const char *name;
         enum denied reason;
-    } fields[] = {
-        {"auth", DENIED_AUTH}, {"cmd", DENIED_COMMAND}, {"key", DENIED_KEY}, {"channel", DENIED_CHANNEL}};
+    } fields[] = {{"auth", DENIED_AUTH},       {"cmd", DENIED_COMMAND}, {"key", DENIED_KEY},
+                  {"channel", DENIED_CHANNEL}, {"db", DENIED_DATABASE}, {"tls_cert", DENIED_CERTIFICATE}};
     for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++)
         buf_printf(out, "acl_access_denied_%s:%llu\r\n", fields[i].name,
                    (unsigned long long)acl->registry.denied[fields[i].reason]);

@@ -21,7 +21,8 @@ void acl_note_denial(struct acl *acl, const struct call *call, enum denied reaso
 }
 
 static struct verdict check(const struct call *call) {
-    return rights_check(call->session->user, call->spec, call->argv, call->argc);
+    return rights_check(call->session->user, call->spec, call->argv, call->argc,
+                        session_multi_database(call->session));
 }
 
 const char *acl_check_call(void *owner, const struct call *call) {
@@ -30,10 +31,10 @@ const char *acl_check_call(void *owner, const struct call *call) {
     bool sorts = call->spec->id == CMD_SORT || call->spec->id == CMD_SORT_RO;
     if (v.denied == DENIED_NOTHING) {
         if (!sorts) return NULL;
-        return rights_check_sort(call->session->user, call->spec, call->argv, call->argc);
+        return rights_check_sort(call->session->user, call->spec, call->argv, call->argc,
+                                 session_multi_database(call->session));
     }
-    acl_note_denial(acl, call, v.denied,
-                    v.denied == DENIED_COMMAND ? slice_of(call->spec->name) : call->argv[v.at],
+    acl_note_denial(acl, call, v.denied, rights_object(v, call->spec, call->argv),
                     slice_of(call->session->user->name));
     buf_clear(&acl->text);
     if (call->flags & CALL_IN_SCRIPT)

@@ -9,6 +9,7 @@ static void run(struct acl *acl, struct call *call) {
     acl_registry_run(&acl->registry, &(struct acl_request){.spec = call->spec,
                                                            .argv = call->argv,
                                                            .argc = call->argc,
+                                                           .db = call->session->db_index,
                                                            .reply = call->reply,
                                                            .now_ms = call->now_ms,
                                                            .by = call});

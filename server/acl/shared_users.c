@@ -50,7 +50,7 @@ uint64_t acl_users_digest(struct acl *acl) {
 bool acl_allows_command(const struct session *s, const struct command_spec *spec) {
     if (!(s->flags & SESSION_RESTRICTED)) return true;
     const struct slice argv[] = {SLICE(""), SLICE(""), SLICE(""), SLICE("")};
-    return rights_check(s->user, spec, argv, 4).denied == DENIED_NOTHING;
+    return rights_check(s->user, spec, argv, 4, s->db_index).denied == DENIED_NOTHING;
 }
 
 void acl_on_load(struct acl *acl, void (*loaded)(void *owner), void *owner) {

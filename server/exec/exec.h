@@ -124,6 +124,8 @@ bool exec_session_has_yielded(const struct exec *x, const struct session *s);
 
 /* Commands queued by MULTI, and the memory they take. */
 size_t session_multi_count(const struct session *s);
+/* The selected database; in a transaction, the one that the queued SELECTs will leave selected. */
+int session_multi_database(const struct session *s);
 size_t session_multi_bytes(const struct session *s);
 /* The queued command number `at`; its words are borrowed until the transaction is over. */
 const struct command_spec *session_multi_at(const struct session *s, size_t at, const struct slice **argv,

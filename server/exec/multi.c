@@ -3,7 +3,9 @@
  * Queued commands are copied, since the bytes they came in die with the turn: one allocation per command, the
  * slices followed by the bytes. EXEC runs them like any other, marked CALL_IN_EXEC, as one unit for the
  * journal. */
+#include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/keys.h"
 #include "server/keyspace/watch.h"
@@ -20,10 +22,18 @@ struct multi_state {
     uint64_t command_flags; /* of all of them */
     uint64_t lacking_flags; /* that one of them has not */
     bool scripts;           /* some may run a script */
+    int db_index;           /* the database that is selected after the last of them */
 };
+
+static void note_select(struct multi_state *m, const struct call *call) {
+    int64_t index;
+    if (!num_parse_int64(call->argv[1].ptr, call->argv[1].len, &index)) return;
+    if (index >= 0 && index < call->keyspace->conf.databases) m->db_index = (int)index;
+}
 
 void multi_queue(struct call *call) {
     struct multi_state *m = call->session->multi;
+    if (call->spec->id == CMD_SELECT) note_select(m, call);
     if (call->session->flags & (SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS)) return; /* none of it will run */
     if (m->count == m->cap) {
         m->cap = m->cap ? m->cap * 2 : 4;
@@ -58,6 +68,10 @@ uint64_t multi_exec_flags(const struct session *s, uint64_t exec_flags) {
 
 bool multi_runs_scripts(const struct session *s) {
     return s->multi && s->multi->scripts;
+}
+
+int session_multi_database(const struct session *s) {
+    return s->multi ? s->multi->db_index : s->db_index;
 }
 
 size_t session_multi_count(const struct session *s) {
@@ -98,6 +112,7 @@ static void cmd_multi(struct call *call) {
         return;
     }
     s->multi = mem_zalloc(sizeof(*s->multi));
+    s->multi->db_index = s->db_index;
     s->flags |= SESSION_MULTI;
     resp_ok(call->reply);
 }

@@ -31,7 +31,7 @@ static struct verdict judge(const struct acl_user *u, const char *const *words) 
         argv[argc] = slice_of(words[argc]);
     const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
     if (spec->sub_count) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
-    return rights_check(u, spec, argv, argc);
+    return rights_check(u, spec, argv, argc, 0);
 }
 
 static void may_do_the_same(const struct acl_user *a, const struct acl_user *b) {

@@ -35,7 +35,7 @@ static const struct user_table *of(const char *one, const char *other) {
 static enum denied get(const struct user_entry *m, const char *key) {
     struct slice argv[] = {SLICE("GET"), slice_of(key)};
     const struct acl_user *by;
-    return user_entry_check(m, command_by_id(CMD_GET), argv, 2, &by).denied;
+    return user_entry_check(m, command_by_id(CMD_GET), argv, 2, 0, &by).denied;
 }
 
 static void shards_that_agree(void **state) {
