@@ -58,7 +58,7 @@ static void write_process(const struct thread *thread, const struct metrics_tota
     getrusage(RUSAGE_SELF, &use);
     label_head(out, "redis_instance_info", "gauge", "What this is.");
     buf_printf(out, "redis_instance_info{role=\"proxy\",redis_version=\"%s\",torc_version=\"%s\"} 1\n",
-               REDIS_VERSION, TORC_VERSION);
+               version_announced(), TORC_VERSION);
     plain(out, "redis_up", "gauge", "The proxy answers.", 1);
     plain(out, "redis_uptime_in_seconds", "gauge", "Since the start.",
           (double)(io_now_us(thread->io) - thread->started_us) / 1000000);

@@ -330,6 +330,7 @@ int main(int argc, char **argv) {
     } else {
         p->log.level = (enum log_level)p->services[0].options.loglevel;
         p->log.path = p->services[0].options.logfile;
+        version_announce(p->services[0].options.redis_version);
         if (log_can_be_written(&p->log)) code = run(p);
     }
     buf_deinit(&message);

@@ -88,6 +88,7 @@ static int run(struct service *s) {
 static void set_log(struct service *s) {
     s->log.level = (enum log_level)s->options.loglevel;
     s->log.path = s->options.logfile;
+    s->log.style = s->options.log_style;
     if (!s->options.syslog) return;
     s->log.syslog = true;
     log_open_syslog(&s->log, s->options.syslog_ident, (enum log_facility)s->options.syslog_facility);
@@ -119,6 +120,7 @@ int main(int argc, char **argv) {
         fputs(buf_cstr(&message), stderr);
     } else {
         set_log(s);
+        version_announce(s->options.redis_version);
         if (enter_folder(s)) {
             supervisor_find(&s->options.supervisor, &s->log);
             if (s->options.daemonize) supervisor_daemonize(&s->options.supervisor);

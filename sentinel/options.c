@@ -1,6 +1,7 @@
 /* The table of the sentinel's options. Lines that start with `sentinel` are passed on to
  * sentinel/watch/settings.c; users and TLS register their own options. */
 #include "sentinel/options.h"
+#include "common/conf/common_options.h"
 #include "common/io/io.h"
 #include "sentinel/commands/commands.h"
 
@@ -57,6 +58,13 @@ static const struct conf_option table[] = {
     CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, facilities, "local0", IMMUTABLE),
     CONF_OPT_BOOL("daemonize", FIELD, daemonize, "no", IMMUTABLE),
     CONF_OPT_ENUM("io-engine", FIELD, io_engine, engines, "auto", IMMUTABLE),
+    CONF_OPT_REDIS_VERSION(FIELD, redis_version),
+    {.name = "tls-auth-clients-user",
+     .kind = CONF_STRING,
+     .flags = CONF_KEPT,
+     .initial = "off",
+     .refused =
+         "a sentinel takes no user from a certificate. Leave it out, and let clients log in with AUTH"},
     CONF_OPT_LINE("sentinel", 1, 0, take_line, .line_rewrite = print_lines, .settled = settled),
     IGNORED("latency-tracking"),
     IGNORED("latency-tracking-info-percentiles"),
@@ -76,6 +84,7 @@ void options_register(struct options *o, struct conf *conf) {
     settings_init(&o->settings);
     conf_register(conf, table, CONF_COUNT(table), o, o);
     supervisor_register_options(&o->supervisor, conf);
+    log_style_register_options(&o->log_style, conf);
     commands_declare();
     acl_registry_register(&o->users, conf);
     tls_register_options(&o->tls, conf, NULL);

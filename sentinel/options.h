@@ -18,6 +18,8 @@ struct options {
     bool daemonize, syslog;
     char *syslog_ident;
     int syslog_facility, loglevel, io_engine;
+    struct log_style log_style;
+    char *redis_version;
 };
 
 /* Declares all options to `conf`. `o` must be zero-initialised. */

@@ -59,6 +59,7 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
     compat_options_register(&s->compat, s->conf, &s->files);
     if (conf_load(s->conf, &s->files, argc, argv, message)) {
         server_options_apply_log(&s->options);
+        version_announce(s->options.redis_version);
         return s;
     }
     server_destroy(&s);
@@ -420,7 +421,7 @@ static void log_greeting(struct server *s) {
                            "  \\   \\        /   /    PID: %d\n"
                            "   '.  '-.__.-'  .'\n"
                            "     '-.______.-'       Engine: %s\n\n",
-                           TORC_VERSION, REDIS_VERSION, sizeof(void *) * 8, mode, net_port(s->net),
+                           TORC_VERSION, version_announced(), sizeof(void *) * 8, mode, net_port(s->net),
                            (int)getpid(), io_engine_name(s->io));
         log_raw(&s->log, LOG_LEVEL_NOTICE, logo, (size_t)len);
     } else {
@@ -506,6 +507,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     if (!open_shared(s)) return false;
     resp_pool_init(&s->pool);
     s->keyspace.conf.slotted = cluster_enabled(s->cluster);
+    if (s->keyspace.conf.slotted && s->keyspace.conf.cluster_databases)
+        s->keyspace.conf.databases = s->keyspace.conf.cluster_databases;
     keyspace_init(&s->keyspace, &s->keyspace.conf, &s->account, s->io, now_ms, setup->seed);
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
     s->keyspace.stream_bytes = &s->repl.stream.memory;
@@ -519,7 +522,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
                               .tracking = s->tracking,
                               .tls = &s->tls,
                               .resp_pool = &s->pool,
-                              .redis_version = REDIS_VERSION,
+                              .redis_version = version_announced(),
                               .moved = on_moved,
                               .moved_owner = s,
                               .role = role_of,

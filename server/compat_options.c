@@ -39,10 +39,23 @@
 #define NODE_SIZES    "list-max-listpack-size has taken its place, as in Redis"
 #define FOR_TESTS     "it serves tests of Redis's own internals"
 #define NO_COLLATE    "SORT with ALPHA orders by bytes, the same on every machine"
+#define NO_ARRAYS     "there are no arrays and no vector sets"
+#define BATCHES       "requests are always parsed, prefetched and accepted in batches, which are bounded by time"
+#define NO_SAMPLING   "these statistics are not collected; MEMORY BIGKEYS and MEMORY HOTKEYS need no option"
+#define SLOT_STATS    "CLUSTER SLOT-STATS needs no option"
+#define MOVES         "sentinels move slots, by limits of their own"
+#define ONE_CHANNEL   "a full sync between Torc servers sends the new writes along with the snapshot anyway"
+#define AS_REDIS      "Torc always presents itself as Redis"
+#define PLAIN_TCP     "connections use plain TCP, to which Multipath TCP falls back"
+#define TLS_WATCHED   "changed certificates are always loaded within seconds"
+#define NO_TAIL       "damage stops the start and nothing is lost; aof-load-damaged and torc-check get past it"
+#define RDMA_OFF      "rdma-port is refused"
 
 /* Who relies on one of these for protection is not served without it: why, and what to do. */
 #define NO_MODULES                                                                                           \
     "Redis modules cannot be loaded. Leave it out if nobody needs the module's commands, or its guard"
+#define NO_RDMA    "there is no RDMA. Leave it out, and let clients use TCP"
+#define STRICT_RDB "a file of an unknown version is never loaded, since it could be misread. Leave it out"
 
 /* --- declaring --- */
 
@@ -72,6 +85,11 @@ static bool accept_line(void *owner, const struct slice *words, int count, struc
 static const struct conf_choice sanitize_modes[] = {{"no", 0}, {"yes", 1}, {"clients", 2}, {NULL, 0}};
 static const struct conf_choice endpoint_types[] = {
     {"ip", 0}, {"hostname", 1}, {"unknown-endpoint", 2}, {NULL, 0}};
+static const struct conf_choice version_checks[] = {{"strict", 0}, {"relaxed", 1}, {NULL, 0}};
+static const struct conf_choice save_behaviors[] = {{"sync", 0}, {"best-effort", 1}, {NULL, 0}};
+static const struct conf_choice slot_statistics[] = {{"no", 0},  {"yes", 7}, {"cpu", 1},
+                                                     {"net", 2}, {"mem", 4}, {NULL, 0}};
+
 /* --- checks --- */
 
 static bool is_nodename(void *owner, const void *value, struct conf_error *err) {
@@ -137,8 +155,26 @@ static const struct conf_option with_field[] = {
 
 static const struct conf_option kept[] = {
     /* network */
+    INT("max-new-connections-per-cycle", 0, 1, 1000, "10", BATCHES),
+    INT("max-new-tls-connections-per-cycle", 0, 1, 1000, "1", BATCHES),
+    INT("lookahead", 0, 1, INT_MAX, "16", BATCHES),
+    INT("prefetch-batch-max-size", 0, 0, 128, "16", BATCHES),
+    BOOL("mptcp", 0, "no", PLAIN_TCP),
+    BOOL("repl-mptcp", 0, "no", PLAIN_TCP),
+    {.name = "rdma-port",
+     .kind = CONF_INT,
+     .flags = CONF_KEPT,
+     .max = 65535,
+     .initial = "0",
+     .refused = NO_RDMA},
+    KEPT("rdma-bind", CONF_WORDS, CONF_MULTI_ARG, NULL, RDMA_OFF),
+    INT("rdma-completion-vector", 0, -1, 1024, "-1", RDMA_OFF),
+    MEMORY("rdma-rx-size", 0, 64 << 10, 16 << 20, "1mb", RDMA_OFF),
+    INT("tls-auto-reload-interval", 0, 0, INT_MAX, "0", TLS_WATCHED),
 
     /* general */
+    BOOL("extended-redis-compatibility", 0, "no", AS_REDIS, ANYWAY("yes")),
+    BOOL("key-memory-histograms", 0, "no", NO_SAMPLING),
     BOOL("crash-memcheck-enabled", 0, "yes", NO_MEMCHECK, ANYWAY("no")),
     BOOL("use-exit-on-panic", CONF_HIDDEN, "no", FOR_TESTS),
     STRING("locale-collate", 0, NULL, NO_COLLATE),
@@ -146,11 +182,19 @@ static const struct conf_option kept[] = {
     BOOL("enable-debug-assert", IMM | CONF_HIDDEN, "no", FOR_TESTS),
 
     /* snapshots */
+    {.name = "rdb-version-check",
+     .kind = CONF_ENUM,
+     .flags = CONF_KEPT,
+     .choices = version_checks,
+     .initial = "strict",
+     .refused = STRICT_RDB},
+    MEMORY("aof-load-corrupt-tail-max-size", 0, 0, INT64_MAX, "0", NO_TAIL),
     ENUM("sanitize-dump-payload", 0, sanitize_modes, "no", ALWAYS, ANYWAY("yes")),
     BOOL("rdb-del-sync-files", 0, "no", NO_SYNC_FILES),
     INT("loading-process-events-interval-bytes", CONF_HIDDEN, 1024, INT_MAX, "2097152", TIMED),
 
     /* replication */
+    BOOL("dual-channel-replication-enabled", 0, "no", ONE_CHANNEL),
     BOOL("repl-disable-tcp-nodelay", 0, "no", ONE_SEND),
     BOOL("replica-ignore-disk-write-errors", 0, "no", GOES_ON),
     BOOL("replica-lazy-flush", 0, "no", SLICED, ALIAS("slave-lazy-flush"), ANYWAY("yes")),
@@ -173,6 +217,10 @@ static const struct conf_option kept[] = {
     STRING("bio_cpulist", IMM, NULL, CPU_LISTS),
     STRING("aof_rewrite_cpulist", IMM, NULL, CPU_LISTS),
     STRING("bgsave_cpulist", IMM, NULL, CPU_LISTS),
+    STRING("server-cpulist", 0, NULL, CPU_LISTS),
+    STRING("bio-cpulist", 0, NULL, CPU_LISTS),
+    STRING("aof-rewrite-cpulist", 0, NULL, CPU_LISTS),
+    STRING("bgsave-cpulist", 0, NULL, CPU_LISTS),
 
     /* scripts */
     BOOL("lua-enable-deprecated-api", IMM | CONF_HIDDEN, "no", SCRIPTS),
@@ -189,10 +237,24 @@ static const struct conf_option kept[] = {
     BOOL("cluster-replica-no-failover", 0, "no", FAILOVER, ALIAS("cluster-slave-no-failover")),
     MEMORY("cluster-link-sendbuf-limit", 0, 0, INT64_MAX, "0", NO_GOSSIP),
     STRING("cluster-announce-human-nodename", 0, NULL, NO_GOSSIP, .validate = is_nodename),
+    INT64("cluster-blacklist-ttl", 0, 0, INT64_MAX, "60", NO_GOSSIP),
+    ENUM("cluster-config-save-behavior", 0, save_behaviors, "sync", MAP_FILE),
+    INT64("cluster-manual-failover-timeout", 0, 1, INT64_MAX, "5000", FAILOVER),
+    INT("cluster-compatibility-sample-ratio", 0, 0, 100, "0", NO_SAMPLING),
+    KEPT("cluster-slot-stats-enabled", CONF_FLAGS, CONF_MULTI_ARG, "no", SLOT_STATS,
+         .choices = slot_statistics),
+    MEMORY("cluster-slot-migration-handoff-max-lag-bytes", 0, 0, INT64_MAX, "1mb", MOVES),
+    INT64("cluster-slot-migration-write-pause-timeout", 0, 0, INT64_MAX, "10000", MOVES),
+    INT64("cluster-slot-migration-log-max-len", 0, 0, INT64_MAX, "1000", MOVES),
+    STRING("slot-migration-max-failover-repl-bytes", 0, "0", MOVES),
     ENUM("cluster-preferred-endpoint-type", 0, endpoint_types, "ip", MAP_NAMES),
     INT("cluster-announce-bus-port", 0, 0, 65535, "0", NO_GOSSIP),
 
     /* encodings */
+    INT("array-slice-size", 0, 0, INT_MAX, "4096", NO_ARRAYS),
+    INT("array-sparse-kmax", 0, 0, INT_MAX, "10", NO_ARRAYS),
+    INT("array-sparse-kmin", 0, 0, INT_MAX, "5", NO_ARRAYS),
+    BOOL("vset-force-single-threaded-execution", 0, "no", NO_ARRAYS),
     LINE("list-max-ziplist-entries", 1, 1, NODE_SIZES),
     LINE("list-max-ziplist-value", 1, 1, NODE_SIZES),
 
@@ -205,6 +267,7 @@ static const struct conf_option kept[] = {
     INT("active-defrag-threshold-upper", 0, 0, 1000, "100", NO_DEFRAG),
     INT("active-defrag-cycle-min", 0, 1, 99, "1", NO_DEFRAG),
     INT("active-defrag-cycle-max", 0, 1, 99, "25", NO_DEFRAG),
+    INT("active-defrag-cycle-us", 0, 0, 100000, "500", NO_DEFRAG),
     INT64("active-defrag-max-scan-fields", 0, 1, INT64_MAX, "1000", NO_DEFRAG),
 };
 

@@ -1,6 +1,9 @@
 /* One line per call:  26:M 22 Nov 2026 11:00:00.123 * Ready to accept connections
  *                     pid role  local time          sign text
  *
+ * or with log-format:  pid=26 role=primary timestamp="…" level=notice message="Ready to accept connections"
+ *                      {"pid":26,"role":"primary","timestamp":"…","level":"notice","message":"Ready …"}
+ *
  * A line is built on the stack and written by one write(2), so that lines of several threads and processes do
  * not mix.
  *
@@ -11,12 +14,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <syslog.h>
 #include <time.h>
 #include <unistd.h>
 
 #define TEXT_BYTES_MAX 1024
+#define TIME_BYTES_MAX 96
 #define QUARTER_S      900
 #define DAY_S          86400
 
@@ -55,16 +60,48 @@ static void civil_date(int64_t days, int *day, int *month, int *year) {
     *year = (int)(year_of_era + era * 400 + (*month <= 2));
 }
 
-size_t log_format_prefix(char *out, int64_t now_us, char role, enum log_level level) {
+static void format_time(char out[TIME_BYTES_MAX], enum log_timestamp style, int64_t now_us) {
     static const char months[12][4] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
                                        "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
-    int64_t local_s = now_us / 1000000 + zone_offset_s(now_us / 1000000);
+    int64_t offset_s = zone_offset_s(now_us / 1000000), local_s = now_us / 1000000 + offset_s;
     int64_t days = local_s / DAY_S - (local_s % DAY_S < 0); /* it may still be 1969 in the west */
     int day, month, year, second = (int)(local_s - days * DAY_S);
     civil_date(days, &day, &month, &year);
-    return (size_t)snprintf(out, LOG_PREFIX_BYTES_MAX, "%d:%c %02d %s %d %02d:%02d:%02d.%03d %c ",
-                            (int)getpid(), role ? role : 'M', day, months[month - 1], year, second / 3600,
-                            second / 60 % 60, second % 60, (int)(now_us / 1000 % 1000), level_sign[level]);
+    int hour = second / 3600, minute = second / 60 % 60, ms = (int)(now_us / 1000 % 1000);
+    int zone_minutes = abs((int)offset_s) / 60;
+    if (style == LOG_TIMESTAMP_MILLISECONDS)
+        snprintf(out, TIME_BYTES_MAX, "%lld", (long long)now_us / 1000);
+    else if (style == LOG_TIMESTAMP_ISO8601)
+        snprintf(out, TIME_BYTES_MAX, "%d-%02d-%02dT%02d:%02d:%02d.%03d%c%02d:%02d", year, month, day, hour,
+                 minute, second % 60, ms, offset_s < 0 ? '-' : '+', zone_minutes / 60, zone_minutes % 60);
+    else
+        snprintf(out, TIME_BYTES_MAX, "%02d %s %d %02d:%02d:%02d.%03d", day, months[month - 1], year, hour,
+                 minute, second % 60, ms);
+}
+
+static const char *role_name(char role) {
+    switch (role) {
+    case 'S': return "replica";
+    case 'X': return "sentinel";
+    case 'P': return "proxy";
+    case 'C': return "tool";
+    default: return "primary";
+    }
+}
+
+size_t log_format_prefix(char *out, struct log_style style, int64_t now_us, char role, enum log_level level) {
+    static const char *const level_names[] = {"debug", "verbose", "notice", "warning"};
+    char time_text[TIME_BYTES_MAX];
+    format_time(time_text, (enum log_timestamp)style.timestamp, now_us);
+    if (style.format == LOG_FORMAT_LEGACY)
+        return (size_t)snprintf(out, LOG_PREFIX_BYTES_MAX, "%d:%c %s %c ", (int)getpid(), role ? role : 'M',
+                                time_text, level_sign[level]);
+    return (size_t)snprintf(
+        out, LOG_PREFIX_BYTES_MAX,
+        style.format == LOG_FORMAT_JSON
+            ? "{\"pid\":%d,\"role\":\"%s\",\"timestamp\":\"%s\",\"level\":\"%s\",\"message\":\""
+            : "pid=%d role=%s timestamp=\"%s\" level=%s message=\"",
+        (int)getpid(), role_name(role), time_text, level_names[level]);
 }
 
 /* Below 0, with errno, if the file cannot be opened. */
@@ -122,16 +159,53 @@ static size_t write_out(char *out, const char *text) {
     return len;
 }
 
+/* Replaces the values of the fields of CLIENT LIST that a client chooses, in place, by a star. */
+static void hide_client_names(char *text) {
+    static const char *const fields[] = {" name=", " user="};
+    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++)
+        for (char *at = text; (at = strstr(at, fields[i])) != NULL;) {
+            at += strlen(fields[i]);
+            size_t len = strcspn(at, " ");
+            if (len == 0) continue;
+            *at = '*';
+            memmove(at + 1, at + len, strlen(at + len) + 1);
+        }
+}
+
+/* Ends a line of logfmt or JSON with its message. Bytes above ASCII are written as \xHH, like control
+ * characters: a key need not be UTF-8, and JSON must be. Returns the length. */
+static size_t write_quoted(char *out, const char *text, enum log_format format) {
+    size_t len = 0;
+    for (; *text && len + 8 < 2 * TEXT_BYTES_MAX; text++) {
+        unsigned char c = (unsigned char)*text;
+        if (c == '"' || c == '\\') out[len++] = '\\';
+        if (c < 128)
+            out[len++] = *text;
+        else
+            len += (size_t)snprintf(out + len, 6, "\\\\x%02x", c);
+    }
+    out[len++] = '"';
+    if (format == LOG_FORMAT_JSON) out[len++] = '}';
+    return len;
+}
+
 void log_vat(struct logger *log, enum log_level level, const char *fmt, va_list args) {
     if (!wanted(log, level)) return;
     int saved_errno = errno; /* callers log in the middle of handling an error */
-    char line[LOG_PREFIX_BYTES_MAX + TEXT_BYTES_MAX + 1], text[TEXT_BYTES_MAX];
+    struct log_style style = log->style;
+    char line[LOG_PREFIX_BYTES_MAX + 2 * TEXT_BYTES_MAX], text[TEXT_BYTES_MAX], message[TEXT_BYTES_MAX];
     size_t len =
-        log_format_prefix(line, clock_wall_us(), __atomic_load_n(&log->role, __ATOMIC_RELAXED), level);
+        log_format_prefix(line, style, clock_wall_us(), __atomic_load_n(&log->role, __ATOMIC_RELAXED), level);
     if (vsnprintf(text, sizeof(text), fmt, args) < 0) text[0] = '\0';
-    size_t text_len = write_out(line + len, text);
-    if (log->syslog) syslog(level_priority[level], "%s", line + len);
-    len += text_len;
+    if (style.hides_user_data) hide_client_names(text);
+    size_t message_len = write_out(message, text);
+    if (log->syslog) syslog(level_priority[level], "%s", message);
+    if (style.format == LOG_FORMAT_LEGACY) {
+        memcpy(line + len, message, message_len);
+        len += message_len;
+    } else {
+        len += write_quoted(line + len, message, (enum log_format)style.format);
+    }
     line[len++] = '\n';
     write_line(log, level, line, len);
     errno = saved_errno;

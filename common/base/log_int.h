@@ -5,9 +5,9 @@
 #include "common/base/log.h"
 #include <stdint.h>
 
-#define LOG_PREFIX_BYTES_MAX 64
+#define LOG_PREFIX_BYTES_MAX 192
 
 /* Writes all of a line that stands before its text, terminated; returns its length. */
-size_t log_format_prefix(char *out, int64_t now_us, char role, enum log_level level);
+size_t log_format_prefix(char *out, struct log_style style, int64_t now_us, char role, enum log_level level);
 
 #endif

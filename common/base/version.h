@@ -2,7 +2,16 @@
 #ifndef TORC_BASE_VERSION_H
 #define TORC_BASE_VERSION_H
 
-#define TORC_VERSION  "0.1.0"
-#define REDIS_VERSION "7.2.6"
+#define TORC_VERSION "0.1.0"
+/* The highest Redis whose commands Torc has, modules aside: client libraries turn features on by it. Redis
+ * 8.8 added arrays, and 8.6.2 is the last release before it that added a command. */
+#define REDIS_VERSION "8.6.2"
+
+/* What INFO, HELLO and scripts are told: REDIS_VERSION, unless the option redis-version pins another. */
+const char *version_announced(void);
+/* Call before any thread starts. `text` is a valid version, which is copied, or NULL for REDIS_VERSION. */
+void version_announce(const char *text);
+/* "7.2.6" as 0x070206; -1 if the text is no version. */
+int version_number(const char *text);
 
 #endif

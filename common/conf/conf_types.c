@@ -266,3 +266,7 @@ const struct conf_custom conf_secret_type = {.size = sizeof(struct conf_secret),
                                              .lines = secret_lines,
                                              .copy = copy_secret,
                                              .release = release_secret};
+
+bool conf_only_at_start(void *owner, struct conf_error *err) {
+    return conf_fail(err, "can't set immutable config");
+}

@@ -55,4 +55,8 @@ struct conf_secret {
 };
 extern const struct conf_custom conf_secret_type; /* [struct conf_secret] */
 
+/* The `apply` of an option that is read only at the start and that Redis 7.2 lacks. Unlike CONF_IMMUTABLE, it
+ * lets CONFIG SET repeat the current value, as clients do that set everything from CONFIG GET * again. */
+bool conf_only_at_start(void *owner, struct conf_error *err);
+
 #endif

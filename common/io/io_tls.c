@@ -609,6 +609,13 @@ bool io_stream_is_tls(const struct io_stream *s) {
     return s->state & S_TLS && !is_plaintext(s->tls);
 }
 
+void io_stream_tls_names(const struct io_stream *s, enum io_tls_name kind, struct buf *names) {
+    if (!io_stream_is_tls(s) || !(s->tls->state & ESTABLISHED)) return;
+    const X509 *certificate = SSL_get0_peer_certificate(s->tls->ssl);
+    if (certificate && SSL_get_verify_result(s->tls->ssl) == X509_V_OK)
+        io_tls_append_names(certificate, kind, names);
+}
+
 void io_tls_pause(struct io_stream *s) {
     update_flow_control(s->tls);
 }

@@ -10,6 +10,7 @@
 #ifndef TORC_IO_TLS_H
 #define TORC_IO_TLS_H
 
+#include "common/base/buf.h"
 #include "common/base/log.h"
 #include "common/io/io_stream.h"
 
@@ -39,6 +40,15 @@ struct io_tls_context *io_tls_context_hold(struct io_tls_context *context); /* r
 void io_tls_context_release(struct io_tls_context *context);                /* accepts NULL */
 bool io_tls_context_accepts(const struct io_tls_context *context);
 
+enum io_tls_role { IO_TLS_ROLE_SERVER, IO_TLS_ROLE_CLIENT, IO_TLS_ROLE_CA, IO_TLS_ROLES };
+struct io_tls_certificate {
+    char serial[65];   /* hexadecimal; "": there is no such certificate */
+    int64_t expires_s; /* since 1970 */
+};
+/* The certificate in this role; of those in the CA file, the one that expires first. Borrowed. */
+const struct io_tls_certificate *io_tls_context_certificate(const struct io_tls_context *context,
+                                                            enum io_tls_role role);
+
 /* Like io_stream_open and io_stream_connect, and identical to them if `context` is NULL. on_connected is
  * called after the handshake. TLS failures, including those of the handshake, are reported as EPROTO;
  * io_stream_tls_error has the details. `host` is the name or address that `addr` came from, and is copied. A
@@ -51,5 +61,10 @@ void io_stream_connect_tls(struct io *io, struct io_stream *s, const struct io_s
 /* The reason for the failure, or "" if there is none. Borrowed until the stream is closed. */
 const char *io_stream_tls_error(const struct io_stream *s);
 bool io_stream_is_tls(const struct io_stream *s); /* false also for a plaintext client of a TLS listener */
+
+enum io_tls_name { IO_TLS_NAME_NONE, IO_TLS_NAME_COMMON, IO_TLS_NAME_URI };
+/* Appends the common name, or the URIs among the alternative names, of the peer's verified certificate, each
+ * followed by a NUL. Appends nothing if the peer showed none. Call it once input has arrived. */
+void io_stream_tls_names(const struct io_stream *s, enum io_tls_name kind, struct buf *names);
 
 #endif

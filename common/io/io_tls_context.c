@@ -195,6 +195,7 @@ struct io_tls_context *io_tls_context_create(const struct io_tls_settings *s, ch
                                        .trusts_system = !s->ca_file && !s->ca_dir,
                                        .allows_plaintext = s->allows_plaintext,
                                        .log = s->log};
+    io_tls_note_certificates(context);
     return context;
 }
 

@@ -17,11 +17,16 @@ struct io_tls_context {
     SSL_CTX *accepts, *connects;
     bool trusts_system; /* no CA is configured: servers are verified against the system's CAs */
     bool allows_plaintext;
+    struct io_tls_certificate certificates[IO_TLS_ROLES];
     struct logger *log; /* borrowed; may be NULL */
     /* Atomic. The failures that were logged: a hash in the upper half, and in the lower half the second from
      * which the failure is logged again. */
     uint64_t logged[IO_TLS_LOGGED_SLOTS];
 };
+
+/* io_tls_certificate.c. Fills in `certificates`, before other threads use the context. */
+void io_tls_note_certificates(struct io_tls_context *context);
+void io_tls_append_names(const X509 *certificate, enum io_tls_name kind, struct buf *names);
 
 /* The caller frees the result with SSL_free. May read files, so call it on a helper thread. `host` is the
  * peer of an outgoing connection, and NULL for an accepted one. */

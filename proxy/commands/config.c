@@ -215,8 +215,9 @@ static bool visit(void *member, struct crew_call *call) {
 }
 
 static bool is_password_option(struct slice name) {
-    static const char *const names[] = {"server-password", "sentinel-password", "requirepass",
-                                        "masterauth",      "tls-key-file-pass", "tls-client-key-file-pass"};
+    static const char *const names[] = {
+        "server-password",   "sentinel-password",       "requirepass", "masterauth", "primaryauth",
+        "tls-key-file-pass", "tls-client-key-file-pass"};
     for (size_t i = 0; i < CONF_COUNT(names); i++)
         if (slice_is(name, names[i])) return true;
     return false;

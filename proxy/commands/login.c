@@ -61,7 +61,7 @@ static bool reply_hello(const struct client *c, struct resp_writer *w) {
     resp_bulk_cstr(w, "server");
     resp_bulk_cstr(w, "redis");
     resp_bulk_cstr(w, "version");
-    resp_bulk_cstr(w, REDIS_VERSION);
+    resp_bulk_cstr(w, version_announced());
     resp_bulk_cstr(w, "proto");
     resp_int(w, w->proto);
     resp_bulk_cstr(w, "id");

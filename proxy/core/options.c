@@ -3,6 +3,7 @@
 #include "common/base/log.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/conf/common_options.h"
 #include "proxy/topology/map_lines.h"
 #include <stdio.h>
 #include <sys/resource.h>
@@ -173,6 +174,7 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("sentinel-user", FIELD, sentinel_user, NULL),
     CONF_OPT_STRING("sentinel-password", FIELD, sentinel_password, NULL, .flags = CONF_SENSITIVE),
     CONF_OPT_ENUM("io-engine", FIELD, io_engine, engines, "auto", IMMUTABLE),
+    CONF_OPT_REDIS_VERSION(FIELD, redis_version),
     CONF_OPT_ENUM("loglevel", FIELD, loglevel, levels, "notice"),
     CONF_OPT_STRING("logfile", FIELD, logfile, "", .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_ENUM("pool-distribution", FIELD, pool_distribution, distributions, "ring", .apply = ring_ok),

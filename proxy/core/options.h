@@ -50,6 +50,7 @@ struct proxy_options {
     char *sentinels_map; /* file with what they told last; "": none */
     int io_engine;       /* enum io_engine */
     int loglevel;
+    char *redis_version;
     char *logfile;
     int pool_distribution, pool_hash; /* enum ring_placement, enum key_hash */
     int pool_points, pool_copies;

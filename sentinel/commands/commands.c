@@ -115,7 +115,7 @@ static void reply_hello(struct call *call) {
     resp_bulk_cstr(w, "server");
     resp_bulk_cstr(w, "redis");
     resp_bulk_cstr(w, "version");
-    resp_bulk_cstr(w, REDIS_VERSION);
+    resp_bulk_cstr(w, version_announced());
     resp_bulk_cstr(w, "proto");
     resp_int(w, w->proto);
     resp_bulk_cstr(w, "id");

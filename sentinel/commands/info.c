@@ -18,7 +18,7 @@ static void write_server(struct buf *out, void *module) {
     int port = conf->port ? conf->port : conf->tls_port;
     uname(&system);
     LINE(out, "redis_version:%s\r\ntorc_version:%s\r\nredis_git_sha1:00000000\r\nredis_git_dirty:0\r\n",
-         REDIS_VERSION, TORC_VERSION);
+         version_announced(), TORC_VERSION);
     LINE(out, "redis_mode:sentinel\r\nos:%s %s %s\r\narch_bits:%zu\r\nmultiplexing_api:%s\r\n",
          system.sysname, system.release, system.machine, sizeof(void *) * 8, io_engine_name(ctx->io));
     LINE(out, "process_id:%d\r\nrun_id:%s\r\ntcp_port:%d\r\nserver_time_usec:%lld\r\n", (int)getpid(),

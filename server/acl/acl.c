@@ -37,6 +37,24 @@ bool acl_login(struct acl *acl, const struct call *call, struct slice name, stru
     return false;
 }
 
+void acl_login_by_certificate(struct acl *acl, struct session *s, struct slice names, int64_t now_ms) {
+    for (const char *name = names.ptr; name < names.ptr + names.len; name += strlen(name) + 1) {
+        const struct acl_user *user = acl_find(acl, slice_of(name));
+        if (user == NULL || !user->on) continue;
+        set_user(s, user);
+        s->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
+        return;
+    }
+    struct buf client = {0};
+    if (acl->parts.describe) acl->parts.describe(s, &client);
+    struct acl_denial denial = {.reason = DENIED_CERTIFICATE,
+                                .object = SLICE(""),
+                                .user = slice_of(names.ptr),
+                                .client = buf_slice(&client)};
+    acl_registry_note(&acl->registry, &denial, now_ms);
+    buf_deinit(&client);
+}
+
 bool acl_would_accept(const struct acl *acl, const char *name, struct slice password) {
     if (password.ptr == NULL) return acl_registry_is_open(&acl->registry);
     if (name == NULL && acl_needs_no_password(acl)) return false; /* AUTH <password> is an error then */

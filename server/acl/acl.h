@@ -44,6 +44,9 @@ void acl_destroy(struct acl **acl);
 void acl_reset_session(const struct acl *acl, struct session *s);
 /* Authenticates the session. If the name or password is wrong, adds an ACL LOG entry and returns false. */
 bool acl_login(struct acl *acl, const struct call *call, struct slice name, struct slice password);
+/* Authenticates the session as the first enabled user among the names of its certificate, each of which ends
+ * with a NUL. If there is none, adds an ACL LOG entry and leaves the session as it is. */
+void acl_login_by_certificate(struct acl *acl, struct session *s, struct slice names, int64_t now_ms);
 /* Whether a new connection would be logged in after AUTH with these arguments. `name` may be NULL. With a
  * NULL `password.ptr`, the connection sends no AUTH. Nothing is logged. */
 bool acl_would_accept(const struct acl *acl, const char *name, struct slice password);

@@ -14,6 +14,8 @@ struct cluster_conf {
     char *map_file;
     char *announce_ip, *announce_hostname;
     int announce_port, announce_tls_port;
+    char *client_ipv4, *client_ipv6; /* cluster-announce-client-…: further addresses that the map may have */
+    int client_port, client_tls_port;
 };
 
 struct cluster {

@@ -4,6 +4,9 @@
  *      neither:              a member whose IP is an address of this machine, or "localhost"
  *      and in either case    of cluster-announce-port, or else of `port`; with tls-cluster, their TLS kin
  *
+ * Clients are told the addresses of the map, so it may also name this server by cluster-announce-client-ipv4,
+ * -ipv6, -port and -tls-port.
+ *
  * Names of other machines are never looked up: that could block. Where two members fit, the map is refused,
  * since a guess would make two servers one.
  *
@@ -23,9 +26,8 @@ int cluster_own_port(const struct cluster *c) {
     return c->conf.announce_port ? c->conf.announce_port : c->parts.port;
 }
 
-static bool is_announced(const struct cluster *c, const char *host) {
-    const char *ip = c->conf.announce_ip, *name = c->conf.announce_hostname;
-    return (ip && strcasecmp(host, ip) == 0) || (name && strcasecmp(host, name) == 0);
+static bool is_one_of(const char *host, const char *one, const char *other) {
+    return (one && strcasecmp(host, one) == 0) || (other && strcasecmp(host, other) == 0);
 }
 
 static bool is_of_this_machine(const char *host, const struct ifaddrs *own) {
@@ -35,8 +37,12 @@ static bool is_of_this_machine(const char *host, const struct ifaddrs *own) {
 }
 
 static bool is_self(const struct cluster *c, const struct slot_map_member *m, const struct ifaddrs *own) {
-    if (m->port != cluster_own_port(c)) return false;
-    if (c->conf.announce_ip || c->conf.announce_hostname) return is_announced(c, m->host);
+    int client_port =
+        c->conf.client_tls_port && c->parts.tls->conf.cluster ? c->conf.client_tls_port : c->conf.client_port;
+    if (m->port != cluster_own_port(c) && m->port != client_port) return false;
+    if (is_one_of(m->host, c->conf.client_ipv4, c->conf.client_ipv6)) return true;
+    if (c->conf.announce_ip || c->conf.announce_hostname)
+        return is_one_of(m->host, c->conf.announce_ip, c->conf.announce_hostname);
     return is_of_this_machine(m->host, own);
 }
 
@@ -69,7 +75,7 @@ void cluster_own_address(const struct cluster *c, char *host, uint16_t *port) {
                        : c->conf.announce_hostname ? c->conf.announce_hostname
                                                    : "";
     snprintf(host, SLOT_MAP_HOST_MAX + 1, "%s", c->self >= 0 ? c->map.members[c->self].host : said);
-    *port = (uint16_t)cluster_own_port(c);
+    *port = c->self >= 0 ? c->map.members[c->self].port : (uint16_t)cluster_own_port(c);
 }
 
 /* --- ids --- */

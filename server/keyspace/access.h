@@ -1,5 +1,5 @@
-/* The 24 access bits of an entry: seconds of its last use, or under an LFU policy minutes (16 bits) of the
- * last decay and a logarithmic counter (8 bits). */
+/* The 24 access bits of an entry: seconds of its last use (under an LRM policy, of its last change), or under
+ * an LFU policy minutes (16 bits) of the last decay and a logarithmic counter (8 bits). */
 #ifndef TORC_KEYSPACE_ACCESS_H
 #define TORC_KEYSPACE_ACCESS_H
 
@@ -9,9 +9,14 @@
 void access_init_entry(struct keyspace *ks, struct entry *e); /* of a new key */
 void access_touch_lfu(struct keyspace *ks, struct entry *e);
 static inline void access_touch(struct keyspace *ks, struct entry *e) {
-    if (__builtin_expect(ks->conf.maxmemory_policy & EVICT_LFU, 0))
+    if (__builtin_expect(!(ks->conf.maxmemory_policy & (EVICT_LFU | EVICT_LRM)), 1))
+        entry_set_access(e, ks->access_clock);
+    else if (ks->conf.maxmemory_policy & EVICT_LFU)
         access_touch_lfu(ks, e);
-    else
+}
+/* The value or its TTL has changed. `e` is NULL if the key is gone. */
+static inline void access_changed(struct keyspace *ks, struct entry *e) {
+    if (__builtin_expect(ks->conf.maxmemory_policy & EVICT_LRM, 0) && e)
         entry_set_access(e, ks->access_clock);
 }
 /* Milliseconds since the last use (LRU policies), at a resolution of a second. */

@@ -6,10 +6,10 @@
  * Each eviction draws `maxmemory-samples` keys from every database that has candidates. Those that are better
  * than the worst candidate take its place, so that a good one which loses against a better one is not
  * forgotten: what goes is the best of hundreds of keys and not of five. A policy's score says how good:
- * longest unused (LRU), latest used (MRU), least frequently used (LFU; of equals, longest unused), next to
- * die (TTL). Scores do not change while time passes, only when a key is used. A candidate is kept by the hash
- * of its name: when its turn comes it is looked up, and passed over if it was used meanwhile, or is gone.
- * Random policies need none of this.
+ * longest unused (LRU) or unchanged (LRM), latest used (MRU), least frequently used (LFU; of equals, longest
+ * unused), next to die (TTL). Scores do not change while time passes, only when a key is used. A candidate is
+ * kept by the hash of its name: when its turn comes it is looked up, and passed over if it was used
+ * meanwhile, or is gone. Random policies need none of this.
  *
  * What the reaper, or a snapshot before it, has not freed yet counts as free, or one large value would drag
  * many small ones with it. */

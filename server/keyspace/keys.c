@@ -264,6 +264,7 @@ void key_fields_changed(struct key_ref *ref, int64_t before) {
 }
 
 void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const char *event) {
+    access_changed(call->keyspace, ref->at.entry);
     big_keys_changed(call->keyspace, ref->db->index, ref->name, ref->hash, ref->at.entry);
     unit_changed(call->keyspace, ref->db, ref->name, class, event);
 }

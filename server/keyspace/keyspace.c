@@ -1,5 +1,6 @@
 /* The keyspace's own life; what it does is in database.c, keys.c, unit.c, expire.c, watch.c, walk.c. */
 #include "server/keyspace/keyspace.h"
+#include "common/base/crc.h"
 #include "common/base/panic.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
@@ -16,7 +17,9 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
         rng_seed(&ks->rng, *seed);
     else
         rng_seed_from_system(&ks->rng);
-    hash_secret_draw(&ks->secret, &ks->rng);
+    struct rng fixed;
+    if (kept.hash_seed) rng_seed(&fixed, crc64(0, kept.hash_seed, strlen(kept.hash_seed)));
+    hash_secret_draw(&ks->secret, kept.hash_seed ? &fixed : &ks->rng);
     ks->databases = mem_zalloc((size_t)conf->databases * sizeof(*ks->databases));
     ks->reaper = reaper_create(io);
     ks->big_keys = big_keys_create();

@@ -36,6 +36,7 @@ enum eviction_policy {
     EVICT_LRU = 1 << 9,
     EVICT_LFU = 1 << 10,
     EVICT_MRU = 1 << 11,
+    EVICT_LRM = 1 << 12, /* with EVICT_LRU: only a change counts as use */
     EVICT_NONE = 0,
     EVICT_VOLATILE_LRU = 1 | EVICT_VOLATILE | EVICT_LRU,
     EVICT_VOLATILE_LFU = 2 | EVICT_VOLATILE | EVICT_LFU,
@@ -46,11 +47,15 @@ enum eviction_policy {
     EVICT_ALLKEYS_RANDOM = 7,
     EVICT_ALLKEYS_MRU = 8 | EVICT_MRU,
     EVICT_VOLATILE_MRU = 9 | EVICT_VOLATILE | EVICT_MRU,
+    EVICT_ALLKEYS_LRM = 10 | EVICT_LRU | EVICT_LRM,
+    EVICT_VOLATILE_LRM = 11 | EVICT_VOLATILE | EVICT_LRU | EVICT_LRM,
 };
 
 struct keyspace_conf {
     int databases;
-    bool slotted; /* one table per hash slot (cluster-enabled) */
+    int cluster_databases; /* replaces `databases` with slots; 0: it does not */
+    char *hash_seed;       /* NULL: the order of keys differs with each start */
+    bool slotted;          /* one table per hash slot (cluster-enabled) */
     int64_t hash_max_listpack_entries;
     uint64_t hash_max_listpack_value;
     int64_t set_max_intset_entries, set_max_listpack_entries;
@@ -73,8 +78,9 @@ struct keyspace_conf {
 struct keyspace_stats {
     uint64_t hits, misses;
     uint64_t expired_keys, expired_subkeys, evicted_keys;
-    uint64_t expire_cycle_us;               /* time spent on active expiry */
-    uint64_t expire_capped;                 /* turns that left due keys to the next one */
+    uint64_t expired_keys_active, expired_subkeys_active; /* of those, found without an access */
+    uint64_t expire_cycle_us;                             /* time spent on active expiry */
+    uint64_t expire_capped;                               /* turns that left due keys to the next one */
     int64_t exceeded_since_ms, exceeded_ms; /* evict.c's: memory is over the limit since then (0: it is not),
                                                and was before for so long */
 };

@@ -1,5 +1,6 @@
 /* See options.h. */
 #include "server/keyspace/options.h"
+#include "common/conf/conf_types.h"
 #include "server/keyspace/evict.h"
 #include <limits.h>
 
@@ -14,6 +15,8 @@ static const struct conf_choice policies[] = {
     {"allkeys-mru", EVICT_ALLKEYS_MRU},
     {"allkeys-random", EVICT_ALLKEYS_RANDOM},
     {"noeviction", EVICT_NONE},
+    {"volatile-lrm", EVICT_VOLATILE_LRM},
+    {"allkeys-lrm", EVICT_ALLKEYS_LRM},
     {NULL, 0},
 };
 
@@ -26,6 +29,8 @@ static bool apply_maxmemory(void *owner, struct conf_error *err) {
 
 static const struct conf_option options[] = {
     CONF_OPT_INT("databases", FIELD, databases, 1, INT_MAX, "16", .flags = CONF_IMMUTABLE),
+    CONF_OPT_INT("cluster-databases", FIELD, cluster_databases, 0, INT_MAX, "0", .apply = conf_only_at_start),
+    CONF_OPT_STRING("hash-seed", FIELD, hash_seed, NULL, .apply = conf_only_at_start),
     CONF_OPT_MEMORY("proto-max-bulk-len", FIELD, proto_max_bulk_len, 1 << 20, INT64_MAX, "512mb"),
     CONF_OPT_MEMORY("maxmemory", FIELD, maxmemory, 0, UINT64_MAX, "0", .apply = apply_maxmemory),
     CONF_OPT_ENUM("maxmemory-policy", FIELD, maxmemory_policy, policies, "noeviction"),

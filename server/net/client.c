@@ -20,8 +20,20 @@ static struct client *of_stream(struct io_stream *stream) {
     return c;
 }
 
+/* At the first input: the handshake is over, and no command has been parsed. */
+static void log_in_by_certificate(struct client *c) {
+    struct buf names = {0};
+    c->state &= ~(uint32_t)CLIENT_NAMED_BY_CERTIFICATE;
+    io_stream_tls_names(&c->stream, (enum io_tls_name)c->net->conf.certificate_user, &names);
+    if (names.len)
+        acl_login_by_certificate(c->net->parts.acl, &c->session, buf_slice(&names), c->net->keyspace->now_ms);
+    buf_deinit(&names);
+}
+
 static void on_recv(struct io_stream *stream, struct io_buf buf) {
-    client_received(of_stream(stream), buf);
+    struct client *c = of_stream(stream);
+    if (unlikely(c->state & CLIENT_NAMED_BY_CERTIFICATE)) log_in_by_certificate(c);
+    client_received(c, buf);
 }
 
 static void on_filled(struct io_stream *stream) {
@@ -150,6 +162,7 @@ struct session *client_open(struct net *net, int socket, uint32_t session_flags,
     net->client_count++;
     net->live_count++;
     client_memory_note(c);
+    if (tls && net->conf.certificate_user != IO_TLS_NAME_NONE) c->state |= CLIENT_NAMED_BY_CERTIFICATE;
     io_stream_open_tls(net->io, &c->stream, &stream_ops, socket, tls);
     note_addresses(c);
     if (net->conf.tcp_keepalive_s != net->listen_keepalive_s && !(session_flags & SESSION_UNIX))

@@ -152,7 +152,9 @@ static bool over_query_limit(struct client *c, size_t waiting) {
     client_describe(c, &line);
     if (c->query) {
         size_t len = c->query->len - c->query->pos;
-        buf_append_quoted(&start, c->query->bytes + c->query->pos, len < 64 ? len : 64);
+        struct slice shown =
+            log_user_data(net->log, (struct slice){c->query->bytes + c->query->pos, len < 64 ? len : 64});
+        buf_append_quoted(&start, shown.ptr, shown.len);
     }
     log_warning(net->log, "Closing client that reached max query buffer length: %s (qbuf initial bytes: %s)",
                 buf_cstr(&line), buf_cstr(&start));
@@ -169,7 +171,9 @@ static void protocol_error(struct client *c) {
         struct buf line = {0}, start = {0};
         client_describe(c, &line);
         size_t len = q->len - q->pos;
-        buf_append_quoted(&start, q->bytes ? q->bytes + q->pos : "", len < 128 ? len : 128);
+        struct slice shown = log_user_data(
+            c->net->log, (struct slice){q->bytes ? q->bytes + q->pos : "", len < 128 ? len : 128});
+        buf_append_quoted(&start, shown.ptr, shown.len);
         log_verbose(c->net->log, "Protocol error (%s) from client: %s. Query buffer: %s",
                     q->parser.error + strlen("Protocol error: "), buf_cstr(&line), buf_cstr(&start));
         buf_deinit(&line);

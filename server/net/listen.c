@@ -10,6 +10,7 @@
 #include "common/base/panic.h"
 #include "server/net/net_int.h"
 #include <errno.h>
+#include <grp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -210,9 +211,21 @@ static bool take_path(struct net *net, const char *path, const struct io_addr *a
     return !taken && !is_data;
 }
 
+/* The socket has had its owner's permissions only, so that they never apply to another group. */
+static bool give_to_group(struct net *net, const char *path) {
+    const struct group *group = getgrnam(net->conf.unixsocketgroup);
+    mode_t mode = (mode_t)net->conf.unixsocketperm;
+    if (group && chown(path, (uid_t)-1, group->gr_gid) == 0 && (mode == 0 || chmod(path, mode) == 0))
+        return true;
+    log_warning(net->log, "The Unix socket cannot be given to the unixsocketgroup '%s': %s",
+                net->conf.unixsocketgroup, group ? strerror(errno) : "there is no such group");
+    return false;
+}
+
 static bool open_unix(struct net *net) {
     struct io_listen_options options = {.backlog = net->conf.tcp_backlog,
                                         .unix_permissions = (unsigned)net->conf.unixsocketperm};
+    if (net->conf.unixsocketgroup && options.unix_permissions) options.unix_permissions = S_IRUSR | S_IWUSR;
     char path[IO_ADDR_TEXT_MAX];
     const char *name = net->conf.unixsocket;
     if (!strchr(name, '/')) { /* io takes it for a host name otherwise */
@@ -223,7 +236,7 @@ static bool open_unix(struct net *net) {
     if (known && !take_path(net, name, &options.addr)) return false;
     int error = known ? open_listener(net, &options, true, false) : ENAMETOOLONG;
     if (error) log_warning(net->log, "Failed opening Unix socket: bind: %s", strerror(error));
-    return error == 0;
+    return error == 0 && (net->conf.unixsocketgroup == NULL || give_to_group(net, name));
 }
 
 /* Copies the words that are in force. */

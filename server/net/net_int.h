@@ -30,7 +30,8 @@
 struct net_conf {
     int port, tls_port, tcp_backlog, timeout_s, tcp_keepalive_s, unixsocketperm;
     struct conf_words bind;
-    char *unixsocket;
+    char *unixsocket, *unixsocketgroup;
+    int certificate_user; /* tls-auth-clients-user: enum io_tls_name */
     int64_t socket_mark;
     struct conf_secret requirepass;
     int64_t maxclients;
@@ -44,6 +45,8 @@ struct net_stats {
     uint64_t connections, rejected;
     uint64_t query_limit_closed, output_limit_closed;
     uint64_t evicted;
+    uint64_t runs, run_commands,
+        turns_with_requests; /* a run: commands of one client that were parsed together */
 };
 
 /* --- clients --- */
@@ -93,6 +96,7 @@ enum client_state {
     CLIENT_BROKEN = 1 << 5,  /* protocol error: nothing more is parsed */
     CLIENT_DELAYED = 1 << 6, /* waits on net.pushes */
     CLIENT_LEAVES = 1 << 7,  /* to its heir */
+    CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
 };
 
 #define CLIENT_MAGIC 0x434c4e54u

@@ -93,6 +93,9 @@ static bool apply_password(void *owner, struct conf_error *err) {
     return true;
 }
 
+static const struct conf_choice certificate_names[] = {
+    {"CN", IO_TLS_NAME_COMMON}, {"URI", IO_TLS_NAME_URI}, {"off", IO_TLS_NAME_NONE}, {NULL, 0}};
+
 #define FIELD struct net_conf
 
 static const struct conf_option options[] = {
@@ -102,6 +105,8 @@ static const struct conf_option options[] = {
                    .flags = CONF_MULTI_ARG),
     CONF_OPT_STRING("unixsocket", FIELD, unixsocket, NULL, .flags = CONF_IMMUTABLE),
     CONF_OPT_OCTAL("unixsocketperm", FIELD, unixsocketperm, 0777, "0", .flags = CONF_IMMUTABLE),
+    CONF_OPT_STRING("unixsocketgroup", FIELD, unixsocketgroup, NULL, .apply = conf_only_at_start),
+    CONF_OPT_ENUM("tls-auth-clients-user", FIELD, certificate_user, certificate_names, "off"),
     CONF_OPT_INT64("socket-mark-id", FIELD, socket_mark, 0, UINT32_MAX, "0", .flags = CONF_IMMUTABLE),
     CONF_OPT_INT("tcp-backlog", FIELD, tcp_backlog, 0, INT_MAX, "511", .flags = CONF_IMMUTABLE),
     CONF_OPT_INT("tcp-keepalive", FIELD, tcp_keepalive_s, 0, INT_MAX, "300"),

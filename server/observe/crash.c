@@ -52,11 +52,13 @@ static void say_registers(const ucontext_t *state) {
 #endif
 }
 
-void crash_describe_words(struct conf *conf, const struct call *call, struct buf *out) {
+void crash_describe_words(struct conf *conf, const struct logger *log, const struct call *call,
+                          struct buf *out) {
     struct redaction redaction = call->spec ? redaction_of(conf, call) : (struct redaction){0};
     buf_printf(out, "argc: '%d'\n", call->argc);
     for (int i = 0; i < call->argc && i < WORDS_MAX; i++) {
         struct slice word = redaction_shown(&redaction, call, i);
+        if (i > 0 || call->spec == NULL) word = log_user_data(log, word);
         buf_printf(out, "argv[%d]: '", i);
         buf_append_quoted(out, word.ptr, word.len < WORD_MAX ? word.len : WORD_MAX);
         buf_append_str(out, "'\n");
@@ -67,14 +69,14 @@ static void say_command(void) {
     const struct call *call = context.exec ? exec_current_call(context.exec) : NULL;
     if (call == NULL) return;
     say("\n------ CURRENT CLIENT INFO ------\n");
-    if (context.describe_session) {
+    if (context.describe_session && !context.log->style.hides_user_data) {
         struct buf line = {0};
         context.describe_session(call->session, &line);
         say("%.500s\n", buf_cstr(&line));
         buf_deinit(&line);
     }
     struct buf words = {0};
-    crash_describe_words(context.conf, call, &words);
+    crash_describe_words(context.conf, context.log, call, &words);
     log_raw(context.log, LOG_LEVEL_WARNING, words.ptr, words.len);
     buf_deinit(&words);
 }

@@ -28,6 +28,7 @@ void crash_install(const struct crash_context *context);
 void crash_uninstall(void);
 
 /* The words of a command as a report shows them: the first of them, each cut, none that is secret. */
-void crash_describe_words(struct conf *conf, const struct call *call, struct buf *out);
+void crash_describe_words(struct conf *conf, const struct logger *log, const struct call *call,
+                          struct buf *out);
 
 #endif

@@ -41,7 +41,7 @@ static void write_server(struct buf *out, void *module) {
     struct utsname os = {0};
     uname(&os);
     int64_t up_s = (io_now_us(sys->io) - sys->started_us) / 1000000;
-    LINE(out, "redis_version:%s\r\ntorc_version:%s\r\n", REDIS_VERSION, TORC_VERSION);
+    LINE(out, "redis_version:%s\r\ntorc_version:%s\r\n", version_announced(), TORC_VERSION);
     LINE(out, "redis_git_sha1:00000000\r\nredis_git_dirty:0\r\nredis_build_id:torc-%s\r\n", TORC_VERSION);
     LINE(out, "redis_mode:%s\r\nos:%s %s %s\r\narch_bits:%zu\r\n",
          sys->keyspace->conf.slotted ? "cluster" : "standalone", os.sysname, os.release, os.machine,

@@ -1,5 +1,6 @@
 /* See process_options.h. */
 #include "server/observe/process_options.h"
+#include "common/conf/common_options.h"
 #include "common/io/io.h"
 #include <limits.h>
 #include <stdlib.h>
@@ -37,6 +38,12 @@ static bool keep_engine(void *owner, struct conf_error *err) {
     return conf_fail(err, "the engine is chosen at the start");
 }
 
+static bool is_one_line(void *owner, const void *value, struct conf_error *err) {
+    const char *text = *(char *const *)value;
+    return text == NULL || strpbrk(text, "\r\n") == NULL ||
+           conf_fail(err, "it must not contain a line break");
+}
+
 /* An idle loop turns every 100 ms. */
 static void raise_watchdog(void *owner, void *value) {
     int *period_ms = value;
@@ -48,6 +55,8 @@ static void raise_watchdog(void *owner, void *value) {
 
 static const struct conf_option table[] = {
     CONF_OPT_ENUM("io-engine", FIELD, io_engine, engines, "auto", .apply = keep_engine),
+    CONF_OPT_REDIS_VERSION(FIELD, redis_version),
+    CONF_OPT_STRING("availability-zone", FIELD, availability_zone, NULL, .validate = is_one_line),
     CONF_OPT_BOOL("daemonize", FIELD, daemonize, "no", IMMUTABLE),
     CONF_OPT_STRING("pidfile", FIELD, pidfile, NULL, IMMUTABLE),
     CONF_OPT_ENUM("loglevel", FIELD, loglevel, levels, "notice", .apply = apply_log),
@@ -68,6 +77,7 @@ static const struct conf_option table[] = {
 void server_options_register(struct server_options *options, struct logger *log, struct conf *conf) {
     options->log = log;
     conf_register(conf, table, CONF_COUNT(table), options, options);
+    log_style_register_options(&log->style, conf);
 }
 
 void server_options_apply_log(struct server_options *options) {

@@ -17,6 +17,7 @@ struct server_options {
     int io_engine; /* enum io_engine */
     bool daemonize;
     char *pidfile;
+    char *redis_version, *availability_zone;
     int loglevel;
     char *logfile;
     bool syslog_enabled;

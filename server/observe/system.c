@@ -91,7 +91,7 @@ static void cmd_lolwut(struct call *call) {
         "          '~*-._________.-*~'"};
     for (size_t i = 0; i < sizeof(ring) / sizeof(ring[0]); i++)
         buf_printf(&art, "%s\n", ring[i]);
-    buf_printf(&art, "\nRedis ver. %s, Torc ver. %s\n", REDIS_VERSION, TORC_VERSION);
+    buf_printf(&art, "\nRedis ver. %s, Torc ver. %s\n", version_announced(), TORC_VERSION);
     resp_verbatim(call->reply, art.ptr, art.len, "txt");
     buf_deinit(&art);
 }

@@ -7,10 +7,9 @@
 #define FIELD       struct repl_conf
 #define ALIAS(name) .alias = (name)
 
-static const struct conf_choice load_modes[] = {{"disabled", REPL_LOAD_DISABLED},
-                                                {"on-empty-db", REPL_LOAD_ON_EMPTY},
-                                                {"swapdb", REPL_LOAD_SWAPDB},
-                                                {NULL, 0}};
+static const struct conf_choice load_modes[] = {
+    {"disabled", REPL_LOAD_DISABLED}, {"on-empty-db", REPL_LOAD_ON_EMPTY},    {"swapdb", REPL_LOAD_SWAPDB},
+    {"flushdb", REPL_LOAD_FLUSH},     {"flush-before-load", REPL_LOAD_FLUSH}, {NULL, 0}};
 static const struct conf_choice error_behaviors[] = {{"ignore", REPL_ERRORS_IGNORE},
                                                      {"panic", REPL_ERRORS_PANIC},
                                                      {"panic-on-replicas", REPL_ERRORS_PANIC_ON_REPLICAS},
@@ -35,8 +34,9 @@ static bool check_tls(void *owner, struct conf_error *err) {
 static const struct conf_option options[] = {
     CONF_OPT_CUSTOM("replicaof", FIELD, primary, &conf_primary_type, NULL,
                     .flags = CONF_IMMUTABLE | CONF_MULTI_ARG, ALIAS("slaveof")),
-    CONF_OPT_CUSTOM("masterauth", FIELD, auth_password, &conf_secret_type, NULL, .flags = CONF_SENSITIVE),
-    CONF_OPT_STRING("masteruser", FIELD, auth_user, NULL, .flags = CONF_SENSITIVE),
+    CONF_OPT_CUSTOM("masterauth", FIELD, auth_password, &conf_secret_type, NULL, .flags = CONF_SENSITIVE,
+                    ALIAS("primaryauth")),
+    CONF_OPT_STRING("masteruser", FIELD, auth_user, NULL, .flags = CONF_SENSITIVE, ALIAS("primaryuser")),
     CONF_OPT_STRING("bind-source-addr", FIELD, source_address, NULL),
     CONF_OPT_BOOL("replica-serve-stale-data", FIELD, serves_stale, "yes", ALIAS("slave-serve-stale-data")),
     CONF_OPT_BOOL("replica-read-only", FIELD, read_only, "yes", ALIAS("slave-read-only"),
@@ -47,6 +47,7 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("repl-diskless-sync-delay", FIELD, sync_delay_s, 0, INT_MAX, "5"),
     CONF_OPT_INT("repl-diskless-sync-max-replicas", FIELD, sync_replicas_max, 0, INT_MAX, "0"),
     CONF_OPT_ENUM("repl-diskless-load", FIELD, load_mode, load_modes, "disabled", .flags = CONF_DENY_LOADING),
+    CONF_OPT_MEMORY("replica-full-sync-buffer-limit", FIELD, sync_buffer_max, 0, INT64_MAX, "0"),
     CONF_OPT_INT("repl-ping-replica-period", FIELD, ping_period_s, 1, INT_MAX, "10",
                  ALIAS("repl-ping-slave-period")),
     CONF_OPT_BOOL("tls-replication", FIELD, encrypted, "no", .apply = check_tls),

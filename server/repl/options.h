@@ -4,7 +4,7 @@
 
 #include "common/conf/conf_types.h"
 
-enum repl_load_mode { REPL_LOAD_DISABLED, REPL_LOAD_ON_EMPTY, REPL_LOAD_SWAPDB };
+enum repl_load_mode { REPL_LOAD_DISABLED, REPL_LOAD_ON_EMPTY, REPL_LOAD_SWAPDB, REPL_LOAD_FLUSH };
 enum repl_error_behavior { REPL_ERRORS_IGNORE, REPL_ERRORS_PANIC, REPL_ERRORS_PANIC_ON_REPLICAS };
 
 struct repl_conf {
@@ -25,6 +25,7 @@ struct repl_conf {
     int sync_delay_s, sync_replicas_max, load_mode;
     int ping_period_s, timeout_s;
     uint64_t backlog_size;
+    uint64_t sync_buffer_max; /* bytes of the stream that a replica buffers during a full sync; 0: no limit */
     int64_t backlog_ttl_s;
     int min_to_write, max_lag_s;
     int error_behavior;

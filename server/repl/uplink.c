@@ -120,6 +120,10 @@ static void abandon_connection(struct uplink *u) {
 static void set_state(struct uplink *u, enum uplink_state state) {
     u->state = state;
     u->began_us = u->heard_us = io_now_us(u->parts.io);
+    if (state != UPLINK_UP) return;
+    u->sync_overflowed = false;
+    if (u->stats.was_up) u->stats.down_us += u->began_us - u->down_since_us;
+    u->stats.was_up = true;
 }
 
 static void end_loading(struct uplink *u) {
@@ -140,6 +144,7 @@ static void disconnect(struct uplink *u) {
     if (u->state == UPLINK_UP) {
         apply_end(u->parts.apply);
         u->down_since_us = io_now_us(u->parts.io);
+        u->stats.attempts = 0;
     }
     abandon_connection(u);
 }
@@ -192,7 +197,8 @@ static void send_handshake(struct connection *c) {
         queue_command(c, 3, "REPLCONF", "ip-address", conf->announce_host);
         expect_reply(c, STEP_ADDRESS);
     }
-    queue_command(c, 7, "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "frames");
+    queue_command(c, u->sync_overflowed ? 5 : 7, "REPLCONF", "capa", "eof", "capa", "psync2", "capa",
+                  "frames");
     expect_reply(c, STEP_CAPA);
     queue_command(c, 3, "REPLCONF", "version", VALKEY_VERSION);
     expect_reply(c, STEP_VERSION);
@@ -418,6 +424,19 @@ static bool handle_reply(struct connection *c, struct slice line) {
 
 /* --- receiving --- */
 
+/* Snapshot and stream share the connection, so the stream alone cannot be left unread. The sync begins again
+ * without frames instead, and the primary keeps the stream until the snapshot is sent. */
+static bool exceeds_sync_buffer(struct uplink *u) {
+    uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
+    if (bytes > u->stats.sync_buffer_peak) u->stats.sync_buffer_peak = bytes;
+    if (limit == 0 || bytes <= limit || u->transfer.form != TRANSFER_FRAMED || u->transfer.ended)
+        return false;
+    u->sync_overflowed = true;
+    uplink_drop(u, "The writes that arrived during the full sync exceed replica-full-sync-buffer-limit. In "
+                   "the next attempt the primary buffers them.");
+    return true;
+}
+
 static void receive(struct uplink *u, struct connection *c, const char *at, size_t len) {
     while (len && u->connection == c) {
         if (u->state == UPLINK_UP) {
@@ -429,6 +448,7 @@ static void receive(struct uplink *u, struct connection *c, const char *at, size
         if (u->state == UPLINK_LOADING) {
             uint64_t before = u->transfer.bytes;
             transfer_add(&u->transfer, at, len);
+            if (exceeds_sync_buffer(u)) return;
             u->load_has_work = true;
             if (before == 0 && u->transfer.bytes) log_notice(u->parts.log, "Loading DB in memory");
             if (transfer_is_full(&u->transfer)) io_stream_recv_pause(&c->stream);
@@ -558,6 +578,8 @@ static void begin(struct uplink *u) {
     c->uplink = u;
     c->host = mem_strdup(u->host);
     c->port = u->port;
+    u->stats.attempts++;
+    u->stats.attempts_total++;
     log_notice(u->parts.log, "Connecting to MASTER %s:%d", u->host, u->port);
     if (io_addr_parse(&c->addr, c->host, (uint16_t)c->port)) {
         connect_to(c);
@@ -712,8 +734,8 @@ static void finish_full_sync(struct uplink *u) {
     send_ack(u);
 }
 
-/* Drops the old data if it does not fit into memory beside the new. The files keep the old data until the
- * transfer succeeds or fails. */
+/* Drops the old data if it does not fit into memory beside the new, or if repl-diskless-load says so. The
+ * files keep the old data until the transfer succeeds or fails. */
 static void check_memory(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
@@ -721,17 +743,22 @@ static void check_memory(struct uplink *u) {
     if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
     u->memory_checked = true;
     uint64_t total = memory_limit_bytes(parts->io);
-    if (keyspace_count(parts->keyspace) == 0 || incoming + here <= total - total / 16) return;
+    bool fits = incoming + here <= total - total / 16;
+    if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
     if (u->discarded.wanted) {
         u->awaits_save = true;
         u->memory_checked = false;
         return;
     }
-    log_warning(
-        parts->log,
-        "The master's data (%llu MB) does not fit into memory beside what is served (%llu MB): the old "
-        "data is dropped now, and clients wait for the new",
-        (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
+    if (fits)
+        log_notice(parts->log,
+                   "The old data is dropped before the new is loaded, as repl-diskless-load says");
+    else
+        log_warning(
+            parts->log,
+            "The master's data (%llu MB) does not fit into memory beside what is served (%llu MB): the old "
+            "data is dropped now, and clients wait for the new",
+            (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
     u->old_data_dropped = parts->persist->loading = true;
     key_flush_all(parts->keyspace);
     repl_stream_reset_id(parts->stream);

@@ -45,6 +45,13 @@ struct uplink_parts {
     void *owner;
 };
 
+struct uplink_stats {
+    uint64_t attempts, attempts_total; /* to connect: since the link was last lost, and ever */
+    uint64_t sync_buffer_peak;
+    int64_t down_us; /* the outages that have ended, added up */
+    bool was_up;
+};
+
 struct uplink {
     bool login_rejected;       /* the primary answered the last handshake with NOAUTH or WRONGPASS */
     struct uplink_parts parts; /* all borrowed */
@@ -76,6 +83,8 @@ struct uplink {
     bool async;            /* the full sync brings a later state of the same stream */
     bool memory_checked;   /* it was checked whether the new data fits beside the old */
     bool old_data_dropped; /* it did not fit, so the old data was dropped */
+    bool sync_overflowed;  /* the last full sync exceeded replica-full-sync-buffer-limit */
+    struct uplink_stats stats;
     uint64_t bytes_in, bytes_out, keys_loaded;
 };
 
@@ -93,6 +102,10 @@ void uplink_drop(struct uplink *u, const char *why);
 /* Whether this replica has applied all that its primary had when the link came up. */
 static inline bool uplink_caught_up(const struct uplink *u) {
     return u->state == UPLINK_UP && u->parts.stream->applied >= u->goal;
+}
+/* Bytes of the stream that wait for the end of the full sync in progress. */
+static inline uint64_t uplink_sync_buffer_bytes(const struct uplink *u) {
+    return u->state == UPLINK_LOADING ? u->transfer.stream.end - u->offset : 0;
 }
 /* Loads or executes what has arrived, for about `budget_us` at most. */
 void uplink_turn(struct uplink *u, int64_t budget_us);

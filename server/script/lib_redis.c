@@ -149,15 +149,15 @@ static void set_number(lua_State *L, const char *name, lua_Number n) {
 }
 
 static void set_constants(lua_State *L) {
-    int major = 0, minor = 0, patch = 0;
     set_number(L, "LOG_DEBUG", LOG_LEVEL_DEBUG);
     set_number(L, "LOG_VERBOSE", LOG_LEVEL_VERBOSE);
     set_number(L, "LOG_NOTICE", LOG_LEVEL_NOTICE);
     set_number(L, "LOG_WARNING", LOG_LEVEL_WARNING);
-    lua_pushliteral(L, REDIS_VERSION);
+    lua_pushstring(L, version_announced());
     lua_setfield(L, -2, "REDIS_VERSION");
-    sscanf(REDIS_VERSION, "%d.%d.%d", &major, &minor, &patch);
-    set_number(L, "REDIS_VERSION_NUM", major << 16 | minor << 8 | patch);
+    set_number(L, "REDIS_VERSION_NUM", version_number(version_announced()));
+    lua_pushliteral(L, "torc");
+    lua_setfield(L, -2, "SERVER_NAME");
 }
 
 void lib_redis_open(lua_State *L, enum lib_redis_for use) {

@@ -3,9 +3,19 @@
 #include "common/base/glob.h"
 
 static const char *const of_process[] = {
-    "*announce*",       "bind*",     "cluster-port",     "io-engine",
-    "oom-score-adj*",   "port",      "protected-mode",   "proc-title-template",
-    "replica-priority", "replicaof", "sentinel-managed", "tls-*",
+    "*announce*",
+    "availability-zone",
+    "bind*",
+    "cluster-port",
+    "io-engine",
+    "oom-score-adj*",
+    "port",
+    "protected-mode",
+    "proc-title-template",
+    "replica-priority",
+    "replicaof",
+    "sentinel-managed",
+    "tls-*",
     "unixsocket*",
 };
 

@@ -104,7 +104,7 @@ static void *times_of_a_zone(void *rng_ptr) {
         strftime(date, sizeof(date), "%d %b %Y %H:%M:%S", &local);
         snprintf(expected, sizeof(expected), "%d:M %s.%03d * ", (int)getpid(), date,
                  (int)(now_us / 1000 % 1000));
-        log_format_prefix(actual, now_us, 'M', LOG_LEVEL_NOTICE);
+        log_format_prefix(actual, (struct log_style){0}, now_us, 'M', LOG_LEVEL_NOTICE);
         if (strcmp(expected, actual) != 0) {
             printf("%s is not %s\n", actual, expected);
             return "differs";

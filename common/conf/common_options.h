@@ -1,0 +1,17 @@
+/* Options that more than one program has, with one meaning. */
+#ifndef TORC_CONF_COMMON_OPTIONS_H
+#define TORC_CONF_COMMON_OPTIONS_H
+
+#include "common/conf/conf.h"
+
+/* log-format, log-timestamp-format and hide-user-data-from-log. `style` is usually that of a logger. */
+void log_style_register_options(struct log_style *style, struct conf *conf);
+
+/* redis-version. The program passes the value to version_announce once, after loading. The option is hidden
+ * because some clients set every option of CONFIG GET * again, except those that are immutable in Redis. */
+#define CONF_OPT_REDIS_VERSION(type, member)                                                                 \
+    CONF_OPT_STRING("redis-version", type, member, NULL, .flags = CONF_IMMUTABLE | CONF_HIDDEN,              \
+                    .validate = conf_is_version)
+bool conf_is_version(void *owner, const void *value, struct conf_error *err);
+
+#endif
