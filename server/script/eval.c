@@ -18,6 +18,9 @@ static int open_redis(lua_State *L) {
     libraries_open(L);
     lib_redis_open(L, LIB_REDIS_EVAL);
     libraries_add_global(L, "redis");
+    libraries_push_globals(L);
+    libraries_alias_server(L);
+    lua_pop(L, 1);
     return runner_push_slots(L);
 }
 

@@ -161,6 +161,9 @@ static int open_functions(lua_State *L) {
     libraries_open(L);
     lib_redis_open(L, LIB_REDIS_FUNCTION);
     libraries_add_global(L, "redis");
+    libraries_push_globals(L);
+    libraries_alias_server(L);
+    lua_pop(L, 1);
 
     lua_newtable(L); /* globals while a library is loaded */
     lib_redis_open(L, LIB_REDIS_LOAD);
@@ -169,6 +172,7 @@ static int open_functions(lua_State *L) {
     libraries_forbid_missing(L);
     frozen_make(L);
     lua_setfield(L, -2, "redis");
+    libraries_alias_server(L);
     libraries_forbid_missing(L);
     store_in_registry(L, &load_key);
 

@@ -14,7 +14,11 @@ struct json_settings {
     int keep_buffer;
     int encode_invalid; /* JSON_INVALID_*: how NaN and infinities are encoded */
     int decode_invalid;
+    int marks_arrays; /* decoded arrays get a metatable, by which an empty one is encoded as [] again */
 };
+
+/* The field of a metatable that makes its table an array. */
+#define JSON_ARRAY_MARK "__is_cjson_array"
 
 /* Both pop nothing and push one value; errors are raised. */
 void json_encode(lua_State *L, const struct json_settings *settings, int index);

@@ -1,5 +1,6 @@
 /* A recursive-descent JSON decoder that accepts the same input as lua-cjson 2.1 and has its error texts: a
  * zero byte ends the text, and strings may contain control characters. */
+#include "server/script/frozen.h"
 #include "server/script/json.h"
 #include "server/script/text.h"
 #include "server/script/vm.h"
@@ -266,10 +267,31 @@ static void push_object(struct decoder *d) {
     d->depth--;
 }
 
+/* Pushes the read-only metatable that all marked arrays share. */
+static void push_array_metatable(lua_State *L) {
+    static const char key; /* its address is the key in the registry */
+    luaL_checkstack(L, 6, "nested arrays");
+    lua_pushlightuserdata(L, (void *)&key);
+    lua_rawget(L, LUA_REGISTRYINDEX);
+    if (!lua_isnil(L, -1)) return;
+    lua_pop(L, 1);
+    lua_createtable(L, 0, 1);
+    lua_pushboolean(L, 1);
+    lua_setfield(L, -2, JSON_ARRAY_MARK);
+    frozen_make(L);
+    lua_pushlightuserdata(L, (void *)&key);
+    lua_pushvalue(L, -2);
+    lua_rawset(L, LUA_REGISTRYINDEX);
+}
+
 static void push_array(struct decoder *d) {
     struct token t;
     go_down(d);
     lua_newtable(d->L);
+    if (d->settings->marks_arrays) {
+        push_array_metatable(d->L);
+        lua_setmetatable(d->L, -2);
+    }
     next(d, &t);
     for (int i = 1; t.type != ARR_END; i++) {
         push_value(d, &t);

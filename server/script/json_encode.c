@@ -1,6 +1,7 @@
 /* A recursive JSON encoder whose output matches lua-cjson 2.1. Object keys are written in a fixed order
  * (order.h). */
 #include "common/base/num.h"
+#include "server/script/frozen.h"
 #include "server/script/json.h"
 #include "server/script/order.h"
 #include "server/script/text.h"
@@ -140,12 +141,24 @@ static void put_object(struct encoder *e) {
     text_char(&e->out, '}');
 }
 
+static bool is_marked_array(lua_State *L) {
+    int top = lua_gettop(L);
+    if (!lua_getmetatable(L, top)) return false;
+    if (frozen_is(L, top + 1)) frozen_push_inside(L, top + 1);
+    lua_pushliteral(L, JSON_ARRAY_MARK);
+    lua_rawget(L, -2);
+    bool marked = lua_toboolean(L, -1);
+    lua_settop(L, top);
+    return marked;
+}
+
 static void put_table(struct encoder *e) {
     if (++e->depth > e->settings->encode_depth_max || !lua_checkstack(e->L, 6))
         luaL_error(e->L, "Cannot serialise, excessive nesting (%d)", e->depth);
     vm_check_stack(e->L);
-    int length = array_length(e);
-    if (length > 0)
+    bool marked = is_marked_array(e->L);
+    int length = marked ? (int)lua_objlen(e->L, -1) : array_length(e);
+    if (marked || length > 0)
         put_array(e, length);
     else
         put_object(e);

@@ -101,6 +101,11 @@ static int decode_invalid_numbers(lua_State *L) {
     return 1;
 }
 
+static int decode_array_with_array_mt(lua_State *L) {
+    change_word(L, 1, &changing(L, 1)->marks_arrays, off_on);
+    return 1;
+}
+
 static int cjson_new(lua_State *L) {
     lib_cjson_open(L);
     return 1;
@@ -116,6 +121,7 @@ void lib_cjson_open(lua_State *L) {
                                          {"encode_keep_buffer", encode_keep_buffer},
                                          {"encode_invalid_numbers", encode_invalid_numbers},
                                          {"decode_invalid_numbers", decode_invalid_numbers},
+                                         {"decode_array_with_array_mt", decode_array_with_array_mt},
                                          {"new", cjson_new},
                                          {NULL, NULL}};
     lua_newtable(L);

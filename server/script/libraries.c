@@ -37,6 +37,11 @@ void libraries_add_global(lua_State *L, const char *name) {
     lua_pop(L, 1);
 }
 
+void libraries_alias_server(lua_State *L) {
+    lua_getfield(L, -1, "redis");
+    lua_setfield(L, -2, "server");
+}
+
 /* Copies the named fields of the table below the top into the one on top. */
 static void copy(lua_State *L, const char *const *names) {
     for (; *names; names++) {

@@ -30,5 +30,7 @@ void lib_struct_open(lua_State *L);
 
 /* Pushes the number at `index` as the string that Lua 5.1 makes of it. */
 void lib_number_to_string(lua_State *L, int index);
+/* In the table of globals on top of the stack, makes `server` a second name of `redis`, as in Valkey. */
+void libraries_alias_server(lua_State *L);
 
 #endif
