@@ -84,7 +84,8 @@ static void write_sentinel(struct buf *out, void *module) {
          settings_count_visible(ctx->settings));
     LINE(out, "sentinel_running_scripts:%u\r\nsentinel_scripts_queue_length:%u\r\n",
          ctx->events->scripts.running, ctx->events->scripts.count);
-    LINE(out, "sentinel_simulate_failure_flags:0\r\nsentinel_id:%s\r\nsentinel_record_version:%llu\r\n",
+    LINE(out, "sentinel_simulate_failure_flags:%d\r\nsentinel_id:%s\r\nsentinel_record_version:%llu\r\n",
+         ctx->events->crash_after_election | ctx->events->crash_after_promotion << 1,
          controller_id(ctx->controller), (unsigned long long)r->version);
     LINE(out, "sentinel_members:%u\r\nsentinel_majority:%s\r\n", r->sentinel_count,
          health_usable_voters(&h) > r->sentinel_count / 2 ? "ok" : "lost");

@@ -1,4 +1,5 @@
-/* SENTINEL and its subcommands, with the replies and errors of Redis Sentinel 7.2.
+/* SENTINEL and its subcommands, with the replies and errors of Redis Sentinel 7.2, and Valkey's names for
+ * some.
  *
  * New groups and shared settings, such as down-after-milliseconds, go into the record, so a command sent to
  * one sentinel affects all. Passwords, scripts, renamed commands and REMOVE stay local to the sentinel that
@@ -183,7 +184,8 @@ static void cmd_set(struct call *call) {
     int used = 0;
     if (g == NULL) return;
     for (int i = 3; i < call->argc; i += 1 + used) {
-        struct slice option = call->argv[i], value = i + 1 < call->argc ? call->argv[i + 1] : SLICE("");
+        struct slice option = settings_usual_name(call->argv[i]),
+                     value = i + 1 < call->argc ? call->argv[i + 1] : SLICE("");
         if (is_script(option) && ctx->settings->deny_scripts_reconfig) {
             resp_error(call->reply,
                        "ERR Reconfiguration of scripts path is denied for security reasons. Check the "
@@ -229,7 +231,9 @@ static void cmd_failover(struct call *call) {
     struct buf why = {0};
     if (g == NULL) return;
     bool forced = call->argc == 4 && slice_is(call->argv[3], "force");
-    if (call->argc > 3 && !forced) {
+    /* Every failover of a live primary is coordinated with it, so that word changes nothing. */
+    bool coordinated = call->argc == 4 && slice_is(call->argv[3], "coordinated");
+    if (call->argc > 3 && !forced && !coordinated) {
         reply_wrong_arity(call);
         return;
     }
@@ -490,7 +494,7 @@ const struct sentinel_command sentinel_commands[] = {
     {"config", -4, cmd_config, "GET <option> … | SET <option> <value> …",
      "Get or set this sentinel's global options."},
     {"debug", -2, cmd_debug, "[<time> <milliseconds> …]", "List or change internal periods, for tests."},
-    {"failover", -3, cmd_failover, "<group> [FORCE]",
+    {"failover", -3, cmd_failover, "<group> [FORCE | COORDINATED]",
      "Promote a replica. With FORCE, do so even if acknowledged writes may be lost."},
     {"flushconfig", 2, save_and_reply, "", "Rewrite the configuration file."},
     {"get-master-addr-by-name", 3, cmd_get_address, "<group>", "Return the primary's address and port."},
@@ -510,6 +514,10 @@ const struct sentinel_command sentinel_commands[] = {
     {"set", -5, cmd_set, "<group> <option> <value> …", "Set options of a group."},
     {"simulate-failure", -3, cmd_simulate, "crash-after-election | crash-after-promotion | help",
      "Exit at the given step of the next failover, for tests."},
+    {"get-primary-addr-by-name", 3, cmd_get_address, "<group>", "The same as GET-MASTER-ADDR-BY-NAME."},
+    {"is-primary-down-by-addr", 6, cmd_is_down, NULL, NULL},
+    {"primary", 3, cmd_master, "<group>", "The same as MASTER."},
+    {"primaries", 2, cmd_masters, "", "The same as MASTERS."},
     {"slaves", 3, cmd_replicas, NULL, NULL},
     {"help", 2, cmd_help, "", "Print this help."},
     {.name = NULL},

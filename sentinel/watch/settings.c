@@ -218,6 +218,10 @@ static const struct {
                       {"master-reboot-down-after-period", 1},
                       {"rename-command", 2}};
 
+struct slice settings_usual_name(struct slice option) {
+    return slice_is(option, "primary-reboot-down-after-period") ? slice_of(options[REBOOT].name) : option;
+}
+
 enum settings_result settings_set(struct group_settings *g, struct slice option, const struct slice *words,
                                   int count, int *used, struct conf_error *err) {
     enum option at = 0;
@@ -420,7 +424,7 @@ bool settings_line(struct settings *s, const struct slice *words, int count, str
     if (g == NULL) return conf_fail(err, "No such master with specified name.");
     if (slice_is(words[0], "known-replica") || slice_is(words[0], "known-slave"))
         return known_line(g, words + 2, count - 2, err);
-    switch (settings_set(g, words[0], words + 2, count - 2, &used, err)) {
+    switch (settings_set(g, settings_usual_name(words[0]), words + 2, count - 2, &used, err)) {
     case SETTINGS_OK:
         return used == count - 2 || conf_fail(err, "Unrecognized sentinel configuration statement.");
     case SETTINGS_INVALID: return false;

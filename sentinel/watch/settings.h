@@ -113,5 +113,7 @@ extern const char *const settings_globals[]; /* names of the global options, end
 
 /* The name of a command on the group's servers, or NULL if it is disabled there. */
 const char *settings_command(const struct group_settings *g, const char *name);
+/* The name that Redis has for an option of a group that Valkey has renamed; any other name as it is. */
+struct slice settings_usual_name(struct slice option);
 
 #endif
