@@ -401,6 +401,9 @@ static void start_system(struct server *s, const struct server_setup *setup) {
     s->system.keyspace = &s->keyspace;
     s->system.persist = &s->persist;
     s->system.aof = &s->aof;
+    s->system.repl = &s->repl;
+    s->system.cluster = s->cluster;
+    s->system.tls = &s->tls;
     s->system.client_bytes = client_bytes;
     s->system.client_count = client_count;
     s->system.client_owner = s->net;
@@ -647,6 +650,14 @@ static void tell_time(struct server *s) {
     keyspace_set_now(&s->keyspace, io_wall_us(s->io) / 1000);
 }
 
+/* The clock is read only while there is an append-only file. */
+static void turn_aof(struct server *s) {
+    bool timed = s->aof.state != AOF_OFF && s->loop.measured;
+    int64_t start_us = timed ? clock_monotonic_us() : 0;
+    aof_turn(&s->aof);
+    if (timed) s->loop.stats.aof_usec_total += (uint64_t)(clock_monotonic_us() - start_us);
+}
+
 bool server_turn(struct server *s) {
     mem_account_enter(&s->account);
     if (s->persist.failed || s->failed) return false;
@@ -689,7 +700,7 @@ bool server_turn(struct server *s) {
             loop_background(&s->loop);
             if (!s->system.saving) exec_run_due(s->exec);
         }
-        aof_turn(&s->aof);
+        turn_aof(s);
         tracking_turn_end(s->tracking); /* keys that expired */
         guard_before_replies(&s->guard);
         if (!loop_turn_is_over(&s->loop)) net_flush(s->net);

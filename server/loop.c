@@ -300,11 +300,6 @@ static void write_mean_turn(struct buf *out, const void *base) {
     buf_printf(out, "%llu", (unsigned long long)(turns ? usec / turns : 0));
 }
 
-/* Nothing is appended to a file on this thread yet. */
-static void write_none(struct buf *out, const void *base) {
-    buf_append_str(out, "0");
-}
-
 static const struct info_field fields[] = {
     INFO_FIELD("eventloop_cycles", INFO_U64, struct loop_stats, turns, .resets = true),
     INFO_FIELD("eventloop_duration_sum", INFO_U64, struct loop_stats, turn_usec_total, .resets = true),
@@ -318,7 +313,7 @@ static const struct info_field fields[] = {
 };
 
 static const struct info_field debug_fields[] = {
-    {.name = "eventloop_duration_aof_sum", .kind = INFO_CALL, .call = write_none},
+    INFO_FIELD("eventloop_duration_aof_sum", INFO_U64, struct loop_stats, aof_usec_total, .resets = true),
     INFO_FIELD("eventloop_duration_cron_sum", INFO_U64, struct loop_stats, cron_usec_total, .resets = true),
     INFO_FIELD("eventloop_duration_max", INFO_U64, struct loop_stats, turn_max_usec),
     INFO_FIELD("turn_max_ran_usec", INFO_U64, struct loop_stats, turn_max_ran_usec, .resets = true),
@@ -333,12 +328,20 @@ static void write_fields(struct buf *out, void *module) {
     info_write_fields(out, fields, INFO_COUNT(fields), module);
 }
 
+static void write_active_time(struct buf *out, void *module) {
+    buf_printf(out, "used_active_time_main_thread:%.6f\r\n",
+               (double)((struct loop_stats *)module)->turn_usec_total / 1e6);
+}
+
 void loop_register_info(struct loop *loop, struct info_registry *registry) {
     static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 50,
                                                 write_fields};
     static const struct info_section debug = {"debug", "Debug", INFO_BY_NAME, INFO_RANK_DEBUG,
                                               write_debug_fields};
+    static const struct info_section cpu = {"cpu", "CPU", INFO_DEFAULT, INFO_RANK_CPU + 10,
+                                            write_active_time};
     info_register(registry, &section, &loop->stats);
+    info_register(registry, &cpu, &loop->stats);
     info_register(registry, &debug, &loop->stats);
 }
 

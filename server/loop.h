@@ -17,6 +17,7 @@ struct loop_stats {
     const char *turn_max_command; /* what used most of the turn with the largest CPU time */
     uint64_t turns, turn_usec_total;
     uint64_t cron_usec_total;   /* background work and what the timers of the server itself do */
+    uint64_t aof_usec_total;    /* handing the turn's writes to the append-only file */
     uint64_t turn_commands_max; /* commands of one turn */
 };
 

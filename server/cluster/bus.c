@@ -210,12 +210,27 @@ void bus_publish(struct bus *b, struct slice channel, struct slice message) {
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         ensure_link(p);
+        b->dropped += p->waiting.len > WAITING_MAX;
         if (p->link == NULL || p->waiting.len > WAITING_MAX) continue;
         aof_put_command(&p->waiting, words, 4);
         p->waiting_count++;
         b->sent++;
         send_more(p);
     }
+}
+
+size_t bus_link_count(const struct bus *b) {
+    size_t count = 0;
+    for (const struct link *at = b->peers.next; b->io && at != &b->peers; at = at->next)
+        count += LIST_OWNER(at, struct peer, at)->up;
+    return count;
+}
+
+size_t bus_bytes(const struct bus *b) {
+    size_t bytes = 0;
+    for (const struct link *at = b->peers.next; b->io && at != &b->peers; at = at->next)
+        bytes += sizeof(struct peer) + LIST_OWNER(at, struct peer, at)->waiting.cap;
+    return bytes;
 }
 
 bool bus_stop(struct bus *b) {

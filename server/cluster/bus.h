@@ -26,6 +26,7 @@ struct bus {
     struct link peers, links;
     struct io_timer probe; /* set while it probes its peers */
     uint64_t sent, received;
+    uint64_t dropped;  /* messages for a peer whose buffer was full */
     bool logged_error; /* an error reply from a peer has been logged */
 };
 
@@ -40,6 +41,8 @@ enum bus_health {
     BUS_DISCONNECTED,
 };
 enum bus_health bus_health_of(const struct bus *b, const struct slot_map_member *m);
+size_t bus_link_count(const struct bus *b);
+size_t bus_bytes(const struct bus *b); /* of the peers and the messages that wait for them */
 /* Closes all links. Returns false while some are still closing. */
 bool bus_stop(struct bus *b);
 

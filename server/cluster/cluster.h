@@ -58,6 +58,9 @@ void cluster_set_unavailable(struct cluster *c, bool unavailable);
 
 /* The section of INFO. */
 void cluster_register_info(struct cluster *c, struct info_registry *registry);
+/* The links that carry published messages to other servers: how many are up, and their memory. */
+size_t cluster_link_count(const struct cluster *c);
+size_t cluster_links_bytes(const struct cluster *c);
 
 /* CLUSTER ASKING READONLY READWRITE. Module: the cluster. */
 extern const struct command_binding cluster_bindings[];

@@ -33,26 +33,39 @@ static unsigned members_known(const struct cluster *c) {
     return c->map.member_count + (c->self == CLUSTER_NOBODY);
 }
 
-void cmd_cluster_info(struct call *call) {
-    const struct cluster *c = call->module;
-    if (!cluster_is_on(call)) return;
-    struct buf text = {0};
+static unsigned failed_members(const struct cluster *c) {
+    unsigned count = 0;
+    for (unsigned i = 0; i < c->map.member_count; i++)
+        count += member_health(c, i) != BUS_ONLINE;
+    return count;
+}
+
+static void write_state(struct buf *out, void *module) {
+    const struct cluster *c = module;
+    if (!c->started) return;
     unsigned long long epoch = c->map.epoch;
     unsigned failed = failed_slots(c);
     bool ok = cluster_is_up(c) && !c->unavailable && (failed == 0 || !c->conf.full_coverage);
-    buf_printf(&text, "cluster_state:%s\r\n", ok ? "ok" : "fail");
-    buf_printf(&text, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", c->map.assigned,
+    buf_printf(out, "cluster_state:%s\r\n", ok ? "ok" : "fail");
+    buf_printf(out, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", c->map.assigned,
                c->map.assigned - failed);
-    buf_printf(&text, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", failed);
-    buf_printf(&text, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", members_known(c),
+    buf_printf(out, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", failed);
+    buf_printf(out, "cluster_nodes_pfail:0\r\ncluster_nodes_fail:%u\r\n", failed_members(c));
+    buf_printf(out, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", members_known(c),
                shards_with_slots(&c->map));
-    buf_printf(&text, "cluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n", epoch, epoch);
-    buf_printf(&text, "cluster_stats_messages_sent:%llu\r\ncluster_stats_messages_received:%llu\r\n",
+    buf_printf(out, "cluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n", epoch, epoch);
+    buf_printf(out, "cluster_stats_messages_sent:%llu\r\ncluster_stats_messages_received:%llu\r\n",
                (unsigned long long)c->bus.sent, (unsigned long long)c->bus.received);
-    buf_printf(&text, "total_cluster_links_buffer_limit_exceeded:0\r\n");
-    buf_printf(&text, "cluster_my_slots:%d\r\ncluster_kept_keys:%zu\r\n",
+    buf_printf(out, "total_cluster_links_buffer_limit_exceeded:%llu\r\n", (unsigned long long)c->bus.dropped);
+    buf_printf(out, "cluster_my_slots:%d\r\ncluster_kept_keys:%zu\r\n",
                c->shard == SLOT_MAP_NONE ? 0 : c->map.shards[c->shard].slots,
-               keyspace_hidden_count(call->keyspace));
+               keyspace_hidden_count(c->parts.keyspace));
+}
+
+void cmd_cluster_info(struct call *call) {
+    if (!cluster_is_on(call)) return;
+    struct buf text = {0};
+    write_state(&text, call->module);
     resp_verbatim(call->reply, text.ptr, text.len, "txt");
     buf_deinit(&text);
 }
@@ -69,7 +82,18 @@ static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, 
                                             write_info};
 
 void cluster_register_info(struct cluster *c, struct info_registry *registry) {
+    static const struct info_section state = {"cluster_info", "Cluster Info", INFO_EVERYTHING,
+                                              INFO_RANK_CLUSTER + 50, write_state};
     info_register(registry, &section, c);
+    if (c->conf.enabled) info_register(registry, &state, c);
+}
+
+size_t cluster_link_count(const struct cluster *c) {
+    return bus_link_count(&c->bus);
+}
+
+size_t cluster_links_bytes(const struct cluster *c) {
+    return bus_bytes(&c->bus);
 }
 
 /* --- CLUSTER NODES, REPLICAS --- */

@@ -106,8 +106,20 @@ static void write_latencystats(struct buf *out, void *module) {
     }
 }
 
+static void write_pause(struct buf *out, void *module) {
+    const struct exec *x = module;
+    const struct pause *p = &x->pause;
+    int64_t left_ms = p->active && p->until_ms > x->keyspace->now_ms ? p->until_ms - x->keyspace->now_ms : 0;
+    buf_printf(out, "paused_actions:%s\r\npaused_timeout_milliseconds:%lld\r\n",
+               !p->active ? "none"
+               : p->all   ? "all"
+                          : "write",
+               (long long)left_ms);
+}
+
 void exec_register_info(struct exec *x, struct info_registry *registry) {
     static const struct info_section sections[] = {
+        {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 20, write_pause},
         {"commandstats", "Commandstats", INFO_ALL, INFO_RANK_COMMANDSTATS, write_commandstats},
         {"errorstats", "Errorstats", INFO_DEFAULT, INFO_RANK_ERRORSTATS, write_errorstats},
         {"latencystats", "Latencystats", INFO_ALL, INFO_RANK_LATENCYSTATS, write_latencystats},

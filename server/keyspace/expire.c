@@ -68,10 +68,13 @@ static void work_off(struct keyspace *ks, struct database *db, struct keytable *
     struct entry_at at = {e, {NULL, 0}};
     table_find(&kt->table, hash, is_entry, e, &at.pos);
     if (entry_due(e, ks->now_ms)) {
+        ks->stats.expired_keys_active++;
         key_expire(ks, db, at, hash);
         return;
     }
+    uint64_t fields_before = ks->stats.expired_subkeys;
     key_expire_fields(ks, db, &at, hash, false, FIELDS_EFFORT);
+    ks->stats.expired_subkeys_active += ks->stats.expired_subkeys - fields_before;
     if (at.entry == NULL) return;
     sift_bound(s, entry_deadline(at.entry));
     sift_bound(s, hash_next_deadline(at.entry));
@@ -152,14 +155,16 @@ bool expire_step(struct keyspace *ks, size_t buckets) {
 }
 
 struct sample {
+    enum expiring_kind kind;
     int64_t now_ms;
     size_t expiring, due;
 };
 
 static void sample_entry(void *arg, void *item) {
     struct sample *s = arg;
-    s->expiring += entry_expires(item);
-    s->due += entry_due(item, s->now_ms);
+    bool of_keys = s->kind == EXPIRING_KEYS;
+    s->expiring += of_keys ? entry_expires(item) : hash_next_deadline(item) != ENTRY_NO_DEADLINE;
+    s->due += of_keys ? entry_due(item, s->now_ms) : hash_maybe_due(item, s->now_ms);
 }
 
 /* Looks at SAMPLE_SIZE buckets from a random one on, in as many tables as that takes. */
@@ -170,19 +175,21 @@ static void sample_database(struct database *db, struct sample *s) {
     for (uint32_t t = 0; t < db->table_count && left; t++) {
         const struct keytable *kt = &db->tables[(first + t) % db->table_count];
         size_t count = kt->table.buckets.count;
-        if (kt->expiring == 0) continue;
+        if ((s->kind == EXPIRING_KEYS ? kt->expiring : kt->fields_expiring) == 0) continue;
         size_t at = rng_below(rng, count);
         for (size_t seen = 0; seen < count && left; seen++, left--)
             table_each_in_bucket(&kt->table, (at + seen) % count, sample_entry, s);
     }
 }
 
-double expire_stale_percent(struct keyspace *ks) {
+double expire_stale_percent(struct keyspace *ks, enum expiring_kind kind) {
     double due = 0, expiring = 0;
     for (int i = 0; i < ks->conf.databases; i++) {
-        size_t count = ks->databases[i] ? database_expiring(ks->databases[i]) : 0;
+        if (ks->databases[i] == NULL) continue;
+        size_t count = kind == EXPIRING_KEYS ? database_expiring(ks->databases[i])
+                                             : database_fields_expiring(ks->databases[i]);
         if (count == 0) continue;
-        struct sample s = {.now_ms = ks->now_ms};
+        struct sample s = {.kind = kind, .now_ms = ks->now_ms};
         sample_database(ks->databases[i], &s);
         expiring += (double)count;
         if (s.expiring) due += (double)count * (double)s.due / (double)s.expiring;

@@ -4,6 +4,11 @@
 
 #include "server/keyspace/keyspace.h"
 
+enum expiring_kind {
+    EXPIRING_KEYS,
+    EXPIRING_FIELDS
+}; /* keys with a TTL, or hashes with fields that have one */
+
 /* Looks at up to `buckets` buckets that hold something due and deletes what is; true while there is more to
  * do. The caller slices by time: a bucket takes a few microseconds. */
 bool expire_step(struct keyspace *ks, size_t buckets);
@@ -13,6 +18,6 @@ int64_t expire_next_ms(const struct keyspace *ks);
 
 /* Of the keys with a deadline, how many percent are due and wait for their memory: estimated from a sample of
  * buckets. */
-double expire_stale_percent(struct keyspace *ks);
+double expire_stale_percent(struct keyspace *ks, enum expiring_kind kind);
 
 #endif

@@ -1,8 +1,11 @@
 /* INFO clients, the connection part of INFO stats, and what happens ten times a second: rates, idle clients,
  * soft limits. */
 #include "common/base/num.h"
+#include "server/keyspace/watch.h"
 #include "server/net/net_int.h"
 #include <string.h>
+
+#define ACTIVE_MS 512 /* active_clients counts those that sent something within this time */
 
 /* --- ten times a second --- */
 
@@ -74,21 +77,26 @@ static size_t greatest(const size_t *values) {
 static void write_clients(struct buf *out, void *module) {
     struct net *net = module;
     const struct waiting *waiting = &net->keyspace->waiting;
-    size_t blocked = 0, plaintext = 0;
+    size_t blocked = 0, plaintext = 0, subscribed = 0, watching = 0, active = 0;
     LIST_FOR(it, tmp, &net->clients) {
         const struct client *c = LIST_OWNER(it, struct client, all);
         blocked += (c->session.flags & (SESSION_BLOCKED | SESSION_PAUSED)) != 0;
+        subscribed += (c->session.flags & SESSION_SUBSCRIBED) != 0;
+        watching += !list_empty(&c->session.watches);
+        active += net_now_ms(net) - c->active_ms <= ACTIVE_MS;
         plaintext += !(c->state & CLIENT_CLOSED) && !(c->session.flags & SESSION_UNIX) &&
                      !io_stream_is_tls(&c->stream);
         net_note_peaks(net, c->run_bytes ? c->run_bytes : client_query_bytes(c), client_output_bytes(c));
     }
     buf_printf(out, "connected_clients:%zu\r\n", net->live_count - *net->parts.replica_count);
-    buf_printf(out, "cluster_connections:0\r\n");
     buf_printf(out, "maxclients:%lld\r\n", (long long)net->conf.maxclients);
     buf_printf(out, "client_recent_max_input_buffer:%zu\r\n", greatest(net->recent_max_in));
     buf_printf(out, "client_recent_max_output_buffer:%zu\r\n", greatest(net->recent_max_out));
     buf_printf(out, "blocked_clients:%zu\r\n", blocked);
     buf_printf(out, "tracking_clients:%zu\r\n", tracking_clients(net->parts.tracking));
+    buf_printf(out, "pubsub_clients:%zu\r\nwatching_clients:%zu\r\nactive_clients:%zu\r\n", subscribed,
+               watching, active);
+    buf_printf(out, "total_watched_keys:%zu\r\n", watch_key_count(net->keyspace));
     buf_printf(out, "clients_in_timeout_table:%u\r\n", waiting->timeout_count);
     buf_printf(out, "total_blocking_keys:%zu\r\n", waiting->key_count);
     buf_printf(out, "total_blocking_keys_on_nokey:%zu\r\n", waiting->when_gone_count);
@@ -120,6 +128,23 @@ static void write_limits(struct buf *out, void *module) {
     buf_printf(out, "client_output_buffer_limit_disconnections:%llu\r\n",
                (unsigned long long)net->stats.output_limit_closed);
     buf_printf(out, "evicted_clients:%llu\r\n", (unsigned long long)net->stats.evicted);
+    unsigned long long runs = net->stats.runs, commands = net->stats.run_commands;
+    buf_printf(out, "eventloop_cycles_with_clients_processing:%llu\r\n",
+               (unsigned long long)net->stats.turns_with_requests);
+    buf_printf(out, "total_client_processing_events:%llu\r\n", runs);
+    buf_printf(out,
+               "avg_pipeline_length_sum:%llu\r\navg_pipeline_length_cnt:%llu\r\navg_pipeline_length:%.2f\r\n",
+               commands, runs, runs ? (double)commands / (double)runs : 0.0);
+}
+
+/* One thread does all I/O. */
+static void write_threads(struct buf *out, void *module) {
+    struct net *net = module;
+    struct io_stats io;
+    io_stats(net->io, &io);
+    buf_printf(out, "io_thread_0:clients=%zu,reads=%llu,writes=%llu\r\n", net->live_count,
+               (unsigned long long)(io.recv_ops - net->reads_base),
+               (unsigned long long)(io.send_ops - net->writes_base));
 }
 
 /* "listenerN:name=tcp,bind=A,bind=B,port=P", a line for each kind. */
@@ -142,6 +167,7 @@ static void write_listeners(struct buf *out, void *module) {
 static const struct info_section sections[] = {
     {"server", "Server", INFO_DEFAULT, INFO_RANK_SERVER + 50, write_listeners},
     {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS, write_clients},
+    {"threads", "Threads", INFO_ALL, INFO_RANK_PERSISTENCE + 90, write_threads},
     {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS, write_traffic},
     {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 80, write_limits},
 };

@@ -521,6 +521,8 @@ static void served_go_behind(struct net *net) {
 }
 
 static void run_batch(struct net *net, uint64_t until) {
+    net->stats.runs += net->run_count;
+    net->stats.run_commands += net->request_count;
     net->in_batch = true;
     size_t done = exec_batch(net->exec, net->requests, net->request_count, until);
     net->in_batch = false;
@@ -534,6 +536,7 @@ void net_run(struct net *net, int64_t budget_us) {
     uint64_t until =
         budget_us ? clock_cycles() + (uint64_t)((double)budget_us * clock_cycles_per_us()) : UINT64_MAX;
     net->ran = !list_empty(&net->input);
+    net->stats.turns_with_requests += net->ran;
     net->memory.fresh = 0;
     net->parts.resp_pool->fresh_bytes = 0;
     while (!list_empty(&net->input)) {

@@ -1,16 +1,19 @@
-/* INFO's sections of the process as a whole. Fields of what is not built yet say what is true: zero, none,
- * off. */
+/* INFO's sections of the process as a whole. A field is constant only if what it counts does not exist here:
+ * forks, modules, I/O threads, defragmentation, resized reply buffers. */
 #include "server/observe/info_sections.h"
 #include "common/base/clock.h"
 #include "common/base/num.h"
 #include "common/base/version.h"
 #include "common/conf/supervisor.h"
+#include "common/net/tls.h"
+#include "server/cluster/cluster.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/evict.h"
 #include "server/keyspace/expire.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/watch.h"
 #include "server/observe/memory_report.h"
+#include "server/observe/process_options.h"
 #include "server/script/scripts.h"
 #include <sys/resource.h>
 #include <sys/utsname.h>
@@ -43,9 +46,9 @@ static void write_server(struct buf *out, void *module) {
     int64_t up_s = (io_now_us(sys->io) - sys->started_us) / 1000000;
     LINE(out, "redis_version:%s\r\ntorc_version:%s\r\n", version_announced(), TORC_VERSION);
     LINE(out, "redis_git_sha1:00000000\r\nredis_git_dirty:0\r\nredis_build_id:torc-%s\r\n", TORC_VERSION);
-    LINE(out, "redis_mode:%s\r\nos:%s %s %s\r\narch_bits:%zu\r\n",
-         sys->keyspace->conf.slotted ? "cluster" : "standalone", os.sysname, os.release, os.machine,
-         sizeof(void *) * 8);
+    const char *mode = sys->keyspace->conf.slotted ? "cluster" : "standalone";
+    LINE(out, "redis_mode:%s\r\nserver_name:torc\r\nserver_mode:%s\r\n", mode, mode);
+    LINE(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine, sizeof(void *) * 8);
     LINE(out, "monotonic_clock:POSIX clock_gettime\r\nmultiplexing_api:%s\r\n", io_engine_name(sys->io));
     LINE(out, "io_engine:%s\r\nio_engine_reason:%s\r\n", io_engine_name(sys->io), io_engine_reason(sys->io));
     LINE(out, "atomicvar_api:c11-builtin\r\ngcc_version:%d.%d.%d\r\n", __GNUC__, __GNUC_MINOR__,
@@ -62,6 +65,34 @@ static void write_server(struct buf *out, void *module) {
         LINE(out, "shutdown_in_milliseconds:%lld\r\n",
              (long long)(sys->drain.until_us - io_now_us(sys->io)) / 1000);
     LINE(out, "config_file:%s\r\nio_threads_active:0\r\n", conf_file(sys->conf) ? conf_file(sys->conf) : "");
+    put_option(out, sys, "availability_zone", "availability-zone");
+}
+
+static void write_tls(struct buf *out, void *module) {
+    static const char *const roles[IO_TLS_ROLES] = {"server", "client", "ca"};
+    const struct system *sys = module;
+    const struct io_tls_context *context = sys->tls->context;
+    for (enum io_tls_role role = 0; role < IO_TLS_ROLES; role++) {
+        const struct io_tls_certificate *c = context ? io_tls_context_certificate(context, role) : NULL;
+        bool exists = c && c->serial[0];
+        int64_t left_s = exists ? c->expires_s - io_wall_us(sys->io) / 1000000 : 0;
+        LINE(out, "tls_%s_cert_serial:%s\r\n", roles[role], exists ? c->serial : "none");
+        LINE(out, "tls_%s_cert_expires_in_seconds:%lld\r\n", roles[role], left_s > 0 ? (long long)left_s : 0);
+    }
+}
+
+/* --- clients --- */
+
+static const char *pause_reason(const struct system *sys) {
+    if (!exec_is_paused(sys->exec)) return "none";
+    if (shutdown_drain_active(&sys->drain)) return "shutdown_in_progress";
+    return sys->repl->failover.state != FAILOVER_NONE ? "failover_in_progress" : "client_pause";
+}
+
+static void write_clients(struct buf *out, void *module) {
+    const struct system *sys = module;
+    put_u64(out, "cluster_connections", cluster_link_count(sys->cluster));
+    LINE(out, "paused_reason:%s\r\n", pause_reason(sys));
 }
 
 /* --- memory --- */
@@ -81,6 +112,15 @@ static void write_scripts(struct buf *out, const struct scripts *scripts) {
     put_human(out, "used_memory_scripts", m.eval_scripts + m.function_libraries);
 }
 
+static void write_engines(struct buf *out, void *module) {
+    struct scripts_memory m;
+    scripts_memory(((struct system *)module)->scripts, &m);
+    unsigned long long used = m.eval_vm + m.function_vm, overhead = m.eval_scripts + m.function_libraries;
+    LINE(out, "engines_count:1\r\nengines_total_used_memory:%llu\r\nengines_total_memory_overhead:%llu\r\n",
+         used, overhead);
+    LINE(out, "engine_0:name=LUA,module=built-in,used_memory=%llu,memory_overhead=%llu\r\n", used, overhead);
+}
+
 static void write_memory(struct buf *out, void *module) {
     struct system *sys = module;
     struct keyspace *ks = sys->keyspace;
@@ -90,6 +130,7 @@ static void write_memory(struct buf *out, void *module) {
     put_human(out, "used_memory", r.used);
     put_human(out, "used_memory_rss", r.rss);
     put_human(out, "used_memory_peak", r.peak);
+    put_u64(out, "used_memory_peak_time", (uint64_t)sys->peak_time_s);
     LINE(out, "used_memory_peak_perc:%.2f%%\r\n", r.peak_percent);
     put_u64(out, "used_memory_overhead", r.overhead);
     put_u64(out, "used_memory_startup", r.startup);
@@ -115,7 +156,11 @@ static void write_memory(struct buf *out, void *module) {
     put_u64(out, "mem_not_counted_for_evict", evict_uncounted_bytes(ks));
     put_u64(out, "mem_clients_slaves", r.clients_replicas);
     put_u64(out, "mem_clients_normal", r.clients_normal);
-    LINE(out, "mem_cluster_links:0\r\nmem_allocator:%s\r\n", mem_allocator_name());
+    put_u64(out, "mem_cluster_links", r.cluster_links);
+    put_u64(out, "mem_replica_full_sync_buffer", r.sync_buffer);
+    put_u64(out, "mem_replicas_repl_buffer", r.sync_buffer);
+    LINE(out, "mem_allocator:%s\r\n", mem_allocator_name());
+    LINE(out, "mem_overhead_db_hashtable_rehashing:0\r\n"); /* a table grows in place */
     LINE(out, "active_defrag_running:0\r\n");
     put_u64(out, "lazyfree_pending_objects", reaper_pending(ks->reaper));
     put_u64(out, "lazyfreed_objects", reaper_freed(ks->reaper) - sys->freed_at_reset);
@@ -125,6 +170,7 @@ static void write_memory(struct buf *out, void *module) {
 
 static void write_modules_forks(struct buf *out, void *module) {
     LINE(out, "module_fork_in_progress:0\r\nmodule_fork_last_cow_size:0\r\n");
+    LINE(out, "slot_migration_fork_in_progress:0\r\n");
 }
 
 /* --- stats --- */
@@ -140,10 +186,16 @@ static void write_stats_data(struct buf *out, void *module) {
     struct system *sys = module;
     const struct keyspace_stats *st = &sys->keyspace->stats;
     const struct exec_stats *exec = exec_stats(sys->exec);
-    LINE(out, "instantaneous_input_repl_kbps:0.00\r\ninstantaneous_output_repl_kbps:0.00\r\n");
+    LINE(out, "instantaneous_input_repl_kbps:%.2f\r\ninstantaneous_output_repl_kbps:%.2f\r\n",
+         (double)rate_per_s(&sys->repl_input_rate) / 1024, (double)rate_per_s(&sys->repl_output_rate) / 1024);
     put_u64(out, "expired_subkeys", st->expired_subkeys);
+    put_u64(out, "expired_subkeys_active", st->expired_subkeys_active);
+    put_u64(out, "expired_fields", st->expired_subkeys);
     put_u64(out, "expired_keys", st->expired_keys);
-    LINE(out, "expired_stale_perc:%.2f\r\n", expire_stale_percent(sys->keyspace));
+    put_u64(out, "expired_keys_active", st->expired_keys_active);
+    LINE(out, "expired_stale_perc:%.2f\r\n", expire_stale_percent(sys->keyspace, EXPIRING_KEYS));
+    LINE(out, "expired_keys_with_volatile_items_stale_perc:%.2f\r\n",
+         expire_stale_percent(sys->keyspace, EXPIRING_FIELDS));
     put_u64(out, "expired_time_cap_reached_count", st->expire_capped);
     put_u64(out, "expire_cycle_cpu_milliseconds", st->expire_cycle_us / 1000);
     put_u64(out, "evicted_keys", st->evicted_keys);
@@ -155,13 +207,17 @@ static void write_stats_data(struct buf *out, void *module) {
          (long long)(st->exceeded_ms + exceeded_ms), (long long)exceeded_ms);
     put_u64(out, "keyspace_hits", st->hits);
     put_u64(out, "keyspace_misses", st->misses);
-    LINE(out, "latest_fork_usec:0\r\ntotal_forks:0\r\nslave_expires_tracked_keys:0\r\n");
+    LINE(out, "latest_fork_usec:0\r\ntotal_forks:0\r\n");
+    put_u64(out, "slave_expires_tracked_keys", sys->repl->local_keys.keys.count);
     LINE(out, "active_defrag_hits:0\r\nactive_defrag_misses:0\r\nactive_defrag_key_hits:0\r\n");
     LINE(out, "active_defrag_key_misses:0\r\ntotal_active_defrag_time:0\r\ncurrent_active_defrag_time:0\r\n");
-    LINE(out, "unexpected_error_replies:0\r\n");
+    put_u64(out, "unexpected_error_replies", sys->repl->apply.errors - sys->repl_errors_at_reset);
     put_u64(out, "total_error_replies", exec->error_replies);
     LINE(out, "reply_buffer_shrinks:0\r\nreply_buffer_expands:0\r\n");
     LINE(out, "io_threaded_reads_processed:0\r\nio_threaded_writes_processed:0\r\n");
+    LINE(out, "io_threaded_total_prefetch_batches:0\r\nio_threaded_total_prefetch_entries:0\r\n");
+    LINE(out,
+         "io_threaded_freed_objects:0\r\nio_threaded_accept_processed:0\r\nio_threaded_poll_processed:0\r\n");
     put_u64(out, "watching_keys", watch_key_count(sys->keyspace));
 }
 
@@ -211,6 +267,8 @@ static void write_chain(struct buf *out, void *module) {
 void info_sections_register(struct system *sys) {
     static const struct info_section sections[] = {
         {"server", "Server", INFO_DEFAULT, INFO_RANK_SERVER, write_server},
+        {"tls", "TLS", INFO_ALL, INFO_RANK_SERVER + 90, write_tls},
+        {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 10, write_clients},
         {"memory", "Memory", INFO_DEFAULT, INFO_RANK_MEMORY, write_memory},
         {"persistence", "Persistence", INFO_DEFAULT, INFO_RANK_PERSISTENCE + 1, write_modules_forks},
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 10, write_stats},
@@ -218,6 +276,7 @@ void info_sections_register(struct system *sys) {
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 60, write_chain},
         {"cpu", "CPU", INFO_DEFAULT, INFO_RANK_CPU, write_cpu},
         {"modules", "Modules", INFO_DEFAULT, INFO_RANK_MODULES, write_modules},
+        {"scriptingengines", "Scripting Engines", INFO_EVERYTHING, INFO_RANK_CLUSTER + 80, write_engines},
         {"keyspace", "Keyspace", INFO_DEFAULT, INFO_RANK_KEYSPACE, write_keyspace},
     };
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++)

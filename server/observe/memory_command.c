@@ -65,7 +65,7 @@ static void put_database(struct resp_writer *w, const struct database *db, size_
     resp_map(w, 3);
     put_int(w, "overhead.hashtable.main", memory_tables_bytes(db), &inner);
     put_int(w, "overhead.hashtable.expires", memory_deadlines_bytes(db), &inner);
-    put_int(w, "overhead.hashtable.slot-to-keys", 0, &inner); /* a table per slot, where there are slots */
+    put_int(w, "overhead.hashtable.slot-to-keys", memory_slots_bytes(db), &inner);
     ++*pairs;
 }
 
@@ -81,13 +81,15 @@ static void cmd_memory_stats(struct call *call) {
     put_int(w, "peak.allocated", r.peak, &n);
     put_int(w, "total.allocated", r.used, &n);
     put_int(w, "startup.allocated", r.startup, &n);
-    put_int(w, "replication.backlog", 0, &n); /* as the others that are 0: not built yet */
+    put_int(w, "replication.backlog", r.backlog, &n);
+    put_int(w, "replica.fullsync.buffer", r.sync_buffer, &n);
     put_int(w, "clients.slaves", r.clients_replicas, &n);
     put_int(w, "clients.normal", r.clients_normal, &n);
-    put_int(w, "cluster.links", 0, &n);
-    put_int(w, "aof.buffer", journal_unwritten(&sys->aof->journal), &n);
+    put_int(w, "cluster.links", r.cluster_links, &n);
+    put_int(w, "aof.buffer", r.aof_buffer, &n);
     put_int(w, "lua.caches", scripts.eval_scripts, &n);
     put_int(w, "functions.caches", scripts.function_libraries, &n);
+    put_int(w, "script.VMs", scripts.eval_vm + scripts.function_vm, &n);
     for (int i = 0; i < call->keyspace->conf.databases; i++) {
         const struct database *db = call->keyspace->databases[i];
         if (db && database_count(db)) put_database(w, db, &n);
@@ -101,6 +103,7 @@ static void cmd_memory_stats(struct call *call) {
     put_int(w, "allocator.allocated", r.heap.allocated, &n);
     put_int(w, "allocator.active", r.heap.active, &n);
     put_int(w, "allocator.resident", r.heap.resident, &n);
+    put_int(w, "allocator.muzzy", r.heap.muzzy, &n);
     put_double(w, "allocator-fragmentation.ratio", r.frag_ratio, &n);
     put_int(w, "allocator-fragmentation.bytes", (uint64_t)r.frag_bytes, &n);
     put_double(w, "allocator-rss.ratio", r.rss_ratio, &n);

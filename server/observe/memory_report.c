@@ -1,12 +1,18 @@
-/* used_memory = startup + clients + tables (the overhead) + data. What is not known to be overhead counts as
- * data: so the share of data is an upper bound, as in Redis. */
+/* used_memory = startup + buffers + scripts + tables (the overhead) + data. What is not known to be overhead
+ * counts as data: so the share of data is an upper bound, as in Redis. */
 #include "server/observe/memory_report.h"
+#include "server/cluster/cluster.h"
 #include "server/keyspace/database.h"
+#include "server/script/scripts.h"
 
 #define MIB ((uint64_t)1 << 20)
 
+size_t memory_slots_bytes(const struct database *db) {
+    return db->slots ? db->table_count * sizeof(*db->tables) + sizeof(*db->slots) : 0;
+}
+
 size_t memory_tables_bytes(const struct database *db) {
-    size_t bytes = db->slots ? db->table_count * sizeof(*db->tables) + sizeof(*db->slots) : 0;
+    size_t bytes = 0;
     for (uint32_t t = 0; t < db->table_count; t++)
         bytes += table_bytes(&db->tables[t].table);
     return bytes;
@@ -35,19 +41,33 @@ static void compare_heap(struct memory_report *r) {
     r->fragmentation_bytes = (int64_t)(r->rss - r->used);
 }
 
+static void add_up_buffers(struct system *sys, struct memory_report *r) {
+    struct scripts_memory scripts;
+    scripts_memory(sys->scripts, &scripts);
+    r->scripts = scripts.eval_scripts + scripts.function_libraries;
+    r->sync_buffer = uplink_sync_buffer_bytes(&sys->repl->uplink);
+    r->backlog = sys->repl->stream.memory > r->sync_buffer ? sys->repl->stream.memory - r->sync_buffer : 0;
+    r->cluster_links = cluster_links_bytes(sys->cluster);
+    r->aof_buffer = journal_unwritten(&sys->aof->journal);
+    r->snapshot_buffers = (uint64_t)persist_buffer_bytes(sys->persist);
+}
+
 void memory_report(struct system *sys, struct memory_report *r) {
     const struct keyspace *ks = sys->keyspace;
     *r = (struct memory_report){.startup = sys->startup_bytes, .rss = sys->rss_bytes};
-    mem_account_note_peak(ks->account);
+    system_note_peak(sys);
+    add_up_buffers(sys, r);
     r->used = (uint64_t)ks->account->used;
     r->peak = (uint64_t)ks->account->peak;
     if (sys->client_bytes) sys->client_bytes(sys->client_owner, &r->clients_normal, &r->clients_replicas);
     for (int i = 0; i < ks->conf.databases; i++) {
         if (ks->databases[i] == NULL) continue;
-        r->tables += memory_tables_bytes(ks->databases[i]) + memory_deadlines_bytes(ks->databases[i]);
+        r->tables += memory_tables_bytes(ks->databases[i]) + memory_deadlines_bytes(ks->databases[i]) +
+                     memory_slots_bytes(ks->databases[i]);
         r->keys += database_count(ks->databases[i]);
     }
-    r->overhead = r->startup + r->clients_normal + r->clients_replicas + r->tables;
+    r->overhead = r->startup + r->clients_normal + r->clients_replicas + r->backlog + r->sync_buffer +
+                  r->cluster_links + r->aof_buffer + r->snapshot_buffers + r->scripts + r->tables;
     r->dataset = r->used > r->overhead ? r->used - r->overhead : 0;
     uint64_t net = r->used > r->startup ? r->used - r->startup : 1;
     r->dataset_percent = (double)r->dataset * 100 / (double)net;

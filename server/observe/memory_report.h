@@ -8,8 +8,12 @@
 struct memory_report {
     uint64_t used, peak, startup, rss;
     uint64_t clients_normal, clients_replicas;
+    uint64_t backlog;     /* the replication stream in memory, with what waits for slow replicas */
+    uint64_t sync_buffer; /* the stream that waits for the end of a full sync */
+    uint64_t cluster_links, aof_buffer, snapshot_buffers;
+    uint64_t scripts;  /* their texts; the Lua states are outside of `used` */
     uint64_t tables;   /* of all databases */
-    uint64_t overhead; /* startup, clients, tables: all that is no data */
+    uint64_t overhead; /* startup and all from the clients to the tables: what is no data */
     uint64_t dataset;
     uint64_t keys;
     double dataset_percent, peak_percent;
@@ -21,9 +25,10 @@ struct memory_report {
 
 void memory_report(struct system *sys, struct memory_report *out);
 
-/* Bytes of a database's tables, and of its index of deadlines. */
+/* Bytes of a database's tables, of its index of deadlines, and of what it needs to find a slot's table. */
 size_t memory_tables_bytes(const struct database *db);
 size_t memory_deadlines_bytes(const struct database *db);
+size_t memory_slots_bytes(const struct database *db);
 
 /* The report of MEMORY DOCTOR. */
 void memory_doctor(struct system *sys, struct buf *out);

@@ -37,11 +37,20 @@ void system_deinit(struct system *sys) {
 
 static void finish_drain(struct system *sys); /* below, with the rest of the end */
 
+void system_note_peak(struct system *sys) {
+    struct mem_account *account = sys->keyspace->account;
+    mem_account_note_peak(account);
+    if (account->peak != sys->peak_bytes) sys->peak_time_s = io_wall_us(sys->io) / 1000000;
+    sys->peak_bytes = account->peak;
+}
+
 void system_sample(struct system *sys) {
     if (sys->asked_by) system_shutdown_by_signal(sys, sys->asked_by, sys->asked_actions);
     if (unlikely(shutdown_drain_active(&sys->drain)) && shutdown_drain_poll(&sys->drain)) finish_drain(sys);
     rate_sample(&sys->ops_rate, io_now_us(sys->io), exec_stats(sys->exec)->commands);
-    mem_account_note_peak(sys->keyspace->account);
+    rate_sample(&sys->repl_input_rate, io_now_us(sys->io), sys->repl->uplink.bytes_in);
+    rate_sample(&sys->repl_output_rate, io_now_us(sys->io), sys->repl->replicas.bytes_out);
+    system_note_peak(sys);
     FILE *statm = fopen("/proc/self/statm", "r");
     unsigned long pages = 0;
     if (statm) {
@@ -56,6 +65,9 @@ void system_sample(struct system *sys) {
 void system_reset_stats(void *system) {
     struct system *sys = system;
     rate_reset(&sys->ops_rate);
+    rate_reset(&sys->repl_input_rate);
+    rate_reset(&sys->repl_output_rate);
+    sys->repl_errors_at_reset = sys->repl->apply.errors;
     sys->keyspace->stats = (struct keyspace_stats){0};
     sys->freed_at_reset = reaper_freed(sys->keyspace->reaper);
 }

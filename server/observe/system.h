@@ -14,7 +14,9 @@
 #include "server/observe/shutdown_drain.h"
 #include "server/persist/aof.h"
 #include "server/persist/persist.h"
+#include "server/repl/repl.h"
 
+struct cluster;
 struct hot_keys;
 struct server_options;
 struct supervisor;
@@ -37,6 +39,9 @@ struct system {
     struct persist *persist;
     struct hot_keys *hot_keys;
     struct aof *aof;
+    const struct repl *repl;
+    const struct cluster *cluster;
+    const struct tls_options *tls;
 
     char run_id[41];
     const char *executable;          /* owned: absolute path */
@@ -49,10 +54,11 @@ struct system {
     const char *asked_by;            /* the signal that asks for it while the timers are paused; NULL: none */
     unsigned asked_actions;
     struct shutdown_drain drain; /* to replicas */
-    struct rate ops_rate;
-    uint64_t rss_bytes;     /* sampled by system_sample */
-    uint64_t startup_bytes; /* used_memory of the empty server */
-    uint64_t freed_at_reset;
+    struct rate ops_rate, repl_input_rate, repl_output_rate;
+    int64_t peak_bytes, peak_time_s; /* the peak of used_memory, and when it was first seen */
+    uint64_t rss_bytes;              /* sampled by system_sample */
+    uint64_t startup_bytes;          /* used_memory of the empty server */
+    uint64_t freed_at_reset, repl_errors_at_reset;
     /* Memory of all clients, and their number; registered by boot. */
     void (*client_bytes)(void *owner, uint64_t *normal, uint64_t *replicas);
     size_t (*client_count)(void *owner);
@@ -64,6 +70,7 @@ void system_init(struct system *sys, const char *program, struct rng *rng);
 void system_deinit(struct system *sys);
 /* Every 100 ms. */
 void system_sample(struct system *sys);
+void system_note_peak(struct system *sys); /* of used_memory */
 
 /* Ends the server as SHUTDOWN with these options (enum shutdown_action) does, perhaps after a snapshot. NULL,
  * or why it cannot. `call`: whose error it is if the snapshot fails; NULL: nobody's. */

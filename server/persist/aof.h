@@ -61,6 +61,7 @@ struct aof_stats {
     int64_t base_size, rewrite_base_size;
     uint64_t rewrites, rewrite_failures; /* failures in a row */
     int64_t last_rewrite_s;              /* -1: none yet */
+    int64_t last_rewrite_bytes;          /* the peak of the memory that the last rewrite needed */
     bool last_rewrite_ok, last_write_ok;
 };
 

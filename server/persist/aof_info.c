@@ -18,8 +18,8 @@ static void write_info(struct buf *out, void *module) {
         "aof_last_bgrewrite_status:%s\r\naof_rewrites:%llu\r\naof_rewrites_consecutive_failures:%llu\r\n",
         a->stats.last_rewrite_ok ? "ok" : "err", (unsigned long long)a->stats.rewrites,
         (unsigned long long)a->stats.rewrite_failures);
-    buf_printf(out, "aof_last_write_status:%s\r\naof_last_cow_size:0\r\n",
-               a->stats.last_write_ok ? "ok" : "err");
+    buf_printf(out, "aof_last_write_status:%s\r\naof_last_cow_size:%lld\r\n",
+               a->stats.last_write_ok ? "ok" : "err", (long long)a->stats.last_rewrite_bytes);
     buf_printf(out, "aof_tail_dropped_bytes:%llu\r\naof_damaged_bytes:%llu\r\n",
                (unsigned long long)a->stats.tail_dropped_bytes, (unsigned long long)a->stats.damaged_bytes);
     if (!on) return;

@@ -174,6 +174,7 @@ static void done(struct aof_rewrite *w) {
     struct aof *a = w->aof;
     int64_t now_us = io_now_us(a->parts.io);
     a->stats.last_rewrite_ok = w->aborted == NULL;
+    a->stats.last_rewrite_bytes = a->parts.persist->buffers_peak;
     a->stats.last_rewrite_s = (now_us - w->began_us) / 1000000;
     if (w->aborted) {
         if (w->anew && w->increment_ready) aof_manifest_give_up_last(&a->manifest);

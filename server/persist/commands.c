@@ -109,6 +109,7 @@ static void write_persistence(struct buf *out, void *module) {
     put(out, "rdb_last_bgsave_time_sec", st->last_took_s);
     put(out, "rdb_current_bgsave_time_sec", background ? (io_now_us(p->io) - st->last_try_us) / 1000000 : -1);
     put(out, "rdb_saves", (int64_t)st->saves);
+    put(out, "rdb_saves_consecutive_failures", (int64_t)st->failures);
     put(out, "rdb_last_cow_size", p->snapshot ? 0 : p->buffers_peak);
     put(out, "rdb_last_load_keys_expired", (int64_t)st->keys_expired);
     put(out, "rdb_last_load_keys_loaded", (int64_t)st->keys_loaded);

@@ -263,6 +263,7 @@ static void bgsave_done(struct persist *p, const char *error) {
         return;
     }
     p->stats.last_ok = error == NULL;
+    p->stats.failures += error != NULL;
     if (error)
         log_warning(p->log, "Background saving error: %s", error);
     else
@@ -297,6 +298,7 @@ static void task_done(void *owner, const char *error) {
         p->stats.last_save_us = io_now_us(p->io);
         p->stats.saves++;
         p->stats.last_ok = true;
+        p->stats.failures = 0;
         log_notice(p->log, "DB saved on disk");
     } else {
         p->keyspace->dirty += p->forgiven;

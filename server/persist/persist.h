@@ -48,6 +48,7 @@ struct persist_stats {
     int64_t last_save_us, last_try_us; /* and by that which nobody sets */
     int64_t last_took_s;               /* of a BGSAVE; -1: none yet */
     bool last_ok;
+    uint64_t failures; /* of background saves, since the last save that succeeded */
     uint64_t saves, keys_loaded, keys_expired;
     uint64_t payloads_checked; /* of RESTORE, since CONFIG RESETSTAT */
 };
