@@ -154,8 +154,9 @@ static int change(const struct members *m, const char *command, const char *subc
 }
 
 static bool is_login_option(struct slice name) {
-    return slice_is(name, "masterauth") || slice_is(name, "masteruser") ||
-           slice_is(name, "sentinel-password") || slice_is(name, "sentinel-user");
+    return slice_is(name, "masterauth") || slice_is(name, "masteruser") || slice_is(name, "primaryauth") ||
+           slice_is(name, "primaryuser") || slice_is(name, "sentinel-password") ||
+           slice_is(name, "sentinel-user");
 }
 
 static int set_options(const struct members *m, int count, char **pairs) {

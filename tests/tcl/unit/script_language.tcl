@@ -49,3 +49,24 @@ start_server {tags {scripting}} {
         r eval {goto last do return 0 end ::last:: return {'\x41\z  b', 0b11, tostring(1LL), tonumber(2LL)}} 0
     } {Ab 3 1LL 2} {torc}
 }
+
+start_server {tags {scripting torc}} {
+    test "The table server is the table redis, in scripts and in functions" {
+        assert_equal {1 torc PONG} [r eval {return {server == redis, server.SERVER_NAME, server.call('ping')}} 0]
+        assert_error {*readonly table*} {r eval {server.call = nil} 0}
+        r function load "#!lua name=both\nserver.register_function('pong', function() return server.call('ping') end)"
+        r fcall pong 0
+    } {PONG}
+
+    test "cjson can keep empty arrays apart from empty objects" {
+        set replies [r eval {
+            local json, text = cjson.new(), '{"a":[],"b":{},"c":[[],1]}'
+            local before = json.encode(json.decode(text))
+            json.decode_array_with_array_mt(true)
+            local mark = getmetatable(json.decode('[]'))
+            return {before, json.encode(json.decode(text)), tostring(mark.__is_cjson_array),
+                    tostring(pcall(function() mark.x = 1 end)), cjson.encode(setmetatable({}, {__is_cjson_array = true}))}
+        } 0]
+        assert_equal [list {{"a":{},"b":{},"c":[{},1]}} {{"a":[],"b":{},"c":[[],1]}} true false {[]}] $replies
+    }
+}

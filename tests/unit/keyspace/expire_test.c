@@ -170,7 +170,7 @@ static void check_purged(struct world *w, bool exact) {
     assert_true(next > now_of(w));
     if (soonest != INT64_MAX && exact) assert_true(next <= soonest + UNIT_MS);
     assert_int_equal(w->deaths, w->e.keyspace.stats.expired_keys);
-    if (exact) assert_true(expire_stale_percent(&w->e.keyspace) == 0);
+    if (exact) assert_true(expire_stale_percent(&w->e.keyspace, EXPIRING_KEYS) == 0);
 }
 
 static void purge(struct world *w) {
@@ -217,7 +217,7 @@ static void a_crowd_dies_in_steps(void **state) {
         engine_runf(&e, "SET key:%d value PX %d", i, 100 + i % 100);
     int64_t full = e.account.used;
     engine_advance(&e, 1000);
-    assert_true(expire_stale_percent(&e.keyspace) == 100);
+    assert_true(expire_stale_percent(&e.keyspace, EXPIRING_KEYS) == 100);
     assert_string_equal(engine_run(&e, "EXISTS key:1 key:2 key:19999"), ":0\r\n");
     size_t steps = 0, before = database_count(e.session.db);
     while (expire_step(&e.keyspace, 16)) {

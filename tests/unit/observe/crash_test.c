@@ -22,7 +22,7 @@ static void describe(struct conf *conf, unsigned id, const char *line, struct bu
         at += len;
     }
     buf_clear(text);
-    crash_describe_words(conf, &call, text);
+    crash_describe_words(conf, &log_default, &call, text);
 }
 
 static void words_are_shown_and_cut(void **state) {
