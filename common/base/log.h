@@ -43,9 +43,9 @@ void log_vat(struct logger *log, enum log_level level, const char *fmt, va_list 
 /* Bytes as they are, without prefix (the logo, a crash report). */
 void log_raw(struct logger *log, enum log_level level, const char *text, size_t len);
 /* What a line may show of a key, a value or an argument. The fields name= and user= of a client's
- * description need no such call: they are hidden in every line. */
+ * description need no such call: they are hidden in every line. `log` may be NULL. */
 static inline struct slice log_user_data(const struct logger *log, struct slice data) {
-    return log->style.hides_user_data ? SLICE("*redacted*") : data;
+    return log && data.len && log->style.hides_user_data ? SLICE("*redacted*") : data;
 }
 /* Other threads may be writing lines. */
 static inline void log_set_role(struct logger *log, char role) {

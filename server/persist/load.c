@@ -137,6 +137,7 @@ static void next_window(struct load *l) {
 
 static void sink_mended(void *owner, struct slice key, const char *how) {
     struct load *l = owner;
+    key = log_user_data(l->conf.log, key);
     if (l->result.mended++ < 10)
         log_warning(l->conf.log, "Loading RDB: '%.*s' was not sound: %s", key.len < 256 ? (int)key.len : 256,
                     key.ptr, how);
@@ -149,7 +150,7 @@ static bool insert(struct load *l, const struct rdb_key *key, uint64_t hash, str
     if (there.entry && l->conf.alone)
         sink_mended(l, entry_key(key->entry), "it came twice, and the later one counts");
     if (there.entry && !l->conf.merge && !l->conf.alone) {
-        struct slice name = entry_key(key->entry);
+        struct slice name = log_user_data(l->conf.log, entry_key(key->entry));
         rdb_fail(in, "RDB has duplicated key '%.*s' in DB %d", name.len < 64 ? (int)name.len : 64, name.ptr,
                  key->db_index);
         return false;
@@ -208,6 +209,7 @@ static bool sink_database(void *owner, uint64_t index, struct rdb_in *in) {
 
 static void sink_empty_key(void *owner, struct slice key) {
     struct load *l = owner;
+    key = log_user_data(l->conf.log, key);
     if (l->result.empty++ < 10)
         log_notice(l->conf.log, "Loading RDB: skipping empty key: %.*s", key.len < 256 ? (int)key.len : 256,
                    key.ptr);
@@ -376,7 +378,7 @@ static void begin_sum(struct load *l) {
 
 static void fail_at(struct load *l) {
     l->result.cause = l->in.cause;
-    struct slice key = rdb_records_key(&l->records);
+    struct slice key = log_user_data(l->conf.log, rdb_records_key(&l->records));
     if (key.len)
         snprintf(l->error, sizeof(l->error), "at offset %lld, key '%.*s': %s", (long long)offset(l),
                  key.len < 64 ? (int)key.len : 64, key.ptr, l->in.error);

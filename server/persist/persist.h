@@ -155,6 +155,8 @@ void persist_snapshot_conf(struct persist *p, struct snapshot_conf *conf);
 void persist_hold(struct persist *p, enum persist_holder who, bool held);
 /* What a snapshot may hold in memory (snapshot-buffer-max). */
 int64_t persist_buffer_max(const struct persist *p);
+/* The bytes that its buffers take now, copies of what changed meanwhile included. */
+int64_t persist_buffer_bytes(const struct persist *p);
 /* … and loaded like a file of this module: a function library is kept; what was loaded is logged and counted.
  */
 void persist_keep_function(struct persist *p, struct slice library);

@@ -8,7 +8,5 @@
 bool persist_is_saving(const struct persist *p);
 /* Begins a snapshot as soon as it can; `waits` (NULL: nobody) is answered when it is done. */
 void persist_want(struct persist *p, enum persist_task task, struct call *waits);
-/* The bytes that its buffers take now, copies of what changed meanwhile included. */
-int64_t persist_buffer_bytes(const struct persist *p);
 
 #endif

@@ -57,6 +57,7 @@ static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) 
     struct slice name = entry_key(key->entry);
     uint64_t hash = hash_slice(&ks->secret, name);
     if (database_find(db, name, hash).entry) {
+        name = log_user_data(r->conf.log, name);
         rdb_fail(in, "a key is there twice: '%.*s'", name.len < 64 ? (int)name.len : 64, name.ptr);
         value_free(key->entry);
         return false;
@@ -70,6 +71,7 @@ static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) 
 
 static void sink_empty_key(void *owner, struct slice key) {
     const struct rdb_receiver *r = owner;
+    key = log_user_data(r->conf.log, key);
     log_notice(r->conf.log, "Loading RDB: skipping empty key: %.*s", key.len < 256 ? (int)key.len : 256,
                key.ptr);
 }
@@ -176,7 +178,7 @@ enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r, int64_t now_us
         r->wanted = in.wanted > unread(r) ? in.wanted : unread(r) + 1;
         return RDB_RECEIVER_STARVED;
     }
-    struct slice key = rdb_records_key(&r->records);
+    struct slice key = log_user_data(r->conf.log, rdb_records_key(&r->records));
     if (key.len)
         snprintf(r->error, sizeof(r->error), "key '%.*s': %s", key.len < 64 ? (int)key.len : 64, key.ptr,
                  in.error);
