@@ -269,10 +269,10 @@ static void cmd_restore(struct call *call) {
     enum value_type old_type = entry_type(replaced ? key_entry(&ref) : e);
     key_store(call, &ref, e);
     if (replaced) unit_event(call->keyspace, ref.db, ref.name, NOTIFY_NEW, "new");
-    access_set(call->keyspace, e, r.idle_s, r.frequency);
     journal_restore(call, &r, e);
     note_restored(call, &ref);
     key_changed(call, &ref, NOTIFY_GENERIC, "restore");
+    access_set(call->keyspace, e, r.idle_s, r.frequency); /* after the change, which LRM policies note */
     if (replaced) key_overwritten(call, &ref, old_type, entry_type(e));
     resp_ok(call->reply);
 }

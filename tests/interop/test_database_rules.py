@@ -9,7 +9,7 @@ COMMANDS = [
     ("PING", True), ("PUBLISH news x", True), ("SPUBLISH news x", True), ("GET k", False), ("SET k v", False), ("DBSIZE", False),
     ("KEYS *", False), ("SCAN 0", False), ("RANDOMKEY", False), ("FLUSHDB", False), ("WATCH k", False), ("SORT k", False),
     ("EVAL return 0", False), ("SWAPDB 1 3", True), ("SWAPDB 1 2", False), ("SWAPDB 0 3", False), ("SELECT 0", False),
-    ("SELECT 1", True), ("SET k v", True), ("COPY k c DB 0", False), ("COPY k c REPLACE DB 2", False), ("COPY k c DB 3", True),
+    ("SELECT 1", True), ("SET k v", True), ("COPY k c DB 0", False), ("COPY k c DB 3", True),
     ("MOVE k 0", False), ("MOVE k 3", True), ("FLUSHALL", False), ("FLUSHDB", True), ("SELECT 2", False), ("GET k", True),
 ]
 
@@ -60,6 +60,7 @@ def test_transactions_scripts_and_selectors(sandbox):
     with pytest.raises(ReplyError, match="ACL failure in script: No permissions to access database"):
         connection.run("EVAL", "redis.call('select', 2) redis.call('set', 'k', 'v')", 0)
     assert connection.run("EVAL", "return {redis.acl_check_cmd('select', 2), redis.acl_check_cmd('select', 0)}", 0) == [1, None]
+    assert not is_allowed(connection, "COPY k c DB 1 REPLACE DB 0")
     assert not is_allowed(connection, "MEMORY BIGKEYS")
 
     connection.run("MULTI")

@@ -16,7 +16,7 @@ def test_replication(sandbox):
         client.set("k", "v" * 100000)
     wait_until(lambda: client.set("k", "v" * 1000) and primary.info("stats")["instantaneous_output_repl_kbps"] > 0
                and replica.info("stats")["instantaneous_input_repl_kbps"] > 0, "both ends report traffic")
-    assert client.wait(1, TIMEOUT_S * 1000) == 1
+    assert client.wait(1, int(TIMEOUT_S * 1000)) == 1
     stats = client.memory_stats()
     assert stats["replication.backlog"] >= 6000000 > 4 * stats["dataset.bytes"]
     figures = replica.info("stats")

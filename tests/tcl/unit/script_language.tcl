@@ -60,13 +60,13 @@ start_server {tags {scripting torc}} {
 
     test "cjson can keep empty arrays apart from empty objects" {
         set replies [r eval {
-            local json, text = cjson.new(), '{"a":[],"b":{},"c":[[],1]}'
+            local json, text = cjson.new(), '[[],{},[[],1]]'
             local before = json.encode(json.decode(text))
             json.decode_array_with_array_mt(true)
             local mark = getmetatable(json.decode('[]'))
             return {before, json.encode(json.decode(text)), tostring(mark.__is_cjson_array),
                     tostring(pcall(function() mark.x = 1 end)), cjson.encode(setmetatable({}, {__is_cjson_array = true}))}
         } 0]
-        assert_equal [list {{"a":{},"b":{},"c":[{},1]}} {{"a":[],"b":{},"c":[[],1]}} true false {[]}] $replies
+        assert_equal [list {[{},{},[{},1]]} {[[],{},[[],1]]} true false {[]}] $replies
     }
 }
