@@ -35,6 +35,7 @@ void process_info_server(const struct thread *t, const struct metrics_totals *to
     LINE(out, "redis_version:%s\r\ntorc_version:%s\r\nredis_git_sha1:00000000\r\nredis_git_dirty:0\r\n",
          version_announced(), TORC_VERSION);
     LINE(out, "redis_build_id:torc-%s\r\nredis_mode:standalone\r\ntorc_role:proxy\r\n", TORC_VERSION);
+    LINE(out, "server_name:torc\r\nserver_mode:standalone\r\n");
     LINE(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine, sizeof(void *) * 8);
     LINE(out, "multiplexing_api:%s\r\nio_engine:%s\r\nthreads:%d\r\n", io_engine_name(t->io),
          io_engine_name(t->io), t->conf->threads);

@@ -1,5 +1,6 @@
-/* The sections of INFO on a sentinel. Field names are Redis Sentinel's, plus torc_version and the last
- * four sentinel_ fields. Torc has no TILT mode, so those fields are constant. */
+/* The sections of INFO on a sentinel. Field names are Redis Sentinel's, plus Valkey's server_name and
+ * server_mode, torc_version and the last four sentinel_ fields. Torc has no TILT mode, so those fields are
+ * constant. */
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "sentinel/commands/commands.h"
@@ -19,6 +20,7 @@ static void write_server(struct buf *out, void *module) {
     uname(&system);
     LINE(out, "redis_version:%s\r\ntorc_version:%s\r\nredis_git_sha1:00000000\r\nredis_git_dirty:0\r\n",
          version_announced(), TORC_VERSION);
+    LINE(out, "server_name:torc\r\nserver_mode:sentinel\r\n");
     LINE(out, "redis_mode:sentinel\r\nos:%s %s %s\r\narch_bits:%zu\r\nmultiplexing_api:%s\r\n",
          system.sysname, system.release, system.machine, sizeof(void *) * 8, io_engine_name(ctx->io));
     LINE(out, "process_id:%d\r\nrun_id:%s\r\ntcp_port:%d\r\nserver_time_usec:%lld\r\n", (int)getpid(),

@@ -30,7 +30,8 @@ static bool apply_maxmemory(void *owner, struct conf_error *err) {
 static const struct conf_option options[] = {
     CONF_OPT_INT("databases", FIELD, databases, 1, INT_MAX, "16", .flags = CONF_IMMUTABLE),
     CONF_OPT_INT("cluster-databases", FIELD, cluster_databases, 0, INT_MAX, "0", .apply = conf_only_at_start),
-    CONF_OPT_STRING("hash-seed", FIELD, hash_seed, NULL, .apply = conf_only_at_start),
+    CONF_OPT_STRING("hash-seed", FIELD, hash_seed, NULL, .flags = CONF_SENSITIVE,
+                    .apply = conf_only_at_start),
     CONF_OPT_MEMORY("proto-max-bulk-len", FIELD, proto_max_bulk_len, 1 << 20, INT64_MAX, "512mb"),
     CONF_OPT_MEMORY("maxmemory", FIELD, maxmemory, 0, UINT64_MAX, "0", .apply = apply_maxmemory),
     CONF_OPT_ENUM("maxmemory-policy", FIELD, maxmemory_policy, policies, "noeviction"),

@@ -155,9 +155,10 @@ static void write_port(struct buf *out, const struct net *net, int line, const c
     buf_printf(out, ",port=%d\r\n", port);
 }
 
-static void write_listeners(struct buf *out, void *module) {
+static void write_server(struct buf *out, void *module) {
     const struct net *net = module;
     int line = 0;
+    buf_printf(out, "clients_hz:%d\r\n", 1000000 / NET_CRON_US);
     if (net->bound_port) write_port(out, net, line++, "tcp", net->bound_port);
     if (net->conf.unixsocket)
         buf_printf(out, "listener%d:name=unix,bind=%s\r\n", line++, net->conf.unixsocket);
@@ -165,7 +166,7 @@ static void write_listeners(struct buf *out, void *module) {
 }
 
 static const struct info_section sections[] = {
-    {"server", "Server", INFO_DEFAULT, INFO_RANK_SERVER + 50, write_listeners},
+    {"server", "Server", INFO_DEFAULT, INFO_RANK_SERVER + 50, write_server},
     {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS, write_clients},
     {"threads", "Threads", INFO_ALL, INFO_RANK_PERSISTENCE + 90, write_threads},
     {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS, write_traffic},

@@ -31,7 +31,9 @@ static void write_uplink(const struct repl *r, struct buf *out) {
          (unsigned long long)r->stream.backlog.end, (unsigned long long)r->stream.applied);
     if (u->state == UPLINK_LOADING) write_sync_progress(r, out);
     if (!up) LINE("master_link_down_since_seconds:%lld\r\n", seconds_since(r, u->down_since_us));
-    if (up) LINE("master_link_up_since_seconds:%lld\r\n", seconds_since(r, u->began_us));
+    if (up)
+        LINE("master_link_up_since_seconds:%lld\r\nmaster_client_io_thread:0\r\n",
+             seconds_since(r, u->began_us));
     LINE("total_disconnect_time_sec:%lld\r\n",
          u->stats.down_us / 1000000 + (!up && u->stats.was_up ? seconds_since(r, u->down_since_us) : 0));
     LINE("master_current_sync_attempts:%llu\r\nmaster_total_sync_attempts:%llu\r\n",
@@ -61,6 +63,7 @@ static void write_replication(struct buf *out, void *module) {
     if (repl_is_replica(r)) write_uplink(r, out);
     discarded_write_info(&r->uplink.discarded, out);
     LINE("connected_slaves:%u\r\n", r->replicas.count);
+    LINE("replicas_waiting_psync:0\r\n"); /* a full sync has no second connection */
     if (r->conf.min_to_write && r->conf.max_lag_s)
         LINE("min_slaves_good_slaves:%u\r\n", replicas_good(&r->replicas, r->conf.max_lag_s));
     LIST_FOR(at, next, &r->replicas.all) {

@@ -5,6 +5,8 @@
 static const char *const of_process[] = {
     "*announce*",
     "availability-zone",
+    "cluster-databases",
+    "hash-seed",
     "bind*",
     "cluster-port",
     "io-engine",

@@ -88,7 +88,7 @@ def test_all_programs_announce_one_version(sandbox, pinned):
     version = server.connect().info("redis_version")
     assert version == pinned if pinned else version.startswith("8.")
     for node in server, sandbox.sentinel(*options), sandbox.proxy("--shard", "one", server.address, "0-16383", *options):
-        assert node.info("server")["redis_version"] == version
+        assert [node.info("server")[name] for name in ("redis_version", "server_name")] == [version, "torc"]
         assert node.connect().run("HELLO")[3] == version.encode()
     number = int.from_bytes(bytes(map(int, version.split("."))), "big")
     assert server.run("EVAL", "return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}", 0) == [version, number]

@@ -28,16 +28,16 @@ static void imports_acl_list_of_every_version(void **state) {
 }
 
 static void unknown_rules_grant_nothing(void **state) {
-    assert_imports_as("user a on nopass ~* &* -@all +json.get +get +@search",
+    assert_imports_as("user a on nopass ~* &* -@all +other.get +get +@other",
                       "user a on nopass sanitize-payload ~* &* -@all +get\n");
-    assert_imports_as("user a on nopass ~* &* +@all -json.set",
+    assert_imports_as("user a on nopass ~* &* +@all -other.set",
                       "user a on nopass sanitize-payload ~* &* +@all\n");
-    assert_imports_as("user a on nopass ~* &* +@all -@search +get",
+    assert_imports_as("user a on nopass ~* &* +@all -@other +get",
                       "user a on nopass sanitize-payload ~* &* -@all +get\n");
     assert_imports_as("user a on nopass ~* &* +@all databases=1",
                       "user a on nopass sanitize-payload ~* &* -@all\n");
     assert_imports_as("user a on nopass ~* &* +@all (~a", "user a on nopass sanitize-payload ~* &* -@all\n");
-    assert_imports_as("user a on nopass ~a &* -@all +get (~b resetchannels +@search)",
+    assert_imports_as("user a on nopass ~a &* -@all +get (~b resetchannels +@other)",
                       "user a on nopass sanitize-payload ~a &* -@all +get\n");
 }
 
