@@ -286,6 +286,7 @@ static void register_everywhere(struct server *s) {
     info_sections_register(&s->system);
     exec_register_info(s->exec, &s->info);
     loop_register_info(&s->loop, &s->info);
+    slowlog_register_info(&s->observe.slowlog, &s->info);
     net_register_info(s->net, &s->info);
     pubsub_register_info(s->pubsub, &s->info);
     acl_register_info(s->acl, &s->info);
@@ -301,6 +302,7 @@ static void register_everywhere(struct server *s) {
     config_on_resetstat(&s->config, persist_reset_stats, &s->persist);
     config_on_resetstat(&s->config, system_reset_stats, &s->system);
     config_on_resetstat(&s->config, key_sampler_reset, &s->observe.key_sampler);
+    config_on_resetstat(&s->config, slowlog_reset_stats, &s->observe.slowlog);
     start_aof(s);
     repl_register_info(&s->repl, &s->info);
     guard_register_info(&s->guard, &s->info);

@@ -97,18 +97,22 @@ static int most_used_first(const void *a, const void *b) {
     return x->uses < y->uses ? 1 : x->uses > y->uses ? -1 : 0;
 }
 
-size_t hot_keys_list(struct hot_keys *hot, int64_t now_ms, struct hot_key_found *out, size_t max) {
+size_t hot_keys_top(const struct hot_keys *hot, uint64_t uses_min, struct hot_key_found *out, size_t max) {
     struct hot_key_found all[HOT_KEYS_MAX];
     size_t count = 0;
-    halve(hot, now_ms);
     for (unsigned i = 0; i < hot->count; i++) {
         const struct hot_key *k = &hot->keys[i];
         uint64_t uses = k->uses - k->inherited;
-        if (uses >= SAMPLES_MIN * HOT_KEYS_EVERY)
+        if (uses >= uses_min)
             all[count++] = (struct hot_key_found){{k->name, k->name_len}, k->db_index, uses};
     }
     qsort(all, count, sizeof(*all), most_used_first);
     if (count > max) count = max;
     memcpy(out, all, count * sizeof(*all));
     return count;
+}
+
+size_t hot_keys_list(struct hot_keys *hot, int64_t now_ms, struct hot_key_found *out, size_t max) {
+    halve(hot, now_ms);
+    return hot_keys_top(hot, SAMPLES_MIN * HOT_KEYS_EVERY, out, max);
 }

@@ -41,5 +41,7 @@ struct hot_key_found {
 };
 /* Fills `out` with the keys used most, the first first; at most `max`. */
 size_t hot_keys_list(struct hot_keys *hot, int64_t now_ms, struct hot_key_found *out, size_t max);
+/* The same without the passing of time, for keys with at least `uses_min` uses. */
+size_t hot_keys_top(const struct hot_keys *hot, uint64_t uses_min, struct hot_key_found *out, size_t max);
 
 #endif

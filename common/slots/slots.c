@@ -6,6 +6,7 @@
  */
 #include "common/slots/slots.h"
 #include "common/base/crc.h"
+#include "common/base/panic.h"
 #include <string.h>
 
 struct slice slots_tag(struct slice key) {
@@ -21,4 +22,34 @@ struct slice slots_tag(struct slice key) {
 uint16_t slots_of_key(struct slice key) {
     struct slice tag = slots_tag(key);
     return crc16(tag.ptr, tag.len) % SLOTS_COUNT;
+}
+
+/* The tag's letters are 'h' to 'o', which differ in three bits. `flips` has these bits for all letters. */
+static unsigned slot_of_flips(uint32_t flips, char *tag) {
+    for (int i = 0; i < SLOTS_TAG_CHARS; i++)
+        tag[i] = (char)('h' + (flips >> 3 * i & 7));
+    tag[SLOTS_TAG_CHARS] = '\0';
+    return slots_of_key((struct slice){tag, SLOTS_TAG_CHARS});
+}
+
+/* A CRC is linear: flipping a bit of the tag always flips the same bits of the slot. Gaussian elimination
+ * finds the flips that give the wanted slot. */
+char *slots_tag_for(unsigned slot, char *out) {
+    struct effect {
+        uint32_t slot_bits, flips;
+    } basis[3 * SLOTS_TAG_CHARS];
+    unsigned base = slot_of_flips(0, out);
+    struct effect rest = {slot ^ base, 0};
+    for (int i = 0; i < 3 * SLOTS_TAG_CHARS; i++) {
+        struct effect e = {slot_of_flips(1u << i, out) ^ base, 1u << i};
+        for (int k = 0; k < i; k++) /* each earlier effect removes its lowest bit */
+            if (e.slot_bits & basis[k].slot_bits & -basis[k].slot_bits)
+                e = (struct effect){e.slot_bits ^ basis[k].slot_bits, e.flips ^ basis[k].flips};
+        basis[i] = e;
+        if (rest.slot_bits & e.slot_bits & -e.slot_bits)
+            rest = (struct effect){rest.slot_bits ^ e.slot_bits, rest.flips ^ e.flips};
+    }
+    unsigned reached = slot_of_flips(rest.flips, out);
+    must(reached == slot);
+    return out;
 }

@@ -13,4 +13,8 @@ struct slice slots_tag(struct slice key);
 
 uint16_t slots_of_key(struct slice key); /* below SLOTS_COUNT */
 
+/* Writes a hash tag of lower-case letters that belongs to `slot`, with a terminator. Returns `out`. */
+#define SLOTS_TAG_CHARS 6
+char *slots_tag_for(unsigned slot, char *out);
+
 #endif

@@ -492,9 +492,7 @@ static void on_closed(struct io_stream *s) {
     resp_parser_deinit(&c->parser);
     large_arg_return_all(&c->large_arg); /* the stream wrote into it until now */
     tail_free(c);
-    mem_free(c->name);
-    mem_free(c->lib_name);
-    mem_free(c->lib_ver);
+    client_names_deinit(&c->names);
     credentials_return(&c->credentials);
     buf_deinit(&c->pushes);
     c->magic = 0;

@@ -12,6 +12,7 @@
 #define TORC_PROXY_CLIENT_H
 
 #include "common/base/list.h"
+#include "common/connection/client_names.h"
 #include "common/metrics/histogram.h"
 #include "common/net/outlet.h"
 #include "common/resp/resp_parser.h"
@@ -44,6 +45,7 @@ enum client_flags {
     CLIENT_ACL_PENDING = 1 << 22,     /* its next command waits for a refresh of the user table */
     CLIENT_OWN_CREDENTIALS = 1 << 23, /* its requests in flight run as its own user (dispatch.c) */
     CLIENT_WANTS_DEBUGGER = 1 << 24,  /* has sent SCRIPT DEBUG YES or SYNC: its EVAL commands are rejected */
+    CLIENT_REDIRECTS = 1 << 29,       /* has sent CLIENT CAPA redirect; only filters look at it */
 };
 
 struct access;
@@ -136,7 +138,7 @@ struct client {
     const struct user_entry *user;   /* in the thread's user table; NULL: the proxy's default user */
     const char *user_name;           /* borrowed */
     struct credentials *credentials; /* held; NULL for the proxy's default user */
-    char *name, *lib_name, *lib_ver; /* owned; NULL: none */
+    struct client_names names;
     struct backend *own;             /* owned; its private connection while it blocks or watches */
     struct transaction *transaction; /* owned; NULL outside MULTI when no keys are watched */
     struct subscriber *subscriber;   /* owned by subscriptions.c; NULL: none */

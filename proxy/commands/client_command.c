@@ -4,6 +4,8 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/connection/client_args.h"
+#include "common/connection/client_filter.h"
 #include "proxy/clients/clients.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/private.h"
@@ -12,25 +14,12 @@
 #include "proxy/clients/transaction.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
-#include <stdio.h>
-
-#define ERR_SYNTAX  "ERR syntax error"
-#define ERR_INTEGER "ERR value is not an integer or out of range"
 
 /* --- a client in words --- */
 
-enum kind { KIND_ANY, KIND_NORMAL, KIND_PUBSUB, KIND_OTHER, KIND_UNKNOWN };
-
-static enum kind kind_of(const struct client *c) {
-    return c->listens ? KIND_PUBSUB : KIND_NORMAL;
-}
-
 /* The proxy has neither replicas nor a primary among its clients. */
-static enum kind kind_named(struct slice name) {
-    if (slice_is(name, "normal")) return KIND_NORMAL;
-    if (slice_is(name, "pubsub")) return KIND_PUBSUB;
-    if (slice_is(name, "replica") || slice_is(name, "slave") || slice_is(name, "master")) return KIND_OTHER;
-    return KIND_UNKNOWN;
+static enum client_kind kind_of(const struct client *c) {
+    return c->listens ? KIND_PUBSUB : KIND_NORMAL;
 }
 
 static void add_flags(const struct client *c, struct buf *out) {
@@ -52,18 +41,15 @@ static void add_flags(const struct client *c, struct buf *out) {
     if (out->len == before) buf_append_char(out, 'N');
 }
 
-static const char *or_empty(const char *text) {
-    return text ? text : "";
-}
-
 void client_command_describe(const struct client *c, struct buf *out) {
     char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
     int64_t now_us = io_now_us(c->thread->io);
     size_t waiting = outlet_waiting(&c->out);
-    buf_printf(
-        out, "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=", (unsigned long long)c->id,
-        client_addr(c, true, addr), client_addr(c, false, laddr), io_stream_fd(&c->stream), or_empty(c->name),
-        (long long)(now_us - c->created_us) / 1000000, (long long)(now_us - c->active_us) / 1000000);
+    buf_printf(out,
+               "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=", (unsigned long long)c->id,
+               client_addr(c, true, addr), client_addr(c, false, laddr), io_stream_fd(&c->stream),
+               client_name_text(c->names.name), (long long)(now_us - c->created_us) / 1000000,
+               (long long)(now_us - c->active_us) / 1000000);
     add_flags(c, out);
     buf_printf(out, " db=%d sub=%u psub=%u ssub=%u multi=%d qbuf=%zu qbuf-free=%zu", c->db,
                subscriptions_count(c, SUBSCRIPTION_CHANNELS), subscriptions_count(c, SUBSCRIPTION_PATTERNS),
@@ -73,8 +59,31 @@ void client_command_describe(const struct client *c, struct buf *out) {
                waiting, client_bytes(c), io_stream_sending(&c->stream) ? "rw" : "r",
                c->last_command ? c->last_command->name : "NULL");
     buf_printf(out, " user=%s redir=%lld resp=%d lib-name=%s lib-ver=%s\n", c->user_name,
-               (long long)tracking_redirect(c), c->out.writer.proto, or_empty(c->lib_name),
-               or_empty(c->lib_ver));
+               (long long)tracking_redirect(c), c->out.writer.proto, client_name_text(c->names.lib_name),
+               client_name_text(c->names.lib_ver));
+}
+
+static bool matches(const struct client *c, const struct client_filter *f) {
+    char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
+    int64_t now_us = io_now_us(c->thread->io);
+    struct buf flags = {0};
+    struct client_facts facts = {.id = c->id,
+                                 .kind = kind_of(c),
+                                 .db = c->db,
+                                 .age_s = (now_us - c->created_us) / 1000000,
+                                 .idle_s = (now_us - c->active_us) / 1000000,
+                                 .user = c->user_name,
+                                 .names = &c->names,
+                                 .redirects = c->flags & CLIENT_REDIRECTS};
+    if (f->needs_text) {
+        add_flags(c, &flags);
+        facts.flags = buf_cstr(&flags);
+        facts.addr = client_addr(c, true, addr);
+        facts.laddr = client_addr(c, false, laddr);
+    }
+    bool passes = client_filter_matches(f, &facts);
+    buf_deinit(&flags);
+    return passes;
 }
 
 void client_command_info(struct local_call *call) {
@@ -86,29 +95,20 @@ void client_command_info(struct local_call *call) {
 
 void client_command_switch(struct local_call *call) {
     uint32_t flag = call->spec->id == CMD_CLIENT_NO_EVICT ? CLIENT_NO_EVICT : CLIENT_NO_TOUCH;
-    if (slice_is(call->argv[2], "on"))
-        call->client->flags |= flag;
-    else if (slice_is(call->argv[2], "off"))
-        call->client->flags &= ~flag;
-    else {
-        resp_error(call->reply, ERR_SYNTAX);
-        return;
-    }
-    resp_ok(call->reply);
+    client_run_switch(&call->client->flags, flag, call->argv, call->reply);
 }
 
 void client_command_reply(struct local_call *call) {
     struct client *c = call->client;
-    if (slice_is(call->argv[2], "on")) {
+    enum reply_mode mode;
+    if (!client_parse_reply(&mode, call->argv, client_reply_begin(c))) {
+        client_reply_end(c);
+    } else if (mode == REPLY_MODE_ON) {
         c->flags &= ~(uint32_t)(CLIENT_MUTE | CLIENT_SKIPS | CLIENT_SKIPPING);
         resp_ok(client_reply_begin(c));
         client_reply_end(c);
-    } else if (slice_is(call->argv[2], "off")) {
-        c->flags |= CLIENT_MUTE;
-    } else if (slice_is(call->argv[2], "skip")) {
-        if (!(c->flags & CLIENT_MUTE)) c->flags |= CLIENT_SKIPS;
-    } else {
-        local_fail(call, ERR_SYNTAX);
+    } else if (!(c->flags & CLIENT_MUTE)) {
+        c->flags |= mode == REPLY_MODE_OFF ? CLIENT_MUTE : CLIENT_SKIPS;
     }
 }
 
@@ -116,17 +116,13 @@ void client_command_reply(struct local_call *call) {
 
 struct ask {
     struct crew_call call;
-    struct acl_poller_wait wait; /* for the servers to tell whether `user` exists */
+    struct acl_poller_wait wait; /* for the servers to tell whether the filter's users exist */
     struct request *whole;
-    /* whom it means; 0, ANY and "" are everybody */
-    uint64_t id, caller;
-    uint64_t *ids; /* owned; NULL: any */
-    unsigned id_count;
-    enum kind kind;
-    int64_t max_age_s, pause_us;
-    bool skip_me, old_form, all, with_error;
-    char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
-    struct slice *user; /* owned, with its bytes; NULL: any */
+    struct slice *argv; /* of LIST and KILL; owned, with its bytes: the filter points into it */
+    struct client_filter filter;
+    uint64_t id, caller; /* the client to unblock, and the one that asks */
+    int64_t pause_us;
+    bool all, with_error;
     /* what was found */
     struct buf text;
     int64_t count;
@@ -134,8 +130,8 @@ struct ask {
 };
 
 static void ask_free(struct ask *ask) {
-    mem_free(ask->ids);
-    mem_free(ask->user);
+    client_filter_deinit(&ask->filter);
+    mem_free(ask->argv);
     buf_deinit(&ask->text);
     mem_free_sized(ask, sizeof(*ask));
 }
@@ -164,13 +160,7 @@ static struct ask *ask_of(struct crew_call *call) {
 static void answer_int(struct crew_call *call) {
     struct ask *ask = ask_of(call);
     struct thread *t = call->origin;
-    struct resp_writer *reply = deferred_begin(t, ask->whole);
-    if (!ask->old_form)
-        resp_int(reply, ask->count);
-    else if (ask->count)
-        resp_ok(reply);
-    else
-        resp_error(reply, "ERR No such client");
+    client_filter_reply_killed(&ask->filter, ask->count, deferred_begin(t, ask->whole));
     deferred_end(t, ask->whole);
     deferred_finish(t, ask->whole);
     ask_free(ask);
@@ -183,21 +173,14 @@ static void answer_ok(struct crew_call *call) {
     ask_free(ask);
 }
 
-/* --- LIST --- */
-
-static bool has_id(const struct ask *ask, uint64_t id) {
-    for (unsigned i = 0; i < ask->id_count; i++)
-        if (ask->ids[i] == id) return true;
-    return ask->ids == NULL;
-}
+/* --- LIST, KILL --- */
 
 static bool list_visit(void *member, struct crew_call *call) {
     struct clients *clients = member;
     struct ask *ask = ask_of(call);
     LIST_FOR(at, next, &clients->all) {
         const struct client *c = LIST_OWNER(at, struct client, all);
-        if (c->flags & CLIENT_CLOSED || !has_id(ask, c->id)) continue;
-        if (ask->kind == KIND_ANY || ask->kind == kind_of(c)) client_command_describe(c, &ask->text);
+        if (!(c->flags & CLIENT_CLOSED) && matches(c, &ask->filter)) client_command_describe(c, &ask->text);
     }
     return true;
 }
@@ -211,156 +194,67 @@ static void list_done(struct crew_call *call) {
     ask_free(ask);
 }
 
-static bool take_ids(struct local_call *call, struct ask *ask) {
-    ask->ids = mem_alloc((size_t)call->argc * sizeof(*ask->ids));
-    for (int i = 3; i < call->argc; i++) {
-        int64_t id;
-        if (!num_parse_int64(call->argv[i].ptr, call->argv[i].len, &id)) {
-            local_fail(call, "ERR Invalid client ID");
-            return false;
-        }
-        ask->ids[ask->id_count++] = (uint64_t)id;
-    }
-    return true;
-}
-
-static bool take_kind(struct local_call *call, struct slice name, struct ask *ask) {
-    char text[128];
-    ask->kind = kind_named(name);
-    if (ask->kind != KIND_UNKNOWN) return true;
-    snprintf(text, sizeof(text), "ERR Unknown client type '%.*s'", (int)(name.len < 64 ? name.len : 64),
-             name.ptr);
-    local_fail(call, text);
-    return false;
-}
-
-void client_command_list(struct local_call *call) {
-    struct ask *ask = ask_new(call);
-    bool ok = true;
-    if (call->argc == 4 && slice_is(call->argv[2], "type"))
-        ok = take_kind(call, call->argv[3], ask);
-    else if (call->argc > 3 && slice_is(call->argv[2], "id"))
-        ok = take_ids(call, ask);
-    else if (call->argc != 2) {
-        local_fail(call, ERR_SYNTAX);
-        ok = false;
-    }
-    if (ok)
-        ask_crew(call, ask, 0, call->client->thread->crew->count, list_visit, list_done);
-    else
-        ask_free(ask);
-}
-
-/* --- KILL --- */
-
-static bool has_addr(const struct client *c, bool peer, const char *wanted) {
-    char text[IO_ADDR_TEXT_MAX];
-    return *wanted == '\0' || strcmp(client_addr(c, peer, text), wanted) == 0;
-}
-
-static bool is_meant(const struct client *c, const struct ask *ask) {
-    if (c->flags & (CLIENT_CLOSED | CLIENT_CLOSE_WHEN_SENT)) return false;
-    if (ask->id && c->id != ask->id) return false;
-    if (ask->user && !slice_eq(slice_of(c->user_name), *ask->user)) return false;
-    if (ask->skip_me && c->id == ask->caller) return false;
-    if (ask->kind != KIND_ANY && ask->kind != kind_of(c)) return false;
-    if (ask->max_age_s && (io_now_us(c->thread->io) - c->created_us) / 1000000 < ask->max_age_s) return false;
-    return has_addr(c, true, ask->addr) && has_addr(c, false, ask->laddr);
-}
-
 /* Who kills itself still gets the reply. */
 static bool kill_visit(void *member, struct crew_call *call) {
     struct clients *clients = member;
     struct ask *ask = ask_of(call);
     LIST_FOR(at, next, &clients->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
-        if (!is_meant(c, ask)) continue;
+        if (c->flags & (CLIENT_CLOSED | CLIENT_CLOSE_WHEN_SENT) || !matches(c, &ask->filter)) continue;
         client_close(c, c->id == ask->caller);
         ask->count++;
     }
     return true;
 }
 
-static bool positive(struct local_call *call, struct slice text, int64_t *out, const char *error) {
-    if (num_parse_int64(text.ptr, text.len, out) && *out > 0) return true;
-    local_fail(call, error);
-    return false;
+static bool has_user(void *clients, struct slice name) {
+    return access_has_user(clients, name);
 }
 
-static void take_text(char *to, struct slice text) {
-    snprintf(to, IO_ADDR_TEXT_MAX, "%.*s", (int)(text.len < IO_ADDR_TEXT_MAX ? text.len : IO_ADDR_TEXT_MAX),
-             text.ptr);
+static void filter_all_threads(struct thread *t, struct ask *ask) {
+    bool kills = ask->whole->spec->id == CMD_CLIENT_KILL;
+    ask->call.to = CREW_CLIENTS;
+    ask->call.visit = kills ? kill_visit : list_visit;
+    ask->call.done = kills ? answer_int : list_done;
+    crew_start(t, &ask->call, 0, t->crew->count);
 }
 
-static bool take_filter(struct local_call *call, struct slice word, struct slice value, struct ask *ask) {
-    int64_t number;
-    if (slice_is(word, "id")) {
-        if (!positive(call, value, &number, "ERR client-id should be greater than 0")) return false;
-        ask->id = (uint64_t)number;
-    } else if (slice_is(word, "maxage")) {
-        return positive(call, value, &ask->max_age_s, "ERR maxage is not an integer or out of range");
-    } else if (slice_is(word, "type")) {
-        return take_kind(call, value, ask);
-    } else if (slice_is(word, "addr")) {
-        take_text(ask->addr, value);
-    } else if (slice_is(word, "laddr")) {
-        take_text(ask->laddr, value);
-    } else if (slice_is(word, "user")) {
-        mem_free(ask->user);
-        ask->user = slices_copy(&value, 1);
-    } else if (slice_is(word, "skipme") && (slice_is(value, "yes") || slice_is(value, "no"))) {
-        ask->skip_me = slice_is(value, "yes");
-    } else {
-        local_fail(call, ERR_SYNTAX);
-        return false;
-    }
-    return true;
-}
-
-/* No client is a user that the proxy has not heard of: the question is only whether the name is wrong. */
+/* The filter named a user that was unknown, and the user table has been refreshed since. */
 static void users_known(struct acl_poller_wait *wait) {
     struct ask *ask = LIST_OWNER(wait, struct ask, wait);
     struct thread *t = wait->call.origin;
     const struct client *c = ask->whole->client;
     if (c) {
-        struct resp_writer *reply = deferred_begin(t, ask->whole);
-        if (access_has_user(c->clients, *ask->user))
-            resp_int(reply, 0);
-        else
-            resp_errorf(reply, "ERR No such user '%.*s'", slice_shown(*ask->user), ask->user->ptr);
+        const struct slice *unknown = client_filter_unknown_user(&ask->filter, has_user, c->clients);
+        if (unknown == NULL) {
+            filter_all_threads(t, ask);
+            return;
+        }
+        client_filter_reply_no_user(*unknown, deferred_begin(t, ask->whole));
         deferred_end(t, ask->whole);
     }
     deferred_finish(t, ask->whole);
     ask_free(ask);
 }
 
-static void ask_for_users(struct local_call *call, struct ask *ask) {
-    ask->whole = deferred_create(call->client, call->spec);
-    ask->wait.why = ACL_POLLER_CHANGED;
-    ask->wait.known = users_known;
-    acl_poller_refresh(call->client->clients, &ask->wait);
-}
-
-void client_command_kill(struct local_call *call) {
+void client_command_filter(struct local_call *call) {
+    struct client *c = call->client;
+    struct client_filter_context context = {.caller_id = c->id, .databases = c->thread->conf->databases};
     struct ask *ask = ask_new(call);
-    bool ok = true;
-    ask->skip_me = true;
-    if (call->argc == 3) { /* the old form: an address, oneself included */
-        ask->skip_me = false;
-        ask->old_form = true;
-        take_text(ask->addr, call->argv[2].len ? call->argv[2] : SLICE("-"));
-    } else if (call->argc % 2) {
-        local_fail(call, ERR_SYNTAX);
-        ok = false;
-    }
-    for (int i = 2; ok && call->argc > 3 && i < call->argc; i += 2)
-        ok = take_filter(call, call->argv[i], call->argv[i + 1], ask);
-    if (ok && ask->user && !access_has_user(call->client->clients, *ask->user))
-        ask_for_users(call, ask);
-    else if (ok)
-        ask_crew(call, ask, 0, call->client->thread->crew->count, kill_visit, answer_int);
-    else
+    ask->argv = slices_copy(call->argv, call->argc);
+    if (!client_filter_parse(&ask->filter, &context, ask->argv, call->argc, client_reply_begin(c))) {
+        client_reply_end(c);
         ask_free(ask);
+        return;
+    }
+    ask->whole = deferred_create(c, call->spec);
+    if (client_filter_unknown_user(&ask->filter, has_user, c->clients)) {
+        ask->wait.why = ACL_POLLER_CHANGED;
+        ask->wait.known = users_known;
+        acl_poller_refresh(c->clients, &ask->wait);
+    } else {
+        filter_all_threads(c->thread, ask);
+    }
 }
 
 /* --- PAUSE, UNPAUSE --- */
@@ -376,15 +270,11 @@ static bool pause_visit(void *member, struct crew_call *call) {
 
 void client_command_pause(struct local_call *call) {
     int64_t timeout_ms = 0;
-    bool writes_only = call->argc == 4 && slice_is(call->argv[3], "write");
+    bool writes_only = false;
     if (call->spec->id == CMD_CLIENT_PAUSE) {
-        if (call->argc > 4) {
-            local_fail(call,
-                       "ERR unknown subcommand or wrong number of arguments for 'pause'. Try CLIENT HELP.");
-            return;
-        }
-        if (call->argc == 4 && !writes_only && !slice_is(call->argv[3], "all")) {
-            local_fail(call, "ERR CLIENT PAUSE mode must be WRITE or ALL");
+        if (!client_parse_pause_mode(&writes_only, call->argv, call->argc,
+                                     client_reply_begin(call->client))) {
+            client_reply_end(call->client);
             return;
         }
         if (!num_parse_int64(call->argv[2].ptr, call->argv[2].len, &timeout_ms) ||
@@ -441,18 +331,9 @@ static bool unblock_visit(void *member, struct crew_call *call) {
 
 void client_command_unblock(struct local_call *call) {
     int64_t id;
-    bool with_error = call->argc == 4 && slice_is(call->argv[3], "error");
-    if (call->argc > 4) {
-        local_fail(call,
-                   "ERR unknown subcommand or wrong number of arguments for 'unblock'. Try CLIENT HELP.");
-        return;
-    }
-    if (call->argc == 4 && !with_error && !slice_is(call->argv[3], "timeout")) {
-        local_fail(call, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-        return;
-    }
-    if (!num_parse_int64(call->argv[2].ptr, call->argv[2].len, &id)) {
-        local_fail(call, ERR_INTEGER);
+    bool with_error;
+    if (!client_parse_unblock(&id, &with_error, call->argv, call->argc, client_reply_begin(call->client))) {
+        client_reply_end(call->client);
         return;
     }
     struct ask *ask = ask_new(call);

@@ -8,9 +8,8 @@ void client_command_info(struct local_call *call);
 void client_command_switch(struct local_call *call); /* NO-EVICT, NO-TOUCH */
 
 /* These reply by themselves (local.c: DEFERS). */
-void client_command_list(struct local_call *call);
-void client_command_kill(struct local_call *call);
-void client_command_pause(struct local_call *call); /* PAUSE, UNPAUSE */
+void client_command_filter(struct local_call *call); /* LIST, KILL */
+void client_command_pause(struct local_call *call);  /* PAUSE, UNPAUSE */
 void client_command_unblock(struct local_call *call);
 void client_command_reply(struct local_call *call);
 

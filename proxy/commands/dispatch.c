@@ -31,6 +31,7 @@
 #include "proxy/commands/copies.h"
 #include "proxy/commands/gather.h"
 #include "proxy/commands/heat.h"
+#include "proxy/commands/hotkeys.h"
 #include "proxy/commands/local.h"
 #include "proxy/commands/logs.h"
 #include "proxy/commands/publish.h"
@@ -264,15 +265,19 @@ static void route_all(const struct way *way) {
     }
     if (way->spec->id == CMD_DEBUG && route_debug(way)) return;
     if (logs_take(way->client, way->spec, way->argv, way->argc)) return;
-    bool counts = way->spec->parent == CMD_PUBSUB;
-    gather_all_shards(way->client, way->spec, multibulk(way, &room), counts ? publish_merge : NULL, NULL);
+    bool (*merge)(struct gather * g) = way->spec->parent == CMD_PUBSUB    ? publish_merge
+                                       : way->spec->id == CMD_HOTKEYS_GET ? hotkeys_merge
+                                                                          : NULL;
+    gather_all_shards(way->client, way->spec, multibulk(way, &room), merge, NULL);
     buf_deinit(&room);
 }
 
 /* To clients the proxy is one server, without cluster mode: libraries find out by this error. */
 static void refuse(const struct way *way) {
     char text[128];
-    if (way->spec->parent == CMD_CLUSTER || way->spec->id == CMD_ASKING) {
+    unsigned id = way->spec->id;
+    if (way->spec->parent == CMD_CLUSTER || id == CMD_ASKING || id == CMD_CLUSTERSCAN ||
+        id == CMD_TRIMSLOTS) {
         reply_error(way->client, "ERR This instance has cluster support disabled");
         return;
     }

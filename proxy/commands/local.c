@@ -6,6 +6,7 @@
 #include "common/base/num.h"
 #include "common/base/version.h"
 #include "common/commands/describe.h"
+#include "common/connection/client_args.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/subscriptions.h"
 #include "proxy/clients/tracking.h"
@@ -72,7 +73,7 @@ static void local_reset(struct local_call *call) {
     access_reset_client(c);
     c->flags &= ~(uint32_t)(CLIENT_MUTE | CLIENT_SKIPS | CLIENT_NO_EVICT | CLIENT_NO_TOUCH);
     monitor_leave(c);
-    login_set_word(&c->name, SLICE(""));
+    client_name_set(&c->names, SLICE(""));
     resp_simple(call->reply, "RESET");
 }
 
@@ -92,35 +93,20 @@ static void local_client_id(struct local_call *call) {
 }
 
 static void local_client_getname(struct local_call *call) {
-    if (call->client->name)
-        resp_bulk_cstr(call->reply, call->client->name);
-    else
-        resp_null(call->reply);
+    client_run_getname(&call->client->names, call->reply);
 }
 
 static void local_client_setname(struct local_call *call) {
-    if (!login_name_ok(call->argv[2])) {
-        resp_error(call->reply, LOGIN_NAME_ERROR);
-        return;
-    }
-    login_set_word(&call->client->name, call->argv[2]);
-    resp_ok(call->reply);
+    client_run_setname(&call->client->names, call->argv, call->reply);
 }
 
 static void local_client_setinfo(struct local_call *call) {
-    static const char *const words[] = {"lib-name", "lib-ver"};
-    for (unsigned i = 0; i < 2; i++) {
-        if (!slice_is(call->argv[2], words[i])) continue;
-        if (!login_name_ok(call->argv[3])) {
-            resp_errorf(call->reply, "ERR %s cannot contain spaces, newlines or special characters.",
-                        words[i]);
-            return;
-        }
-        login_set_word(i ? &call->client->lib_ver : &call->client->lib_name, call->argv[3]);
-        resp_ok(call->reply);
-        return;
-    }
-    resp_errorf(call->reply, "ERR Unrecognized option '%.*s'", (int)call->argv[2].len, call->argv[2].ptr);
+    client_run_setinfo(&call->client->names, call->argv, call->reply);
+}
+
+/* The proxy follows failovers itself, so it never has to redirect a client. */
+static void local_client_capa(struct local_call *call) {
+    client_run_capa(&call->client->flags, CLIENT_REDIRECTS, call->argv, call->argc, call->reply);
 }
 
 /* --- what is the same everywhere --- */
@@ -215,6 +201,7 @@ static const struct local_entry {
     {CMD_CLIENT_GETNAME, 0, local_client_getname},
     {CMD_CLIENT_SETNAME, 0, local_client_setname},
     {CMD_CLIENT_SETINFO, 0, local_client_setinfo},
+    {CMD_CLIENT_CAPA, 0, local_client_capa},
     {CMD_TIME, WAITS, local_time},
     {CMD_COMMAND, 0, local_command},
     {CMD_COMMAND_COUNT, 0, local_command_count},
@@ -230,8 +217,8 @@ static const struct local_entry {
     {CMD_MEMORY_MALLOC_STATS, 0, local_memory_malloc_stats},
     {CMD_MEMORY_STATS, DEFERS, process_memory_stats},
     {CMD_CLIENT_INFO, 0, client_command_info},
-    {CMD_CLIENT_LIST, DEFERS, client_command_list},
-    {CMD_CLIENT_KILL, DEFERS, client_command_kill},
+    {CMD_CLIENT_LIST, DEFERS, client_command_filter},
+    {CMD_CLIENT_KILL, DEFERS, client_command_filter},
     {CMD_CLIENT_PAUSE, DEFERS, client_command_pause},
     {CMD_CLIENT_UNPAUSE, DEFERS, client_command_pause},
     {CMD_CLIENT_UNBLOCK, DEFERS, client_command_unblock},

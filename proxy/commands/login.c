@@ -2,13 +2,10 @@
  * the table has been refreshed. Only the last attempt replies with an error and is logged. */
 #include "proxy/commands/login.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
-#include "common/base/version.h"
+#include "common/connection/login.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
-
-#define WRONG_PASSWORD "WRONGPASS invalid username-password pair or user is disabled."
 
 /* One attempt at AUTH or HELLO. */
 struct login {
@@ -36,83 +33,28 @@ static bool log_in(const struct login *l, struct slice name, struct slice passwo
 }
 
 static bool auth(const struct login *l, struct resp_writer *w) {
+    struct login_args args;
     bool undecided = false;
-    if (l->argc > 3) return refuse(w, "ERR syntax error");
-    if (l->argc == 2 && access_needs_no_password(l->client))
-        return refuse(w, "ERR AUTH <password> called without any password configured for the default user. "
-                         "Are you sure your configuration is correct?");
-    struct slice name = l->argc == 3 ? l->argv[1] : SLICE("default");
-    if (log_in(l, name, l->argv[l->argc - 1], &undecided))
-        resp_ok(w);
-    else if (!undecided)
-        resp_error(w, WRONG_PASSWORD);
-    return !undecided;
-}
-
-/* --- HELLO [protover [AUTH user password] [SETNAME name]] --- */
-
-struct hello_args {
-    int64_t proto;
-    const struct slice *name, *password, *client_name; /* NULL: not given */
-};
-
-static bool reply_hello(const struct client *c, struct resp_writer *w) {
-    resp_map(w, 7);
-    resp_bulk_cstr(w, "server");
-    resp_bulk_cstr(w, "redis");
-    resp_bulk_cstr(w, "version");
-    resp_bulk_cstr(w, version_announced());
-    resp_bulk_cstr(w, "proto");
-    resp_int(w, w->proto);
-    resp_bulk_cstr(w, "id");
-    resp_int(w, (int64_t)c->id);
-    resp_bulk_cstr(w, "mode");
-    resp_bulk_cstr(w, "standalone");
-    resp_bulk_cstr(w, "role");
-    resp_bulk_cstr(w, "master");
-    resp_bulk_cstr(w, "modules");
-    resp_array(w, 0);
-    return true;
-}
-
-/* Returns false after replying with an error. */
-static bool parse_hello(const struct login *l, struct hello_args *g, struct resp_writer *w) {
-    const struct slice *argv = l->argv;
-    if (l->argc > 1 && !num_parse_int64(argv[1].ptr, argv[1].len, &g->proto))
-        return !refuse(w, "ERR Protocol version is not an integer or out of range");
-    if (g->proto < 2 || g->proto > 3) return !refuse(w, "NOPROTO unsupported protocol version");
-    if (g->proto == 3 && servers_refuse_resp3(l->client->servers))
-        return !refuse(w, "NOPROTO unsupported protocol version: HELLO is an unknown command to the servers");
-    for (int i = 2; i < l->argc; i++) {
-        if (slice_is(argv[i], "AUTH") && i + 2 < l->argc) {
-            g->name = &argv[i + 1];
-            g->password = &argv[i + 2];
-            i += 2;
-        } else if (slice_is(argv[i], "SETNAME") && i + 1 < l->argc) {
-            g->client_name = &argv[++i];
-            if (!login_name_ok(*g->client_name)) return !refuse(w, LOGIN_NAME_ERROR);
-        } else {
-            resp_errorf(w, "ERR Syntax error in HELLO option '%.*s'", slice_shown(argv[i]), argv[i].ptr);
-            return false;
-        }
-    }
+    if (!auth_parse(&args, l->argv, l->argc, access_needs_no_password(l->client), w)) return true;
+    if (!log_in(l, args.user, args.password, &undecided)) return !undecided && refuse(w, ERR_WRONG_PASSWORD);
+    resp_ok(w);
     return true;
 }
 
 static bool hello(const struct login *l, struct resp_writer *w) {
     struct client *c = l->client;
-    struct hello_args g = {.proto = c->out.writer.proto};
+    struct login_args args;
     bool undecided = false;
-    if (!parse_hello(l, &g, w)) return true;
-    if (g.name && !log_in(l, *g.name, *g.password, &undecided))
-        return !undecided && refuse(w, WRONG_PASSWORD);
-    if (client_needs_auth(c))
-        return refuse(w, "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
-                         "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and "
-                         "select the RESP protocol version at the same time");
-    if (g.client_name) login_set_word(&c->name, *g.client_name);
-    c->out.writer.proto = w->proto = (uint8_t)g.proto;
-    return reply_hello(c, w);
+    if (!hello_parse(&args, l->argv, l->argc, w)) return true;
+    if (args.proto == 3 && servers_refuse_resp3(c->servers))
+        return refuse(w, "NOPROTO unsupported protocol version: HELLO is an unknown command to the servers");
+    if (args.has_login && !log_in(l, args.user, args.password, &undecided))
+        return !undecided && refuse(w, ERR_WRONG_PASSWORD);
+    if (client_needs_auth(c)) return refuse(w, ERR_HELLO_NEEDS_AUTH);
+    if (args.has_name) client_name_set(&c->names, args.name);
+    c->out.writer.proto = w->proto = args.proto;
+    hello_reply(w, c->id, "standalone", "master");
+    return true;
 }
 
 /* --- retrying after a refresh of the user table --- */
@@ -170,17 +112,4 @@ void login_auth(struct local_call *call) {
 
 void login_hello(struct local_call *call) {
     run_login(call, hello);
-}
-
-/* --- client names --- */
-
-bool login_name_ok(struct slice name) {
-    for (size_t i = 0; i < name.len; i++)
-        if (name.ptr[i] < '!' || name.ptr[i] > '~') return false;
-    return true;
-}
-
-void login_set_word(char **word, struct slice value) {
-    mem_free(*word);
-    *word = value.len ? mem_strndup(value.ptr, value.len) : NULL;
 }

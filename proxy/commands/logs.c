@@ -1,6 +1,7 @@
 /* Every entry has its time in a place of its own; by that the entries of all shards are put in order.
  *
  *      SLOWLOG GET      [id, time, …]               newest first, as many as were asked for
+ *      COMMANDLOG GET   the same
  *      LATENCY HISTORY  [time, ms]                  oldest first
  *      LATENCY LATEST   [event, time, latest, max]  one for each event: the newest, with the greatest maximum
  */
@@ -126,7 +127,7 @@ static bool merge(struct gather *g) {
 bool logs_take(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
     int64_t most = -1; /* all */
     struct buf text = {0};
-    if (spec->id == CMD_SLOWLOG_GET) {
+    if (spec->id == CMD_SLOWLOG_GET || spec->id == CMD_COMMANDLOG_GET) {
         most = SLOWLOG_COUNT;
         if (argc > 2 && !num_parse_int64(argv[2].ptr, argv[2].len, &most))
             most = 0; /* refused by the servers */

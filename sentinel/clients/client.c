@@ -55,9 +55,7 @@ static void on_closed(struct io_stream *s) {
     buf_deinit(&c->in);
     buf_deinit(&c->channels);
     buf_deinit(&c->patterns);
-    mem_free(c->name);
-    mem_free(c->lib_name);
-    mem_free(c->lib_version);
+    client_names_deinit(&c->names);
     mem_free_sized(c, sizeof(*c));
 }
 
@@ -180,21 +178,44 @@ struct client *client_open(struct clients *cs, int socket, struct io_tls_context
     return c;
 }
 
-void client_describe(const struct client *c, struct buf *out) {
-    char peer[IO_ADDR_TEXT_MAX] = "?:0", local[IO_ADDR_TEXT_MAX] = "?:0";
-    int64_t now_us = io_now_us(c->clients->io);
+static const char *addr_text(const struct client *c, bool peer, char *out) {
     struct io_addr addr;
-    if (io_stream_peer(&c->stream, &addr)) io_addr_text(&addr, peer);
-    if (io_stream_local(&c->stream, &addr)) io_addr_text(&addr, local);
+    bool known = peer ? io_stream_peer(&c->stream, &addr) : io_stream_local(&c->stream, &addr);
+    return known ? io_addr_text(&addr, out) : "?:0";
+}
+
+static const char *flags_text(const struct client *c) {
+    return client_is_subscribed(c) ? "P" : "N";
+}
+
+bool client_matches(const struct client *c, const struct client_filter *f) {
+    char peer[IO_ADDR_TEXT_MAX], local[IO_ADDR_TEXT_MAX];
+    int64_t now_us = io_now_us(c->clients->io);
+    struct client_facts facts = {.id = c->id,
+                                 .kind = client_is_subscribed(c) ? KIND_PUBSUB : KIND_NORMAL,
+                                 .age_s = (now_us - c->since_us) / 1000000,
+                                 .idle_s = (now_us - c->active_us) / 1000000,
+                                 .user = c->user->name,
+                                 .names = &c->names,
+                                 .redirects = c->flags & CLIENT_REDIRECTS,
+                                 .addr = f->needs_text ? addr_text(c, true, peer) : NULL,
+                                 .laddr = f->needs_text ? addr_text(c, false, local) : NULL,
+                                 .flags = flags_text(c)};
+    return client_filter_matches(f, &facts);
+}
+
+void client_describe(const struct client *c, struct buf *out) {
+    char peer[IO_ADDR_TEXT_MAX], local[IO_ADDR_TEXT_MAX];
+    int64_t now_us = io_now_us(c->clients->io);
     buf_printf(
         out,
         "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=%s db=0 sub=%u psub=%u ssub=0 "
         "multi=-1 qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=0 obl=0 oll=0 omem=%llu events=r cmd=%s "
         "user=%s redir=-1 resp=%d lib-name=%s lib-ver=%s",
-        (unsigned long long)c->id, peer, local, io_stream_fd(&c->stream), c->name ? c->name : "",
+        (unsigned long long)c->id, addr_text(c, true, peer), addr_text(c, false, local),
+        io_stream_fd(&c->stream), client_name_text(c->names.name),
         (long long)(now_us - c->since_us) / 1000000, (long long)(now_us - c->active_us) / 1000000,
-        client_is_subscribed(c) ? "P" : "N", c->channel_count, c->pattern_count, c->in.len,
-        c->in.cap - c->in.len, (unsigned long long)outlet_waiting(&c->out), c->last[0] ? c->last : "NULL",
-        c->user->name, c->out.writer.proto, c->lib_name ? c->lib_name : "",
-        c->lib_version ? c->lib_version : "");
+        flags_text(c), c->channel_count, c->pattern_count, c->in.len, c->in.cap - c->in.len,
+        (unsigned long long)outlet_waiting(&c->out), c->last[0] ? c->last : "NULL", c->user->name,
+        c->out.writer.proto, client_name_text(c->names.lib_name), client_name_text(c->names.lib_ver));
 }

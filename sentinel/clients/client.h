@@ -12,6 +12,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/conf/conf.h"
+#include "common/connection/client_filter.h"
 #include "common/net/outlet.h"
 #include "common/net/tls.h"
 #include "common/resp/resp_parser.h"
@@ -27,6 +28,7 @@ enum client_flag {
     CLIENT_IS_PEER = 1 << 6,    /* another sentinel; exempt from the idle timeout */
     CLIENT_BLOCKED = 1 << 7,    /* waits for the reply to one command; no further command runs meanwhile */
     CLIENT_RUNNING = 1 << 8,    /* one of its commands is on the call stack */
+    CLIENT_REDIRECTS = 1 << 9,  /* has sent CLIENT CAPA redirect; only filters look at it */
 };
 
 struct client {
@@ -40,8 +42,8 @@ struct client {
     struct resp_parser parser;
     uint64_t id; /* never 0 and never reused, so a pending change can refer to a client that may close */
     const struct acl_user *user;
-    char *name, *lib_name, *lib_version; /* owned; NULL: none */
-    struct buf channels, patterns;       /* subscriptions, each name ended by a zero byte */
+    struct client_names names;
+    struct buf channels, patterns; /* subscriptions, each name ended by a zero byte */
     unsigned channel_count, pattern_count;
     int64_t since_us, active_us;
     char last[40]; /* name of the last command */
@@ -148,5 +150,7 @@ static inline bool client_is_subscribed(const struct client *c) {
 
 /* Appends the client's line of CLIENT LIST ("id=3 addr=127.0.0.1:52555 …"), without a newline. */
 void client_describe(const struct client *c, struct buf *out);
+/* Whether the client passes the filter of CLIENT LIST or CLIENT KILL. */
+bool client_matches(const struct client *c, const struct client_filter *f);
 
 #endif

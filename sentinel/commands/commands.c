@@ -6,8 +6,8 @@
 #include "sentinel/commands/commands.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/base/version.h"
 #include "common/commands/describe.h"
+#include "common/connection/login.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/members/invitation.h"
 #include <stdio.h>
@@ -63,7 +63,7 @@ static void cmd_role(struct call *call) {
 }
 
 static void cmd_shutdown(struct call *call) {
-    static const char *const words[] = {"nosave", "save", "now", "force", "abort"};
+    static const char *const words[] = {"nosave", "save", "now", "force", "abort", "safe", "failover"};
     for (int i = 1; i < call->argc; i++) {
         bool known = false;
         for (unsigned k = 0; k < sizeof(words) / sizeof(words[0]); k++)
@@ -80,93 +80,31 @@ static void cmd_shutdown(struct call *call) {
 
 /* --- AUTH, HELLO --- */
 
-static bool authenticate(struct call *call, struct slice user, struct slice password) {
-    if (client_authenticate(call->client, call->argv[0], user, password)) return true;
-    resp_error(call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
+static bool authenticate(struct call *call, const struct login_args *args) {
+    if (client_authenticate(call->client, call->argv[0], args->user, args->password)) return true;
+    resp_error(call->reply, ERR_WRONG_PASSWORD);
     return false;
 }
 
 static void cmd_auth(struct call *call) {
-    if (call->argc > 3)
-        resp_error(call->reply, ERR_SYNTAX);
-    else if (call->argc == 2 && call->client->clients->users->first->any_password)
-        resp_error(call->reply,
-                   "ERR AUTH <password> called without any password configured for the default user. Are "
-                   "you sure your configuration is correct?");
-    else if (authenticate(call, call->argc == 3 ? call->argv[1] : SLICE("default"),
-                          call->argv[call->argc - 1]))
+    struct login_args args;
+    bool no_password = call->client->clients->users->first->any_password;
+    if (auth_parse(&args, call->argv, call->argc, no_password, call->reply) && authenticate(call, &args))
         resp_ok(call->reply);
 }
 
-static void set_text(char **field, struct slice text) {
-    mem_free(*field);
-    *field = text.len ? mem_strndup(text.ptr, text.len) : NULL;
-}
-
-static bool is_printable(struct slice text) {
-    for (size_t i = 0; i < text.len; i++)
-        if (text.ptr[i] < '!' || text.ptr[i] > '~') return false;
-    return true;
-}
-
-static void reply_hello(struct call *call) {
-    struct resp_writer *w = call->reply;
-    resp_map(w, 7);
-    resp_bulk_cstr(w, "server");
-    resp_bulk_cstr(w, "redis");
-    resp_bulk_cstr(w, "version");
-    resp_bulk_cstr(w, version_announced());
-    resp_bulk_cstr(w, "proto");
-    resp_int(w, w->proto);
-    resp_bulk_cstr(w, "id");
-    resp_int(w, (int64_t)call->client->id);
-    resp_bulk_cstr(w, "mode");
-    resp_bulk_cstr(w, "sentinel");
-    resp_bulk_cstr(w, "role");
-    resp_bulk_cstr(w, "sentinel");
-    resp_bulk_cstr(w, "modules");
-    resp_array(w, 0);
-}
-
 static void cmd_hello(struct call *call) {
-    int64_t proto = call->reply->proto;
-    struct slice name = {0};
-    int at = 1;
-    if (call->argc > 1 &&
-        (!num_parse_int64(call->argv[1].ptr, call->argv[1].len, &proto) || proto < 2 || proto > 3)) {
-        resp_error(call->reply,
-                   call->argv[1].len && call->argv[1].ptr[0] >= '0' && call->argv[1].ptr[0] <= '9'
-                       ? "NOPROTO unsupported protocol version"
-                       : "ERR Protocol version is not an integer or out of range");
+    struct client *c = call->client;
+    struct login_args args;
+    if (!hello_parse(&args, call->argv, call->argc, call->reply)) return;
+    if (args.has_login && !authenticate(call, &args)) return;
+    if (!(c->flags & CLIENT_AUTHENTICATED)) {
+        resp_error(call->reply, ERR_HELLO_NEEDS_AUTH);
         return;
     }
-    for (at = 2; at < call->argc; at++) {
-        int more = call->argc - at - 1;
-        if (slice_is(call->argv[at], "AUTH") && more >= 2) {
-            if (!authenticate(call, call->argv[at + 1], call->argv[at + 2])) return;
-            at += 2;
-        } else if (slice_is(call->argv[at], "SETNAME") && more >= 1) {
-            name = call->argv[++at];
-        } else {
-            resp_errorf(call->reply, "ERR Syntax error in HELLO option '%.*s'", slice_shown(call->argv[at]),
-                        call->argv[at].ptr);
-            return;
-        }
-    }
-    if (!(call->client->flags & CLIENT_AUTHENTICATED)) {
-        resp_error(call->reply,
-                   "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
-                   "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and "
-                   "select the RESP protocol version at the same time");
-        return;
-    }
-    if (name.ptr && !is_printable(name)) {
-        resp_error(call->reply, "ERR Client names cannot contain spaces, newlines or special characters.");
-        return;
-    }
-    if (name.ptr) set_text(&call->client->name, name);
-    call->reply->proto = (uint8_t)proto;
-    reply_hello(call);
+    if (args.has_name) client_name_set(&c->names, args.name);
+    call->reply->proto = args.proto;
+    hello_reply(call->reply, c->id, "sentinel", "sentinel");
 }
 
 /* --- subscriptions --- */
@@ -329,7 +267,7 @@ static const unsigned subcommands[] = {
     CMD_COMMAND_COUNT,  CMD_COMMAND_DOCS,   CMD_COMMAND_INFO,   CMD_COMMAND_LIST,    CMD_COMMAND_HELP,
     CMD_ACL_CAT,        CMD_ACL_DELUSER,    CMD_ACL_DRYRUN,     CMD_ACL_GENPASS,     CMD_ACL_GETUSER,
     CMD_ACL_HELP,       CMD_ACL_LIST,       CMD_ACL_LOAD,       CMD_ACL_LOG,         CMD_ACL_SAVE,
-    CMD_ACL_SETUSER,    CMD_ACL_USERS,      CMD_ACL_WHOAMI};
+    CMD_ACL_SETUSER,    CMD_ACL_USERS,      CMD_ACL_WHOAMI,     CMD_CLIENT_CAPA};
 
 static bool may_in_subscription(unsigned id) {
     return id == CMD_PING || id == CMD_QUIT || id == CMD_RESET || id == CMD_SUBSCRIBE ||

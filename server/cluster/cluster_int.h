@@ -94,6 +94,19 @@ void cmd_cluster_keyslot(struct call *call);
 void cmd_cluster_countkeysinslot(struct call *call);
 void cmd_cluster_getkeysinslot(struct call *call);
 void cmd_cluster_slot_stats(struct call *call);
+/* False if argv[arg] is no slot: the error was replied. */
+bool cluster_slot_argument(struct call *call, int arg, int64_t *slot);
+
+/* --- cluster_scan.c --- */
+void cmd_clusterscan(struct call *call);
+/* The first cursor of a CLUSTERSCAN belongs to no slot. */
+static inline bool cluster_scan_starts(const struct slice *argv) {
+    return slice_eq(argv[1], SLICE("0"));
+}
+
+/* --- flush_slots.c --- */
+void cmd_cluster_flushslot(struct call *call);
+void cmd_trimslots(struct call *call);
 
 /* False when slots are off: the error was replied. */
 bool cluster_is_on(struct call *call);

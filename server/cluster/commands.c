@@ -20,15 +20,14 @@ static void cmd_asking(struct call *call) {
     if (cluster_is_on(call)) resp_ok(call->reply); /* no slot is ever half here: nothing changes */
 }
 
-/* The proxy also uses these two without cluster mode (server/guard/readiness.c). */
+/* Without cluster mode these two matter to the proxy (server/guard/readiness.c) and after CLIENT CAPA
+ * redirect. */
 static void cmd_readonly(struct call *call) {
-    if (!(call->session->flags & SESSION_PROXY) && !cluster_is_on(call)) return;
     call->session->flags |= SESSION_READONLY;
     resp_ok(call->reply);
 }
 
 static void cmd_readwrite(struct call *call) {
-    if (!(call->session->flags & SESSION_PROXY) && !cluster_is_on(call)) return;
     call->session->flags &= ~(uint32_t)SESSION_READONLY;
     resp_ok(call->reply);
 }
@@ -159,6 +158,9 @@ const struct command_binding cluster_bindings[] = {
     {CMD_CLUSTER_KEYSLOT, cmd_cluster_keyslot},
     {CMD_CLUSTER_COUNTKEYSINSLOT, cmd_cluster_countkeysinslot},
     {CMD_CLUSTER_GETKEYSINSLOT, cmd_cluster_getkeysinslot},
+    {CMD_CLUSTERSCAN, cmd_clusterscan},
+    {CMD_CLUSTER_FLUSHSLOT, cmd_cluster_flushslot},
+    {CMD_TRIMSLOTS, cmd_trimslots},
     {CMD_CLUSTER_SLOT_STATS, cmd_cluster_slot_stats},
     {CMD_CLUSTER_HELP, cmd_cluster_help},
     {CMD_CLUSTER_ADDSLOTS, cmd_cluster_edit_slots},

@@ -42,6 +42,7 @@ static bool may_have_keys(const struct command_spec *spec) {
 static const char *take_command(const struct cluster *c, const struct command_spec *spec,
                                 const struct slice *argv, int argc, int *slot) {
     int at = command_key_single(spec);
+    if (unlikely(spec->id == CMD_CLUSTERSCAN) && cluster_scan_starts(argv)) return NULL;
     if (likely(at > 0)) return take_key(c, argv[at], slot);
     if (!may_have_keys(spec)) return NULL;
     const char *error = NULL;

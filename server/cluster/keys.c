@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 void cmd_cluster_keyslot(struct call *call) {
-    if (cluster_is_on(call)) resp_int(call->reply, slots_of_key(call->argv[2]));
+    resp_int(call->reply, slots_of_key(call->argv[2]));
 }
 
 void cmd_cluster_countkeysinslot(struct call *call) {
@@ -82,7 +82,7 @@ static void reply_stats(struct call *call, const struct slot_stat *stats, size_t
     }
 }
 
-static bool slot_argument(struct call *call, int arg, int64_t *slot) {
+bool cluster_slot_argument(struct call *call, int arg, int64_t *slot) {
     return call_int64_range(call, arg, 0, SLOTS_COUNT - 1, slot, "ERR Invalid or out of range slot");
 }
 
@@ -92,7 +92,7 @@ static void reply_range(struct call *call) {
         resp_error(call->reply, ERR_SYNTAX);
         return;
     }
-    if (!slot_argument(call, 3, &first) || !slot_argument(call, 4, &last)) return;
+    if (!cluster_slot_argument(call, 3, &first) || !cluster_slot_argument(call, 4, &last)) return;
     if (first > last) {
         resp_errorf(call->reply, "ERR Start slot number %d is greater than end slot number %d", (int)first,
                     (int)last);

@@ -3,11 +3,11 @@
  * KEYS over many keys would hold everybody up, so it runs as a task: a bucket or two per slice, replies
  * gathered in a writer of its own, the answer when all is seen. The table is pinned meanwhile (it may grow,
  * not shrink), so no key is met twice. Inside EXEC, and for few keys, it runs to completion. */
+#include "server/commands/scan.h"
 #include "commands/command_ids.h"
 #include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "server/commands/families.h"
-#include "server/commands/scan_options.h"
 #include "server/keyspace/keys.h"
 #include "server/keyspace/task.h"
 #include "server/types/value.h"
@@ -17,13 +17,8 @@
 
 /* --- SCAN --- */
 
-struct found {
-    struct entry **entries; /* owned */
-    size_t count, cap;
-};
-
 static void find(void *arg, void *item) {
-    struct found *f = arg;
+    struct scan_found *f = arg;
     if (f->count == f->cap) {
         f->cap = f->cap ? f->cap * 2 : 32;
         f->entries = mem_realloc(f->entries, f->cap * sizeof(*f->entries));
@@ -36,30 +31,37 @@ static bool wanted(const struct scan_options *options, const struct entry *e, in
     return !entry_due(e, now_ms) && scan_matches(options, entry_key(e));
 }
 
+uint64_t scan_find_keys(struct call *call, const struct scan_options *options, uint64_t cursor,
+                        unsigned end_slot, struct scan_found *found) {
+    size_t steps =
+        options->count < SIZE_MAX / SCAN_BUCKETS_EACH ? options->count * SCAN_BUCKETS_EACH : SIZE_MAX;
+    *found = (struct scan_found){0};
+    do {
+        cursor = database_scan(call->db, cursor, find, found);
+    } while (cursor && cursor % SLOTS_COUNT < end_slot && found->count < options->count && --steps);
+    return cursor;
+}
+
+void scan_answer_keys(struct call *call, const struct scan_options *options, struct scan_found *found) {
+    size_t matches = 0;
+    for (size_t i = 0; i < found->count; i++)
+        matches += wanted(options, found->entries[i], call->now_ms);
+    resp_array(call->reply, matches);
+    for (size_t i = 0; i < found->count; i++)
+        if (wanted(options, found->entries[i], call->now_ms))
+            resp_bulk_slice(call->reply, entry_key(found->entries[i]));
+    for (size_t i = 0; i < found->count; i++)
+        key_met_due(call, found->entries[i]);
+    mem_free(found->entries);
+}
+
 static void cmd_scan(struct call *call) {
     uint64_t cursor;
     struct scan_options options;
+    struct scan_found found;
     if (!scan_parse_cursor(call, 1, &cursor) || !scan_parse_options(call, 2, &options)) return;
-
-    struct found f = {0};
-    size_t steps =
-        options.count < SIZE_MAX / SCAN_BUCKETS_EACH ? options.count * SCAN_BUCKETS_EACH : SIZE_MAX;
-    do {
-        cursor = database_scan(call->db, cursor, find, &f);
-    } while (cursor && f.count < options.count && --steps);
-
-    size_t matches = 0;
-    for (size_t i = 0; i < f.count; i++)
-        matches += wanted(&options, f.entries[i], call->now_ms);
-    resp_array(call->reply, 2);
-    resp_bulkf(call->reply, "%llu", (unsigned long long)cursor);
-    resp_array(call->reply, matches);
-    for (size_t i = 0; i < f.count; i++)
-        if (wanted(&options, f.entries[i], call->now_ms))
-            resp_bulk_slice(call->reply, entry_key(f.entries[i]));
-    for (size_t i = 0; i < f.count; i++)
-        key_met_due(call, f.entries[i]);
-    mem_free(f.entries);
+    scan_answer_cursor(call, scan_find_keys(call, &options, cursor, SLOTS_COUNT, &found));
+    scan_answer_keys(call, &options, &found);
 }
 
 /* --- KEYS --- */

@@ -52,7 +52,8 @@ bool scan_parse_options(struct call *call, int arg, struct scan_options *out) {
             out->pattern = call->argv[arg + 1];
             /* a lone star is no filter */
             if (slice_eq(out->pattern, SLICE("*"))) out->pattern = (struct slice){NULL, 0};
-        } else if (has_value && call->spec->id == CMD_SCAN && slice_is(name, "type")) {
+        } else if (has_value && (call->spec->id == CMD_SCAN || call->spec->id == CMD_CLUSTERSCAN) &&
+                   slice_is(name, "type")) {
             out->type = call->argv[arg + 1];
         } else if ((call->spec->id == CMD_HSCAN && slice_is(name, "novalues")) ||
                    (call->spec->id == CMD_ZSCAN && slice_is(name, "noscores"))) {

@@ -72,6 +72,7 @@ static void answer_unserved(struct exec *x, struct blocked_state *state, const c
         block_reply_timeout(s, &(struct block){.null_array = state->null_array,
                                                .timed_out = state->timed_out,
                                                .owner = state->owner});
+    call.reply_bytes = resp_writer_bytes(call.reply) - mark.sealed_bytes - mark.offset;
     exec_count(x, &call, state->cycles, call.reply->error_count != errors_before);
     answered(x, s, is_silent(state), mark);
 }

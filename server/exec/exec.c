@@ -24,6 +24,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     x->names = command_names_changed(&conf->names) ? &conf->names : NULL;
     x->us_per_cycle = 1 / clock_cycles_per_us();
     x->cycles_per_us = (uint64_t)clock_cycles_per_us();
+    x->request_limit = x->reply_limit = UINT64_MAX;
     map_init(&x->errors, rng_next(&ks->rng));
     commit_gate_init(&x->gate);
     durability_init(&x->durability, ks);
@@ -71,6 +72,10 @@ void exec_add_observer(struct exec *x, const struct exec_observer *observer) {
     x->observers[x->observer_count++] = observer;
 }
 
+void exec_set_size_observer(struct exec *x, const struct exec_size_observer *observer) {
+    x->size_observer = observer;
+}
+
 struct commit_gate *exec_commit_gate(struct exec *x) {
     return &x->gate;
 }
@@ -91,6 +96,10 @@ void exec_look_at_switches(struct exec *x) {
     x->gates_closed = x->pause.active || hold_active(x);
     x->observed_before = false;
     x->observed_cycles = UINT64_MAX;
+    if (x->size_observer) {
+        x->request_limit = (uint64_t)*x->size_observer->request_limit;
+        x->reply_limit = (uint64_t)*x->size_observer->reply_limit;
+    }
     for (unsigned i = 0; i < x->gate_count; i++)
         x->gates_closed |= x->gates[i]->active(x->gates[i]->owner);
     for (unsigned i = 0; i < x->observer_count; i++) {
@@ -189,8 +198,9 @@ static void tell_before(struct exec *x, const struct call *call) {
             x->observers[i]->before(x->observers[i]->owner, call);
 }
 
-static void tell_after(struct exec *x, const struct call *call, uint64_t cycles) {
-    int64_t took_us = (int64_t)((double)cycles * x->us_per_cycle);
+static void tell_after(struct exec *x, struct call *call, uint64_t cycles) {
+    call->took_ns = (uint64_t)((double)cycles * x->us_per_cycle * 1000);
+    int64_t took_us = (int64_t)(call->took_ns / 1000);
     for (unsigned i = 0; i < x->observer_count; i++) {
         const struct exec_observer *o = x->observers[i];
         if (!o->active(o->owner) || o->after == NULL) continue;
@@ -236,12 +246,21 @@ void exec_count(struct exec *x, struct call *call, uint64_t took, bool failed) {
     count(x, call, took, failed);
 }
 
+/* An upper bound of call_request_bytes that costs one addition per argument. */
+static inline size_t request_bytes_at_most(const struct call *call) {
+    size_t bytes = 16 * ((size_t)call->argc + 1);
+    for (int i = 0; i < call->argc; i++)
+        bytes += call->argv[i].len;
+    return bytes;
+}
+
 static inline __attribute__((always_inline)) void run(struct exec *x, struct call *call) {
     unsigned id = call->spec->id;
     struct keyspace *ks = x->keyspace;
     uint32_t errors_before = call->reply->error_count;
     uint64_t counted_before = x->totals.error_replies;
     uint64_t journal_before = ks->unit.journal_position, stream_before = ks->unit.stream_position;
+    size_t output_before = resp_writer_bytes(call->reply);
     command_handler *handler = x->handlers[id].run;
 
     if (unlikely(x->observed_before) && !(call->flags & CALL_AGAIN)) tell_before(x, call);
@@ -273,7 +292,11 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
         x->stats[call->spec->id].failed += call->flags & CALL_COUNTED ? 1 : 0;
         failed = false;
     }
+    size_t output = resp_writer_bytes(call->reply); /* less than before if some was sent while it yielded */
+    call->reply_bytes = output > output_before ? output - output_before : 0;
     count(x, call, took, failed);
+    if (unlikely(call->reply_bytes >= x->reply_limit || request_bytes_at_most(call) > x->request_limit))
+        x->size_observer->large(x->size_observer->owner, call);
 }
 
 void exec_run(struct exec *x, struct call *call) {
@@ -315,6 +338,7 @@ static void refuse_as(struct exec *x, struct call *call, const char *error, bool
         else
             resp_errorf(call->reply, "EXECABORT Transaction discarded because of: %s",
                         error + (plain ? 4 : 0));
+        call->reply_bytes = 0;
         tell_after(x, call, 0); /* who saw its MULTI sees that it is over */
     } else {
         if (s->flags & SESSION_MULTI) s->flags |= SESSION_DIRTY_EXEC;
@@ -496,6 +520,15 @@ static void ask_for_flags(const struct exec *x, struct call *call) {
         call->command_flags = x->script_flags(x->script_flags_owner, call);
 }
 
+/* In import mode, the source decides which keys exist, as a primary does for its replica. */
+static __attribute__((noinline)) void run_for_import(struct exec *x, struct call *call) {
+    struct keyspace *ks = x->keyspace;
+    bool expires = ks->expire_on_access && keyspace_imports(ks);
+    if (expires) ks->expire_on_access = false;
+    exec_run(x, call);
+    if (expires) ks->expire_on_access = true;
+}
+
 static void dispatch(struct exec *x, struct call *call) {
     if (unlikely(call->spec == NULL)) {
         call->session->last_command = NULL;
@@ -523,6 +556,10 @@ static void dispatch(struct exec *x, struct call *call) {
         if (queued_in_multi(call)) {
             multi_queue(call);
             resp_simple(call->reply, "QUEUED");
+            return;
+        }
+        if (unlikely(call->session->flags & SESSION_IMPORTS)) {
+            run_for_import(x, call);
             return;
         }
     }

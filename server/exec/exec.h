@@ -195,6 +195,18 @@ struct exec_observer {
 };
 void exec_add_observer(struct exec *x, const struct exec_observer *observer); /* borrowed for good */
 
+/* --- large requests and replies: the command log --- */
+
+/* `large` is called after a command whose reply reaches its limit, or whose request may. The limits are in
+ * bytes (negative: none), borrowed, and read when an observer's `active` is. */
+struct exec_size_observer {
+    void *owner;
+    const int64_t *request_limit, *reply_limit;
+    void (*large)(void *owner, const struct call *call);
+};
+void exec_set_size_observer(struct exec *x,
+                            const struct exec_size_observer *observer); /* borrowed for good */
+
 /* --- a sample of the executed commands: hot keys --- */
 
 /* Gets about one in `every` commands, at random distances, after it ran; `weight` is how many it stands for.

@@ -71,6 +71,8 @@ struct exec {
     const struct exec_sampler *sampler; /* borrowed; NULL: none */
     uint32_t sample_in;                 /* commands until the next one that is sampled */
     uint64_t observed_cycles; /* commands that took this long are told to observers; UINT64_MAX: none is */
+    const struct exec_size_observer *size_observer; /* borrowed; NULL: none */
+    uint64_t request_limit, reply_limit;            /* its limits; a negative one is beyond any size */
 
     const struct session *running; /* whose request it is, NULL between requests */
     const struct call *current;    /* the command under way; of an EXEC, the one that it runs */

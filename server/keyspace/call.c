@@ -46,3 +46,10 @@ void call_error_subcommand(struct call *call) {
     resp_error(call->reply, buf_cstr(&text));
     buf_deinit(&text);
 }
+
+size_t call_request_bytes(const struct call *call) {
+    size_t bytes = 3 + (size_t)num_uint64_digits((uint64_t)call->argc);
+    for (int i = 0; i < call->argc; i++)
+        bytes += 5 + (size_t)num_uint64_digits(call->argv[i].len) + call->argv[i].len;
+    return bytes;
+}

@@ -43,6 +43,8 @@ struct call {
     int64_t now_ms;      /* the command's time: one for a whole EXEC or script */
     void *module;        /* what the handler's module registered with it */
     struct key_hashes hashes;
+    size_t reply_bytes; /* these two are set for observers, after the handler has run */
+    uint64_t took_ns;
 };
 
 typedef void command_handler(struct call *call);
@@ -64,6 +66,9 @@ static inline uint64_t call_hash(const struct call *call, int arg) {
         return call->hashes.hash[call->hashes.step == 1 ? at : at / call->hashes.step];
     return hash_slice(&call->keyspace->secret, call->argv[arg]);
 }
+
+/* The size of the request as a RESP array. */
+size_t call_request_bytes(const struct call *call);
 
 /* --- arguments; on failure each has replied the error and returns false --- */
 bool call_int64(struct call *call, int arg, int64_t *out); /* ERR value is not an integer or out of range */

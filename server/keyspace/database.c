@@ -8,7 +8,7 @@
 #include "server/keyspace/database.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/slots/slots.h"
+#include "common/slots/slot_set.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/walk.h"
@@ -124,6 +124,24 @@ size_t database_empty(struct database *db) {
     }
     if (db->slots) slot_index_clear(db->slots, db->keyspace->now_ms);
     return count;
+}
+
+size_t database_empty_slots(struct database *db, const struct slot_set *slots) {
+    struct keyspace *ks = db->keyspace;
+    size_t count = database_count(db), entry_bytes = mean_entry_bytes(db);
+    SLOT_SET_FOR(slot, slots) {
+        struct keytable old = db->tables[slot];
+        if (old.table.count == 0) continue;
+        slot_index_count(db->slots, slot, -(int)old.table.count, ks->slots_hidden);
+        db->slots->expiring -= old.expiring;
+        db->slots->fields_expiring -= old.fields_expiring;
+        db->slots->deadline_sum -= old.deadline_sum;
+        keytable_init(&db->tables[slot], ks);
+        db->tables[slot].generation = old.generation + 1;
+        if (ks->walk == NULL || !walk_keeps_table(ks->walk, db, slot, &old, entry_bytes))
+            reaper_take_table(ks->reaper, &old, entry_bytes);
+    }
+    return count - database_count(db);
 }
 
 void database_swap(struct database *a, struct database *b) {

@@ -11,6 +11,8 @@
 #include "server/keyspace/slot_index.h"
 #include "server/types/entry.h"
 
+struct slot_set;
+
 struct keytable {
     struct table table;     /* its index of deadlines is owned here, and there from the first deadline on */
     size_t expiring;        /* entries with a deadline */
@@ -54,6 +56,8 @@ size_t database_fields_expiring(const struct database *db);
 int64_t database_avg_ttl(const struct database *db, int64_t now_ms);
 /* Takes all tables out of the database and hands them to the reaper; returns how many keys there were. */
 size_t database_empty(struct database *db);
+/* The same for the tables of these slots. */
+size_t database_empty_slots(struct database *db, const struct slot_set *slots);
 /* Exchanges the contents of two databases. Watchers and snapshots are told by the caller. */
 void database_swap(struct database *a, struct database *b);
 

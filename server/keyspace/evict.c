@@ -292,7 +292,7 @@ int64_t evict_exceeded_ms(const struct keyspace *ks) {
 
 static enum evict_result make_room(struct keyspace *ks, const size_t *leaving_bytes, size_t keys_max) {
     if (evict_excess(ks) <= (leaving_bytes ? *leaving_bytes : 0)) return EVICT_ROOM;
-    if (ks->conf.maxmemory_policy == EVICT_NONE) return EVICT_FAILED;
+    if (ks->conf.maxmemory_policy == EVICT_NONE || keyspace_imports(ks)) return EVICT_FAILED;
     struct victim victim;
     while (keys_max--) {
         if (choose(ks, &victim))
@@ -313,7 +313,7 @@ enum evict_result evict_make_room(struct keyspace *ks, const size_t *leaving_byt
 void evict_ask(struct keyspace *ks) {
     bool over = evict_excess(ks) > 0;
     evict_note_excess(ks, over);
-    ks->evicting = over && ks->conf.maxmemory_policy != EVICT_NONE;
+    ks->evicting = over && ks->conf.maxmemory_policy != EVICT_NONE && !keyspace_imports(ks);
 }
 
 bool evict_step(struct keyspace *ks) {

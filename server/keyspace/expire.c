@@ -143,7 +143,7 @@ static bool expire_slots(struct keyspace *ks, struct database *db, size_t *bucke
 }
 
 bool expire_step(struct keyspace *ks, size_t buckets) {
-    if (!ks->active_expire || ks->paused || ks->follows) return false;
+    if (!ks->active_expire || !keyspace_deletes_expired(ks)) return false;
     for (int i = 0; i < ks->databases_end; i++) {
         struct database *db = ks->databases[i];
         if (db == NULL) continue;
@@ -204,7 +204,7 @@ static const struct deadlines *deadlines_of(const struct database *db) {
 }
 
 int64_t expire_next_ms(const struct keyspace *ks) {
-    if (!ks->active_expire || ks->paused || ks->follows) return INT64_MAX;
+    if (!ks->active_expire || !keyspace_deletes_expired(ks)) return INT64_MAX;
     int64_t next = INT64_MAX;
     for (int i = 0; i < ks->databases_end; i++) {
         const struct deadlines *d = deadlines_of(ks->databases[i]);

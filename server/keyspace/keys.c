@@ -5,6 +5,7 @@
  * accounting and the reaper do too. */
 #include "server/keyspace/keys.h"
 #include "common/base/panic.h"
+#include "common/slots/slot_set.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/reaper.h"
@@ -124,7 +125,7 @@ static struct entry_at find_alive(struct keyspace *ks, struct database *db, stru
                                   bool to_read) {
     struct entry_at at = database_find(db, name, hash);
     if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
-    bool deletes = !to_read || !(ks->paused || ks->follows);
+    bool deletes = !to_read || keyspace_deletes_expired(ks);
     if (entry_due(at.entry, ks->now_ms)) {
         if (deletes) key_expire(ks, db, at, hash);
         return (struct entry_at){NULL, {NULL, 0}};
@@ -163,7 +164,7 @@ const struct entry *key_read_name(struct call *call, struct database *db, struct
 bool key_met_due(struct call *call, const struct entry *entry) {
     struct keyspace *ks = call->keyspace;
     if (!entry_due(entry, call->now_ms)) return false;
-    if (ks->expire_on_access && !ks->paused && !ks->follows) {
+    if (ks->expire_on_access && keyspace_deletes_expired(ks)) {
         uint64_t hash = hash_slice(&ks->secret, entry_key(entry));
         key_expire(ks, call->db, database_find(call->db, entry_key(entry), hash), hash);
     }
@@ -311,6 +312,26 @@ size_t key_flush_database(struct keyspace *ks, struct database *db) {
     if (ks->waiting.key_count) waiting_database_changed(ks, db);
     unit_emptied(ks);
     return database_empty(db);
+}
+
+static bool is_in_slots(void *slots, struct slice name) {
+    return slot_set_has(slots, slots_of_key(name));
+}
+
+size_t key_flush_slots(struct keyspace *ks, const struct slot_set *slots) {
+    size_t count = 0, shown = 0;
+    for (int i = 0; i < ks->databases_end; i++) {
+        struct database *db = ks->databases[i];
+        if (db == NULL) continue;
+        size_t shown_before = database_shown_count(db);
+        count += database_empty_slots(db, slots);
+        shown += shown_before - database_shown_count(db);
+        if (ks->waiting.key_count) waiting_database_changed(ks, db);
+    }
+    if (shown == 0) return count; /* watchers and caches lost the hidden keys when they were hidden */
+    watch_keys_lost(ks, is_in_slots, (void *)(uintptr_t)slots);
+    unit_emptied(ks);
+    return count;
 }
 
 size_t key_flush_all(struct keyspace *ks) {

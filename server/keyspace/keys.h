@@ -99,6 +99,8 @@ void key_open_at(struct keyspace *ks, struct database *db, struct slice name, ui
 size_t key_flush_database(struct keyspace *ks, struct database *db);
 /* The same for all; a snapshot that is only for a file is aborted. */
 size_t key_flush_all(struct keyspace *ks);
+/* The same for these slots of all databases, in a time that does not depend on the number of keys. */
+size_t key_flush_slots(struct keyspace *ks, const struct slot_set *slots);
 /* Exchanges the contents of two databases; tells WATCH. */
 void key_swap_databases(struct keyspace *ks, struct database *a, struct database *b);
 

@@ -56,6 +56,7 @@ struct keyspace_conf {
     int cluster_databases; /* replaces `databases` with slots; 0: it does not */
     char *hash_seed;       /* NULL: the order of keys differs with each start */
     bool slotted;          /* one table per hash slot (cluster-enabled) */
+    bool import_mode;      /* see keyspace_imports */
     int64_t hash_max_listpack_entries;
     uint64_t hash_max_listpack_value;
     int64_t set_max_intset_entries, set_max_listpack_entries;
@@ -140,6 +141,15 @@ struct keyspace {
     bool paused; /* CLIENT PAUSE: nothing is expired or evicted meanwhile; what is due is absent all the same
                   */
 };
+
+/* A primary in import mode neither expires nor evicts keys: a tool is copying another server's changes. */
+static inline bool keyspace_imports(const struct keyspace *ks) {
+    return ks->conf.import_mode && !ks->follows;
+}
+/* Whether this server deletes expired keys by itself now. Otherwise it only hides them. */
+static inline bool keyspace_deletes_expired(const struct keyspace *ks) {
+    return !ks->paused && !ks->follows && !keyspace_imports(ks);
+}
 
 /* conf is copied; account and io (for the jobs of the reaper; NULL: it works on this thread) are borrowed.
  * `now_ms` is the present, `seed` NULL draws from the system. */

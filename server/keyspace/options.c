@@ -39,6 +39,7 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("maxmemory-eviction-tenacity", FIELD, maxmemory_eviction_tenacity, 0, 100, "10"),
     CONF_OPT_INT("lfu-log-factor", FIELD, lfu_log_factor, 0, INT_MAX, "10"),
     CONF_OPT_INT("lfu-decay-time", FIELD, lfu_decay_time, 0, INT_MAX, "1"),
+    CONF_OPT_BOOL("import-mode", FIELD, import_mode, "no", .apply = apply_maxmemory),
     CONF_OPT_BOOL("lazyfree-lazy-eviction", FIELD, lazyfree_lazy_eviction, "no"),
     CONF_OPT_BOOL("lazyfree-lazy-expire", FIELD, lazyfree_lazy_expire, "no"),
     CONF_OPT_BOOL("lazyfree-lazy-server-del", FIELD, lazyfree_lazy_server_del, "no"),

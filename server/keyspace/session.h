@@ -32,7 +32,7 @@ enum session_flags {
     SESSION_NO_EVICT = 1u << 15,
     SESSION_NO_TOUCH = 1u << 16,
     SESSION_UNIX = 1u << 17,
-    SESSION_READONLY = 1u << 18, /* READONLY on a cluster's replica */
+    SESSION_READONLY = 1u << 18, /* READONLY: a replica serves its reads instead of redirecting them */
     SESSION_PAUSED = 1u << 19,   /* waits for CLIENT PAUSE or a hold to end */
     SESSION_GATED = 1u << 20,    /* replies are held back by the commit gate */
     SESSION_HELD =
@@ -45,13 +45,15 @@ enum session_flags {
     SESSION_RESTRICTED = 1u << 25,    /* its user may not do everything */
     SESSION_TRACKS = 1u << 26,        /* it is told when what it read changes */
     SESSION_WANTS_DRY_RUN = 1u << 27, /* sent SCRIPT DEBUG YES: its EVAL commands are rejected */
+    SESSION_REDIRECTS = 1u << 28,     /* sent CLIENT CAPA redirect: a replica names its primary to it */
     SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
+    SESSION_IMPORTS = 1u << 30, /* sent CLIENT IMPORT-SOURCE ON: in import mode, no key is expired for it */
 };
 #define SESSION_ATTENTION                                                                                    \
     (SESSION_NEEDS_AUTH | SESSION_MULTI | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_CLOSE_AFTER_REPLY | \
      SESSION_CLOSE_NOW | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_REPLY_SKIP |                  \
      SESSION_MONITOR | SESSION_REPLICA | SESSION_PRIMARY | SESSION_INTERNAL | SESSION_PAUSED |               \
-     SESSION_HELD | SESSION_PEER | SESSION_RESTRICTED)
+     SESSION_HELD | SESSION_PEER | SESSION_RESTRICTED | SESSION_IMPORTS)
 
 /* What the owner of a session does for those who write to it or end it. All optional for internal sessions.
  */

@@ -203,24 +203,53 @@ static bool step_tables(struct walk *w) {
     return false;
 }
 
-/* Tables that were visited are kept as well while the queue may hold values that are in them. */
-bool walk_keeps_tables(struct walk *w, const struct database *db, size_t entry_bytes) {
-    struct walk_stop *stop = NULL;
-    for (int i = w->stop; i < w->stop_count; i++)
-        if (w->stops[i].tables == db->tables) stop = &w->stops[i];
-    if (stop == NULL && list_empty(&w->queue)) return false;
-    size_t bytes = db->table_count * sizeof(*db->tables);
-    struct kept_tables *kept = mem_alloc(sizeof(*kept) + bytes);
-    memcpy(kept->tables, db->tables, bytes);
-    kept->count = db->table_count;
+/* The index of the database's stop; stop_count if the walk has left it. */
+static int stop_of(const struct walk *w, const struct database *db) {
+    int i = w->stop;
+    while (i < w->stop_count && w->stops[i].tables != db->tables)
+        i++;
+    return i;
+}
+
+/* Returns the walk's own copy of the tables. */
+static struct keytable *keep(struct walk *w, const struct keytable *tables, uint32_t count,
+                             size_t entry_bytes) {
+    struct kept_tables *kept = mem_alloc(sizeof(*kept) + count * sizeof(*tables));
+    memcpy(kept->tables, tables, count * sizeof(*tables));
+    kept->count = count;
     kept->bytes = 0;
-    for (uint32_t t = 0; t < kept->count; t++)
+    for (uint32_t t = 0; t < count; t++)
         kept->bytes += keytable_bytes(&kept->tables[t], entry_bytes);
     kept->entry_bytes = entry_bytes;
     w->kept_bytes += kept->bytes;
     kept->next = w->kept;
     w->kept = kept;
-    if (stop) stop->tables = kept->tables;
+    return kept->tables;
+}
+
+/* Tables that were visited are kept as well while the queue may hold values that are in them. */
+bool walk_keeps_tables(struct walk *w, const struct database *db, size_t entry_bytes) {
+    int stop = stop_of(w, db);
+    if (stop == w->stop_count && list_empty(&w->queue)) return false;
+    struct keytable *kept = keep(w, db->tables, db->table_count, entry_bytes);
+    if (stop < w->stop_count) w->stops[stop].tables = kept;
+    return true;
+}
+
+/* A table that is still to be visited becomes a stop of its own at the end. Its marks say what was handed
+ * over already. The empty table in its place is walked too. */
+bool walk_keeps_table(struct walk *w, struct database *db, unsigned slot, const struct keytable *old,
+                      size_t entry_bytes) {
+    int stop = stop_of(w, db);
+    bool current = stop == w->stop && slot == w->table;
+    bool ahead = stop < w->stop_count && (current ? !w->trimming : stop > w->stop || slot > w->table);
+    if (!ahead && list_empty(&w->queue)) return false;
+    struct keytable *kept = keep(w, old, 1, entry_bytes);
+    if (!ahead) return true;
+    w->stops = mem_realloc(w->stops, (size_t)(w->stop_count + 1) * sizeof(*w->stops));
+    w->stops[w->stop_count++] = (struct walk_stop){.tables = kept, .table_count = 1};
+    table_walk_begin(&db->tables[slot].table);
+    if (current) w->bucket = 0;
     return true;
 }
 

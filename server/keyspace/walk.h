@@ -83,5 +83,8 @@ void walk_before_flush_all(struct walk *walk);
 /* By database.c, of tables that are about to be emptied: true: the walk takes what is in them, and the caller
  * makes them anew. `entry_bytes`: what one of their entries takes on average. */
 bool walk_keeps_tables(struct walk *walk, const struct database *db, size_t entry_bytes);
+/* The same for one slot, whose table the caller has just replaced with an empty one. `old` is the former. */
+bool walk_keeps_table(struct walk *walk, struct database *db, unsigned slot, const struct keytable *old,
+                      size_t entry_bytes);
 
 #endif

@@ -255,16 +255,14 @@ struct client_names *client_names_of(struct client *c) {
     return c->names;
 }
 
-void client_set_name(char **field, struct slice value) {
-    mem_free(*field);
-    *field = value.len ? mem_strndup(value.ptr, value.len) : NULL;
+const struct client_names *client_names_shown(const struct client *c) {
+    static const struct client_names none;
+    return c->names ? c->names : &none;
 }
 
 void client_free_names(struct client *c) {
     if (c->names == NULL) return;
-    mem_free(c->names->name);
-    mem_free(c->names->lib_name);
-    mem_free(c->names->lib_ver);
+    client_names_deinit(c->names);
     mem_free_sized(c->names, sizeof(*c->names));
     c->names = NULL;
 }

@@ -1,4 +1,4 @@
-/* CLIENT INFO and CLIENT LIST.
+/* CLIENT INFO, CLIENT LIST and CLIENT KILL.
  *
  * A line takes some microseconds, and there may be thousands of clients, or of ids asked for: so a list notes
  * whom it will show, and beyond a few goes on as a task, some lines at a time. Who has gone by then is left
@@ -26,6 +26,17 @@ void cmd_client_info(struct call *call) {
     buf_append_char(&text, '\n');
     resp_verbatim(call->reply, text.ptr, text.len, "txt");
     buf_deinit(&text);
+}
+
+static bool has_user(void *acl, struct slice name) {
+    return acl_find(acl, name) != NULL;
+}
+
+static bool parse_filter(struct call *call, struct client_filter *f) {
+    const struct net *net = call->module;
+    struct client_filter_context context = {call->session->id, call->keyspace->conf.databases, has_user,
+                                            net->parts.acl};
+    return client_filter_parse(f, &context, call->argv, call->argc, call->reply);
 }
 
 /* --- the list --- */
@@ -95,35 +106,22 @@ static void describe_uplink(const struct net *net, struct resp_writer *w) {
     buf_deinit(&line);
 }
 
-static void add_kind(struct list_task *l, int kind) {
-    if (kind == KIND_ANY || kind == KIND_PRIMARY) describe_uplink(l->net, &l->text);
-    LIST_FOR(it, tmp, &l->net->clients) {
-        const struct client *c = LIST_OWNER(it, struct client, all);
-        if (kind == KIND_ANY || kind == (int)client_kind(c)) add_id(l, (int64_t)c->session.id);
-    }
-}
-
-/* Notes whom the command asks for; false: refused, and replied. */
+/* Notes the clients that the command asks for. A plain list of ids is shown in the order given. */
 static bool choose(struct call *call, struct list_task *l) {
-    if (call->argc == 2) {
-        add_kind(l, KIND_ANY);
-    } else if (call->argc == 4 && slice_is(call->argv[2], "type")) {
-        int kind = client_kind_named(call, call->argv[3]);
-        if (kind == KIND_UNKNOWN) return false;
-        add_kind(l, kind);
-    } else if (call->argc > 3 && slice_is(call->argv[2], "id")) {
-        for (int i = 3; i < call->argc; i++) {
-            int64_t id;
-            if (!num_parse_int64(call->argv[i].ptr, call->argv[i].len, &id)) {
-                resp_error(call->reply, "ERR Invalid client ID");
-                return false;
-            }
+    struct client_filter f;
+    if (!parse_filter(call, &f)) return false;
+    if (f.only_ids) {
+        int64_t id;
+        for (int i = 3; i < call->argc && num_parse_int64(call->argv[i].ptr, call->argv[i].len, &id); i++)
             add_id(l, id);
-        }
     } else {
-        resp_error(call->reply, ERR_SYNTAX);
-        return false;
+        if (uplink_matches(l->net, &f)) describe_uplink(l->net, &l->text);
+        LIST_FOR(it, tmp, &l->net->clients) {
+            const struct client *c = LIST_OWNER(it, struct client, all);
+            if (client_matches(c, &f)) add_id(l, (int64_t)c->session.id);
+        }
     }
+    client_filter_deinit(&f);
     return true;
 }
 
@@ -143,4 +141,34 @@ void cmd_client_list(struct call *call) {
     }
     while (!list_step(&l->task, call->keyspace)) {
     }
+}
+
+/* --- KILL --- */
+
+/* The link to the primary is closed only if the filter selects by type, address or flags. */
+static bool kill_uplink(const struct net *net, const struct client_filter *f) {
+    bool selected = f->is[FILTER_TYPE].given || f->is[FILTER_ADDR].given || f->is[FILTER_LADDR].given ||
+                    f->is[FILTER_IP].given || f->is[FILTER_FLAGS].given;
+    if (!selected || !uplink_matches(net, f)) return false;
+    net->parts.uplink.drop(net->parts.uplink.owner);
+    return true;
+}
+
+/* A client that kills itself still gets the reply. */
+void cmd_client_kill(struct call *call) {
+    const struct net *net = call->module;
+    struct client_filter f;
+    int64_t killed = 0;
+    if (!parse_filter(call, &f)) return;
+    LIST_FOR(it, tmp, &net->clients) {
+        struct client *c = LIST_OWNER(it, struct client, all);
+        if (c->session.flags & SESSION_CLOSE_NOW || !client_matches(c, &f)) continue;
+        if (&c->session == call->session)
+            c->session.flags |= SESSION_CLOSE_AFTER_REPLY;
+        else
+            client_close_soon(c, NULL);
+        killed++;
+    }
+    client_filter_reply_killed(&f, killed + kill_uplink(net, &f), call->reply);
+    client_filter_deinit(&f);
 }

@@ -63,6 +63,8 @@ const struct command_binding net_bindings[] = {
     {CMD_CLIENT_REPLY, cmd_client_reply},
     {CMD_CLIENT_NO_EVICT, cmd_client_no_evict},
     {CMD_CLIENT_NO_TOUCH, cmd_client_no_touch},
+    {CMD_CLIENT_CAPA, cmd_client_capa},
+    {CMD_CLIENT_IMPORT_SOURCE, cmd_client_import_source},
     {CMD_CLIENT_HELP, cmd_client_help},
     COMMAND_BINDINGS_END,
 };

@@ -1,4 +1,4 @@
-/* A client in words: the line of CLIENT LIST, CLIENT INFO and the log. */
+/* A client in words: the line of CLIENT LIST, CLIENT INFO and the log, and the facts that filters test. */
 #include "server/net/net_int.h"
 #include <stdio.h>
 
@@ -19,7 +19,7 @@ static void add_flags(const struct client *c, struct buf *out) {
         {SESSION_DIRTY_CAS, 'd'}, {SESSION_CLOSE_AFTER_REPLY, 'c'},
         {SESSION_CLOSE_NOW, 'A'}, {SESSION_UNIX, 'U'},
         {SESSION_READONLY, 'r'},  {SESSION_NO_EVICT, 'e'},
-        {SESSION_NO_TOUCH, 'T'},
+        {SESSION_NO_TOUCH, 'T'},  {SESSION_IMPORTS, 'I'},
     };
     uint32_t flags = c->session.flags;
     size_t before = out->len;
@@ -44,7 +44,7 @@ static const char *last_command(const struct session *s) {
 
 void client_describe(const struct client *c, struct buf *out) {
     const struct session *s = &c->session;
-    const struct client_names none = {0}, *names = c->names ? c->names : &none;
+    const struct client_names *names = client_names_shown(c);
     char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
     int64_t now_ms = net_now_ms(c->net);
     size_t query = c->run_bytes ? c->run_bytes : client_query_unparsed(c);
@@ -54,7 +54,7 @@ void client_describe(const struct client *c, struct buf *out) {
     buf_printf(out,
                "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=", (unsigned long long)s->id,
                client_addr(c, true, addr), client_addr(c, false, laddr), io_stream_fd(&c->stream),
-               names->name ? names->name : "", (long long)(now_ms - c->created_ms) / 1000,
+               client_name_text(names->name), (long long)(now_ms - c->created_ms) / 1000,
                (long long)(now_ms - c->active_ms) / 1000);
     add_flags(c, out);
     buf_printf(
@@ -68,5 +68,41 @@ void client_describe(const struct client *c, struct buf *out) {
                acl_name_of(s));
     buf_printf(out, " redir=%lld resp=%d lib-name=%s lib-ver=%s",
                (long long)tracking_redirect(c->net->parts.tracking, s), s->reply.proto,
-               names->lib_name ? names->lib_name : "", names->lib_ver ? names->lib_ver : "");
+               client_name_text(names->lib_name), client_name_text(names->lib_ver));
+}
+
+/* --- filters --- */
+
+bool client_matches(const struct client *c, const struct client_filter *f) {
+    const struct session *s = &c->session;
+    char addr[IO_ADDR_TEXT_MAX], laddr[IO_ADDR_TEXT_MAX];
+    int64_t now_ms = net_now_ms(c->net);
+    struct buf flags = {0};
+    struct client_facts facts = {.id = s->id,
+                                 .kind = client_kind(c),
+                                 .db = s->db_index,
+                                 .age_s = (now_ms - c->created_ms) / 1000,
+                                 .idle_s = (now_ms - c->active_ms) / 1000,
+                                 .user = acl_name_of(s),
+                                 .names = client_names_shown(c),
+                                 .redirects = s->flags & SESSION_REDIRECTS};
+    if (f->needs_text) {
+        add_flags(c, &flags);
+        facts.flags = buf_cstr(&flags);
+        facts.addr = client_addr(c, true, addr);
+        facts.laddr = client_addr(c, false, laddr);
+    }
+    bool matches = client_filter_matches(f, &facts);
+    buf_deinit(&flags);
+    return matches;
+}
+
+bool uplink_matches(const struct net *net, const struct client_filter *f) {
+    const struct net_uplink *uplink = &net->parts.uplink;
+    const struct client_names none = {0};
+    char peer[IO_ADDR_TEXT_MAX], local[IO_ADDR_TEXT_MAX];
+    struct client_facts facts = {
+        .kind = KIND_PRIMARY, .names = &none, .addr = peer, .laddr = local, .flags = "M"};
+    return uplink->addresses && uplink->addresses(uplink->owner, peer, local) &&
+           client_filter_matches(f, &facts);
 }

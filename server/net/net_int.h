@@ -11,6 +11,7 @@
 #define TORC_NET_NET_INT_H
 
 #include "common/conf/conf_types.h"
+#include "common/connection/client_filter.h"
 #include "common/io/io_lockfile.h"
 #include "common/io/io_stream.h"
 #include "common/metrics/rate.h"
@@ -82,11 +83,6 @@ struct client_heir {
     void *owner;
 };
 
-/* What only few clients have. */
-struct client_names {
-    char *name, *lib_name, *lib_ver; /* owned; NULL: not set */
-};
-
 enum client_state {
     CLIENT_EOF = 1 << 0,     /* the peer sends nothing more: served, then closed */
     CLIENT_PUSHED = 1 << 1,  /* got output from others in this turn, which may depend on the latest write */
@@ -120,7 +116,7 @@ struct client {
     size_t out_bytes;
     size_t out_memory; /* of the chunks */
     struct gate_marks *marks;
-    struct client_names *names;
+    struct client_names *names;       /* owned; NULL: it has set none */
     struct client_heir *heir;         /* owned; NULL: none */
     struct io_addr_short peer, local; /* asked once: lists of thousands would ask the kernel for each */
     int64_t created_ms, active_ms, soft_since_ms; /* soft_since_ms 0: below the soft limit */
@@ -130,10 +126,6 @@ struct client {
     uint8_t kind; /* enum client_kind, as `memory` was counted */
 };
 _Static_assert(sizeof(struct client) <= 640, "an idle client costs less than 1 KiB, its names included");
-
-/* What CLIENT LIST and KILL call a type. */
-enum client_kind { KIND_NORMAL, KIND_REPLICA, KIND_PUBSUB, KIND_PRIMARY, CLIENT_KINDS };
-enum { KIND_ANY = -1, KIND_UNKNOWN = CLIENT_KINDS }; /* as they are asked for */
 
 struct clients_by_id {
     struct client **clients; /* owned; `cap` places, a power of two */
@@ -238,8 +230,8 @@ static inline void clients_bury(struct net *net) {
     if (unlikely(!list_empty(&net->dying))) clients_bury_dying(net);
 }
 extern const struct session_ops client_session_ops;
-struct client_names *client_names_of(struct client *c); /* made on first use */
-void client_set_name(char **field, struct slice value);
+struct client_names *client_names_of(struct client *c);                /* made on first use */
+const struct client_names *client_names_shown(const struct client *c); /* never NULL */
 void client_free_names(struct client *c);
 /* It waits for others: nobody hears the end of that once the peer has gone. */
 static inline bool client_waits(const struct client *c) {
@@ -321,6 +313,9 @@ void net_note_peaks(struct net *net, size_t in, size_t out);
 /* --- describe.c --- */
 char *client_addr(const struct client *c, bool peer, char *out);
 void client_describe(const struct client *c, struct buf *out);
+bool client_matches(const struct client *c, const struct client_filter *f);
+/* Whether this server has a link to a primary, and it passes the filter. */
+bool uplink_matches(const struct net *net, const struct client_filter *f);
 
 /* --- auth.c --- */
 void cmd_auth(struct call *call);
@@ -330,10 +325,10 @@ void cmd_reset(struct call *call);
 /* --- client_list.c --- */
 void cmd_client_info(struct call *call);
 void cmd_client_list(struct call *call);
+void cmd_client_kill(struct call *call);
 
 /* --- client_command.c --- */
 void cmd_client_id(struct call *call);
-void cmd_client_kill(struct call *call);
 void cmd_client_unblock(struct call *call);
 void cmd_client_pause(struct call *call);
 void cmd_client_unpause(struct call *call);
@@ -344,9 +339,7 @@ void cmd_client_reply(struct call *call);
 void cmd_client_no_evict(struct call *call);
 void cmd_client_no_touch(struct call *call);
 void cmd_client_help(struct call *call);
-/* enum client_kind, or KIND_UNKNOWN: the error was replied. */
-int client_kind_named(struct call *call, struct slice name);
-/* The text is fit for a name; otherwise the error was replied, which begins with `what`. */
-bool client_text_ok(struct call *call, struct slice what, struct slice text);
+void cmd_client_capa(struct call *call);
+void cmd_client_import_source(struct call *call);
 
 #endif

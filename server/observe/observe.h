@@ -3,6 +3,7 @@
 #ifndef TORC_OBSERVE_OBSERVE_H
 #define TORC_OBSERVE_OBSERVE_H
 
+#include "server/observe/hotkeys_session.h"
 #include "server/observe/key_sampler.h"
 #include "server/observe/latency.h"
 #include "server/observe/monitor.h"
@@ -13,6 +14,7 @@ struct observe {
     struct latency latency;
     struct monitor monitor;
     struct key_sampler key_sampler;
+    struct hotkeys hotkeys;
     bool started;
 };
 

@@ -17,9 +17,11 @@ static const struct conf_choice facilities[] = {
     {"local3", LOG_FACILITY_LOCAL3}, {"local4", LOG_FACILITY_LOCAL4},
     {"local5", LOG_FACILITY_LOCAL5}, {"local6", LOG_FACILITY_LOCAL6},
     {"local7", LOG_FACILITY_LOCAL7}, {NULL, 0}};
-static const struct conf_choice shutdown_actions[] = {{"default", SHUTDOWN_DEFAULT}, {"save", SHUTDOWN_SAVE},
-                                                      {"nosave", SHUTDOWN_NOSAVE},   {"now", SHUTDOWN_NOW},
-                                                      {"force", SHUTDOWN_FORCE},     {NULL, 0}};
+static const struct conf_choice shutdown_actions[] = {
+    {"default", SHUTDOWN_DEFAULT},   {"save", SHUTDOWN_SAVE},
+    {"nosave", SHUTDOWN_NOSAVE},     {"now", SHUTDOWN_NOW},
+    {"force", SHUTDOWN_FORCE},       {"safe", SHUTDOWN_SAFE},
+    {"failover", SHUTDOWN_FAILOVER}, {NULL, 0}};
 
 static bool actions_agree(void *owner, const void *value, struct conf_error *err) {
     int both = SHUTDOWN_SAVE | SHUTDOWN_NOSAVE;

@@ -11,6 +11,8 @@ enum shutdown_action {
     SHUTDOWN_NOSAVE = 1 << 1,
     SHUTDOWN_NOW = 1 << 2,
     SHUTDOWN_FORCE = 1 << 3,
+    SHUTDOWN_SAFE = 1 << 4,     /* refuse while this server is the primary of slots */
+    SHUTDOWN_FAILOVER = 1 << 5, /* hand the primary role over first, even with NOW */
 };
 
 struct server_options {

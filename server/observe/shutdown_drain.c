@@ -4,6 +4,7 @@
 #include "server/observe/shutdown_drain.h"
 #include "common/base/mem.h"
 #include "common/io/io_stream.h"
+#include "server/observe/process_options.h"
 
 #define LINGER_US 200000
 
@@ -48,10 +49,15 @@ static bool handover_is_done(struct shutdown_drain *d) {
 }
 
 bool shutdown_drain_begin(struct shutdown_drain *d, unsigned actions) {
-    if (d->keyspace->follows || *d->timeout_s == 0) return false;
-    d->hands_over = guard_can_hand_over(d->guard) && guard_request_handover(d->guard, NULL, 0) == NULL;
+    bool now = actions & SHUTDOWN_NOW, failover = actions & SHUTDOWN_FAILOVER;
+    if (d->keyspace->follows || (now && !failover)) return false;
+    d->hands_over =
+        *d->timeout_s && guard_can_hand_over(d->guard) && guard_request_handover(d->guard, NULL, 0) == NULL;
     d->handed_over_us = 0;
-    if (!d->hands_over && count_lagging(d) == 0) return false;
+    if (failover && !d->hands_over)
+        log_warning(d->log, "No failover before the shutdown: it needs Torc's sentinels, a replica that is "
+                            "online, and a shutdown-timeout above 0.");
+    if (!d->hands_over && (now || *d->timeout_s == 0 || count_lagging(d) == 0)) return false;
     d->until_us = io_now_us(d->io) + (int64_t)*d->timeout_s * 1000000;
     d->actions = actions;
     if (d->hands_over) return true;

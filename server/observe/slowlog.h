@@ -1,4 +1,4 @@
-/* The slow log: commands that took long, with who sent them. */
+/* SLOWLOG and COMMANDLOG: the latest commands that took long, or had a large request or reply. */
 #ifndef TORC_OBSERVE_SLOWLOG_H
 #define TORC_OBSERVE_SLOWLOG_H
 
@@ -7,15 +7,28 @@
 #include "common/io/io.h"
 #include "server/exec/exec.h"
 
-struct slowlog {
-    int64_t slower_than_us; /* slowlog-log-slower-than; negative: off */
-    int64_t max_len;        /* slowlog-max-len */
-    struct link entries;    /* newest first; owned */
+enum command_log_type { LOG_SLOW, LOG_LARGE_REQUEST, LOG_LARGE_REPLY, COMMAND_LOG_TYPES };
+
+struct command_log {
+    int64_t threshold; /* in microseconds or bytes; negative: off */
+    int64_t max_len;
+    struct link entries; /* newest first; owned */
     int64_t count;
     int64_t next_id;
+};
+
+struct slowlog {
+    struct command_log logs[COMMAND_LOG_TYPES];
+    int words_max;        /* slowlog-entry-max-argc; the last word says how many more there are */
+    int64_t word_len_max; /* slowlog-entry-max-string-len */
+    struct slow_totals {
+        uint64_t count;
+        int64_t sum_us, max_us;
+    } totals;
     struct conf *conf; /* borrowed, as is io */
     struct io *io;
     struct exec_observer observer;
+    struct exec_size_observer size_observer;
 };
 
 /* Before loading: declares the options. */
@@ -23,8 +36,10 @@ void slowlog_init(struct slowlog *log, struct conf *conf);
 /* After loading: begins to observe commands. io is borrowed. */
 void slowlog_start(struct slowlog *log, struct io *io, struct exec *x);
 void slowlog_deinit(struct slowlog *log);
+void slowlog_register_info(struct slowlog *log, struct info_registry *registry);
+void slowlog_reset_stats(void *log); /* CONFIG RESETSTAT */
 
-/* SLOWLOG. Module: the slow log. */
+/* SLOWLOG and COMMANDLOG. Module: the slow log. */
 extern const struct command_binding slowlog_bindings[];
 
 #endif

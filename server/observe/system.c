@@ -7,6 +7,7 @@
 #include "common/base/version.h"
 #include "common/commands/describe.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/slot_index.h"
 #include "server/net/net.h"
 #include "server/observe/info_sections.h"
 #include "server/observe/process_options.h"
@@ -110,7 +111,24 @@ static void cmd_lolwut(struct call *call) {
 
 /* --- the end --- */
 
+#define SHUTDOWN_FAILED "ERR Errors trying to SHUTDOWN. Check logs."
+
+static bool is_primary_of_slots(const struct keyspace *ks) {
+    for (unsigned slot = 0; ks->conf.slotted && !ks->follows && slot < SLOTS_COUNT; slot++)
+        if (!slot_is_hidden(ks->slots_hidden, slot)) return true;
+    return false;
+}
+
+static bool safe_refuses(const struct system *sys, unsigned actions) {
+    if (!(actions & SHUTDOWN_SAFE) || actions & SHUTDOWN_FORCE || !is_primary_of_slots(sys->keyspace))
+        return false;
+    log_warning(sys->log, "A SAFE shutdown is refused, because this server is the primary of slots. "
+                          "Fail over first, or add FORCE.");
+    return true;
+}
+
 static const char *end(struct system *sys, struct call *call, unsigned actions) {
+    if (safe_refuses(sys, actions)) return SHUTDOWN_FAILED;
     shutdown_drain_log(&sys->drain);
     const char *error = aof_before_shutdown(sys->aof, actions & SHUTDOWN_FORCE);
     if (error) return error;
@@ -123,15 +141,16 @@ static const char *end(struct system *sys, struct call *call, unsigned actions) 
     return NULL;
 }
 
-#define SHUTDOWN_FAILED "ERR Errors trying to SHUTDOWN. Check logs."
-
 const char *system_shutdown(struct system *sys, struct call *call, unsigned actions) {
     struct shutdown_drain *f = &sys->drain;
     if (!shutdown_drain_active(f)) log_notice(sys->log, "User requested shutdown...");
-    bool waits = !(actions & SHUTDOWN_NOW) && (shutdown_drain_active(f) || shutdown_drain_begin(f, actions));
+    /* Only a handover can make it safe, so writes are not paused in vain. */
+    if (!guard_can_hand_over(f->guard) && safe_refuses(sys, actions)) return SHUTDOWN_FAILED;
+    bool waits = shutdown_drain_active(f) ? !(actions & SHUTDOWN_NOW) : shutdown_drain_begin(f, actions);
     if (!waits) {
-        if (shutdown_drain_active(f)) shutdown_drain_end(f, NULL);
-        return end(sys, call, actions);
+        const char *error = end(sys, call, actions);
+        if (shutdown_drain_active(f)) shutdown_drain_end(f, error);
+        return error;
     }
     if (call) shutdown_drain_join(f, call->session);
     return NULL;
@@ -187,6 +206,10 @@ static void cmd_shutdown(struct call *call) {
             actions |= SHUTDOWN_NOW;
         else if (slice_is(call->argv[i], "force"))
             actions |= SHUTDOWN_FORCE;
+        else if (slice_is(call->argv[i], "safe"))
+            actions |= SHUTDOWN_SAFE;
+        else if (slice_is(call->argv[i], "failover"))
+            actions |= SHUTDOWN_FAILOVER;
         else if (slice_is(call->argv[i], "abort"))
             abort_it = true;
         else

@@ -20,8 +20,34 @@ static void cmd_save(struct call *call) {
         persist_want(p, PERSIST_SAVE, call);
 }
 
+/* A save that a FLUSHALL waits for must go on, or a restart would bring the flushed keys back. */
+static void cancel_bgsave(struct call *call) {
+    struct persist *p = call->module;
+    bool running = p->snapshot && p->task == PERSIST_BGSAVE;
+    if (running && p->forgiven == 0) {
+        p->cancelled = true;
+        if (snapshot_abort(p->snapshot, "BGSAVE CANCEL")) {
+            resp_simple(call->reply, "Background saving cancelled");
+            return;
+        }
+        p->cancelled = false;
+    }
+    if (running) {
+        resp_error(call->reply, "ERR Background saving is almost done or follows a FLUSHALL: it goes on");
+    } else if (p->wanted == PERSIST_BGSAVE) {
+        persist_want(p, p->emptied ? PERSIST_EMPTIED : PERSIST_NOTHING, NULL);
+        resp_simple(call->reply, "Scheduled background saving cancelled");
+    } else {
+        resp_error(call->reply, "ERR Background saving is currently not in progress or scheduled");
+    }
+}
+
 static void cmd_bgsave(struct call *call) {
     struct persist *p = call->module;
+    if (call->argc == 2 && slice_is(call->argv[1], "cancel")) {
+        cancel_bgsave(call);
+        return;
+    }
     bool schedule = call->argc == 2 && slice_is(call->argv[1], "schedule");
     if (call->argc > 1 && !schedule) {
         resp_error(call->reply, ERR_SYNTAX);

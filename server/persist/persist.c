@@ -258,7 +258,7 @@ static bool claim_at_start(struct persist *p) {
 
 static void bgsave_done(struct persist *p, const char *error) {
     p->stats.last_took_s = (io_now_us(p->io) - p->stats.last_try_us) / 1000000;
-    if (error && p->flushed) {
+    if (error && (p->flushed || p->cancelled)) {
         log_notice(p->log, "Background saving ended: %s", error);
         return;
     }
@@ -287,7 +287,7 @@ static void task_done(void *owner, const char *error) {
     p->snapshot = NULL;
     io_lockfile_release(&p->leaving);
     if (p->claim_later) claim_now(p);
-    if (error && too_slow && task != PERSIST_NOTHING && !p->flushed) {
+    if (error && too_slow && task != PERSIST_NOTHING && !p->flushed && !p->cancelled) {
         put_off(p, error);
         return;
     }
@@ -326,7 +326,7 @@ static void task_done(void *owner, const char *error) {
     case PERSIST_NOTHING: break;
     }
     if (!p->flushed) answer_emptiers(p);
-    p->flushed = false;
+    p->flushed = p->cancelled = false;
 }
 
 void persist_snapshot_conf(struct persist *p, struct snapshot_conf *conf) {

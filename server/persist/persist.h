@@ -91,8 +91,9 @@ struct persist {
     struct session *waiting;   /* whose SAVE or RELOAD has not answered yet; borrowed, NULL once it is gone */
     struct session **emptiers; /* the same of FLUSHALL */
     size_t emptier_count;
-    bool flushed;  /* the snapshot under way ends because of FLUSHALL: no error */
-    unsigned held; /* by enum persist_holder: snapshots wait */
+    bool flushed;   /* the snapshot under way ends because of FLUSHALL: no error */
+    bool cancelled; /* … or because of BGSAVE CANCEL */
+    unsigned held;  /* by enum persist_holder: snapshots wait */
     struct persist_reload reload;
     bool emptied; /* by FLUSHALL since the last snapshot began */
     uint64_t dirty_at_epoch;

@@ -34,6 +34,8 @@ static const char unconfirmed_text[] =
 
 /* A blocked write command can no longer run on a replica. Blocked reads may keep waiting. */
 static const char *why_unblocked(void *owner, const struct call *call) {
+    const char *redirect = redirect_check(&((struct repl *)owner)->redirect, call);
+    if (redirect) return redirect;
     return call->command_flags & COMMAND_WRITE ? unblocked_text : NULL;
 }
 
@@ -224,6 +226,7 @@ static void add_gates(struct repl *r) {
     r->min_replicas = (struct exec_gate){
         .name = "replicas", .owner = r, .active = lacks_replicas, .check = check_min_replicas};
     exec_add_gate(r->parts.exec, &r->replica_gate);
+    redirect_start(&r->redirect, r->parts.exec, r->parts.keyspace, &r->uplink);
     exec_add_gate(r->parts.exec, &r->stale);
     exec_add_gate(r->parts.exec, &r->min_replicas);
     exec_add_gate(r->parts.exec, &r->read_only);

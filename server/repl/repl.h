@@ -9,6 +9,7 @@
 #include "server/repl/full_sync.h"
 #include "server/repl/local_keys.h"
 #include "server/repl/options.h"
+#include "server/repl/redirect.h"
 #include "server/repl/uplink.h"
 #include "server/repl/wait.h"
 
@@ -48,6 +49,7 @@ struct repl {
     struct local_keys local_keys;
     struct failover failover;
     struct exec_gate replica_gate, read_only, stale, min_replicas; /* gates that reject commands */
+    struct redirect redirect;
     struct repl_stats stats;
     bool ready; /* the data has been loaded at startup */
     struct io_timer second;

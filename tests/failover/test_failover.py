@@ -65,6 +65,26 @@ def test_primary_hands_over_on_sigterm(deployment):
     deployment.recover()
 
 
+def test_shutdown_failover_hands_over_even_with_now(deployment):
+    old = deployment.primary()
+    old.client().config_set("shutdown-on-sigterm", "now safe failover")
+    old.signal(signal.SIGTERM)
+    deployment.wait_for_failover(old)
+    assert old.wait() == 0
+    assert old.log().count(":S ", old.log().rindex("User requested shutdown")) > 0, "it ended as a replica"
+    deployment.recover()
+
+
+def test_sentinel_filters_its_clients(deployment):
+    sentinel = deployment.sentinels[0]
+    named = sentinel.client(client_name="filtered", single_connection_client=True)
+    named.execute_command("CLIENT", "CAPA", "redirect")
+    call = sentinel.client().execute_command
+    assert call("CLIENT", "LIST", "NAME", "filtered", "CAPA", "r", "FLAGS", "N", "USER", "default").count(b"\n") == 1
+    assert call("CLIENT", "KILL", "NAME", "filtered", "NOT-CAPA", "r") == 0
+    assert call("CLIENT", "KILL", "NAME", "filtered", "NOT-TYPE", "pubsub") == 1
+
+
 def test_failover_command_on_the_primary_hands_over(deployment):
     """Redis's FAILOVER command starts a planned handover through the sentinels."""
     old = deployment.primary()

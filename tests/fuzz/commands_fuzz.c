@@ -100,8 +100,9 @@ static void engine_init(struct engine *e, struct world *w, bool primary) {
     for (unsigned id = 0; id < CMD_COUNT; id++) { /* no family is forgotten here */
         const struct command_spec *spec = command_by_id(id);
         bool elsewhere =
-            spec->parent == CMD_MEMORY || spec->id == CMD_MIGRATE || /* the process, the network */
-            spec->acl & ACL_SCRIPTING; /* a mutated script may take for ever: script_fuzz.c bounds it */
+            spec->parent == CMD_MEMORY || spec->id == CMD_MIGRATE ||
+            spec->id == CMD_CLUSTERSCAN || /* the process, the network */
+            spec->acl & ACL_SCRIPTING;     /* a mutated script may take for ever: script_fuzz.c bounds it */
         if (!spec->todo && !elsewhere && spec->key_spec_count && !(spec->flags & COMMAND_PUBSUB) &&
             !e->exec->handlers[id].run && spec->id != CMD_WATCH)
             panic("%s is built, but not bound here", spec->name);

@@ -125,6 +125,21 @@ CLUSTER FAILOVER -2
       takeover token TAKEOVER
   reply       simple "OK"
 
+CLUSTER FLUSHSLOT -3
+  status      built
+  summary     Delete all keys of a slot
+  since       9.0.0
+  flags       write admin no_async_loading
+  acl         keyspace
+  complexity  O(N) where N is the number of keys in the slot, or O(1) without replicas and append-only file
+  route       refused
+  args
+    slot integer
+    flush-type? oneof
+      async token ASYNC
+      sync token SYNC
+  reply       simple "OK"
+
 CLUSTER FLUSHSLOTS 2
   status      built
   summary     Take all slots from this node
@@ -382,6 +397,24 @@ CLUSTER SLOTS 2
   route       refused
   reply       array of array of any
 
+CLUSTERSCAN -2
+  status      built
+  summary     Iterate over the keys of all slots of a cluster
+  since       9.1.0
+  flags       readonly
+  acl         keyspace
+  key         not_key at 1
+  tips        nondeterministic_output request_policy:special response_policy:special
+  complexity  O(1) for every call, O(N) for a complete iteration over N keys
+  route       refused
+  args
+    cursor string
+    pattern? pattern MATCH
+    count? integer COUNT
+    type? string TYPE
+    slot? integer SLOT
+  reply       [bulk, array of bulk]
+
 READONLY 1
   status      built
   summary     Let this connection read from a replica
@@ -400,4 +433,20 @@ READWRITE 1
   acl         connection
   complexity  O(1)
   route       local
+  reply       simple "OK"
+
+TRIMSLOTS -5
+  status      built
+  summary     Delete all keys of slots that this server does not serve
+  since       8.4.0
+  flags       write
+  acl         keyspace dangerous
+  complexity  O(S) where S is the number of slots; memory is freed in the background
+  route       refused
+  args
+    ranges block RANGES
+      numranges integer
+      slots+ block
+        startslot integer
+        endslot integer
   reply       simple "OK"

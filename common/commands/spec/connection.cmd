@@ -33,6 +33,17 @@ CLIENT CACHING 3
       no token NO
   reply       simple "OK"
 
+CLIENT CAPA -3
+  status      built
+  summary     Announce this client's capabilities; with `redirect`, a replica names its primary
+  since       8.0.0
+  flags       noscript loading stale allow_busy
+  complexity  O(1)
+  route       local
+  args
+    capability+ string
+  reply       simple "OK"
+
 CLIENT GETNAME 2
   status      built
   summary     The name of this connection
@@ -69,6 +80,19 @@ CLIENT ID 2
   route       local
   reply       int >=1
 
+CLIENT IMPORT-SOURCE 3
+  status      built
+  summary     Whether this connection sees expired keys while import-mode is on
+  since       8.1.0
+  flags       noscript loading stale
+  complexity  O(1)
+  route       refused
+  args
+    enabled oneof
+      on token ON
+      off token OFF
+  reply       simple "OK"
+
 CLIENT INFO 2
   status      built
   summary     All that is known of this connection
@@ -91,6 +115,9 @@ CLIENT KILL -3
   history     5.0.0 Replaced `slave` `TYPE` with `replica`. `slave` still supported for backward
               compatibility.
   history     6.2.0 `LADDR` option.
+  history     7.4.0 `MAXAGE` option.
+  history     9.0.0 Added the `NAME`, `IDLE`, `FLAGS`, `LIB-NAME`, `LIB-VER`, `DB`, `CAPA` and `IP`
+              filters, the `NOT-` forms and the `primary` type.
   route       local
   args
     filter oneof
@@ -100,6 +127,7 @@ CLIENT KILL -3
         client-type? oneof TYPE since=2.8.12
           normal token NORMAL
           master token MASTER since=3.2.0
+          primary token PRIMARY since=9.0.0
           slave token SLAVE
           replica token REPLICA since=5.0.0
           pubsub token PUBSUB
@@ -109,6 +137,31 @@ CLIENT KILL -3
         skipme? oneof SKIPME
           yes token YES
           no token NO
+        maxage? integer MAXAGE since=7.4.0
+        name? string NAME since=9.0.0
+        idle? integer IDLE since=9.0.0
+        flags? string FLAGS since=9.0.0
+        lib-name? string LIB-NAME since=9.0.0
+        lib-ver? string LIB-VER since=9.0.0
+        db? integer DB since=9.0.0
+        capa? string CAPA since=9.0.0
+        ip? string IP since=9.0.0
+        not-type? oneof NOT-TYPE since=9.0.0
+          normal token NORMAL
+          primary token PRIMARY
+          replica token REPLICA
+          pubsub token PUBSUB
+        not-id* integer NOT-ID since=9.0.0
+        not-user? string NOT-USER since=9.0.0
+        not-addr? string NOT-ADDR since=9.0.0
+        not-laddr? string NOT-LADDR since=9.0.0
+        not-name? string NOT-NAME since=9.0.0
+        not-flags? string NOT-FLAGS since=9.0.0
+        not-lib-name? string NOT-LIB-NAME since=9.0.0
+        not-lib-ver? string NOT-LIB-VER since=9.0.0
+        not-db? integer NOT-DB since=9.0.0
+        not-capa? string NOT-CAPA since=9.0.0
+        not-ip? string NOT-IP since=9.0.0
   reply       simple "OK" | int >=0
 
 CLIENT LIST -2
@@ -125,14 +178,49 @@ CLIENT LIST -2
               filter.
   history     7.0.0 Added `resp`, `multi-mem`, `rbs` and `rbp` fields.
   history     7.0.3 Added `ssub` field.
+  history     8.1.0 Added the `USER`, `ADDR`, `LADDR`, `SKIPME` and `MAXAGE` filters.
+  history     9.0.0 Added the `NAME`, `IDLE`, `FLAGS`, `LIB-NAME`, `LIB-VER`, `DB`, `CAPA` and `IP`
+              filters, the `NOT-` forms and the `primary` type.
   route       local
   args
     client-type? oneof TYPE since=5.0.0
       normal token NORMAL
       master token MASTER
+      primary token PRIMARY since=9.0.0
       replica token REPLICA
       pubsub token PUBSUB
     client-id* integer ID since=6.2.0
+    username? string USER since=8.1.0
+    addr? string ADDR since=8.1.0 shown=ip:port
+    laddr? string LADDR since=8.1.0 shown=ip:port
+    skipme? oneof SKIPME since=8.1.0
+      yes token YES
+      no token NO
+    maxage? integer MAXAGE since=8.1.0
+    name? string NAME since=9.0.0
+    idle? integer IDLE since=9.0.0
+    flags? string FLAGS since=9.0.0
+    lib-name? string LIB-NAME since=9.0.0
+    lib-ver? string LIB-VER since=9.0.0
+    db? integer DB since=9.0.0
+    capa? string CAPA since=9.0.0
+    ip? string IP since=9.0.0
+    not-type? oneof NOT-TYPE since=9.0.0
+      normal token NORMAL
+      primary token PRIMARY
+      replica token REPLICA
+      pubsub token PUBSUB
+    not-id* integer NOT-ID since=9.0.0
+    not-user? string NOT-USER since=9.0.0
+    not-addr? string NOT-ADDR since=9.0.0
+    not-laddr? string NOT-LADDR since=9.0.0
+    not-name? string NOT-NAME since=9.0.0
+    not-flags? string NOT-FLAGS since=9.0.0
+    not-lib-name? string NOT-LIB-NAME since=9.0.0
+    not-lib-ver? string NOT-LIB-VER since=9.0.0
+    not-db? integer NOT-DB since=9.0.0
+    not-capa? string NOT-CAPA since=9.0.0
+    not-ip? string NOT-IP since=9.0.0
   reply       verbatim
 
 CLIENT NO-EVICT 3

@@ -169,9 +169,12 @@ BGSAVE -1
   flags       admin noscript no_async_loading
   complexity  O(1)
   history     3.2.2 Added the `SCHEDULE` option.
+  history     8.1.0 Added the `CANCEL` option.
   route       all-shards:ok
   args
-    schedule? token SCHEDULE since=3.2.2
+    operation? oneof
+      schedule token SCHEDULE since=3.2.2
+      cancel token CANCEL since=8.1.0
   reply       simple
 
 COMMAND -1
@@ -275,6 +278,66 @@ COMMAND LIST -2
       category string ACLCAT
       pattern pattern PATTERN
   reply       array of bulk
+
+COMMANDLOG -2
+  summary     Look at the commands that took long, or had a large request or reply
+  since       8.1.0
+  complexity  Depends on subcommand.
+
+COMMANDLOG GET 4
+  status      built
+  summary     The latest entries of a command log
+  since       8.1.0
+  flags       admin loading stale
+  tips        request_policy:all_nodes nondeterministic_output
+  complexity  O(N) where N is the number of entries returned
+  route       all-shards:concat
+  args
+    count integer
+    type oneof
+      slow token SLOW
+      large-request token LARGE-REQUEST
+      large-reply token LARGE-REPLY
+  reply       array of [int >=0, int >=0, int >=0, array of bulk, bulk, bulk]
+
+COMMANDLOG HELP 2
+  status      built
+  summary     The subcommands of COMMANDLOG
+  since       8.1.0
+  flags       loading stale
+  complexity  O(1)
+  route       local
+  reply       array of simple
+
+COMMANDLOG LEN 3
+  status      built
+  summary     Number of entries in a command log
+  since       8.1.0
+  flags       admin loading stale
+  tips        request_policy:all_nodes response_policy:agg_sum nondeterministic_output
+  complexity  O(1)
+  route       all-shards:sum
+  args
+    type oneof
+      slow token SLOW
+      large-request token LARGE-REQUEST
+      large-reply token LARGE-REPLY
+  reply       int >=0
+
+COMMANDLOG RESET 3
+  status      built
+  summary     Empty a command log
+  since       8.1.0
+  flags       admin loading stale
+  tips        request_policy:all_nodes response_policy:all_succeeded
+  complexity  O(N) where N is the number of entries in the log
+  route       all-shards:ok
+  args
+    type oneof
+      slow token SLOW
+      large-request token LARGE-REQUEST
+      large-reply token LARGE-REPLY
+  reply       simple "OK"
 
 CONFIG -2
   summary     Read and change the configuration
@@ -391,6 +454,71 @@ FLUSHDB -1
       async token ASYNC since=4.0.0
       sync token SYNC since=6.2.0
   reply       simple "OK"
+
+HOTKEYS -2
+  summary     Find the keys that take the most CPU time and network bytes
+  since       8.6.0
+  complexity  Depends on subcommand.
+
+HOTKEYS GET 2
+  status      built
+  summary     The report of the running or last hot key session
+  since       8.6.0
+  flags       admin noscript
+  tips        nondeterministic_output request_policy:special response_policy:special
+  complexity  O(K) where K is the number of keys returned
+  route       all-shards:ok
+  reply       null | array of (map of bulk -> any)
+
+HOTKEYS HELP 2
+  status      built
+  summary     The subcommands of HOTKEYS
+  since       8.6.1
+  flags       loading stale
+  complexity  O(1)
+  route       local
+  reply       array of simple
+
+HOTKEYS RESET 2
+  status      built
+  summary     Free the report of a stopped hot key session
+  since       8.6.0
+  flags       admin noscript
+  tips        request_policy:special
+  complexity  O(1)
+  route       all-shards:ok
+  reply       simple "OK"
+
+HOTKEYS START -2
+  status      built
+  summary     Start measuring CPU time and network bytes per key
+  since       8.6.0
+  flags       admin noscript
+  tips        request_policy:special
+  complexity  O(1)
+  route       all-shards:ok
+  args
+    metrics block METRICS
+      count integer
+      cpu? token CPU
+      net? token NET
+    k? integer COUNT
+    seconds? integer DURATION
+    ratio? integer SAMPLE
+    slots? block SLOTS
+      count integer
+      slot+ integer
+  reply       simple "OK"
+
+HOTKEYS STOP 2
+  status      built
+  summary     Stop measuring, and keep the report
+  since       8.6.0
+  flags       admin noscript
+  tips        request_policy:special
+  complexity  O(1)
+  route       all-shards:ok
+  reply       simple "OK" | null
 
 INFO -1
   status      built
@@ -713,6 +841,7 @@ SHUTDOWN -1
   complexity  O(N) when saving, where N is the total number of keys in all databases when saving
               data, otherwise O(1)
   history     7.0.0 Added the `NOW`, `FORCE` and `ABORT` modifiers.
+  history     9.0.0 Added the `SAFE` and `FAILOVER` modifiers.
   route       refused
   args
     save-selector? oneof
@@ -721,6 +850,8 @@ SHUTDOWN -1
     now? token NOW since=7.0.0
     force? token FORCE since=7.0.0
     abort? token ABORT since=7.0.0
+    safe? token SAFE since=9.0.0
+    failover? token FAILOVER since=9.0.0
   reply       simple "OK" | nothing
 
 SLOWLOG -2

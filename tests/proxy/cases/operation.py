@@ -122,6 +122,58 @@ def logs_of_all_shards_are_one(world):
 
 
 @test
+def command_logs_and_hot_keys_of_all_shards_are_one(world):
+    r = world.client()
+    call = r.execute_command
+    keys = ["wide:%d" % i for i in range(8)]
+    call("COMMANDLOG", "RESET", "large-request")
+    r.config_set("commandlog-request-larger-than", 5000)
+    call("HOTKEYS", "START", "METRICS", 2, "CPU", "NET")
+    call("ACL", "SETUSER", "operator", "on", ">secret", "+hotkeys")
+    try:
+        for i, key in enumerate(keys):
+            r.set(key, "x" * (5000 + i))
+        assert len({id(world.owner(r, key)) for key in keys}) > 1
+        equal(call("COMMANDLOG", "LEN", "large-request"), len(keys))
+        equal(len(call("COMMANDLOG", "GET", 3, "large-request")), 3)
+        call("HOTKEYS", "STOP")
+        (flat,) = call("HOTKEYS", "GET")
+        report = dict(zip(flat[::2], flat[1::2]))
+        equal([name.decode() for name in report[b"by-net-bytes"][:16:2]], keys[::-1])
+        equal(report[b"total-net-bytes"], sum(report[b"by-net-bytes"][1::2]))
+        equal((report[b"tracking-active"], report[b"sample-ratio"], report[b"selected-slots"]), (0, 1, [[0, 16383]]))
+        hidden = str(world.client(username="operator", password="secret").execute_command("HOTKEYS", "GET"))
+        assert "wide" not in hidden and "redacted" in hidden
+        world.servers[0].client().execute_command("HOTKEYS", "RESET")
+        refused("not all shards", call, "HOTKEYS", "GET")
+    finally:
+        r.config_set("commandlog-request-larger-than", 1048576)
+        call("ACL", "DELUSER", "operator")
+        call("HOTKEYS", "STOP")
+        call("HOTKEYS", "RESET")
+        r.delete(*keys)
+    equal(call("HOTKEYS", "GET"), None)
+
+
+@test
+def client_filters_reach_all_threads(world):
+    call = world.client().execute_command
+    others = [world.client(client_name="filtered", db=i % 2, single_connection_client=True) for i in range(6)]
+    others[0].execute_command("CLIENT", "CAPA", "redirect")
+
+    def count(*filters):
+        return call("CLIENT", "LIST", "NAME", "filtered", *filters).count(b"\n")
+
+    equal([count(), count("DB", 1), count("NOT-CAPA", "r"), count("IP", "127.0.0.1", "FLAGS", "N")], [6, 3, 5, 6])
+    refused("No such user", count, "NOT-USER", "nosuch")
+    refused("Unknown flags", count, "FLAGS", "Z")
+    equal(call("CLIENT", "KILL", "NAME", "filtered", "NOT-DB", 1), 3)
+    equal(count(), 3)
+    refused("cluster support disabled", call, "CLUSTERSCAN", 0)
+    refused("ask the server itself", call, "CLIENT", "IMPORT-SOURCE", "ON")
+
+
+@test
 def tools_find_the_fields_that_they_read(world):
     """By name, as agents of monitoring and libraries do."""
     r = world.client()

@@ -16,12 +16,13 @@ proc set_map {mine others} {
 proc cluster_field {name} { info_field [r cluster info] $name }
 
 start_server {tags {cluster external:skip}} {
-    test "Without slots all of it says so" {
-        foreach command {asking readonly readwrite {cluster info} {cluster nodes} {cluster keyslot a} {cluster help}
+    test "Without slots all but READONLY, READWRITE and KEYSLOT say so" {
+        foreach command {asking {cluster info} {cluster nodes} {cluster help} {clusterscan 0} {cluster flushslot 1}
                          {cluster slots} {cluster shards} {cluster myid} {cluster countkeysinslot 1}
                          {cluster meet 127.0.0.1 1} {cluster addslots 1}} {
             assert_error {ERR This instance has cluster support disabled} { r {*}$command }
         }
+        assert_equal {OK OK 12182} [list [r readonly] [r readwrite] [r cluster keyslot foo]]
         assert_equal 0 [s cluster_enabled]
         assert_equal standalone [s redis_mode]
         assert_error {ERR unknown subcommand 'nonsense'. Try CLUSTER HELP.} { r cluster nonsense }

@@ -173,3 +173,29 @@ tags {shutdown external:skip} {
         }
     }
 }
+
+start_server {tags {shutdown torc external:skip} overrides {save ""}} {
+    test "BGSAVE CANCEL ends a scheduled or running save, which is no failure" {
+        assert_error {ERR Background saving is currently not in progress or scheduled} { r bgsave cancel }
+        r multi
+        r bgsave
+        r bgsave cancel
+        assert_equal "Scheduled background saving cancelled" [lindex [r exec] 1]
+        populate 10
+        r config set rdb-key-save-delay 100000000
+        r bgsave
+        wait_for_condition 500 10 { [s current_save_keys_processed] > 0 } else { fail "no key was saved" }
+        assert_equal "Background saving cancelled" [r bgsave cancel]
+        waitForBgsave r
+        assert_equal {ok 0} [list [s rdb_last_bgsave_status] [s rdb_saves]]
+        assert_equal {} [glob -nocomplain [lindex [r config get dir] 1]/*.rdb]
+        r config set rdb-key-save-delay 0
+        assert_equal OK [r save]
+    }
+
+    test "Without slots, SAFE and FAILOVER do not hold a shutdown up" {
+        assert_error "I/O error*" { r shutdown safe failover }
+        wait_until_gone
+        verify_log_message 0 "*No failover before the shutdown*" 0
+    }
+}

@@ -158,3 +158,44 @@ start_server {tags {slowlog} overrides {slowlog-log-slower-than 10000000}} {
         lrange [lreverse [slow_words]] 1 end
     } {{spop s 10} {SeT A 5} {getset A 6} {incrbyfloat A 1.0} {getex A ex 100}}
 }
+
+start_server {tags {slowlog torc external:skip} overrides {commandlog-execution-slower-than -1}} {
+    test "COMMANDLOG's slow log is the slow log" {
+        r config resetstat
+        r config set commandlog-execution-slower-than 0 commandlog-slow-execution-max-len 2
+        r ping
+        r echo a
+        r config set slowlog-log-slower-than -1
+        assert_equal {{echo a} ping} [slow_words]
+        assert_equal [r slowlog get] [r commandlog get -1 slow]
+        assert_equal 3 [s slowlog_commands_count]
+        r commandlog reset slow
+        assert_equal 0 [r slowlog len]
+        assert_error {ERR type should be one of*} { r commandlog len other }
+        assert_error {ERR count should be*} { r commandlog get -2 slow }
+    }
+
+    test "Large requests and replies are logged with their size on the wire" {
+        r set big [string repeat x 1048576]
+        r get big
+        r strlen big
+        assert_equal {1 1} [list [r commandlog len large-request] [r commandlog len LARGE-REPLY]]
+        assert_equal 1048610 [lindex [r commandlog get 1 large-request] 0 2]
+        assert_equal {1048588 {get big}} [lrange [lindex [r commandlog get 1 large-reply] 0] 2 3]
+        r eval {return #redis.call('get', 'big')} 0
+        r config set commandlog-reply-larger-than -1
+        r get big
+        assert_equal 1 [r commandlog len large-reply]
+    }
+
+    test "All logs hide passwords, and cut entries as the options say" {
+        r config set commandlog-request-larger-than 0 slowlog-entry-max-argc 3 slowlog-entry-max-string-len 10
+        catch { r auth secret }
+        r mset key 123456789012 other 1
+        lassign [r commandlog get 2 large-request] mset auth
+        assert_equal {mset key {... (3 more arguments)}} [lindex $mset 3]
+        assert_no_match *secret* $auth
+        r echo 123456789012
+        assert_equal {echo {1234567890... (2 more bytes)}} [lindex [r commandlog get 1 large-request] 0 3]
+    }
+}

@@ -50,11 +50,18 @@ static void all_slots_are_reached(void **state) {
     assert_int_equal(count, SLOTS_COUNT);
 }
 
+static void every_slot_has_a_tag(void **state) {
+    char tag[SLOTS_TAG_CHARS + 1];
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        assert_int_equal(slots_of_key(slice_of(slots_tag_for(slot, tag))), slot);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(known_slots),
         cmocka_unit_test(tags),
         cmocka_unit_test(all_slots_are_reached),
+        cmocka_unit_test(every_slot_has_a_tag),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

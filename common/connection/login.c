@@ -1,0 +1,58 @@
+/* A command is parsed whole before it has any effect, so a HELLO with a bad option logs no one in. */
+#include "common/connection/login.h"
+#include "common/base/num.h"
+#include "common/base/version.h"
+#include "common/connection/client_args.h"
+#include "common/connection/client_names.h"
+
+bool auth_parse(struct login_args *out, const struct slice *argv, int argc, bool no_password,
+                struct resp_writer *w) {
+    if (argc > 3) return client_args_fail(w, CLIENT_ERR_SYNTAX);
+    if (argc == 2 && no_password)
+        return client_args_fail(w, "ERR AUTH <password> called without any password configured for the "
+                                   "default user. Are you sure your configuration is correct?");
+    *out = (struct login_args){
+        .has_login = true, .user = argc == 3 ? argv[1] : SLICE("default"), .password = argv[argc - 1]};
+    return true;
+}
+
+bool hello_parse(struct login_args *out, const struct slice *argv, int argc, struct resp_writer *w) {
+    int64_t proto = w->proto;
+    if (argc > 1 && !num_parse_int64(argv[1].ptr, argv[1].len, &proto))
+        return client_args_fail(w, "ERR Protocol version is not an integer or out of range");
+    if (proto < 2 || proto > 3) return client_args_fail(w, "NOPROTO unsupported protocol version");
+    *out = (struct login_args){.proto = (uint8_t)proto};
+    for (int i = 2; i < argc; i++) {
+        if (slice_is(argv[i], "auth") && i + 2 < argc) {
+            out->has_login = true;
+            out->user = argv[++i];
+            out->password = argv[++i];
+        } else if (slice_is(argv[i], "setname") && i + 1 < argc) {
+            out->has_name = true;
+            out->name = argv[++i];
+            if (!client_name_check(out->name, w)) return false;
+        } else {
+            resp_errorf(w, "ERR Syntax error in HELLO option '%.*s'", slice_shown(argv[i]), argv[i].ptr);
+            return false;
+        }
+    }
+    return true;
+}
+
+void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, const char *role) {
+    resp_map(w, 7);
+    resp_bulk_cstr(w, "server");
+    resp_bulk_cstr(w, "redis");
+    resp_bulk_cstr(w, "version");
+    resp_bulk_cstr(w, version_announced());
+    resp_bulk_cstr(w, "proto");
+    resp_int(w, w->proto);
+    resp_bulk_cstr(w, "id");
+    resp_int(w, (int64_t)client_id);
+    resp_bulk_cstr(w, "mode");
+    resp_bulk_cstr(w, mode);
+    resp_bulk_cstr(w, "role");
+    resp_bulk_cstr(w, role);
+    resp_bulk_cstr(w, "modules");
+    resp_array(w, 0);
+}
