@@ -320,8 +320,9 @@ bench-programs: $(BENCH_PROGRAMS)
 # --- measuring -----------------------------------------------------------------------------------------------------
 
 .PHONY: bench
-bench: ## Torc, ok_server and Redis interleaved, then TLS; results go to tests/bench/results (ARGS: tests/bench/run alone, with these)
+bench: ## Torc beside Redis 8.8 and Valkey 9.1, then TLS; results go to tests/bench/results (ARGS: tests/bench/run alone; --short takes 6 min)
 	@deps/install build test
+	@-deps/peers redis8 valkey
 	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
 	@tests/bench/run $(ARGS)
 	$(if $(ARGS),,@tests/bench/encrypted)

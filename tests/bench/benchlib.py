@@ -23,7 +23,9 @@ BINARIES = {
     "ok": os.path.join(REPO_DIR, "build", "release", "ok_server"),
     "redis": "redis-server",
 }
-TITLES = {"torc": "Torc", "ok": "ok_server", "redis": "Redis"}
+TITLES = {"torc": "Torc", "ok": "ok_server", "redis": "Redis", "redis8": "Redis 8.8", "valkey": "Valkey 9.1"}
+PEERS = ("redis8", "valkey")  # deps/peers knows their paths
+OTHERS = ("redis", *PEERS)  # the servers that Torc is compared with
 
 
 class BenchError(Exception):
@@ -110,33 +112,63 @@ def binaries_set(overrides):
     """Takes SERVER=PATH words of a command line."""
     for word in overrides:
         kind, _, path = word.partition("=")
-        if kind not in BINARIES or not path:
-            raise BenchError("--binary wants one of %s, '=' and a path" % ", ".join(BINARIES))
+        if kind not in TITLES or not path:
+            raise BenchError("--binary wants one of %s, '=' and a path" % ", ".join(TITLES))
         BINARIES[kind] = os.path.abspath(path)
 
 
+def without_missing_peers(kinds: list[str]) -> tuple[list[str], list[str]]:
+    """The kinds that can run, and a sentence for each peer that is skipped. Why it is missing goes to stderr."""
+    found, skipped = [], []
+    for kind in kinds:
+        try:
+            if kind in PEERS:
+                binary_of(kind)
+            found.append(kind)
+        except BenchError as e:
+            skipped.append("%s was skipped: it is not installed." % TITLES[kind])
+            print("%s %s" % (skipped[-1], e), file=sys.stderr)
+    return found, skipped
+
+
+def best_other(figures: dict[str, float]) -> float | None:
+    """The lowest figure, by kind of server, among the servers that Torc is compared with."""
+    return min((figures[kind] for kind in OTHERS if kind in figures), default=None)
+
+
+def ratio_text(figures: dict[str, float]) -> str:
+    best = best_other(figures)
+    return "%.2f" % (figures["torc"] / best) if best and "torc" in figures else ""
+
+
 def binary_of(kind):
+    if kind not in BINARIES:
+        found = subprocess.run([os.path.join(REPO_DIR, "deps", "peers"), "--path", kind], capture_output=True, text=True,
+                               check=False, timeout=60)
+        if found.returncode != 0:
+            raise BenchError(found.stderr.strip())
+        BINARIES[kind] = found.stdout.strip()
     path = shutil.which(BINARIES[kind])
     if not path:
         what = "Debian's redis-server" if kind == "redis" else os.path.relpath(BINARIES[kind], REPO_DIR)
         raise BenchError("%s is not there (%s)" % (
-            what, "install it" if kind == "redis" else "build it with make"))
+            what, "install it" if kind in OTHERS else "build it with make"))
     return path
 
 
 class Server:
-    """One running server: kind is torc, ok or redis; engine applies to the first two."""
+    """One running server: kind is a key of TITLES; engine applies to torc and ok."""
 
     def __init__(self, kind, engine=None, options=()):
         self.kind, self.engine = kind, engine
         self.port = free_port()
         self.title = TITLES[kind] + (" (epoll)" if engine == "epoll" else "")
         command = [binary_of(kind), "--port", str(self.port)]
-        if kind == "redis":
+        if kind in OTHERS:
             command += ["--save", "", "--appendonly", "no"]
         elif kind == "torc":
             command += ["--save", ""]
-        if engine and kind != "redis":
+        if engine and kind not in OTHERS:
             command += ["--io-engine", engine]
         command += [str(o) for o in options]
         self.folder = tempfile.mkdtemp(prefix="server-", dir=build_dir())

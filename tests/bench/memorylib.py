@@ -42,18 +42,22 @@ def measure_all(kinds, n, wanted, progress=lambda text: None):
     return results
 
 
+def used_of(figures: dict[str, tuple[float, float]]) -> dict[str, float]:
+    return {kind: used for kind, (used, _) in figures.items()}
+
+
 def report(results):
     """The Markdown table, and how many targets were met and missed."""
     lines, met, missed = [], 0, 0
+    kinds = list(results[0][2]) if results else []
     for name, target, figures in results:
-        torc, redis = figures.get("torc"), figures.get("redis")
+        torc = figures.get("torc")
         verdict = ""
         if torc and target is not None:
             good = torc[0] <= target
             met, missed = met + good, missed + (not good)
             verdict = "pass" if good else "MISS"
-        lines.append([name] + ["%.1f / %.1f" % f if f else "" for f in (torc, redis)] +
-                     ["%.2f" % (torc[0] / redis[0]) if torc and redis else "",
-                      target if target is not None else "", verdict])
-    header = ["a million of", "Torc used / RSS", "Redis used / RSS", "ratio", "target", ""]
+        lines.append([name] + ["%.1f / %.1f" % figures[kind] for kind in kinds] +
+                     [b.ratio_text(used_of(figures)), target if target is not None else "", verdict])
+    header = ["a million of"] + ["%s used / RSS" % b.TITLES[kind] for kind in kinds] + ["Torc/best", "target", ""]
     return b.table(header, lines), met, missed
