@@ -527,7 +527,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
                               .tracking = s->tracking,
                               .tls = &s->tls,
                               .resp_pool = &s->pool,
-                              .redis_version = version_announced(),
+                              .zone = &s->options.availability_zone,
                               .moved = on_moved,
                               .moved_owner = s,
                               .role = role_of,

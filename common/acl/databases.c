@@ -2,7 +2,8 @@
  *
  *      SELECT, SWAPDB                       those in the arguments
  *      MOVE, COPY                           the selected one and the target
- *      FLUSHALL, reports of all keys        all of them
+ *      FLUSHALL, flushes of slots           all of them
+ *      reports of large and hot keys        all of them
  *      other commands with keys or data     the selected one
  *      the rest (PING, INFO, PUBLISH, …)    none */
 #include "common/acl/databases.h"
@@ -115,6 +116,9 @@ bool databases_allow(const struct databases *d, const struct command_spec *spec,
     case CMD_MOVE: return has(d, selected) && (argc < 3 || has_argument(d, argv, 2, at));
     case CMD_COPY: return has(d, selected) && has_copy_targets(d, argv, argc, at);
     case CMD_FLUSHALL:
+    case CMD_CLUSTER_FLUSHSLOT:
+    case CMD_TRIMSLOTS:
+    case CMD_HOTKEYS_GET:
     case CMD_MEMORY_BIGKEYS:
     case CMD_MEMORY_HOTKEYS: return false;
     default: return !uses_selected(spec) || has(d, selected);

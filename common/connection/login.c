@@ -39,8 +39,9 @@ bool hello_parse(struct login_args *out, const struct slice *argv, int argc, str
     return true;
 }
 
-void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, const char *role) {
-    resp_map(w, 7);
+void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, const char *role,
+                 const char *zone) {
+    resp_map(w, zone ? 8 : 7);
     resp_bulk_cstr(w, "server");
     resp_bulk_cstr(w, "redis");
     resp_bulk_cstr(w, "version");
@@ -55,4 +56,7 @@ void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, co
     resp_bulk_cstr(w, role);
     resp_bulk_cstr(w, "modules");
     resp_array(w, 0);
+    if (zone == NULL) return;
+    resp_bulk_cstr(w, "availability_zone");
+    resp_bulk_cstr(w, zone);
 }

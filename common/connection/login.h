@@ -23,7 +23,8 @@ bool auth_parse(struct login_args *out, const struct slice *argv, int argc, bool
                 struct resp_writer *w);
 bool hello_parse(struct login_args *out, const struct slice *argv, int argc, struct resp_writer *w);
 
-/* Writes the reply to HELLO, in the protocol that the writer has by now. */
-void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, const char *role);
+/* Writes the reply to HELLO, in the protocol that the writer has by now. `zone` may be NULL. */
+void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, const char *role,
+                 const char *zone);
 
 #endif

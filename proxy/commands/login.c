@@ -53,7 +53,7 @@ static bool hello(const struct login *l, struct resp_writer *w) {
     if (client_needs_auth(c)) return refuse(w, ERR_HELLO_NEEDS_AUTH);
     if (args.has_name) client_name_set(&c->names, args.name);
     c->out.writer.proto = w->proto = args.proto;
-    hello_reply(w, c->id, "standalone", "master");
+    hello_reply(w, c->id, "standalone", "master", NULL);
     return true;
 }
 

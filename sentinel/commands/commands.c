@@ -104,7 +104,7 @@ static void cmd_hello(struct call *call) {
     }
     if (args.has_name) client_name_set(&c->names, args.name);
     call->reply->proto = args.proto;
-    hello_reply(call->reply, c->id, "sentinel", "sentinel");
+    hello_reply(call->reply, c->id, "sentinel", "sentinel", NULL);
 }
 
 /* --- subscriptions --- */

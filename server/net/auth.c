@@ -36,7 +36,8 @@ void cmd_hello(struct call *call) {
     if (args.has_name) client_name_set(client_names_of(client_of(s)), args.name);
     s->reply.proto = call->reply->proto = args.proto;
     hello_reply(call->reply, s->id, net->keyspace->conf.slotted ? "cluster" : "standalone",
-                net->parts.role ? net->parts.role(net->parts.role_owner) : "master");
+                net->parts.role ? net->parts.role(net->parts.role_owner) : "master",
+                net->parts.zone ? *net->parts.zone : NULL);
 }
 
 /* --- RESET --- */

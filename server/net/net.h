@@ -40,7 +40,7 @@ struct net_parts {
     struct tracking *tracking;
     struct tls_options *tls;
     struct resp_pool *resp_pool;
-    const char *redis_version;        /* what HELLO answers */
+    char *const *zone;                /* availability-zone, for HELLO; may be NULL */
     const char *(*role)(void *owner); /* "master" or "replica", for HELLO; NULL: always master */
     void *role_owner;
     void (*moved)(void *owner); /* CONFIG SET port or bind: it listens elsewhere now; NULL: nobody cares */

@@ -197,6 +197,7 @@ def test_availability_zone(sandbox):
     assert b"availability_zone" not in connection.run("HELLO")
     connection.run("CONFIG", "SET", "availability-zone", "west-1")
     assert connection.info("availability_zone") == "west-1"
+    assert connection.run("HELLO")[-2:] == [b"availability_zone", b"west-1"]
 
 
 # --- keys ---
