@@ -49,6 +49,7 @@
 #define PLAIN_TCP     "connections use plain TCP, to which Multipath TCP falls back"
 #define TLS_WATCHED   "changed certificates are always loaded within seconds"
 #define NO_TAIL       "damage stops the start and nothing is lost; aof-load-damaged and torc-check get past it"
+#define NO_COPIES     "large values are always sent without a copy"
 #define RDMA_OFF      "rdma-port is refused"
 
 /* Who relies on one of these for protection is not served without it: why, and what to do. */
@@ -174,6 +175,7 @@ static const struct conf_option kept[] = {
 
     /* general */
     BOOL("extended-redis-compatibility", 0, "no", AS_REDIS, ANYWAY("yes")),
+    STRING("debug-context", CONF_HIDDEN, NULL, FOR_TESTS),
     BOOL("key-memory-histograms", 0, "no", NO_SAMPLING),
     BOOL("crash-memcheck-enabled", 0, "yes", NO_MEMCHECK, ANYWAY("no")),
     BOOL("use-exit-on-panic", CONF_HIDDEN, "no", FOR_TESTS),
@@ -194,6 +196,7 @@ static const struct conf_option kept[] = {
     INT("loading-process-events-interval-bytes", CONF_HIDDEN, 1024, INT_MAX, "2097152", TIMED),
 
     /* replication */
+    BOOL("repl-rdb-channel", CONF_HIDDEN, "yes", ONE_CHANNEL),
     BOOL("dual-channel-replication-enabled", 0, "no", ONE_CHANNEL),
     BOOL("repl-disable-tcp-nodelay", 0, "no", ONE_SEND),
     BOOL("replica-ignore-disk-write-errors", 0, "no", GOES_ON),
@@ -204,6 +207,7 @@ static const struct conf_option kept[] = {
     {.name = "loadmodule", .kind = CONF_LINE, .args_min = 1, .line = accept_line, .refused = NO_MODULES},
 
     /* clients and memory */
+    BOOL("lazyexpire-nested-arbitrary-keys", CONF_HIDDEN, "yes", EXACT),
     INT("active-expire-effort", 0, 1, 10, "1", EXACT),
 
     /* freeing, threads, the machine */
@@ -211,6 +215,10 @@ static const struct conf_option kept[] = {
     BOOL("lazyfree-lazy-user-flush", 0, "no", SLICED, ANYWAY("yes")),
     INT("io-threads", IMM, 1, 128, "1", ONE_THREAD),
     BOOL("io-threads-do-reads", IMM, "no", ONE_THREAD),
+    BOOL("io-threads-always-active", CONF_HIDDEN, "no", ONE_THREAD),
+    INT("min-io-threads-avoid-copy-reply", CONF_HIDDEN, 0, INT_MAX, "7", ONE_THREAD),
+    INT("min-string-size-avoid-copy-reply-threaded", CONF_HIDDEN, 0, INT_MAX, "65536", ONE_THREAD),
+    INT("min-string-size-avoid-copy-reply", CONF_HIDDEN, 0, INT_MAX, "16384", NO_COPIES),
     BOOL("disable-thp", IMM, "yes", NO_FORK, ANYWAY("no")),
     BOOL("jemalloc-bg-thread", 0, "yes", PURGING),
     STRING("server_cpulist", IMM, NULL, CPU_LISTS),
@@ -224,6 +232,7 @@ static const struct conf_option kept[] = {
 
     /* scripts */
     BOOL("lua-enable-deprecated-api", IMM | CONF_HIDDEN, "no", SCRIPTS),
+    BOOL("lua-enable-insecure-api", CONF_HIDDEN, "no", SCRIPTS),
 
     /* cluster */
     STRING("cluster-config-file", IMM, "nodes.conf", MAP_FILE),
@@ -237,6 +246,7 @@ static const struct conf_option kept[] = {
     BOOL("cluster-replica-no-failover", 0, "no", FAILOVER, ALIAS("cluster-slave-no-failover")),
     MEMORY("cluster-link-sendbuf-limit", 0, 0, INT64_MAX, "0", NO_GOSSIP),
     STRING("cluster-announce-human-nodename", 0, NULL, NO_GOSSIP, .validate = is_nodename),
+    INT("cluster-message-gossip-perc", CONF_HIDDEN, 0, 100, "10", NO_GOSSIP),
     INT64("cluster-blacklist-ttl", 0, 0, INT64_MAX, "60", NO_GOSSIP),
     ENUM("cluster-config-save-behavior", 0, save_behaviors, "sync", MAP_FILE),
     INT64("cluster-manual-failover-timeout", 0, 1, INT64_MAX, "5000", FAILOVER),
@@ -246,6 +256,8 @@ static const struct conf_option kept[] = {
     MEMORY("cluster-slot-migration-handoff-max-lag-bytes", 0, 0, INT64_MAX, "1mb", MOVES),
     INT64("cluster-slot-migration-write-pause-timeout", 0, 0, INT64_MAX, "10000", MOVES),
     INT64("cluster-slot-migration-log-max-len", 0, 0, INT64_MAX, "1000", MOVES),
+    INT64("cluster-slot-migration-sync-buffer-drain-timeout", CONF_HIDDEN, 0, INT64_MAX, "60000", MOVES),
+    INT("cluster-slot-migration-max-archived-tasks", CONF_HIDDEN, 0, INT_MAX, "32", MOVES),
     STRING("slot-migration-max-failover-repl-bytes", 0, "0", MOVES),
     ENUM("cluster-preferred-endpoint-type", 0, endpoint_types, "ip", MAP_NAMES),
     INT("cluster-announce-bus-port", 0, 0, 65535, "0", NO_GOSSIP),
