@@ -128,7 +128,10 @@ static void parse_replies(struct resp_client *c) {
         dispatch_reply(c, reply);
     }
     if (c->state == RESP_CLIENT_UP && begin < in.len) {
-        buf_append(&c->in, in.ptr + begin, in.len - begin);
+        if (begin) memmove(in.ptr, in.ptr + begin, in.len - begin);
+        in.len -= begin;
+        c->in = in;
+        in = (struct buf){0};
         c->scanned -= begin;
         if (c->in.len > IN_MAX) fail(c, "its reply exceeds 64 MiB", 0);
     } else {

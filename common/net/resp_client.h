@@ -1,5 +1,5 @@
 /* A small asynchronous RESP client for control traffic: from a sentinel to servers and peers, and from a
- * server or torc-ctl to a sentinel.
+ * server or torc-ctl to a sentinel. The target of a slot move also fetches with it.
  *
  *      resp_client_open ─► resolve ─► connect ─► AUTH ─► up ── resp_client_send ─► … ─► on_reply(reply)
  *                             └──────────┴────────┴────► down: pending callbacks get an empty reply
