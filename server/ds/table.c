@@ -171,13 +171,24 @@ static void table_merge(struct table *t) {
     }
 }
 
+static void table_create_buckets(struct table *t) {
+    for (unsigned i = 0; i < BUCKETS_MIN; i++)
+        segvec_push(&t->buckets);
+    t->level = 2;
+    if (t->deadlines) deadlines_resize(t->deadlines, t->buckets.count);
+}
+
+void table_reserve(struct table *t, size_t count) {
+    if (t->count || count == 0) return;
+    if (t->buckets.count == 0) table_create_buckets(t);
+    while (t->buckets.count * TARGET_LOAD < count && t->level < SLOT_HASH_SHIFT)
+        table_split(t);
+}
+
 struct table_pos table_insert(struct table *t, uint64_t hash, void *item) {
     must(((uint64_t)(uintptr_t)item & ~ITEM_MASK) == 0);
     if (unlikely(t->buckets.count == 0)) {
-        for (unsigned i = 0; i < BUCKETS_MIN; i++)
-            segvec_push(&t->buckets);
-        t->level = 2;
-        if (t->deadlines) deadlines_resize(t->deadlines, t->buckets.count);
+        table_create_buckets(t);
     } else if (t->count >= t->buckets.count * TARGET_LOAD) {
         table_split(t);
     }

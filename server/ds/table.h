@@ -175,6 +175,8 @@ void table_prefetch_steps(const struct table_step *steps, const uint64_t *hashes
 /* Items and chains for all of these, whose buckets were prefetched. */
 void table_prefetch_items(const struct table *t, const uint64_t *hashes, size_t count);
 
+/* Grows an empty table for `count` items, but only as far as splits would have to hash the items again. */
+void table_reserve(struct table *t, size_t count);
 /* Adds an item whose key is known to be absent; it counts as walked. */
 struct table_pos table_insert(struct table *t, uint64_t hash, void *item);
 /* Takes the item at `pos`, whose hash is `hash`, out; the caller owns it now. */

@@ -38,7 +38,7 @@ static size_t unsent_bytes(const struct keyspace *ks) {
 
 size_t evict_uncounted_bytes(const struct keyspace *ks) {
     return reaper_pending_bytes(ks->reaper) + walk_kept_bytes(ks->walk) + walk_copied_bytes(ks->walk) +
-           ks->leaving_bytes + ks->told_bytes + ks->unwritten_bytes + unsent_bytes(ks);
+           ks->leaving_bytes + ks->told_bytes + ks->unwritten_bytes + ks->move_bytes + unsent_bytes(ks);
 }
 
 uint64_t evict_excess(const struct keyspace *ks) {
@@ -105,7 +105,8 @@ static struct entry *draw_expiring(struct keyspace *ks, struct keytable *kt) {
     return NULL;
 }
 
-static struct entry *draw(struct keyspace *ks, struct keytable *kt) {
+static struct entry *draw(struct keyspace *ks, const struct database *db, struct keytable *kt) {
+    if (keyspace_slot_is_moving(ks, (size_t)(kt - db->tables))) return NULL;
     for (int i = 0; i < DRAWS_MAX; i++) {
         struct entry *e = table_random(&kt->table, &ks->rng);
         if (e == NULL || is_candidate(ks, e)) return e;
@@ -132,9 +133,19 @@ static bool has_candidates(const struct keyspace *ks, const struct database *db)
     return (ks->conf.maxmemory_policy & EVICT_VOLATILE ? database_expiring(db) : database_count(db)) > 0;
 }
 
+static bool all_candidates_move(const struct keyspace *ks, const struct database *db) {
+    bool expiring = ks->conf.maxmemory_policy & EVICT_VOLATILE;
+    if (ks->slots_moving == NULL) return false;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (db->slots->counts[slot] && !slot_set_has(ks->slots_moving, slot) &&
+            (!expiring || db->tables[slot].expiring))
+            return false;
+    return true;
+}
+
 static bool any_candidates(const struct keyspace *ks) {
     for (int d = 0; d < ks->conf.databases; d++)
-        if (has_candidates(ks, ks->databases[d])) return true;
+        if (has_candidates(ks, ks->databases[d]) && !all_candidates_move(ks, ks->databases[d])) return true;
     return false;
 }
 
@@ -191,7 +202,7 @@ static void sample_group(struct keyspace *ks, struct candidates *c, struct datab
     struct keytable *from[SAMPLE_GROUP];
     for (int i = 0; i < count; i++) {
         from[i] = draw_table(ks, db);
-        drawn[i] = draw(ks, from[i]);
+        drawn[i] = draw(ks, db, from[i]);
         if (drawn[i]) prefetch(drawn[i]);
     }
     for (int i = 0; i < count; i++) {
@@ -227,6 +238,7 @@ static struct entry *look_up(struct keyspace *ks, const struct candidate *c) {
     struct database *db = ks->databases[c->database];
     struct hash_wanted wanted = {&ks->secret, c->hash};
     struct table_pos pos;
+    if (keyspace_slot_is_moving(ks, c->table)) return NULL;
     struct entry *e = table_find(&db->tables[c->table].table, c->hash, has_hash, &wanted, &pos);
     return e && is_candidate(ks, e) && score_of(ks, e) >= c->score ? e : NULL;
 }
@@ -244,7 +256,7 @@ static bool choose_random(struct keyspace *ks, struct victim *victim) {
     for (int d = 0; d < ks->conf.databases; d++) {
         struct database *db = ks->databases[d];
         if (!has_candidates(ks, db)) continue;
-        struct entry *e = draw(ks, draw_table(ks, db));
+        struct entry *e = draw(ks, db, draw_table(ks, db));
         if (e == NULL) continue;
         uint64_t count = database_count(db);
         total += count;

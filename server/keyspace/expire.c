@@ -134,6 +134,11 @@ static bool expire_slots(struct keyspace *ks, struct database *db, size_t *bucke
         size_t slot = deadlines_first_due(&db->slots->due, present - 1);
         if (slot == SIZE_MAX) break;
         if (*buckets == 0) return false;
+        if (keyspace_slot_is_moving(ks, slot)) {
+            deadlines_set(&db->slots->due, slot, SLOT_DUE_POSTPONED);
+            --*buckets;
+            continue;
+        }
         size_t before = *buckets;
         if (!expire_table(ks, db, &db->tables[slot], buckets)) return false;
         if (*buckets == before) --*buckets; /* looked at in vain */

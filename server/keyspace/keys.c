@@ -63,6 +63,15 @@ void key_evict(struct keyspace *ks, struct key_ref *ref) {
     ref->at.entry = NULL;
 }
 
+void key_drop(struct keyspace *ks, struct database *db, struct slice name) {
+    uint64_t hash = hash_slice(&ks->secret, name);
+    struct entry_at at = database_find(db, name, hash);
+    must(at.entry);
+    before_change(ks, db, name, at);
+    database_remove(db, hash, at);
+    free_detached(ks, at.entry);
+}
+
 /* --- expiry of fields --- */
 
 struct gone_fields {
@@ -125,7 +134,7 @@ static struct entry_at find_alive(struct keyspace *ks, struct database *db, stru
                                   bool to_read) {
     struct entry_at at = database_find(db, name, hash);
     if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
-    bool deletes = !to_read || keyspace_deletes_expired(ks);
+    bool deletes = !to_read || (keyspace_deletes_expired(ks) && !keyspace_key_is_moving(ks, name));
     if (entry_due(at.entry, ks->now_ms)) {
         if (deletes) key_expire(ks, db, at, hash);
         return (struct entry_at){NULL, {NULL, 0}};
@@ -164,7 +173,8 @@ const struct entry *key_read_name(struct call *call, struct database *db, struct
 bool key_met_due(struct call *call, const struct entry *entry) {
     struct keyspace *ks = call->keyspace;
     if (!entry_due(entry, call->now_ms)) return false;
-    if (ks->expire_on_access && keyspace_deletes_expired(ks)) {
+    if (ks->expire_on_access && keyspace_deletes_expired(ks) &&
+        !keyspace_key_is_moving(ks, entry_key(entry))) {
         uint64_t hash = hash_slice(&ks->secret, entry_key(entry));
         key_expire(ks, call->db, database_find(call->db, entry_key(entry), hash), hash);
     }

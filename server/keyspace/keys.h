@@ -108,6 +108,9 @@ void key_swap_databases(struct keyspace *ks, struct database *a, struct database
  * journal. */
 void key_evict(struct keyspace *ks, struct key_ref *ref);
 
+/* Deletes an existing key of a hidden slot, due or not, without an event. The caller journals it. */
+void key_drop(struct keyspace *ks, struct database *db, struct slice name);
+
 /* Deletes a due entry as the server does by itself: event "expired", DEL or UNLINK in the journal. */
 void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, uint64_t hash);
 

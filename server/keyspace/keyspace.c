@@ -37,6 +37,7 @@ void keyspace_deinit(struct keyspace *ks) {
         if (ks->databases[i]) database_destroy(&ks->databases[i]);
     mem_free(ks->databases);
     mem_free(ks->slots_hidden);
+    mem_free(ks->slots_moving);
     evict_deinit(ks);
     big_keys_destroy(&ks->big_keys);
     reaper_destroy(&ks->reaper);
@@ -80,4 +81,47 @@ void keyspace_hide_slots(struct keyspace *ks, const uint64_t *slots) {
     memcpy(ks->slots_hidden, slots, bytes);
     for (int i = 0; i < ks->conf.databases; i++)
         if (ks->databases[i]) slot_index_hide(ks->databases[i]->slots, slots);
+    keyspace_update_moving(ks);
+}
+
+void keyspace_set_leaving(struct keyspace *ks, const struct slot_set *slots) {
+    ks->slots_leaving = slots ? *slots : (struct slot_set){0};
+    keyspace_update_moving(ks);
+}
+
+/* Active expiry then looks at the slot, and finds its next deadline. */
+static void resume_expiry(struct keyspace *ks, unsigned slot) {
+    for (int i = 0; i < ks->databases_end; i++) {
+        struct database *db = ks->databases[i];
+        if (db && deadlines_bound(&db->slots->due, slot) == SLOT_DUE_POSTPONED)
+            deadlines_lower(&db->slots->due, slot, 0);
+    }
+}
+
+void keyspace_update_moving(struct keyspace *ks) {
+    if (ks->slots_hidden == NULL) return;
+    struct slot_set moving = ks->slots_leaving, *before = ks->slots_moving;
+    for (size_t i = 0; i < SLOTS_COUNT / 64 && ks->move_mark.copy_id; i++)
+        moving.bits[i] |= ks->move_mark.slots.bits[i] & ks->slots_hidden[i];
+    ks->slots_moving = NULL;
+    if (slot_set_next(&moving, 0) < SLOTS_COUNT) {
+        ks->slots_moving = mem_alloc(sizeof(moving));
+        *ks->slots_moving = moving;
+    }
+    if (before == NULL) return;
+    SLOT_SET_FOR(slot, before) {
+        if (!slot_set_has(&moving, slot)) resume_expiry(ks, slot);
+    }
+    mem_free(before);
+}
+
+uint64_t keyspace_count_slots(const struct keyspace *ks, const struct slot_set *slots) {
+    uint64_t count = 0;
+    for (int i = 0; i < ks->databases_end; i++) {
+        if (ks->databases[i] == NULL) continue;
+        SLOT_SET_FOR(slot, slots) {
+            count += ks->databases[i]->slots->counts[slot];
+        }
+    }
+    return count;
 }

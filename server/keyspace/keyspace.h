@@ -18,6 +18,7 @@
 #include "common/base/mem.h"
 #include "common/base/rng.h"
 #include "common/base/slice.h"
+#include "server/keyspace/move_mark.h"
 #include "server/keyspace/unit.h"
 #include <stdint.h>
 
@@ -107,6 +108,9 @@ struct keyspace {
     struct database **databases; /* owned; conf.databases of them, made on first use */
     int databases_end;           /* behind the highest one that was made: what a turn looks at */
     uint64_t *slots_hidden; /* owned; a bit for each slot whose keys are kept and not shown; NULL: none */
+    /* Owned; NULL: none. Keys of these slots neither expire nor are evicted, and cause no events. They are
+     * the `slots_leaving`, and the hidden slots of the copy that `move_mark` names. */
+    struct slot_set *slots_moving;
     struct unit unit;
     struct link tasks;                  /* commands that answer in slices: task.h */
     struct walk *walk;                  /* the snapshot under way, or NULL */
@@ -140,6 +144,9 @@ struct keyspace {
     bool frozen;      /* a fenced primary: its replication stream has ended, even for messages and scripts */
     bool paused; /* CLIENT PAUSE: nothing is expired or evicted meanwhile; what is due is absent all the same
                   */
+    size_t move_bytes;             /* of the buffers of a slot move, which do not count towards maxmemory */
+    struct slot_set slots_leaving; /* see keyspace_set_leaving */
+    struct move_mark move_mark;
 };
 
 /* A primary in import mode neither expires nor evicts keys: a tool is copying another server's changes. */
@@ -170,5 +177,17 @@ size_t keyspace_hidden_count(const struct keyspace *ks);
 /* With slots: from now on the keys of these slots (a bit each, SLOTS_COUNT of them; copied) are hidden, and
  * no others. */
 void keyspace_hide_slots(struct keyspace *ks, const uint64_t *slots);
+/* Sets the slots that the source of a move has frozen or still keeps (copied; NULL: none). */
+void keyspace_set_leaving(struct keyspace *ks, const struct slot_set *slots);
+/* Recomputes `slots_moving`, after one of its parts has changed. */
+void keyspace_update_moving(struct keyspace *ks);
+static inline bool keyspace_slot_is_moving(const struct keyspace *ks, size_t slot) {
+    return __builtin_expect(ks->slots_moving != NULL, 0) && slot_set_has(ks->slots_moving, (unsigned)slot);
+}
+static inline bool keyspace_key_is_moving(const struct keyspace *ks, struct slice key) {
+    return __builtin_expect(ks->slots_moving != NULL, 0) && slot_set_has(ks->slots_moving, slots_of_key(key));
+}
+/* Keys of these slots in all databases, hidden or not. */
+uint64_t keyspace_count_slots(const struct keyspace *ks, const struct slot_set *slots);
 
 #endif

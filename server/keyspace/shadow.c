@@ -13,6 +13,7 @@
 
 struct shadow {
     struct keyspace *keyspace;
+    struct move_mark mark;
     int count;
     struct database *databases[]; /* owned; NULL: not used yet */
 };
@@ -30,6 +31,10 @@ struct database *shadow_database(struct shadow *shadow, int64_t index) {
     struct database **db = &shadow->databases[index];
     if (*db == NULL) *db = database_create(shadow->keyspace, shadow->count + (int)index);
     return *db;
+}
+
+struct move_mark *shadow_move_mark(struct shadow *shadow) {
+    return &shadow->mark;
 }
 
 size_t shadow_count(const struct shadow *shadow) {
@@ -62,6 +67,7 @@ void shadow_serve(struct shadow **shadow) {
         big_keys_swapped(ks->big_keys, db->index, fresh->index);
         database_swap(db, fresh);
     }
+    move_mark_set(ks, &(*shadow)->mark);
     waiting_all_changed(ks);
     shadow_discard(shadow);
 }

@@ -11,6 +11,8 @@ struct shadow;
 struct shadow *shadow_create(struct keyspace *ks);
 /* Returns the database with this index (borrowed), creating it on first use; NULL if out of range. */
 struct database *shadow_database(struct shadow *shadow, int64_t index);
+/* The mark that comes with its data; borrowed. */
+struct move_mark *shadow_move_mark(struct shadow *shadow);
 /* Empties the served databases as FLUSHALL does, and serves the shadow's data instead. Takes the shadow. */
 void shadow_serve(struct shadow **shadow);
 /* Destroys the shadow; the reaper frees its keys in the background. */

@@ -15,6 +15,9 @@
 
 #define SLOT_GROUP 128 /* slots whose keys are counted together */
 
+/* The bound of a slot that has due keys but is moving. It is later than any deadline, yet not "none". */
+#define SLOT_DUE_POSTPONED (UINT32_MAX - 1)
+
 struct slot_index {
     uint32_t counts[SLOTS_COUNT];
     uint32_t groups[SLOTS_COUNT / SLOT_GROUP];

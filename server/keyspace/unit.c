@@ -39,19 +39,29 @@ void unit_observe(struct keyspace *ks, struct unit_observer *observer) {
     unit_observers_changed(ks);
 }
 
+static void update_journal(struct unit *u) {
+    u->journal = u->file ? u->file : u->stream ? u->stream : u->tap;
+}
+
 void unit_set_journal(struct keyspace *ks, const struct journal_sink *sink) {
     ks->unit.file = sink;
-    ks->unit.journal = sink ? sink : ks->unit.stream;
+    update_journal(&ks->unit);
 }
 
 void unit_set_stream(struct keyspace *ks, const struct journal_sink *sink) {
     ks->unit.stream = sink;
-    ks->unit.journal = sink ? sink : ks->unit.file;
+    update_journal(&ks->unit);
+}
+
+void unit_set_tap(struct keyspace *ks, const struct journal_sink *sink) {
+    ks->unit.tap = sink;
+    update_journal(&ks->unit);
 }
 
 /* --- recording --- */
 
 static void record(struct unit *u, struct database *db, struct slice key, uint32_t class, const char *event) {
+    if (keyspace_key_is_moving(db->keyspace, key)) return;
     if (u->change_count == u->change_cap) {
         u->change_cap = u->change_cap ? u->change_cap * 2 : 16;
         u->changes = mem_realloc(u->changes, u->change_cap * sizeof(*u->changes));
@@ -247,6 +257,7 @@ void unit_hold(struct keyspace *ks) {
 
 static void emit(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
     struct unit *u = &ks->unit;
+    if (unlikely(u->tap != NULL)) u->tap->append(u->tap->owner, db_index, argv, argc);
     if (unlikely(u->not_to_file && u->not_to_stream)) return;
     if (u->in_exec && !u->exec_journaled) {
         if (hold(u, db_index, argv, argc)) return;

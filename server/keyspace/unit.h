@@ -82,9 +82,9 @@ struct unit {
     uint8_t observer_count;
     uint32_t wanted;                                     /* what all observers want together */
     struct unit_observer *observers[UNIT_OBSERVERS_MAX]; /* borrowed */
-    const struct journal_sink *journal;         /* either of the next two; NULL: nobody takes records */
-    const struct journal_sink *file, *stream;   /* borrowed; NULL: there is none */
-    uint64_t journal_position, stream_position; /* what they returned last */
+    const struct journal_sink *journal;             /* any of the next three; NULL: nobody takes records */
+    const struct journal_sink *file, *stream, *tap; /* borrowed; NULL: there is none */
+    uint64_t journal_position, stream_position;     /* what they returned last */
     /* records of the command under way, filled only when somebody listens */
     struct buf keys;    /* bytes of the keys, each followed by its subkeys */
     struct buf subkeys; /* for the next event of a hash */
@@ -105,6 +105,9 @@ void unit_observe(struct keyspace *ks, struct unit_observer *observer); /* borro
 void unit_observers_changed(struct keyspace *ks); /* after an observer changed `wanted` */
 void unit_set_journal(struct keyspace *ks, const struct journal_sink *sink); /* the file's */
 void unit_set_stream(struct keyspace *ks, const struct journal_sink *sink);
+/* For a slot move. The tap gets every record as it is made, whatever unit_route says, and no MULTI or EXEC.
+ * Its result is ignored. */
+void unit_set_tap(struct keyspace *ks, const struct journal_sink *sink);
 
 /* Called by the functions of keys.h; `key` is copied where it must live on. */
 void unit_changed(struct keyspace *ks, struct database *db, struct slice key, uint32_t class,

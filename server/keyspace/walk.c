@@ -24,7 +24,7 @@
 
 struct walk_stop {
     struct keytable *tables; /* borrowed, or one of the kept */
-    uint32_t table_count;
+    uint32_t first, end;     /* the tables that are walked */
 };
 
 /* What was in a database when it was emptied. */
@@ -49,7 +49,7 @@ struct walk {
     size_t kept_bytes, copied_bytes;
 };
 
-bool walk_begin(struct keyspace *ks, const struct walk_sink *sink) {
+static bool begin_tables(struct keyspace *ks, const struct walk_sink *sink, uint32_t first, uint32_t end) {
     if (ks->walk) return false;
     struct walk *w = mem_zalloc(sizeof(*w));
     w->keyspace = ks;
@@ -59,14 +59,23 @@ bool walk_begin(struct keyspace *ks, const struct walk_sink *sink) {
     for (int i = 0; i < ks->conf.databases; i++) {
         struct database *db = ks->databases[i];
         if (db == NULL) continue;
-        w->stops[w->stop_count++] = (struct walk_stop){.tables = db->tables, .table_count = db->table_count};
-        for (uint32_t t = 0; t < db->table_count; t++) {
+        w->stops[w->stop_count++] = (struct walk_stop){.tables = db->tables, .first = first, .end = end};
+        for (uint32_t t = first; t < end; t++) {
             db->tables[t].walk_db = i;
             table_walk_begin(&db->tables[t].table);
         }
     }
     ks->walk = w;
     return true;
+}
+
+bool walk_begin(struct keyspace *ks, const struct walk_sink *sink) {
+    return begin_tables(ks, sink, 0, ks->conf.slotted ? SLOTS_COUNT : 1);
+}
+
+bool walk_begin_slot(struct keyspace *ks, const struct walk_sink *sink, unsigned slot) {
+    must(ks->conf.slotted && slot < SLOTS_COUNT);
+    return begin_tables(ks, sink, slot, slot + 1);
 }
 
 /* --- large values --- */
@@ -94,6 +103,7 @@ static void begin_value(struct walk *w, int db_index, const struct entry *e) {
     value_walk_begin(&v->walk, e, tell_element);
     v->count = value_walk_count(&v->walk);
     list_append(&w->queue, &v->link);
+    if (w->sink->found) w->sink->found(w->sink->owner, v, e);
 }
 
 /* Once per command or step, which is when it may have grown. */
@@ -155,7 +165,8 @@ size_t walk_kept_bytes(const struct walk *w) {
 /* --- tables --- */
 
 static void hand_over(struct walk *w, int db_index, const struct entry *e) {
-    if (value_walk_can(e) && (w->sink->pieces >> entry_type(e) & 1))
+    if (value_walk_can(e) && (w->sink->pieces >> entry_type(e) & 1) &&
+        (w->sink->whole_effort == 0 || value_effort(e) > w->sink->whole_effort))
         begin_value(w, db_index, e);
     else
         w->sink->entry(w->sink->owner, db_index, e);
@@ -197,9 +208,12 @@ static bool step_table(struct walk *w, struct keytable *kt) {
 
 /* False when all were visited, the last ones perhaps by this call. */
 static bool step_tables(struct walk *w) {
-    for (; w->stop < w->stop_count; w->stop++, w->table = 0)
-        for (; w->table < w->stops[w->stop].table_count; w->table++, w->bucket = 0)
-            if (step_table(w, &w->stops[w->stop].tables[w->table])) return true;
+    for (; w->stop < w->stop_count; w->stop++, w->table = 0) {
+        const struct walk_stop *stop = &w->stops[w->stop];
+        if (w->table < stop->first) w->table = stop->first;
+        for (; w->table < stop->end; w->table++, w->bucket = 0)
+            if (step_table(w, &stop->tables[w->table])) return true;
+    }
     return false;
 }
 
@@ -242,12 +256,13 @@ bool walk_keeps_table(struct walk *w, struct database *db, unsigned slot, const 
                       size_t entry_bytes) {
     int stop = stop_of(w, db);
     bool current = stop == w->stop && slot == w->table;
-    bool ahead = stop < w->stop_count && (current ? !w->trimming : stop > w->stop || slot > w->table);
+    bool walked = stop < w->stop_count && slot >= w->stops[stop].first && slot < w->stops[stop].end;
+    bool ahead = walked && (current ? !w->trimming : stop > w->stop || slot > w->table);
     if (!ahead && list_empty(&w->queue)) return false;
     struct keytable *kept = keep(w, old, 1, entry_bytes);
     if (!ahead) return true;
     w->stops = mem_realloc(w->stops, (size_t)(w->stop_count + 1) * sizeof(*w->stops));
-    w->stops[w->stop_count++] = (struct walk_stop){.tables = kept, .table_count = 1};
+    w->stops[w->stop_count++] = (struct walk_stop){.tables = kept, .end = 1};
     table_walk_begin(&db->tables[slot].table);
     if (current) w->bucket = 0;
     return true;

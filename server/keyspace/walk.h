@@ -35,6 +35,7 @@ struct walk_sink {
     /* Types (1 << enum value_type) of which large values are handed over in pieces; of others, as one. Lists,
      * streams and strings come in their order and in their turn, but for a stream's groups. */
     unsigned pieces;
+    size_t whole_effort; /* values up to this value_effort come as one, whatever their type */
     /* A value in one piece. Also between `begin` and `finish` of another one. */
     void (*entry)(void *owner, int db_index, const struct entry *entry);
     /* A large one: `element` once for each of its elements, `begin` when its turn comes, `finish` when all
@@ -43,6 +44,8 @@ struct walk_sink {
     void (*begin)(void *owner, struct walk_value *v);
     void (*element)(void *owner, struct walk_value *v, const struct value_element *element);
     void (*finish)(void *owner, struct walk_value *v);
+    /* Before all these, when the walk meets a large value, which is still as it was. NULL: not wanted. */
+    void (*found)(void *owner, struct walk_value *v, const struct entry *entry);
     /* The walk was aborted: nothing more is told of `v`. */
     void (*forget)(void *owner, struct walk_value *v);
     /* Whether steps are welcome now; NULL: always. */
@@ -55,6 +58,8 @@ struct walk_sink {
 
 /* False if a walk is under way already. The sink is borrowed until its `end`. */
 bool walk_begin(struct keyspace *ks, const struct walk_sink *sink);
+/* The same for the keys of one slot, in all databases. */
+bool walk_begin_slot(struct keyspace *ks, const struct walk_sink *sink, unsigned slot);
 /* Visits up to about `budget` buckets; true while there is more to do. An aborted walk still needs steps, to
  * leave no marks. */
 bool walk_step(struct keyspace *ks, size_t budget);

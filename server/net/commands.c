@@ -14,6 +14,7 @@ static void cmd_ping(struct call *call) {
         resp_bulk_cstr(call->reply, "pong");
         resp_bulk_slice(call->reply, call->argc == 2 ? call->argv[1] : SLICE(""));
     } else if (call->argc == 2) {
+        if (call->flags & CALL_REPLAYED) move_mark_replay(call->keyspace, call->argv[1]);
         resp_bulk_slice(call->reply, call->argv[1]);
     } else {
         resp_simple(call->reply, "PONG");

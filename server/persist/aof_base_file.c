@@ -267,6 +267,12 @@ struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
         struct slice load[4] = {SLICE("FUNCTION"), SLICE("LOAD"), SLICE("REPLACE"), conf->functions->list[i]};
         aof_put_command(&b->open, load, 4);
     }
+    if (!move_mark_is_empty(&conf->keyspace->move_mark)) {
+        struct buf message = {0};
+        move_mark_print_message(&conf->keyspace->move_mark, &message);
+        aof_put_command(&b->open, (struct slice[]){SLICE("PING"), buf_slice(&message)}, 2);
+        buf_deinit(&message);
+    }
     mem_account_enter(outer);
     b->sink = (struct walk_sink){.owner = b,
                                  .pieces = WALK_TABLES,

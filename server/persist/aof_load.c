@@ -365,6 +365,7 @@ static bool belongs_there(const struct command_spec *spec) {
     case CMD_MULTI:
     case CMD_EXEC:
     case CMD_DISCARD:
+    case CMD_PING:        /* it may carry a move mark */
     case CMD_SCRIPT_LOAD: /* until Redis 6 scripts themselves were written, and what they need */
     case CMD_SCRIPT_FLUSH: return true;
     default: return spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE);

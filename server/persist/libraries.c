@@ -26,6 +26,11 @@ static void set_position(struct libraries *l, size_t i) {
     map_put(&l->positions, name_of(l->list[i]), (void *)(uintptr_t)(i + 1));
 }
 
+struct slice libraries_find(const struct libraries *l, struct slice text) {
+    size_t position = (uintptr_t)map_get(&l->positions, name_of(text));
+    return position ? l->list[position - 1] : (struct slice){0};
+}
+
 bool libraries_remove(struct libraries *l, struct slice text) {
     size_t position = (uintptr_t)map_remove(&l->positions, name_of(text));
     if (position == 0) return false;

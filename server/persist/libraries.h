@@ -17,6 +17,9 @@ struct libraries {
 bool libraries_add(struct libraries *l, struct slice text);
 /* Removes the library that has the same name as this text. Returns false if there is none. */
 bool libraries_remove(struct libraries *l, struct slice text);
+/* The text of the library that has the same name as this text (borrowed); its ptr is NULL if there is none.
+ */
+struct slice libraries_find(const struct libraries *l, struct slice text);
 void libraries_clear(struct libraries *l);
 /* Replaces all libraries by those of `from`, which is left empty. */
 void libraries_take(struct libraries *l, struct libraries *from);

@@ -221,6 +221,7 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     bool is_number = num_parse_int64(value.ptr, value.len, &number);
     stream_point_read(&l->result.point, name, value);
     script_store_read(l->conf.scripts, name, value);
+    move_mark_read_aux(l->conf.keyspace, name, value);
     if (slice_is(name, "redis-ver") || slice_is(name, "valkey-ver"))
         log_notice(l->conf.log, "Loading RDB produced by version %.*s", value.len < 64 ? (int)value.len : 64,
                    value.ptr);

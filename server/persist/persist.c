@@ -190,7 +190,10 @@ void persist_load_step(struct persist *p) {
 
 static void begin_reload(struct persist *p) {
     p->loading = true; /* what is emptied now is no change that the file has to follow */
-    if (p->reload.flush) key_flush_all(p->keyspace);
+    if (p->reload.flush) {
+        key_flush_all(p->keyspace);
+        move_mark_set(p->keyspace, NULL);
+    }
     begin_load(p, p->reload.merge, reloaded);
 }
 
@@ -433,6 +436,10 @@ static bool point_reached(struct persist *p) {
 void persist_cron(struct persist *p) {
     if (p->migrate) migrate_cron(p->migrate);
     if (p->wanted == PERSIST_NOTHING && can_begin(p) && point_reached(p)) p->wanted = PERSIST_BGSAVE;
+}
+
+void persist_save_soon(struct persist *p) {
+    if (p->conf.save.count > 0 && p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_BGSAVE;
 }
 
 /* --- limits --- */

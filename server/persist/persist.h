@@ -148,6 +148,8 @@ bool persist_load_due(const struct persist *p);
 void persist_load_step(struct persist *p);
 /* Each 100 ms: save points. */
 void persist_cron(struct persist *p);
+/* Asks for a background save, as a save point does, if there are save points. */
+void persist_save_soon(struct persist *p);
 /* Why what is under way has to be put off, or NULL (backpressure.h). */
 const char *persist_must_end(const struct persist *p);
 /* For the append-only file, which is rewritten by the same walk: how a snapshot is made here (folder and name

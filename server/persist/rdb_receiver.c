@@ -83,6 +83,7 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     if (slice_is(name, "used-mem") && is_number && number > 0) r->used_mem = (uint64_t)number;
     stream_point_read(&r->point, name, value);
     script_store_read(r->conf.scripts, name, value);
+    if (slice_is(name, MOVE_MARK_AUX)) move_mark_parse(shadow_move_mark(r->shadow), value);
 }
 
 static bool sink_function(void *owner, struct slice library, struct rdb_in *in) {

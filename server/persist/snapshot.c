@@ -195,15 +195,8 @@ static void free_queued(struct snapshot *s, struct chunk *chunk) {
 
 /* --- records --- */
 
-/* `last_db` is that of the record before it in the same stream. */
-static void put_head(struct snapshot *s, struct rdb_out *to, int *last_db, int db, int64_t deadline_ms,
-                     const struct entry *use, uint8_t type, struct slice key) {
-    const struct keyspace *ks = s->conf.keyspace;
-    if (*last_db != db) {
-        rdb_put_byte(to, RDB_SELECT_DB);
-        rdb_put_length(to, (uint64_t)db);
-        *last_db = db;
-    }
+void snapshot_put_key_head(struct rdb_out *to, const struct keyspace *ks, int64_t deadline_ms,
+                           const struct entry *use, uint8_t type, struct slice key) {
     if (deadline_ms != ENTRY_NO_DEADLINE) {
         rdb_put_byte(to, RDB_EXPIRE_MS);
         rdb_put_u64(to, (uint64_t)deadline_ms);
@@ -217,6 +210,17 @@ static void put_head(struct snapshot *s, struct rdb_out *to, int *last_db, int d
     }
     rdb_put_byte(to, type);
     rdb_put_string(to, key);
+}
+
+/* `last_db` is that of the record before it in the same stream. */
+static void put_head(struct snapshot *s, struct rdb_out *to, int *last_db, int db, int64_t deadline_ms,
+                     const struct entry *use, uint8_t type, struct slice key) {
+    if (*last_db != db) {
+        rdb_put_byte(to, RDB_SELECT_DB);
+        rdb_put_length(to, (uint64_t)db);
+        *last_db = db;
+    }
+    snapshot_put_key_head(to, s->conf.keyspace, deadline_ms, use, type, key);
 }
 
 static int key_delay_us(const struct snapshot *s) {
@@ -533,6 +537,12 @@ static void put_header(struct snapshot *s) {
     origin_print(&s->conf.origin, &origin);
     put_aux(s, ORIGIN_AUX, buf_slice(&origin));
     buf_deinit(&origin);
+    if (!move_mark_is_empty(&ks->move_mark)) {
+        struct buf mark = {0};
+        move_mark_print(&ks->move_mark, &mark);
+        put_aux(s, MOVE_MARK_AUX, buf_slice(&mark));
+        buf_deinit(&mark);
+    }
     if (s->conf.scripts && s->conf.scripts->owner)
         s->conf.scripts->each(s->conf.scripts->owner, put_script, s);
     for (size_t i = 0; i < s->conf.function_count; i++) {

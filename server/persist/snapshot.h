@@ -15,6 +15,8 @@
 
 struct io;
 struct logger;
+struct entry;
+struct rdb_out;
 struct snapshot;
 
 /* Takes the bytes of a snapshot that is not for a file. */
@@ -63,5 +65,9 @@ void snapshot_hurry(struct snapshot *s);
 void snapshot_unlink(const struct snapshot *s);
 /* Keys written so far, and those that there were. */
 size_t snapshot_keys(const struct snapshot *s, size_t *total);
+
+/* Writes what precedes a value: the deadline, the access time or frequency of `use`, the type and the key. */
+void snapshot_put_key_head(struct rdb_out *to, const struct keyspace *ks, int64_t deadline_ms,
+                           const struct entry *use, uint8_t type, struct slice key);
 
 #endif

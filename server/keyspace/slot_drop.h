@@ -1,0 +1,20 @@
+/* Deletes the keys of hidden slots in slices, in all databases. Slots that this server serves are never
+ * touched. The journal gets UNLINK commands, and no keyspace event is sent. */
+#ifndef TORC_KEYSPACE_SLOT_DROP_H
+#define TORC_KEYSPACE_SLOT_DROP_H
+
+#include "common/slots/slot_set.h"
+#include "server/keyspace/keyspace.h"
+
+/* The position of a drop. Zero-initialised, it is at the beginning. */
+struct slot_drop {
+    unsigned slot;
+    int db_index;
+    uint64_t cursor;
+    uint64_t dropped; /* keys so far */
+};
+
+/* Deletes a few dozen keys, between units. Returns false when the hidden slots of `slots` are empty. */
+bool slot_drop_step(struct slot_drop *drop, struct keyspace *ks, const struct slot_set *slots);
+
+#endif
