@@ -42,7 +42,16 @@ static void hide_others(struct cluster *c) {
     uint64_t hidden[SLOTS_COUNT / 64] = {0};
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
         hidden[slot / 64] |= (uint64_t)!cluster_serves(c, slot) << slot % 64;
+    for (size_t i = 0; i < SLOTS_COUNT / 64 && c->moving == CLUSTER_ARRIVING; i++)
+        hidden[i] |= c->moving_slots.bits[i];
     keyspace_hide_slots(c->parts.keyspace, hidden);
+}
+
+void cluster_set_moving(struct cluster *c, enum cluster_moving moving, const struct slot_set *slots) {
+    bool hides = moving == CLUSTER_ARRIVING || c->moving == CLUSTER_ARRIVING;
+    c->moving = moving;
+    c->moving_slots = *slots;
+    if (hides) hide_others(c);
 }
 
 bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {

@@ -56,6 +56,21 @@ bool cluster_is_recorded(const struct cluster *c); /* that has happened */
 /* Sets whether this server serves no clients, for its own CLUSTER replies and those of the other members. */
 void cluster_set_unavailable(struct cluster *c, bool unavailable);
 
+/* What a slot move means for clients of this server. server/migration holds their commands meanwhile. */
+enum cluster_moving {
+    CLUSTER_NOT_MOVING,
+    CLUSTER_LEAVING, /* the slots are frozen, or their keys are kept for the target */
+    /* They are about to be served here, but are still hidden, whatever the map says. A primary does not
+     * redirect commands for them, and a replica always does. */
+    CLUSTER_ARRIVING,
+};
+/* `slots` is copied. Scripts cannot wait, so they are refused access to these slots. */
+void cluster_set_moving(struct cluster *c, enum cluster_moving moving, const struct slot_set *slots);
+/* The slot of a command's first key or sharded channel, or one of these. */
+#define CLUSTER_NO_SLOT   (-1)
+#define CLUSTER_ALL_SLOTS (-2) /* it changes keys without naming them: FLUSHALL, SWAPDB */
+int cluster_slot_of(const struct command_spec *spec, const struct slice *argv, int argc);
+
 /* The section of INFO. */
 void cluster_register_info(struct cluster *c, struct info_registry *registry);
 /* The links that carry published messages to other servers: how many are up, and their memory. */

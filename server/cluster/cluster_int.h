@@ -29,6 +29,8 @@ struct cluster {
     uint16_t shard;                    /* its shard, or SLOT_MAP_NONE */
     bool replica;                      /* of that shard */
     bool unavailable;                  /* see cluster_set_unavailable */
+    enum cluster_moving moving;
+    struct slot_set moving_slots;
     struct bus bus;
     struct exec_gate gate;
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */

@@ -15,8 +15,6 @@
 #include "server/cluster/cluster_int.h"
 #include <stdio.h>
 
-#define NO_SLOT (-1)
-
 static const char crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
 static const char not_served[] = "CLUSTERDOWN Hash slot not served";
 
@@ -26,7 +24,7 @@ bool cluster_is_up(const struct cluster *c) {
 
 /* Adds a key's slot to those before it, all of them *slot. NULL, or why not. */
 static const char *take_slot(const struct cluster *c, unsigned its, int *slot) {
-    if (*slot != NO_SLOT) return *slot == (int)its ? NULL : crossslot;
+    if (*slot != CLUSTER_NO_SLOT) return *slot == (int)its ? NULL : crossslot;
     *slot = (int)its;
     return c->map.owner[its] == SLOT_MAP_NONE ? not_served : NULL;
 }
@@ -89,11 +87,45 @@ static bool reads_from_replica(const struct call *call) {
            !(call->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
 }
 
+/* --- while slots move --- */
+
+int cluster_slot_of(const struct command_spec *spec, const struct slice *argv, int argc) {
+    int at = command_key_single(spec);
+    if (likely(at > 0)) return slots_of_key(argv[at]);
+    if (!may_have_keys(spec)) {
+        bool changes_keys = (spec->flags & COMMAND_WRITE) && !(spec->acl & ACL_SCRIPTING);
+        return changes_keys ? CLUSTER_ALL_SLOTS : CLUSTER_NO_SLOT;
+    }
+    struct key_refs keys;
+    key_refs_init(&keys);
+    if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, &keys) != KEYS_OK)
+        at = spec->first_key;
+    else if (keys.count)
+        at = keys.refs[0].pos;
+    key_refs_deinit(&keys);
+    return at > 0 && at < argc ? slots_of_key(argv[at]) : CLUSTER_NO_SLOT;
+}
+
+/* A script was held if it declared a key of a moving slot, so this is about keys that it did not declare. */
+static const char *check_script(const struct cluster *c, const struct call *call) {
+    int slot = cluster_slot_of(call->spec, call->argv, call->argc);
+    bool moving = slot == CLUSTER_ALL_SLOTS || (slot >= 0 && slot_set_has(&c->moving_slots, (unsigned)slot));
+    return moving ? "TRYAGAIN The script uses undeclared keys of a slot that is being moved" : NULL;
+}
+
+static bool is_arriving(const struct cluster *c, int slot) {
+    return c->moving == CLUSTER_ARRIVING && slot_set_has(&c->moving_slots, (unsigned)slot);
+}
+
+/* --- the gate --- */
+
 const char *cluster_check(void *owner, const struct call *call) {
     struct cluster *c = owner;
-    int slot = NO_SLOT;
+    int slot = CLUSTER_NO_SLOT;
     const char *error;
     if (unlikely(call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA))) return NULL;
+    if (unlikely(c->moving) && (call->flags & CALL_IN_SCRIPT) && (error = check_script(c, call)) != NULL)
+        return error;
     int at = command_key_single(call->spec);
     if (likely(at > 0 && call->hashes.slot && call->hashes.count && call->hashes.first == at))
         error = take_slot(c, call->hashes.slot[0], &slot); /* it was found for the prefetch */
@@ -102,10 +134,13 @@ const char *cluster_check(void *owner, const struct call *call) {
     else
         error = take_command(c, call->spec, call->argv, call->argc, &slot);
     if (unlikely(error != NULL)) return error;
-    if (slot == NO_SLOT) return NULL;
+    if (slot == CLUSTER_NO_SLOT) return NULL;
     if ((error = check_state(c, call)) != NULL) return error;
-    if (likely(cluster_serves(c, (unsigned)slot)) && likely(!c->replica || reads_from_replica(call)))
+    if (unlikely(is_arriving(c, slot))) {
+        if (!c->replica) return NULL; /* it is held next, and checked again afterwards */
+    } else if (likely(cluster_serves(c, (unsigned)slot)) && likely(!c->replica || reads_from_replica(call))) {
         return NULL;
+    }
     const struct slot_map_member *to = &c->map.members[c->map.shards[c->map.owner[slot]].primary];
     snprintf(c->error, sizeof(c->error), "MOVED %d %s:%d", slot, to->host, to->port);
     return c->error;

@@ -43,6 +43,7 @@ static void try_again(void *owner, struct blocked_state *state) {
         x->pause.untried = true;
         return;
     }
+    if (unlikely(hold_skips_blocked(x, &call))) return;
     struct resp_mark mark = resp_mark(call.reply);
     bool silent = is_silent(state);
     s->flags &= ~(uint32_t)SESSION_BLOCKED;

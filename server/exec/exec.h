@@ -172,11 +172,17 @@ struct exec_hold {
     bool (*active)(void *owner); /* asked once per batch, and for each write meanwhile */
     /* NULL: it holds all commands that read or write data, or tell others of it. */
     bool (*holds)(void *owner, const struct database *db, struct slice key);
+    /* If set, it replaces `holds`, and is asked about every command: also about reads, about each command of
+     * an EXEC, and about a blocked command before that is tried again. */
+    bool (*holds_command)(void *owner, const struct command_spec *spec, const struct slice *argv, int argc);
     /* exec's: */
+    bool skipped_blocked; /* a blocked command was not tried again */
     struct link sessions; /* those that are held */
     struct exec_hold *next;
 };
-void exec_add_hold(struct exec *x, struct exec_hold *hold); /* borrowed for good */
+void exec_add_hold(struct exec *x, struct exec_hold *hold); /* borrowed until it is removed */
+/* Its sessions resume. */
+void exec_remove_hold(struct exec *x, struct exec_hold *hold);
 
 /* --- observers of executed commands: slowlog, monitor, latency --- */
 struct exec_observer {

@@ -131,6 +131,8 @@ void exec_dispatch(struct exec *x, struct call *call);
 bool hold_active(const struct exec *x);
 /* Whose is it to let this resolved call wait? NULL: it runs. */
 struct exec_hold *hold_of(const struct exec *x, const struct call *call);
+/* Whether this blocked call must not be tried again now. It then is when the hold ends. */
+bool hold_skips_blocked(struct exec *x, const struct call *call);
 void hold_session(struct exec_hold *hold, struct session *s);
 void hold_end_if_over(struct exec *x);
 

@@ -5,12 +5,14 @@
  *      dispatch ─► passes all other checks ─► a key is held? ─► SESSION_PAUSED, the request stays undone
  *      no longer active ─► sessions resume in the order in which they were held, and are parsed again
  *
- * Asked by key, and of writes alone: reads are held only where nobody may be told anything (server/guard). A
- * transaction is held as a whole, before its EXEC.
- * What waited for a key is not held when it is served: its owner has no bytes of it any more to parse again.
+ * Asked by key, and of writes alone: reads are held only where nobody may be told anything (server/guard),
+ * and in slots that are changing their owner (`holds_command`). A transaction is held as a whole, before its
+ * EXEC. What waited for a key is not held when it is served: its owner has no bytes of it any more to parse
+ * again. Under `holds_command` it stays blocked instead.
  */
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
+#include "server/keyspace/waiting.h"
 
 #define KEPT (SESSION_REPLICA | SESSION_PRIMARY)
 
@@ -50,15 +52,38 @@ static bool holds_call(const struct exec_hold *hold, const struct call *call) {
     return false;
 }
 
+static bool holds_commands_of(const struct exec_hold *hold, const struct call *call) {
+    const struct session *s = call->session;
+    if (call->spec->id != CMD_EXEC)
+        return hold->holds_command(hold->owner, call->spec, call->argv, call->argc);
+    for (size_t i = 0; i < session_multi_count(s); i++) {
+        const struct slice *argv;
+        int argc;
+        const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
+        if (hold->holds_command(hold->owner, spec, argv, argc)) return true;
+    }
+    return false;
+}
+
+static bool applies(const struct exec_hold *hold, const struct call *call) {
+    if (hold->holds_command) return holds_commands_of(hold, call);
+    if (!call_touches_data(call)) return false;
+    return hold->holds == NULL || ((call->command_flags & COMMAND_WRITE) && holds_call(hold, call));
+}
+
 struct exec_hold *hold_of(const struct exec *x, const struct call *call) {
-    if (!call_touches_data(call)) return NULL;
     if (call->session->flags & KEPT) return NULL;
     if (call->flags & (CALL_IN_EXEC | CALL_REPLAYED | CALL_AGAIN)) return NULL;
-    bool writes = call->command_flags & COMMAND_WRITE;
     for (struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if (hold->active(hold->owner) && (hold->holds == NULL || (writes && holds_call(hold, call))))
-            return hold;
+        if (hold->active(hold->owner) && applies(hold, call)) return hold;
     return NULL;
+}
+
+bool hold_skips_blocked(struct exec *x, const struct call *call) {
+    for (struct exec_hold *hold = x->holds; hold; hold = hold->next)
+        if (hold->holds_command && hold->active(hold->owner) && holds_commands_of(hold, call))
+            return hold->skipped_blocked = true;
+    return false;
 }
 
 void hold_session(struct exec_hold *hold, struct session *s) {
@@ -66,14 +91,27 @@ void hold_session(struct exec_hold *hold, struct session *s) {
     list_append(&hold->sessions, &s->paused);
 }
 
-void hold_end_if_over(struct exec *x) {
-    for (struct exec_hold *hold = x->holds; hold; hold = hold->next) {
-        if (list_empty(&hold->sessions) || hold->active(hold->owner)) continue;
-        LIST_FOR(at, next, &hold->sessions) {
-            struct session *s = LIST_OWNER(at, struct session, paused);
-            list_remove(at);
-            s->flags &= ~(uint32_t)SESSION_PAUSED;
-            if (s->ops && s->ops->resume) s->ops->resume(s);
-        }
+static void release(struct exec *x, struct exec_hold *hold) {
+    LIST_FOR(at, next, &hold->sessions) {
+        struct session *s = LIST_OWNER(at, struct session, paused);
+        list_remove(at);
+        s->flags &= ~(uint32_t)SESSION_PAUSED;
+        if (s->ops && s->ops->resume) s->ops->resume(s);
     }
+    if (hold->skipped_blocked) waiting_all_changed(x->keyspace);
+    hold->skipped_blocked = false;
+}
+
+void hold_end_if_over(struct exec *x) {
+    for (struct exec_hold *hold = x->holds; hold; hold = hold->next)
+        if ((!list_empty(&hold->sessions) || hold->skipped_blocked) && !hold->active(hold->owner))
+            release(x, hold);
+}
+
+void exec_remove_hold(struct exec *x, struct exec_hold *hold) {
+    struct exec_hold **at = &x->holds;
+    while (*at != hold)
+        at = &(*at)->next;
+    *at = hold->next;
+    release(x, hold);
 }

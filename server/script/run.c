@@ -249,7 +249,7 @@ static const char *check_slot(struct runner *r, const struct call *call) {
 /* Maps a gate's error to the text that Redis gives to scripts. */
 static const char *translate(const char *gate, const char *error) {
     if (strcmp(gate, "stale") == 0) return "Can not execute the command on a stale replica";
-    if (strcmp(gate, "cluster") != 0) return error;
+    if (strcmp(gate, "cluster") != 0 || strncmp(error, "TRYAGAIN", 8) == 0) return error;
     if (strncmp(error, "CROSSSLOT", 9) == 0)
         return "Script attempted to access keys that do not hash to the same slot";
     if (strncmp(error, "CLUSTERDOWN", 11) != 0)
