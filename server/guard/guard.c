@@ -192,6 +192,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     io_timer_init(&g->dismissal, on_dismissal);
     heartbeat_init(&g->heartbeat, parts->io, parts->log);
     g->heartbeat.run_id = parts->run_id;
+    g->heartbeat.move_support = cluster_enabled(parts->cluster) ? MOVE_SUPPORTED : MOVE_NO_CLUSTER_MODE;
     g->heartbeat.renewed = on_renewed;
     g->heartbeat.owner = g;
     announcer_init(&g->announcer,

@@ -6,7 +6,7 @@
  *      replies may be sent until ◄────────── board ──────── the lease ◄─┘
  *
  * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run> <promised>
- * <linked>`; earlier releases neither send nor read the last two. The replies are
+ * <linked> <move support>`; earlier releases neither send nor read the last three. The replies are
  * `RENEWED <seq> <configuration>`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets a reply to every
  * heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept, because a renewal
  * counts from when its heartbeat was sent. `SEEN <seq> 1` says that the server's record is out of date.
@@ -27,7 +27,7 @@
 #include <string.h>
 
 #define BEAT_US      100000
-#define BEAT_WORDS   11
+#define BEAT_WORDS   12
 #define BEATS_KEPT   32
 #define THROTTLED_US 1000000  /* interval of heartbeats to a sentinel that does not reply */
 #define SILENCE_US   30000000 /* a sentinel that is silent this long is dropped: its host may be gone */
@@ -169,6 +169,7 @@ static void beat(struct sentinel *s, int64_t now_us) {
     snprintf(turn_ms, sizeof(turn_ms), "%lld",
              since_us && now_us > since_us ? (long long)(now_us - since_us) / 1000 : 0);
     snprintf(promised, sizeof(promised), "%u", BOARD_GET(b->promised));
+    const char moves[] = {(char)('0' + s->heartbeat->move_support), 0};
     const char *const words[BEAT_WORDS] = {"BEAT",
                                            seq,
                                            primary ? "primary" : "replica",
@@ -179,7 +180,8 @@ static void beat(struct sentinel *s, int64_t now_us) {
                                            member_state_name(state),
                                            s->heartbeat->run_id,
                                            promised,
-                                           BOARD_GET(b->linked) ? "1" : "0"};
+                                           BOARD_GET(b->linked) ? "1" : "0",
+                                           moves};
     send_command(s, words, BEAT_WORDS);
     tell_promise(
         s); /* after the heartbeat, because a sentinel takes the first message for the reply to WATCH */
@@ -312,7 +314,7 @@ static void add(struct heartbeat *w, const struct heartbeat_message *message) {
 /* --- messages from the data thread --- */
 
 static void broadcast(struct heartbeat *w, const struct heartbeat_message *message) {
-    const char *const words[] = {message->word, message->id};
+    const char *const words[] = {message->word, message->text};
     LIST_FOR(it, tmp, &w->sentinels) {
         struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
         if (!io_stream_closing(&s->stream)) send_command(s, words, 2);
@@ -383,6 +385,7 @@ static void on_done(struct io_waker *waker) {
     struct heartbeat *w = LIST_OWNER(waker, struct heartbeat, out.waker);
     for (struct heartbeat_message *message = take_all(&w->out), *next; message; message = next) {
         next = message->next;
+        mem_free(message->text);
         mem_free_sized(message, sizeof(*message));
     }
 }
@@ -440,11 +443,11 @@ void heartbeat_send_now(struct heartbeat *w) {
     if (w->started) push(&w->in, new_message(HEARTBEAT_BEAT));
 }
 
-bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *id) {
+bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *text) {
     if (BOARD_GET(w->board.watchers) == 0) return false;
     struct heartbeat_message *message = new_message(HEARTBEAT_BROADCAST);
     message->word = word;
-    snprintf(message->id, sizeof(message->id), "%s", id);
+    message->text = mem_strdup(text);
     push(&w->in, message);
     return true;
 }
@@ -452,6 +455,7 @@ bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *id) 
 static void free_messages(struct heartbeat_stack *stack) {
     for (struct heartbeat_message *message = take_all(stack), *next; message; message = next) {
         next = message->next;
+        mem_free(message->text);
         mem_free_sized(message, sizeof(*message));
     }
 }

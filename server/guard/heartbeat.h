@@ -52,8 +52,9 @@ struct heartbeat_message {
     struct heartbeat_message *next;
     enum heartbeat_kind kind;
     struct io_socket socket;
-    char id[RECORD_ID_LEN + 1]; /* SOCKET: the sentinel's id; BROADCAST: a member's id, or "-" */
-    const char *word;           /* BYE, STAY, SHARED */
+    char id[RECORD_ID_LEN + 1]; /* SOCKET: the sentinel's id */
+    const char *word;           /* BROADCAST: BYE, STAY, SHARED, MOVE */
+    char *text;                 /* BROADCAST: its argument; owned */
     struct heartbeat_voters voters;
 };
 
@@ -66,7 +67,8 @@ struct heartbeat_stack {
 struct heartbeat {
     struct io *data_io; /* borrowed, as is the log */
     struct logger *log;
-    const char *run_id; /* borrowed */
+    const char *run_id;             /* borrowed */
+    enum move_support move_support; /* constant after the start */
     void (*renewed)(
         void *owner); /* on the data thread: an expired lease was renewed, or `confirmed` is set */
     void *owner;
@@ -92,8 +94,9 @@ void heartbeat_add(struct heartbeat *w, struct io_socket socket, const char *id)
 void heartbeat_set_voters(struct heartbeat *w, const struct heartbeat_voters *voters);
 /* Sends a heartbeat at once, because the server's state has changed. */
 void heartbeat_send_now(struct heartbeat *w);
-/* Sends `word` and a member id to all connected sentinels. Returns false if there is none. */
-bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *id);
+/* Sends `word` (a constant) and `text` (copied) to all connected sentinels. Returns false if there is none.
+ */
+bool heartbeat_broadcast(struct heartbeat *w, const char *word, const char *text);
 /* Call until it returns true: then the thread has ended and all connections are closed. */
 bool heartbeat_stop(struct heartbeat *w);
 

@@ -154,6 +154,7 @@ void guard_set_membership(struct guard *g) {
     memcpy(membership->group, g->group->name, sizeof(membership->group));
     membership->epoch = guard_min_epoch(g);
     membership->generation = g->record.generation;
+    membership->record_version = g->record.version;
     announcer_begin(&g->announcer);
 }
 
@@ -213,6 +214,7 @@ void guard_apply_record(struct guard *g) {
     }
     g->group = record_group_of(&g->record, slice_of(g->store.now.member));
     take_role(g, &was);
+    if (fresh && g->record.move.state != MOVE_NONE) uplink_record_stored(&g->parts.repl->uplink);
     int acks = guard_acks(g);
     if (acks != g->acks) g->parts.acks_changed(g->parts.owner);
     g->acks = acks;

@@ -9,6 +9,7 @@ struct repl_membership {
     char member[RECORD_ID_LEN + 1]; /* this server's member id; "": it is not managed */
     char group[RECORD_NAME_MAX + 1];
     uint64_t epoch;               /* it links only to the primary of this epoch */
+    uint64_t record_version;      /* of the record that it has stored */
     unsigned acks;                /* replicas that must have a write before it is acknowledged */
     struct generation generation; /* of its record; it links only within that generation */
     bool unconfirmed; /* it has restarted, and opens no link until the sentinels have confirmed its record */

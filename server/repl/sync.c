@@ -37,7 +37,8 @@ static bool parse_offset(struct slice word, uint64_t *out) {
     return true;
 }
 
-/* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to>]]. It gets no reply. */
+/* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to> [RECORD <stored version>]]]. It
+ * gets no reply. */
 static void handle_ack(struct call *call) {
     struct repl *r = call->module;
     struct replica *replica = call->session->replica;
@@ -46,6 +47,8 @@ static void handle_ack(struct call *call) {
     bool has_durable =
         call->argc > 4 && slice_is(call->argv[3], "fack") && parse_offset(call->argv[4], &durable);
     if (call->argc > 6 && slice_is(call->argv[5], "epoch")) parse_offset(call->argv[6], &replica->epoch);
+    if (call->argc > 8 && slice_is(call->argv[7], "record"))
+        parse_offset(call->argv[8], &replica->record_version);
     replicas_ack(&r->replicas, replica, offset, has_durable, durable);
 }
 

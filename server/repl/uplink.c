@@ -693,19 +693,24 @@ static void reject_empty_primary(struct uplink *u) {
 static void send_ack(struct uplink *u) {
     struct connection *c = u->connection;
     uint64_t durable;
-    char offset[24], on_disk[24], epoch[24];
+    char offset[24], on_disk[24], epoch[24], version[24];
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)u->parts.stream->applied);
     if (!u->parts.durable(u->parts.owner, &durable)) durable = 0;
     snprintf(on_disk, sizeof(on_disk), "%llu", (unsigned long long)durable);
     if (repl_is_managed(u->parts.membership) && !c->foreign) {
         snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
-        queue_command(c, 7, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch);
+        snprintf(version, sizeof(version), "%llu", (unsigned long long)u->parts.membership->record_version);
+        queue_command(c, 9, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch, "RECORD", version);
     } else if (durable) {
         queue_command(c, 5, "REPLCONF", "ACK", offset, "FACK", on_disk);
     } else {
         queue_command(c, 3, "REPLCONF", "ACK", offset);
     }
     flush(c);
+}
+
+void uplink_record_stored(struct uplink *u) {
+    if (u->state == UPLINK_UP) send_ack(u);
 }
 
 static void finish_full_sync(struct uplink *u) {
@@ -761,6 +766,7 @@ static void check_memory(struct uplink *u) {
             (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
     u->old_data_dropped = parts->persist->loading = true;
     key_flush_all(parts->keyspace);
+    move_mark_set(parts->keyspace, NULL);
     repl_stream_reset_id(parts->stream);
     replicas_disconnect(parts->replicas);
 }

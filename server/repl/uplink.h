@@ -97,6 +97,8 @@ void uplink_leave(struct uplink *u); /* stops replicating */
 void uplink_suspend(struct uplink *u);
 /* Skips the delay before the next attempt, if one is scheduled. */
 void uplink_retry_now(struct uplink *u);
+/* Tells the primary at once which version of the record is stored here. A slot move waits for that. */
+void uplink_record_stored(struct uplink *u);
 /* Closes the connection and schedules the next attempt. `why` is logged unless it is NULL. */
 void uplink_drop(struct uplink *u, const char *why);
 /* Whether this replica has applied all that its primary had when the link came up. */
