@@ -103,6 +103,7 @@ static void bind_commands(struct server *s) {
     exec_bind(s->exec, wait_bindings, &s->repl.waits);
     exec_bind(s->exec, failover_bindings, &s->repl.failover);
     exec_bind(s->exec, guard_bindings, &s->guard);
+    exec_bind(s->exec, migration_bindings, &s->migration);
     exec_bind(s->exec, shared_bindings, &s->shared);
     exec_bind(s->exec, dump_bindings, &s->persist);
     exec_bind(s->exec, persist_bindings, &s->persist);
@@ -292,6 +293,7 @@ static void register_everywhere(struct server *s) {
     acl_register_info(s->acl, &s->info);
     tracking_register_info(s->tracking, &s->info);
     cluster_register_info(s->cluster, &s->info);
+    migration_register_info(&s->migration, &s->info);
     config_commands_init(&s->config, s->conf, &s->files, &s->exec_conf);
     s->config.loading = &s->persist.loading;
     persist_register_info(&s->persist, &s->info);
@@ -348,6 +350,24 @@ static bool start_cluster(struct server *s) {
                                   .port = s->tls.conf.cluster && net_tls_port(s->net) ? net_tls_port(s->net)
                                                                                       : port_of(s)};
     return cluster_start(s->cluster, &parts);
+}
+
+static void start_migration(struct server *s) {
+    struct migration_parts parts = {.io = s->io,
+                                    .log = &s->log,
+                                    .keyspace = &s->keyspace,
+                                    .exec = s->exec,
+                                    .persist = &s->persist,
+                                    .aof = &s->aof,
+                                    .repl = &s->repl,
+                                    .cluster = s->cluster,
+                                    .guard = &s->guard,
+                                    .pool = &s->pool,
+                                    .tls = &s->tls,
+                                    .credentials = credentials,
+                                    .owner = s,
+                                    .measured = s->loop.measured};
+    migration_start(&s->migration, &parts);
 }
 
 /* Nothing is said of who is no client. */
@@ -560,6 +580,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->system.startup_bytes = (uint64_t)s->account.used;
     log_notice(&s->log, "Server initialized");
     start_replication(s);
+    start_migration(s);
     return start_guard(s) && start_promises(s) && start_persistence(s);
 }
 
@@ -575,6 +596,7 @@ static int64_t patience_us(const struct server *s) {
     int64_t background_us = loop_patience_us(&s->loop);
     if (s->pool.dying || net_has_work(s->net) || background_us == 0) return 0;
     if (persist_load_due(&s->persist) || repl_has_work(&s->repl) || tracking_has_work(s->tracking)) return 0;
+    if (unlikely(s->migration.busy) && !s->system.saving && migration_has_work(&s->migration)) return 0;
     int64_t next_ms = expire_next_ms(&s->keyspace), due_ms = exec_next_due_ms(s->exec);
     if (due_ms < next_ms) next_ms = due_ms;
     if (next_ms == INT64_MAX) return background_us;
@@ -594,7 +616,7 @@ static bool wind_down(struct server *s) {
         s->closing = true;
         io_timer_cancel(s->io, &s->sampling);
     }
-    if (!shared_stop(&s->shared)) return false;
+    if (!shared_stop(&s->shared) || !migration_stop(&s->migration)) return false;
     if (!repl_stop(&s->repl) || !guard_stop(&s->guard) || !cluster_stop(s->cluster)) return false;
     bool kept = aof_stop(&s->aof), persisted = persist_close(&s->persist);
     bool over = net_close(s->net) && persisted && kept && (s->leave_memory || io_jobs_pending(s->io) == 0);
@@ -642,6 +664,15 @@ static void load_journal(struct server *s) {
         on_started(s);
 }
 
+static void move_slots(struct server *s) {
+    if (s->system.saving) {
+        migration_interrupt(&s->migration);
+    } else if (!loop_turn_is_over(&s->loop)) {
+        migration_work(&s->migration);
+        repl_propagate(&s->repl);
+    }
+}
+
 /* Deadlines of keys mean the wall's time, those of commands that wait mean a length of time. */
 static void tell_time(struct server *s) {
     int64_t ahead_ms = wall_ahead_ms(s), by_ms = ahead_ms - s->wall_ahead_ms;
@@ -684,6 +715,7 @@ bool server_turn(struct server *s) {
     guard_turn_begin(&s->guard);
     if (unlikely(aof_is_loading(&s->aof)) && !s->closing) load_journal(s);
     if (!s->closing) {
+        if (!s->system.saving) migration_turn_begin(&s->migration);
         persist_turn(&s->persist);
         /* Nothing may change while the last snapshot is made. */
         if (!s->system.saving && loop_enters(&s->loop, LOOP_REQUESTS)) run_requests(s);
@@ -702,6 +734,7 @@ bool server_turn(struct server *s) {
             loop_background(&s->loop);
             if (!s->system.saving) exec_run_due(s->exec);
         }
+        if (unlikely(s->migration.busy)) move_slots(s);
         turn_aof(s);
         tracking_turn_end(s->tracking); /* keys that expired */
         guard_before_replies(&s->guard);
@@ -727,6 +760,7 @@ void server_destroy(struct server **server) {
     struct server *s = *server;
     mem_account_enter(&s->account);
     ahead_deinit(&s->ahead, &s->account);
+    migration_deinit(&s->migration);
     if (s->started) repl_deinit(&s->repl);
     guard_deinit(&s->guard);
     shared_deinit(&s->shared);

@@ -21,6 +21,7 @@
 #include "server/guard/guard.h"
 #include "server/keyspace/keyspace.h"
 #include "server/loop.h"
+#include "server/migration/migration.h"
 #include "server/net/net.h"
 #include "server/observe/observe.h"
 #include "server/observe/oom.h"
@@ -61,6 +62,7 @@ struct server {
     struct aof aof;
     struct repl repl;
     struct guard guard;
+    struct migration migration;
     struct shared shared;
     struct scripts scripts;
     struct pubsub *pubsub;

@@ -95,6 +95,7 @@ static const struct exception exceptions[] = {
     {"guard|detach", 0, -1, GENERATE_NEVER, NULL, "tests/guard sends it"},
     {"guard|share", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|sync", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
+    {"cluster|fetchslots", 0, -1, GENERATE_NEVER, NULL, "tests/migration sends it"},
     {"guard|promise", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|watch", 0, -1, GENERATE_NEVER, NULL, "tests/guard sends it"},
     /* users: 7.2 describes them by more words than 7.0, and keeps their rules in another order */

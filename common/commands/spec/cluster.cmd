@@ -125,6 +125,21 @@ CLUSTER FAILOVER -2
       takeover token TAKEOVER
   reply       simple "OK"
 
+CLUSTER FETCHSLOTS -3
+  status      built
+  summary     Begin or continue to fetch the data of a slot move from its source
+  since       7.2.0
+  flags       admin noscript no_multi internal
+  complexity  O(N) where N is the size of the reply
+  syscmd
+  route       refused
+  args
+    move-id integer
+    progress? block
+      applied integer
+      backlog integer
+  reply       [int >=0, int >=0, int >=0] | [bulk, int >=0] | [bulk, int >=0, int >=0, int >=0]
+
 CLUSTER FLUSHSLOT -3
   status      built
   summary     Delete all keys of a slot

@@ -1,0 +1,231 @@
+/* Commands of the copy stream run as those of a primary do on its replica: no gate applies, and a due key
+ * still exists, because only the source expires keys. Keys in bulk are inserted directly.
+ *
+ * The journal gets ordinary commands only (SET and RESTORE for the keys in bulk), so any replica and any
+ * release that reads the append-only file understands it.
+ *
+ * The stream is untrusted input. It may change keys of the moving slots and load code, and nothing else. */
+#include "server/migration/decoder.h"
+#include "commands/command_ids.h"
+#include "common/base/num.h"
+#include "common/commands/keys.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/database.h"
+#include "server/migration/copy_stream.h"
+#include "server/persist/dump.h"
+#include "server/persist/rdb_format.h"
+#include "server/types/string.h"
+#include "server/types/value.h"
+#include <stdarg.h>
+#include <stdio.h>
+
+static __attribute__((format(printf, 2, 3))) bool fail(struct decoder *d, const char *format, ...) {
+    va_list args;
+    va_start(args, format);
+    vsnprintf(d->error, sizeof(d->error), format, args);
+    va_end(args);
+    return false;
+}
+
+/* --- keys in bulk --- */
+
+static void journal_key(struct decoder *d, const struct entry *e) {
+    struct keyspace *ks = d->parts->keyspace;
+    char digits[NUM_INT64_CHARS_MAX], scratch[STRING_VIEW_CHARS];
+    bool expires = entry_expires(e);
+    struct slice deadline = {digits, num_format_int64(digits, expires ? entry_deadline(e) : 0)};
+    if (entry_type(e) == VALUE_STRING) {
+        const struct slice set[] = {SLICE("SET"), entry_key(e), string_view(e, scratch), SLICE("PXAT"),
+                                    deadline};
+        unit_journal_before(ks, d->db, set, expires ? 5 : 3);
+        return;
+    }
+    buf_clear(&d->payload);
+    dump_write(e, RDB_VERSION_SETS, false, &d->payload);
+    const struct slice restore[] = {SLICE("RESTORE"),       entry_key(e),     deadline,
+                                    buf_slice(&d->payload), SLICE("REPLACE"), SLICE("ABSTTL")};
+    unit_journal_before(ks, d->db, restore, 6);
+}
+
+static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
+    struct decoder *d = owner;
+    struct keyspace *ks = d->parts->keyspace;
+    struct slice name = entry_key(key->entry);
+    uint64_t hash = hash_slice(&ks->secret, name);
+    if (slots_of_key(name) != d->slot || database_find(d->db, name, hash).entry) {
+        value_free(key->entry);
+        return rdb_fail(in, "a key comes twice, or belongs to another slot");
+    }
+    access_init_entry(ks, key->entry);
+    access_set(ks, key->entry, key->idle_s, key->frequency);
+    database_insert(d->db, hash, key->entry);
+    if (ks->unit.file || ks->unit.stream) journal_key(d, key->entry);
+    ks->dirty++;
+    d->keys++;
+    return true;
+}
+
+static bool on_database(void *owner, uint64_t index, struct rdb_in *in) {
+    return rdb_fail(in, "it selects a database");
+}
+
+static bool on_function(void *owner, struct slice library, struct rdb_in *in) {
+    return rdb_fail(in, "it holds a function library");
+}
+
+/* The digest notices the missing key. */
+static void on_empty_key(void *owner, struct slice key) {}
+
+static void on_aux(void *owner, struct slice name, struct slice value) {}
+
+static bool parse_number(struct slice word, uint64_t max, uint64_t *out) {
+    return num_parse_uint64(word.ptr, word.len, out) && *out <= max;
+}
+
+static bool apply_keys(struct decoder *d, const struct slice *argv) {
+    uint64_t db, slot, count;
+    if (!parse_number(argv[1], INT32_MAX, &db) || !parse_number(argv[2], SLOTS_COUNT - 1, &slot) ||
+        !parse_number(argv[3], UINT32_MAX, &count) || !slot_set_has(d->slots, (unsigned)slot))
+        return fail(d, "the source sent keys of a slot that does not move");
+    d->db = keyspace_database(d->parts->keyspace, (int64_t)db);
+    if (d->db == NULL) return fail(d, "the target has no database %d: raise `databases`", (int)db);
+    d->slot = (unsigned)slot;
+    table_reserve(&d->db->tables[slot].table, count);
+    struct rdb_in in;
+    enum rdb_status status;
+    rdb_in_init(&in, argv[4], RDB_ENDLESS);
+    do {
+        status = rdb_records_step(&d->records, &in, SIZE_MAX);
+    } while (status == RDB_AGAIN);
+    if (status == RDB_SHORT && in.at == in.end && !d->records.in_value) return true;
+    return fail(d, "the target cannot read the keys of slot %u: %s", d->slot,
+                status == RDB_BAD ? in.error : "a record is incomplete");
+}
+
+/* --- commands --- */
+
+static bool run(struct decoder *d, const struct slice *argv, int argc) {
+    struct resp_writer *reply = &d->session.reply;
+    struct keyspace *ks = d->parts->keyspace;
+    struct resp_mark mark = resp_mark(reply);
+    uint32_t errors = reply->error_count;
+    ks->expire_on_access = false;
+    exec_one(d->parts->exec, &d->session, argv, argc, CALL_REPLAYED);
+    ks->expire_on_access = true;
+    if (reply->error_count == errors) {
+        resp_truncate(reply, mark);
+        return true;
+    }
+    struct buf text = {0};
+    resp_writer_move(reply, &text);
+    const char *error = buf_cstr(&text);
+    fail(d, "%s failed on the target: %.*s",
+         d->session.last_command ? d->session.last_command->name : "a command", (int)strcspn(error, "\r"),
+         error);
+    buf_deinit(&text);
+    return false;
+}
+
+static bool stays_in_slots(const struct decoder *d, const struct command_spec *spec, const struct slice *argv,
+                           int argc) {
+    int slot = cluster_slot_of(spec, argv, argc);
+    if (slot < 0 || !slot_set_has(d->slots, (unsigned)slot)) return false;
+    if (command_key_single(spec) > 0) return true;
+    struct key_refs keys;
+    bool stays = true;
+    key_refs_init(&keys);
+    command_keys(spec, argv, argc, &keys);
+    for (int i = 0; i < keys.count; i++)
+        stays &= slots_of_key(argv[keys.refs[i].pos]) == slot;
+    key_refs_deinit(&keys);
+    return stays;
+}
+
+static bool is_allowed(const struct decoder *d, const struct slice *argv, int argc) {
+    const struct command_spec *spec = copy_stream_command(argv, argc);
+    if (spec == NULL) return false;
+    return spec->id == CMD_SELECT || (copy_stream_carries(spec) && stays_in_slots(d, spec, argv, argc));
+}
+
+/* --- functions and scripts --- */
+
+static bool apply_library(struct decoder *d, struct slice text) {
+    struct slice known = libraries_find(&d->parts->persist->functions, text);
+    if (known.ptr && (slice_eq(known, text) || !d->replaces_libraries)) return true;
+    return run(d, (struct slice[]){SLICE("FUNCTION"), SLICE("LOAD"), SLICE("REPLACE"), text}, 4);
+}
+
+static bool apply_script(struct decoder *d, struct slice text, bool loaded) {
+    const struct script_store *scripts = &d->parts->persist->scripts;
+    if (loaded) return run(d, (struct slice[]){SLICE("SCRIPT"), SLICE("LOAD"), text}, 3);
+    if (scripts->owner) scripts->take(scripts->owner, text, false);
+    return true;
+}
+
+/* --- the stream --- */
+
+static bool apply(struct decoder *d, const struct slice *argv, int argc) {
+    if (argc == 5 && slice_is(argv[0], COPY_KEYS)) return apply_keys(d, argv);
+    if (argc == 2 && slice_is(argv[0], COPY_LIBRARY)) return apply_library(d, argv[1]);
+    if (argc == 3 && slice_is(argv[0], COPY_SCRIPT)) return apply_script(d, argv[1], slice_is(argv[2], "1"));
+    if (is_allowed(d, argv, argc)) return run(d, argv, argc);
+    return fail(
+        d, "the source sent '%.*s', which the target does not know or accept: do both run the same release?",
+        argv[0].len < 32 ? (int)argv[0].len : 32, argv[0].ptr);
+}
+
+bool decoder_step(struct decoder *d) {
+    if (d->starved || d->error[0]) return false;
+    struct resp_command command;
+    size_t consumed = 0;
+    enum resp_result result =
+        resp_parse(&d->parser, &d->arena, d->input.ptr + d->at, decoder_waiting(d), &consumed, &command);
+    if (result == RESP_ERR) return fail(d, "the data from the source is damaged: %s", d->parser.error);
+    bool applied = result == RESP_OK && apply(d, command.argv, (int)command.argc);
+    resp_arena_reset(&d->arena);
+    d->at += consumed;
+    d->applied += consumed;
+    d->starved = result == RESP_MORE || decoder_waiting(d) == 0;
+    return applied;
+}
+
+void decoder_add(struct decoder *d, struct slice bytes) {
+    if (bytes.len == 0) return;
+    if (d->at && d->at >= decoder_waiting(d)) {
+        memmove(d->input.ptr, d->input.ptr + d->at, decoder_waiting(d));
+        d->input.len -= d->at;
+        d->at = 0;
+    }
+    buf_append_slice(&d->input, bytes);
+    d->starved = false;
+}
+
+void decoder_init(struct decoder *d, const struct migration_parts *parts, const struct slot_set *slots,
+                  bool replaces_libraries) {
+    *d = (struct decoder){
+        .parts = parts, .slots = slots, .replaces_libraries = replaces_libraries, .starved = true};
+    resp_parser_init(&d->parser);
+    d->parser.bulk_len_max = INT64_MAX;
+    resp_arena_init(&d->arena);
+    session_init(&d->session, 0, keyspace_database(parts->keyspace, 0), parts->pool, NULL,
+                 SESSION_PRIMARY | SESSION_INTERNAL);
+    d->rules = rdb_rules_of(parts->keyspace);
+    d->sink = (struct rdb_sink){.owner = d,
+                                .database = on_database,
+                                .key = on_key,
+                                .empty_key = on_empty_key,
+                                .aux = on_aux,
+                                .function = on_function};
+    rdb_records_init(&d->records, &d->rules, &d->sink);
+    d->records.version = RDB_VERSION_MAX; /* the records come without a file's header */
+}
+
+void decoder_deinit(struct decoder *d) {
+    rdb_records_deinit(&d->records);
+    exec_session_gone(d->parts->exec, &d->session);
+    session_deinit(&d->session);
+    resp_parser_deinit(&d->parser);
+    resp_arena_deinit(&d->arena);
+    buf_deinit(&d->input);
+    buf_deinit(&d->payload);
+}

@@ -1,0 +1,41 @@
+/* Applies the copy stream (copy_stream.h) to the hidden slots of the target, and journals its effects. */
+#ifndef TORC_MIGRATION_DECODER_H
+#define TORC_MIGRATION_DECODER_H
+
+#include "common/resp/resp_parser.h"
+#include "server/migration/parts.h"
+#include "server/persist/rdb_records.h"
+
+struct decoder {
+    const struct migration_parts *parts; /* borrowed, as are the slots */
+    const struct slot_set *slots;
+    bool replaces_libraries; /* otherwise a library that exists here is kept */
+    struct buf input;        /* [at, len) is not applied yet */
+    size_t at;
+    bool starved;     /* the input holds no complete record */
+    uint64_t applied; /* the stream's offset at `at` */
+    uint64_t keys;    /* in #keys records */
+    struct resp_parser parser;
+    struct resp_arena arena;
+    struct session session;
+    struct rdb_rules rules;
+    struct rdb_sink sink;
+    struct rdb_records records;
+    struct database *db; /* of the #keys record that is being read, as is the slot */
+    unsigned slot;
+    struct buf payload;
+    char error[MOVE_REASON_MAX + 1]; /* "": none */
+};
+
+/* `d` must not move afterwards. */
+void decoder_init(struct decoder *d, const struct migration_parts *parts, const struct slot_set *slots,
+                  bool replaces_libraries);
+void decoder_deinit(struct decoder *d);
+void decoder_add(struct decoder *d, struct slice bytes);
+static inline size_t decoder_waiting(const struct decoder *d) {
+    return d->input.len - d->at;
+}
+/* Applies one record, between units. Returns false if it is starved, or has set `error`. */
+bool decoder_step(struct decoder *d);
+
+#endif

@@ -1,0 +1,35 @@
+/* Turns the walk of one slot into records of the copy stream (copy_stream.h). */
+#ifndef TORC_MIGRATION_ENCODER_H
+#define TORC_MIGRATION_ENCODER_H
+
+#include "server/keyspace/walk.h"
+#include "server/migration/copy_stream.h"
+#include "server/persist/aof_base.h"
+#include "server/persist/rdb_out.h"
+
+struct encoder {
+    struct keyspace *keyspace; /* borrowed, as is the queue */
+    struct copy_queue *queue;
+    struct walk_sink sink;
+    bool walking;  /* the keyspace's walk is this encoder's */
+    bool stepping; /* inside encoder_step; the event loop does not step this walk */
+    bool aborted;
+    unsigned slot;
+    struct rdb_out small; /* the next #keys record */
+    int small_db;
+    struct aof_batch batch; /* the next command with elements of a large value */
+    size_t string_offset;   /* of the next piece of the large string whose turn it is */
+    uint64_t keys, bytes;   /* encoded so far, over all slots */
+};
+
+void encoder_init(struct encoder *e, struct keyspace *ks, struct copy_queue *queue);
+/* Aborts its walk, if there is one. */
+void encoder_deinit(struct encoder *e);
+/* No walk may be under way. */
+void encoder_begin_slot(struct encoder *e, unsigned slot);
+/* A few microseconds of work. When `walking` is false afterwards, the whole slot is in the queue. */
+void encoder_step(struct encoder *e);
+/* Call before anything else is put into the queue. */
+void encoder_end_batch(struct encoder *e);
+
+#endif

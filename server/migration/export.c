@@ -1,0 +1,373 @@
+/* Slots are copied one after another, each by a walk of its own. Every command stays within one slot, so the
+ * slots need no common point in time, and a write is handled by the state of its slot:
+ *
+ *      not copied yet     nothing: the walk will find its effect
+ *      being walked       deferred until the walk has ended, which hands over the slot as it was at its start
+ *      copied             queued at once
+ *
+ * Most slots take less than a turn. Between two slots the keyspace's walk is free, so a snapshot, a rewrite
+ * or a full sync can begin there. The copy then waits for it, while writes are still forwarded.
+ *
+ * The walk rests while the queue is full, the target is behind, or the bandwidth is used up. Forwarded writes
+ * are never delayed. If they pile up beyond snapshot-buffer-max, the clients that write to copied slots are
+ * slowed down (server/persist/backpressure.h). */
+#include "server/migration/export.h"
+#include "common/base/panic.h"
+#include "server/keyspace/big_keys.h"
+#include "server/migration/encoder.h"
+#include "server/types/value.h"
+#include <stdio.h>
+
+#define WORK_US     600  /* no further slot is begun after this */
+#define WORK_US_MAX 1000 /* a slot is interrupted after this */
+#define QUEUE_BYTES ((size_t)2 << 20)
+#define BACKLOG_MAX ((uint64_t)8 << 20)
+#define SLOT_SLACK                                                                                           \
+    ((int64_t)64 << 10)     /* by which a slot may exceed the limits, so that a small one completes */
+#define BURST_US      50000 /* unused bandwidth accumulates for this long */
+#define CLOSE_BYTES   ((uint64_t)128 << 10) /* a lag that the target applies in a millisecond or two */
+#define CATCH_UP_US   5000000 /* after this, a target that cannot keep up gets the freeze anyway */
+#define SAMPLES       512
+#define VALUE_SAMPLES 8
+
+struct export {
+    const struct migration_parts *parts;
+    struct move move;
+    const struct session *session; /* borrowed; NULL: it has ended */
+    struct copy_queue queue, deferred;
+    struct encoder encoder;
+    struct copy_digest digest;
+    unsigned slot; /* the one that is walked or comes next; SLOTS_COUNT: all are copied */
+    bool started;  /* the target has accepted the size, and asked for data */
+    bool finished;
+    uint64_t sent;     /* stream offsets: what was handed to the connection, */
+    uint64_t copy_end; /* where the last slot ends, */
+    uint64_t applied;  /* and what the target has applied */
+    uint64_t backlog;
+    int64_t copied_us;  /* when the target reached `copy_end`; 0: not yet */
+    uint64_t allowed;   /* the encoder's byte count may rise to this */
+    int64_t allowed_us; /* when that was last raised */
+    uint64_t keys_total, bytes_total;
+    struct map code_sent; /* hashes of the libraries and scripts */
+    struct backpressure backpressure;
+    struct exec_hold hold;
+    const char *error; /* a constant; NULL: none */
+};
+
+/* --- the size --- */
+
+static bool is_listed(const struct big_key_found *big, size_t count, const struct entry *e) {
+    for (size_t i = 0; i < count; i++)
+        if (slice_eq(big[i].name, entry_key(e))) return true;
+    return false;
+}
+
+/* Draws keys at equal distances. The largest keys are left out, because one of them would spoil the mean. */
+static uint64_t mean_key_bytes(struct export *x, const struct big_key_found *big, size_t big_count) {
+    struct keyspace *ks = x->parts->keyspace;
+    uint64_t distance = x->keys_total / SAMPLES + 1, passed = 0, bytes = 0, drawn = 0;
+    for (int i = 0; i < ks->databases_end; i++) {
+        const struct database *db = ks->databases[i];
+        if (db == NULL) continue;
+        SLOT_SET_FOR(slot, &x->move.slots) {
+            for (passed += db->slots->counts[slot]; passed >= distance; passed -= distance) {
+                const struct entry *e = table_random(&db->tables[slot].table, &ks->rng);
+                if (e == NULL) continue;
+                size_t size = value_memory(e, VALUE_SAMPLES);
+                if (size >= BIG_KEY_BYTES_MIN && is_listed(big, big_count, e)) continue;
+                bytes += size + sizeof(struct bucket) / 4; /* with its share of the table */
+                drawn++;
+            }
+        }
+    }
+    return drawn ? bytes / drawn : 0;
+}
+
+/* An estimate of the memory that the slots take. */
+static uint64_t estimate_bytes(struct export *x) {
+    const size_t max = (size_t)BIG_KEYS_PER_TYPE * VALUE_TYPES;
+    struct big_key_found *big = mem_alloc(max * sizeof(*big));
+    size_t listed = big_keys_list(x->parts->keyspace, VALUE_TYPES, big, max), count = 0;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < listed; i++) {
+        if (!slot_set_has(&x->move.slots, slots_of_key(big[i].name))) continue;
+        bytes += big[i].bytes;
+        big[count++] = big[i];
+    }
+    bytes += mean_key_bytes(x, big, count) * (x->keys_total - count);
+    mem_free(big);
+    return bytes;
+}
+
+static int databases_used(const struct export *x) {
+    const struct keyspace *ks = x->parts->keyspace;
+    for (int i = ks->databases_end - 1; i > 0; i--) {
+        if (ks->databases[i] == NULL) continue;
+        SLOT_SET_FOR(slot, &x->move.slots) {
+            if (ks->databases[i]->slots->counts[slot]) return i + 1;
+        }
+    }
+    return 1;
+}
+
+/* --- writes during the copy --- */
+
+size_t export_buffer_bytes(const struct export *x) {
+    return copy_queue_bytes(&x->queue) + copy_queue_bytes(&x->deferred);
+}
+
+static int64_t extra_bytes(const struct export *x) {
+    size_t copied = x->encoder.walking ? walk_copied_bytes(x->parts->keyspace->walk) : 0;
+    return (int64_t)(export_buffer_bytes(x) + copied);
+}
+
+/* The walk alone fills the queue to QUEUE_BYTES, which must not slow any client down. */
+static int64_t extra_bytes_max(const struct export *x) {
+    return persist_buffer_max(x->parts->persist) + 2 * (int64_t)QUEUE_BYTES;
+}
+
+static bool is_forwarded(const struct export *x, unsigned slot) {
+    return slot_set_has(&x->move.slots, slot) && (slot < x->slot || (slot == x->slot && x->encoder.walking));
+}
+
+static bool has_backpressure(void *owner) {
+    struct export *x = owner;
+    return backpressure_blocks_writes(&x->backpressure, extra_bytes(x), extra_bytes_max(x));
+}
+
+static bool would_fill(void *owner, const struct database *db, struct slice key) {
+    return is_forwarded(owner, slots_of_key(key));
+}
+
+void export_take_record(struct export *x, int slot, int db_index, const struct slice *argv, int argc) {
+    if (x->error || !x->started) return;
+    if (slot == CLUSTER_ALL_SLOTS) {
+        x->error = "a database of the source was flushed or swapped during the copy";
+        return;
+    }
+    if (!is_forwarded(x, (unsigned)slot)) return;
+    if (x->finished) {
+        x->error = "the source changed a key after it had frozen the slots";
+        return;
+    }
+    struct copy_queue *queue = (unsigned)slot == x->slot ? &x->deferred : &x->queue;
+    if (queue == &x->queue) encoder_end_batch(&x->encoder);
+    copy_queue_select(queue, db_index);
+    copy_queue_put(queue, argv, argc);
+}
+
+/* --- functions and scripts --- */
+
+static bool is_new_code(struct export *x, struct slice text, uint64_t kind) {
+    uint64_t key[] = {hash_slice(&x->parts->keyspace->secret, text), kind};
+    return map_put(&x->code_sent, (struct slice){(const char *)key, sizeof(key)}, x) == NULL;
+}
+
+static void put_script(void *arg, struct slice text, bool loaded) {
+    struct export *x = arg;
+    if (is_new_code(x, text, loaded))
+        copy_queue_put(&x->queue, (struct slice[]){SLICE(COPY_SCRIPT), text, slice_of(loaded ? "1" : "0")},
+                       3);
+}
+
+/* Called after the last slot, so that the target compiles before the freeze, and again at the freeze. */
+static void put_new_code(struct export *x) {
+    const struct persist *p = x->parts->persist;
+    for (size_t i = 0; i < p->functions.count; i++)
+        if (is_new_code(x, p->functions.list[i], 2))
+            copy_queue_put(&x->queue, (struct slice[]){SLICE(COPY_LIBRARY), p->functions.list[i]}, 2);
+    if (p->scripts.owner) p->scripts.each(p->scripts.owner, put_script, x);
+}
+
+/* --- copying --- */
+
+static void raise_allowance(struct export *x) {
+    int64_t now_us = io_now_us(x->parts->io);
+    double per_us = (double)x->move.bytes_per_second / 1e6, more = per_us * (double)(now_us - x->allowed_us);
+    if (more < 1) return;
+    double most = (double)x->encoder.bytes + per_us * BURST_US + 1, allowed = (double)x->allowed + more;
+    x->allowed = (uint64_t)(allowed < most ? allowed : most);
+    x->allowed_us = now_us;
+}
+
+static bool has_room(const struct export *x, uint64_t slack) {
+    if (x->move.bytes_per_second && x->encoder.bytes >= x->allowed + slack) return false;
+    return copy_queue_bytes(&x->queue) < QUEUE_BYTES + slack && x->backlog < BACKLOG_MAX;
+}
+
+static bool is_copying(const struct export *x) {
+    return x->started && !x->error && x->slot < SLOTS_COUNT;
+}
+
+static bool waits_for_snapshot(const struct export *x) {
+    return is_copying(x) && !x->encoder.walking && !persist_is_idle(x->parts->persist);
+}
+
+bool export_has_work(const struct export *x) {
+    return is_copying(x) && has_room(x, 0) && !waits_for_snapshot(x);
+}
+
+static bool slot_is_empty(const struct keyspace *ks, unsigned slot) {
+    for (int i = 0; i < ks->databases_end; i++)
+        if (ks->databases[i] && ks->databases[i]->slots->counts[slot]) return false;
+    return true;
+}
+
+static void end_slot(struct export *x) {
+    copy_queue_splice(&x->queue, &x->deferred);
+    x->slot = slot_set_next(&x->move.slots, x->slot + 1);
+    if (x->slot < SLOTS_COUNT) return;
+    put_new_code(x);
+    x->copy_end = x->sent + copy_queue_bytes(&x->queue);
+}
+
+/* Returns true when the slot is complete. */
+static bool walk_slot(struct export *x, struct budget *budget) {
+    do {
+        encoder_step(&x->encoder);
+    } while (x->encoder.walking && has_room(x, SLOT_SLACK) && budget_allows(budget));
+    return !x->encoder.walking;
+}
+
+static void copy_slots(struct export *x) {
+    struct budget for_slots = budget_of(x->parts, WORK_US), at_most = budget_of(x->parts, WORK_US_MAX);
+    if (x->encoder.walking) { /* no other slot follows in this turn, so that a snapshot can begin */
+        if (walk_slot(x, &at_most)) end_slot(x);
+        return;
+    }
+    do {
+        if (!slot_is_empty(x->parts->keyspace, x->slot)) {
+            encoder_begin_slot(&x->encoder, x->slot);
+            if (!walk_slot(x, &at_most)) return;
+        }
+        end_slot(x);
+    } while (export_has_work(x) && budget_allows(&for_slots));
+}
+
+static const char *failure(struct export *x) {
+    int64_t bytes = extra_bytes(x), max = extra_bytes_max(x);
+    size_t longest = x->queue.longest > x->deferred.longest ? x->queue.longest : x->deferred.longest;
+    backpressure_update(&x->backpressure, bytes, max);
+    if (backpressure_abort_reason(&x->backpressure, bytes, max, (int64_t)longest))
+        return "the writes that wait for the target took twice the memory that snapshot-buffer-max allows";
+    return x->encoder.aborted ? "the source interrupted the copy" : x->error;
+}
+
+void export_work(struct export *x) {
+    const char *reason = failure(x);
+    if (reason) export_fail(x, reason);
+    raise_allowance(x);
+    if (export_has_work(x)) copy_slots(x);
+}
+
+/* --- the target's requests --- */
+
+void export_note_progress(struct export *x, uint64_t applied, uint64_t backlog) {
+    x->started = true;
+    x->applied = applied < x->sent ? applied : x->sent;
+    x->backlog = backlog;
+    bool has_slots = x->slot == SLOTS_COUNT && x->applied >= x->copy_end && backlog < BACKLOG_MAX;
+    if (has_slots && x->copied_us == 0) x->copied_us = io_now_us(x->parts->io);
+}
+
+bool export_is_caught_up(const struct export *x) {
+    if (x->error || x->session == NULL || x->copied_us == 0 || x->backlog >= BACKLOG_MAX) return false;
+    uint64_t lag = x->sent + copy_queue_bytes(&x->queue) - x->applied + x->backlog;
+    return lag <= CLOSE_BYTES || io_now_us(x->parts->io) - x->copied_us > CATCH_UP_US;
+}
+
+void export_finish(struct export *x) {
+    if (x->finished || x->error || x->slot < SLOTS_COUNT) return;
+    put_new_code(x);
+    x->finished = true;
+}
+
+void export_reply(struct export *x, struct resp_writer *reply) {
+    if (x->error) {
+        resp_errorf(reply, "ERR %s", x->error);
+        return;
+    }
+    struct slice bytes = copy_queue_peek(&x->queue);
+    size_t left = copy_queue_bytes(&x->queue) - bytes.len;
+    bool last = x->finished && left == 0;
+    copy_digest_add(&x->digest, bytes);
+    x->sent += bytes.len;
+    resp_array(reply, last ? 4 : 2);
+    resp_bulk_slice(reply, bytes);
+    resp_int(reply, left > 0 || export_has_work(x));
+    copy_queue_consume(&x->queue, bytes.len);
+    if (!last) return;
+    resp_int(reply, (int64_t)x->sent);
+    resp_int(reply, copy_digest_result(&x->digest, x->parts->keyspace, &x->move.slots));
+}
+
+void export_report(const struct export *x, struct move_report *report) {
+    bool copied = x->slot == SLOTS_COUNT;
+    report->keys_done = x->encoder.keys;
+    report->bytes_done = x->encoder.bytes;
+    report->keys_total = copied || x->keys_total < x->encoder.keys ? x->encoder.keys : x->keys_total;
+    report->bytes_total = copied || x->bytes_total < x->encoder.bytes ? x->encoder.bytes : x->bytes_total;
+    if (!waits_for_snapshot(x)) return;
+    report->phase = PHASE_WAITING;
+    snprintf(report->reason, sizeof(report->reason),
+             "the source waits for its snapshot, AOF rewrite or full sync");
+}
+
+/* --- start and end --- */
+
+struct export *export_create(const struct migration_parts *parts, const struct move *move,
+                             struct call *call) {
+    struct export *x = mem_zalloc(sizeof(*x));
+    x->parts = parts;
+    x->move = *move;
+    x->session = call->session;
+    x->slot = slot_set_next(&move->slots, 0);
+    x->allowed_us = io_now_us(parts->io);
+    copy_queue_init(&x->queue);
+    copy_queue_init(&x->deferred);
+    encoder_init(&x->encoder, parts->keyspace, &x->queue);
+    copy_digest_init(&x->digest);
+    map_init(&x->code_sent, rng_next(&parts->keyspace->rng));
+    backpressure_init(&x->backpressure, parts->io);
+    x->hold = (struct exec_hold){.owner = x, .active = has_backpressure, .holds = would_fill};
+    exec_add_hold(parts->exec, &x->hold);
+    x->keys_total = keyspace_count_slots(parts->keyspace, &move->slots);
+    x->bytes_total = estimate_bytes(x);
+    resp_array(call->reply, 3);
+    resp_int(call->reply, (int64_t)x->keys_total);
+    resp_int(call->reply, (int64_t)x->bytes_total);
+    resp_int(call->reply, databases_used(x));
+    return x;
+}
+
+void export_fail(struct export *x, const char *reason) {
+    if (x->error == NULL) x->error = reason;
+    encoder_deinit(&x->encoder);
+    copy_queue_deinit(&x->queue);
+    copy_queue_deinit(&x->deferred);
+}
+
+void export_destroy(struct export **x) {
+    export_fail(*x, "the move has ended");
+    exec_remove_hold((*x)->parts->exec, &(*x)->hold);
+    backpressure_deinit(&(*x)->backpressure);
+    map_deinit(&(*x)->code_sent);
+    mem_free_sized(*x, sizeof(**x));
+    *x = NULL;
+}
+
+bool export_serves(const struct export *x, const struct session *s, uint64_t move_id) {
+    return x->session == s && x->move.id == move_id;
+}
+
+uint64_t export_move_id(const struct export *x) {
+    return x->move.id;
+}
+
+void export_session_gone(struct export *x, const struct session *s) {
+    if (x->session == s) x->session = NULL;
+}
+
+bool export_is_abandoned(const struct export *x) {
+    return x->session == NULL;
+}

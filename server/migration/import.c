@@ -1,0 +1,366 @@
+/* The target pulls, so it sets the pace. It keeps a few requests outstanding while the source has more, and
+ * otherwise asks again after a short pause. Replies are only buffered when they arrive; import_work applies
+ * them between the requests of clients. The connection logs in and uses TLS as replication does. */
+#include "server/migration/import.h"
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "common/record/move_rules.h"
+#include "server/keyspace/evict.h"
+#include "server/migration/copies.h"
+#include "server/repl/memory_limit.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#define WORK_US         1000
+#define REQUESTS_MAX    4
+#define INPUT_BYTES     ((size_t)512 << 10) /* no request is sent while more than this waits to be applied */
+#define BACKLOG_MAX     ((uint64_t)8 << 20)
+#define PAUSE_US        1000
+#define LONG_PAUSE_US   10000 /* after IDLE_ROUNDS replies without data */
+#define IDLE_ROUNDS     20
+#define CONNECT_US      5000000  /* for all attempts to connect */
+#define REPLY_US        30000000 /* the source may be running a long command */
+#define EVICTION_MARGIN 20       /* a target that evicts may exceed maxmemory by one part in this many */
+
+static __attribute__((format(printf, 3, 4))) void end_as(struct import *im, enum import_state state,
+                                                         const char *format, ...) {
+    if (!import_is_running(im)) return;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(im->reason, sizeof(im->reason), format, args);
+    va_end(args);
+    im->state = state;
+}
+
+static void pause_for(struct import *im, int64_t us) {
+    io_timer_set(im->parts->io, &im->pause, io_now_us(im->parts->io) + us);
+}
+
+/* The turn that follows does the work. */
+static void on_pause_over(struct io_timer *timer) {}
+
+/* --- memory --- */
+
+/* After MOVED the slots are this server's, so it must take them whatever they need. */
+static bool may_refuse(const struct import *im) {
+    return im->move.state == MOVE_COPY;
+}
+
+static bool fits(struct import *im) {
+    const struct keyspace *ks = im->parts->keyspace;
+    uint64_t machine = memory_limit_bytes(im->parts->io), limit = machine - machine / 16;
+    bool by_option = ks->conf.maxmemory && ks->conf.maxmemory < limit;
+    if (by_option) limit = ks->conf.maxmemory;
+    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks);
+    uint64_t room = used < 0 ? limit : (uint64_t)used < limit ? limit - (uint64_t)used : 0;
+    if (im->bytes_total <= room || !may_refuse(im)) return true;
+    char needed[32], available[32];
+    num_format_memory_human(needed, im->bytes_total);
+    num_format_memory_human(available, room);
+    end_as(im, IMPORT_REFUSED,
+           "not enough memory on the target: the slots need about %s, and %s is free %s. %s, or move fewer "
+           "slots",
+           needed, available, by_option ? "below maxmemory" : "on its machine",
+           by_option ? "Raise maxmemory" : "Add memory");
+    return false;
+}
+
+/* The estimate may be too low, and the data may grow meanwhile. */
+static void check_memory(struct import *im) {
+    const struct keyspace *ks = im->parts->keyspace;
+    uint64_t margin = ks->conf.maxmemory_policy == EVICT_NONE ? 0 : ks->conf.maxmemory / EVICTION_MARGIN;
+    if (may_refuse(im) && evict_excess(ks) > margin)
+        end_as(im, IMPORT_REFUSED,
+               "not enough memory on the target: it reached maxmemory during the copy. Raise maxmemory, or "
+               "move fewer slots");
+}
+
+/* --- replies --- */
+
+#define REPLY_VALUES_MAX 4
+
+/* Reads an array of simple values. Returns their number, or 0 if the reply is something else. */
+static unsigned read_array(struct slice reply, struct resp_token values[REPLY_VALUES_MAX]) {
+    const char *at = reply.ptr, *end = at + reply.len;
+    struct resp_token head;
+    if (!resp_token_next(&at, end, &head) || head.type != '*' || head.count < 1 ||
+        head.count > REPLY_VALUES_MAX)
+        return 0;
+    for (int64_t i = 0; i < head.count; i++) {
+        if (!resp_token_next(&at, end, &values[i]) || values[i].null) return 0;
+        bool is_count = values[i].type == ':' && values[i].count >= 0;
+        if (!is_count && !(i == 0 && values[i].type == '$')) return 0;
+    }
+    return (unsigned)head.count;
+}
+
+/* The text of an error reply, for a reason. */
+static struct slice error_text(struct slice reply) {
+    if (reply.ptr[0] != '-') return SLICE("its reply is not understood");
+    size_t skipped = resp_is_error(reply, "ERR ") ? 5 : 1;
+    return (struct slice){reply.ptr + skipped, reply.len - skipped - 2};
+}
+
+static bool is_temporary(struct slice reply) {
+    return resp_is_error(reply, "TRYAGAIN") || resp_is_error(reply, "BUSY") ||
+           resp_is_error(reply, "LOADING");
+}
+
+static void on_begin_error(struct import *im, struct slice reply) {
+    struct slice text = error_text(reply);
+    if (is_temporary(reply)) {
+        im->began_us = io_now_us(im->parts->io);
+        pause_for(im, ++im->idle_rounds < IDLE_ROUNDS ? PAUSE_US : LONG_PAUSE_US);
+    } else if (resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM")) {
+        end_as(im, IMPORT_REFUSED,
+               "the source rejects the target (%.6s): check masteruser and masterauth, and give that user "
+               "+cluster|fetchslots",
+               text.ptr);
+    } else {
+        end_as(im, IMPORT_REFUSED, "the source refuses: %.*s", (int)text.len, text.ptr);
+    }
+}
+
+static void on_begin_reply(void *owner, struct slice reply) {
+    struct import *im = owner;
+    struct resp_token values[REPLY_VALUES_MAX];
+    im->requests--;
+    if (reply.ptr == NULL || im->state != IMPORT_CONNECTING) return;
+    if (read_array(reply, values) != 3 || values[0].type != ':') {
+        on_begin_error(im, reply);
+        return;
+    }
+    im->keys_total = (uint64_t)values[0].count;
+    im->bytes_total = (uint64_t)values[1].count;
+    if (values[2].count > im->parts->keyspace->conf.databases) {
+        end_as(im, IMPORT_REFUSED,
+               "the slots have keys in database %" PRId64 ": raise `databases` on the target",
+               values[2].count - 1);
+    } else if (fits(im)) {
+        im->state = IMPORT_FETCHING;
+        im->idle_rounds = 0;
+        im->reason[0] = 0;
+    }
+}
+
+static void on_data_reply(void *owner, struct slice reply) {
+    struct import *im = owner;
+    struct resp_token values[REPLY_VALUES_MAX];
+    im->requests--;
+    if (reply.ptr == NULL || im->state != IMPORT_FETCHING || im->has_end) return;
+    if (resp_is_error(reply, "BUSY")) {
+        pause_for(im, LONG_PAUSE_US);
+        return;
+    }
+    unsigned count = read_array(reply, values);
+    if ((count != 2 && count != 4) || values[0].type != '$') {
+        struct slice text = error_text(reply);
+        end_as(im, IMPORT_FAILED, "%.*s", (int)text.len, text.ptr);
+        return;
+    }
+    copy_digest_add(&im->digest, values[0].text);
+    decoder_add(&im->decoder, values[0].text);
+    im->source_has_more = values[1].count;
+    im->idle_rounds = values[0].text.len || im->source_has_more ? 0 : im->idle_rounds + 1;
+    if (im->source_has_more)
+        io_timer_cancel(im->parts->io, &im->pause);
+    else
+        pause_for(im, im->idle_rounds < IDLE_ROUNDS ? PAUSE_US : LONG_PAUSE_US);
+    if (count == 2) return;
+    im->has_end = true;
+    im->final_offset = (uint64_t)values[2].count;
+    im->final_digest = values[3].count;
+}
+
+/* --- the connection --- */
+
+/* A failed login shows as NOAUTH on the next request. */
+static void on_up(void *owner) {
+    struct import *im = owner;
+    const char *user = NULL;
+    struct slice password = {0}, words[3] = {SLICE("AUTH")};
+    unsigned count = 1;
+    im->parts->credentials(im->parts->owner, &user, &password);
+    if (user) words[count++] = slice_of(user);
+    words[count++] = password;
+    if (password.len) resp_client_send_argv(&im->link, words, count, NULL, NULL);
+}
+
+static void on_down(void *owner, const char *why, int error) {
+    struct import *im = owner;
+    if (im->state == IMPORT_CONNECTING) {
+        snprintf(im->reason, sizeof(im->reason), "%s", why);
+        pause_for(im, 10 * LONG_PAUSE_US);
+    } else if (!im->has_end) {
+        end_as(im, IMPORT_FAILED, "the connection from the target to the source was lost: %s", why);
+    }
+}
+
+static const struct resp_client_ops link_ops = {.up = on_up, .down = on_down};
+
+static const struct record_group *source_group(const struct import *im) {
+    return record_group(&im->parts->guard->record, slice_of(im->move.source));
+}
+
+static void request(struct import *im) {
+    char id[24], applied[24], backlog[24];
+    snprintf(id, sizeof(id), "%" PRIu64, im->move.id);
+    if (im->requests++ == 0) im->asked_us = io_now_us(im->parts->io);
+    if (im->state == IMPORT_CONNECTING) {
+        resp_client_send(&im->link, on_begin_reply, im, "CLUSTER", "FETCHSLOTS", id, NULL);
+        return;
+    }
+    snprintf(applied, sizeof(applied), "%" PRIu64, im->decoder.applied);
+    snprintf(backlog, sizeof(backlog), "%" PRIu64, copies_backlog(im->parts));
+    resp_client_send(&im->link, on_data_reply, im, "CLUSTER", "FETCHSLOTS", id, applied, backlog, NULL);
+}
+
+static void connect_to_source(struct import *im) {
+    const struct record_member *primary = record_primary(source_group(im));
+    const struct migration_parts *parts = im->parts;
+    if (resp_client_is_up(&im->link)) {
+        if (im->requests == 0 && !io_timer_is_set(&im->pause)) request(im);
+    } else if (io_now_us(parts->io) - im->began_us > CONNECT_US) {
+        char why[sizeof(im->reason)];
+        memcpy(why, im->reason, sizeof(why));
+        end_as(im, IMPORT_FAILED, "the target cannot connect to the source at %s:%d: %s", primary->host,
+               primary->port, why[0] ? why : "no answer");
+    } else if (resp_client_is_drained(&im->link) && !io_timer_is_set(&im->pause)) {
+        resp_client_open(&im->link, primary->host, primary->port, true, NULL,
+                         parts->repl->conf.encrypted ? parts->tls : NULL);
+    }
+}
+
+/* --- work --- */
+
+static bool may_clear(const struct import *im) {
+    return im->state == IMPORT_CLEARING && copies_backlog(im->parts) < BACKLOG_MAX;
+}
+
+static void clear(struct import *im) {
+    struct budget budget = budget_of(im->parts, WORK_US);
+    bool empty = keyspace_count_slots(im->parts->keyspace, &im->move.slots) == 0;
+    while (!empty && may_clear(im) && budget_allows(&budget))
+        empty = !slot_drop_step(&im->drop, im->parts->keyspace, &im->move.slots);
+    if (!empty) return;
+    if (im->drop.dropped)
+        log_notice(im->parts->log, "Slot move: deleted %" PRIu64 " keys that were left in the slots",
+                   im->drop.dropped);
+    im->state = IMPORT_CONNECTING;
+    im->began_us = io_now_us(im->parts->io);
+}
+
+static void check_end(struct import *im) {
+    bool same_digest =
+        copy_digest_result(&im->digest, im->parts->keyspace, &im->move.slots) == im->final_digest;
+    if (rule_copy_is_complete(im->decoder.applied, im->final_offset, same_digest))
+        im->state = IMPORT_COMPLETE;
+    else
+        end_as(im, IMPORT_FAILED, "the target's copy differs from the source's data");
+}
+
+static bool wants_request(const struct import *im) {
+    bool has_room = im->decoder.starved || decoder_waiting(&im->decoder) < INPUT_BYTES;
+    return im->state == IMPORT_FETCHING && !im->has_end && has_room && !io_timer_is_set(&im->pause) &&
+           resp_client_is_up(&im->link) && im->requests < (im->source_has_more ? REQUESTS_MAX : 1);
+}
+
+static void fetch(struct import *im) {
+    struct budget budget = budget_of(im->parts, WORK_US);
+    while (decoder_step(&im->decoder) && budget_allows(&budget)) {
+    }
+    if (im->decoder.error[0]) end_as(im, IMPORT_REFUSED, "%s", im->decoder.error);
+    check_memory(im);
+    if (im->state == IMPORT_FETCHING && im->has_end && im->decoder.starved) check_end(im);
+    while (wants_request(im))
+        request(im);
+}
+
+static void check_source(struct import *im) {
+    const struct record_group *source = source_group(im);
+    int64_t since_us = im->link.heard_us > im->asked_us ? im->link.heard_us : im->asked_us;
+    if (source == NULL || (source->epoch != im->source_epoch && !im->has_end))
+        end_as(im, IMPORT_FAILED, "the source has failed over");
+    else if (im->requests && io_now_us(im->parts->io) - since_us > REPLY_US)
+        end_as(im, IMPORT_FAILED, "the source has not answered the target for %d seconds",
+               REPLY_US / 1000000);
+}
+
+void import_work(struct import *im) {
+    if (!import_is_running(im)) return;
+    check_source(im);
+    im->writing = true;
+    if (im->state == IMPORT_CLEARING) clear(im);
+    if (im->state == IMPORT_CONNECTING) connect_to_source(im);
+    if (im->state == IMPORT_FETCHING) fetch(im);
+    im->writing = false;
+}
+
+bool import_has_work(const struct import *im) {
+    return may_clear(im) || (im->state == IMPORT_FETCHING && (!im->decoder.starved || im->has_end)) ||
+           wants_request(im);
+}
+
+void import_take_record(struct import *im, int slot) {
+    if (im->writing || im->state != IMPORT_FETCHING) return;
+    if (slot == CLUSTER_ALL_SLOTS || slot_set_has(&im->move.slots, (unsigned)slot))
+        end_as(im, IMPORT_FAILED, "a database of the target was flushed or swapped during the copy");
+}
+
+void import_report(const struct import *im, struct move_report *report) {
+    report->keys_done = im->decoder.keys;
+    report->bytes_done = im->decoder.applied;
+    report->keys_total = im->keys_total > report->keys_done ? im->keys_total : report->keys_done;
+    report->bytes_total = im->bytes_total > report->bytes_done ? im->bytes_total : report->bytes_done;
+    if (!copies_in_full_sync(im->parts)) return;
+    report->phase = PHASE_WAITING;
+    snprintf(report->reason, sizeof(report->reason), "the target waits for the full sync of a replica");
+}
+
+size_t import_buffer_bytes(const struct import *im) {
+    return im->state == IMPORT_IDLE ? 0 : im->decoder.input.cap + im->link.in.cap;
+}
+
+/* --- start and end --- */
+
+void import_begin(struct import *im) {
+    const struct guard *guard = im->parts->guard;
+    must(im->state == IMPORT_IDLE && im->requests == 0);
+    im->state = IMPORT_CLEARING;
+    im->move = guard->record.move;
+    im->source_epoch = source_group(im)->epoch;
+    im->drop = (struct slot_drop){0};
+    im->source_has_more = im->has_end = false;
+    im->idle_rounds = 0;
+    im->keys_total = im->bytes_total = 0;
+    im->reason[0] = 0;
+    /* A shard without slots of its own has missed the commands that changed the libraries elsewhere. */
+    unsigned arrived = im->move.state == MOVE_COPY ? 0 : slot_set_count(&im->move.slots);
+    decoder_init(&im->decoder, im->parts, &im->move.slots, guard->group->slots <= arrived);
+    copy_digest_init(&im->digest);
+}
+
+void import_end(struct import *im) {
+    if (im->state == IMPORT_IDLE) return;
+    im->state = IMPORT_IDLE;
+    resp_client_close(&im->link);
+    io_timer_cancel(im->parts->io, &im->pause);
+    decoder_deinit(&im->decoder);
+}
+
+void import_init(struct import *im, const struct migration_parts *parts) {
+    *im = (struct import){.parts = parts};
+    resp_client_init(&im->link, parts->io, parts->pool, &link_ops, im);
+    io_timer_init(&im->pause, on_pause_over);
+}
+
+bool import_stop(struct import *im) {
+    import_end(im);
+    return resp_client_is_drained(&im->link);
+}
+
+void import_deinit(struct import *im) {
+    import_end(im);
+    if (resp_client_is_drained(&im->link)) resp_client_deinit(&im->link);
+}

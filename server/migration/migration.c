@@ -1,0 +1,449 @@
+/* Collects the inputs of the step functions, and brings the server into the state that they return.
+ *
+ * migration_update runs before the requests of each turn and after each slice of work, so no command ever
+ * sees a record without its effects. It is idempotent. What must outlast this process is in the data set's
+ * mark (server/keyspace/move_mark.h); everything else here is rebuilt from the record and the mark. */
+#include "server/migration/migration.h"
+#include "commands/command_ids.h"
+#include "common/base/panic.h"
+#include "common/record/move.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+#define REPORT_US   100000
+#define RETRY_US    250000 /* between two imports of a move that can no longer be aborted */
+#define DROP_US     1000
+#define BACKLOG_MAX ((uint64_t)8 << 20) /* deleting rests while replicas or the disk are further behind */
+#define SAVE_US     2000000             /* after a move; the next move of a plan begins sooner */
+
+static const struct move *move_of(const struct migration *m) {
+    return &m->parts.guard->record.move;
+}
+
+static bool is_own_group(const struct migration *m, const char *name) {
+    const struct record_group *group = m->parts.guard->group;
+    return group && move_of(m)->state != MOVE_NONE && strcmp(group->name, name) == 0;
+}
+
+static bool takes_part(const struct migration *m) {
+    const struct move *move = move_of(m);
+    return move_is_active(move) && (is_own_group(m, move->source) || is_own_group(m, move->target));
+}
+
+static bool is_primary(const struct migration *m) {
+    return guard_is_primary(m->parts.guard) && !m->parts.persist->loading;
+}
+
+/* CLIENT PAUSE and a shutdown promise that the replication stream stands still. */
+static bool may_write(const struct migration *m) {
+    return is_primary(m) && !m->parts.keyspace->paused;
+}
+
+static void write_mark(struct migration *m, const struct move_mark *mark) {
+    move_mark_write(m->parts.keyspace, mark);
+    unit_end(m->parts.keyspace, NULL);
+    m->marked = copies_present_point(&m->parts);
+}
+
+/* --- holding commands --- */
+
+static bool always(void *owner) {
+    return true;
+}
+
+static bool holds_command(void *owner, const struct command_spec *spec, const struct slice *argv, int argc) {
+    const struct migration *m = owner;
+    int slot = cluster_slot_of(spec, argv, argc);
+    if (slot == CLUSTER_ALL_SLOTS) return !m->parts.keyspace->follows;
+    return slot >= 0 && slot_set_has(&m->moving_slots, (unsigned)slot);
+}
+
+/* Commands that the cluster's gate redirects never reach the hold. So slots that have left hold only FLUSHALL
+ * and its kin, and on a replica nothing is held. */
+static void set_moving(struct migration *m, enum cluster_moving moving, uint64_t id) {
+    if (moving == CLUSTER_NOT_MOVING) id = 0;
+    if (moving == m->moving && id == m->moving_id) return;
+    if (m->moving) {
+        exec_remove_hold(m->parts.exec, &m->hold);
+        m->stats.last_pause_us = io_now_us(m->parts.io) - m->moving_since_us;
+    }
+    m->moving = moving;
+    m->moving_id = id;
+    m->moving_slots = move_of(m)->slots;
+    m->moving_since_us = io_now_us(m->parts.io);
+    if (moving) exec_add_hold(m->parts.exec, &m->hold);
+    cluster_set_moving(m->parts.cluster, moving, &m->moving_slots);
+    keyspace_set_leaving(m->parts.keyspace, moving == CLUSTER_LEAVING ? &m->moving_slots : NULL);
+}
+
+/* --- deleting keys --- */
+
+static void set_dropping(struct migration *m, enum migration_drop what, uint64_t id,
+                         const struct slot_set *slots) {
+    if (what == m->dropping && id == m->drop_id) return;
+    m->dropping = what;
+    m->drop_id = id;
+    m->drop_slots = *slots;
+    m->drop = (struct slot_drop){0};
+    m->drop_total = keyspace_count_slots(m->parts.keyspace, slots);
+}
+
+static bool may_drop(const struct migration *m) {
+    return m->dropping && may_write(m) && (m->drop_total == 0 || copies_backlog(&m->parts) < BACKLOG_MAX);
+}
+
+/* Without an append-only file, a restart would otherwise bring back the slots as they were before the move.
+ */
+static void on_save_due(struct io_timer *timer) {
+    struct migration *m = LIST_OWNER(timer, struct migration, save);
+    if (m->busy)
+        io_timer_set(m->parts.io, timer, io_now_us(m->parts.io) + SAVE_US);
+    else if (m->parts.aof->state == AOF_OFF)
+        persist_save_soon(m->parts.persist);
+}
+
+static void drop_keys(struct migration *m) {
+    struct keyspace *ks = m->parts.keyspace;
+    struct budget budget = budget_of(&m->parts, DROP_US);
+    bool more;
+    do {
+        more = slot_drop_step(&m->drop, ks, &m->drop_slots);
+    } while (more && budget_allows(&budget));
+    if (more) return;
+    struct move_mark mark = ks->move_mark;
+    if (m->dropping == DROP_MOVED_KEYS) {
+        mark.dropped_id = m->drop_id;
+        m->stats.slots_sent += slot_set_count(&m->drop_slots);
+    } else {
+        mark = (struct move_mark){.live_id = mark.live_id, .dropped_id = mark.dropped_id};
+    }
+    write_mark(m, &mark);
+    log_notice(m->parts.log, "Slot move %" PRIu64 ": deleted %" PRIu64 " keys %s", m->drop_id,
+               m->drop.dropped,
+               m->dropping == DROP_MOVED_KEYS ? "that the target owns now" : "of a copy that is not needed");
+    m->dropping = DROP_NOTHING;
+}
+
+/* --- the source --- */
+
+/* Returns whether the slots are frozen or kept. */
+static bool update_source(struct migration *m, uint64_t stored_version) {
+    const struct guard *g = m->parts.guard;
+    const struct move *move = move_of(m);
+    if (m->export && (export_is_abandoned(m->export) || export_move_id(m->export) != move->id))
+        export_destroy(&m->export);
+    bool has_keys = m->parts.keyspace->move_mark.dropped_id != move->id;
+    struct move_source_input in = {.stored_version = stored_version,
+                                   .frozen_id = m->frozen_id,
+                                   .sending = m->export != NULL,
+                                   .caught_up = m->export && export_is_caught_up(m->export),
+                                   .has_keys = has_keys,
+                                   .replicated = move->state == MOVE_DROP && !has_keys &&
+                                                 copies_hold(&m->parts, m->marked, true)};
+    struct move_source_step step = move_source_step(&g->record, g->group, &in);
+    m->may_send = step.may_send;
+    m->frozen_id = step.frozen_id;
+    if (m->export && !step.may_send) export_destroy(&m->export);
+    if (m->export && (step.frozen_id == move->id || step.keep)) export_finish(m->export);
+
+    /* A restart from an older file, or the promotion of a replica that lagged, can bring the keys back. */
+    bool came_back = move->state == MOVE_DONE && is_own_group(m, move->source) && has_keys;
+    if ((step.drop || came_back) && m->dropping != DROP_UNUSED_COPY)
+        set_dropping(m, DROP_MOVED_KEYS, move->id, &move->slots);
+    if (step.phase != PHASE_NONE) {
+        m->report.phase = step.phase;
+        if (m->export) export_report(m->export, &m->report);
+        if (step.drop) {
+            m->report.keys_done = m->drop.dropped;
+            m->report.keys_total = m->drop_total;
+        }
+    }
+    return step.frozen_id || step.keep;
+}
+
+/* --- the target --- */
+
+static void begin_import(struct migration *m) {
+    const struct move *move = move_of(m);
+    struct move_mark mark = m->parts.keyspace->move_mark;
+    mark.copy_id = move->id;
+    mark.complete = false;
+    mark.slots = move->slots;
+    write_mark(m, &mark);
+    import_begin(&m->import);
+    log_notice(m->parts.log, "Slot move %" PRIu64 ": fetching %u slots from '%s'", move->id,
+               slot_set_count(&move->slots), move->source);
+}
+
+static void end_import_if_over(struct migration *m) {
+    struct import *im = &m->import;
+    if (im->state == IMPORT_IDLE || import_is_running(im)) return;
+    if (im->state == IMPORT_COMPLETE) {
+        struct move_mark mark = m->parts.keyspace->move_mark;
+        must(mark.copy_id == im->move.id);
+        mark.complete = true;
+        write_mark(m, &mark);
+    } else {
+        m->failed_id = im->move.id;
+        m->failure.phase = im->state == IMPORT_REFUSED ? PHASE_REFUSED : PHASE_FAILED;
+        memcpy(m->failure.reason, im->reason, sizeof(m->failure.reason));
+        m->retry_us = io_now_us(m->parts.io) + RETRY_US;
+        m->stats.failed_imports++;
+        log_warning(m->parts.log, "Slot move %" PRIu64 " failed: %s", im->move.id, im->reason);
+    }
+    import_end(im);
+}
+
+static void go_live(struct migration *m) {
+    struct keyspace *ks = m->parts.keyspace;
+    unsigned slots = slot_set_count(&ks->move_mark.slots);
+    m->stats.slots_received += slots;
+    log_notice(m->parts.log, "Slot move %" PRIu64 ": serving %u new slots", ks->move_mark.copy_id, slots);
+    write_mark(m,
+               &(struct move_mark){.live_id = ks->move_mark.copy_id, .dropped_id = ks->move_mark.dropped_id});
+}
+
+static struct move_target_step target_step(struct migration *m, uint64_t stored_version) {
+    const struct guard *g = m->parts.guard;
+    const struct move *move = move_of(m);
+    const struct move_mark *mark = &m->parts.keyspace->move_mark;
+    bool live = mark->live_id == move->id, reports = move_is_active(move) && (live || mark->complete);
+    /* The source deletes its keys after LIVE, so by then the copy must be on the disk. */
+    struct move_target_input in = {.stored_version = stored_version,
+                                   .copy_id = mark->copy_id,
+                                   .complete = mark->complete,
+                                   .live_id = mark->live_id,
+                                   .fetching = import_is_running(&m->import),
+                                   .replicated = reports && copies_hold(&m->parts, m->marked, live)};
+    return move_target_step(&g->record, g->group, &in);
+}
+
+/* Returns whether commands for the slots must wait. */
+static bool update_target(struct migration *m, uint64_t stored_version) {
+    const struct move *move = move_of(m);
+    const struct move_mark *mark = &m->parts.keyspace->move_mark;
+    if (m->import.state != IMPORT_IDLE && m->import.move.id != move->id) import_end(&m->import);
+    if (may_write(m)) end_import_if_over(m);
+    struct move_target_step step = target_step(m, stored_version);
+    if (step.action == TARGET_GO_LIVE && may_write(m)) {
+        go_live(m);
+        step = target_step(m, stored_version);
+    }
+    bool has_failed = m->failed_id == move->id, awaits_abort = has_failed && move->state == MOVE_COPY;
+    if (step.action == TARGET_DISCARD && (import_is_running(&m->import) || m->import.state == IMPORT_IDLE)) {
+        import_end(&m->import);
+        if (mark->copy_id) set_dropping(m, DROP_UNUSED_COPY, mark->copy_id, &mark->slots);
+    } else if (step.action == TARGET_FETCH && !awaits_abort && may_write(m) && m->dropping == DROP_NOTHING &&
+               io_now_us(m->parts.io) >= m->retry_us) {
+        begin_import(m);
+    }
+    if (step.phase == PHASE_NONE) return step.hold;
+    m->report.phase = step.phase;
+    if (import_is_running(&m->import)) import_report(&m->import, &m->report);
+    if (awaits_abort) m->report.phase = m->failure.phase;
+    if (has_failed && !mark->complete && mark->live_id != move->id && m->report.reason[0] == 0)
+        memcpy(m->report.reason, m->failure.reason, sizeof(m->report.reason));
+    return step.hold;
+}
+
+/* --- other roles --- */
+
+/* A replica, or a primary that is fenced or loading, copies and deletes nothing. */
+static void update_bystander(struct migration *m) {
+    const struct move *move = move_of(m);
+    if (m->export) export_destroy(&m->export);
+    import_end(&m->import);
+    m->dropping = DROP_NOTHING;
+    m->may_send = false;
+    m->epoch = 0;
+    bool may_lead_again =
+        guard_is_primary(m->parts.guard) || guard_state_is_fenced_primary(m->parts.guard->state);
+    if (may_lead_again) return; /* so frozen slots stay frozen */
+    m->frozen_id = 0;
+    bool has_moved = move->state == MOVE_MOVED || move->state == MOVE_DROP;
+    bool lags = is_own_group(m, move->target) && m->parts.keyspace->move_mark.live_id != move->id;
+    enum cluster_moving moving = lags                            ? CLUSTER_ARRIVING
+                                 : is_own_group(m, move->source) ? CLUSTER_LEAVING
+                                                                 : CLUSTER_NOT_MOVING;
+    set_moving(m, has_moved ? moving : CLUSTER_NOT_MOVING, move->id);
+}
+
+/* --- each turn --- */
+
+static void send_report(struct migration *m) {
+    int64_t now_us = io_now_us(m->parts.io);
+    bool due = m->report.phase != m->reported_phase || now_us - m->reported_us >= REPORT_US;
+    m->reported_phase = m->report.phase;
+    if (m->report.phase == PHASE_NONE || !due) return;
+    struct buf text = {0};
+    move_report_print(&m->report, &text);
+    (void)heartbeat_broadcast(&m->parts.guard->heartbeat, "MOVE", buf_cstr(&text));
+    buf_deinit(&text);
+    m->reported_us = now_us;
+}
+
+static void update_primary(struct migration *m) {
+    const struct guard *g = m->parts.guard;
+    if (m->epoch != g->epoch + 1) m->marked = copies_present_point(&m->parts);
+    m->epoch = g->epoch + 1;
+    uint64_t stored_version = copies_record_version(&m->parts);
+    bool arriving = update_target(m, stored_version), leaving = update_source(m, stored_version);
+    if (arriving)
+        set_moving(m, CLUSTER_ARRIVING, move_of(m)->id);
+    else
+        set_moving(m, leaving ? CLUSTER_LEAVING : CLUSTER_NOT_MOVING,
+                   m->frozen_id ? m->frozen_id : move_of(m)->id);
+}
+
+/* The counts of a move stay in its reports after the copy has ended. */
+static void begin_report(struct migration *m) {
+    const struct move *move = move_of(m);
+    if (m->report.id != move->id) {
+        m->report = (struct move_report){.id = move->id};
+        m->reported_phase = PHASE_NONE;
+    }
+    m->report.epoch = m->parts.guard->epoch;
+    m->report.phase = PHASE_NONE;
+    m->report.reason[0] = 0;
+}
+
+void migration_update(struct migration *m) {
+    const struct guard *g = m->parts.guard;
+    struct keyspace *ks = m->parts.keyspace;
+    m->seen_version = g->record.version;
+    m->seen_state = g->state;
+    if (!ks->conf.slotted) return;
+    begin_report(m);
+    if (is_primary(m))
+        update_primary(m);
+    else
+        update_bystander(m);
+    send_report(m);
+    bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
+    unit_set_tap(ks, copies ? &m->tap : NULL);
+    ks->move_bytes = (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import);
+    m->busy = takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
+              (guard_is_primary(g) && ks->move_mark.copy_id);
+    int64_t now_us = io_now_us(m->parts.io);
+    if (m->busy && !io_timer_is_set(&m->tick)) io_timer_set(m->parts.io, &m->tick, now_us + REPORT_US);
+    if (was_busy && !m->busy) io_timer_set(m->parts.io, &m->save, now_us + SAVE_US);
+}
+
+bool migration_has_work(const struct migration *m) {
+    return (m->export && export_has_work(m->export)) || (may_write(m) && import_has_work(&m->import)) ||
+           may_drop(m);
+}
+
+void migration_work(struct migration *m) {
+    uint64_t offset = m->parts.repl->stream.applied;
+    if (m->export) export_work(m->export);
+    if (may_write(m)) import_work(&m->import);
+    if (may_drop(m)) drop_keys(m);
+    if (m->parts.repl->stream.applied != offset) replicas_request_acks(&m->parts.repl->replicas);
+    migration_update(m);
+}
+
+void migration_interrupt(struct migration *m) {
+    if (m->export) export_fail(m->export, "the source is shutting down");
+}
+
+/* --- the journal, and the target's requests --- */
+
+static uint64_t on_record(void *owner, int db_index, const struct slice *argv, int argc) {
+    struct migration *m = owner;
+    if (m->import.writing) return 0;
+    const struct command_spec *spec = copy_stream_command(argv, argc);
+    int slot = spec && copy_stream_carries(spec) ? cluster_slot_of(spec, argv, argc) : CLUSTER_NO_SLOT;
+    if (slot == CLUSTER_NO_SLOT) return 0;
+    if (m->export) export_take_record(m->export, slot, db_index, argv, argc);
+    import_take_record(&m->import, slot);
+    return 0;
+}
+
+static void on_session_gone(void *owner, struct session *s) {
+    struct migration *m = owner;
+    if (m->export) export_session_gone(m->export, s);
+}
+
+static void begin_export(struct migration *m, struct call *call, uint64_t id) {
+    const struct move *move = move_of(m);
+    if (!m->may_send || id != move->id) {
+        resp_error(call->reply,
+                   "TRYAGAIN This server is not the source of that move, or does not know it yet");
+        return;
+    }
+    if (m->export) export_destroy(&m->export);
+    m->export = export_create(&m->parts, move, call);
+    log_notice(m->parts.log, "Slot move %" PRIu64 ": sending %u slots to '%s'", id,
+               slot_set_count(&move->slots), move->target);
+    migration_update(m);
+}
+
+/* The freeze happens here, between two commands, so the same reply can end the stream. */
+static void cmd_fetchslots(struct call *call) {
+    struct migration *m = call->module;
+    int64_t numbers[3];
+    if (call->argc != 3 && call->argc != 5) {
+        call_error_arity(call);
+        return;
+    }
+    if (!call->keyspace->conf.slotted) {
+        resp_error(call->reply, "ERR This instance has cluster support disabled");
+        return;
+    }
+    for (int i = 2; i < call->argc; i++)
+        if (!call_int64_range(call, i, 0, INT64_MAX, &numbers[i - 2], NULL)) return;
+    uint64_t id = (uint64_t)numbers[0];
+    if (call->argc == 3) {
+        begin_export(m, call, id);
+        return;
+    }
+    if (m->export && export_serves(m->export, call->session, id)) {
+        export_note_progress(m->export, (uint64_t)numbers[1], (uint64_t)numbers[2]);
+        migration_update(m);
+    }
+    if (m->export && export_serves(m->export, call->session, id))
+        export_reply(m->export, call->reply);
+    else
+        resp_error(call->reply, "ERR the source no longer sends the slots");
+}
+
+const struct command_binding migration_bindings[] = {{CMD_CLUSTER_FETCHSLOTS, cmd_fetchslots},
+                                                     COMMAND_BINDINGS_END};
+
+/* --- start and stop --- */
+
+static bool never(void *owner) {
+    return false;
+}
+
+/* The turn that follows sends the report and checks the timeouts. */
+static void on_tick(struct io_timer *timer) {}
+
+void migration_start(struct migration *m, const struct migration_parts *parts) {
+    m->parts = *parts;
+    m->started = true;
+    import_init(&m->import, &m->parts);
+    m->hold = (struct exec_hold){.owner = m, .active = always, .holds_command = holds_command};
+    m->tap = (struct journal_sink){m, on_record};
+    m->observer = (struct exec_observer){.owner = m, .active = never, .gone = on_session_gone};
+    if (parts->keyspace->conf.slotted) exec_add_observer(parts->exec, &m->observer);
+    io_timer_init(&m->tick, on_tick);
+    io_timer_init(&m->save, on_save_due);
+}
+
+bool migration_stop(struct migration *m) {
+    if (!m->started) return true;
+    if (m->export) export_destroy(&m->export);
+    unit_set_tap(m->parts.keyspace, NULL);
+    io_timer_cancel(m->parts.io, &m->tick);
+    io_timer_cancel(m->parts.io, &m->save);
+    m->busy = false;
+    return import_stop(&m->import);
+}
+
+void migration_deinit(struct migration *m) {
+    if (!m->started) return;
+    migration_stop(m);
+    import_deinit(&m->import);
+}

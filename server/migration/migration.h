@@ -1,0 +1,87 @@
+/* Live slot migration in the server. The sentinels' record names the move, and the step functions of
+ * common/record/move.h say what a primary must do. This module does it, and reports the progress.
+ *
+ *      record ─► move_source_step ─► export.c: send the slots ─► freeze ─► drop the keys
+ *            └─► move_target_step ─► import.c: fill hidden slots ─► hold commands ─► go live
+ *
+ * A server that takes part in no move pays two comparisons per turn. */
+#ifndef TORC_MIGRATION_MIGRATION_H
+#define TORC_MIGRATION_MIGRATION_H
+
+#include "server/migration/copies.h"
+#include "server/migration/export.h"
+#include "server/migration/import.h"
+
+/* The keys that are being deleted. */
+enum migration_drop { DROP_NOTHING, DROP_MOVED_KEYS, DROP_UNUSED_COPY };
+
+struct migration {
+    struct migration_parts parts;
+    bool started;
+    bool busy;                   /* it takes part in a move, or cleans up after one */
+    uint64_t seen_version;       /* of the record, */
+    enum guard_state seen_state; /* and the guard's state, at the last update */
+    uint64_t epoch;              /* in which it last acted as the primary, plus one; 0: it does not now */
+
+    struct export *export; /* owned; NULL: the target is not fetching */
+    bool may_send;
+    uint64_t frozen_id; /* the move for which slots are frozen; 0: none */
+
+    struct import import;
+    uint64_t failed_id; /* the move whose import failed last; `failure` says how */
+    struct move_report failure;
+    int64_t retry_us; /* no import begins before this */
+
+    enum migration_drop dropping;
+    uint64_t drop_id;
+    struct slot_set drop_slots;
+    struct slot_drop drop;
+    uint64_t drop_total;
+
+    struct write_point marked; /* behind the last mark that it wrote, or where it became the primary */
+
+    /* What clients see. */
+    enum cluster_moving moving;
+    uint64_t moving_id;
+    struct slot_set moving_slots;
+    int64_t moving_since_us;
+    struct exec_hold hold; /* added while `moving` */
+
+    struct journal_sink tap;
+    struct exec_observer observer;
+    struct io_timer tick, save;
+    struct move_report report; /* the current one */
+    enum move_phase reported_phase;
+    int64_t reported_us;
+    struct {
+        uint64_t slots_received, slots_sent, failed_imports;
+        int64_t last_pause_us; /* how long commands were held in the last move */
+    } stats;
+};
+
+/* `m` is zero-initialised. */
+void migration_start(struct migration *m, const struct migration_parts *parts);
+/* Call until it returns true. */
+bool migration_stop(struct migration *m);
+void migration_deinit(struct migration *m);
+
+/* Puts the record's move into effect, between units. The server calls the wrapper, before the requests of a
+ * turn and after the guard. */
+void migration_update(struct migration *m);
+static inline void migration_turn_begin(struct migration *m) {
+    const struct guard *g = m->parts.guard;
+    if (unlikely(m->busy || g->record.version != m->seen_version || g->state != m->seen_state))
+        migration_update(m);
+}
+/* Call after the requests of a turn while `busy`. Copies or deletes for about a millisecond. */
+void migration_work(struct migration *m);
+bool migration_has_work(const struct migration *m);
+/* Call instead of migration_work while the final snapshot is saved, which must not wait for a slot's walk. */
+void migration_interrupt(struct migration *m);
+
+void migration_register_info(struct migration *m, struct info_registry *registry);
+
+/* CLUSTER FETCHSLOTS. Its module is the migration. */
+extern const struct command_binding migration_bindings[];
+
+#endif
