@@ -18,7 +18,7 @@
 #include "common/base/mem.h"
 #include "common/base/rng.h"
 #include "common/base/slice.h"
-#include "server/keyspace/move_mark.h"
+#include "common/slots/slot_set.h"
 #include "server/keyspace/unit.h"
 #include <stdint.h>
 
@@ -98,6 +98,15 @@ struct waiting {
 };
 void waiting_init(struct waiting *w);
 void waiting_deinit(struct waiting *w); /* nobody waits any more */
+
+/* What the data knows about slot moves (move_mark.h). Ids are those of moves; 0 means none. */
+struct move_mark {
+    uint64_t copy_id; /* the move whose hidden copy is in `slots` */
+    bool complete;
+    uint64_t live_id;    /* the last move whose copy became live */
+    uint64_t dropped_id; /* the last move whose keys were all dropped here, at its source */
+    struct slot_set slots;
+};
 
 struct keyspace {
     struct hash_secret secret;

@@ -1,7 +1,6 @@
 /* The text of a move mark, and its way into the journal (see move_mark.h). */
 #include "server/keyspace/move_mark.h"
 #include "common/base/num.h"
-#include "server/keyspace/keyspace.h"
 #include <inttypes.h>
 
 #define MESSAGE_PREFIX MOVE_MARK_AUX " "

@@ -6,20 +6,9 @@
 #ifndef TORC_KEYSPACE_MOVE_MARK_H
 #define TORC_KEYSPACE_MOVE_MARK_H
 
-#include "common/slots/slot_set.h"
+#include "server/keyspace/keyspace.h"
 
 #define MOVE_MARK_AUX "torc-move"
-
-struct keyspace;
-
-/* Ids are those of moves; 0 means none. */
-struct move_mark {
-    uint64_t copy_id; /* the move whose hidden copy is in `slots` */
-    bool complete;
-    uint64_t live_id;    /* the last move whose copy became live */
-    uint64_t dropped_id; /* the last move whose keys were all dropped here, at its source */
-    struct slot_set slots;
-};
 
 static inline bool move_mark_is_empty(const struct move_mark *mark) {
     return !mark->copy_id && !mark->live_id && !mark->dropped_id;

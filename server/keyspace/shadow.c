@@ -9,6 +9,7 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/keys.h"
+#include "server/keyspace/move_mark.h"
 #include "server/keyspace/waiting.h"
 
 struct shadow {

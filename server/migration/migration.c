@@ -7,6 +7,7 @@
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
 #include "common/record/move.h"
+#include "server/keyspace/move_mark.h"
 #include <inttypes.h>
 #include <stdio.h>
 

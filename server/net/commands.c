@@ -1,6 +1,7 @@
 /* Small commands of a connection, and the table of all that net binds. */
 #include "commands/command_ids.h"
 #include "server/keyspace/call.h"
+#include "server/keyspace/move_mark.h"
 #include "server/net/net_int.h"
 
 /* RESP2 subscribers get an array, which they cannot take for a message. */

@@ -7,6 +7,7 @@
 #include "server/persist/aof_base_file.h"
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
+#include "server/keyspace/move_mark.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/aof_base.h"
 #include "server/persist/aof_files.h"

@@ -16,6 +16,7 @@
 #include "common/io/io_file.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/move_mark.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_records.h"
 #include "server/persist/script_store.h"

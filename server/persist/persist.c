@@ -10,6 +10,7 @@
 #include "common/base/version.h"
 #include "common/io/io_file.h"
 #include "server/keyspace/keys.h"
+#include "server/keyspace/move_mark.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/load.h"
 #include "server/persist/migrate.h"

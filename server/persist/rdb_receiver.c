@@ -14,6 +14,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/move_mark.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_records.h"
 #include "server/persist/script_store.h"

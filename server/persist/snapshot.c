@@ -20,6 +20,7 @@
 #include "common/io/io_file.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/access.h"
+#include "server/keyspace/move_mark.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_stream.h"

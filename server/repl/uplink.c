@@ -17,6 +17,7 @@
 #include "common/io/io_job.h"
 #include "common/record/stream_epoch.h"
 #include "server/keyspace/keys.h"
+#include "server/keyspace/move_mark.h"
 #include "server/persist/aof_format.h"
 #include "server/repl/memory_limit.h"
 #include <errno.h>
