@@ -10,6 +10,13 @@
 
 #define UNLINK_KEYS_MAX 128 /* in one record */
 
+/* False, with the error replied, while a migration copies the slot from or to this server. */
+static bool may_flush(struct call *call, unsigned slot) {
+    if (call->flags & CALL_REPLAYED || !keyspace_slot_is_moving(call->keyspace, slot)) return true;
+    resp_errorf(call->reply, "ERR the slot %u is being moved: wait for the move, or cancel it", slot);
+    return false;
+}
+
 static void flush_slots(struct call *call, const struct slot_set *slots) {
     key_changed_more(call, key_flush_slots(call->keyspace, slots));
     resp_ok(call->reply);
@@ -56,6 +63,7 @@ void cmd_cluster_flushslot(struct call *call) {
         resp_error(call->reply, ERR_SYNTAX);
         return;
     }
+    if (!may_flush(call, (unsigned)slot)) return;
     if (call->keyspace->unit.journal) journal_slot(call->keyspace, (unsigned)slot);
     unit_journal_none(call);
     slot_set_add(&slots, (unsigned)slot);
@@ -104,6 +112,7 @@ void cmd_trimslots(struct call *call) {
     struct slot_set slots = {0};
     if (!cluster_is_on(call) || !parse_ranges(call, &slots)) return;
     SLOT_SET_FOR(slot, &slots) {
+        if (!may_flush(call, slot)) return;
         if (call->flags & CALL_REPLAYED || !cluster_serves(call->module, slot)) continue;
         resp_errorf(call->reply, "ERR the slot %u is served by this node", slot);
         return;

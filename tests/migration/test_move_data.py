@@ -238,6 +238,20 @@ def test_a_flush_during_the_copy_restarts_it(shards, flushed):
     assert target.info("cluster")["migration_failed_imports"] == 1
 
 
+def test_slots_that_move_cannot_be_flushed_or_trimmed(shards):
+    deployment = shards()
+    source, target = deployment.servers
+    for tag in TAGS:
+        source.run("SET", "{%s}k" % tag, "x" * 200_000)
+    slot = source.run("CLUSTER", "KEYSLOT", "{%s}k" % TAGS[0])
+    start_move(deployment, "two", SLOTS, bandwidth=200_000)
+    wait_until(lambda: target.info("cluster")["cluster_kept_keys"], "a key is copied")
+    for server in source, target:
+        for command in ("CLUSTER", "FLUSHSLOT", slot), ("TRIMSLOTS", "RANGES", 1, slot, slot):
+            with pytest.raises(Exception, match="is being moved"):
+                server.run(*command)
+
+
 def test_the_bandwidth_is_obeyed_and_a_cancelled_copy_is_deleted(shards):
     deployment = shards(members=2)
     source, target = deployment.primary("one"), deployment.primary("two")
