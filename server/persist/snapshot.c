@@ -339,7 +339,8 @@ static void put_part(struct snapshot *s, struct walk_value *v, struct rdb_out *t
 static void sink_element(void *owner, struct walk_value *v, const struct value_element *element) {
     struct snapshot *s = owner;
     struct mem_account *outer = mem_account_enter(s->conf.account);
-    bool turn = v == s->turn;
+    /* A group that changes while its stream's nodes are being written must wait for the head, too. */
+    bool turn = v == s->turn && (element->group == NULL || v->walk.nodes.head_told);
     struct rdb_out *to = turn ? &s->main.out : &early_elements(s, v)->last;
     switch (v->type) {
     case VALUE_STRING: buf_append_slice(&to->bytes, element->name); break;
