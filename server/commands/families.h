@@ -48,6 +48,8 @@ extern const struct command_binding stream_read_bindings[];
 extern const struct command_binding stream_group_bindings[];
 extern const struct command_binding stream_pending_bindings[];
 extern const struct command_binding stream_info_bindings[];
+extern const struct command_binding stream_delete_bindings[];
+extern const struct command_binding stream_idempotent_bindings[];
 
 /* All of them, for an array: who binds commands leaves none out. */
 #define COMMAND_FAMILIES                                                                                     \
@@ -58,6 +60,6 @@ extern const struct command_binding stream_info_bindings[];
         zset_range_bindings, zset_algebra_bindings, zset_pop_bindings, zset_visit_bindings, geo_bindings,    \
         geo_search_bindings, hyperloglog_bindings, list_bindings, list_edit_bindings, list_pop_bindings,     \
         stream_bindings, stream_range_bindings, stream_read_bindings, stream_group_bindings,                 \
-        stream_pending_bindings, stream_info_bindings
+        stream_pending_bindings, stream_info_bindings, stream_delete_bindings, stream_idempotent_bindings
 
 #endif

@@ -2,13 +2,14 @@
  *
  * A stream stays when its last entry goes, since groups and the last id live with it. The journal gets the id
  * that an entry was given instead of `*`, and, where trimming with ~ or LIMIT left it to the nodes how much
- * goes, the exact outcome. */
+ * goes, the exact outcome. It never gets the words KEEPREF, DELREF and ACKED (stream_delete.c). */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/commands/families.h"
 #include "server/commands/journal.h"
-#include "server/commands/stream_common.h"
+#include "server/commands/stream_delete.h"
+#include "server/commands/stream_idempotent.h"
 
 /* --- the options of XADD and XTRIM --- */
 
@@ -22,6 +23,9 @@ struct add_request {
     struct stream_trim trim;
     bool limited; /* LIMIT was given */
     bool no_mkstream;
+    enum stream_refs refs;
+    int refs_arg; /* 0: not given */
+    struct idempotent_add idempotent;
     int strategy_arg;  /* MAXLEN or MINID */
     int threshold_arg; /* its value */
     int id_arg;        /* of XADD; what comes behind it are fields and values */
@@ -89,7 +93,9 @@ static uint64_t default_limit(const struct call *call) {
 static bool check_options(struct call *call, struct add_request *r, bool adds) {
     const char *error = NULL;
     bool replayed = call->flags & CALL_REPLAYED;
-    if (r->trim.limit && r->trim.by == STREAM_TRIM_NONE)
+    if (r->idempotent.arg_count && r->id_arg && r->id_kind != ID_AUTO && !replayed)
+        error = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs";
+    else if (r->trim.limit && r->trim.by == STREAM_TRIM_NONE)
         error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
     else if (!adds && r->trim.by == STREAM_TRIM_NONE)
         error = "ERR syntax error, XTRIM must be called with a trimming strategy";
@@ -118,6 +124,11 @@ static bool parse_options(struct call *call, struct add_request *r, bool adds) {
             if (!parse_limit(call, r, ++i)) return false;
         } else if (adds && slice_is(word, "nomkstream")) {
             r->no_mkstream = true;
+        } else if (!r->refs_arg && stream_refs_parse(word, &r->refs)) {
+            r->refs_arg = i;
+        } else if (adds && idempotent_is_option(call, i)) {
+            if (!idempotent_parse(call, i, &r->idempotent)) return false;
+            i += r->idempotent.arg_count - 1;
         } else if (adds) {
             if (!parse_new_id(call, r, i)) return false;
             break;
@@ -135,11 +146,25 @@ static bool parse_options(struct call *call, struct add_request *r, bool adds) {
 
 /* --- journal --- */
 
+/* Whether stream_trim_refs journals the trimming, so that the command's own record leaves it out. */
+static bool trim_has_own_records(const struct call *call, const struct add_request *r) {
+    return r->refs != STREAM_KEEPREF && !(call->flags & CALL_REPLAYED);
+}
+
+/* How many arguments from option `i` on are left out of the record. */
+static int unjournaled_args(const struct call *call, const struct add_request *r, int i) {
+    bool apart = trim_has_own_records(call, r);
+    if (i == r->refs_arg) return apart || r->refs == STREAM_KEEPREF;
+    if (i == r->strategy_arg) return apart ? r->threshold_arg - i + 1 : 0;
+    bool is_value = i > r->idempotent.arg && i < r->idempotent.arg + r->idempotent.arg_count;
+    return r->trim.whole_nodes && !is_value && slice_is(call->argv[i], "limit") ? 2 : 0;
+}
+
 /* The command with what the server chose put in: the id that the entry got, and how far the stream was
  * trimmed. */
 static void journal_outcome(struct call *call, const struct add_request *r, const struct stream *s) {
     bool exact = !r->trim.whole_nodes, named = r->id_arg == 0 || r->id_kind == ID_GIVEN;
-    if (!stream_is_journaled(call) || (exact && named)) return;
+    if (!stream_is_journaled(call) || (exact && named && !r->refs_arg)) return;
     struct stream_id_text id, threshold;
     stream_id_format(&id, r->id);
     if (r->trim.by ==
@@ -152,8 +177,9 @@ static void journal_outcome(struct call *call, const struct add_request *r, cons
     int options_end = r->id_arg ? r->id_arg : call->argc;
     argv[argc++] = journal_name(call);
     for (int i = 1; i < call->argc; i++) {
-        if (!exact && i > 1 && i < options_end && slice_is(call->argv[i], "limit")) {
-            i++; /* and its value: the threshold says it all now */
+        int left_out = i > 1 && i < options_end ? unjournaled_args(call, r, i) : 0;
+        if (left_out) {
+            i += left_out - 1;
             continue;
         }
         struct slice word = call->argv[i];
@@ -195,11 +221,10 @@ static struct stream *open_for_adding(struct call *call, const struct add_reques
     return NULL;
 }
 
-/* Entries that went: first id and length are other ones now. */
-static void trim_and_tell(struct call *call, struct key_ref *ref, struct stream *s,
-                          const struct stream_trim *trim) {
-    if (trim->by != STREAM_TRIM_NONE && stream_trim(s, trim))
-        unit_event(call->keyspace, ref->db, ref->name, NOTIFY_STREAM, "xtrim");
+static uint64_t trim(struct call *call, const struct key_ref *ref, const struct add_request *r) {
+    if (r->trim.by == STREAM_TRIM_NONE) return 0;
+    if (r->refs != STREAM_KEEPREF) return stream_trim_refs(call, ref, &r->trim, r->refs);
+    return stream_trim(stream_of(key_entry(ref)), &r->trim);
 }
 
 static void cmd_xadd(struct call *call) {
@@ -214,6 +239,10 @@ static void cmd_xadd(struct call *call) {
     bool made;
     struct stream *s = open_for_adding(call, &r, &ref, &made);
     if (s == NULL) return;
+    if (unlikely(r.idempotent.arg_count)) {
+        idempotent_name_content(call, r.id_arg + 1, &r.idempotent);
+        if (!made && r.id_kind == ID_AUTO && idempotent_answer_duplicate(call, &ref, &r.idempotent)) return;
+    }
 
     enum stream_added added = STREAM_ID_TOO_SMALL;
     if (choose_id(call, &r, s)) {
@@ -230,9 +259,12 @@ static void cmd_xadd(struct call *call) {
         return;
     }
 
+    if (r.idempotent.arg_count) idempotent_record(call, &ref, &r.idempotent, r.id);
     key_changed(call, &ref, NOTIFY_STREAM, "xadd");
-    trim_and_tell(call, &ref, s, &r.trim);
-    journal_outcome(call, &r, s);
+    bool apart = trim_has_own_records(call, &r);
+    if (apart) journal_outcome(call, &r, s);
+    if (trim(call, &ref, &r)) unit_event(call->keyspace, ref.db, ref.name, NOTIFY_STREAM, "xtrim");
+    if (!apart) journal_outcome(call, &r, s);
     stream_answer_id(call->reply, r.id);
 }
 
@@ -247,10 +279,10 @@ static void cmd_xtrim(struct call *call) {
     }
     struct stream *s = stream_of(key_entry(&ref));
 
-    uint64_t trimmed = stream_trim(s, &r.trim);
+    uint64_t trimmed = trim(call, &ref, &r);
     if (trimmed) {
         key_changed_by(call, &ref, NOTIFY_STREAM, "xtrim", trimmed);
-        journal_outcome(call, &r, s);
+        if (!trim_has_own_records(call, &r)) journal_outcome(call, &r, s);
     }
 
     resp_int(call->reply, (int64_t)trimmed);
@@ -265,11 +297,9 @@ static void cmd_xdel(struct call *call) {
         resp_int(call->reply, 0);
         return;
     }
-    /* all ids must be right before any entry goes */
-    struct stream_id id;
-    for (int i = 2; i < call->argc; i++)
-        if (!stream_id_arg(call, i, &id)) return;
+    if (!stream_ids_valid(call, 2, call->argc - 2)) return;
 
+    struct stream_id id;
     struct stream *s = stream_of(key_entry(&ref));
     uint64_t deleted = 0;
     for (int i = 2; i < call->argc; i++) {

@@ -1,7 +1,9 @@
 /* See stream_common.h. Ids are read as Redis does: the canonical form first, then whatever strtoull takes
  * whole. */
 #include "server/commands/stream_common.h"
+#include "common/base/mem.h"
 #include "common/base/num.h"
+#include "server/keyspace/waiting.h"
 #include <errno.h>
 #include <stdlib.h>
 
@@ -37,6 +39,13 @@ bool stream_id_arg(struct call *call, int arg, struct stream_id *id) {
     if (stream_id_parse(call->argv[arg], 0, id)) return true;
     resp_error(call->reply, ERR_STREAM_ID);
     return false;
+}
+
+bool stream_ids_valid(struct call *call, int arg, int count) {
+    struct stream_id id;
+    for (int i = arg; i < arg + count; i++)
+        if (!stream_id_arg(call, i, &id)) return false;
+    return true;
 }
 
 /* One end of an interval; `*open`: it is itself outside. */
@@ -94,6 +103,19 @@ void stream_error_no_group(struct call *call) {
                 slice_shown(call->argv[1]), call->argv[1].ptr, slice_shown(call->argv[2]), call->argv[2].ptr);
 }
 
+void stream_id_list_add(struct stream_id_list *list, struct stream_id id) {
+    if (list->count == list->cap) {
+        list->cap = list->cap ? list->cap * 2 : 16;
+        list->ids = mem_realloc(list->ids, list->cap * sizeof(*list->ids));
+    }
+    list->ids[list->count++] = id;
+}
+
+void stream_id_list_deinit(struct stream_id_list *list) {
+    mem_free(list->ids);
+    *list = (struct stream_id_list){0};
+}
+
 /* --- replies --- */
 
 static size_t format_id(char *out, struct stream_id id) {
@@ -113,6 +135,10 @@ void stream_answer_id(struct resp_writer *w, struct stream_id id) {
 
 void stream_answer_entry(struct resp_writer *w, const struct stream_range *r) {
     resp_array(w, 2);
+    stream_answer_id_and_fields(w, r);
+}
+
+void stream_answer_id_and_fields(struct resp_writer *w, const struct stream_range *r) {
     stream_answer_id(w, r->entry.id);
     resp_array(w, 2 * (size_t)r->entry.field_count);
     struct stream_pairs pairs;
@@ -149,6 +175,11 @@ void stream_group_changed(struct call *call, const struct key_ref *ref, const ch
     key_changed_more(call, 1);
     unit_outdated(call->keyspace, ref->db, ref->name);
     if (event) unit_event(call->keyspace, ref->db, ref->name, NOTIFY_STREAM, event);
+    if (unlikely(key_entry(ref)->flags & ENTRY_STREAM_RELEASED)) key_stream_changed(ref);
+}
+
+void stream_wake_claimers(struct call *call, const struct key_ref *ref, const struct stream_group *g) {
+    if (unlikely(g->claims != NULL)) waiting_key_changed(call->keyspace, ref->db, ref->name);
 }
 
 struct stream_consumer *stream_consumer_take(struct call *call, const struct key_ref *ref,

@@ -23,6 +23,8 @@ static inline struct slice stream_id_text(struct slice arg) {
 bool stream_id_parse(struct slice text, uint64_t missing_seq, struct stream_id *id);
 /* The same for argv[arg], with 0 for what is missing. */
 bool stream_id_arg(struct call *call, int arg, struct stream_id *id);
+/* Checks `count` ids from argv[arg] on, so that none is used before all are known to be right. */
+bool stream_ids_valid(struct call *call, int arg, int count);
 /* The ends of an interval: an id, "-", "+", or an id that is itself outside, after "(". */
 bool stream_start_arg(struct call *call, int arg, struct stream_id *id);
 bool stream_end_arg(struct call *call, int arg, struct stream_id *id);
@@ -34,11 +36,21 @@ bool stream_open_read(struct call *call, struct key_ref *ref);
 /* NOGROUP, of the commands that take key and group as argv[1] and argv[2]. */
 void stream_error_no_group(struct call *call);
 
+/* Zero-initialised is empty. */
+struct stream_id_list {
+    struct stream_id *ids; /* owned */
+    size_t count, cap;
+};
+void stream_id_list_add(struct stream_id_list *list, struct stream_id id);
+void stream_id_list_deinit(struct stream_id_list *list); /* leaves it empty */
+
 /* --- replies --- */
 
 void stream_answer_id(struct resp_writer *w, struct stream_id id);
 /* [id, [field, value, …]] */
 void stream_answer_entry(struct resp_writer *w, const struct stream_range *r);
+/* The two elements of that alone, for a longer array. */
+void stream_answer_id_and_fields(struct resp_writer *w, const struct stream_range *r);
 /* Answers the entry that a range has come to and those after it, at most `count` (0: all), as an array;
  * returns how many. */
 size_t stream_answer_range(struct resp_writer *w, struct stream_range *r, uint64_t count);
@@ -49,6 +61,8 @@ bool stream_answer_one(struct resp_writer *w, const struct stream *s, struct str
 
 /* A change that is no change for WATCH: events and counts, as of consumers and what is pending. */
 void stream_group_changed(struct call *call, const struct key_ref *ref, const char *event);
+/* Entries of the group may be claimable sooner than its blocked XREADGROUP CLAIM commands expect. */
+void stream_wake_claimers(struct call *call, const struct key_ref *ref, const struct stream_group *g);
 /* The consumer of that name, made if there is none. `*created` may be NULL. */
 struct stream_consumer *stream_consumer_take(struct call *call, const struct key_ref *ref,
                                              struct stream_group *g, struct slice name, bool *created);

@@ -177,18 +177,18 @@ static void cmd_xack(struct call *call) {
         resp_int(call->reply, 0);
         return;
     }
-    /* all ids must be right before any is acknowledged */
-    struct stream_id id;
-    for (int i = 3; i < call->argc; i++)
-        if (!stream_id_arg(call, i, &id)) return;
+    if (!stream_ids_valid(call, 3, call->argc - 3)) return;
 
+    struct stream_id id;
     uint64_t acked = 0;
     for (int i = 3; i < call->argc; i++) {
         stream_id_parse(call->argv[i], 0, &id);
         acked += stream_nack_remove(g, id);
     }
-    key_changed_more(call, acked);
-    if (acked) unit_outdated(call->keyspace, ref.db, ref.name);
+    if (acked) {
+        key_changed_more(call, acked - 1);
+        stream_group_changed(call, &ref, NULL);
+    }
 
     resp_int(call->reply, (int64_t)acked);
 }

@@ -1,7 +1,9 @@
 /* XINFO: what is known of a stream, its groups and their consumers.
  *
  * radix-tree-keys and radix-tree-nodes tell of Redis's tree: the listpacks that hold the entries, and the
- * nodes that find them there. */
+ * nodes that find them there.
+ *
+ * Fields that Redis 7.2 does not have appear only where the stream uses the feature that they describe. */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
 #include "server/commands/families.h"
@@ -140,8 +142,18 @@ static int64_t radix_nodes(const struct id_tree *ids) {
     return nodes + runs_behind(partings, 0);
 }
 
-/* What both forms begin with: seven fields. */
-static void answer_common(struct resp_writer *w, const struct stream *s) {
+static void answer_idmp(struct resp_writer *w, const struct stream_idmp *idmp) {
+    answer_field_int(w, "idmp-duration", idmp->summary.settings.duration_s);
+    answer_field_int(w, "idmp-maxsize", idmp->summary.settings.size_max);
+    answer_field_int(w, "pids-tracked", (int64_t)idmp->producers.count);
+    answer_field_int(w, "iids-tracked", (int64_t)idmp->deadlines.count);
+    answer_field_int(w, "iids-added", (int64_t)idmp->summary.added);
+    answer_field_int(w, "iids-duplicates", (int64_t)idmp->summary.duplicates);
+}
+
+/* Begins the map of either form, in which `more` fields follow. */
+static void answer_common(struct resp_writer *w, const struct stream *s, size_t more) {
+    resp_map(w, 7 + (s->idmp ? 6 : 0) + more);
     answer_field_int(w, "length", (int64_t)s->length);
     answer_field_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
     answer_field_int(w, "radix-tree-nodes", radix_nodes(&s->nodes));
@@ -149,6 +161,7 @@ static void answer_common(struct resp_writer *w, const struct stream *s) {
     answer_field_id(w, "max-deleted-entry-id", s->max_deleted_id);
     answer_field_int(w, "entries-added", (int64_t)s->entries_added);
     answer_field_id(w, "recorded-first-entry-id", s->first_id);
+    if (s->idmp) answer_idmp(w, s->idmp);
 }
 
 /* The first ids of what is pending with the group, or with the one consumer `of`. */
@@ -157,6 +170,8 @@ static void answer_pending(struct resp_writer *w, const struct stream_group *g,
     const struct id_tree *ids = of ? &of->pending : &g->pending;
     if (count == 0 || count > ids->count) count = ids->count;
     answer_field_int(w, "pel-count", (int64_t)ids->count);
+    if (!of && stream_group_released(g))
+        answer_field_int(w, "nacked-count", (int64_t)stream_group_released(g));
     resp_bulk_cstr(w, "pending");
     resp_array(w, count);
     struct id_cursor at;
@@ -165,7 +180,7 @@ static void answer_pending(struct resp_writer *w, const struct stream_group *g,
         const struct stream_nack *nack = of ? stream_nack_find(g, at.id) : at.value;
         resp_array(w, of ? 3 : 4);
         stream_answer_id(w, at.id);
-        if (!of) resp_bulk_slice(w, stream_consumer_name(nack->consumer));
+        if (!of) resp_bulk_slice(w, stream_nack_owner(nack));
         resp_int(w, nack->delivered_ms);
         resp_int(w, (int64_t)nack->deliveries);
     }
@@ -173,7 +188,7 @@ static void answer_pending(struct resp_writer *w, const struct stream_group *g,
 
 static void answer_group(struct resp_writer *w, const struct stream *s, const struct stream_group *g,
                          uint64_t count) {
-    resp_map(w, 7);
+    resp_map(w, stream_group_released(g) ? 8 : 7);
     answer_field_name(w, stream_group_name(g));
     answer_field_id(w, "last-delivered-id", g->last_id);
     answer_progress(w, s, g);
@@ -193,8 +208,7 @@ static void answer_group(struct resp_writer *w, const struct stream *s, const st
 }
 
 static void answer_full(struct resp_writer *w, const struct stream *s, uint64_t count) {
-    resp_map(w, 9);
-    answer_common(w, s);
+    answer_common(w, s, 2);
     resp_bulk_cstr(w, "entries");
     struct stream_range r;
     stream_range_begin(&r, s, STREAM_ID_MIN, STREAM_ID_MAX, false);
@@ -232,8 +246,7 @@ static void cmd_xinfo_stream(struct call *call) {
         answer_full(w, s, (uint64_t)count);
         return;
     }
-    resp_map(w, 10);
-    answer_common(w, s);
+    answer_common(w, s, 3);
     answer_field_int(w, "groups", (int64_t)s->groups.count);
     answer_first_or_last(w, "first-entry", s, false);
     answer_first_or_last(w, "last-entry", s, true);

@@ -1,11 +1,19 @@
-/* XPENDING, XCLAIM and XAUTOCLAIM: what was given out and not acknowledged, and taking it over.
+/* XPENDING, XCLAIM, XAUTOCLAIM and XNACK: what was given out and not acknowledged, taking it over, and
+ * releasing it.
  *
  * Whoever claims an entry that is no more in the stream finds its id gone from what is pending. Both are
- * journaled id by id as XCLAIM: applied to an entry that is gone, that removes the id, too. */
+ * journaled id by id as XCLAIM: applied to an entry that is gone, that removes the id, too.
+ *
+ * No older command can leave an entry without a consumer, so XNACK is journaled as it is. */
 #include "commands/command_ids.h"
-#include "common/base/mem.h"
 #include "server/commands/families.h"
 #include "server/commands/stream_common.h"
+#include <limits.h>
+
+/* A released entry is idle enough for every purpose. */
+static bool is_idle(const struct call *call, const struct stream_nack *nack, int64_t idle_min_ms) {
+    return nack->consumer == NULL || stream_idle_ms(call, nack->delivered_ms) >= idle_min_ms;
+}
 
 /* --- XPENDING --- */
 
@@ -81,12 +89,11 @@ static void answer_details(struct call *call, const struct stream_group *g, cons
     bool more = r->count > 0 && id_cursor_seek(&at, ids, r->start);
     for (; more && answered < r->count && !stream_id_less(r->end, at.id); more = id_cursor_next(&at)) {
         const struct stream_nack *nack = r->of_consumer ? stream_nack_find(g, at.id) : at.value;
-        int64_t idle = stream_idle_ms(call, nack->delivered_ms);
-        if (idle < r->idle_min_ms) continue;
+        if (!is_idle(call, nack, r->idle_min_ms)) continue;
         resp_array(call->reply, 4);
         stream_answer_id(call->reply, at.id);
-        resp_bulk_slice(call->reply, stream_consumer_name(nack->consumer));
-        resp_int(call->reply, idle);
+        resp_bulk_slice(call->reply, stream_nack_owner(nack));
+        resp_int(call->reply, nack->consumer ? stream_idle_ms(call, nack->delivered_ms) : -1);
         resp_int(call->reply, (int64_t)nack->deliveries);
         answered++;
     }
@@ -149,8 +156,15 @@ static bool open_group(struct call *call, struct claim_request *r) {
 /* The entry is gone: so is its id, if it was pending. */
 static void forget(struct call *call, struct claim_request *r, struct stream_id id,
                    struct stream_nack *nack) {
-    stream_journal_claim(call, r->ref.name, r->group, id, nack);
-    r->journaled++;
+    if (nack->consumer) {
+        stream_journal_claim(call, r->ref.name, r->group, id, nack);
+        r->journaled++;
+    } else { /* XCLAIM needs a consumer */
+        struct stream_id_text text;
+        stream_id_format(&text, id);
+        unit_journal(
+            call, (struct slice[]){SLICE("XACK"), r->ref.name, stream_group_name(r->group), text.slice}, 4);
+    }
     stream_nack_remove(r->group, id);
     stream_group_changed(call, &r->ref, NULL);
 }
@@ -159,11 +173,11 @@ static void forget(struct call *call, struct claim_request *r, struct stream_id 
 static void take_over(struct call *call, struct claim_request *r, struct stream_id id,
                       struct stream_nack *nack) {
     stream_nack_assign(nack, id, r->consumer);
-    nack->delivered_ms = r->delivered_ms;
+    stream_nack_set_time(r->group, id, nack, r->delivered_ms);
     if (r->deliveries >= 0)
         nack->deliveries = (uint64_t)r->deliveries;
     else if (!r->just_id)
-        nack->deliveries++;
+        stream_nack_count_delivery(nack);
     r->consumer->active_ms = call->now_ms;
     stream_journal_claim(call, r->ref.name, r->group, id, nack);
     r->journaled++;
@@ -180,6 +194,7 @@ static void answer_claimed(struct call *call, const struct claim_request *r, str
 
 static void claim_end(struct call *call, const struct claim_request *r) {
     if (r->consumer_made && !r->took_over) stream_journal_consumer(call, r->ref.name, r->group, r->consumer);
+    if (r->took_over) stream_wake_claimers(call, &r->ref, r->group);
 }
 
 /* --- XCLAIM --- */
@@ -226,7 +241,7 @@ static bool claim_one(struct call *call, struct claim_request *r, struct stream_
     if (nack == NULL) {
         if (!r->force) return false;
         nack = stream_nack_deliver(r->group, id, r->consumer, call->now_ms);
-    } else if (r->idle_min_ms && stream_idle_ms(call, nack->delivered_ms) < r->idle_min_ms) {
+    } else if (!is_idle(call, nack, r->idle_min_ms)) {
         return false;
     }
     take_over(call, r, id, nack);
@@ -268,24 +283,11 @@ static void cmd_xclaim(struct call *call) {
 #define AUTOCLAIM_COUNT    100
 #define AUTOCLAIM_ATTEMPTS 10 /* for each that is asked for */
 
-struct id_list {
-    struct stream_id *ids; /* owned */
-    size_t count, cap;
-};
-
-static void id_list_add(struct id_list *list, struct stream_id id) {
-    if (list->count == list->cap) {
-        list->cap = list->cap ? list->cap * 2 : 16;
-        list->ids = mem_realloc(list->ids, list->cap * sizeof(*list->ids));
-    }
-    list->ids[list->count++] = id;
-}
-
 struct autoclaim {
     struct stream_id start;
     int64_t count;
-    struct id_list claimed;
-    struct id_list gone; /* their entries are no more */
+    struct stream_id_list claimed;
+    struct stream_id_list gone; /* their entries are no more */
 };
 
 static bool parse_autoclaim(struct call *call, struct claim_request *r, struct autoclaim *a) {
@@ -317,14 +319,14 @@ static struct stream_id autoclaim(struct call *call, struct claim_request *r, st
         struct stream_nack *nack = at.value;
         if (!stream_has(r->stream, id)) {
             forget(call, r, id, nack);
-            id_list_add(&a->gone, id);
+            stream_id_list_add(&a->gone, id);
             left--;
             more = id_cursor_seek(&at, &r->group->pending, id); /* the tree has changed */
             continue;
         }
-        if (!r->idle_min_ms || stream_idle_ms(call, nack->delivered_ms) >= r->idle_min_ms) {
+        if (is_idle(call, nack, r->idle_min_ms)) {
             take_over(call, r, id, nack);
-            id_list_add(&a->claimed, id);
+            stream_id_list_add(&a->claimed, id);
             left--;
         }
         more = id_cursor_next(&at);
@@ -351,13 +353,99 @@ static void cmd_xautoclaim(struct call *call) {
     resp_array(call->reply, a.gone.count);
     for (size_t i = 0; i < a.gone.count; i++)
         stream_answer_id(call->reply, a.gone.ids[i]);
-    mem_free(a.claimed.ids);
-    mem_free(a.gone.ids);
+    stream_id_list_deinit(&a.claimed);
+    stream_id_list_deinit(&a.gone);
+}
+
+/* --- XNACK --- */
+
+struct release_request {
+    enum {
+        RELEASE_SILENT,
+        RELEASE_FAIL,
+        RELEASE_FATAL
+    } mode;                 /* the delivery count falls, stays, or is the most */
+    int first_id, id_count; /* arguments */
+    int64_t deliveries;     /* RETRYCOUNT; -1: as the mode says */
+    bool force;
+};
+
+/* The option at `*i`; moves on to its last argument. */
+static bool parse_release_option(struct call *call, struct release_request *r, int *i) {
+    struct slice word = call->argv[*i];
+    bool more = *i + 1 < call->argc;
+    const char *error = NULL;
+    if (slice_is(word, "force")) {
+        r->force = true;
+    } else if (more && slice_is(word, "retrycount")) {
+        if (!call_int64(call, ++*i, &r->deliveries)) return false;
+        if (r->deliveries < 0) error = "ERR Invalid RETRYCOUNT value, must be >= 0";
+    } else if (more && slice_is(word, "ids")) {
+        int64_t count;
+        if (!call_int64_range(call, ++*i, 1, INT_MAX, &count, "ERR numids must be a positive integer"))
+            return false;
+        r->first_id = *i + 1;
+        r->id_count = (int)count;
+        if (count > call->argc - r->first_id)
+            error = "ERR number of IDs doesn't match numids";
+        else
+            *i += r->id_count;
+    } else {
+        resp_errorf(call->reply, "ERR Unrecognized XNACK option '%.*s'", slice_shown(word), word.ptr);
+        return false;
+    }
+    if (error) resp_error(call->reply, error);
+    return error == NULL;
+}
+
+static bool parse_release(struct call *call, struct release_request *r) {
+    *r = (struct release_request){.mode = RELEASE_FAIL, .deliveries = -1};
+    if (slice_is(call->argv[3], "silent")) {
+        r->mode = RELEASE_SILENT;
+    } else if (slice_is(call->argv[3], "fatal")) {
+        r->mode = RELEASE_FATAL;
+    } else if (!slice_is(call->argv[3], "fail")) {
+        resp_error(call->reply, "ERR mode must be SILENT, FAIL, or FATAL");
+        return false;
+    }
+    for (int i = 4; i < call->argc; i++)
+        if (!parse_release_option(call, r, &i)) return false;
+    if (r->id_count) return stream_ids_valid(call, r->first_id, r->id_count);
+    resp_error(call->reply, "ERR syntax error, expected IDS keyword");
+    return false;
+}
+
+static uint64_t deliveries_after_release(const struct release_request *r, uint64_t before) {
+    if (r->deliveries >= 0) return (uint64_t)r->deliveries;
+    if (r->mode == RELEASE_FATAL) return STREAM_DELIVERIES_FATAL;
+    return r->mode == RELEASE_SILENT && before ? before - 1 : before;
+}
+
+static void cmd_xnack(struct call *call) {
+    struct claim_request target = {0};
+    struct release_request r;
+    if (!open_read_group(call, &target) || !parse_release(call, &r)) return;
+
+    uint64_t released = 0;
+    for (int i = 0; i < r.id_count; i++) {
+        struct stream_id id;
+        stream_id_parse(call->argv[r.first_id + i], 0, &id);
+        if (!stream_nack_find(target.group, id) && !(r.force && stream_has(target.stream, id))) continue;
+        struct stream_nack *nack = stream_nack_release(target.group, id);
+        nack->deliveries = deliveries_after_release(&r, nack->deliveries);
+        released++;
+    }
+    if (released) {
+        key_changed_more(call, released - 1);
+        stream_group_changed(call, &target.ref, NULL);
+        key_stream_changed(&target.ref);
+        stream_wake_claimers(call, &target.ref, target.group);
+    }
+
+    resp_int(call->reply, (int64_t)released);
 }
 
 const struct command_binding stream_pending_bindings[] = {
-    {CMD_XPENDING, cmd_xpending},
-    {CMD_XCLAIM, cmd_xclaim},
-    {CMD_XAUTOCLAIM, cmd_xautoclaim},
-    COMMAND_BINDINGS_END,
+    {CMD_XPENDING, cmd_xpending}, {CMD_XCLAIM, cmd_xclaim}, {CMD_XAUTOCLAIM, cmd_xautoclaim},
+    {CMD_XNACK, cmd_xnack},       COMMAND_BINDINGS_END,
 };

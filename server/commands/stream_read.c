@@ -5,9 +5,13 @@
  *
  * Arguments are all looked at before anything is answered or changed. A consumer is made as soon as it asks,
  * even if there is nothing for it. What a group gave out is journaled entry by entry as XCLAIM, with the
- * group's new position behind it. */
+ * group's new position behind it.
+ *
+ * With CLAIM, pending entries that are idle for long enough come before the new ones (stream_claims.h). A
+ * command that waits is tried again when the next of them will be. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "server/commands/families.h"
 #include "server/commands/stream_common.h"
 #include "server/keyspace/block.h"
@@ -18,6 +22,7 @@
 struct read_from {
     struct stream_id after;     /* STREAM_ID_MAX with a group: what is new (>) */
     struct stream_group *group; /* of XREADGROUP; none goes while the command runs */
+    bool last_entry;            /* + */
 };
 
 struct read_request {
@@ -26,6 +31,9 @@ struct read_request {
     uint64_t count; /* 0: all */
     bool noack, blocks;
     int64_t until_ms;
+    bool claims;
+    int64_t idle_min_ms;    /* of CLAIM */
+    int64_t retry_ms;       /* when a pending entry will be idle for so long; 0: none will */
     int first_key;          /* argument */
     int streams;            /* so many keys, then so many ids */
     struct read_from *from; /* of each stream */
@@ -45,6 +53,19 @@ static bool parse_count(struct call *call, struct read_request *r, int arg) {
     if (!call_int64(call, arg, &count)) return false;
     r->count = count > 0 ? (uint64_t)count : 0;
     return true;
+}
+
+static bool parse_claim(struct call *call, struct read_request *r, int arg) {
+    if (!r->grouped) {
+        resp_error(call->reply,
+                   "ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.");
+        return false;
+    }
+    if (!call_int64_msg(call, arg, &r->idle_min_ms, "ERR min-idle-time is not an integer or out of range"))
+        return false;
+    r->claims = true;
+    if (r->idle_min_ms < 0) resp_error(call->reply, "ERR min-idle-time must be a positive integer");
+    return r->idle_min_ms >= 0;
 }
 
 /* The error of an option's word that has nothing to say here, or NULL. */
@@ -78,6 +99,8 @@ static bool parse_read_options(struct call *call, struct read_request *r) {
             if (!call_block_milliseconds(call, ++i, &r->until_ms)) return false;
         } else if (more && slice_is(word, "count")) {
             if (!parse_count(call, r, ++i)) return false;
+        } else if (more && slice_is(word, "claim")) {
+            if (!parse_claim(call, r, ++i)) return false;
         } else if (more && slice_is(word, "streams")) {
             r->first_key = i + 1;
             r->streams = (call->argc - r->first_key) / 2;
@@ -93,6 +116,15 @@ static bool parse_read_options(struct call *call, struct read_request *r) {
 }
 
 /* --- keys and ids --- */
+
+/* The id just before the last entry; the last id if the stream has no entries. */
+static struct stream_id before_last_entry(const struct stream *s) {
+    struct stream_range last;
+    stream_range_begin(&last, s, STREAM_ID_MIN, STREAM_ID_MAX, true);
+    if (!stream_range_next(&last)) return s->last_id;
+    stream_id_step_down(&last.entry.id);
+    return last.entry.id;
+}
 
 static bool parse_after(struct call *call, struct read_request *r, int arg, const struct stream *s,
                         struct stream_id *after) {
@@ -134,7 +166,11 @@ static bool check_streams(struct call *call, struct read_request *r) {
             return false;
         }
         r->from[i].group = group;
-        if (!parse_after(call, r, key + r->streams, s, &r->from[i].after)) return false;
+        r->from[i].last_entry = !r->grouped && slice_is(stream_id_text(call->argv[key + r->streams]), "+");
+        if (r->from[i].last_entry)
+            r->from[i].after = s ? before_last_entry(s) : STREAM_ID_MIN;
+        else if (!parse_after(call, r, key + r->streams, s, &r->from[i].after))
+            return false;
     }
     return true;
 }
@@ -185,26 +221,108 @@ struct group_read {
     struct stream_consumer *consumer;
 };
 
-/* Gives out what is new, from the entry on that the range has come to; returns how many entries that were. */
-static size_t give_new(const struct group_read *g, const struct read_request *r, struct stream_range *range) {
+/* Gives out up to `count` (0: all) new entries, from the one that the range has come to; returns how many. */
+static size_t give_new(const struct group_read *g, const struct read_request *r, struct stream_range *range,
+                       uint64_t count) {
     struct call *call = g->call;
-    struct resp_deferred header = resp_deferred(call->reply);
     size_t given = 0;
     do {
         struct stream_id id = range->entry.id;
-        stream_answer_entry(call->reply, range);
+        resp_array(call->reply, r->claims ? 4 : 2);
+        stream_answer_id_and_fields(call->reply, range);
+        if (r->claims) { /* idle time and earlier deliveries */
+            resp_int(call->reply, 0);
+            resp_int(call->reply, 0);
+        }
         stream_group_advance(g->stream, g->group, id);
         given++;
         if (r->noack) continue;
         const struct stream_nack *nack = stream_nack_deliver(g->group, id, g->consumer, call->now_ms);
         g->consumer->active_ms = call->now_ms;
         stream_journal_claim(call, g->ref->name, g->group, id, nack);
-    } while (given != r->count && stream_range_next(range));
-    resp_deferred_fill(call->reply, header, RESP_ARRAY, given);
+    } while (given != count && stream_range_next(range));
     stream_journal_position(call, g->ref->name, g->group);
-    key_changed_more(call, given);
-    unit_outdated(call->keyspace, g->ref->db, g->ref->name);
     return given;
+}
+
+/* How many entries one command adds to the index of claims, and how many deleted ones it removes from it. */
+#define CLAIM_INDEX_EFFORT 10000
+
+static void retry_at(struct read_request *r, int64_t when_ms) {
+    if (r->retry_ms == 0 || when_ms < r->retry_ms) r->retry_ms = when_ms;
+}
+
+/* Lists the entries that CLAIM takes. An id whose entry was deleted stays pending, as in Redis; it leaves the
+ * index, so that it is not looked at again. */
+static void find_claimable(const struct group_read *g, struct read_request *r, struct stream_id_list *found) {
+    const struct call *call = g->call;
+    bool complete = stream_group_index_claims(g->group, CLAIM_INDEX_EFFORT);
+    struct stream_id_list deleted = {0};
+    struct id_cursor at;
+    bool more = stream_claims_first(&at, g->group->claims);
+    for (; more && deleted.count < CLAIM_INDEX_EFFORT; more = id_cursor_next(&at)) {
+        struct stream_id id = stream_claims_id(&at);
+        const struct stream_nack *nack = stream_nack_find(g->group, id);
+        if (nack->consumer && stream_idle_ms(call, nack->delivered_ms) < r->idle_min_ms) {
+            int64_t when_ms;
+            if (!__builtin_add_overflow(nack->delivered_ms, r->idle_min_ms, &when_ms)) retry_at(r, when_ms);
+            break;
+        }
+        if (!stream_has(g->stream, id)) {
+            if (nack->consumer) stream_id_list_add(&deleted, id);
+            continue;
+        }
+        stream_id_list_add(found, id);
+        if (found->count == r->count) break;
+    }
+    if (!complete || deleted.count == CLAIM_INDEX_EFFORT) retry_at(r, call->now_ms + 1);
+    for (size_t i = 0; i < deleted.count; i++)
+        stream_claims_drop(g->group->claims, deleted.ids[i]);
+    stream_id_list_deinit(&deleted);
+}
+
+/* The entry stays pending, even under NOACK. */
+static void give_claimed(const struct group_read *g, struct stream_id id) {
+    struct call *call = g->call;
+    struct stream_nack *nack = stream_nack_find(g->group, id);
+    struct stream_range range;
+    stream_range_begin(&range, g->stream, id, id, false);
+    bool there = stream_range_next(&range);
+    must(there);
+    resp_array(call->reply, 4);
+    stream_answer_id_and_fields(call->reply, &range);
+    resp_int(call->reply, stream_idle_ms(call, nack->delivered_ms));
+    resp_int(call->reply, (int64_t)nack->deliveries);
+    stream_nack_assign(nack, id, g->consumer);
+    stream_nack_set_time(g->group, id, nack, call->now_ms);
+    stream_nack_count_delivery(nack);
+    g->consumer->active_ms = call->now_ms;
+    stream_journal_claim(call, g->ref->name, g->group, id, nack);
+}
+
+/* Answers the id `>`: claimed entries, then new ones. Returns whether any became pending with the consumer.
+ */
+static bool give_next(const struct group_read *g, struct read_request *r, struct answer *a) {
+    struct call *call = g->call;
+    struct stream_id_list claimed = {0};
+    struct stream_range range;
+    if (r->claims) find_claimable(g, r, &claimed);
+    size_t given = claimed.count;
+    bool any_new = (r->count == 0 || given < r->count) && range_after(&range, g->stream, g->group->last_id);
+    if (given == 0 && !any_new) return false;
+
+    answer_begin_stream(a, g->ref->name);
+    struct resp_deferred header = resp_deferred(call->reply);
+    for (size_t i = 0; i < claimed.count; i++)
+        give_claimed(g, claimed.ids[i]);
+    if (any_new) given += give_new(g, r, &range, r->count ? r->count - given : 0);
+    resp_deferred_fill(call->reply, header, RESP_ARRAY, given);
+    key_changed_more(call, given - 1);
+    stream_group_changed(call, g->ref, NULL);
+    stream_wake_claimers(call, g->ref, g->group);
+    bool any_pending = claimed.count || !r->noack;
+    if (claimed.count) stream_id_list_deinit(&claimed);
+    return any_pending;
 }
 
 /* Gives out once more what is pending with the consumer after `id`; entries that are gone come without their
@@ -223,8 +341,8 @@ static void give_history(const struct group_read *g, const struct read_request *
             continue;
         }
         struct stream_nack *nack = stream_nack_find(g->group, c.id);
-        nack->delivered_ms = call->now_ms;
-        nack->deliveries++;
+        stream_nack_set_time(g->group, c.id, nack, call->now_ms);
+        stream_nack_count_delivery(nack);
         stream_journal_claim(call, g->ref->name, g->group, c.id, nack);
         key_changed_more(call, 1);
     }
@@ -232,7 +350,7 @@ static void give_history(const struct group_read *g, const struct read_request *
     resp_deferred_fill(call->reply, header, RESP_ARRAY, given);
 }
 
-static void read_stream_grouped(struct call *call, const struct read_request *r, int i, struct answer *a) {
+static void read_stream_grouped(struct call *call, struct read_request *r, int i, struct answer *a) {
     struct key_ref ref;
     key_open(call, r->first_key + i, &ref);
     if (key_entry(&ref) == NULL) return;
@@ -242,16 +360,14 @@ static void read_stream_grouped(struct call *call, const struct read_request *r,
     stream_group_opened(s, g.group);
     g.consumer = stream_consumer_take(call, &ref, g.group, r->consumer, &created);
 
-    struct stream_range range;
-    size_t given = 0;
+    bool journal_names_consumer = false;
     if (history) {
         answer_begin_stream(a, ref.name);
         give_history(&g, r, r->from[i].after);
-    } else if (range_after(&range, s, g.group->last_id)) {
-        answer_begin_stream(a, ref.name);
-        given = give_new(&g, r, &range);
+    } else {
+        journal_names_consumer = give_next(&g, r, a);
     }
-    if (created && (given == 0 || r->noack)) stream_journal_consumer(call, ref.name, g.group, g.consumer);
+    if (created && !journal_names_consumer) stream_journal_consumer(call, ref.name, g.group, g.consumer);
 }
 
 /* Waits; `$` means the last id of now, whenever the command runs again. */
@@ -260,6 +376,7 @@ static void wait_for_entries(struct call *call, const struct read_request *r) {
                           .keys = call->argv + r->first_key,
                           .key_count = r->streams,
                           .until_ms = r->until_ms,
+                          .retry_ms = r->retry_ms,
                           .null_array = true,
                           .when_gone = r->grouped};
     if (!r->any_dollar) {
@@ -270,6 +387,7 @@ static void wait_for_entries(struct call *call, const struct read_request *r) {
     struct stream_id_text *ids = mem_alloc((size_t)r->streams * sizeof(*ids));
     memcpy(argv, call->argv, (size_t)call->argc * sizeof(*argv));
     for (int i = 0; i < r->streams; i++) {
+        if (r->from[i].last_entry) continue;
         stream_id_format(&ids[i], r->from[i].after);
         argv[r->first_key + r->streams + i] = ids[i].slice;
     }

@@ -124,8 +124,15 @@ void exec_run_due(struct exec *x) {
         x->cycles = clock_cycles();
         blocking_serve(x);
     }
-    while ((state = waiting_timed_out(x->keyspace)) != NULL)
-        answer_unserved(x, state, NULL);
+    while ((state = waiting_timed_out(x->keyspace)) != NULL) {
+        if (state->until_ms == state->timeout_ms) {
+            answer_unserved(x, state, NULL);
+            continue;
+        }
+        waiting_set_retry(x->keyspace, state, INT64_MAX);
+        exec_try_again(x, state->session);
+        if (waiting_ready(x->keyspace)) blocking_serve(x);
+    }
 }
 
 void exec_clock_was_set(struct exec *x, int64_t by_ms) {

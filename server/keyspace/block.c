@@ -24,6 +24,7 @@ void call_block(struct call *call, const struct block *block) {
         waiting_begin(call, block);
     else
         call->session->flags |= SESSION_BLOCKED;
+    if (block->retry_ms) waiting_set_retry(call->keyspace, call->session->blocked, block->retry_ms);
     call->flags |= CALL_BLOCKED;
 }
 

@@ -23,6 +23,7 @@ struct block {
     const struct slice *keys; /* borrowed during the call */
     int key_count;
     int64_t until_ms; /* when it times out, in ms since 1970; 0: never */
+    int64_t retry_ms; /* a future time at which it is worth a try without any change (CLAIM); 0: none */
     bool null_array;  /* what a timeout replies: a null array, otherwise a null */
     bool when_gone;   /* also worth a try when a key goes or takes another type (XREADGROUP) */
     /* What is to run again instead of the call's own words (XREAD with `$` resolved); NULL: those. Borrowed.

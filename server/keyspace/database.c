@@ -13,6 +13,7 @@
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/walk.h"
 #include "server/types/hash_deadlines.h"
+#include "server/types/stream.h"
 #include "server/types/value.h"
 
 #define SAMPLED_ENTRIES 32 /* to guess what all of them take */
@@ -87,6 +88,12 @@ size_t database_fields_expiring(const struct database *db) {
     return db->slots ? db->slots->fields_expiring : db->tables->fields_expiring;
 }
 
+uint8_t database_stream_flags(const struct database *db) {
+    size_t idempotent = db->slots ? db->slots->streams_idempotent : db->tables->streams_idempotent;
+    size_t released = db->slots ? db->slots->streams_released : db->tables->streams_released;
+    return (idempotent ? ENTRY_STREAM_IDEMPOTENT : 0) | (released ? ENTRY_STREAM_RELEASED : 0);
+}
+
 int64_t database_avg_ttl(const struct database *db, int64_t now_ms) {
     __int128 sum = db->slots ? db->slots->deadline_sum : db->tables->deadline_sum;
     size_t count = database_expiring(db);
@@ -135,6 +142,8 @@ size_t database_empty_slots(struct database *db, const struct slot_set *slots) {
         slot_index_count(db->slots, slot, -(int)old.table.count, ks->slots_hidden);
         db->slots->expiring -= old.expiring;
         db->slots->fields_expiring -= old.fields_expiring;
+        db->slots->streams_idempotent -= old.streams_idempotent;
+        db->slots->streams_released -= old.streams_released;
         db->slots->deadline_sum -= old.deadline_sum;
         keytable_init(&db->tables[slot], ks);
         db->tables[slot].generation = old.generation + 1;
@@ -202,6 +211,26 @@ static void fields_changed(struct database *db, struct keytable *kt, uint64_t ha
     if (after != ENTRY_NO_DEADLINE) bound_lower(db, kt, hash, after);
 }
 
+static void count_streams(struct database *db, struct keytable *kt, uint8_t before, uint8_t after) {
+    int idempotent = !!(after & ENTRY_STREAM_IDEMPOTENT) - !!(before & ENTRY_STREAM_IDEMPOTENT);
+    int released = !!(after & ENTRY_STREAM_RELEASED) - !!(before & ENTRY_STREAM_RELEASED);
+    kt->streams_idempotent += (uint32_t)idempotent;
+    kt->streams_released += (uint32_t)released;
+    if (db->slots == NULL) return;
+    db->slots->streams_idempotent += (size_t)(ptrdiff_t)idempotent;
+    db->slots->streams_released += (size_t)(ptrdiff_t)released;
+}
+
+void database_stream_changed(struct database *db, uint64_t hash, uint8_t flags_before,
+                             const struct entry *e) {
+    struct keytable *kt = database_table(db, entry_key(e));
+    count_streams(db, kt, flags_before, e->flags);
+    if (!(e->flags & ENTRY_STREAM_IDEMPOTENT)) return;
+    deadlines_attach(kt, db->keyspace->now_ms);
+    int64_t next = stream_next_deadline(e);
+    if (next != ENTRY_NO_DEADLINE) bound_lower(db, kt, hash, next);
+}
+
 static inline void counted(struct database *db, const struct keytable *kt, int by) {
     if (unlikely(db->slots != NULL))
         slot_index_count(db->slots, (unsigned)(kt - db->tables), by, db->keyspace->slots_hidden);
@@ -215,6 +244,7 @@ struct table_pos database_insert(struct database *db, uint64_t hash, struct entr
         deadline_changed(db, kt, hash, ENTRY_NO_DEADLINE, entry_deadline(entry));
         fields_changed(db, kt, hash, ENTRY_NO_DEADLINE, hash_next_deadline(entry));
     }
+    if (unlikely(entry->flags & ENTRY_STREAM_FLAGS)) database_stream_changed(db, hash, 0, entry);
     big_keys_changed(db->keyspace, db->index, entry_key(entry), hash, entry);
     return pos;
 }
@@ -225,6 +255,7 @@ void database_remove(struct database *db, uint64_t hash, struct entry_at at) {
         deadline_changed(db, kt, hash, entry_deadline(at.entry), ENTRY_NO_DEADLINE);
         fields_changed(db, kt, hash, hash_next_deadline(at.entry), ENTRY_NO_DEADLINE);
     }
+    if (unlikely(at.entry->flags & ENTRY_STREAM_FLAGS)) count_streams(db, kt, at.entry->flags, 0);
     if (unlikely(big_keys_may_know(db->keyspace->big_keys, hash)))
         big_keys_look(db->keyspace, db->index, entry_key(at.entry), hash, NULL);
     table_remove(&kt->table, hash, at.pos);

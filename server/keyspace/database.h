@@ -20,7 +20,13 @@ struct keytable {
     __int128 deadline_sum;  /* of those, for avg_ttl */
     uint32_t generation;    /* grows each time it is emptied whole: who walks it in slices notices */
     int walk_db;            /* the database's number when the walk under way began */
+    uint32_t streams_idempotent, streams_released; /* entries with each of ENTRY_STREAM_FLAGS */
 };
+
+/* Whether the table holds anything that expires: keys, fields of hashes, or idempotent ids of streams. */
+static inline bool keytable_has_deadlines(const struct keytable *kt) {
+    return kt->expiring + kt->fields_expiring + kt->streams_idempotent > 0;
+}
 
 struct database {
     int index;
@@ -53,6 +59,8 @@ static inline bool database_hides(const struct database *db, uint32_t table) {
 }
 size_t database_expiring(const struct database *db);
 size_t database_fields_expiring(const struct database *db);
+/* Those of ENTRY_STREAM_FLAGS that at least one entry has. */
+uint8_t database_stream_flags(const struct database *db);
 int64_t database_avg_ttl(const struct database *db, int64_t now_ms);
 /* Takes all tables out of the database and hands them to the reaper; returns how many keys there were. */
 size_t database_empty(struct database *db);
@@ -95,5 +103,8 @@ void database_deadline_changed(struct database *db, struct slice key, uint64_t h
 /* The same after fields of a hash gained, lost or changed deadlines: hash_next_deadline before and after. */
 void database_fields_changed(struct database *db, struct slice key, uint64_t hash, int64_t before,
                              int64_t after);
+/* The same after a stream's flags (`flags_before`: all of the entry's) or idempotent ids changed, or `e` took
+ * the place of an entry with those flags. */
+void database_stream_changed(struct database *db, uint64_t hash, uint8_t flags_before, const struct entry *e);
 
 #endif

@@ -121,7 +121,7 @@ static struct keytable *draw_table(struct keyspace *ks, struct database *db) {
     if (!(ks->conf.maxmemory_policy & EVICT_VOLATILE)) return kt;
     for (int i = 0; i < BUCKETS_MAX && kt->expiring == 0; i++) {
         size_t slot = (size_t)(kt - db->tables);
-        if (kt->fields_expiring == 0) deadlines_set(&db->slots->due, slot, UINT32_MAX);
+        if (!keytable_has_deadlines(kt)) deadlines_set(&db->slots->due, slot, UINT32_MAX);
         kt = &db->tables[next_with_deadline(&db->slots->due, slot + 1)];
     }
     return kt;

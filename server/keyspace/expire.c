@@ -4,17 +4,20 @@
  * millisecond.
  *
  * A hash whose fields have deadlines is in the same index, by the next of them. It has an index of its own
- * inside and is worked off a slice at a time; what is left keeps its bucket due. */
+ * inside and is worked off a slice at a time; what is left keeps its bucket due. The same goes for a stream
+ * with idempotent ids. */
 #include "server/keyspace/expire.h"
 #include "common/base/prefetch.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/keys.h"
 #include "server/types/hash_deadlines.h"
+#include "server/types/stream.h"
 
 #define SHRINK_STEPS  16
 #define DUE_STACK     32
 #define FETCH_AHEAD   4  /* buckets */
 #define FIELDS_EFFORT 16 /* buckets of a hash, each time its own comes up */
+#define IDS_EFFORT    64 /* idempotent ids of a stream, likewise */
 #define SAMPLE_SIZE   64 /* buckets of a database that are looked at for expired_stale_perc */
 
 struct sifting {
@@ -36,10 +39,15 @@ static void sift_bound(struct sifting *s, int64_t deadline_ms) {
     if (unit < s->bound) s->bound = unit;
 }
 
-/* The entry is due, or fields of it are from units that are over. */
+/* The next deadline inside a value: of a hash's field, or of a stream's idempotent id. */
+static int64_t inner_deadline(const struct entry *e) {
+    return entry_type(e) == VALUE_STREAM ? stream_next_deadline(e) : hash_next_deadline(e);
+}
+
+/* The entry is due, or parts of it are from units that are over. */
 static bool has_work(const struct sifting *s, const struct entry *e) {
     if (entry_due(e, s->now_ms)) return true;
-    int64_t next = hash_next_deadline(e);
+    int64_t next = inner_deadline(e);
     return next != ENTRY_NO_DEADLINE &&
            deadlines_unit(s->deadlines, next) < deadlines_unit(s->deadlines, s->now_ms);
 }
@@ -50,7 +58,7 @@ static void sift(void *arg, void *item) {
     if (!entry_time_matters(e)) return;
     if (!has_work(s, e)) {
         sift_bound(s, entry_deadline(e));
-        sift_bound(s, hash_next_deadline(e));
+        sift_bound(s, inner_deadline(e));
     } else if (s->due_count < DUE_STACK) {
         s->due[s->due_count++] = e;
     } else {
@@ -73,11 +81,14 @@ static void work_off(struct keyspace *ks, struct database *db, struct keytable *
         return;
     }
     uint64_t fields_before = ks->stats.expired_subkeys;
-    key_expire_fields(ks, db, &at, hash, false, FIELDS_EFFORT);
+    if (entry_type(e) == VALUE_STREAM)
+        key_expire_stream_ids(ks, db, at, IDS_EFFORT);
+    else
+        key_expire_fields(ks, db, &at, hash, false, FIELDS_EFFORT);
     ks->stats.expired_subkeys_active += ks->stats.expired_subkeys - fields_before;
     if (at.entry == NULL) return;
     sift_bound(s, entry_deadline(at.entry));
-    sift_bound(s, hash_next_deadline(at.entry));
+    sift_bound(s, inner_deadline(at.entry));
 }
 
 static void expire_bucket(struct keyspace *ks, struct database *db, struct keytable *kt, size_t bucket) {
@@ -105,7 +116,7 @@ static void fetch_due(const struct keytable *kt, size_t bucket, uint32_t unit) {
 
 /* Empties the buckets of a table of what is due, as long as *buckets lasts. False: it did not last. */
 static bool expire_table(struct keyspace *ks, struct database *db, struct keytable *kt, size_t *buckets) {
-    if (kt->expiring + kt->fields_expiring == 0) return true;
+    if (!keytable_has_deadlines(kt)) return true;
     uint32_t present = deadlines_unit(kt->table.deadlines, ks->now_ms);
     while (present > 0) {
         size_t bucket = deadlines_first_due(kt->table.deadlines, present - 1);
@@ -122,7 +133,7 @@ static bool expire_table(struct keyspace *ks, struct database *db, struct keytab
 static void settle_slot(struct database *db, size_t slot) {
     const struct keytable *kt = &db->tables[slot];
     uint32_t bound = UINT32_MAX;
-    if (kt->expiring + kt->fields_expiring) bound = deadlines_min(kt->table.deadlines);
+    if (keytable_has_deadlines(kt)) bound = deadlines_min(kt->table.deadlines);
     if (bound != UINT32_MAX)
         bound = deadlines_unit(&db->slots->due, deadlines_unit_begin(kt->table.deadlines, bound));
     deadlines_set(&db->slots->due, slot, bound);
@@ -204,7 +215,9 @@ double expire_stale_percent(struct keyspace *ks, enum expiring_kind kind) {
 
 /* The index that knows the next deadline of a database; NULL: it has no deadlines. */
 static const struct deadlines *deadlines_of(const struct database *db) {
-    if (db == NULL || database_expiring(db) + database_fields_expiring(db) == 0) return NULL;
+    if (db == NULL) return NULL;
+    bool idempotent = database_stream_flags(db) & ENTRY_STREAM_IDEMPOTENT;
+    if (!idempotent && database_expiring(db) + database_fields_expiring(db) == 0) return NULL;
     return db->slots ? &db->slots->due : db->tables->table.deadlines;
 }
 

@@ -13,6 +13,7 @@
 #include "server/keyspace/walk.h"
 #include "server/keyspace/watch.h"
 #include "server/types/hash_deadlines.h"
+#include "server/types/stream.h"
 #include "server/types/value.h"
 
 #define FIELDS_EFFORT     64 /* buckets of a hash that are looked at when it is accessed */
@@ -126,6 +127,11 @@ bool key_expire_fields(struct keyspace *ks, struct database *db, struct entry_at
     free_detached(ks, e);
     *at = (struct entry_at){NULL, {NULL, 0}};
     return false;
+}
+
+void key_expire_stream_ids(struct keyspace *ks, struct database *db, struct entry_at at, size_t effort) {
+    before_change(ks, db, entry_key(at.entry), at);
+    stream_idmp_expire(stream_of(at.entry)->idmp, ks->now_ms, effort);
 }
 
 /* Finds an entry that is alive; a due one is deleted on the way where this server is the one to do so. Who
@@ -244,6 +250,8 @@ void key_store(struct call *call, struct key_ref *ref, struct entry *entry) {
     database_deadline_changed(ref->db, ref->name, ref->hash, entry_deadline(old), entry_deadline(entry));
     database_fields_changed(ref->db, ref->name, ref->hash, hash_next_deadline(old),
                             hash_next_deadline(entry));
+    if (unlikely((old->flags | entry->flags) & ENTRY_STREAM_FLAGS))
+        database_stream_changed(ref->db, ref->hash, old->flags, entry);
     free_detached(ks, old);
 }
 
@@ -272,6 +280,13 @@ void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_m
 
 void key_fields_changed(struct key_ref *ref, int64_t before) {
     database_fields_changed(ref->db, ref->name, ref->hash, before, hash_next_deadline(ref->at.entry));
+}
+
+void key_stream_changed(const struct key_ref *ref) {
+    struct entry *e = ref->at.entry;
+    uint8_t before = e->flags;
+    e->flags = (uint8_t)((before & ~ENTRY_STREAM_FLAGS) | stream_entry_flags(stream_of(e)));
+    database_stream_changed(ref->db, ref->hash, before, e);
 }
 
 void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const char *event) {

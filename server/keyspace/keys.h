@@ -73,6 +73,9 @@ void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_m
  * hash_next_deadline said before that. */
 void key_fields_changed(struct key_ref *ref, int64_t before);
 
+/* The opened stream may have gained or lost idempotent ids or released entries. */
+void key_stream_changed(const struct key_ref *ref);
+
 /* The change is done: counts it, tells WATCH, queues the event (class 0, event NULL: no event). */
 void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const char *event);
 void key_changed_name(struct call *call, struct database *db, struct slice name, uint32_t class,
@@ -119,5 +122,8 @@ void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, ui
  * Returns whether there is more to do. at->entry is where the hash is afterwards, or NULL. */
 bool key_expire_fields(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
                        bool exact, size_t effort);
+
+/* Forgets up to `effort` expired idempotent ids of a stream. That has no event and no journal record. */
+void key_expire_stream_ids(struct keyspace *ks, struct database *db, struct entry_at at, size_t effort);
 
 #endif

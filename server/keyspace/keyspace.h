@@ -68,6 +68,7 @@ struct keyspace_conf {
     uint64_t hll_sparse_max_bytes;
     uint64_t stream_node_max_bytes;
     int64_t stream_node_max_entries;
+    int stream_idmp_duration_s, stream_idmp_maxsize;
     uint64_t proto_max_bulk_len;
     uint64_t maxmemory;
     int maxmemory_policy; /* enum eviction_policy */

@@ -2,6 +2,7 @@
 #include "server/keyspace/options.h"
 #include "common/conf/conf_types.h"
 #include "server/keyspace/evict.h"
+#include "server/types/stream_idmp.h"
 #include <limits.h>
 
 static const struct conf_choice policies[] = {
@@ -60,6 +61,8 @@ static const struct conf_option options[] = {
     CONF_OPT_MEMORY("hll-sparse-max-bytes", FIELD, hll_sparse_max_bytes, 0, INT64_MAX, "3000"),
     CONF_OPT_MEMORY("stream-node-max-bytes", FIELD, stream_node_max_bytes, 0, INT64_MAX, "4096"),
     CONF_OPT_INT64("stream-node-max-entries", FIELD, stream_node_max_entries, 0, INT64_MAX, "100"),
+    CONF_OPT_INT("stream-idmp-duration", FIELD, stream_idmp_duration_s, 1, STREAM_IDMP_DURATION_MAX, "100"),
+    CONF_OPT_INT("stream-idmp-maxsize", FIELD, stream_idmp_maxsize, 1, STREAM_IDMP_SIZE_MAX, "100"),
 };
 
 void keyspace_register_options(struct keyspace *ks, struct conf *conf) {

@@ -25,6 +25,7 @@ struct slot_index {
     size_t hidden;   /* of them, in slots that are kept and not shown */
     size_t expiring; /* the sums of struct keytable's fields */
     size_t fields_expiring;
+    size_t streams_idempotent, streams_released;
     __int128 deadline_sum;
     struct deadlines due;
 };

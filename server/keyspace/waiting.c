@@ -146,7 +146,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->timed_out = block->timed_out;
     state->owner = block->owner;
     state->silent = s->flags & SESSION_REPLY_SKIP;
-    state->until_ms = block->until_ms ? block->until_ms : INT64_MAX;
+    state->until_ms = state->timeout_ms = block->until_ms ? block->until_ms : INT64_MAX;
     state->heap_at = NOT_IN_HEAP;
     state->wait_count = 0;
     state->cycles = 0;
@@ -168,6 +168,13 @@ void waiting_end(struct keyspace *ks, struct session *s) {
     s->blocked = NULL;
     s->flags &= ~(uint32_t)SESSION_BLOCKED;
     mem_free_sized(state, state->bytes);
+}
+
+void waiting_set_retry(struct keyspace *ks, struct blocked_state *state, int64_t retry_ms) {
+    heap_remove(&ks->waiting, state);
+    state->heap_at = NOT_IN_HEAP;
+    state->until_ms = retry_ms < state->timeout_ms ? retry_ms : state->timeout_ms;
+    if (state->until_ms != INT64_MAX) heap_add(&ks->waiting, state);
 }
 
 size_t waiting_bytes(const struct session *s) {
@@ -288,8 +295,11 @@ void waiting_visit(struct keyspace *ks, void (*visit)(void *arg, struct blocked_
 /* The order of the heap stays. */
 void waiting_clock_was_set(struct keyspace *ks, int64_t by_ms) {
     for (uint32_t i = 0; i < ks->waiting.timeout_count; i++) {
-        int64_t *until_ms = &ks->waiting.timeouts[i]->until_ms;
-        if (__builtin_add_overflow(*until_ms, by_ms, until_ms)) *until_ms = INT64_MAX;
+        struct blocked_state *state = ks->waiting.timeouts[i];
+        if (__builtin_add_overflow(state->until_ms, by_ms, &state->until_ms)) state->until_ms = INT64_MAX;
+        if (state->timeout_ms == INT64_MAX) continue;
+        if (__builtin_add_overflow(state->timeout_ms, by_ms, &state->timeout_ms))
+            state->timeout_ms = INT64_MAX;
     }
 }
 

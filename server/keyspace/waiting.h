@@ -33,9 +33,10 @@ struct blocked_state {
     enum value_type type;
     bool when_gone, null_array, silent; /* silent: CLIENT REPLY SKIP was meant for it */
     void (*timed_out)(void *owner, struct session *s);
-    void *owner;      /* of that */
-    int64_t until_ms; /* INT64_MAX: never */
-    uint32_t heap_at; /* in waiting.timeouts */
+    void *owner;        /* of that */
+    int64_t timeout_ms; /* INT64_MAX: never */
+    int64_t until_ms;   /* its key in the heap: the timeout, or the time of a retry before that */
+    uint32_t heap_at;   /* in waiting.timeouts */
     int wait_count;
     uint64_t cycles; /* dispatch's: what it has cost so far */
     size_t bytes;
@@ -46,6 +47,8 @@ struct blocked_state {
 void waiting_begin(struct call *call, const struct block *block);
 /* The session waits no longer (served, timed out, going away); harmless when it did not. */
 void waiting_end(struct keyspace *ks, struct session *s);
+/* The command is to be tried again at that time, unless it times out first; INT64_MAX: no retry. */
+void waiting_set_retry(struct keyspace *ks, struct blocked_state *state, int64_t retry_ms);
 /* Memory held for a session that waits, otherwise 0. */
 size_t waiting_bytes(const struct session *s);
 
@@ -75,7 +78,7 @@ void waiting_serve(struct keyspace *ks, void (*attempt)(void *owner, struct bloc
 void waiting_visit(struct keyspace *ks, void (*visit)(void *arg, struct blocked_state *state), void *arg);
 /* The clock was set, forwards by so much: deadlines move with it. */
 void waiting_clock_was_set(struct keyspace *ks, int64_t by_ms);
-/* One that has timed out by now, or NULL. */
+/* One whose timeout or retry is due, or NULL. */
 struct blocked_state *waiting_timed_out(const struct keyspace *ks);
 /* When the next one will time out, in ms since 1970; INT64_MAX: never. */
 int64_t waiting_next_ms(const struct keyspace *ks);

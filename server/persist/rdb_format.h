@@ -12,12 +12,14 @@
 #ifndef TORC_PERSIST_RDB_FORMAT_H
 #define TORC_PERSIST_RDB_FORMAT_H
 
-#define RDB_VERSION_MAX         14 /* the newest of Redis that is read */
-#define RDB_VERSION_MIN_WRITTEN 10 /* Redis 7.0 and everything since reads it */
-#define RDB_VERSION_SETS        11 /* sets as listpacks, times of a stream's consumers */
-#define RDB_VERSION_FIELD_TTLS  12 /* hashes whose fields have deadlines */
-#define RDB_VERSION_VALKEY      80 /* of Valkey 9: it has the types of 11, and RDB_HASH_VALKEY_TTLS */
-#define RDB_VERSION_CHECKSUM    5  /* the first with a CRC64 at the end */
+#define RDB_VERSION_MAX             14 /* the newest of Redis that is read */
+#define RDB_VERSION_MIN_WRITTEN     10 /* Redis 7.0 and everything since reads it */
+#define RDB_VERSION_SETS            11 /* sets as listpacks, times of a stream's consumers */
+#define RDB_VERSION_FIELD_TTLS      12 /* hashes whose fields have deadlines */
+#define RDB_VERSION_STREAM_IDMP     13 /* streams with the state of idempotent XADD */
+#define RDB_VERSION_STREAM_RELEASED 14 /* streams with pending entries that have no consumer */
+#define RDB_VERSION_VALKEY          80 /* of Valkey 9: it has the types of 11, and RDB_HASH_VALKEY_TTLS */
+#define RDB_VERSION_CHECKSUM        5  /* the first with a CRC64 at the end */
 
 #define RDB_MAGIC        "REDIS"
 #define RDB_MAGIC_LEN    5
@@ -71,6 +73,8 @@ enum rdb_type {
     RDB_HASH_LISTPACK_TTLS_OLD = 23, /* the same, as a listpack of triples */
     RDB_HASH_FIELD_TTLS = 24,    /* earliest deadline, count, (deadline - earliest + 1 or 0), field, value */
     RDB_HASH_LISTPACK_TTLS = 25, /* earliest deadline, listpack of field, value, deadline or 0 */
+    RDB_STREAM_4 = 26,           /* with the state of idempotent XADD */
+    RDB_STREAM_5 = 27,           /* with each group's released entries */
     RDB_ARRAY = 28,              /* of Redis 8.8; not supported (rdb_skim.c has its layout) */
 };
 

@@ -196,6 +196,8 @@ enum rdb_status rdb_value_step(struct rdb_value *v, struct rdb_in *in, size_t bu
     case RDB_STREAM:
     case RDB_STREAM_2:
     case RDB_STREAM_3:
+    case RDB_STREAM_4:
+    case RDB_STREAM_5:
         v->stream.mends = v->rules->mends;
         return rdb_stream_step(&v->stream, v->type, v->key, in, budget, &v->entry);
     case RDB_ARRAY:

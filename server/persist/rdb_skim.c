@@ -28,12 +28,12 @@ static bool skim_element(struct rdb_in *in, uint8_t type) {
 
 static bool skim_consumer(struct rdb_in *in, uint8_t type) {
     uint64_t pending;
-    return rdb_skip_text(in) && rdb_skip(in, type == RDB_STREAM_3 ? 16 : 8) &&
+    return rdb_skip_text(in) && rdb_skip(in, type >= RDB_STREAM_3 ? 16 : 8) &&
            rdb_get_count(in, 16, &pending) && rdb_skip(in, pending * 16);
 }
 
 static bool skim_group(struct rdb_in *in, uint8_t type) {
-    uint64_t pending, consumers;
+    uint64_t pending, consumers, released;
     if (!rdb_skip_text(in) || !rdb_skip_lengths(in, type == RDB_STREAM ? 2 : 3) ||
         !rdb_get_count(in, 25, &pending))
         return false;
@@ -42,7 +42,18 @@ static bool skim_group(struct rdb_in *in, uint8_t type) {
     if (!rdb_get_count(in, 10, &consumers)) return false;
     while (consumers-- > 0)
         if (!skim_consumer(in, type)) return false;
-    return true;
+    return type != RDB_STREAM_5 || (rdb_get_count(in, 16, &released) && rdb_skip(in, released * 16));
+}
+
+static bool skim_idempotent_ids(struct rdb_in *in) {
+    uint64_t producers, ids;
+    if (!rdb_skip_lengths(in, 2) || !rdb_get_count(in, 2, &producers)) return false;
+    while (producers-- > 0) {
+        if (!rdb_skip_text(in) || !rdb_get_count(in, 3, &ids)) return false;
+        while (ids-- > 0)
+            if (!rdb_skip_text(in) || !rdb_skip_lengths(in, 2)) return false;
+    }
+    return rdb_skip_lengths(in, 2);
 }
 
 static bool skim_stream(struct rdb_in *in, uint8_t type) {
@@ -51,7 +62,7 @@ static bool skim_stream(struct rdb_in *in, uint8_t type) {
     if (!rdb_skip_lengths(in, type == RDB_STREAM ? 3 : 8) || !rdb_get_count(in, 4, &groups)) return false;
     while (groups-- > 0)
         if (!skim_group(in, type)) return false;
-    return true;
+    return type < RDB_STREAM_4 || skim_idempotent_ids(in);
 }
 
 /* count | 1 and the index of the last insertion, or 0 | per element: index, tag, value */
@@ -74,7 +85,9 @@ bool rdb_skim_value(struct rdb_in *in, uint8_t type, int version) {
     switch (type) {
     case RDB_STREAM:
     case RDB_STREAM_2:
-    case RDB_STREAM_3: return skim_stream(in, type);
+    case RDB_STREAM_3:
+    case RDB_STREAM_4:
+    case RDB_STREAM_5: return skim_stream(in, type);
     case RDB_MODULE_2: return rdb_skip_lengths(in, 1) && rdb_skip_module_items(in);
     case RDB_ARRAY: return skim_array(in);
     case RDB_HASH_LISTPACK_TTLS: return rdb_skip(in, 8) && rdb_skip_text(in);

@@ -21,7 +21,16 @@ static void put_id(struct rdb_out *out, struct stream_id id) {
     rdb_put_length(out, id.seq);
 }
 
-uint8_t rdb_stream_type(int version) {
+int rdb_stream_version(uint8_t entry_flags, int version) {
+    int needed = entry_flags & ENTRY_STREAM_IDEMPOTENT ? RDB_VERSION_STREAM_IDMP : 0;
+    if (entry_flags & ENTRY_STREAM_RELEASED) needed = RDB_VERSION_STREAM_RELEASED;
+    return needed > version ? needed : version;
+}
+
+uint8_t rdb_stream_type(uint8_t entry_flags, int version) {
+    if (version == RDB_VERSION_VALKEY) return RDB_STREAM_3;
+    if (entry_flags & ENTRY_STREAM_RELEASED && version >= RDB_VERSION_STREAM_RELEASED) return RDB_STREAM_5;
+    if (entry_flags & ENTRY_STREAM_IDEMPOTENT && version >= RDB_VERSION_STREAM_IDMP) return RDB_STREAM_4;
     return version >= RDB_VERSION_SETS ? RDB_STREAM_3 : RDB_STREAM_2;
 }
 
@@ -45,10 +54,43 @@ static void put_consumer(struct rdb_out *out, const struct stream_consumer *c, u
     struct id_cursor at;
     rdb_put_string(out, stream_consumer_name(c));
     rdb_put_u64(out, (uint64_t)c->seen_ms);
-    if (type == RDB_STREAM_3) rdb_put_u64(out, (uint64_t)c->active_ms);
+    if (type >= RDB_STREAM_3) rdb_put_u64(out, (uint64_t)c->active_ms);
     rdb_put_length(out, c->pending.count);
     for (bool more = id_cursor_seek(&at, &c->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at))
         put_raw_id(out, at.id);
+}
+
+static void put_released(struct rdb_out *out, const struct stream_group *g) {
+    struct id_cursor at;
+    size_t left = stream_group_released(g);
+    rdb_put_length(out, left);
+    if (left) stream_claims_first(&at, g->claims);
+    for (; left; left--, id_cursor_next(&at))
+        put_raw_id(out, stream_claims_id(&at));
+}
+
+/* In an older type, the consumer with the empty name gets the released entries. `c`: the group has such a
+ * consumer already; or NULL. */
+static void put_released_as_consumer(struct rdb_out *out, const struct stream_group *g,
+                                     const struct stream_consumer *c, uint8_t type) {
+    struct id_cursor at;
+    rdb_put_string(out, SLICE(""));
+    rdb_put_u64(out, c ? (uint64_t)c->seen_ms : 0);
+    if (type >= RDB_STREAM_3) rdb_put_u64(out, c ? (uint64_t)c->active_ms : UINT64_MAX);
+    rdb_put_length(out, stream_group_released(g) + (c ? c->pending.count : 0));
+    for (bool more = id_cursor_seek(&at, &g->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at))
+        if (stream_nack_owner(at.value).len == 0) put_raw_id(out, at.id);
+}
+
+static void put_consumers(struct rdb_out *out, const struct stream_group *g, uint8_t type) {
+    bool converts = type != RDB_STREAM_5 && stream_group_released(g);
+    const struct stream_consumer *c, *unnamed = converts ? stream_consumer_find(g, SLICE("")) : NULL;
+    rdb_put_length(out, g->consumers.count + (converts && unnamed == NULL));
+    if (converts) put_released_as_consumer(out, g, unnamed, type);
+    struct name_cursor consumers;
+    name_cursor_begin(&consumers, &g->consumers);
+    while ((c = name_cursor_next(&consumers)))
+        if (c != unnamed) put_consumer(out, c, type);
 }
 
 void rdb_put_stream_group(struct rdb_out *out, const struct stream_group *g, uint8_t type) {
@@ -63,12 +105,50 @@ void rdb_put_stream_group(struct rdb_out *out, const struct stream_group *g, uin
         rdb_put_u64(out, (uint64_t)nack->delivered_ms);
         rdb_put_length(out, nack->deliveries);
     }
-    struct name_cursor consumers;
-    const struct stream_consumer *c;
-    rdb_put_length(out, g->consumers.count);
-    name_cursor_begin(&consumers, &g->consumers);
-    while ((c = name_cursor_next(&consumers)))
-        put_consumer(out, c, type);
+    put_consumers(out, g, type);
+    if (type == RDB_STREAM_5) put_released(out, g);
+}
+
+static void put_producer(struct rdb_out *out, const struct stream_producer *p) {
+    rdb_put_string(out, stream_producer_name(p));
+    rdb_put_length(out, p->count);
+    LIST_FOR(at, next, &p->oldest_first) {
+        const struct stream_iid *iid = LIST_OWNER(at, struct stream_iid, link);
+        rdb_put_string(out, stream_iid_name(iid));
+        put_id(out, iid->entry);
+    }
+}
+
+void rdb_put_stream_idmp(struct rdb_out *out, const struct stream_idmp_part *part, uint8_t type) {
+    if (type < RDB_STREAM_4) return;
+    switch (part->kind) {
+    case STREAM_IDMP_BEGIN:
+        rdb_put_length(out, part->summary.settings.duration_s);
+        rdb_put_length(out, part->summary.settings.size_max);
+        rdb_put_length(out, part->producer_count);
+        break;
+    case STREAM_IDMP_PRODUCER: put_producer(out, part->producer); break;
+    case STREAM_IDMP_END:
+        rdb_put_length(out, part->summary.added);
+        rdb_put_length(out, part->summary.duplicates);
+    }
+}
+
+/* `idmp` may be NULL. */
+static void put_all_idmp(struct rdb_out *out, const struct stream_idmp *idmp, uint8_t type) {
+    struct stream_idmp_part part = {.kind = STREAM_IDMP_BEGIN,
+                                    .summary = idmp ? idmp->summary : STREAM_IDMP_UNUSED,
+                                    .producer_count = idmp ? idmp->producers.count : 0};
+    rdb_put_stream_idmp(out, &part, type);
+    if (idmp) {
+        struct name_cursor producers;
+        const struct stream_producer *p;
+        name_cursor_begin(&producers, &idmp->producers);
+        while ((p = name_cursor_next(&producers)))
+            put_producer(out, p);
+    }
+    part.kind = STREAM_IDMP_END;
+    rdb_put_stream_idmp(out, &part, type);
 }
 
 void rdb_put_stream_head(struct rdb_out *out, const struct stream_head *head) {
@@ -91,6 +171,7 @@ void rdb_put_stream(struct rdb_out *out, const struct entry *e, uint8_t type) {
     name_cursor_begin(&groups, &s->groups);
     while ((g = name_cursor_next(&groups)))
         rdb_put_stream_group(out, g, type);
+    if (type >= RDB_STREAM_4) put_all_idmp(out, s->idmp, type);
 }
 
 /* --- reading --- */
@@ -98,7 +179,17 @@ void rdb_put_stream(struct rdb_out *out, const struct entry *e, uint8_t type) {
 #define MISCOUNTED "its entries were counted again"
 #define FORGOTTEN  "what was pending twice, or with nobody, is not"
 
-enum phase { PHASE_COUNT, PHASE_NODES, PHASE_HEAD, PHASE_GROUPS };
+/* Nodes, groups and producers each follow a phase that reads their count. */
+enum phase {
+    PHASE_COUNT,
+    PHASE_NODES,
+    PHASE_HEAD,
+    PHASE_GROUPS,
+    PHASE_IDMP_BEGIN,
+    PHASE_PRODUCERS,
+    PHASE_IDMP_END,
+    PHASE_DONE,
+};
 
 static bool get_raw_id(struct rdb_in *in, struct stream_id *id) {
     return rdb_get_u64_big(in, &id->ms) && rdb_get_u64_big(in, &id->seq);
@@ -229,7 +320,7 @@ static bool get_consumer(struct rdb_stream *r, struct stream_group *g, uint8_t t
     if (c == NULL) return rdb_fail(in, "Duplicate stream consumer detected");
     if (!rdb_get_u64(in, &seen)) return false;
     active = seen;
-    if (type == RDB_STREAM_3 && !rdb_get_u64(in, &active)) return false;
+    if (type >= RDB_STREAM_3 && !rdb_get_u64(in, &active)) return false;
     c->seen_ms = (int64_t)seen;
     c->active_ms = (int64_t)active;
     if (!rdb_get_count(in, 16, &count)) return false;
@@ -248,13 +339,32 @@ static bool get_consumer(struct rdb_stream *r, struct stream_group *g, uint8_t t
     return true;
 }
 
-/* What no consumer has. */
+static bool is_released(const struct stream_group *g, struct stream_id id) {
+    return g->claims && stream_claims_is_released(g->claims, id);
+}
+
+static bool get_released(struct rdb_stream *r, struct stream_group *g, struct rdb_in *in) {
+    uint64_t count;
+    if (!rdb_get_count(in, 16, &count)) return false;
+    for (; count; count--) {
+        struct stream_id id;
+        if (!get_raw_id(in, &id)) return false;
+        const struct stream_nack *nack = stream_nack_find(g, id);
+        if (nack && nack->consumer == NULL && !is_released(g, id))
+            stream_nack_release(g, id);
+        else if (!may_forget(r, in))
+            return false;
+    }
+    return true;
+}
+
+/* What no consumer has, and was not released. */
 static void forget_orphans(struct stream_group *g) {
     struct id_cursor at;
     struct stream_id from = STREAM_ID_MIN;
     while (id_cursor_seek(&at, &g->pending, from)) {
         struct stream_id id = at.id;
-        bool orphan = ((const struct stream_nack *)at.value)->consumer == NULL;
+        bool orphan = ((const struct stream_nack *)at.value)->consumer == NULL && !is_released(g, id);
         if (orphan) id_tree_remove(&g->pending, id);
         from = id;
         if (!stream_id_step_up(&from)) return;
@@ -267,7 +377,8 @@ static bool fill_group(struct rdb_stream *r, struct stream_group *g, uint8_t typ
     if (!get_pending(r, g, in) || !rdb_get_count(in, 10, &count)) return false;
     for (; count; count--)
         if (!get_consumer(r, g, type, in, text, &assigned)) return false;
-    if (assigned == g->pending.count) return true;
+    if (type == RDB_STREAM_5 && !get_released(r, g, in)) return false;
+    if (assigned + stream_group_released(g) == g->pending.count) return true;
     if (!may_forget(r, in)) return false;
     forget_orphans(g);
     return true;
@@ -309,6 +420,56 @@ static bool get_group(struct rdb_stream *r, uint8_t type, struct rdb_in *in, str
     return ok;
 }
 
+static bool get_idmp_begin(struct rdb_stream *r, struct rdb_in *in) {
+    uint64_t duration_s, size_max;
+    if (!rdb_get_length(in, &duration_s) || !rdb_get_length(in, &size_max) || !rdb_get_count(in, 2, &r->left))
+        return false;
+    if (duration_s < 1 || duration_s > STREAM_IDMP_DURATION_MAX || size_max < 1 ||
+        size_max > STREAM_IDMP_SIZE_MAX)
+        return rdb_fail(in, "the settings of a stream's idempotent ids are out of range");
+    r->stream->idmp = stream_idmp_create(
+        (struct stream_idmp_summary){.settings = {(uint32_t)duration_s, (uint32_t)size_max}});
+    return true;
+}
+
+static bool get_iids(struct stream_idmp *idmp, struct slice producer, struct rdb_in *in,
+                     struct rdb_text *text) {
+    uint64_t count;
+    if (!rdb_get_count(in, 3, &count)) return false;
+    if (count > idmp->summary.settings.size_max)
+        return rdb_fail(in, "a producer has more idempotent ids than its stream allows");
+    for (; count; count--) {
+        struct stream_id entry;
+        if (!rdb_get_text(in, text) || !get_id(in, &entry)) return false;
+        stream_idmp_record(idmp, producer, text->s, entry, 0);
+    }
+    return true;
+}
+
+static bool get_producer(struct stream_idmp *idmp, struct rdb_in *in, struct rdb_text *name) {
+    if (!rdb_get_text(in, name)) return false;
+    if (name_index_find(&idmp->producers, name->s)) return rdb_fail(in, "a producer of a stream comes twice");
+    struct rdb_text text = {0};
+    bool ok = get_iids(idmp, name->s, in, &text);
+    rdb_text_deinit(&text);
+    if (!ok) stream_idmp_forget_producer(idmp, name->s);
+    return ok;
+}
+
+/* Redis writes this state for every stream. One that never used it gets none here. */
+static bool get_idmp_end(struct stream *s, struct rdb_in *in) {
+    struct stream_idmp_summary *summary = &s->idmp->summary;
+    if (!rdb_get_length(in, &summary->added) || !rdb_get_length(in, &summary->duplicates)) return false;
+    if (summary->added > INT64_MAX || summary->duplicates > INT64_MAX)
+        return rdb_fail(in, "the counters of a stream's idempotent ids are out of range");
+    bool used = s->idmp->producers.count || summary->added || summary->duplicates ||
+                summary->settings.duration_s != STREAM_IDMP_DURATION_DEFAULT ||
+                summary->settings.size_max != STREAM_IDMP_SIZE_DEFAULT;
+    size_t budget = SIZE_MAX;
+    if (!used) stream_idmp_free_step(&s->idmp, &budget);
+    return true;
+}
+
 void rdb_stream_drop(struct rdb_stream *r) {
     if (r->stream) value_free(stream_entry_create(SLICE(""), ENTRY_NO_DEADLINE, r->stream));
     *r = (struct rdb_stream){0};
@@ -324,15 +485,16 @@ static enum rdb_status step(struct rdb_stream *r, uint8_t type, struct rdb_in *i
         case PHASE_COUNT: ok = rdb_get_count(in, 18, &r->left); break;
         case PHASE_NODES: ok = r->left == 0 || get_node(r, in, text); break;
         case PHASE_HEAD: ok = get_head(r, type, in); break;
-        default:
-            if (r->left == 0) return RDB_DONE;
-            ok = get_group(r, type, in, text);
+        case PHASE_GROUPS: ok = r->left == 0 || get_group(r, type, in, text); break;
+        case PHASE_IDMP_BEGIN: ok = get_idmp_begin(r, in); break;
+        case PHASE_PRODUCERS: ok = r->left == 0 || get_producer(r->stream->idmp, in, text); break;
+        default: ok = get_idmp_end(r->stream, in);
         }
         if (!ok) return rdb_in_rewind(in, start);
-        bool counted = r->phase == PHASE_NODES || r->phase == PHASE_GROUPS;
+        bool counted = r->phase == PHASE_NODES || r->phase == PHASE_GROUPS || r->phase == PHASE_PRODUCERS;
         if (counted && r->left) r->left--;
-        if (r->phase == PHASE_COUNT || r->phase == PHASE_HEAD || (r->phase == PHASE_NODES && r->left == 0))
-            r->phase++;
+        if (!counted || r->left == 0) r->phase++;
+        if (r->phase == (type >= RDB_STREAM_4 ? PHASE_DONE : PHASE_IDMP_BEGIN)) return RDB_DONE;
     }
     return RDB_AGAIN;
 }

@@ -15,6 +15,7 @@ static bool fields_expire(const struct entry *e) {
 }
 
 int rdb_version_for(const struct entry *e, int version) {
+    if (entry_type(e) == VALUE_STREAM) return rdb_stream_version(e->flags, version);
     return fields_expire(e) && version < RDB_VERSION_FIELD_TTLS ? RDB_VERSION_FIELD_TTLS : version;
 }
 
@@ -42,7 +43,7 @@ uint8_t rdb_type_of(const struct entry *e, int version) {
     case VALUE_SET: return type_of_set(e, version);
     case VALUE_ZSET: return small ? RDB_ZSET_LISTPACK : RDB_ZSET_2;
     case VALUE_HASH: return type_of_hash(e, version);
-    case VALUE_STREAM: return rdb_stream_type(version);
+    case VALUE_STREAM: return rdb_stream_type(e->flags, version);
     default: panic("no RDB type for values of type %d", (int)entry_type(e));
     }
 }
@@ -149,7 +150,9 @@ void rdb_put_value(struct rdb_out *out, const struct entry *e, int version) {
         zset_range(e, 0, SIZE_MAX, false, put_scored, out);
         break;
     case RDB_STREAM_2:
-    case RDB_STREAM_3: rdb_put_stream(out, e, rdb_type_of(e, version)); break;
+    case RDB_STREAM_3:
+    case RDB_STREAM_4:
+    case RDB_STREAM_5: rdb_put_stream(out, e, rdb_type_of(e, version)); break;
     default: put_blob(out, e);
     }
 }

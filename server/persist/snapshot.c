@@ -268,7 +268,7 @@ static uint8_t large_type(const struct snapshot *s, const struct walk_value *v) 
     case VALUE_LIST: return RDB_LIST_QUICKLIST_2;
     case VALUE_SET: return RDB_SET;
     case VALUE_ZSET: return RDB_ZSET_2;
-    case VALUE_STREAM: return rdb_stream_type(s->conf.version);
+    case VALUE_STREAM: return rdb_stream_type(v->walk.nodes.entry_flags, s->conf.version);
     default: return is_dated(v) ? rdb_dated_hash_type(s->conf.version) : RDB_HASH;
     }
 }
@@ -327,7 +327,9 @@ static void put_member(const struct snapshot *s, const struct walk_value *v, str
 static void put_part(struct snapshot *s, struct walk_value *v, struct rdb_out *to,
                      const struct value_element *element) {
     if (element->group) {
-        rdb_put_stream_group(to, element->group, rdb_stream_type(s->conf.version));
+        rdb_put_stream_group(to, element->group, large_type(s, v));
+    } else if (element->idmp) {
+        rdb_put_stream_idmp(to, element->idmp, large_type(s, v));
     } else if (element->head) {
         rdb_put_stream_head(to, element->head);
         put_early(s, v);
@@ -567,6 +569,8 @@ static void put_header(struct snapshot *s) {
 static int version_needed(const struct keyspace *ks, int version) {
     for (int i = 0; i < ks->conf.databases && version < RDB_VERSION_FIELD_TTLS; i++)
         if (ks->databases[i] && database_fields_expiring(ks->databases[i])) version = RDB_VERSION_FIELD_TTLS;
+    for (int i = 0; i < ks->conf.databases; i++)
+        if (ks->databases[i]) version = rdb_stream_version(database_stream_flags(ks->databases[i]), version);
     return version;
 }
 

@@ -81,7 +81,7 @@ struct entry *entry_set_deadline(struct entry *e, int64_t deadline_ms) {
 struct entry *entry_rename(struct entry *e, struct slice key) {
     struct entry *renamed = entry_create(entry_type(e), entry_encoding(e), key, entry_deadline(e),
                                          entry_payload(e), entry_payload_size(e));
-    renamed->flags |= e->flags & (ENTRY_GREW | ENTRY_FIELDS_EXPIRE);
+    renamed->flags |= e->flags & (ENTRY_GREW | ENTRY_FIELDS_EXPIRE | ENTRY_STREAM_FLAGS);
     memcpy(renamed->access, e->access, sizeof(e->access));
     entry_free_shell(e);
     return renamed;

@@ -32,6 +32,10 @@ enum entry_flags {
     ENTRY_LONG_KEY = 1 << 1,
     ENTRY_GREW = 1 << 2, /* a string that was changed in place: OBJECT ENCODING says raw, as Redis does */
     ENTRY_FIELDS_EXPIRE = 1 << 3, /* a hash with room for deadlines of its fields (hash_deadlines.h) */
+    /* Streams that need a newer RDB version. Their table counts them (database_stream_changed). */
+    ENTRY_STREAM_IDEMPOTENT = 1 << 4, /* has state of idempotent XADD, whose ids expire (stream_idmp.h) */
+    ENTRY_STREAM_RELEASED = 1 << 5,   /* has pending entries that XNACK released */
+    ENTRY_STREAM_FLAGS = ENTRY_STREAM_IDEMPOTENT | ENTRY_STREAM_RELEASED,
 };
 
 struct entry {
@@ -64,7 +68,7 @@ static inline bool entry_fields_expire(const struct entry *e) {
 
 /* The entry, or some of it, may die by itself. */
 static inline bool entry_time_matters(const struct entry *e) {
-    return e->flags & (ENTRY_EXPIRES | ENTRY_FIELDS_EXPIRE);
+    return e->flags & (ENTRY_EXPIRES | ENTRY_FIELDS_EXPIRE | ENTRY_STREAM_IDEMPOTENT);
 }
 
 static inline size_t entry_key_offset(const struct entry *e) {

@@ -24,11 +24,34 @@ struct stream *stream_alloc(void) {
 }
 
 struct entry *stream_entry_create(struct slice key, int64_t deadline_ms, struct stream *s) {
-    return entry_create(VALUE_STREAM, ENC_TREE, key, deadline_ms, &s, sizeof(s));
+    struct entry *e = entry_create(VALUE_STREAM, ENC_TREE, key, deadline_ms, &s, sizeof(s));
+    e->flags |= stream_entry_flags(s);
+    return e;
 }
 
 struct entry *stream_create(struct slice key) {
     return stream_entry_create(key, ENTRY_NO_DEADLINE, stream_alloc());
+}
+
+uint8_t stream_entry_flags(const struct stream *s) {
+    uint8_t flags = s->idmp ? ENTRY_STREAM_IDEMPOTENT : 0;
+    struct name_cursor groups;
+    const struct stream_group *g;
+    name_cursor_begin(&groups, &s->groups);
+    while ((g = name_cursor_next(&groups)))
+        if (stream_group_released(g)) return flags | ENTRY_STREAM_RELEASED;
+    return flags;
+}
+
+struct stream *stream_reset_idmp(struct stream *s, struct stream_idmp_settings settings) {
+    struct stream_idmp *former = s->idmp;
+    s->idmp = stream_idmp_create(former ? former->summary : STREAM_IDMP_UNUSED);
+    s->idmp->summary.settings = settings;
+    if (former == NULL) return NULL;
+    if (s->walk) stream_idmp_walk_detach(former);
+    struct stream *alone = stream_alloc();
+    alone->idmp = former;
+    return alone;
 }
 
 /* --- nodes --- */

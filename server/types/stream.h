@@ -8,6 +8,7 @@
 
 #include "server/ds/id_tree.h"
 #include "server/ds/name_index.h"
+#include "server/types/stream_idmp.h"
 #include "server/types/stream_node.h"
 #include "server/types/value.h"
 
@@ -22,6 +23,7 @@ struct stream {
     uint32_t tail_room;       /* bytes of the last node's allocation; of all others it fits the listpack */
     struct name_index groups; /* struct stream_group, owned */
     struct stream_walk *walk; /* the walk under way (stream_walk.h), or NULL; borrowed */
+    struct stream_idmp *idmp; /* owned; NULL until idempotent XADD or XCFGSET is used */
 };
 
 struct stream_rules {
@@ -43,7 +45,20 @@ static inline struct stream *stream_of(const struct entry *e) {
     return entry_pointer(e);
 }
 
+/* Those of ENTRY_STREAM_FLAGS that apply to the stream now. */
+uint8_t stream_entry_flags(const struct stream *s);
+/* When the next idempotent id expires; ENTRY_NO_DEADLINE if there is none, or the entry is no stream. */
+static inline int64_t stream_next_deadline(const struct entry *e) {
+    int64_t deadline_ms = ENTRY_NO_DEADLINE;
+    if (e->flags & ENTRY_STREAM_IDEMPOTENT) stream_idmp_next_deadline(stream_of(e)->idmp, &deadline_ms);
+    return deadline_ms;
+}
+
 /* --- changing --- */
+
+/* Gives the stream these settings and no idempotent ids. Returns the former state inside an empty stream, for
+ * the caller to free; NULL if there was none. */
+struct stream *stream_reset_idmp(struct stream *s, struct stream_idmp_settings settings);
 
 enum stream_added { STREAM_ADDED, STREAM_ID_TOO_SMALL, STREAM_TOO_LARGE };
 /* Adds an entry (stream_node.h says what `pairs` is). */

@@ -28,8 +28,14 @@ int64_t stream_count_up_to(const struct stream *s, struct stream_id id) {
     return (int64_t)(s->entries_added - s->length + stream_id_eq(id, s->first_id));
 }
 
+/* Entries that the group never read may have been trimmed away, and then its counter is too low. */
+static bool is_before_first(const struct stream *s, const struct stream_group *g) {
+    return stream_id_less(g->last_id, s->first_id);
+}
+
 void stream_group_advance(const struct stream *s, struct stream_group *g, struct stream_id id) {
-    if (g->entries_read != STREAM_READ_UNKNOWN && !may_have_gaps_after(s, g->last_id))
+    if (g->entries_read != STREAM_READ_UNKNOWN && !is_before_first(s, g) &&
+        !may_have_gaps_after(s, g->last_id))
         g->entries_read = (int64_t)((uint64_t)g->entries_read + 1); /* Redis goes round, too */
     else if (s->entries_added)
         g->entries_read = stream_count_up_to(s, id);
@@ -38,7 +44,11 @@ void stream_group_advance(const struct stream *s, struct stream_group *g, struct
 
 bool stream_group_lag(const struct stream *s, const struct stream_group *g, int64_t *lag) {
     *lag = 0;
-    if (s->entries_added == 0) return true;
+    if (s->entries_added == 0 || s->length == 0) return true;
+    if (is_before_first(s, g) && stream_id_less(s->max_deleted_id, s->first_id)) {
+        *lag = (int64_t)s->length;
+        return true;
+    }
     int64_t read = g->entries_read;
     if (read == STREAM_READ_UNKNOWN || may_have_gaps_after(s, g->last_id))
         read = stream_count_up_to(s, g->last_id);
@@ -57,6 +67,7 @@ struct stream_group *stream_group_create(struct stream *s, struct slice name, st
     g->entries_read = entries_read;
     id_tree_init(&g->pending, sizeof(struct stream_nack));
     name_index_init(&g->consumers);
+    g->claims = NULL;
     g->name_len = name.len;
     if (name.len) memcpy(g->name, name.ptr, name.len);
     name_index_insert(&s->groups, stream_group_name(g), g);
@@ -103,6 +114,7 @@ static bool consumers_free_step(struct stream_group *g, size_t *budget) {
 }
 
 bool stream_group_free_step(struct stream_group *g, size_t *budget) {
+    if (g->claims && !stream_claims_free_step(&g->claims, budget)) return false;
     if (!id_tree_deinit_step(&g->pending, budget) || !consumers_free_step(g, budget)) return false;
     mem_free_sized(g, sizeof(*g) + g->name_len);
     if (*budget) --*budget;
@@ -111,12 +123,13 @@ bool stream_group_free_step(struct stream_group *g, size_t *budget) {
 
 size_t stream_group_effort(const struct stream_group *g) {
     /* the ids of all consumers together are as many as the group's */
-    return 1 + 2 * g->pending.nodes + 2 * g->consumers.count;
+    return 1 + (g->claims ? 4 : 2) * g->pending.nodes + 2 * g->consumers.count;
 }
 
 size_t stream_group_memory(const struct stream_group *g, size_t samples) {
     size_t bytes =
         mem_good_size(sizeof(*g) + g->name_len) + g->pending.bytes + name_index_bytes(&g->consumers);
+    if (g->claims) bytes += stream_claims_memory(g->claims);
     size_t seen = 0, of_seen = 0;
     struct name_cursor consumers;
     name_cursor_begin(&consumers, &g->consumers);
@@ -140,9 +153,16 @@ void stream_group_copy(const struct stream_group *g, struct stream *to) {
     struct id_cursor at;
     for (bool more = id_cursor_seek(&at, &g->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
         const struct stream_nack *nack = at.value;
+        if (nack->consumer == NULL) continue;
         struct stream_consumer *twin = stream_consumer_find(copy, stream_consumer_name(nack->consumer));
         struct stream_nack *its = stream_nack_deliver(copy, at.id, twin, nack->delivered_ms);
         its->deliveries = nack->deliveries;
+    }
+    size_t released = stream_group_released(g);
+    if (released) stream_claims_first(&at, g->claims);
+    for (; released; released--, id_cursor_next(&at)) {
+        struct stream_id id = stream_claims_id(&at);
+        stream_nack_release(copy, id)->deliveries = stream_nack_find(g, id)->deliveries;
     }
 }
 
@@ -163,8 +183,10 @@ struct stream_consumer *stream_consumer_create(struct stream_group *g, struct sl
 size_t stream_consumer_remove(struct stream_group *g, struct stream_consumer *c) {
     size_t pending = c->pending.count, plenty = SIZE_MAX;
     struct id_cursor at;
-    for (bool more = id_cursor_seek(&at, &c->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at))
+    for (bool more = id_cursor_seek(&at, &c->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
         id_tree_remove(&g->pending, at.id);
+        if (g->claims) stream_claims_drop(g->claims, at.id);
+    }
     name_index_remove(&g->consumers, stream_consumer_name(c));
     bool gone = consumer_free_step(c, &plenty);
     must(gone);
@@ -175,9 +197,15 @@ size_t stream_consumer_remove(struct stream_group *g, struct stream_consumer *c)
 
 void stream_nack_assign(struct stream_nack *nack, struct stream_id id, struct stream_consumer *c) {
     if (nack->consumer == c) return;
-    id_tree_remove(&nack->consumer->pending, id);
+    if (nack->consumer) id_tree_remove(&nack->consumer->pending, id);
     id_tree_insert(&c->pending, id);
     nack->consumer = c;
+}
+
+void stream_nack_set_time(struct stream_group *g, struct stream_id id, struct stream_nack *nack,
+                          int64_t delivered_ms) {
+    nack->delivered_ms = delivered_ms;
+    if (unlikely(g->claims != NULL)) stream_claims_put_delivered(g->claims, id, delivered_ms);
 }
 
 struct stream_nack *stream_nack_deliver(struct stream_group *g, struct stream_id id,
@@ -192,15 +220,43 @@ struct stream_nack *stream_nack_deliver(struct stream_group *g, struct stream_id
         id_tree_insert(&c->pending, id);
         nack->consumer = c;
     }
-    nack->delivered_ms = now_ms;
+    stream_nack_set_time(g, id, nack, now_ms);
     nack->deliveries = 1;
+    return nack;
+}
+
+struct stream_nack *stream_nack_release(struct stream_group *g, struct stream_id id) {
+    struct stream_nack *nack = stream_nack_find(g, id);
+    if (nack == NULL) nack = id_tree_insert(&g->pending, id);
+    if (nack->consumer) id_tree_remove(&nack->consumer->pending, id);
+    nack->consumer = NULL;
+    nack->delivered_ms = 0;
+    if (g->claims == NULL) g->claims = stream_claims_create();
+    stream_claims_put_released(g->claims, id);
     return nack;
 }
 
 bool stream_nack_remove(struct stream_group *g, struct stream_id id) {
     const struct stream_nack *nack = stream_nack_find(g, id);
     if (nack == NULL) return false;
-    id_tree_remove(&nack->consumer->pending, id);
+    if (nack->consumer) id_tree_remove(&nack->consumer->pending, id);
+    if (unlikely(g->claims != NULL)) stream_claims_drop(g->claims, id);
     id_tree_remove(&g->pending, id);
     return true;
+}
+
+bool stream_group_index_claims(struct stream_group *g, size_t budget) {
+    if (g->claims == NULL) g->claims = stream_claims_create();
+    struct stream_claims *claims = g->claims;
+    if (claims->filled) return true;
+    struct id_cursor at;
+    bool more = id_cursor_seek(&at, &g->pending, claims->filled_below);
+    claims->filled = true; /* so that the index takes these ids */
+    for (; more && budget; more = id_cursor_next(&at), budget--) {
+        const struct stream_nack *nack = at.value;
+        if (nack->consumer) stream_claims_put_delivered(claims, at.id, nack->delivered_ms);
+    }
+    claims->filled = !more;
+    if (more) claims->filled_below = at.id;
+    return claims->filled;
 }

@@ -6,11 +6,12 @@
  *                                      └── pending: its ids
  *
  * A nack lies in the group's tree, by value; a consumer's tree has the ids alone. An id is in both or in
- * neither. */
+ * neither, unless XNACK released it: then it has no consumer until one claims it. */
 #ifndef TORC_TYPES_STREAM_GROUP_H
 #define TORC_TYPES_STREAM_GROUP_H
 
 #include "server/types/stream.h"
+#include "server/types/stream_claims.h"
 
 struct stream_consumer {
     int64_t seen_ms;        /* when it last asked for something */
@@ -21,18 +22,19 @@ struct stream_consumer {
 };
 
 struct stream_nack {
-    int64_t delivered_ms;
+    int64_t delivered_ms; /* 0 if released; set it with stream_nack_set_time */
     uint64_t deliveries;
-    struct stream_consumer *consumer; /* borrowed from the group */
+    struct stream_consumer *consumer; /* borrowed from the group; NULL if released */
 };
 
 #define STREAM_READ_UNKNOWN (-1)
 
 struct stream_group {
-    struct stream_id last_id;    /* of the entry it was last given */
-    int64_t entries_read;        /* how many entries of the stream came before what it reads next */
-    struct id_tree pending;      /* struct stream_nack */
-    struct name_index consumers; /* owned */
+    struct stream_id last_id;     /* of the entry it was last given */
+    int64_t entries_read;         /* how many entries of the stream came before what it reads next */
+    struct id_tree pending;       /* struct stream_nack */
+    struct name_index consumers;  /* owned */
+    struct stream_claims *claims; /* owned; NULL until XNACK or XREADGROUP CLAIM is used */
     size_t name_len;
     char name[];
 };
@@ -42,6 +44,14 @@ static inline struct slice stream_group_name(const struct stream_group *g) {
 }
 static inline struct slice stream_consumer_name(const struct stream_consumer *c) {
     return (struct slice){c->name, c->name_len};
+}
+/* The name of the consumer; empty for a released entry. */
+static inline struct slice stream_nack_owner(const struct stream_nack *nack) {
+    return nack->consumer ? stream_consumer_name(nack->consumer) : SLICE("");
+}
+/* How many pending entries have no consumer. */
+static inline size_t stream_group_released(const struct stream_group *g) {
+    return g->claims ? g->claims->released : 0;
 }
 
 /* --- groups --- */
@@ -88,9 +98,22 @@ static inline struct stream_nack *stream_nack_find(const struct stream_group *g,
 /* Makes the id pending with `c`, whoever it was pending with, delivered now for the first time. */
 struct stream_nack *stream_nack_deliver(struct stream_group *g, struct stream_id id,
                                         struct stream_consumer *c, int64_t now_ms);
-/* An id that is pending now belongs to `c`. */
+/* An id that is pending now belongs to `c`. stream_nack_set_time must follow if it was released. */
 void stream_nack_assign(struct stream_nack *nack, struct stream_id id, struct stream_consumer *c);
+/* Sets the time of the last delivery of an id that has a consumer. */
+void stream_nack_set_time(struct stream_group *g, struct stream_id id, struct stream_nack *nack,
+                          int64_t delivered_ms);
+/* Counts one more delivery. The count stops at the value that XNACK FATAL sets. */
+#define STREAM_DELIVERIES_FATAL ((uint64_t)INT64_MAX)
+static inline void stream_nack_count_delivery(struct stream_nack *nack) {
+    nack->deliveries += nack->deliveries != STREAM_DELIVERIES_FATAL;
+}
+/* Makes the id pending without a consumer. One that was not pending has no deliveries. */
+struct stream_nack *stream_nack_release(struct stream_group *g, struct stream_id id);
 /* The id is pending no more; false if it was not. */
 bool stream_nack_remove(struct stream_group *g, struct stream_id id);
+/* Adds up to `budget` more pending entries to g->claims, which is created if need be. True when it has all.
+ */
+bool stream_group_index_claims(struct stream_group *g, size_t budget);
 
 #endif

@@ -12,6 +12,7 @@ static const char *stream_encoding_name(const struct entry *e) {
 static size_t stream_effort(const struct entry *e) {
     const struct stream *s = stream_of(e);
     size_t effort = 1 + s->nodes.count + s->nodes.nodes + s->node_bytes / VALUE_EFFORT_BYTES;
+    if (s->idmp) effort += s->idmp->deadlines.count + 3 * s->idmp->producers.count;
     struct name_cursor groups;
     name_cursor_begin(&groups, &s->groups);
     const struct stream_group *g;
@@ -51,6 +52,7 @@ static bool release_groups(struct stream *s, size_t *budget) {
 static bool stream_release(struct entry *e, size_t *budget) {
     struct stream *s = stream_of(e);
     if (!release_nodes(s, budget) || !release_groups(s, budget)) return false;
+    if (s->idmp && !stream_idmp_free_step(&s->idmp, budget)) return false;
     mem_free_sized(s, sizeof(*s));
     return true;
 }
@@ -58,6 +60,7 @@ static bool stream_release(struct entry *e, size_t *budget) {
 static size_t stream_memory(const struct entry *e, size_t samples) {
     const struct stream *s = stream_of(e);
     size_t bytes = mem_good_size(sizeof(*s)) + s->node_bytes + s->nodes.bytes + name_index_bytes(&s->groups);
+    if (s->idmp) bytes += stream_idmp_memory(s->idmp, samples);
     size_t seen = 0, of_seen = 0;
     struct name_cursor groups;
     name_cursor_begin(&groups, &s->groups);
@@ -86,6 +89,7 @@ static struct entry *stream_copy(const struct entry *e, struct slice key, int64_
     copy->last_id = s->last_id;
     copy->first_id = s->first_id;
     copy->max_deleted_id = s->max_deleted_id;
+    if (s->idmp) copy->idmp = stream_idmp_copy(s->idmp);
     struct id_cursor at;
     for (bool more = id_cursor_seek(&at, &s->nodes, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
         const void *lp;

@@ -33,6 +33,14 @@ void stream_walk_begin(struct stream *s, struct stream_walk *w) {
     while ((g = name_cursor_next(&groups)))
         w->groups[n++] = g;
     must(n == w->head.groups);
+
+    w->entry_flags = stream_entry_flags(s);
+    w->idmp_part = (struct stream_idmp_part){.summary = s->idmp ? s->idmp->summary : STREAM_IDMP_UNUSED};
+    if (s->idmp && s->idmp->producers.count) {
+        w->idmp_part.producer_count = s->idmp->producers.count;
+        w->producers = mem_alloc(s->idmp->producers.count * sizeof(struct stream_producer *));
+        stream_idmp_walk_begin(s->idmp, w->producers, &w->copied_bytes);
+    }
     s->walk = w;
 }
 
@@ -86,6 +94,20 @@ static void step_node(struct stream_walk *w) {
     if (node->kept) mem_free_sized(node->listpack, node->room);
 }
 
+static bool step_idmp(struct stream_walk *w, size_t *effort) {
+    struct stream_idmp_part *part = &w->idmp_part;
+    if (w->entry_flags == 0 || part->kind == STREAM_IDMP_END) return false;
+    size_t at = w->idmp_parts_told++;
+    struct stream_producer *p = at > 0 && at <= part->producer_count ? w->producers[at - 1] : NULL;
+    part->kind = p ? STREAM_IDMP_PRODUCER : at == 0 ? STREAM_IDMP_BEGIN : STREAM_IDMP_END;
+    part->producer = p;
+    if (w->idmp) w->idmp(w->arg, part);
+    if (p == NULL) return true;
+    *effort += p->count / IDS_PER_EFFORT;
+    stream_idmp_walk_visited(p);
+    return true;
+}
+
 bool stream_walk_step(struct stream *s, size_t *effort) {
     struct stream_walk *w = s->walk;
     *effort = 1;
@@ -100,7 +122,7 @@ bool stream_walk_step(struct stream *s, size_t *effort) {
     }
     while (w->group_at < w->head.groups && w->groups[w->group_at] == NULL)
         w->group_at++;
-    if (w->group_at == w->head.groups) return false;
+    if (w->group_at == w->head.groups) return step_idmp(w, effort);
     *effort += w->groups[w->group_at]->pending.count / IDS_PER_EFFORT;
     stream_walk_tell_group(w, w->groups[w->group_at]);
     return true;
@@ -111,5 +133,7 @@ void stream_walk_end(struct stream *s) {
     must(w->at == w->count);
     mem_free_sized(w->nodes, (w->count + 1) * sizeof(*w->nodes));
     mem_free_sized(w->groups, (w->head.groups + 1) * sizeof(*w->groups));
+    mem_free(w->producers);
+    if (s->idmp) s->idmp->walk_copied_bytes = NULL;
     s->walk = NULL;
 }

@@ -104,6 +104,11 @@ static void tell_group(void *arg, const struct stream_group *g) {
     w->element(w, &(struct value_element){.group = g});
 }
 
+static void tell_idmp(void *arg, const struct stream_idmp_part *part) {
+    struct value_walk *w = arg;
+    w->element(w, &(struct value_element){.idmp = part});
+}
+
 void items_visit_early(struct items *items, struct table_pos pos) {
     table_set_walked(&items->table, pos);
     tell_item(items->walk, table_item(pos));
@@ -134,7 +139,8 @@ void value_walk_begin(struct value_walk *w, const struct entry *e,
         break;
     case VALUE_STREAM:
         w->stream = stream_of(e);
-        w->nodes = (struct stream_walk){.node = tell_node, .told = tell_head, .group = tell_group, .arg = w};
+        w->nodes = (struct stream_walk){
+            .node = tell_node, .told = tell_head, .group = tell_group, .idmp = tell_idmp, .arg = w};
         stream_walk_begin(w->stream, &w->nodes);
         break;
     default: begin_items(w, e);
@@ -205,6 +211,7 @@ void value_walk_quiet(struct value_walk *w) {
     w->nodes.node = NULL;
     w->nodes.told = NULL;
     w->nodes.group = NULL;
+    w->nodes.idmp = NULL;
 }
 
 struct entry *value_walk_end(struct value_walk *w) {

@@ -32,6 +32,7 @@ struct value_element {
     struct stream_id id;            /* of a stream's node */
     const struct stream_head *head; /* of a stream, once, behind all nodes; NULL: not this */
     const struct stream_group *group;
+    const struct stream_idmp_part *idmp; /* of a stream, behind all groups */
 };
 
 struct value_walk {

@@ -10,6 +10,7 @@
 #include "server/persist/rdb_read.h"
 #include "server/persist/rdb_records.h"
 #include "server/types/hash_deadlines.h"
+#include "server/types/stream_group.h"
 #include "server/types/string.h"
 #include "server/types/value.h"
 #include <math.h>
@@ -66,6 +67,24 @@ static void must_be_same(const struct entry *a, const struct entry *b) {
 
 static void ignore_field(void *arg, struct slice field) {}
 
+/* Every pending entry is indexed for claims and acknowledged, and every idempotent id expires. */
+static void change_stream(struct stream *s) {
+    struct name_cursor groups;
+    struct stream_group *g;
+    struct stream_id id;
+    name_cursor_begin(&groups, &s->groups);
+    while ((g = name_cursor_next(&groups))) {
+        must(stream_group_index_claims(g, SIZE_MAX) && g->claims->order.count == g->pending.count);
+        while (id_tree_first(&g->pending, &id))
+            stream_nack_remove(g, id);
+        must(g->claims->order.count == 0 && stream_group_released(g) == 0);
+    }
+    if (s->idmp == NULL) return;
+    stream_idmp_record(s->idmp, SLICE("p"), SLICE("a"), s->last_id, 0);
+    stream_idmp_expire(s->idmp, INT64_MAX, SIZE_MAX);
+    must(s->idmp->producers.count <= s->idmp->deadlines.count);
+}
+
 /* A value that was taken can be changed as any other. */
 static struct entry *change(struct entry *e) {
     struct slice words[2] = {SLICE("a member that is new, and long"), SLICE("1")};
@@ -81,6 +100,7 @@ static struct entry *change(struct entry *e) {
         return hash_expire(e, INT64_MAX / 2, true, SIZE_MAX, ignore_field, NULL, &count, &more);
     case VALUE_SET: return set_add(e, words, 1, &rules.set, &count);
     case VALUE_ZSET: return zset_add(e, &pair, 1, 0, &rules.zset, &added);
+    case VALUE_STREAM: change_stream(stream_of(e)); return e;
     default: return e;
     }
 }

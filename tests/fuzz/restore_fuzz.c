@@ -21,7 +21,8 @@ static struct rdb_rules rules = {
 static size_t told;
 
 static void tell(struct value_walk *walk, const struct value_element *element) {
-    if (!element->head && !element->group) told += walk->type == VALUE_STRING ? element->name.len : 1;
+    if (!element->head && !element->group && !element->idmp)
+        told += walk->type == VALUE_STRING ? element->name.len : 1;
 }
 
 /* As a snapshot does. */

@@ -15,6 +15,26 @@ XACK -4
     id+ string
   reply       int >=0
 
+XACKDEL -6
+  status      built
+  summary     Acknowledge entries in a group and delete them
+  since       8.2.0
+  flags       write fast
+  complexity  O(1) for each id, and for each group under DELREF and ACKED.
+  key         RW update delete at 1
+  route       one-slot
+  args
+    key key @0
+    group string
+    condition? oneof
+      keepref token KEEPREF
+      delref token DELREF
+      acked token ACKED
+    ids block IDS
+      numids integer
+      id+ string
+  reply       array of int -1..2
+
 XADD -5
   status      built
   summary     Append an entry to a stream
@@ -25,12 +45,22 @@ XADD -5
               evicted.
   history     6.2.0 Added the `NOMKSTREAM` option, `MINID` trimming strategy and the `LIMIT` option.
   history     7.0.0 Added support for the `<ms>-*` explicit ID form.
+  history     8.2.0 Added the `KEEPREF`, `DELREF` and `ACKED` options.
   key         RW update at 1
   note        UPDATE instead of INSERT because of the optional trimming feature
   route       one-slot
   args
     key key @0
     nomkstream? token NOMKSTREAM since=6.2.0
+    condition? oneof since=8.2.0
+      keepref token KEEPREF
+      delref token DELREF
+      acked token ACKED
+    idmp? oneof since=8.6.0
+      pid string IDMPAUTO
+      idmp block IDMP
+        pid string
+        iid string
     trim? block
       strategy oneof
         maxlen token MAXLEN
@@ -69,6 +99,20 @@ XAUTOCLAIM -6
     justid? token JUSTID
   reply       [bulk, array of ([bulk, array of bulk] | bulk), array of bulk]
 
+XCFGSET -2
+  status      built
+  summary     Set how long and how many idempotent ids a stream remembers
+  since       8.6.0
+  flags       write fast
+  complexity  O(1)
+  key         RW update at 1
+  route       one-slot
+  args
+    key key @0
+    idmp-duration? integer IDMP-DURATION
+    idmp-maxsize? integer IDMP-MAXSIZE
+  reply       simple "OK"
+
 XCLAIM -6
   status      built
   summary     Take over given entries that are pending with others
@@ -104,6 +148,25 @@ XDEL -3
     key key @0
     id+ string
   reply       int >=0
+
+XDELEX -5
+  status      built
+  summary     Remove entries from a stream, with regard to its groups
+  since       8.2.0
+  flags       write fast
+  complexity  O(1) for each id, and for each group under DELREF and ACKED.
+  key         RW delete at 1
+  route       one-slot
+  args
+    key key @0
+    condition? oneof
+      keepref token KEEPREF
+      delref token DELREF
+      acked token ACKED
+    ids block IDS
+      numids integer
+      id+ string
+  reply       array of int -1..2
 
 XGROUP -2
   summary     Make, change and remove consumer groups
@@ -198,6 +261,21 @@ XGROUP SETID -5
     entriesread? integer ENTRIESREAD shown=entries-read
   reply       simple "OK"
 
+XIDMPRECORD 5
+  status      built
+  summary     Give an entry an idempotent id, for append-only files
+  since       8.6.2
+  flags       write denyoom fast
+  complexity  O(1)
+  key         RW update at 1
+  route       one-slot
+  args
+    key key @0
+    pid string
+    iid string
+    stream-id string
+  reply       simple "OK"
+
 XINFO -2
   summary     Look at streams, groups and consumers
   since       5.0.0
@@ -261,9 +339,12 @@ XINFO STREAM -3
       count? integer COUNT
   reply       {length: int >=0, radix-tree-keys: int >=0, radix-tree-nodes: int >=0,
               last-generated-id: bulk, max-deleted-entry-id: bulk, entries-added: int >=0,
-              recorded-first-entry-id: bulk, groups: int >=0 | array of {name: bulk,
+              recorded-first-entry-id: bulk, idmp-duration?: int >=1, idmp-maxsize?: int >=1,
+              pids-tracked?: int >=0, iids-tracked?: int >=0, iids-added?: int >=0,
+              iids-duplicates?: int >=0, groups: int >=0 | array of {name: bulk,
               last-delivered-id: bulk, entries-read: int | null, lag: int | null, pel-count:
-              int >=0, pending: array of [bulk, bulk, int, int], consumers: array of {name: bulk,
+              int >=0, nacked-count?: int >=0, pending: array of [bulk, bulk, int, int],
+              consumers: array of {name: bulk,
               seen-time: int, active-time?: int, pel-count: int >=0, pending: array of [bulk, int,
               int]}}, first-entry?: [bulk, array of bulk] | null, last-entry?: [bulk, array of bulk]
               | null, entries?: array of [bulk, array of bulk]}
@@ -278,6 +359,28 @@ XLEN 2
   route       one-slot
   args
     key key @0
+  reply       int >=0
+
+XNACK -7
+  status      built
+  summary     Release pending entries, so that any consumer can claim them at once
+  since       8.8.0
+  flags       write fast
+  complexity  O(1) for each id.
+  key         RW update at 1
+  route       one-slot
+  args
+    key key @0
+    group string
+    mode oneof
+      silent token SILENT
+      fail token FAIL
+      fatal token FATAL
+    ids block IDS
+      numids integer
+      id+ string
+    count? integer RETRYCOUNT
+    force? token FORCE
   reply       int >=0
 
 XPENDING -3
@@ -304,7 +407,7 @@ XPENDING -3
       count integer
       consumer? string
   reply       [int >=0, bulk | null, bulk | null, array of [bulk, bulk] | null-array] | array of
-              [bulk, bulk, int >=0, int >=0]
+              [bulk, bulk, int >=-1, int >=0]
 
 XRANGE -4
   status      built
@@ -356,12 +459,14 @@ XREADGROUP -7
       consumer string
     count? integer COUNT
     milliseconds? integer BLOCK
+    min-idle-time? integer CLAIM since=8.4.0
     noack? token NOACK
     streams block STREAMS
       key+ key @0
       id+ string
-  reply       resp2 array of [bulk, array of [bulk, array of bulk | null-array]] | resp3 map of bulk
-              -> array of [bulk, array of bulk | null-array] | null-array
+  reply       resp2 array of [bulk, array of ([bulk, array of bulk | null-array] | [bulk, array of bulk,
+              int >=0, int >=0])] | resp3 map of bulk -> array of ([bulk, array of bulk | null-array]
+              | [bulk, array of bulk, int >=0, int >=0]) | null-array
 
 XREVRANGE -4
   status      built
@@ -406,6 +511,7 @@ XTRIM -4
               however, since entries are organized in macro nodes containing multiple entries that
               can be released with a single deallocation.
   history     6.2.0 Added the `MINID` trimming strategy and the `LIMIT` option.
+  history     8.2.0 Added the `KEEPREF`, `DELREF` and `ACKED` options.
   key         RW delete at 1
   route       one-slot
   args
@@ -419,4 +525,8 @@ XTRIM -4
         approximately token ~
       threshold string
       count? integer LIMIT since=6.2.0
+      condition? oneof since=8.2.0
+        keepref token KEEPREF
+        delref token DELREF
+        acked token ACKED
   reply       int >=0

@@ -37,6 +37,8 @@ void fixture_open(struct command_fixture *f, const struct command_binding *const
         .hll_sparse_max_bytes = 3000,
         .stream_node_max_bytes = 4096,
         .stream_node_max_entries = 100,
+        .stream_idmp_duration_s = 100,
+        .stream_idmp_maxsize = 100,
         .proto_max_bulk_len = 512 << 20,
     };
     uint64_t seed = 12345;

@@ -90,7 +90,7 @@ static void add_group(struct sum *sum, const struct stream_group *g) {
     struct id_cursor at;
     for (bool more = id_cursor_seek(&at, &g->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
         const struct stream_nack *nack = at.value;
-        struct slice consumer = stream_consumer_name(nack->consumer);
+        struct slice consumer = stream_nack_owner(nack);
         add_ordered(&own, &at.id, sizeof(at.id));
         add_ordered(&own, consumer.ptr, consumer.len);
         add_ordered(&own, &nack->delivered_ms, sizeof(nack->delivered_ms));
@@ -118,6 +118,21 @@ static void put_head(struct sum *sum, const struct stream_head *head) {
     sum->sum += mix(1, head, sizeof(*head));
 }
 
+/* Producers come in any order. */
+static void add_producer(struct sum *sum, const struct stream_producer *p) {
+    uint64_t h = mix(2, p->name, p->name_len);
+    LIST_FOR(at, next, &p->oldest_first) {
+        const struct stream_iid *iid = LIST_OWNER(at, struct stream_iid, link);
+        h = mix(mix(h, iid->name, iid->name_len), &iid->entry, sizeof(iid->entry));
+    }
+    sum->sum += h;
+}
+
+static void add_idmp_part(struct sum *sum, const struct stream_idmp_part *part) {
+    if (part->producer) add_producer(sum, part->producer);
+    if (part->kind == STREAM_IDMP_END) sum->sum += mix(3, &part->summary, sizeof(part->summary));
+}
+
 static void put_stream(struct sum *sum, const struct stream *s) {
     struct id_cursor at;
     for (bool more = id_cursor_seek(&at, &s->nodes, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
@@ -133,6 +148,16 @@ static void put_stream(struct sum *sum, const struct stream *s) {
     name_cursor_begin(&groups, &s->groups);
     while ((g = name_cursor_next(&groups)))
         add_group(sum, g);
+    if (stream_entry_flags(s) == 0) return;
+    add_idmp_part(sum,
+                  &(struct stream_idmp_part){.kind = STREAM_IDMP_END,
+                                             .summary = s->idmp ? s->idmp->summary : STREAM_IDMP_UNUSED});
+    if (s->idmp == NULL) return;
+    struct name_cursor producers;
+    const struct stream_producer *p;
+    name_cursor_begin(&producers, &s->idmp->producers);
+    while ((p = name_cursor_next(&producers)))
+        add_producer(sum, p);
 }
 
 static void put_field(void *arg, struct slice field, struct slice value) {
@@ -232,6 +257,8 @@ static void sink_element(void *owner, struct walk_value *v, const struct value_e
     case VALUE_STREAM:
         if (element->group)
             add_group(sum, element->group);
+        else if (element->idmp)
+            add_idmp_part(sum, element->idmp);
         else if (element->head)
             put_head(sum, element->head);
         else
@@ -389,6 +416,20 @@ static void large_command(struct engine *e, struct rng *rng) {
     }
 }
 
+static void change_stream_as_redis8(struct engine *e, unsigned key, unsigned m, unsigned n) {
+    switch (n % 11) {
+    case 0: engine_runf(e, "XNACK x%u g%u FAIL IDS 2 %u-0 %u-0 FORCE", key, n % 3, m, m + 1); break;
+    case 1:
+        engine_runf(e, "XREADGROUP GROUP g%u c%u COUNT 3 CLAIM 0 STREAMS x%u >", n % 3, n % 5, key);
+        break;
+    case 2: engine_runf(e, "XDELEX x%u DELREF IDS 2 %u-0 %u-0", key, m, m + 1); break;
+    case 3: engine_runf(e, "XACKDEL x%u g%u ACKED IDS 2 %u-0 %u-0", key, n % 3, m, m + 1); break;
+    case 4: engine_runf(e, "XTRIM x%u MAXLEN %u %s", key, n % 400, n & 1 ? "ACKED" : "DELREF"); break;
+    case 5: engine_runf(e, "XCFGSET x%u IDMP-MAXSIZE %u", key, n % 2 + 2); break;
+    default: engine_runf(e, "XADD x%u IDMP p%u i%u * f v", key, n % 3, n % 7);
+    }
+}
+
 /* Lists, streams and long strings: what is copied before it changes. */
 static void ordered_command(struct engine *e, struct rng *rng) {
     static const char letters[] = "lxt";
@@ -418,7 +459,7 @@ static void ordered_command(struct engine *e, struct rng *rng) {
         break;
     case 14: engine_runf(e, "SORT l%u BY nosort STORE l%u", key, other); break;
     case 15: engine_runf(e, "XTRIM x%u MAXLEN %s %u", key, n & 1 ? "~" : "=", n % 400); break;
-    case 16:
+    case 16: change_stream_as_redis8(e, key, m, n); break;
     case 17: engine_runf(e, "XDEL x%u %u-0 %u-0", key, m, m + n % 9); break;
     case 18: engine_runf(e, "XGROUP CREATE x%u g%u %u-0", key, n % 3, m / 4); break;
     case 19: engine_runf(e, "XGROUP DESTROY x%u g%u", key, n % 3); break;
@@ -493,6 +534,8 @@ static void engine_open(struct engine *e) {
     e->keyspace.conf.zset_max_listpack_entries = 16;
     e->keyspace.conf.list_max_listpack_size = 8;
     e->keyspace.conf.stream_node_max_entries = 10;
+    e->keyspace.conf.stream_idmp_duration_s = 1;
+    e->keyspace.conf.stream_idmp_maxsize = 3;
     session_init(&late.session, 2, keyspace_database(&e->keyspace, 0), &e->pool, NULL, SESSION_INTERNAL);
 }
 
