@@ -7,12 +7,16 @@
 #include "common/slots/slot_set.h"
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/keys.h"
+#include "server/keyspace/walk.h"
 
 #define UNLINK_KEYS_MAX 128 /* in one record */
 
-/* False, with the error replied, while a migration copies the slot from or to this server. */
+/* False, with the error replied, if a move is receiving, handing over or just now copying the slot. Otherwise
+ * a source forwards the UNLINK records like any write. During the copy they could overtake their keys. */
 static bool may_flush(struct call *call, unsigned slot) {
-    if (call->flags & CALL_REPLAYED || !keyspace_slot_is_moving(call->keyspace, slot)) return true;
+    const struct keyspace *ks = call->keyspace;
+    if (call->flags & CALL_REPLAYED || !(keyspace_slot_is_moving(ks, slot) || walk_is_of_slot(ks, slot)))
+        return true;
     resp_errorf(call->reply, "ERR the slot %u is being moved: wait for the move, or cancel it", slot);
     return false;
 }

@@ -78,6 +78,11 @@ bool walk_begin_slot(struct keyspace *ks, const struct walk_sink *sink, unsigned
     return begin_tables(ks, sink, slot, slot + 1);
 }
 
+bool walk_is_of_slot(const struct keyspace *ks, unsigned slot) {
+    const struct walk *w = ks->walk;
+    return w && w->stop_count && w->stops[0].first == slot && w->stops[0].end == slot + 1;
+}
+
 /* --- large values --- */
 
 static struct walk_value *value_of(struct value_walk *walk) {

@@ -60,6 +60,8 @@ struct walk_sink {
 bool walk_begin(struct keyspace *ks, const struct walk_sink *sink);
 /* The same for the keys of one slot, in all databases. */
 bool walk_begin_slot(struct keyspace *ks, const struct walk_sink *sink, unsigned slot);
+/* Whether a walk of this slot alone is under way. */
+bool walk_is_of_slot(const struct keyspace *ks, unsigned slot);
 /* Visits up to about `budget` buckets; true while there is more to do. An aborted walk still needs steps, to
  * leave no marks. */
 bool walk_step(struct keyspace *ks, size_t budget);

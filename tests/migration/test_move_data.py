@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from lib import Certificates, ReplyError, wait_until
+from lib import Certificates, ReplyError, succeeds, wait_until
 from lib.moves import FollowingClient, plan_status, slot_of, start_move, wait_for_copy, wait_for_move, wait_for_plan
 
 SLOTS = "0-511"  # few enough for one move
@@ -238,18 +238,25 @@ def test_a_flush_during_the_copy_restarts_it(shards, flushed):
     assert target.info("cluster")["migration_failed_imports"] == 1
 
 
-def test_slots_that_move_cannot_be_flushed_or_trimmed(shards):
+def test_a_flushed_slot_stays_empty_after_its_move(shards):
+    """The target refuses to flush what it receives. The source refuses only while it copies that very slot."""
     deployment = shards()
     source, target = deployment.servers
-    for tag in TAGS:
-        source.run("SET", "{%s}k" % tag, "x" * 200_000)
-    slot = source.run("CLUSTER", "KEYSLOT", "{%s}k" % TAGS[0])
-    start_move(deployment, "two", SLOTS, bandwidth=200_000)
+    tag = min(TAGS, key=slot_of)
+    slot = slot_of(tag)
+    source.run("MSET", *(word for i in range(100) for word in ("{%s}%d" % (tag, i), "x" * 4000)))
+    for other in TAGS:
+        source.run("SET", "{%s}k" % other, "x" * 20_000)
+    kept = sum(slot_of(other) != slot for other in TAGS)
+    start_move(deployment, "two", SLOTS, bandwidth=400_000)
     wait_until(lambda: target.info("cluster")["cluster_kept_keys"], "a key is copied")
-    for server in source, target:
-        for command in ("CLUSTER", "FLUSHSLOT", slot), ("TRIMSLOTS", "RANGES", 1, slot, slot):
-            with pytest.raises(Exception, match="is being moved"):
-                server.run(*command)
+    for command in ("CLUSTER", "FLUSHSLOT", slot), ("TRIMSLOTS", "RANGES", 1, slot, slot):
+        with pytest.raises(Exception, match="is being moved"):
+            target.run(*command)
+    wait_until(lambda: succeeds(source.run, "CLUSTER", "FLUSHSLOT", slot), "the source has flushed the slot")
+    wait_for_plan(deployment)
+    assert target.run("CLUSTER", "COUNTKEYSINSLOT", slot) == 0
+    assert len(target.run("KEYS", "*k")) == kept
 
 
 def test_the_bandwidth_is_obeyed_and_a_cancelled_copy_is_deleted(shards):
