@@ -71,7 +71,9 @@ struct move_report {
     uint64_t epoch; /* in which the sender is the primary */
     enum move_phase phase;
     uint64_t keys_done, keys_total, bytes_done, bytes_total;
-    char reason[MOVE_REASON_MAX + 1]; /* with PHASE_FAILED and PHASE_REFUSED: a sentence for the operator */
+    /* A sentence for the operator, with PHASE_FAILED and PHASE_REFUSED. With PHASE_WAITING it is optional,
+     * and keeps the move from timing out. */
+    char reason[MOVE_REASON_MAX + 1];
 };
 
 const char *move_phase_name(enum move_phase phase);

@@ -139,12 +139,13 @@ static void put_move(struct resp_writer *w, const struct move *m, const struct m
         resp_null(w);
         return;
     }
-    resp_map(w, 11);
+    resp_map(w, 12);
     put_number(w, "id", m->id);
     put_text(w, "state", move_state_name(m->state));
     put_slots(w, m->source, m->target, &m->slots);
     put_text(w, "source-phase", move_phase_name(e->source.phase));
     put_text(w, "target-phase", move_phase_name(e->target.phase));
+    put_text(w, "reason", e->source.reason[0] ? e->source.reason : e->target.reason);
     put_number(w, "keys-done", e->source.keys_done);
     put_number(w, "keys-total", e->source.keys_total);
     put_number(w, "bytes-done", e->source.bytes_done);

@@ -17,6 +17,7 @@
 #define PAUSE_TIMEOUT_US 5000000  /* while the slots are frozen, and clients wait */
 #define BACKOFF_US       500000   /* for each failed attempt */
 #define STUCK_US         30000000
+#define POSTPONED_US     600000000 /* the same, while a server gives a reason for waiting */
 #define PROBE_US         3000000
 /* A sentinel that has just started looks like an older one until its first probe, which comes within a
  * second. */
@@ -84,11 +85,19 @@ static bool is_down(const struct controller *c, const char *group) {
 
 /* --- deciding --- */
 
+/* Why a server is putting off its part of the move, as it does for a snapshot of its own. NULL if none is. */
+static const char *postponement(const struct migration *m) {
+    const struct move_report *source = &m->evidence.source, *target = &m->evidence.target;
+    if (source->phase == PHASE_WAITING && source->reason[0]) return source->reason;
+    return target->phase == PHASE_WAITING && target->reason[0] ? target->reason : NULL;
+}
+
 static const char *timeout_reason(const struct controller *c) {
     const struct migration *m = &c->migration;
     if (c->record.move.state != MOVE_COPY) return NULL;
     if (m->frozen_us && c->now_us - m->frozen_us > PAUSE_TIMEOUT_US)
         return "the target was not ready within 5 seconds of the freeze";
+    if (postponement(m)) return NULL;
     return c->now_us - m->progress_us > COPY_TIMEOUT_US ? "the copy made no progress for 15 seconds" : NULL;
 }
 
@@ -260,8 +269,8 @@ void controller_move_reported(struct controller *c, const char *member_id, struc
         return;
     controller_enter(c, now_us);
     struct move_report *last = strcmp(g->name, move->source) == 0 ? &m->evidence.source : &m->evidence.target;
-    if (report.phase != last->phase || report.keys_done != last->keys_done ||
-        report.bytes_done != last->bytes_done)
+    if (report.phase != last->phase || strcmp(report.reason, last->reason) != 0 ||
+        report.keys_done != last->keys_done || report.bytes_done != last->bytes_done)
         m->progress_us = now_us;
     if (report.phase == PHASE_FROZEN && m->frozen_us == 0) m->frozen_us = now_us;
     *last = report;
@@ -369,7 +378,8 @@ bool controller_plan_is_stuck(const struct controller *c, struct buf *why) {
     const struct migration *m = &c->migration;
     const struct move *move = &c->record.move;
     bool active = move_is_active(move);
-    if (!move_plan_is_active(&c->record.plan) || c->now_us - m->progress_us < STUCK_US) return false;
+    int64_t limit_us = move->state == MOVE_COPY && postponement(m) ? POSTPONED_US : STUCK_US;
+    if (!move_plan_is_active(&c->record.plan) || c->now_us - m->progress_us < limit_us) return false;
     if (!active && m->next_step == NULL) {
         buf_append_str(why, "the sentinels cannot record its end");
         return true;

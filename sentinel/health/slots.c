@@ -23,7 +23,7 @@ void check_plan(const struct health *h, struct findings *out) {
         bool unserved = h->record->move.state == MOVE_MOVED &&
                         controller_move_evidence(h->controller)->target.phase == PHASE_COPYING;
         findings_add(out, unserved ? FINDING_NOT_SERVING : FINDING_PROBLEM, NULL,
-                     "The slot migration has made no progress for 30 seconds: %s.", buf_cstr(&why));
+                     "The slot migration makes no progress: %s.", buf_cstr(&why));
         findings_fix(out,
                      "Start the servers that are down, or run 'torc-ctl cancel'. Add --force if one of the "
                      "two groups is gone for good.");
