@@ -104,6 +104,7 @@ static void bind_commands(struct server *s) {
     exec_bind(s->exec, failover_bindings, &s->repl.failover);
     exec_bind(s->exec, guard_bindings, &s->guard);
     exec_bind(s->exec, migration_bindings, &s->migration);
+    exec_bind(s->exec, guard_plan_bindings, &s->guard);
     exec_bind(s->exec, shared_bindings, &s->shared);
     exec_bind(s->exec, dump_bindings, &s->persist);
     exec_bind(s->exec, persist_bindings, &s->persist);

@@ -48,6 +48,7 @@ static void on_dismissal(struct io_timer *timer) {
 
 static void session_gone(void *owner, struct session *s) {
     struct guard *g = owner;
+    if (g->plan_waiter.session == s) plan_commands_forget(g);
     for (unsigned i = 0; i < g->waiter_count;)
         if (g->waiters[i].session == s)
             g->waiters[i] = g->waiters[--g->waiter_count];
@@ -82,6 +83,7 @@ static void on_stored(void *owner, const char *error) {
     if (g->store.now.promise.counter) guard_update_voters(g);
     g->parts.repl->membership.epoch = guard_min_epoch(g);
     answer_waiters(g, error);
+    plan_commands_check(g);
 }
 
 /* --- turns --- */
@@ -268,6 +270,7 @@ void guard_mark_clean_shutdown(struct guard *g) {
 
 bool guard_stop(struct guard *g) {
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->dismissal);
+    plan_commands_forget(g);
     bool silent = announcer_stop(&g->announcer);
     return heartbeat_stop(&g->heartbeat) && silent && !g->store.busy;
 }

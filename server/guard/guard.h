@@ -58,6 +58,17 @@ struct guard_waiter {
     void (*answer)(struct guard *g, struct session *s);
 };
 
+/* A command that waits until the sentinels have started or cancelled a plan of slot moves (plan_commands.c).
+ */
+struct plan_waiter {
+    struct session *session; /* borrowed; NULL: no command waits */
+    struct io_timer timer;
+    char plan[PLAN_ID_LEN + 1],
+        previous[PLAN_ID_LEN + 1]; /* the plan to start, and the record's at that time */
+    bool cancels, like_redis;
+    unsigned count; /* of such commands so far; it makes the ids unique */
+};
+
 /* The lowest number of replicas that this server's configuration promises for a write (promised.c). */
 struct guard_promised {
     unsigned replicas;
@@ -82,6 +93,7 @@ struct guard {
     struct guard_store store;
     struct guard_waiter *waiters; /* owned */
     unsigned waiter_count;
+    struct plan_waiter plan_waiter;
     struct record record; /* the record in force: always one that is on the disk */
     /* This server's group in `record`. Invariant: it is not NULL in a managed state. */
     const struct record_group *group;
@@ -183,5 +195,7 @@ void guard_register_info(struct guard *g, struct info_registry *registry);
 
 /* The GUARD subcommands. Their module is the guard. */
 extern const struct command_binding guard_bindings[];
+/* CLUSTER MIGRATESLOTS, CLUSTER MIGRATION and related subcommands, with the same module. */
+extern const struct command_binding guard_plan_bindings[];
 
 #endif

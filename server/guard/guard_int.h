@@ -49,6 +49,11 @@ const char *guard_check_replica(void *guard, const char *member, const struct ge
 /* Lets a restarted replica link once the sentinels have confirmed its record. */
 void guard_poll_confirmation(struct guard *g);
 
+/* --- plan_commands.c --- */
+/* Answers the waiting command if the record now shows its result. */
+void plan_commands_check(struct guard *g);
+void plan_commands_forget(struct guard *g); /* drops it without a reply */
+
 /* --- lease_check.c --- */
 int64_t guard_lease_ms(const struct guard *g); /* time left on the lease; -1: it never expires */
 /* The server has lost its role while replies were withheld: they become UNCONFIRMED errors. */

@@ -50,6 +50,15 @@ CLUSTER BUMPEPOCH 2
   route       refused
   reply       simple
 
+CLUSTER CANCELSLOTMIGRATIONS 2
+  status      built
+  summary     Cancel the slot migration in which this shard takes part
+  since       9.0.0
+  flags       admin noscript stale no_async_loading no_multi
+  complexity  O(1)
+  route       refused
+  reply       simple "OK"
+
 CLUSTER COUNT-FAILURE-REPORTS 3
   status      built
   summary     How many nodes say that a node is down
@@ -188,6 +197,15 @@ CLUSTER GETKEYSINSLOT 4
     count integer
   reply       array of bulk
 
+CLUSTER GETSLOTMIGRATIONS 2
+  status      built
+  summary     This shard's part in the latest slot migration
+  since       9.0.0
+  flags       admin stale no_async_loading
+  complexity  O(N) where N is the number of slot ranges in the migration
+  route       refused
+  reply       array of map of bulk -> (bulk | int)
+
 CLUSTER HELP 2
   status      built
   summary     The subcommands of CLUSTER
@@ -241,6 +259,42 @@ CLUSTER MEET -4
     port integer
     cluster-bus-port? integer since=4.0.0
   reply       simple "OK"
+
+CLUSTER MIGRATESLOTS -4
+  status      built
+  summary     Move slots with their keys from this shard to others
+  since       9.0.0
+  flags       admin noscript stale no_async_loading no_multi
+  complexity  O(N) where N is the number of slots; the keys move in the background
+  route       refused
+  args
+    migration+ block
+      slotsrange token SLOTSRANGE
+      range+ block
+        start-slot integer
+        end-slot integer
+      node-id string NODE
+  reply       simple "OK"
+
+CLUSTER MIGRATION -4
+  status      built
+  summary     Move slots with their keys to this shard, or show or cancel such a migration
+  since       8.4.0
+  flags       admin noscript stale no_async_loading no_multi
+  complexity  O(N) where N is the number of slots; the keys move in the background
+  route       refused
+  args
+    action oneof
+      import+ block IMPORT
+        start-slot integer
+        end-slot integer
+      cancel oneof CANCEL
+        task-id string ID
+        all token ALL
+      status oneof STATUS
+        task-id string ID
+        all token ALL
+  reply       bulk | int 0..1 | array of map of bulk -> (bulk | int)
 
 CLUSTER MYID 2
   status      built
@@ -411,6 +465,17 @@ CLUSTER SLOTS 2
   deprecated  7.0.0 `CLUSTER SHARDS`
   route       refused
   reply       array of array of any
+
+CLUSTER SYNCSLOTS -3
+  status      built
+  summary     Refused: it is the migration protocol between nodes of Redis or Valkey
+  since       8.4.0
+  flags       admin stale no_async_loading
+  complexity  O(1)
+  route       refused
+  args
+    argument+ string
+  reply       simple "OK"
 
 CLUSTERSCAN -2
   status      built
