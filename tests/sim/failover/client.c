@@ -35,6 +35,13 @@ void client_target_sentinel(struct client *c, int sentinel) {
     c->peer = PEER_SENTINEL;
 }
 
+bool client_outcome_is_unknown(struct slice error) {
+    static const char *const phrases[] = {"UNCONFIRMED", "may have happened"};
+    for (int i = 0; i < 2; i++)
+        if (memmem(error.ptr, error.len, phrases[i], strlen(phrases[i]))) return true;
+    return false;
+}
+
 /* --- the stream --- */
 
 static struct client *client_of(struct io_stream *s) {

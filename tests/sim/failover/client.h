@@ -43,6 +43,9 @@ void client_target_server(struct client *c, int server);
 void client_target_proxy(struct client *c);
 void client_target_sentinel(struct client *c, int sentinel);
 
+/* Whether this error leaves open if the command ran. Any other means that it did not. */
+bool client_outcome_is_unknown(struct slice error);
+
 /* Runs at the end of each turn of the clients' event loop. */
 void clients_turn(struct world *w);
 /* Closes all clients and frees their buffers. */

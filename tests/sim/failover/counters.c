@@ -161,18 +161,11 @@ static void check_increment(struct writer *writer, int64_t value) {
     counter->acknowledged = count;
 }
 
-static bool outcome_is_unknown(struct slice error) {
-    static const char *const phrases[] = {"UNCONFIRMED", "may have happened"};
-    for (int i = 0; i < 2; i++)
-        if (memmem(error.ptr, error.len, phrases[i], strlen(phrases[i]))) return true;
-    return false;
-}
-
 static void writer_on_reply(struct client *c, const struct resp_token *reply) {
     struct writer *writer = writer_of(c);
     struct world *w = c->world;
     if (reply->type == '-') {
-        if (outcome_is_unknown(reply->text)) current_counter(writer)->unknown++;
+        if (client_outcome_is_unknown(reply->text)) current_counter(writer)->unknown++;
         if (writer->server != VIA_PROXY) client_disconnect(c); /* to try the shard's next server */
         return;
     }

@@ -34,7 +34,7 @@ static void assert_replaced_within(struct world *w, int primary, int64_t gap_max
 }
 
 static void a_dead_primary_is_replaced(void **state) {
-    struct world *w = world_create(1, (struct world_config){LEASES_ONLY, 1, false});
+    struct world *w = world_create(1, (struct world_config){LEASES_ONLY, 1, false, false});
     int primary = world_primary(w, 0);
     assert_string_equal(w->failure, "");
     world_stop_server(w, primary, END_KILLED);
@@ -44,7 +44,7 @@ static void a_dead_primary_is_replaced(void **state) {
 
 /* Its heartbeats still arrive at first, but it receives packets only from clients. */
 static void a_primary_that_receives_nothing_is_replaced(void **state) {
-    struct world *w = world_create(1, (struct world_config){LEASES_ONLY, 1, false});
+    struct world *w = world_create(1, (struct world_config){LEASES_ONLY, 1, false, false});
     int primary = world_primary(w, 0);
     assert_string_equal(w->failure, "");
     for (unsigned host = 1; host <= w->host_count; host++)
@@ -75,16 +75,29 @@ static void any_layout(uint64_t seed, int safeguards, struct world_result *resul
 }
 
 static void one_group(uint64_t seed, int safeguards, struct world_result *result) {
-    run_random_faults(seed, (struct world_config){(enum safeguards)safeguards, 1, false}, result);
+    run_random_faults(seed, (struct world_config){(enum safeguards)safeguards, 1, false, false}, result);
 }
 
 static void two_shards(uint64_t seed, int safeguards, struct world_result *result) {
-    run_random_faults(seed, (struct world_config){(enum safeguards)safeguards, 2, true}, result);
+    run_random_faults(seed, (struct world_config){(enum safeguards)safeguards, 2, true, false}, result);
+}
+
+static void moving_slots(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world_config config = {(enum safeguards)safeguards, seed % 5 ? 2 : 3, true, true};
+    struct world *w = world_create(seed, config);
+    faults_inject(w, FAULTS);
+    world_recover(w);
+    world_destroy(w, result->failure);
+}
+
+/* The seed picks the safeguards. */
+static void any_moving_slots(uint64_t seed, int unused, struct world_result *result) {
+    moving_slots(seed, (int)(seed % 3), result);
 }
 
 static uint64_t trace_of(uint64_t seed) {
     char failure[FAILURE_MAX];
-    struct world *w = world_create(seed, (struct world_config){ACKS_AND_LEASES, 2, true});
+    struct world *w = world_create(seed, (struct world_config){ACKS_AND_LEASES, 2, true, false});
     faults_inject(w, 4);
     uint64_t trace = sim_trace(w->sim);
     world_destroy(w, failure);
@@ -108,6 +121,10 @@ static void random_faults_with_leases_only(void **state) {
 
 static void random_faults_with_acks_only(void **state) {
     seeds_run(any_layout, ACKS_ONLY, SEEDS, NULL);
+}
+
+static void random_faults_while_slots_move(void **state) {
+    seeds_run(any_moving_slots, 0, SEEDS, NULL);
 }
 
 /* --- scenarios --- */
@@ -134,6 +151,7 @@ SCENARIO_TEST(move_during_rebuild, ACKS_AND_LEASES)
 SCENARIO_TEST(shutdown_while_loading, ACKS_AND_LEASES)
 SCENARIO_TEST(emptied_shard, ACKS_AND_LEASES)
 SCENARIO_TEST(isolated_former_owner, ACKS_AND_LEASES)
+SCENARIO_TEST(undisturbed_moves, LEASES_ONLY)
 
 /* --- planted bugs --- */
 
@@ -183,6 +201,7 @@ int main(void) {
         cmocka_unit_test(random_faults_with_acks_and_leases),
         cmocka_unit_test(random_faults_with_leases_only),
         cmocka_unit_test(random_faults_with_acks_only),
+        cmocka_unit_test(random_faults_while_slots_move),
         cmocka_unit_test(restart_during_failover),
         cmocka_unit_test(crash_together),
         cmocka_unit_test(minority),
@@ -199,6 +218,7 @@ int main(void) {
         cmocka_unit_test(shutdown_while_loading),
         cmocka_unit_test(emptied_shard),
         cmocka_unit_test(isolated_former_owner),
+        cmocka_unit_test(undisturbed_moves),
         cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

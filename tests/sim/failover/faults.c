@@ -3,6 +3,7 @@
 #include "tests/sim/failover/losses.h"
 #include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
+#include "tests/sim/failover/plans.h"
 
 #define SYNC_MAX_US 1000000
 
@@ -299,6 +300,36 @@ static void planned_failover(struct world *w, int server) {
     if (s) sim_sentinel_planned_failover(s, world_group_name(world_shard_of(server)));
 }
 
+static bool migrates(const struct world *w, int server) {
+    return w->config.migrations;
+}
+
+static void cancel_plan(struct world *w, int server) {
+    plans_cancel(w);
+}
+
+/* Only the link that carries the copy fails. */
+static void cut_primaries(struct world *w, int server) {
+    for (int shard = 0; shard < w->config.shards; shard++) {
+        int primary = world_primary(w, shard);
+        if (primary >= 0) world_cut_both(w, w->servers[server].host, w->servers[primary].host);
+    }
+}
+
+static void cut_from_replicas(struct world *w, int server) {
+    for (int other = world_next_in_shard(server); other != server; other = world_next_in_shard(other))
+        world_cut_both(w, w->servers[server].host, w->servers[other].host);
+}
+
+static void kill_and_restart_server(struct world *w, int server) {
+    crash_server(w, server, random_below(w, 2) ? END_KILLED : END_POWER);
+    world_start_server(w, server);
+}
+
+static bool reassigns(const struct world *w, int server) {
+    return !w->config.migrations;
+}
+
 static int random_movable_range(struct world *w) {
     return w->config.shards - 1 + random_below(w, SPARE_RANGES + 1);
 }
@@ -350,9 +381,13 @@ static const struct fault {
     {cut_shard_from_sentinels, 2, 2, NULL},
     {heal, 9, 1, NULL},
     {planned_failover, 3, 1, NULL},
-    {move_slots, 12, 2, NULL},
-    {move_slots_from_isolated_shard, 4, 2, NULL},
-    {empty_last_shard, 6, 2, NULL},
+    {move_slots, 12, 2, reassigns},
+    {move_slots_from_isolated_shard, 4, 2, reassigns},
+    {empty_last_shard, 6, 2, reassigns},
+    {cancel_plan, 3, 2, migrates},
+    {cut_primaries, 3, 2, migrates},
+    {cut_from_replicas, 3, 2, migrates},
+    {kill_and_restart_server, 12, 2, migrates},
 };
 
 static const struct fault *choose_fault(struct world *w, int server) {
@@ -373,10 +408,28 @@ static int choose_server(struct world *w) {
     return primary >= 0 && random_below(w, 2) ? primary : server;
 }
 
+/* The steps of a move take milliseconds, so a fault at a random time would seldom meet one. This waits for a
+ * step, and returns a primary that takes part in it. If no move gets that far, the faults so far are in the
+ * way. */
+static int choose_moving_server(struct world *w) {
+    static const enum move_state states[] = {MOVE_COPY, MOVE_COPY, MOVE_MOVED, MOVE_MOVED, MOVE_DROP};
+    enum move_state state = states[random_below(w, 5)];
+    int shard = plans_await(w, state, random_below(w, 2));
+    if (shard < 0) {
+        world_heal(w);
+        for (int i = 0; i < w->server_count; i++)
+            world_pause_server(w, i, false);
+        shard = plans_await(w, state, random_below(w, 2));
+    }
+    world_run(w, random_below(w, state == MOVE_COPY && random_below(w, 2) ? 100000 : 5000));
+    return shard >= 0 && world_primary(w, shard) >= 0 ? world_primary(w, shard) : choose_server(w);
+}
+
 void faults_inject(struct world *w, int count) {
     for (; count && w->failure[0] == 0; count--) {
-        world_run(w, 20000 + random_below(w, random_below(w, 2) ? 200000 : 3000000));
-        int server = choose_server(w);
+        bool aimed = w->config.migrations && random_below(w, 3);
+        if (!aimed) world_run(w, 20000 + random_below(w, random_below(w, 2) ? 200000 : 3000000));
+        int server = aimed ? choose_moving_server(w) : choose_server(w);
         losses_update(w);
         choose_fault(w, server)->inject(w, server);
     }

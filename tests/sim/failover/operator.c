@@ -22,7 +22,7 @@ struct operator_client {
     unsigned confirmed, sent, queued; /* counts of moves, in rising order */
 };
 
-static unsigned first_slot(const struct world *w, int range) {
+unsigned operator_first_slot(const struct world *w, int range) {
     return (unsigned)(SLOTS_COUNT * range / operator_range_count(w));
 }
 
@@ -65,6 +65,13 @@ void operator_move_range(struct world *w, int range, int shard) {
     if (owner_after(op, range, op->queued) != shard) queue_move(op, shard, 1u << range);
 }
 
+void operator_note_owner(struct world *w, int range, int shard) {
+    struct operator_client *op = w->operator_client;
+    must(operator_is_idle(w));
+    operator_move_range(w, range, shard);
+    op->confirmed = op->sent = op->queued;
+}
+
 void operator_empty_last_shard(struct world *w, int shard) {
     struct operator_client *op = w->operator_client;
     int last = w->config.shards - 1;
@@ -104,7 +111,8 @@ static unsigned write_batch(struct client *c) {
     buf_printf(&c->out, "SENTINEL SLOTS %s", world_group_name(shard));
     for (int range = 0; range < operator_range_count(w); range++) {
         if (operator_latest_owner(w, range) != shard) continue;
-        buf_printf(&c->out, "%s%u-%u", separator, first_slot(w, range), first_slot(w, range + 1) - 1);
+        buf_printf(&c->out, "%s%u-%u", separator, operator_first_slot(w, range),
+                   operator_first_slot(w, range + 1) - 1);
         separator = ",";
     }
     world_log(w, "the operator sends %s to sentinel %d", buf_cstr(&c->out), c->port);
@@ -124,7 +132,7 @@ static void find_hash_tag(const struct world *w, int range, char *tag, size_t si
     for (unsigned n = 0;; n++) {
         snprintf(tag, size, "{%u}", n);
         unsigned slot = slots_of_key(slice_of(tag));
-        if (slot >= first_slot(w, range) && slot < first_slot(w, range + 1)) return;
+        if (slot >= operator_first_slot(w, range) && slot < operator_first_slot(w, range + 1)) return;
     }
 }
 

@@ -21,11 +21,14 @@ void operator_destroy(struct world *w);
 static inline int operator_range_count(const struct world *w) {
     return w->config.shards + SPARE_RANGES;
 }
+unsigned operator_first_slot(const struct world *w, int range);
 /* A hash tag, with its braces, whose slot lies in the range. */
 const char *operator_hash_tag(const struct world *w, int range);
 
 /* Gives one movable range to a shard. */
 void operator_move_range(struct world *w, int range, int shard);
+/* A migration has given the slot of the range's hash tag to this shard. Nothing is sent. */
+void operator_note_owner(struct world *w, int range, int shard);
 /* Gives all ranges of the last shard to another one, in one command. */
 void operator_empty_last_shard(struct world *w, int shard);
 void operator_restore_home_ranges(struct world *w);

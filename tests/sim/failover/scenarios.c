@@ -15,7 +15,8 @@ struct group {
 };
 
 static struct group create_group(uint64_t seed, int safeguards) {
-    struct group g = {.w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 1, false})};
+    struct group g = {
+        .w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 1, false, false})};
     g.primary = world_primary(g.w, 0);
     g.first = (g.primary + 1 + (int)(seed % 2)) % SHARD_SERVERS;
     g.second = (g.primary + 2 - (int)(seed % 2)) % SHARD_SERVERS;
@@ -295,7 +296,7 @@ static void run_moves(struct world *w) {
 }
 
 void scenario_emptied_shard(uint64_t seed, int safeguards, struct world_result *result) {
-    struct world *w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 2, true});
+    struct world *w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 2, true, false});
     operator_empty_last_shard(w, 0);
     run_moves(w);
     int primary = world_primary(w, 1);
@@ -310,7 +311,7 @@ void scenario_emptied_shard(uint64_t seed, int safeguards, struct world_result *
 }
 
 void scenario_isolated_former_owner(uint64_t seed, int safeguards, struct world_result *result) {
-    struct world *w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 3, true});
+    struct world *w = world_create(seed, (struct world_config){(enum safeguards)safeguards, 3, true, false});
     const int shard = 2, home_range = shard;
     world_cut_shard_from_sentinels(w, shard);
     operator_move_range(w, home_range, 0);
@@ -319,5 +320,18 @@ void scenario_isolated_former_owner(uint64_t seed, int safeguards, struct world_
     run_moves(w);
     world_heal(w);
     world_run(w, 1000000);
+    finish(w, result);
+}
+
+/* --- slots that move with their keys --- */
+
+static struct world *create_moving(uint64_t seed, int safeguards) {
+    return world_create(seed, (struct world_config){(enum safeguards)safeguards, 2, true, true});
+}
+
+void scenario_undisturbed_moves(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_moving(seed, safeguards);
+    w->no_crashes = w->no_errors = true;
+    world_run(w, 3000000);
     finish(w, result);
 }

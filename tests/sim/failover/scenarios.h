@@ -44,5 +44,7 @@ void scenario_wiped_machine(uint64_t seed, int safeguards, struct world_result *
 void scenario_move_during_rebuild(uint64_t seed, int safeguards, struct world_result *result);
 /* A replica is shut down while it loads its AOF. */
 void scenario_shutdown_while_loading(uint64_t seed, int safeguards, struct world_result *result);
+/* Slots move with their keys, without any fault. No write is lost, and the proxy returns no error. */
+void scenario_undisturbed_moves(uint64_t seed, int safeguards, struct world_result *result);
 
 #endif

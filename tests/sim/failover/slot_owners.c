@@ -3,6 +3,7 @@
 #include "common/base/mem.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/operator.h"
+#include "tests/sim/failover/plans.h"
 #include <stdio.h>
 
 #define PAUSE_US  60000
@@ -74,6 +75,7 @@ static bool is_correct(const struct probe *p, int range, const struct resp_token
 static void on_reply(struct client *c, const struct resp_token *reply) {
     struct probe *p = probe_of(c);
     int range = operator_range_count(c->world) - 1 - (int)c->pending;
+    if (c->world->config.migrations) plans_note_owners(c->world);
     /* A reply through the proxy does not tell which shard took the write. */
     if (reply->type == '+' && p->server != VIA_PROXY) check_acknowledgement(p, range);
     p->correct_replies = is_correct(p, range, reply) ? p->correct_replies + 1 : 0;

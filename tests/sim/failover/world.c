@@ -8,6 +8,7 @@
 #include "tests/sim/failover/health.h"
 #include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
+#include "tests/sim/failover/plans.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/slot_owners.h"
 #include <stdio.h>
@@ -18,11 +19,12 @@
 #define POLL_US      50000
 
 static const struct checker *const checkers[] = {&counters_checker, &slot_owners_checker, &health_checker,
-                                                 &neighbor_checker, NULL};
+                                                 &neighbor_checker, &plans_checker,       NULL};
 
 #define FOR_EACH_CHECKER(it, w)                                                                              \
     for (const struct checker *const *it = checkers; *it; it++)                                              \
-        if ((w)->config.cluster || !(*it)->needs_cluster)
+        if (((w)->config.cluster || !(*it)->needs_cluster) &&                                                \
+            ((w)->config.migrations || !(*it)->needs_migrations))
 
 void world_fail(struct world *w, const char *fmt, ...) {
     va_list args;
@@ -357,6 +359,7 @@ struct world *world_create(uint64_t seed, struct world_config config) {
     }
     const char *missing = bootstrap(w);
     if (missing) world_fail(w, "at the start, %s", missing);
+    if (config.migrations) plans_begin(w);
     w->longest_gap_us = 0;
     return w;
 }
@@ -377,9 +380,16 @@ void world_recover(struct world *w) {
         world_pause_server(w, i, false);
     if (w->config.cluster) operator_restore_home_ranges(w);
     /* A rebuilt record lacks the changes that no server had stored yet. */
-    if (w->config.cluster && w->register_lost) operator_repeat_assignment(w);
+    if (w->config.migrations)
+        plans_end(w);
+    else if (w->config.cluster && w->register_lost)
+        operator_repeat_assignment(w);
     const char *missing = wait_for_service(w);
     if (missing == NULL) missing = wait_for(w, missing_replica, RECOVERY_US);
+    if (missing == NULL && w->config.migrations) {
+        plans_run_one(w);
+        missing = wait_for_service(w);
+    }
     for (int i = 0; i < w->server_count; i++)
         log_server_state(w, &w->servers[i]);
     if (missing) world_fail(w, "after all faults have ended, %s", missing);

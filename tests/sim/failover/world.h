@@ -32,8 +32,9 @@ enum safeguards {
 
 struct world_config {
     enum safeguards safeguards;
-    int shards;   /* 1 to SHARDS_MAX */
-    bool cluster; /* servers have cluster-enabled; required for more than one shard */
+    int shards;      /* 1 to SHARDS_MAX */
+    bool cluster;    /* servers have cluster-enabled; required for more than one shard */
+    bool migrations; /* slots move with their keys (plans.h), instead of being reassigned */
 };
 
 /* A disk that completes its pending work only at random intervals. It recovers when its process ends. */
@@ -69,6 +70,7 @@ struct world {
     bool leases;                  /* primary-needs-lease */
     bool fsync_always;            /* otherwise everysec */
     bool no_crashes;              /* set by a scenario: no write may be lost, even without acks */
+    bool no_errors;               /* set by a scenario: the proxy must answer every write of a moving slot */
     unsigned crashes[SHARDS_MAX]; /* of servers, since the world began */
     bool register_lost;           /* most sentinels have lost their folders at some time */
     /* What the deployment has not made up for yet (losses.h). */
@@ -84,6 +86,7 @@ struct world {
     struct operator_client *operator_client; /* owned; NULL without cluster mode */
     struct counters *counters;               /* owned */
     struct slot_owners *slot_owners;         /* owned; NULL without cluster mode */
+    struct plans *plans;                     /* owned; NULL without migrations */
     struct health *health;                   /* owned */
     struct neighbor *neighbor;               /* owned; NULL until it is needed */
 

@@ -1,0 +1,29 @@
+/* Slots move with their keys while clients write. In a world with `migrations`, this file is both the
+ * operator who keeps the sentinels busy with plans, and the checker of the keys that move.
+ *
+ *      planner ─► SENTINEL MIGRATE START or CANCEL ─► slots of the spare ranges (operator.h) go to another shard
+ *      writers ─► INCR, HINCRBY, ZINCRBY on keys all over the spare ranges ─► the proxy, or the owner
+ *
+ * No acknowledged increment is lost where acks promise so, and none runs twice. After the recovery the
+ * running plan must end, and one more must succeed. Then each key is on all servers of its owner, with all
+ * its elements, and on no other server. slot_owners.h checks that no slot has two owners meanwhile. */
+#ifndef TORC_TESTS_SIM_FAILOVER_PLANS_H
+#define TORC_TESTS_SIM_FAILOVER_PLANS_H
+
+#include "tests/sim/failover/checker.h"
+
+extern const struct checker plans_checker;
+
+/* The planner starts one plan after another, none, or a last one that must succeed. */
+void plans_begin(struct world *w);
+void plans_end(struct world *w);
+void plans_run_one(struct world *w);
+/* Tells the operator of the owners that moves have given to its ranges. */
+void plans_note_owners(struct world *w);
+/* Makes the planner send SENTINEL MIGRATE CANCEL next. */
+void plans_cancel(struct world *w);
+/* Runs until some sentinel's move has just entered `state`, or for a few seconds if none does. Returns the
+ * shard of the move's source or target, or -1. */
+int plans_await(struct world *w, enum move_state state, bool source);
+
+#endif
