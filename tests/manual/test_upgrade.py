@@ -3,6 +3,7 @@ import os
 import pathlib
 
 import pytest
+import redis
 
 from lib import ROOT, Counters, Deployment, Operator, page_blocks, wait_until
 
@@ -165,3 +166,24 @@ def test_each_release_reads_the_files_of_the_other(sandbox, released, appendonly
         assert server.stop() == 0
         server.program = str(programs / "torc-server")
         assert contents(server.start()) == before
+
+
+def test_slots_do_not_move_beside_the_last_release(sandbox, released):
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, use_ctl=True, tolerant=True, server_options=["--cluster-enabled", "yes"])
+    old_server, old_sentinel = deployment.servers[1], deployment.sentinels[2]
+    old_server.program, old_sentinel.program = released / "torc-server", released / "torc-sentinel"
+    deployment.start(replicate=False)
+
+    def refusal():
+        """Right after their start, the sentinels may accept a plan and then end it."""
+        try:
+            deployment.sentinels[0].run("SENTINEL", "MIGRATE", "START", "MOVE", "two", "0-99")
+        except redis.ResponseError as error:
+            return str(error)
+        return ""
+
+    wait_until(lambda: f"the sentinel {old_sentinel.address} runs a release" in refusal(), "the old sentinel is named")
+    old_sentinel.program = sandbox.program("torc-sentinel")
+    old_sentinel.restart()
+    wait_until(lambda: f"{old_server.address} of group 'two' runs a release" in refusal(), "the old server is named")
+    assert "\nmove " not in deployment.record().text
