@@ -56,6 +56,7 @@ def one_slot_commands_say_crossslot(world):
         r.execute_command("PFMERGE", "empty:" + name)
         equal(r.exists("empty:" + name), 1)
     refused("CROSSSLOT", r.execute_command, "MSETNX", "a", 1, "b", 2)
+    refused("CROSSSLOT", r.execute_command, "MSETEX", 2, "a", 1, "b", 2, "NX")
     r.sadd("{t}a", 1, 2)
     r.sadd("{t}b", 2, 3)
     equal(r.sunion("{t}a", "{t}b"), {b"1", b"2", b"3"})
