@@ -113,9 +113,9 @@ static void change_deadlines(struct call *call, struct key_ref *ref, const struc
         if (answer == ANSWER_VALUE) hash_reply_field(call, key_entry(ref), field);
         enum outcome outcome = change_one(call, ref, r, field);
         if (answer == ANSWER_OUTCOME) resp_int(call->reply, outcome);
-        if (outcome <= UNMET) continue;
-        record_word(&record, field);
-        unit_subkey(&call->keyspace->unit, field);
+        if (outcome > UNMET) record_word(&record, field);
+        /* HSETEX names the same fields in both of its events, repeated ones too. */
+        if (outcome > UNMET || answer == ANSWER_NOTHING) unit_subkey(&call->keyspace->unit, field);
     }
 
     size_t changed = record_close(&record, call);
