@@ -82,7 +82,7 @@ def pytest_files() -> list[Step]:
 
 BUILD_PROGRAMS = build("programs", "debug", "programs")
 BUILD_DEBUG = build("debug", "debug", "unit-programs sim-programs")
-BUILD_RELEASE = build("release", "release", "programs")
+BUILD_RELEASE = build("release", "release", "programs build/release/differential")
 BUILD_ASAN = build("asan", "asan", "unit-programs sim-programs programs")
 BUILD_FUZZ = build("fuzz", "fuzz", "fuzz-programs", tool="clang")
 BUILD_RELEASED = computes("build-released", "utils/build-released", cores=CORES)

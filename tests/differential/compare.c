@@ -1,5 +1,6 @@
 /* Comparing replies. Errors always agree word for word; the rest as the rule says. */
 #include "tests/differential/compare.h"
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
@@ -312,7 +313,7 @@ static bool counts_differently(struct slice name, struct stream_id deleted, cons
 
 /* Times of the last minute may differ, and idle times: the third of four in an entry of XPENDING, or behind
  * their name. Redis 7.0 knows nothing of a consumer's last success. */
-static bool agree_stream(struct replies now, const struct replies *before) {
+static bool agree_stream(const struct rule *rule, struct replies now, const struct replies *before) {
     static const struct slice own[] = {SLICE("active-time"), SLICE("inactive")};
     static const struct slice loose[] = {SLICE("idle"), SLICE("seen-time")};
     const char *at = now.torc.ptr, *end = at + now.torc.len;
@@ -325,10 +326,14 @@ static bool agree_stream(struct replies now, const struct replies *before) {
         if (!resp_token_next(&at, end, &a)) return false;
         if (a.type == '$' && one_of(a.text, own, 2, 1)) {
             if (!resp_value_skip(&at, end)) return false;
+            const char *behind = redis_at;
+            if (resp_token_next(&behind, redis_end, &b) && b.type == '$' && slice_eq(b.text, a.text) &&
+                resp_value_skip(&behind, redis_end))
+                redis_at = behind;
             continue;
         }
         if (!resp_token_next(&redis_at, redis_end, &b)) return false;
-        if (counts_differently(name, deleted, &a, &b)) {
+        if (counts_differently(name, deleted, &a, &b) || (rule->ignores_lag && slice_is(name, "lag"))) {
             name = a.text;
             continue;
         }
@@ -367,6 +372,32 @@ bool field_times_valid(const struct step *step, struct slice reply, const struct
     return valid;
 }
 
+/* The same for a reference that has these commands: each server counts by its own clock. */
+static bool agree_field_times(const struct rule *rule, struct replies now) {
+    const char *at = now.torc.ptr, *end = at + now.torc.len;
+    const char *redis_at = now.redis.ptr, *redis_end = redis_at + now.redis.len;
+    bool ms = rule->spec->name[1] == 'p', absolute = strstr(rule->spec->name, "time") != NULL;
+    while (at < end && redis_at < redis_end) {
+        struct resp_token a, b;
+        if (!resp_token_next(&at, end, &a) || !resp_token_next(&redis_at, redis_end, &b) || a.type != b.type)
+            return false;
+        bool exact =
+            a.type != ':' || a.count < 0 || b.count < 0 || (ms && absolute && a.count > 4100000000000);
+        if (llabs(a.count - b.count) > (exact ? 0 : ms ? 60000 : 60)) return false;
+    }
+    return at == end && redis_at == redis_end;
+}
+
+/* XREADGROUP CLAIM: the same tokens in any order, but for each entry's idle time, which is the first of its
+ * two integers. Sums of hashes are compared. */
+static uint64_t sum_of_claimed(struct slice reply) {
+    uint64_t sum = 0, integers = 0;
+    struct resp_token t;
+    for (const char *at = reply.ptr, *begin = at; resp_token_next(&at, reply.ptr + reply.len, &t); begin = at)
+        if (t.type != ':' || integers++ % 2) sum += XXH3_64bits(begin, (size_t)(at - begin));
+    return sum;
+}
+
 /* The step before asked for a TYPE, which was a string (of OBJECT IDLETIME). */
 static bool is_string_type(const struct step *before_step, const struct replies *before) {
     return before && slice_is(before_step->argv[0], "type") && slice_eq(before->torc, SLICE("+string\r\n"));
@@ -376,6 +407,8 @@ bool replies_agree(const struct rule *rule, const struct step *step, struct repl
                    const struct step *before_step, const struct replies *before) {
     if (reply_is_error(now.torc) || reply_is_error(now.redis)) return slice_eq(now.torc, now.redis);
     if (rule->doubles && replies_agree_but_doubles(now.torc, now.redis)) return true;
+    if (slice_is(step->argc ? step->argv[0] : SLICE(""), "xreadgroup") && step_has(step, "claim"))
+        return sum_of_claimed(now.torc) == sum_of_claimed(now.redis);
     switch (rule->compare) {
     case COMPARE_EXACT: return slice_eq(now.torc, now.redis);
     case COMPARE_UNORDERED: return replies_agree_unordered(now.torc, now.redis, rule->pairs);
@@ -392,8 +425,9 @@ bool replies_agree(const struct rule *rule, const struct step *step, struct repl
     case COMPARE_SEARCH: return agree_search(step, now);
     case COMPARE_SORT: return agree_sort(step, now);
     case COMPARE_STREAM:
-        return agree_stream(now, before_step && slice_is(before_step->argv[0], "xinfo") ? before : NULL);
-    case COMPARE_FIELD_TIMES: /* the reference knows none of them: duel.c asks field_times_valid */
+        return agree_stream(rule, now,
+                            before_step && slice_is(before_step->argv[0], "xinfo") ? before : NULL);
+    case COMPARE_FIELD_TIMES: return agree_field_times(rule, now);
     case COMPARE_SCHEMA: return true;
     }
     return false;

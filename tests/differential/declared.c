@@ -1,4 +1,4 @@
-/* tests/differences.tsv: a line is COMMAND, REASON, ISSUE, ID, PROBE, TORC, REDIS between tabs.
+/* tests/differences.tsv: a line is COMMAND, REASON, ID, PROBE, TORC, REDIS, REFERENCES between tabs.
  *
  * A difference between two replies to COMMAND is accepted when Torc's matches the glob TORC and the
  * reference's matches REDIS. PROBE is sent at the start of every run (commands between " ; ", the last of
@@ -28,7 +28,17 @@ static char *read_file(const char *path) {
     return copy;
 }
 
-bool declared_load(struct declared_list *list, const char *path) {
+/* The set that names between spaces mean; 0 if one is unknown. */
+static unsigned dialects_named(char *names) {
+    unsigned dialects = 0;
+    for (char *name; (name = strsep(&names, " "));) {
+        if (dialect_named(name) == DIALECT_NONE) return 0;
+        dialects |= dialect_named(name);
+    }
+    return dialects;
+}
+
+bool declared_load(struct declared_list *list, const char *path, enum dialect dialect) {
     *list = (struct declared_list){.text = read_file(path)};
     if (!list->text) return false;
     unsigned number = 0;
@@ -43,12 +53,15 @@ bool declared_load(struct declared_list *list, const char *path) {
         char **fields[] = {&d->command, &d->reason, &d->id, &d->probe, &d->torc, &d->redis};
         for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
             *fields[i] = strsep(&line, "\t");
-        bool clear = d->redis && !line && *d->command && *d->reason && *d->id && *d->probe;
+        unsigned dialects = dialects_named(strsep(&line, "\t"));
+        bool clear = dialects && !line && *d->command && *d->reason && *d->id && *d->probe;
         if (clear) clear = command_lookup_full(d->command, strlen(d->command)) != NULL;
         if (!clear) {
-            fprintf(stderr, "%s:%u: needs a known command, reason, id, probe, torc, redis\n", path, number);
+            fprintf(stderr, "%s:%u: needs a known command, reason, id, probe, torc, redis, references\n",
+                    path, number);
             return false;
         }
+        if (!(dialects & dialect)) list->count--;
     }
     return true;
 }

@@ -3,6 +3,7 @@
 #define TORC_DIFFERENTIAL_DECLARED_H
 
 #include "tests/differential/compare.h"
+#include "tests/differential/dialect.h"
 
 /* One line of the file. Patterns are globs over the reply as it is printed, without the quotes. */
 struct declared {
@@ -18,8 +19,8 @@ struct declared_list {
 
 #define SET_LISTPACKS "set-listpacks"
 
-/* False, with a message on stderr, when a line makes no sense. */
-bool declared_load(struct declared_list *list, const char *path);
+/* Keeps the lines for this reference. False, with a message on stderr, when a line makes no sense. */
+bool declared_load(struct declared_list *list, const char *path, enum dialect dialect);
 void declared_deinit(struct declared_list *list);
 /* The line that covers this difference; NULL: none does. `command` is the spec's full name. */
 struct declared *declared_match(struct declared_list *list, const char *command, struct replies replies);

@@ -1,4 +1,4 @@
-/* The differential test: the same commands to Torc and to Debian's redis-server, the same replies from both.
+/* The differential test: the same commands to Torc and to a reference server, the same replies from both.
  *
  *      for each round:  seed ──► generator ──► duel ──► (a difference: shrink, print, fail)
  *                                   │            │
@@ -7,6 +7,7 @@
  * Ends in "N passed, N failed": a round, a probe of a declared difference, a raw exchange, and the question
  * whether every built command was called, each count as one test.
  */
+#include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "tests/differential/duel.h"
 #include "tests/differential/edges.h"
@@ -25,10 +26,13 @@
 struct options {
     unsigned long commands;
     unsigned seconds, failures; /* stops at either */
+    unsigned shrink_seconds;
     uint64_t seed;
     bool soak;         /* seeds of the moment, until the time is over */
-    bool scripts_only; /* nothing else is compared, so the reference may be newer than 7.0 */
+    bool scripts_only; /* nothing else is compared */
+    bool print;        /* no servers: the writes of one round go to standard output */
     const char *server, *redis, *differences, *favour;
+    const char *without; /* --print leaves out commands with one of these words, which spaces separate */
 };
 
 static double seconds_now(void) {
@@ -37,14 +41,14 @@ static double seconds_now(void) {
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
-static void print_failure(struct duel *d, const struct trace *trace, uint64_t seed) {
+static void print_failure(struct duel *d, const struct trace *trace, uint64_t seed, unsigned shrink_seconds) {
     struct buf text = {0};
     struct trace small = {0};
     fprintf(stderr, "\nFAILED  seed %llu, step %zu: %s\n", (unsigned long long)seed, d->failed_step,
             buf_cstr(&d->report));
     if (!peer_running(&d->torc)) peer_show_log(&d->torc);
     size_t failed_step = d->failed_step;
-    if (shrink(d, trace, &small, SHRINK_SECONDS)) {
+    if (shrink(d, trace, &small, shrink_seconds)) {
         buf_printf(&text, "%zu steps show it ([session]; odd ones speak RESP3):\n", small.count);
         for (size_t i = 0; i < small.count; i++) {
             step_print(&small.steps[i], &text);
@@ -70,8 +74,8 @@ static void print_failure(struct duel *d, const struct trace *trace, uint64_t se
 }
 
 /* One round; true if nothing differed. */
-static bool play_round(struct duel *d, struct generator *g, uint64_t seed, unsigned long steps,
-                       double until) {
+static bool play_round(struct duel *d, struct generator *g, uint64_t seed, unsigned long steps, double until,
+                       unsigned shrink_seconds) {
     struct trace *trace = g->trace;
     if (!duel_reset(d)) {
         fprintf(stderr, "FAILED  the servers cannot be set up\n");
@@ -100,7 +104,7 @@ static bool play_round(struct duel *d, struct generator *g, uint64_t seed, unsig
         done = end;
     }
     if (!d->failed) return true;
-    print_failure(d, trace, seed);
+    print_failure(d, trace, seed, shrink_seconds);
     d->failed = false; /* for the next round */
     return false;
 }
@@ -160,6 +164,18 @@ static bool all_exercised(const struct duel *d, bool same_program) {
     return all;
 }
 
+/* The same for the commands that a newer reference is asked about. */
+static bool pool_exercised(const struct duel *d, const struct generator *g) {
+    bool all = true;
+    for (size_t i = 0; i < g->pool_count; i++) {
+        if (d->exercised[g->pool[i]->id] || rule_of(g->pool[i])->reason) continue;
+        fprintf(stderr, "FAILED  %s was never called with success\n", g->pool[i]->name);
+        all = false;
+    }
+    printf("%zu commands were compared\n", g->pool_count);
+    return all;
+}
+
 static bool read_options(struct options *o, int argc, char **argv) {
     for (int i = 1; i < argc; i++) {
         const char *name = argv[i], *value = i + 1 < argc ? argv[i + 1] : NULL;
@@ -171,6 +187,10 @@ static bool read_options(struct options *o, int argc, char **argv) {
             o->scripts_only = true;
             continue;
         }
+        if (strcmp(name, "--print") == 0) {
+            o->print = true;
+            continue;
+        }
         if (!value) return false;
         i++;
         if (strcmp(name, "--commands") == 0)
@@ -179,8 +199,12 @@ static bool read_options(struct options *o, int argc, char **argv) {
             o->seconds = (unsigned)strtoul(value, NULL, 10);
         else if (strcmp(name, "--failures") == 0)
             o->failures = (unsigned)strtoul(value, NULL, 10);
+        else if (strcmp(name, "--shrink-seconds") == 0)
+            o->shrink_seconds = (unsigned)strtoul(value, NULL, 10);
         else if (strcmp(name, "--seed") == 0)
             o->seed = strtoull(value, NULL, 10);
+        else if (strcmp(name, "--without") == 0)
+            o->without = value;
         else if (strcmp(name, "--favour") == 0)
             o->favour = value;
         else if (strcmp(name, "--server") == 0)
@@ -192,16 +216,51 @@ static bool read_options(struct options *o, int argc, char **argv) {
         else
             return false;
     }
-    return o->server && o->redis && o->differences;
+    return o->print || (o->server && o->redis && o->differences);
+}
+
+static bool has_one_of(const struct step *step, const char *words) {
+    for (size_t len; words && *words; words += len + (words[len] == ' ')) {
+        len = strcspn(words, " ");
+        for (int i = 0; i < step->argc; i++)
+            if (step->argv[i].len == len && strncasecmp(step->argv[i].ptr, words, len) == 0) return true;
+    }
+    return false;
+}
+
+/* One round of commands that change data, as RESP for a single connection. */
+static int print_writes(struct generator *g, const struct options *o) {
+    static int8_t arities[CMD_COUNT];
+    for (unsigned id = 0; id < CMD_COUNT; id++)
+        arities[id] = (int8_t)command_by_id(id)->arity;
+    struct trace trace = {0};
+    struct buf out = {0};
+    generator_init(g, &trace, arities, o->favour, SCOPE_WRITES, DIALECT_NONE);
+    generator_begin(g, o->seed);
+    while (trace.count < o->commands)
+        generator_block(g);
+    generator_end(g);
+    for (size_t i = 0; i < trace.count; i++)
+        if (trace.steps[i].kind == STEP_COMMAND && !has_one_of(&trace.steps[i], o->without))
+            step_encode(&trace.steps[i], &out);
+    bool written = fwrite(out.ptr, 1, out.len, stdout) == out.len && fflush(stdout) == 0;
+    buf_deinit(&out);
+    generator_deinit(g);
+    trace_deinit(&trace);
+    return written ? 0 : 1;
 }
 
 int main(int argc, char **argv) {
-    struct options o = {
-        .commands = COMMANDS_USUAL, .seconds = SECONDS_USUAL, .seed = 1, .failures = FAILURES_USUAL};
+    struct options o = {.commands = COMMANDS_USUAL,
+                        .seconds = SECONDS_USUAL,
+                        .seed = 1,
+                        .failures = FAILURES_USUAL,
+                        .shrink_seconds = SHRINK_SECONDS};
     if (!read_options(&o, argc, argv)) {
         fprintf(stderr,
                 "differential --server PATH --redis PATH --differences FILE [--commands N] [--seconds N] "
-                "[--seed S] [--failures N] [--favour NAME] [--scripts-only] [--soak]\n");
+                "[--seed S] [--failures N] [--shrink-seconds N] [--favour NAME] [--scripts-only] [--soak]\n"
+                "differential --print [--commands N] [--seed S] [--without WORDS]\n");
         return 2;
     }
     static struct duel d;
@@ -209,17 +268,20 @@ int main(int argc, char **argv) {
     struct trace trace = {0};
     unsigned passed = 0, failed = 0;
     rules_init();
+    if (o.print) return print_writes(&g, &o);
     if (!duel_init(&d, o.server, o.redis, o.differences)) {
         duel_deinit(&d);
         printf("0 passed, 1 failed\n");
         return 1;
     }
+    if (d.dialect == DIALECT_REDIS_70) rules_ignore_lag();
     bool same_program = strcmp(o.server, o.redis) == 0; /* a test of this test: nothing declared can show */
     for (size_t i = 0; i < d.declared.count && !same_program && !o.scripts_only; i++)
         *(probe(&d, &d.declared.items[i]) ? &passed : &failed) += 1;
-    if (!o.scripts_only) edges_compare(&d, &passed, &failed);
+    enum scope scope = o.scripts_only ? SCOPE_SCRIPTS : dialect_is_newer(d.dialect) ? SCOPE_NEWER : SCOPE_ALL;
+    if (scope == SCOPE_ALL) edges_compare(&d, &passed, &failed);
 
-    generator_init(&g, &trace, d.reference_arity, o.favour, o.scripts_only);
+    generator_init(&g, &trace, d.reference_arity, o.favour, scope, d.dialect);
     double begin = seconds_now(), until = begin + o.seconds;
     uint64_t seed = o.soak ? (uint64_t)time(NULL) * 1000003 : o.seed;
     d.commands = 0;
@@ -227,10 +289,11 @@ int main(int argc, char **argv) {
         if (round > 0 && (seconds_now() >= until || (!o.soak && d.commands >= o.commands))) break;
         unsigned long left =
             o.soak || o.commands > d.commands + ROUND_STEPS ? ROUND_STEPS : o.commands - d.commands;
-        *(play_round(&d, &g, seed, left, until) ? &passed : &failed) += 1;
+        *(play_round(&d, &g, seed, left, until, o.shrink_seconds) ? &passed : &failed) += 1;
     }
     double took = seconds_now() - begin;
-    if (!o.scripts_only) *(all_exercised(&d, same_program) ? &passed : &failed) += 1;
+    if (scope == SCOPE_ALL) *(all_exercised(&d, same_program) ? &passed : &failed) += 1;
+    if (scope == SCOPE_NEWER) *(pool_exercised(&d, &g) ? &passed : &failed) += 1;
     unsigned long tolerated = 0;
     for (size_t i = 0; i < d.declared.count; i++)
         tolerated += d.declared.items[i].seen;

@@ -133,7 +133,7 @@ static void judge(struct duel *d, size_t index, struct replies now, const struct
             duel_fail_replies(d, index, name, "the replies differ", now);
         return;
     }
-    bool times = spec && rule_of(spec)->compare == COMPARE_FIELD_TIMES && before;
+    bool times = step->kind == STEP_SOLO && spec && rule_of(spec)->compare == COMPARE_FIELD_TIMES && before;
     if (times && slice_is(before_step->argv[0], "hmget") &&
         !field_times_valid(step, now.torc, before_step, before->torc)) {
         duel_fail_replies(d, index, name, "the times do not fit what HMGET found",
@@ -211,6 +211,15 @@ static void fail_silence(struct duel *d, size_t step) {
                    d->two[i].replies);
         if (wire->count) reply_print(wire_reply(wire, wire->count - 1), &text);
     }
+    const struct wire *torc = d->two[0].wire, *redis = d->two[1].wire;
+    for (size_t i = 0; i < torc->count && i < redis->count; i++) {
+        if (slice_eq(wire_reply(torc, i), wire_reply(redis, i))) continue;
+        buf_printf(&text, "\n  reply %zu is the first that differs: ", i + 1);
+        reply_print(wire_reply(torc, i), &text);
+        buf_append_str(&text, " and ");
+        reply_print(wire_reply(redis, i), &text);
+        break;
+    }
     duel_fail(d, step, "connection", "no reply within 20 s%s", buf_cstr(&text));
     buf_deinit(&text);
 }
@@ -253,16 +262,19 @@ static void judge_sync(struct duel *d, size_t index) {
     bool from_all = strstr(name, "unsubscribe") && step->argc == 1;
     if (!hello && !slice_eq(buf_slice(&torc->in), buf_slice(&redis->in)) &&
         !same_messages(torc, redis, from_all)) {
-        size_t at = 0; /* what came before is the same */
-        while (at < torc->count && at < redis->count && slice_eq(wire_reply(torc, at), wire_reply(redis, at)))
+        struct slice *of_torc = sorted_replies(torc, from_all), *of_redis = sorted_replies(redis, from_all);
+        size_t at = 0;
+        while (at < torc->count && at < redis->count && slice_eq(of_torc[at], of_redis[at]))
             at++;
-        char what[96];
+        char what[128];
         snprintf(what, sizeof what,
-                 "a subscriber got %zu messages from torc and %zu from redis; the first that differs",
+                 "a subscriber got %zu messages from torc and %zu from redis; sorted, the first that differs",
                  torc->count, redis->count);
         duel_fail_replies(d, index, name, what,
-                          (struct replies){at < torc->count ? wire_reply(torc, at) : SLICE(""),
-                                           at < redis->count ? wire_reply(redis, at) : SLICE("")});
+                          (struct replies){at < torc->count ? of_torc[at] : SLICE(""),
+                                           at < redis->count ? of_redis[at] : SLICE("")});
+        mem_free(of_torc);
+        mem_free(of_redis);
     }
     if (d->failed || torc->count < 2) return;
     size_t at = torc->count - 2;
@@ -369,12 +381,20 @@ static bool ask_what_reference_knows(struct duel *d) {
     return ok;
 }
 
+static bool ask_dialect(struct duel *d) {
+    if (!duel_control(d, SLICE("INFO SERVER\r\n"), 1)) return false;
+    d->dialect = dialect_of_info(duel_control_reply(d, 0).redis);
+    if (d->dialect == DIALECT_NONE)
+        fprintf(stderr, "differential: %s is none of Redis 7.0, 7.2, 8 and Valkey 9\n", d->redis.program);
+    return d->dialect != DIALECT_NONE;
+}
+
 bool duel_init(struct duel *d, const char *torc_path, const char *redis_path, const char *differences_path) {
     memset(d, 0, sizeof *d);
     d->torc = (struct peer){.name = "torc", .program = torc_path};
     d->redis = (struct peer){.name = "redis", .program = redis_path};
-    return load_schemas(d) && declared_load(&d->declared, differences_path) && duel_reset(d) &&
-           ask_what_reference_knows(d);
+    return load_schemas(d) && duel_reset(d) && ask_dialect(d) &&
+           declared_load(&d->declared, differences_path, d->dialect) && ask_what_reference_knows(d);
 }
 
 void duel_deinit(struct duel *d) {

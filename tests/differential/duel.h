@@ -16,6 +16,7 @@ struct pending { /* commands that a session's MULTI queued, by their place in th
 
 struct duel {
     struct peer torc, redis;
+    enum dialect dialect; /* of `redis`, the reference */
     struct wire torc_wires[SESSIONS + 1], redis_wires[SESSIONS + 1];
     int proto[SESSIONS + 1];
     struct pending queued[SESSIONS];

@@ -80,8 +80,10 @@ static void emit_value(struct walk *w, const struct command_argument *arg) {
 /* An argument with its token and its repetitions; an optional one may stay away. */
 static void emit(struct walk *w, const struct command_argument *arg) {
     struct rng *rng = &w->g->rng;
-    if ((arg->flags & ARGUMENT_OPTIONAL) && rng_below(rng, 9) < 5) return;
-    unsigned times = 1;
+    /* GEOSEARCH goes without a centre only for a polygon. */
+    unsigned absent = strcmp(arg->name, "from") == 0 && w->g->dialect != DIALECT_VALKEY ? 1 : 5;
+    if ((arg->flags & ARGUMENT_OPTIONAL) && rng_below(rng, 9) < absent) return;
+    unsigned times = strcmp(arg->name, "vertices") == 0 ? 3 : 1;
     if (arg->flags & ARGUMENT_MULTIPLE) {
         times += (unsigned)rng_below(rng, 3);
         if (chance(rng, 30)) times += (unsigned)rng_below(rng, 40);
@@ -198,17 +200,23 @@ void generate_command(struct generator *g, const struct command_spec *spec, stru
         size_t forms = 0;
         while (rule->forms[forms])
             forms++;
-        args_add_line(a, rule->forms[rng_below(&g->rng, forms)]);
+        do {
+            a->argc = 0;
+            args_add_line(a, rule->forms[rng_below(&g->rng, forms)]);
+        } while (!dialect_shares(g->dialect, spec, a));
         return;
     }
-    emit_name(g, spec, a);
-    int keep = a->argc;
-    emit_arguments(g, spec, a);
-    if (chance(&g->rng, 8)) {
-        mutate(g, a, keep);
-        if (chance(&g->rng, 4)) mutate(g, a, keep);
-    }
-    tame_command(g, a);
+    do {
+        a->argc = 0;
+        emit_name(g, spec, a);
+        int keep = a->argc;
+        emit_arguments(g, spec, a);
+        if (chance(&g->rng, 8)) {
+            mutate(g, a, keep);
+            if (chance(&g->rng, 4)) mutate(g, a, keep);
+        }
+        tame_command(g, a);
+    } while (!dialect_shares(g->dialect, spec, a));
 }
 
 /* --- scripts: commands that need others around them --- */
@@ -463,8 +471,11 @@ static void script(struct generator *g, unsigned session, const struct command_s
         script_idletime(g, session, spec);
     } else if (strcmp(name, "xinfo|groups") == 0) {
         script_groups(g, session, spec);
-    } else if (rule_of(spec)->compare == COMPARE_FIELD_TIMES) {
+    } else if (rule_of(spec)->compare == COMPARE_FIELD_TIMES && is_solo(g, spec)) {
         script_field_times(g, session, spec);
+    } else if (rule_of(spec)->compare == COMPARE_FIELD_TIMES) {
+        generate_command(g, spec, a);
+        add(g, session, false);
     } else if (strcmp(name, "bitfield") == 0) {
         generate_command(g, spec, a);
         bool fails = false;
@@ -509,6 +520,16 @@ static void script_by_name(struct generator *g, unsigned session, const struct c
         trace_add(g->trace, STEP_COMMAND, session, false, &members);
     }
     add(g, session, has_key);
+}
+
+/* An idempotent XADD must leave the id to the server. It gets a stream whose last id is far ahead of the
+ * clock, so that both servers make the same one. */
+static void script_idempotent(struct generator *g, unsigned session) {
+    struct args ahead = {.trace = g->trace};
+    args_add_line(&ahead, "xadd stream-ahead 4102444800000-* f v");
+    trace_add(g->trace, STEP_COMMAND, session, false, &ahead);
+    g->args.argv[1] = ahead.argv[1];
+    add(g, session, true);
 }
 
 /* Whether the reference, being older, refuses so many arguments. */
@@ -558,6 +579,8 @@ static void one(struct generator *g, unsigned session, const struct command_spec
         generate_command(g, spec, &g->args);
         if (is_by_name(spec, &g->args)) {
             script_by_name(g, session, spec);
+        } else if (spec->id == CMD_XADD && tame_is_idempotent(&g->args)) {
+            script_idempotent(g, session);
         } else if (takes_fewer(g, spec)) {
             if ((spec->flags & COMMAND_WRITE) || g->follow_misses) return;
             struct args line = {.trace = g->trace};
@@ -577,14 +600,24 @@ static void one(struct generator *g, unsigned session, const struct command_spec
 
 /* --- rounds --- */
 
-/* FUNCTION LIST is left out: Redis 7.2 repeats a bad argument in its error, line breaks included. */
-static bool concerns_scripts(const struct command_spec *spec) {
-    return strcmp(spec->docs->group, "scripting") == 0 && spec->id != CMD_FUNCTION_LIST;
+static bool in_scope(const struct generator *g, const struct command_spec *spec) {
+    switch (g->scope) {
+    case SCOPE_ALL: return true;
+    case SCOPE_SCRIPTS: return strcmp(spec->docs->group, "scripting") == 0;
+    case SCOPE_NEWER: return !is_solo(g, spec) && dialect_compares(g->dialect, spec);
+    case SCOPE_WRITES:
+        return spec->id == CMD_SELECT || spec->id == CMD_SWAPDB || spec->id == CMD_PFCOUNT ||
+               ((spec->flags & COMMAND_WRITE) && spec->key_spec_count && !(spec->flags & COMMAND_ADMIN) &&
+                strcmp(spec->docs->group, "server") != 0);
+    }
+    return false;
 }
 
 void generator_init(struct generator *g, struct trace *trace, const int8_t *reference_arity,
-                    const char *favour, bool scripts_only) {
+                    const char *favour, enum scope scope, enum dialect dialect) {
     memset(g, 0, sizeof *g);
+    g->scope = scope;
+    g->dialect = dialect;
     g->favour = favour;
     g->trace = g->args.trace = trace;
     g->reference_arity = reference_arity;
@@ -596,7 +629,7 @@ void generator_init(struct generator *g, struct trace *trace, const int8_t *refe
         bool solo_write = is_solo(g, spec) && (spec->flags & COMMAND_WRITE);
         if (spec->todo || !spec->docs->reply || rule_of(spec)->generate == GENERATE_NEVER || solo_write)
             continue;
-        if (scripts_only && !concerns_scripts(spec)) continue;
+        if (!in_scope(g, spec)) continue;
         sum += rule_of(spec)->weight * (is_favoured(g, spec) ? FAVOUR : 1);
         g->weights[g->pool_count] = sum;
         g->pool[g->pool_count++] = spec;
@@ -623,18 +656,25 @@ static void set_stage(struct generator *g) {
         add_line(g, 0, false,
                  chance(&g->rng, 2) ? "config set set-max-listpack-entries 128"
                                     : "config set set-max-listpack-entries 6")
-            ->kind = STEP_SOLO;
+            ->kind = g->dialect == DIALECT_REDIS_70 ? STEP_SOLO : STEP_COMMAND;
         add_line(g, 0, true, "config set hash-max-listpack-entries 0");
     }
     add_line(g, 0, false,
              chance(&g->rng, 2) ? "config set zset-max-listpack-entries 128 zset-max-listpack-value 64"
                                 : "config set zset-max-listpack-entries 6 zset-max-listpack-value 20");
     g->keep_entries = chance(&g->rng, 2);
-    g->follow_events = chance(&g->rng, 3);
+    /* Redis defines the events: Valkey names some differently. */
+    g->follow_events = chance(&g->rng, g->dialect == DIALECT_REDIS_8 ? 2 : 3) && g->dialect != DIALECT_VALKEY;
     g->may_damage = !g->follow_events && chance(&g->rng, 2);
     /* not all letters: 7.0 writes A for them, and loses n when a CONFIG SET fails */
     g->follow_misses = g->follow_events && chance(&g->rng, 2);
-    if (g->follow_events) {
+    if (g->follow_events && g->dialect == DIALECT_REDIS_8) {
+        g->follow_misses = false;
+        add_line(g, 0, false, "config set notify-keyspace-events KEg$lshzxtdnocSTIV");
+        g->args.argc = 0;
+        args_add_line(&g->args, "psubscribe __*key*");
+        trace_add(g->trace, STEP_SYNC, SESSIONS - 1, false, &g->args);
+    } else if (g->follow_events) {
         add_line(g, 0, false,
                  g->follow_misses     ? "config set notify-keyspace-events KEg$lshzxtdnm"
                  : chance(&g->rng, 2) ? "config set notify-keyspace-events KEg$lshztdn"
@@ -740,7 +780,7 @@ size_t generator_block(struct generator *g) {
         check(g);
         return begin;
     }
-    if (chance(rng, 40)) {
+    if (chance(rng, 40) && (g->scope == SCOPE_ALL || g->scope == SCOPE_SCRIPTS)) {
         subscriber(g);
         return begin;
     }

@@ -3,6 +3,7 @@
 #define TORC_DIFFERENTIAL_GENERATE_H
 
 #include "common/base/rng.h"
+#include "tests/differential/dialect.h"
 #include "tests/differential/rules.h"
 #include "tests/differential/step.h"
 
@@ -10,7 +11,17 @@
 #define SUBSCRIBERS    6
 #define CHECK_INTERVAL 2000 /* steps between two comparisons of the whole state */
 
+/* Which commands are generated. */
+enum scope {
+    SCOPE_ALL,
+    SCOPE_SCRIPTS,
+    SCOPE_NEWER,  /* what dialect_compares takes */
+    SCOPE_WRITES, /* the commands that change data, for a primary */
+};
+
 struct generator {
+    enum scope scope;
+    enum dialect dialect; /* of the reference */
     struct rng rng;
     struct trace *trace;              /* borrowed: where steps go */
     const struct command_spec **pool; /* owned: commands that can be sent; those that come often come first */
@@ -31,7 +42,7 @@ struct generator {
 
 /* All is borrowed; `favour` may be NULL. rules_init comes before. */
 void generator_init(struct generator *g, struct trace *trace, const int8_t *reference_arity,
-                    const char *favour, bool scripts_only);
+                    const char *favour, enum scope scope, enum dialect dialect);
 void generator_deinit(struct generator *g);
 
 /* Begins a round: clears the trace; the first steps set the stage and call each command at least twice. */

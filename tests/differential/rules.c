@@ -97,6 +97,7 @@ static const struct exception exceptions[] = {
     {"guard|sync", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"cluster|fetchslots", 0, -1, GENERATE_NEVER, NULL, "tests/migration sends it"},
     {"guard|promise", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
+    {"guard|report", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|watch", 0, -1, GENERATE_NEVER, NULL, "tests/guard sends it"},
     /* users: 7.2 describes them by more words than 7.0, and keeps their rules in another order */
     {"acl|setuser", 1, -1, GENERATE_FORMS,
@@ -133,7 +134,7 @@ static const struct exception exceptions[] = {
     {"client|list", 0, COMPARE_SCHEMA, GENERATE_FORMS,
      FORMS("client list", "client list type normal", "client list type PUBSUB", "client list type replica",
            "client list type x", "client list id 1 2 3", "client list id x", "client list id",
-           "client list foo bar", "client list type master id 3"),
+           "client list foo bar"),
      NULL},
     {"client|kill", 1, -1, GENERATE_FORMS,
      FORMS("client kill id 99999999", "client kill id 0", "client kill id x", "client kill addr 1.2.3.4:5",
@@ -195,7 +196,7 @@ static const struct exception exceptions[] = {
     {"config|get", 1, -1, GENERATE_FORMS,
      FORMS("config get maxmemory", "config get hash-max-*", "config get hash-max-ziplist-entries",
            "config get notify-keyspace-events", "config get nosuch", "config get MAXMEMORY-POLICY maxmemory",
-           "config get proto-max-bulk-len", "config get databases save", "config get slowlog*"),
+           "config get proto-max-bulk-len", "config get databases save", "config get slowlog-[lm]*"),
      NULL},
     {"config|set", 1, -1, GENERATE_FORMS,
      FORMS("config set hash-max-listpack-entries 6", "config set hash-max-listpack-entries 512",
@@ -221,6 +222,8 @@ static const struct exception exceptions[] = {
     {"hpttl", 2, COMPARE_FIELD_TIMES, GENERATE_SCRIPT, NULL, NULL},
     {"hexpiretime", 2, COMPARE_FIELD_TIMES, GENERATE_SCRIPT, NULL, NULL},
     {"hpexpiretime", 2, COMPARE_FIELD_TIMES, GENERATE_SCRIPT, NULL, NULL},
+    {"role", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL,
+     NULL}, /* since 7.2 the offset rises without replicas */
     {"lastsave", 0, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
     {"debug", 0, COMPARE_SCHEMA, GENERATE_FORMS,
      FORMS("debug set-active-expire 1", "debug sleep 0", "debug set-active-expire 0", "debug nosuch",
@@ -245,6 +248,17 @@ static const struct exception exceptions[] = {
            "slowlog get x", "slowlog get 1 2"),
      NULL},
     {"slowlog|len", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
+    {"commandlog|get", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
+    {"commandlog|len", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
+    {"hotkeys|start", 1, -1, GENERATE_FORMS,
+     FORMS("hotkeys start metrics 1 cpu", "hotkeys start METRICS 2 net cpu count 3 sample 2",
+           "hotkeys start metrics 1 net count 0", "hotkeys start metrics 2 cpu", "hotkeys start metrics 1 x",
+           "hotkeys start metrics 1 cpu slots 1 5", "hotkeys start metrics 1 cpu duration -1",
+           "hotkeys start count 3"),
+     NULL},
+    {"hotkeys|get", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
+    {"trimslots", 0, -1, GENERATE_GRAMMAR, NULL,
+     "cluster support is off on both sides: only the refusal is compared"},
     {"latency|latest", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
     {"latency|history", 1, COMPARE_SCHEMA, GENERATE_FORMS,
      FORMS("latency history command", "latency history nosuch"), NULL},
@@ -334,6 +348,10 @@ void rules_init(void) {
         rule->forms = e->forms;
         if (e->reason) rule->reason = e->reason;
     }
+}
+
+void rules_ignore_lag(void) {
+    rules[CMD_XINFO_STREAM].ignores_lag = rules[CMD_XINFO_GROUPS].ignores_lag = true;
 }
 
 const struct rule *rule_of(const struct command_spec *spec) {

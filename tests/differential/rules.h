@@ -17,7 +17,8 @@ enum compare_mode {
                      */
     COMPARE_SORT,   /* in any order where BY leaves it open; with LIMIT, by the schema alone then */
     COMPARE_STREAM, /* token by token, but for idle times, times of now, and what 7.2 adds about consumers */
-    COMPARE_FIELD_TIMES, /* of Torc alone: of the fields that HMGET found, the step before, none expires */
+    COMPARE_FIELD_TIMES, /* as COMPARE_TIME, for each field; where the reference lacks the command, against
+                            HMGET */
     COMPARE_SCHEMA,      /* both errors, word for word, or both none: then only the schema is checked */
 };
 
@@ -37,11 +38,13 @@ struct rule {
     const char *reason;       /* why it need not be called with success; NULL: it must */
     bool pairs;               /* COMPARE_UNORDERED: elements of the RESP2 reply belong together by two */
     bool doubles;             /* scores: equal as numbers is enough, and Torc's text the shortest */
+    bool ignores_lag;         /* COMPARE_STREAM: the reference counts the lag of a group in an older way */
     bool outside;             /* of transactions only */
     bool blocks;              /* may wait: sent inside MULTI only */
 };
 
-void rules_init(void); /* fills the table from specs and exceptions */
+void rules_init(void);       /* fills the table from specs and exceptions */
+void rules_ignore_lag(void); /* for Redis 7.0, whose lag counts entries that were trimmed away */
 const struct rule *rule_of(const struct command_spec *spec);
 
 #endif

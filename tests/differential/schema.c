@@ -355,8 +355,8 @@ static bool fits_record(const struct schema *s, struct check *c, int64_t pairs) 
 }
 
 static bool is_double(struct slice text) {
-    double ignored;
-    return num_parse_double(text.ptr, text.len, &ignored) || slice_is(text, "nan");
+    long double ignored;
+    return num_parse_long_double(text.ptr, text.len, &ignored) || slice_is(text, "nan");
 }
 
 static bool fits_scalar(const struct schema *s, struct check *c, const struct resp_token *t) {

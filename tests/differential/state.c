@@ -113,6 +113,7 @@ static void compare_details(struct duel *d, size_t step, const struct key_list *
                 bool same =
                     q < 2 ? slice_eq(now.torc, now.redis) : replies_agree(time_rule, &none, now, NULL, NULL);
                 const char *command = q == 1 ? "object|encoding" : "pexpiretime";
+                if (q == 1 && dialect_is_newer(d->dialect)) continue; /* Redis 7.2 defines encodings */
                 if (!same && !declared_match(&d->declared, command, now))
                     fail_key(d, step, names[q], db, keys->names[at], now);
             }
@@ -149,11 +150,54 @@ static void compare_digest(struct duel *d, size_t step, const struct key_list *k
     buf_deinit(&digests);
 }
 
+/* A value as an array of strings in any order. Deadlines that count from now are each server's own. */
+static const char contents_script[] =
+    "local key, out = KEYS[1], {} "
+    "local function ask(command, ...) return redis.call(command, key, ...) end "
+    "local kind = ask('TYPE').ok "
+    "if kind == 'string' then return {ask('GET')} end "
+    "if kind == 'set' then return ask('SMEMBERS') end "
+    "if kind == 'list' then for i, v in ipairs(ask('LRANGE', 0, -1)) do out[i] = i .. ' ' .. v end end "
+    "if kind == 'stream' then "
+    "  for i, e in ipairs(ask('XRANGE', '-', '+')) do out[i] = e[1] .. ' ' .. table.concat(e[2], ' ') end "
+    "end "
+    "local all = kind == 'hash' and ask('HGETALL') or kind == 'zset' and ask('ZRANGE', 0, -1, 'WITHSCORES') "
+    "or {} "
+    "for i = 1, #all, 2 do "
+    "  local at = kind == 'hash' and redis.pcall('HPEXPIRETIME', key, 'FIELDS', 1, all[i])[1] or -1 "
+    "  if at > 0 and at < 4100000000000 then at = 0 end "
+    "  out[#out + 1] = all[i] .. ' ' .. all[i + 1] .. string.format(' %.0f', at) "
+    "end "
+    "return out";
+
+/* Later servers compute their digests differently from Redis 7.0, so the values are fetched. */
+static void compare_contents(struct duel *d, size_t step, const struct key_list *keys) {
+    static const char *const words[] = {"EVAL_RO", contents_script, "1", NULL};
+    struct buf request = {0};
+    size_t at = 0;
+    for (int db = 0; db < DATABASES && !d->failed; db++) {
+        buf_clear(&request);
+        buf_printf(&request, "SELECT %d\r\n", db);
+        for (size_t i = 0; i < keys->count[db]; i++)
+            ask(&request, words, keys->names[at + i]);
+        if (!duel_control(d, buf_slice(&request), keys->count[db] + 1)) {
+            gone(d, step);
+            break;
+        }
+        for (size_t i = 0; i < keys->count[db]; i++, at++) {
+            struct replies now = duel_control_reply(d, i + 1);
+            if (reply_is_error(now.torc) || !replies_agree_unordered(now.torc, now.redis, false))
+                fail_key(d, step, "the value", db, keys->names[at], now);
+        }
+    }
+    buf_deinit(&request);
+}
+
 void state_compare(struct duel *d, size_t step) {
     struct key_list keys = {0};
     d->checks++;
     if (compare_keys(d, step, &keys)) {
-        compare_digest(d, step, &keys);
+        (d->dialect == DIALECT_REDIS_70 ? compare_digest : compare_contents)(d, step, &keys);
         if (!d->failed) compare_details(d, step, &keys);
     }
     key_list_deinit(&keys);

@@ -31,8 +31,41 @@ static void tame_restore(struct generator *g, struct args *a) {
     tame_ttl(g, a, 2);
 }
 
+static bool has_word(const struct args *a, const char *word) {
+    for (int i = 1; i < a->argc; i++)
+        if (slice_is(a->argv[i], word)) return true;
+    return false;
+}
+
+bool tame_is_idempotent(const struct args *a) {
+    return a->argc > 2 && (has_word(a, "idmp") || has_word(a, "idmpauto"));
+}
+
+/* XREADGROUP CLAIM takes the entries that have been idle longest, which is a matter of milliseconds: it takes
+ * all or none. */
+static void tame_claim(struct args *a) {
+    if (!has_word(a, "claim")) return;
+    for (int i = 1; i + 1 < a->argc; i++) {
+        int64_t n;
+        if (!num_parse_int64(a->argv[i + 1].ptr, a->argv[i + 1].len, &n) || n <= 0) continue;
+        if (slice_is(a->argv[i], "count")) a->argv[i + 1] = SLICE("100000");
+        if (slice_is(a->argv[i], "claim") && n < 1000000) a->argv[i + 1] = SLICE("100000000");
+    }
+}
+
+/* XCFGSET: no idempotent id is forgotten while a round runs. */
+static void tame_idmp_duration(struct args *a) {
+    for (int i = 2; i + 1 < a->argc; i++) {
+        int64_t n;
+        if (slice_is(a->argv[i], "idmp-duration") &&
+            num_parse_int64(a->argv[i + 1].ptr, a->argv[i + 1].len, &n) && n > 0 && n < 3600)
+            a->argv[i + 1] = n % 2 ? SLICE("3600") : SLICE("7200");
+    }
+}
+
 /* XADD makes no ids from the clock. */
 static void tame_xadd(struct generator *g, struct args *a) {
+    if (tame_is_idempotent(a)) return; /* see script_idempotent */
     for (int i = 2; i < a->argc; i++)
         if (slice_is(a->argv[i], "*")) {
             struct args id = {.trace = a->trace};
@@ -171,6 +204,8 @@ void tame_command(struct generator *g, struct args *a) {
     tame_damage(g, spec, a);
     tame_positions(spec, a);
     if (strcmp(name, "xadd") == 0) tame_xadd(g, a);
+    if (spec->id == CMD_XCFGSET) tame_idmp_duration(a);
+    if (spec->id == CMD_HEXPIRE || spec->id == CMD_HPEXPIRE) tame_ttl(g, a, 2);
     if (strcmp(name, "xsetid") == 0) tame_xsetid(g, a);
     if (strcmp(name, "xautoclaim") == 0) tame_autoclaim(a);
     if (strcmp(name, "lrem") == 0 || strcmp(name, "lpos") == 0) tame_list_range(a);
@@ -202,8 +237,8 @@ void tame_command(struct generator *g, struct args *a) {
             if (num_parse_int64(a->argv[i].ptr, a->argv[i].len, &n) && n < -(INT64_C(1) << 62))
                 a->argv[i] = SLICE("-4611686018427387904");
         }
-    if (strcmp(name, "set") ==
-        0) /* a key that is past when it is set: Redis counts it until it looks at it */
+    if (spec->id == CMD_SET ||
+        spec->id == CMD_MSETEX) /* a key that is past when it is set: Redis counts it until it looks at it */
         for (int i = 3; i + 1 < a->argc; i++) {
             int64_t n;
             bool ms = slice_is(a->argv[i], "PXAT");
@@ -215,9 +250,11 @@ void tame_command(struct generator *g, struct args *a) {
                 replace(a, i + 1, &value);
             }
         }
-    if (strcmp(name, "set") == 0 || strcmp(name, "getex") == 0)
+    if (spec->id == CMD_SET || spec->id == CMD_GETEX || spec->id == CMD_MSETEX || spec->id == CMD_INCREX ||
+        spec->id == CMD_HSETEX || spec->id == CMD_HGETEX)
         for (int i = 1; i + 1 < a->argc; i++)
             if (slice_is(a->argv[i], "EX") || slice_is(a->argv[i], "PX")) tame_ttl(g, a, i + 1);
+    if (spec->id == CMD_XREADGROUP) tame_claim(a);
     if (strncmp(name, "geo", 3) == 0) tame_search(a);
     if (strcmp(name, "sort") == 0) { /* an order that BY leaves open must not be stored */
         bool stores = false, by = false;

@@ -7,4 +7,7 @@
 /* Changes arguments of `a` in place, or leaves it alone. */
 void tame_command(struct generator *g, struct args *a);
 
+/* Whether an XADD names IDMP or IDMPAUTO. */
+bool tame_is_idempotent(const struct args *a);
+
 #endif

@@ -5,6 +5,7 @@
  * LT do not depend on a millisecond.
  */
 #include "tests/differential/values.h"
+#include "common/base/hash.h"
 #include "tests/differential/lua.h"
 #include <stdio.h>
 #include <string.h>
@@ -249,6 +250,8 @@ static bool stream_string(struct args *a, struct rng *rng, const char *name) {
         args_addf(a, "g%u", (unsigned)rng_below(rng, 2));
     else if (strcmp(name, "consumer") == 0)
         args_addf(a, "c%u", (unsigned)rng_below(rng, 3));
+    else if (strcmp(name, "pid") == 0 || strcmp(name, "iid") == 0)
+        args_addf(a, "%c%u", name[0], (unsigned)rng_below(rng, 3));
     else if (strcmp(name, "min-idle-time") == 0)
         args_add_str(a, PICK(rng, idle));
     else if (strcmp(name, "threshold") == 0 && chance(rng, 2))
@@ -271,6 +274,11 @@ void value_string(struct args *a, struct rng *rng, const char *name, const char 
                                           "Encoding", "todense", "nosuch"};
     if (strcmp(group, "stream") == 0 && stream_string(a, rng, name)) return;
     if (strcmp(group, "scripting") == 0 && value_of_script(a, rng, name)) return;
+    if (strstr(name, "digest") && !chance(rng, 8)) { /* of a value that keys often have */
+        const char *value = chance(rng, 2) ? "" : "0";
+        args_addf(a, "%016llx", (unsigned long long)XXH3_64bits(value, strlen(value)));
+        return;
+    }
     if (strcmp(name, "encoding") == 0) {
         args_add_str(a, PICK(rng, encodings));
         return;

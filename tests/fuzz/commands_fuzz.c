@@ -394,7 +394,7 @@ int LLVMFuzzerInitialize(int *argc, char ***argv) {
     for (unsigned id = 0; id < CMD_COUNT; id++)
         all_known[id] = command_by_id(id)->arity;
     rules_init();
-    generator_init(&grammar, &grammar_trace, all_known, NULL, false);
+    generator_init(&grammar, &grammar_trace, all_known, NULL, SCOPE_ALL, DIALECT_NONE);
     return 0;
 }
 
