@@ -1,5 +1,5 @@
-/* Keys are deleted one by one (see slot_drop.h), so a snapshot under way gets their old values as for any
- * other deletion, and replicas and files need no new command. Large values go to the reaper. */
+/* Keys are deleted in batches, each journaled as one UNLINK, so replicas and files need no new command (see
+ * slot_drop.h). Without replicas and append-only file, the reaper takes whole tables instead. */
 #include "server/keyspace/slot_drop.h"
 #include "server/keyspace/keys.h"
 
@@ -37,13 +37,24 @@ static void drop_batch(struct slot_drop *drop, struct database *db) {
     drop->dropped += (uint64_t)batch.count;
 }
 
+static void drop_table(struct slot_drop *drop, struct database *db) {
+    struct slot_set one = {0};
+    slot_set_add(&one, drop->slot);
+    size_t count = database_empty_slots(db, &one);
+    db->keyspace->dirty += count;
+    drop->dropped += count;
+}
+
 bool slot_drop_step(struct slot_drop *drop, struct keyspace *ks, const struct slot_set *slots) {
     for (; (drop->slot = slot_set_next(slots, drop->slot)) < SLOTS_COUNT; drop->slot++, drop->db_index = 0) {
         if (!slot_is_hidden(ks->slots_hidden, drop->slot)) continue;
         for (; drop->db_index < ks->databases_end; drop->db_index++, drop->cursor = 0) {
             struct database *db = ks->databases[drop->db_index];
             if (db == NULL || db->slots->counts[drop->slot] == 0) continue;
-            drop_batch(drop, db);
+            if (ks->unit.file || ks->unit.stream || db->slots->counts[drop->slot] < BATCH_KEYS)
+                drop_batch(drop, db);
+            else
+                drop_table(drop, db);
             return true;
         }
     }

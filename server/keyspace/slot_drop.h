@@ -14,7 +14,8 @@ struct slot_drop {
     uint64_t dropped; /* keys so far */
 };
 
-/* Deletes a few dozen keys, between units. Returns false when the hidden slots of `slots` are empty. */
+/* Deletes a few dozen keys or one table, between units. Returns false when the hidden slots of `slots` are
+ * empty. */
 bool slot_drop_step(struct slot_drop *drop, struct keyspace *ks, const struct slot_set *slots);
 
 #endif
