@@ -2,7 +2,7 @@
  *
  *      SELECT, SWAPDB                       those in the arguments
  *      MOVE, COPY                           the selected one and the target
- *      FLUSHALL, flushes of slots           all of them
+ *      FLUSHALL, commands for whole slots   all of them
  *      reports of large and hot keys        all of them
  *      other commands with keys or data     the selected one
  *      the rest (PING, INFO, PUBLISH, …)    none */
@@ -116,6 +116,7 @@ bool databases_allow(const struct databases *d, const struct command_spec *spec,
     case CMD_MOVE: return has(d, selected) && (argc < 3 || has_argument(d, argv, 2, at));
     case CMD_COPY: return has(d, selected) && has_copy_targets(d, argv, argc, at);
     case CMD_FLUSHALL:
+    case CMD_CLUSTER_FETCHSLOTS:
     case CMD_CLUSTER_FLUSHSLOT:
     case CMD_TRIMSLOTS:
     case CMD_HOTKEYS_GET:

@@ -43,12 +43,19 @@ bool copies_hold(const struct migration_parts *parts, struct write_point point, 
     return replicated && written;
 }
 
-bool copies_in_full_sync(const struct migration_parts *parts) {
+static bool has_replica_in(const struct migration_parts *parts, enum replica_state state) {
     LIST_FOR(at, next, &parts->repl->replicas.all) {
-        enum replica_state state = LIST_OWNER(at, struct replica, link)->state;
-        if (state == REPLICA_SYNCING || state == REPLICA_LOADING) return true;
+        if (LIST_OWNER(at, struct replica, link)->state == state) return true;
     }
     return false;
+}
+
+bool copies_in_full_sync(const struct migration_parts *parts) {
+    return has_replica_in(parts, REPLICA_SYNCING) || has_replica_in(parts, REPLICA_LOADING);
+}
+
+bool copies_await_full_sync(const struct migration_parts *parts) {
+    return has_replica_in(parts, REPLICA_WAITING);
 }
 
 uint64_t copies_backlog(const struct migration_parts *parts) {

@@ -21,6 +21,8 @@ bool copies_hold(const struct migration_parts *parts, struct write_point point, 
 uint64_t copies_backlog(const struct migration_parts *parts);
 /* Whether a replica is receiving or loading a snapshot. */
 bool copies_in_full_sync(const struct migration_parts *parts);
+/* Whether a replica waits for its full sync to begin. */
+bool copies_await_full_sync(const struct migration_parts *parts);
 /* The newest version of the record that this server and the replicas that `acks` requires have stored. */
 uint64_t copies_record_version(const struct migration_parts *parts);
 

@@ -3,6 +3,7 @@
  *
  *      #keys <db> <slot> <keys in that table> <RDB records>    keys with small values, in bulk
  *      SELECT, and any write command                           pieces of large values; writes during the copy
+ *      #drop <slot>                                            the slot will be sent again
  *      #library <text>                                         a function library
  *      #script <text> <1 if by SCRIPT LOAD, else 0>            a cached script
  *
@@ -26,6 +27,7 @@
 #include "server/keyspace/keyspace.h"
 
 #define COPY_KEYS    "#keys"
+#define COPY_DROP    "#drop"
 #define COPY_LIBRARY "#library"
 #define COPY_SCRIPT  "#script"
 

@@ -102,6 +102,17 @@ static bool apply_keys(struct decoder *d, const struct slice *argv) {
                 status == RDB_BAD ? in.error : "a record is incomplete");
 }
 
+static bool begin_drop(struct decoder *d, struct slice word) {
+    uint64_t slot;
+    if (!parse_number(word, SLOTS_COUNT - 1, &slot) || !slot_set_has(d->slots, (unsigned)slot))
+        return fail(d, "the source took back a slot that does not move");
+    d->drop = (struct slot_drop){0};
+    d->drop_slots = (struct slot_set){0};
+    slot_set_add(&d->drop_slots, (unsigned)slot);
+    d->dropping = true;
+    return true;
+}
+
 /* --- commands --- */
 
 static bool run(struct decoder *d, const struct slice *argv, int argc) {
@@ -166,6 +177,7 @@ static bool apply_script(struct decoder *d, struct slice text, bool loaded) {
 
 static bool apply(struct decoder *d, const struct slice *argv, int argc) {
     if (argc == 5 && slice_is(argv[0], COPY_KEYS)) return apply_keys(d, argv);
+    if (argc == 2 && slice_is(argv[0], COPY_DROP)) return begin_drop(d, argv[1]);
     if (argc == 2 && slice_is(argv[0], COPY_LIBRARY)) return apply_library(d, argv[1]);
     if (argc == 3 && slice_is(argv[0], COPY_SCRIPT)) return apply_script(d, argv[1], slice_is(argv[2], "1"));
     if (is_allowed(d, argv, argc)) return run(d, argv, argc);
@@ -176,6 +188,10 @@ static bool apply(struct decoder *d, const struct slice *argv, int argc) {
 
 bool decoder_step(struct decoder *d) {
     if (d->starved || d->error[0]) return false;
+    if (d->dropping) {
+        d->dropping = slot_drop_step(&d->drop, d->parts->keyspace, &d->drop_slots);
+        return true;
+    }
     struct resp_command command;
     size_t consumed = 0;
     enum resp_result result =
@@ -185,7 +201,7 @@ bool decoder_step(struct decoder *d) {
     resp_arena_reset(&d->arena);
     d->at += consumed;
     d->applied += consumed;
-    d->starved = result == RESP_MORE || decoder_waiting(d) == 0;
+    d->starved = result == RESP_MORE;
     return applied;
 }
 

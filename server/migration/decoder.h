@@ -3,6 +3,7 @@
 #define TORC_MIGRATION_DECODER_H
 
 #include "common/resp/resp_parser.h"
+#include "server/keyspace/slot_drop.h"
 #include "server/migration/parts.h"
 #include "server/persist/rdb_records.h"
 
@@ -12,7 +13,7 @@ struct decoder {
     bool replaces_libraries; /* otherwise a library that exists here is kept */
     struct buf input;        /* [at, len) is not applied yet */
     size_t at;
-    bool starved;     /* the input holds no complete record */
+    bool starved;     /* there is nothing to do until more input comes */
     uint64_t applied; /* the stream's offset at `at` */
     uint64_t keys;    /* in #keys records */
     struct resp_parser parser;
@@ -24,6 +25,9 @@ struct decoder {
     struct database *db; /* of the #keys record that is being read, as is the slot */
     unsigned slot;
     struct buf payload;
+    bool dropping; /* a #drop record takes many steps */
+    struct slot_set drop_slots;
+    struct slot_drop drop;
     char error[MOVE_REASON_MAX + 1]; /* "": none */
 };
 

@@ -246,8 +246,17 @@ void encoder_deinit(struct encoder *e) {
 
 void encoder_begin_slot(struct encoder *e, unsigned slot) {
     e->slot = slot;
+    e->keys_before_slot = e->keys;
     e->walking = walk_begin_slot(e->keyspace, &e->sink, slot);
     must(e->walking);
+}
+
+void encoder_take_back_slot(struct encoder *e) {
+    char slot[NUM_INT64_CHARS_MAX];
+    walk_abort(e->keyspace, "the slot is copied again later");
+    e->aborted = false;
+    e->keys = e->keys_before_slot;
+    copy_queue_put(e->queue, (struct slice[]){SLICE(COPY_DROP), number(slot, e->slot)}, 2);
 }
 
 void encoder_step(struct encoder *e) {

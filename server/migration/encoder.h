@@ -15,6 +15,7 @@ struct encoder {
     bool stepping; /* inside encoder_step; the event loop does not step this walk */
     bool aborted;
     unsigned slot;
+    uint64_t keys_before_slot;
     struct rdb_out small; /* the next #keys record */
     int small_db;
     struct aof_batch batch; /* the next command with elements of a large value */
@@ -29,6 +30,8 @@ void encoder_deinit(struct encoder *e);
 void encoder_begin_slot(struct encoder *e, unsigned slot);
 /* A few microseconds of work. When `walking` is false afterwards, the whole slot is in the queue. */
 void encoder_step(struct encoder *e);
+/* Ends the walk of the slot, and tells the target to delete what it has got of it. */
+void encoder_take_back_slot(struct encoder *e);
 /* Call before anything else is put into the queue. */
 void encoder_end_batch(struct encoder *e);
 

@@ -6,7 +6,8 @@
  *      copied             queued at once
  *
  * Most slots take less than a turn. Between two slots the keyspace's walk is free, so a snapshot, a rewrite
- * or a full sync can begin there. The copy then waits for it, while writes are still forwarded.
+ * or a full sync can begin there. The copy then waits for it, while writes are still forwarded. A slot that
+ * takes long is given up for a full sync, and copied again after it.
  *
  * The walk rests while the queue is full, the target is behind, or the bandwidth is used up. Forwarded writes
  * are never delayed. If they pile up beyond snapshot-buffer-max, the clients that write to copied slots are
@@ -14,6 +15,7 @@
 #include "server/migration/export.h"
 #include "common/base/panic.h"
 #include "server/keyspace/big_keys.h"
+#include "server/migration/copies.h"
 #include "server/migration/encoder.h"
 #include "server/types/value.h"
 #include <stdio.h>
@@ -26,7 +28,8 @@
     ((int64_t)64 << 10)     /* by which a slot may exceed the limits, so that a small one completes */
 #define BURST_US      50000 /* unused bandwidth accumulates for this long */
 #define CLOSE_BYTES   ((uint64_t)128 << 10) /* a lag that the target applies in a millisecond or two */
-#define CATCH_UP_US   5000000 /* after this, a target that cannot keep up gets the freeze anyway */
+#define CATCH_UP_US   3000000 /* if the lag has not shrunk for this long, the slots are frozen anyway */
+#define SLOT_US_MAX   1000000 /* for which one slot may keep a full sync from beginning */
 #define SAMPLES       512
 #define VALUE_SAMPLES 8
 
@@ -40,13 +43,15 @@ struct export {
     unsigned slot; /* the one that is walked or comes next; SLOTS_COUNT: all are copied */
     bool started;  /* the target has accepted the size, and asked for data */
     bool finished;
+    int64_t slot_began_us;
     uint64_t sent;     /* stream offsets: what was handed to the connection, */
     uint64_t copy_end; /* where the last slot ends, */
     uint64_t applied;  /* and what the target has applied */
     uint64_t backlog;
-    int64_t copied_us;  /* when the target reached `copy_end`; 0: not yet */
-    uint64_t allowed;   /* the encoder's byte count may rise to this */
-    int64_t allowed_us; /* when that was last raised */
+    uint64_t least_lag;   /* since the target reached `copy_end`, in steps of a tenth */
+    int64_t least_lag_us; /* when that was; 0: it has not reached it */
+    uint64_t allowed;     /* the encoder's byte count may rise to this */
+    int64_t allowed_us;   /* when that was last raised */
     uint64_t keys_total, bytes_total;
     struct map code_sent; /* hashes of the libraries and scripts */
     struct backpressure backpressure;
@@ -200,7 +205,8 @@ static bool is_copying(const struct export *x) {
 }
 
 static bool waits_for_snapshot(const struct export *x) {
-    return is_copying(x) && !x->encoder.walking && !persist_is_idle(x->parts->persist);
+    if (!is_copying(x) || x->encoder.walking) return false;
+    return !persist_is_idle(x->parts->persist) || copies_await_full_sync(x->parts);
 }
 
 bool export_has_work(const struct export *x) {
@@ -238,10 +244,21 @@ static void copy_slots(struct export *x) {
     do {
         if (!slot_is_empty(x->parts->keyspace, x->slot)) {
             encoder_begin_slot(&x->encoder, x->slot);
+            x->slot_began_us = io_now_us(x->parts->io);
             if (!walk_slot(x, &at_most)) return;
         }
         end_slot(x);
     } while (export_has_work(x) && budget_allows(&for_slots));
+}
+
+/* Writes may be waiting for that replica, so it must not wait until a large slot is through. */
+static void give_way_to_full_sync(struct export *x) {
+    bool takes_long = x->encoder.walking && io_now_us(x->parts->io) - x->slot_began_us > SLOT_US_MAX;
+    if (!takes_long || !copies_await_full_sync(x->parts)) return;
+    log_notice(x->parts->log, "Slot move: a replica needs a full sync, so slot %u is copied again after that",
+               x->slot);
+    encoder_take_back_slot(&x->encoder);
+    copy_queue_deinit(&x->deferred);
 }
 
 static const char *failure(struct export *x) {
@@ -256,24 +273,32 @@ static const char *failure(struct export *x) {
 void export_work(struct export *x) {
     const char *reason = failure(x);
     if (reason) export_fail(x, reason);
+    give_way_to_full_sync(x);
     raise_allowance(x);
     if (export_has_work(x)) copy_slots(x);
 }
 
 /* --- the target's requests --- */
 
+static uint64_t lag_of(const struct export *x) {
+    return x->sent + copy_queue_bytes(&x->queue) - x->applied + x->backlog;
+}
+
 void export_note_progress(struct export *x, uint64_t applied, uint64_t backlog) {
     x->started = true;
     x->applied = applied < x->sent ? applied : x->sent;
     x->backlog = backlog;
-    bool has_slots = x->slot == SLOTS_COUNT && x->applied >= x->copy_end && backlog < BACKLOG_MAX;
-    if (has_slots && x->copied_us == 0) x->copied_us = io_now_us(x->parts->io);
+    if (x->slot < SLOTS_COUNT || x->applied < x->copy_end || backlog >= BACKLOG_MAX) {
+        x->least_lag_us = 0;
+    } else if (x->least_lag_us == 0 || lag_of(x) < x->least_lag - x->least_lag / 10) {
+        x->least_lag = lag_of(x);
+        x->least_lag_us = io_now_us(x->parts->io);
+    }
 }
 
 bool export_is_caught_up(const struct export *x) {
-    if (x->error || x->session == NULL || x->copied_us == 0 || x->backlog >= BACKLOG_MAX) return false;
-    uint64_t lag = x->sent + copy_queue_bytes(&x->queue) - x->applied + x->backlog;
-    return lag <= CLOSE_BYTES || io_now_us(x->parts->io) - x->copied_us > CATCH_UP_US;
+    if (x->error || x->session == NULL || x->least_lag_us == 0) return false;
+    return lag_of(x) <= CLOSE_BYTES || io_now_us(x->parts->io) - x->least_lag_us > CATCH_UP_US;
 }
 
 void export_finish(struct export *x) {

@@ -13,8 +13,8 @@
 #include <stdio.h>
 
 #define WORK_US         1000
-#define REQUESTS_MAX    4
-#define INPUT_BYTES     ((size_t)512 << 10) /* no request is sent while more than this waits to be applied */
+#define REQUESTS_MAX    8
+#define INPUT_BYTES     ((size_t)1 << 20) /* no request is sent while more than this waits to be applied */
 #define BACKLOG_MAX     ((uint64_t)8 << 20)
 #define PAUSE_US        1000
 #define LONG_PAUSE_US   10000 /* after IDLE_ROUNDS replies without data */

@@ -64,17 +64,29 @@ static bool holds_command(void *owner, const struct command_spec *spec, const st
 static void set_moving(struct migration *m, enum cluster_moving moving, uint64_t id) {
     if (moving == CLUSTER_NOT_MOVING) id = 0;
     if (moving == m->moving && id == m->moving_id) return;
-    if (m->moving) {
-        exec_remove_hold(m->parts.exec, &m->hold);
-        m->stats.last_pause_us = io_now_us(m->parts.io) - m->moving_since_us;
-    }
+    if (m->moving) exec_remove_hold(m->parts.exec, &m->hold);
     m->moving = moving;
     m->moving_id = id;
     m->moving_slots = move_of(m)->slots;
-    m->moving_since_us = io_now_us(m->parts.io);
     if (moving) exec_add_hold(m->parts.exec, &m->hold);
     cluster_set_moving(m->parts.cluster, moving, &m->moving_slots);
     keyspace_set_leaving(m->parts.keyspace, moving == CLUSTER_LEAVING ? &m->moving_slots : NULL);
+}
+
+/* With a new record or role, the gate may redirect commands that it let pass before. */
+static void recheck_held_commands(struct migration *m) {
+    if (m->moving == CLUSTER_NOT_MOVING) return;
+    exec_remove_hold(m->parts.exec, &m->hold);
+    exec_add_hold(m->parts.exec, &m->hold);
+}
+
+static void measure_pause(struct migration *m) {
+    bool frozen = m->frozen_id && move_of(m)->state == MOVE_COPY;
+    bool pauses = frozen || (m->moving == CLUSTER_ARRIVING && is_primary(m));
+    int64_t now_us = io_now_us(m->parts.io);
+    if (pauses && !m->pausing) m->pause_began_us = now_us;
+    if (m->pausing && !pauses) m->stats.last_pause_us = now_us - m->pause_began_us;
+    m->pausing = pauses;
 }
 
 /* --- deleting keys --- */
@@ -311,6 +323,7 @@ static void begin_report(struct migration *m) {
 void migration_update(struct migration *m) {
     const struct guard *g = m->parts.guard;
     struct keyspace *ks = m->parts.keyspace;
+    if (g->record.version != m->seen_version || g->state != m->seen_state) recheck_held_commands(m);
     m->seen_version = g->record.version;
     m->seen_state = g->state;
     if (!ks->conf.slotted) return;
@@ -320,6 +333,7 @@ void migration_update(struct migration *m) {
     else
         update_bystander(m);
     send_report(m);
+    measure_pause(m);
     bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
     unit_set_tap(ks, copies ? &m->tap : NULL);
     ks->move_bytes = (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import);

@@ -44,7 +44,8 @@ struct migration {
     enum cluster_moving moving;
     uint64_t moving_id;
     struct slot_set moving_slots;
-    int64_t moving_since_us;
+    bool pausing; /* commands for the slots wait */
+    int64_t pause_began_us;
     struct exec_hold hold; /* added while `moving` */
 
     struct journal_sink tap;

@@ -187,6 +187,24 @@ def test_snapshots_rewrites_and_full_syncs_go_on(sandbox, shards):
     assert_empty(deployment.groups["one"])
 
 
+def test_a_full_sync_does_not_wait_for_a_large_slot(sandbox, shards):
+    """The source begins the slot again afterwards, and the move does not fail."""
+    deployment = shards()
+    source, target = deployment.servers
+    twins = Twins(sandbox, deployment)
+    fill_large(twins, TAGS[0], 10000)
+    start_move(deployment, "two", SLOTS, bandwidth=800_000)
+    wait_for_copy(target)
+    twins.run("RPUSH", "{%s}list" % TAGS[0], "once")
+    listener = source.connect()
+    listener.send("SYNC")
+    wait_until(lambda: "Starting BGSAVE for SYNC" in source.log_tail(100), "the full sync begins")
+    listener.close()
+    assert wait_for_plan(deployment)["retries"] == 0
+    twins.assert_equal_to([target])
+    assert "is copied again" in source.log_tail(100)
+
+
 def test_the_copy_is_hidden_and_only_the_source_expires(shards):
     """A key whose deadline passes in the copy is still there when the source has made it persistent. Later the target expires."""
     deployment = shards()

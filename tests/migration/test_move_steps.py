@@ -97,6 +97,24 @@ def test_clients_wait_in_the_freeze_and_get_one_moved(shards):
     assert source.info("cluster")["cluster_kept_keys"] == 0
 
 
+def test_the_source_redirects_without_waiting_for_the_target(shards):
+    """As soon as the record names the new owner. FLUSHALL waits longer, because the target may still need the keys."""
+    deployment = shards()
+    source, target = begin(deployment)
+    reader, flusher = source.connect(), source.connect()
+    with sentinels_paused(deployment):
+        wait_until_ready(source, target)
+        reader.send("GET", "{%s}k" % TAG)
+        flusher.send("FLUSHALL")
+        target.pause()
+    assert error_of(reader) == "MOVED %d %s" % (SLOT, target.address)
+    assert source.info("cluster")["cluster_kept_keys"] == len(VALUES)
+    assert not has_reply(flusher)
+    target.resume()
+    assert flusher.read() == b"OK"
+    assert_moved(deployment, VALUES)
+
+
 def test_frozen_keys_neither_expire_nor_are_evicted(shards):
     """The key that became due meanwhile then expires on the target."""
     deployment = shards()
