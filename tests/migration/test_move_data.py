@@ -4,6 +4,7 @@ import shutil
 import time
 
 import pytest
+import redis
 
 from lib import Certificates, ReplyError, succeeds, wait_until
 from lib.moves import FollowingClient, plan_status, slot_of, start_move, wait_for_copy, wait_for_move, wait_for_plan
@@ -269,7 +270,7 @@ def test_a_flushed_slot_stays_empty_after_its_move(shards):
     start_move(deployment, "two", SLOTS, bandwidth=400_000)
     wait_until(lambda: target.info("cluster")["cluster_kept_keys"], "a key is copied")
     for command in ("CLUSTER", "FLUSHSLOT", slot), ("TRIMSLOTS", "RANGES", 1, slot, slot):
-        with pytest.raises(Exception, match="is being moved"):
+        with pytest.raises(redis.ResponseError, match="is being moved"):
             target.run(*command)
     wait_until(lambda: succeeds(source.run, "CLUSTER", "FLUSHSLOT", slot), "the source has flushed the slot")
     wait_for_plan(deployment)
