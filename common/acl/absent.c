@@ -10,9 +10,7 @@ static const char *const commands[] = {
     "arlen", "armget", "armset", "arnext", "arop", "arring", "arscan", "arseek", "arset",
     /* vector sets */
     "vadd", "vcard", "vdim", "vemb", "vgetattr", "vinfo", "vismember", "vlinks", "vrandmember", "vrange",
-    "vrem", "vsetattr", "vsim",
-    /* between the nodes of their clusters */
-    "cluster|syncslots", NULL};
+    "vrem", "vsetattr", "vsim", NULL};
 /* The commands of a module are named "<prefix>.<command>". */
 static const char *const module_prefixes[] = {"_ft",    "bf",      "cf",         "cms",  "ft", "json",
                                               "search", "tdigest", "timeseries", "topk", "ts", NULL};

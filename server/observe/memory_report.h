@@ -13,7 +13,7 @@ struct memory_report {
     uint64_t cluster_links, aof_buffer, snapshot_buffers;
     uint64_t scripts;  /* their texts; the Lua states are outside of `used` */
     uint64_t tables;   /* of all databases */
-    uint64_t overhead; /* startup and all from the clients to the tables: what is no data */
+    uint64_t overhead; /* startup and all from the clients to the tables, and a slot move's buffers */
     uint64_t dataset;
     uint64_t keys;
     double dataset_percent, peak_percent;

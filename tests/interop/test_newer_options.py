@@ -110,7 +110,7 @@ def test_the_version_promises_no_command_that_is_missing(sandbox, redis8):
     announced = tuple(map(int, ours.connect().info("redis_version").split(".")))
     theirs = commands_of(sandbox.server(program=redis8.server))
     missing = {name for name, since in theirs.items() if (7, 3) < since <= announced} - set(commands_of(ours))
-    assert missing - {"cluster|syncslots"} == set()  # only Redis's own nodes send that one
+    assert missing == set()
 
 
 # --- the log ---
