@@ -68,7 +68,6 @@ bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     c->bus.credentials = parts->credentials;
     c->bus.owner = parts->owner;
     pubsub_on_publish(parts->pubsub, published, c);
-    hide_others(c); /* all, until there is a map */
     return cluster_load(c);
 }
 

@@ -113,6 +113,12 @@ static void options_changed(void *owner) {
 
 /* --- REPLICAOF --- */
 
+/* A slot map fixes a primary's role. Before it has a map, a server may follow a shard of another cluster, and
+ * a replica may always take over. */
+static bool may_change_role_in_cluster(const struct repl *r) {
+    return repl_is_replica(r) || r->parts.keyspace->slots_hidden == NULL;
+}
+
 static void cmd_replicaof(struct call *call) {
     struct repl *r = call->module;
     const struct slice *host = &call->argv[1];
@@ -124,7 +130,7 @@ static void cmd_replicaof(struct call *call) {
                    "SENTINEL FAILOVER changes the primary.");
         return;
     }
-    if (r->parts.clustered) {
+    if (r->parts.clustered && !may_change_role_in_cluster(r)) {
         resp_error(call->reply, "ERR REPLICAOF not allowed in cluster mode.");
         return;
     }
