@@ -10,6 +10,7 @@
 #include "common/resp/resp_writer.h"
 #include <stdint.h>
 
+struct call;
 struct database;
 struct session;
 
@@ -67,6 +68,8 @@ struct session_ops {
     void (*resume)(struct session *s);
     /* Called while a long reply is written: closes the session if its output exceeds its limit. */
     void (*check_output_limit)(struct session *s);
+    /* A replayed command, also one inside EXEC, has just replied with an error. */
+    void (*command_failed)(const struct call *call);
 };
 
 /* An argument that was received into memory of its own, ready to be a string's, too. */

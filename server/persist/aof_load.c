@@ -19,12 +19,14 @@
 #include "server/persist/persist.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_version.h"
+#include "server/exec/replay_error.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 
 #define PIECE         (1 << 20)
 #define STEP_COMMANDS 128
+#define ERRORS_LOGGED 100
 #define STEP_BYTES    (256 * 1024)
 
 struct aof_load {
@@ -55,6 +57,7 @@ struct aof_load {
     struct aof_point point; /* what the increments said last */
     bool incomplete;        /* damage was passed over: the data stands nowhere */
     uint64_t passed_over;   /* commands that no journal holds */
+    uint64_t errors;        /* commands that failed */
 };
 
 static struct logger *log_of(const struct aof_load *l) {
@@ -66,6 +69,9 @@ static const char *name_of(const struct aof_load *l) {
 static bool is_last(const struct aof_load *l) {
     return l->at == l->count - 1;
 }
+
+static void command_failed(const struct call *call);
+static const struct session_ops session_ops = {.command_failed = command_failed};
 
 /* --- life --- */
 
@@ -92,7 +98,7 @@ struct aof_load *aof_load_create(struct aof *a, const struct aof_manifest *m) {
         add(l, m->incrs[i].name, false);
     l->room = mem_alloc(PIECE);
     persist_forget_functions(a->parts.persist);
-    session_init(&l->session, 0, keyspace_database(a->parts.keyspace, 0), a->parts.pool, NULL,
+    session_init(&l->session, 0, keyspace_database(a->parts.keyspace, 0), a->parts.pool, &session_ops,
                  SESSION_INTERNAL);
     uint64_t total = 0;
     for (int i = 0; i < l->count; i++) {
@@ -372,6 +378,28 @@ static bool belongs_there(const struct command_spec *spec) {
     }
 }
 
+static void command_failed(const struct call *call) {
+    struct aof_load *l = LIST_OWNER(call->session, struct aof_load, session);
+    struct replay_error error;
+    if (l->failed) return;
+    replay_error_of(call, log_of(l), &error);
+    if (error.stops && !l->aof->conf.load_damaged) {
+        log_warning(log_of(l),
+                    "Cannot apply the command '%s' at offset %lld of the append only file %s: %s. Let the server that "
+                    "wrote the file rewrite it (BGREWRITEAOF), or start with aof-load-damaged yes to lose such commands",
+                    error.name, (long long)l->reader.item_at, name_of(l), error.reply);
+        l->failed = true;
+        return;
+    }
+    if (error.stops) {
+        l->aof->stats.damaged_bytes += (uint64_t)(l->reader.at - l->reader.item_at);
+        l->aof->rewrite_wanted = l->aof->strange = l->incomplete = true;
+    }
+    if (l->errors++ < ERRORS_LOGGED || l->errors % 1000 == 0)
+        log_warning(log_of(l), "The command '%s' at offset %lld of the append only file %s failed, and is lost: %s",
+                    error.name, (long long)l->reader.item_at, name_of(l), error.reply);
+}
+
 static void run(struct aof_load *l) {
     struct aof_reader *r = &l->reader;
     struct resp_mark mark = resp_mark(&l->session.reply);
@@ -388,17 +416,23 @@ static void note_taken(struct aof_load *l) {
     if (!l->in_multi) l->good = r->at;
 }
 
+/* The first argument is named too. It is the key of a type that Torc does not have, or a subcommand. */
+static enum aof_load_state refuse_unknown(struct aof_load *l) {
+    const struct aof_reader *r = &l->reader;
+    char text[900], name[REPLAY_NAME_CHARS], first[REPLAY_NAME_CHARS];
+    replay_printable(r->argv[0], name, sizeof(name));
+    replay_printable(r->argc > 1 ? log_user_data(log_of(l), r->argv[1]) : SLICE(""), first, sizeof(first));
+    snprintf(text, sizeof(text),
+             "Unknown command '%s' reading the append only file %s, with the first argument '%s': a newer server "
+             "or a module wrote it. torc-check --fix %s/%s leaves out such commands, and keeps this file",
+             name, name_of(l), first, l->aof->place.folder, l->aof->place.manifest);
+    return fail(l, text);
+}
+
 static enum aof_load_state take_command(struct aof_load *l) {
     struct aof_reader *r = &l->reader;
     const struct command_spec *spec = look_up(r->argv, r->argc);
-    if (spec == NULL || spec->todo) {
-        char text[400];
-        int len = r->argv[0].len < 128 ? (int)r->argv[0].len : 128;
-        snprintf(text, sizeof(text), "%s '%.*s' reading the append only file %s%s",
-                 spec ? "Not yet built command" : "Unknown command", len, r->argv[0].ptr, name_of(l),
-                 spec ? "" : ": a newer server wrote it, or a module, or what was no server");
-        return fail(l, text);
-    }
+    if (spec == NULL || spec->todo) return refuse_unknown(l);
     if (slice_is(r->argv[0], "MULTI"))
         l->in_multi = true;
     else if (slice_is(r->argv[0], "EXEC") || slice_is(r->argv[0], "DISCARD"))

@@ -39,6 +39,7 @@ struct rdb_receiver {
     int64_t delay_until_us;
     bool ended;
     struct stream_point point;
+    enum rdb_cause cause;
     char error[256];
 };
 
@@ -47,7 +48,7 @@ struct rdb_receiver {
 static bool sink_database(void *owner, uint64_t index, struct rdb_in *in) {
     struct rdb_receiver *r = owner;
     if (shadow_database(r->shadow, index > INT32_MAX ? -1 : (int64_t)index)) return true;
-    return rdb_fail(in, "the data has a database %llu: `databases` is too low here",
+    return rdb_refuse(in, RDB_MISFIT, "the data has a database %llu: `databases` is too low here",
                     (unsigned long long)index);
 }
 
@@ -186,6 +187,7 @@ enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r, int64_t now_us
                  in.error);
     else
         snprintf(r->error, sizeof(r->error), "%s", in.error);
+    r->cause = in.cause;
     r->ended = true;
     return RDB_RECEIVER_FAILED;
 }
@@ -194,6 +196,10 @@ enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r, int64_t now_us
 
 const char *rdb_receiver_error(const struct rdb_receiver *r) {
     return r->error;
+}
+
+enum rdb_cause rdb_receiver_cause(const struct rdb_receiver *r) {
+    return r->cause;
 }
 
 struct slice rdb_receiver_rest(const struct rdb_receiver *r) {

@@ -11,6 +11,7 @@
 #include "common/base/slice.h"
 #include "server/keyspace/shadow.h"
 #include "server/persist/stream_point.h"
+#include "server/persist/rdb_in.h"
 
 struct rdb_receiver;
 
@@ -34,6 +35,8 @@ bool rdb_receiver_is_full(const struct rdb_receiver *r);
 /* Does one slice of work. RDB_RECEIVER_STARVED means that more input is needed. */
 enum rdb_receiver_state rdb_receiver_step(struct rdb_receiver *r, int64_t now_us);
 const char *rdb_receiver_error(const struct rdb_receiver *r);
+/* RDB_DAMAGED, unless a sound snapshot was refused. */
+enum rdb_cause rdb_receiver_cause(const struct rdb_receiver *r);
 /* After RDB_RECEIVER_DONE: the bytes that followed the file, borrowed until the receiver is destroyed. */
 struct slice rdb_receiver_rest(const struct rdb_receiver *r);
 /* After RDB_RECEIVER_DONE: passes ownership of the loaded data to the caller. */

@@ -5,7 +5,7 @@
  *
  * The applied offset never lies inside a transaction. If the link is lost in the middle of one, the
  * primary sends all of it again. The stream is untrusted input: it may change data, and nothing else
- * (is_allowed). */
+ * (is_allowed). At a command that this server cannot apply, it stops (server/exec/replay_error.h). */
 #include "server/repl/apply.h"
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
@@ -22,9 +22,26 @@
 #define BATCH       256
 #define PIECE_BYTES ((size_t)128 << 10)
 
+/* Stops the stream, unless the error only shows that the data here differs from the primary's. */
+static void command_failed(const struct call *call) {
+    struct apply *a = LIST_OWNER(call->session, struct apply, session);
+    if (a->error.stops) return;
+    replay_error_of(call, a->parts.log, &a->error);
+    if (a->error.stops) a->session.flags |= SESSION_HELD; /* no further request of the batch runs */
+    if (a->errors++ < ERRORS_LOGGED || a->errors % 1000 == 0)
+        log_warning(a->parts.log,
+                    "== CRITICAL == This replica is sending an error to its master: '-%s' after processing "
+                    "the command '%s'",
+                    a->error.reply, call->spec ? call->spec->name : "<unknown>");
+    if (*a->parts.error_behavior != REPL_ERRORS_IGNORE && *a->parts.read_only)
+        panic("This replica panicked sending an error to its master: propagation-error-behavior asks for it");
+}
+
+static const struct session_ops session_ops = {.command_failed = command_failed};
+
 void apply_init(struct apply *a, const struct apply_parts *parts) {
     a->parts = *parts;
-    session_init(&a->session, 0, keyspace_database(parts->keyspace, 0), parts->pool, NULL,
+    session_init(&a->session, 0, keyspace_database(parts->keyspace, 0), parts->pool, &session_ops,
                  SESSION_PRIMARY | SESSION_INTERNAL);
     resp_parser_init(&a->parser);
     resp_arena_init(&a->arena);
@@ -56,7 +73,7 @@ void apply_begin(struct apply *a) {
     struct repl_stream *stream = a->parts.stream;
     int db = stream->db < 0 ? 0 : stream->db;
     a->taken = stream->applied;
-    a->broken = false;
+    a->broken = a->error.stops = false;
     a->session.db = keyspace_database(a->parts.keyspace, db);
     if (a->session.db == NULL) a->session.db = keyspace_database(a->parts.keyspace, 0);
     a->session.db_index = a->session.db->index;
@@ -144,12 +161,9 @@ static void log_forbidden(struct apply *a, struct slice name) {
 
 static bool accept(struct apply *a, const struct resp_command *command) {
     const struct command_spec *spec = command_lookup(command->argv[0].ptr, command->argv[0].len);
-    if (spec == NULL) return true; /* dispatch reports the unknown command */
-    if (spec->sub_count && command->argc > 1) {
-        const struct command_spec *sub = command_lookup_sub(spec, command->argv[1].ptr, command->argv[1].len);
-        if (sub) spec = sub;
-    }
-    if (is_allowed(spec)) return true;
+    if (spec && spec->sub_count && command->argc > 1)
+        spec = command_lookup_sub(spec, command->argv[1].ptr, command->argv[1].len);
+    if (spec == NULL || is_allowed(spec)) return true; /* dispatch reports an unknown command */
     log_forbidden(a, command->argv[0]);
     return false;
 }
@@ -186,33 +200,6 @@ static void parse_batch(struct apply *a, struct batch *batch) {
 
 /* --- running --- */
 
-/* Finds the last error line in the discarded replies. */
-static struct slice error_in(struct slice replies) {
-    struct slice error = replies;
-    for (size_t i = 1; i < replies.len; i++)
-        if (replies.ptr[i] == '-' && replies.ptr[i - 1] == '\n')
-            error = (struct slice){replies.ptr + i, replies.len - i};
-    return error;
-}
-
-static void report_errors(struct apply *a, uint32_t before) {
-    struct resp_writer *w = &a->session.reply;
-    if (likely(w->error_count == before)) return;
-    if (a->errors++ < ERRORS_LOGGED || a->errors % 1000 == 0) {
-        struct buf reply = {0};
-        resp_writer_move(w, &reply);
-        struct slice error = error_in(buf_slice(&reply));
-        size_t len = error.len < 256 ? error.len : 256;
-        log_warning(a->parts.log,
-                    "== CRITICAL == This replica is sending an error to its master: '%.*s' after processing "
-                    "the command '%s'",
-                    (int)len, error.ptr, a->session.last_command ? a->session.last_command->name : "?");
-        buf_deinit(&reply);
-    }
-    if (*a->parts.error_behavior != REPL_ERRORS_IGNORE && *a->parts.read_only)
-        panic("This replica panicked sending an error to its master: propagation-error-behavior asks for it");
-}
-
 static bool is_word(const struct exec_request *r, const char *word) {
     return r->argc && slice_is(r->argv[0], word);
 }
@@ -231,16 +218,24 @@ static size_t last_complete_end(const struct batch *batch, size_t done, bool in_
     return end;
 }
 
+/* The index of the request at which the stream stopped: the last one that was dispatched. */
+static size_t failed_request(const struct batch *batch, size_t reached) {
+    while (batch->requests[reached - 1].session == NULL || !batch->requests[reached - 1].done) {
+        reached--;
+        must(reached > 0);
+    }
+    return reached - 1;
+}
+
 static void run(struct apply *a, struct batch *batch, uint64_t until) {
     struct keyspace *ks = a->parts.keyspace;
     struct repl_stream *stream = a->parts.stream;
-    uint32_t errors = a->session.reply.error_count;
     bool in_multi = a->session.flags & SESSION_MULTI;
     uint64_t base = a->taken - a->input.len; /* stream offset of the input's first byte */
     ks->expire_on_access = false;            /* an expired key exists until the primary deletes it */
     size_t done = exec_batch(a->parts.exec, batch->requests, batch->count, until);
     ks->expire_on_access = true;
-    report_errors(a, errors);
+    if (unlikely(a->error.stops)) done = failed_request(batch, done);
     if (a->session.reply.first) resp_writer_deinit(&a->session.reply);
     while (done && !batch->requests[done - 1].done)
         done--;
@@ -277,6 +272,6 @@ void apply_run(struct apply *a, int64_t budget_us) {
         parse_batch(a, batch);
         if (batch->count) run(a, batch, until);
         resp_arena_reset(&a->arena);
-    } while (!a->broken && clock_cycles() < until);
+    } while (!a->broken && !a->error.stops && clock_cycles() < until);
     mem_free_sized(batch, sizeof(*batch));
 }

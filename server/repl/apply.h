@@ -7,6 +7,7 @@
 #include "server/exec/exec.h"
 #include "server/persist/persist.h"
 #include "server/repl/repl_stream.h"
+#include "server/exec/replay_error.h"
 
 struct apply_parts {
     struct logger *log;
@@ -31,7 +32,9 @@ struct apply {
     bool broken;     /* the stream has a protocol error */
     bool ack_wanted; /* a REPLCONF GETACK was executed */
     bool id_changed; /* an entry has changed the replication id */
-    uint64_t errors;
+    uint64_t errors; /* commands of the primary that failed or were not run */
+    /* If it `stops`: the command at which the stream has stopped. The applied offset lies before it. */
+    struct replay_error error;
 };
 
 void apply_init(struct apply *a, const struct apply_parts *parts);
@@ -43,7 +46,7 @@ void apply_end(struct apply *a);
 /* Executes the commands that have arrived, for about `budget_us` at most. */
 void apply_run(struct apply *a, int64_t budget_us);
 static inline bool apply_has_work(const struct apply *a) {
-    bool waits = a->broken || exec_is_paused(a->parts.exec);
+    bool waits = a->broken || a->error.stops || exec_is_paused(a->parts.exec);
     return !waits && (!a->starved || a->taken != a->parts.stream->backlog.end);
 }
 

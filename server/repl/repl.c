@@ -150,7 +150,7 @@ static void cmd_replicaof(struct call *call) {
     } else if (call_int64_range(call, 2, 0, 65535, &port, "ERR Invalid master port")) {
         char *name = mem_strndup(host->ptr, host->len);
         bool same = repl_is_replica(r) && strcasecmp(r->uplink.host, name) == 0 && r->uplink.port == port;
-        if (same && r->uplink.state != UPLINK_REFUSED) {
+        if (same && !uplink_waits_for_operator(&r->uplink)) {
             log_notice(r->parts.log,
                        "REPLICAOF would result into synchronization with the master we are already connected "
                        "with. No operation performed.");

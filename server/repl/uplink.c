@@ -7,6 +7,9 @@
  * While UP, the bytes that arrive go into the backlog unchanged, and apply.c executes them from there.
  * While LOADING, the new data is loaded beside the data that clients are served from (transfer.c).
  *
+ * If the primary sends a command or a value that this server cannot apply, the link goes down and stays down
+ * for minutes (reject). Only a full sync can get past it, and that is expensive for the primary.
+ *
  * Each connection is a separate object that lives until its last callback, so the uplink can abandon one
  * and open the next at once. The handshake is sent in two batches: first everything but PSYNC, and PSYNC
  * once all of that was answered. A wrong password then costs the primary no snapshot. */
@@ -28,6 +31,8 @@
 #define LINE_BYTES 4096
 /* A managed replica's first retry delay. It doubles with each failure. */
 #define FIRST_RETRY_US 20000
+#define REJECTED_DELAY_MIN_US ((int64_t)60 * SECOND_US)
+#define REJECTED_DELAY_MAX_US ((int64_t)3600 * SECOND_US)
 /* The connection stops reading while more than this of the stream waits to be parsed. */
 #define AHEAD_MAX ((uint64_t)8 << 20)
 /* Valkey sends hashes with field TTLs only to replicas that announce this version. */
@@ -172,6 +177,43 @@ void uplink_drop(struct uplink *u, const char *why) {
     go_down(u);
 }
 
+/* Takes the link down because of u->rejected. The pause doubles, unless the link had been up for long. */
+static void reject(struct uplink *u) {
+    int64_t now_us = io_now_us(u->parts.io), delay_us = 2 * u->rejected_delay_us;
+    bool lasted = u->state == UPLINK_UP && now_us - u->began_us > REJECTED_DELAY_MAX_US;
+    if (delay_us == 0 || lasted) delay_us = REJECTED_DELAY_MIN_US;
+    u->rejected_delay_us = delay_us < REJECTED_DELAY_MAX_US ? delay_us : REJECTED_DELAY_MAX_US;
+    u->paused_until_us = now_us + u->rejected_delay_us;
+    log_warning(u->parts.log,
+                "Replication has stopped at offset %llu: %s. Remove the cause on the primary. This replica tries "
+                "a full sync in %lld seconds%s",
+                (unsigned long long)u->parts.stream->applied, u->rejected,
+                (long long)(u->rejected_delay_us / SECOND_US),
+                repl_is_managed(u->parts.membership) ? "" : ", or at once after REPLICAOF");
+    uplink_drop(u, NULL);
+}
+
+static void reject_command(struct uplink *u) {
+    const struct replay_error *error = &u->parts.apply->error;
+    snprintf(u->rejected, sizeof(u->rejected), "cannot apply the command '%s'%s (%s)", error->name,
+             error->in_transaction ? ", so its transaction is incomplete" : "", error->reply);
+    /* With a part of a transaction, the data is at no offset of the primary's stream. */
+    if (error->in_transaction) repl_stream_reset_id(u->parts.stream);
+    reject(u);
+}
+
+static void reject_snapshot(struct uplink *u) {
+    char reason[sizeof(u->transfer.error)];
+    replay_printable(slice_of(u->transfer.error), reason, sizeof(reason));
+    snprintf(u->rejected, sizeof(u->rejected), "cannot load the snapshot (%s)", reason);
+    reject(u);
+}
+
+static void forget_rejection(struct uplink *u) {
+    u->rejected[0] = 0;
+    u->rejected_delay_us = u->paused_until_us = 0;
+}
+
 /* --- the handshake --- */
 
 static void send_handshake(struct connection *c) {
@@ -228,8 +270,11 @@ static void send_psync(struct connection *c) {
     char offset[24];
     set_state(u, UPLINK_PSYNC);
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)stream->applied + 1);
-    log_notice(u->parts.log, "Trying a partial resynchronization (request %s:%s).", stream->id, offset);
-    if (u->failover_requested)
+    if (u->rejected[0] == 0)
+        log_notice(u->parts.log, "Trying a partial resynchronization (request %s:%s).", stream->id, offset);
+    if (u->rejected[0])
+        queue_command(c, 3, "PSYNC", "?", "-1");
+    else if (u->failover_requested)
         queue_command(c, 4, "PSYNC", stream->id, offset, "FAILOVER");
     else
         queue_command(c, 3, "PSYNC", stream->id, offset);
@@ -594,7 +639,9 @@ static void begin(struct uplink *u) {
 static void on_retry(struct io_timer *timer) {
     struct uplink *u = LIST_OWNER(timer, struct uplink, retry);
     if (u->state != UPLINK_DOWN || u->host == NULL) return;
-    if (u->discarded.failing) /* spare the primary a full sync that could not finish */
+    if (io_now_us(u->parts.io) < u->paused_until_us)
+        io_timer_set(u->parts.io, timer, u->paused_until_us);
+    else if (u->discarded.failing) /* spare the primary a full sync that could not finish */
         io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
     else
         begin(u);
@@ -619,6 +666,9 @@ void uplink_deinit(struct uplink *u) {
 
 void uplink_follow(struct uplink *u, const char *host, int port, bool by_operator) {
     char *copy = mem_strdup(host);
+    bool same = u->host && strcasecmp(u->host, host) == 0 && u->port == port;
+    /* The guard repeats its order with each record, which is no reason for another full sync. */
+    if (!same || !repl_is_managed(u->parts.membership)) u->rejected_delay_us = u->paused_until_us = 0;
     disconnect(u);
     mem_free(u->host);
     u->host = copy;
@@ -631,6 +681,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
 }
 
 void uplink_leave(struct uplink *u) {
+    forget_rejection(u);
     discarded_cancel(&u->discarded);
     disconnect(u);
     mem_free(u->host);
@@ -733,6 +784,7 @@ static void finish_full_sync(struct uplink *u) {
     set_state(u, UPLINK_UP);
     u->by_operator = false;
     u->goal = u->offset;
+    u->rejected[0] = 0;
     u->retry_delay_us = first_retry_delay_us(u);
     apply_begin(parts->apply);
     parts->replaced(parts->owner);
@@ -784,6 +836,10 @@ static bool load(struct uplink *u, int64_t until_us) {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
     check_memory(u);
+    if (state == TRANSFER_FAILED && rdb_receiver_cause(u->transfer.receiver) != RDB_DAMAGED) {
+        reject_snapshot(u);
+        return false;
+    }
     if (state == TRANSFER_FAILED) {
         log_warning(u->parts.log, "Internal error in RDB reading: %s", u->transfer.error);
         uplink_drop(u, "Failed trying to load the MASTER synchronization DB, check server logs.");
@@ -824,7 +880,9 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
         a->id_changed = false;
         if (io_stream_recv_paused(&u->connection->stream) && stream->backlog.end - a->taken <= AHEAD_MAX / 2)
             io_stream_recv_resume(&u->connection->stream);
-        if (a->broken) {
+        if (unlikely(a->error.stops)) {
+            reject_command(u);
+        } else if (a->broken) {
             repl_stream_reset_id(u->parts.stream); /* forces a full sync */
             uplink_drop(u, "Protocol error from master: its stream is not made of commands");
         }

@@ -85,6 +85,11 @@ struct uplink {
     bool old_data_dropped; /* it did not fit, so the old data was dropped */
     bool sync_overflowed;  /* the last full sync exceeded replica-full-sync-buffer-limit */
     struct uplink_stats stats;
+    /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,
+     * the link asks for no partial resync, which would bring the same again. */
+    char rejected[400];
+    int64_t rejected_delay_us; /* the pause after the latest rejection; 0: there was none lately */
+    int64_t paused_until_us;   /* no attempt before this time */
     uint64_t bytes_in, bytes_out, keys_loaded;
 };
 
@@ -108,6 +113,10 @@ static inline bool uplink_caught_up(const struct uplink *u) {
 /* Bytes of the stream that wait for the end of the full sync in progress. */
 static inline uint64_t uplink_sync_buffer_bytes(const struct uplink *u) {
     return u->state == UPLINK_LOADING ? u->transfer.stream.end - u->offset : 0;
+}
+/* Whether REPLICAOF with the same primary should make the link try again. */
+static inline bool uplink_waits_for_operator(const struct uplink *u) {
+    return u->state == UPLINK_REFUSED || (u->state == UPLINK_DOWN && u->rejected[0]);
 }
 /* Loads or executes what has arrived, for about `budget_us` at most. */
 void uplink_turn(struct uplink *u, int64_t budget_us);
