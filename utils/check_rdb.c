@@ -50,10 +50,12 @@ struct scan {
     int64_t now_ms;
     size_t record_at; /* where the record under way begins, what belongs to its key included */
     size_t value_at;
+    struct range metadata; /* of modules, in the record under way; it is never copied */
+    const struct check_rdb_visitor *visitor; /* borrowed; NULL: none */
     struct range *good; /* owned; in order, not touching */
     size_t good_count, good_cap;
     struct kind kinds[VALUE_TYPES];
-    uint64_t keys, expires, expired, empty, mended, functions, damaged;
+    uint64_t keys, expires, expired, empty, mended, functions, damaged, unsupported;
     uint64_t databases;
     bool ended, checksum_wrong;
     enum rdb_cause cause; /* of the latest */
@@ -87,6 +89,7 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
         memcpy(kind->largest_key, name.ptr, len);
         kind->largest_key[len] = 0;
     }
+    if (s->visitor) s->visitor->key(s->visitor->owner, key);
     value_free(key->entry);
     return true;
 }
@@ -110,7 +113,9 @@ static void on_aux(void *owner, struct slice name, struct slice value) {
 }
 
 static bool on_function(void *owner, struct slice library, struct rdb_in *in) {
-    ((struct scan *)owner)->functions++;
+    struct scan *s = owner;
+    s->functions++;
+    if (s->visitor) s->visitor->function(s->visitor->owner, library);
     return true;
 }
 
@@ -125,6 +130,14 @@ static void note_good(struct scan *s, size_t from, size_t to) {
         s->good = mem_realloc(s->good, s->good_cap * sizeof(*s->good));
     }
     s->good[s->good_count++] = (struct range){from, to};
+}
+
+static void note_good_record(struct scan *s) {
+    if (s->metadata.to > s->record_at) {
+        note_good(s, s->record_at, s->metadata.from);
+        s->record_at = s->metadata.to;
+    }
+    note_good(s, s->record_at, offset(s));
 }
 
 /* --- skimming over a value that cannot be read --- */
@@ -154,7 +167,8 @@ static void show_progress(const struct scan *s, int *shown) {
 
 static void show_damage(const struct scan *s) {
     struct slice key = rdb_records_key(&s->records);
-    printf("--- RDB ERROR DETECTED ---\n[offset %zu] %s\n", offset(s), s->in.error);
+    printf("--- %s ---\n[offset %zu] %s\n", s->in.cause == RDB_UNSUPPORTED ? "NOT SUPPORTED" : "RDB ERROR DETECTED",
+           offset(s), s->in.error);
     if (s->records.in_value)
         printf("[additional info] While doing: read-object-value\n[additional info] Reading key '%.*s'\n"
                "[additional info] Reading type %d\n",
@@ -182,10 +196,12 @@ static void check_checksum(struct scan *s) {
 static void look_through(struct scan *s) {
     int shown = 0;
     for (;;) {
-        bool was_in_value = s->records.in_value;
+        bool was_in_value = s->records.in_value, had_metadata = s->records.has_metadata;
+        bool refuses_metadata = was_in_value && s->records.lost_metadata[0];
         size_t before = offset(s);
         enum rdb_status status = rdb_records_step(&s->records, &s->in, 1); /* a record, or an element */
         if (!was_in_value && s->records.in_value) s->value_at = offset(s);
+        if (!had_metadata && s->records.has_metadata) s->metadata = (struct range){before, offset(s)};
         if (status == RDB_DONE) {
             s->ended = true;
             check_checksum(s);
@@ -194,12 +210,14 @@ static void look_through(struct scan *s) {
         if (status == RDB_BAD) {
             show_damage(s);
             s->cause = s->in.cause;
-            s->damaged++;
+            s->damaged += s->cause != RDB_UNSUPPORTED;
+            s->unsupported += s->cause == RDB_UNSUPPORTED;
+            if (refuses_metadata) continue; /* the key itself can be read */
             if (before < RDB_HEADER_LEN || !skim(s)) return;
             printf("[info] this costs the bytes from offset %zu to %zu\n", s->record_at, offset(s));
             s->record_at = offset(s);
         } else if (between(&s->records)) {
-            if (before >= RDB_HEADER_LEN) note_good(s, s->record_at, offset(s));
+            if (before >= RDB_HEADER_LEN) note_good_record(s);
             s->record_at = offset(s);
         }
         show_progress(s, &shown);
@@ -275,6 +293,8 @@ static bool repair(const struct check_rdb *c, const struct scan *s) {
                "can tell which.\n");
     if (!c->fix) {
         printf("Use the --fix option to make a file of them.\n");
+        if (s->ended && !s->damaged && !s->checksum_wrong)
+            printf("The file is not damaged. --skip-unsupported --output COPY leaves it as it is.\n");
         return false;
     }
     if (!c->confirmed()) return false;
@@ -324,7 +344,7 @@ static bool judge(const struct check_rdb *c, struct scan *s) {
         printf("[offset %zu] The snapshot ends here: %zu bytes behind that are passed over\n", offset(s),
                s->size - offset(s));
     if (s->checksum_wrong) printf("--- RDB ERROR DETECTED ---\n[offset %zu] RDB CRC error\n", offset(s));
-    bool sound = s->ended && !s->damaged && !s->checksum_wrong;
+    bool sound = s->ended && !s->damaged && !s->unsupported && !s->checksum_wrong;
     if (sound) printf("[offset %zu] \\o/ RDB looks OK! \\o/\n", offset(s));
     printf("[info] %llu keys read\n[info] %llu expires\n[info] %llu already expired\n",
            (unsigned long long)s->keys, (unsigned long long)s->expires, (unsigned long long)s->expired);
@@ -334,7 +354,7 @@ static bool judge(const struct check_rdb *c, struct scan *s) {
 }
 
 /* The file, looked through; NULL: it cannot be read, which was printed. */
-static struct scan *scan_file(const char *path) {
+static struct scan *scan_file(const char *path, const struct check_rdb_visitor *visitor) {
     static struct scan scan;
     static struct rdb_sink sink;
     struct scan *s = &scan;
@@ -345,7 +365,7 @@ static struct scan *scan_file(const char *path) {
                              .mended = on_mended,
                              .aux = on_aux,
                              .function = on_function};
-    *s = (struct scan){.path = path, .now_ms = (int64_t)time(NULL) * 1000, .record_at = RDB_HEADER_LEN};
+    *s = (struct scan){.path = path, .visitor = visitor, .now_ms = (int64_t)time(NULL) * 1000, .record_at = RDB_HEADER_LEN};
     s->rules = (struct rdb_rules){.mends = true,
                                   .hash = {&s->secret, 128, 64, s->now_ms},
                                   .set = {&s->secret, 512, 128, 64},
@@ -368,15 +388,26 @@ static void forget(struct scan *s) {
 }
 
 bool check_rdb_file(const struct check_rdb *c, const char *path) {
-    struct scan *s = scan_file(path);
+    struct scan *s = scan_file(path, NULL);
     if (s == NULL) return false;
     bool ok = judge(c, s);
     forget(s);
     return ok;
 }
 
+bool check_rdb_visit(const char *path, const struct check_rdb_visitor *visitor, uint64_t *unsupported) {
+    struct scan *s = scan_file(path, visitor);
+    if (s == NULL) return false;
+    /* Behind the snapshot of an append-only file, commands follow. */
+    bool whole = s->ended && offset(s) == s->size && !s->damaged && !s->checksum_wrong;
+    if (s->ended && offset(s) != s->size) printf("%zu bytes follow the snapshot.\n", s->size - offset(s));
+    *unsupported = s->unsupported;
+    forget(s);
+    return whole;
+}
+
 bool check_rdb_save(const char *path, int fd, int64_t *end) {
-    struct scan *s = scan_file(path);
+    struct scan *s = scan_file(path, NULL);
     if (s == NULL) return false;
     *end = s->ended ? (int64_t)offset(s) : -1;
     bool ok = s->records.version && put_good(s, fd);

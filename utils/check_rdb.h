@@ -2,6 +2,7 @@
 #ifndef TORC_UTILS_CHECK_RDB_H
 #define TORC_UTILS_CHECK_RDB_H
 
+#include "common/base/slice.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -14,6 +15,16 @@ struct check_rdb {
 bool check_rdb_is_one(const char *path);
 /* True: the file is sound, or was made so. */
 bool check_rdb_file(const struct check_rdb *c, const char *path);
+
+struct rdb_key;
+struct check_rdb_visitor {
+    void *owner;
+    void (*key)(void *owner, const struct rdb_key *key); /* the entry is borrowed */
+    void (*function)(void *owner, struct slice library);
+};
+/* Shows the visitor all that can be read. Returns true if the rest is only the *unsupported items, which are
+ * printed. */
+bool check_rdb_visit(const char *path, const struct check_rdb_visitor *visitor, uint64_t *unsupported);
 
 /* Writes what can be saved of the snapshot that `path` begins with into `fd`; *end: where it ends in `path`,
  * -1 if that cannot be found. False: nothing can, or it cannot be written. */

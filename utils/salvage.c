@@ -3,11 +3,15 @@
  * its first damage. A transaction whose end is missing is dropped entirely. */
 #include "utils/salvage.h"
 #include "common/base/mem.h"
+#include "common/commands/names.h"
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #define BUFFER_BYTES (1 << 20)
+#define UNKNOWN_SHOWN 100
+#define WORD(s) (int)((s).len < 80 ? (s).len : 80), (s).ptr
 
 static bool put(struct salvage *s, const void *bytes, size_t len) {
     for (const char *at = bytes; len > 0;) {
@@ -44,6 +48,18 @@ static bool read_more(struct salvage *s, struct aof_reader *r, char *buffer) {
     return n > 0;
 }
 
+bool salvage_is_unknown(const struct aof_reader *r) {
+    const struct command_spec *spec = command_lookup(r->argv[0].ptr, r->argv[0].len);
+    if (spec && spec->sub_count && r->argc > 1) spec = command_lookup_sub(spec, r->argv[1].ptr, r->argv[1].len);
+    return spec == NULL || spec->todo;
+}
+
+static void leave_out(struct salvage *s, const struct aof_reader *r) {
+    struct slice first = r->argc > 1 ? r->argv[1] : SLICE("");
+    s->lost += r->at - r->item_at;
+    if (s->unknown++ < UNKNOWN_SHOWN) printf("Left out: %.*s %.*s\n", WORD(r->argv[0]), WORD(first));
+}
+
 /* Copies up to the first fault. Sets *good to the end of the last complete unit in the input. */
 static bool copy_stretch(struct salvage *s, struct aof_reader *r, char *buffer, int64_t *good) {
     bool in_multi = false;
@@ -58,6 +74,10 @@ static bool copy_stretch(struct salvage *s, struct aof_reader *r, char *buffer, 
         case AOF_END:
         case AOF_FAULT: s->at = good_at; return ftruncate(s->fd, good_at) == 0;
         case AOF_COMMAND:
+            if (!in_group && salvage_is_unknown(r)) {
+                leave_out(s, r);
+                break;
+            }
             if (slice_is(r->argv[0], "MULTI")) in_multi = true;
             if (slice_is(r->argv[0], "EXEC") || slice_is(r->argv[0], "DISCARD")) in_multi = false;
             /* fallthrough */

@@ -14,10 +14,14 @@ struct salvage {
     int fd;                        /* the output file */
     int64_t at;                    /* the output offset; afterwards the end of the output */
     int64_t lost;                  /* bytes of the input that were dropped */
+    uint64_t unknown;              /* commands that were left out */
     int error;                     /* the errno of a failed read or write */
 };
 
-/* Copies everything recoverable from offset `from_at` to the end of the input. */
+/* Whether the server does not know the command that the reader has just returned. */
+bool salvage_is_unknown(const struct aof_reader *r);
+/* Copies everything recoverable from offset `from_at` to the end of the input. Unknown commands that another
+ * server wrote are printed and left out. */
 bool salvage_commands(struct salvage *s, int64_t from_at);
 
 #endif

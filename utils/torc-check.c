@@ -1,4 +1,5 @@
 /* torc-check [--fix] [--describe] [--truncate-to-timestamp SECONDS] FILE
+ * torc-check --output COPY [--for redis|valkey] [--skip-unsupported] SNAPSHOT      (convert_rdb.h)
  *
  * Verifies, describes and repairs a snapshot (check_rdb.h), or an append-only file: FILE is a manifest, or
  * one part of it. --fix keeps all that is sound: the torn end of the last file is cut off, damage before
@@ -8,11 +9,13 @@
 #include "common/base/num.h"
 #include "common/base/version.h"
 #include "common/io/io_file.h"
+#include "server/exec/replay_error.h"
 #include "server/persist/aof_files.h"
 #include "server/persist/aof_rdb.h"
 #include "server/persist/aof_reader.h"
 #include "server/persist/rdb_version.h"
 #include "utils/check_rdb.h"
+#include "utils/convert_rdb.h"
 #include "utils/salvage.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -43,6 +46,8 @@ struct findings {
     bool in_group;
     struct aof_group last;
     uint64_t groups, commands, plain_commands, times;
+    uint64_t unknown, unknown_in_groups; /* commands that the server does not have */
+    char first_unknown[64];
     int64_t first_time_s, last_time_s;
     bool rdb, rdb_damaged, sound, torn;
     uint64_t rdb_keys;
@@ -109,6 +114,11 @@ static void note_time(struct check *c, struct findings *f, const struct aof_read
     }
 }
 
+static void note_unknown(struct findings *f, const struct aof_reader *r) {
+    if (f->unknown++ == 0) replay_printable(r->argv[0], f->first_unknown, sizeof(f->first_unknown));
+    f->unknown_in_groups += r->at <= r->group_end;
+}
+
 static void look_through(struct check *c, struct findings *f) {
     struct aof_reader r;
     char *room = mem_alloc(PIECE);
@@ -134,6 +144,7 @@ static void look_through(struct check *c, struct findings *f) {
         }
         case AOF_COMMAND:
             f->commands++;
+            if (salvage_is_unknown(&r)) note_unknown(f, &r);
             f->plain_commands += r.at > r.group_end;
             if (slice_is(r.argv[0], "MULTI")) in_multi = true;
             if (slice_is(r.argv[0], "EXEC") || slice_is(r.argv[0], "DISCARD")) in_multi = false;
@@ -322,12 +333,16 @@ static bool save(struct check *c, struct findings *f) {
 }
 
 static bool repair(struct check *c, struct findings *f, bool last) {
+    if (f->unknown_in_groups) {
+        printf("A newer Torc wrote AOF %s. Check and load it with that version.\n", f->name);
+        return false;
+    }
     if (!c->fix) {
         printf("AOF %s is not valid. Use the --fix option to try fixing it.\n", f->name);
         return false;
     }
     bool in_rdb = f->rdb && f->rdb_damaged;
-    if (in_rdb || f->behind.first >= 0) {
+    if (in_rdb || f->behind.first >= 0 || f->unknown) {
         printf("This will make the AOF %s anew, of all that is sound in it\n", f->name);
         return save(c, f);
     }
@@ -359,8 +374,11 @@ static bool check_file(struct check *c, const char *name, const char *kind, bool
     printf("AOF analyzed: filename=%s, size=%lld, ok_up_to=%lld, ok_up_to_line=%lld, diff=%lld\n", name,
            (long long)f.size, (long long)f.good, f.lines, (long long)(f.size - f.good));
     if (c->describe) describe(&f);
-    bool ok = f.sound;
-    if (c->until_s && ok)
+    if (f.unknown)
+        printf("%s has %llu commands that Torc does not know; the first is '%s'\n", name,
+               (unsigned long long)f.unknown, f.first_unknown);
+    bool ok = f.sound && f.unknown == 0;
+    if (c->until_s && f.sound)
         ok = cut_to_time(c, &f, last);
     else if (ok)
         printf("%s%s%s is valid\n", kind, *kind ? " " : "", name);
@@ -448,6 +466,7 @@ static void usage(FILE *out, const char *program) {
 }
 
 static const char help[] =
+    "       torc-check --output COPY [--for redis|valkey] [--skip-unsupported] <file.rdb>\n"
     "       torc-check -v or --version\n"
     "       torc-check -h or --help\n"
     "\n"
@@ -457,7 +476,11 @@ static const char help[] =
     "before\n"
     "       --describe    tells more of what is in it\n"
     "       --truncate-to-timestamp SECONDS\n"
-    "                     cuts off what was written later (since 1970; needs aof-timestamp-enabled yes)\n";
+    "                     cuts off what was written later (since 1970; needs aof-timestamp-enabled yes)\n"
+    "       --output COPY writes a copy of a snapshot, in the lowest version that carries its data\n"
+    "       --for SERVER  redis (the default) or valkey: which is to load the copy; Torc loads both\n"
+    "       --skip-unsupported\n"
+    "                     leaves arrays, vector sets and data of modules out of the copy\n";
 
 static bool is_any(const char *word, const char *a, const char *b) {
     return strcmp(word, a) == 0 || strcmp(word, b) == 0;
@@ -474,7 +497,8 @@ static bool is_snapshot(const char *program, const char *path) {
 int main(int argc, char **argv) {
     struct check c = {0};
     char error[160];
-    const char *path = NULL;
+    const char *path = NULL, *server = NULL;
+    struct convert_rdb convert = {0};
     bool wrong = false;
     if (argc == 2 && is_any(argv[1], "-h", "--help")) {
         usage(stdout, argv[0]);
@@ -490,6 +514,12 @@ int main(int argc, char **argv) {
             c.fix = true;
         else if (strcmp(argv[i], "--describe") == 0)
             c.describe = true;
+        else if (strcmp(argv[i], "--output") == 0 && i + 1 < argc)
+            convert.output = argv[++i];
+        else if (strcmp(argv[i], "--for") == 0 && i + 1 < argc)
+            server = argv[++i];
+        else if (strcmp(argv[i], "--skip-unsupported") == 0)
+            convert.skip_unsupported = true;
         else if (strcmp(argv[i], "--truncate-to-timestamp") == 0 && i + 1 < argc) {
             int64_t seconds;
             const char *text = argv[++i];
@@ -503,10 +533,15 @@ int main(int argc, char **argv) {
         else
             path = argv[i];
     }
+    wrong |= server && !is_any(server, "redis", "valkey");
+    wrong |= convert.output ? c.fix || c.describe || c.until_s : server || convert.skip_unsupported;
     if (wrong || path == NULL || (c.fix && c.until_s)) {
         usage(stdout, argv[0]);
+        fputs(help, stdout);
         return 1;
     }
+    convert.for_valkey = server && strcmp(server, "valkey") == 0;
+    if (convert.output) return convert_rdb_file(&convert, path) ? 0 : 1;
     if (!c.until_s && is_snapshot(argv[0], path)) {
         const struct check_rdb rdb = {.describe = c.describe, .fix = c.fix, .confirmed = confirmed};
         return check_rdb_file(&rdb, path) ? 0 : 1;

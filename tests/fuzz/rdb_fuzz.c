@@ -1,7 +1,10 @@
 /* Hostile bytes as a value of the RDB format: what is taken is a sound value, which can be written, read
  * again in pieces, and changed; what is refused leaves nothing behind.
  *
- *      byte 0: how the bytes are cut into pieces | byte 1: type | the value */
+ *      byte 0: how the bytes are cut into pieces | byte 1: type | the value
+ *
+ * In place of a type, 'R' begins the records of a file of version 11, 'F' a whole file, and 'V' a value in
+ * Valkey's format, with its type. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/observe/digest.h"
@@ -9,6 +12,7 @@
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_read.h"
 #include "server/persist/rdb_records.h"
+#include "server/persist/rdb_skim.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/stream_group.h"
 #include "server/types/string.h"
@@ -25,8 +29,8 @@ static struct rdb_rules rules = {
     .hash = {&secret, 6, 20, 1700000000000}, .set = {&secret, 8, 6, 20}, .zset = {&secret, 6, 20}};
 
 /* Reads it with a window that never holds more than was asked for, and `cut` bytes; NULL: refused. */
-static struct entry *read_value(uint8_t type, const uint8_t *bytes, size_t len, unsigned cut) {
-    struct rdb_value value = {0};
+static struct entry *read_value(uint8_t type, bool valkey, const uint8_t *bytes, size_t len, unsigned cut) {
+    struct rdb_value value = {.valkey = valkey};
     enum rdb_status status = RDB_AGAIN;
     rdb_value_begin(&value, &rules, type, SLICE("key"));
     for (size_t window = 0; status == RDB_AGAIN || status == RDB_SHORT;) {
@@ -105,11 +109,23 @@ static struct entry *change(struct entry *e) {
     }
 }
 
-static void fuzz(uint8_t type, const uint8_t *bytes, size_t len, unsigned cut) {
-    struct entry *e = read_value(type, bytes, len, cut), *again;
+/* As torc-check does with what it cannot read. */
+static void skim(uint8_t type, int version, const uint8_t *bytes, size_t len) {
+    struct rdb_in in;
+    rdb_in_init(&in, (struct slice){(const char *)bytes, len}, 0);
+    rdb_skim_value(&in, type, version);
+    must(in.at <= in.end);
+    rdb_in_init(&in, (struct slice){(const char *)bytes, len}, 0);
+    rdb_skim_record(&in, version);
+    must(in.at <= in.end);
+}
+
+static void fuzz(uint8_t type, bool valkey, const uint8_t *bytes, size_t len, unsigned cut) {
+    skim(type, valkey ? RDB_VERSION_VALKEY : RDB_VERSION_MAX, bytes, len);
+    struct entry *e = read_value(type, valkey, bytes, len, cut), *again;
     if (e == NULL) return;
     struct buf payload = {0};
-    dump_write(e, RDB_VERSION_MIN_WRITTEN + (int)cut % 3, cut & 4, &payload);
+    dump_write(e, valkey ? RDB_VERSION_VALKEY : RDB_VERSION_MIN_WRITTEN + (int)cut % 3, cut & 4, &payload);
     must(dump_read(buf_slice(&payload), SLICE("key"), &rules, false, &again, NULL) == DUMP_OK);
     must_be_same(e, again);
     buf_deinit(&payload);
@@ -133,7 +149,7 @@ static bool on_function(void *owner, struct slice library, struct rdb_in *in) {
     return true;
 }
 
-static void fuzz_file(const uint8_t *bytes, size_t len, unsigned cut) {
+static void fuzz_file(bool has_header, const uint8_t *bytes, size_t len, unsigned cut) {
     static const struct rdb_sink sink = {.database = on_database,
                                          .key = on_key,
                                          .empty_key = on_empty_key,
@@ -144,7 +160,7 @@ static void fuzz_file(const uint8_t *bytes, size_t len, unsigned cut) {
     struct rdb_in in;
     rdb_records_init(&records, &rules, &sink);
     rdb_in_init(&in, (struct slice){magic, sizeof(magic) - 1}, len);
-    must(rdb_records_step(&records, &in, 1) == RDB_AGAIN);
+    if (!has_header) must(rdb_records_step(&records, &in, 1) == RDB_AGAIN);
     enum rdb_status status = RDB_AGAIN;
     for (size_t window = 0; status == RDB_AGAIN || status == RDB_SHORT;) {
         rdb_in_init(&in, (struct slice){(const char *)bytes, window}, len - window);
@@ -165,10 +181,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     rules.list = list_rules(6, 1, 40);
     rules.mends = data[0] & 1;
     struct mem_account account = {0}, *outer = mem_account_enter(&account);
-    if (data[1] == 'R')
-        fuzz_file(data + 2, size - 2, data[0]);
+    if (data[1] == 'R' || data[1] == 'F')
+        fuzz_file(data[1] == 'F', data + 2, size - 2, data[0]);
+    else if (data[1] == 'V' && size > 2)
+        fuzz(data[2], true, data + 3, size - 3, data[0]);
     else
-        fuzz(data[1], data + 2, size - 2, data[0]);
+        fuzz(data[1], false, data + 2, size - 2, data[0]);
     must(account.used == 0);
     mem_account_enter(outer);
     return 0;

@@ -1,5 +1,6 @@
 """A server that belongs to a test, and one connection to it."""
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -8,6 +9,19 @@ import time
 
 class ReplyError(Exception):
     pass
+
+
+def reference_program(args):
+    """The server that --peer or --reference names. None, after saying that the test is skipped, if it is missing."""
+    if args.peer:
+        script = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "deps", "peers")
+        found = subprocess.run([script, "--path", args.peer], capture_output=True, text=True, check=False, timeout=20)
+        program, missing = found.stdout.strip(), found.stderr.strip()
+    else:
+        program, missing = shutil.which(args.reference), "no %s here" % args.reference
+    if not program:
+        print("%s\n0 passed, 0 failed, 1 skipped" % missing)
+    return program or None
 
 
 class Server:

@@ -1,0 +1,16 @@
+/* torc-check --output: writes a copy of a snapshot in the format that another server reads. */
+#ifndef TORC_UTILS_CONVERT_RDB_H
+#define TORC_UTILS_CONVERT_RDB_H
+
+#include <stdbool.h>
+
+struct convert_rdb {
+    const char *output;    /* must not exist */
+    bool for_valkey;       /* else for Redis; Torc reads both */
+    bool skip_unsupported; /* leave out what Torc cannot load, instead of failing */
+};
+
+/* Returns false, and leaves no output, if the snapshot is damaged or the copy cannot be written. */
+bool convert_rdb_file(const struct convert_rdb *c, const char *path);
+
+#endif
