@@ -1,4 +1,4 @@
-"""Torc and Debian's Redis as primary and replica of each other.
+"""Torc and Debian's Redis, Redis 8.8 or Valkey 9.1 as primary and replica of each other.
 
 Every test ends when all servers have the same offset, the same DEBUG DIGEST and the same functions."""
 import pytest
@@ -8,6 +8,8 @@ from lib import GROUP, wait_until
 
 CUTS = 20
 BOTH_DIRECTIONS = [("redis", "torc"), ("torc", "redis")]
+WITH_PEERS = [pair for kind in ("redis8", "valkey") for pair in ((kind, "torc"), ("torc", kind))]
+QUICK_AND_WITH_PEERS = [*(pytest.param(*pair, marks=pytest.mark.quick) for pair in BOTH_DIRECTIONS), *WITH_PEERS]
 
 
 class Peer:
@@ -31,11 +33,12 @@ class Peer:
 
 
 @pytest.fixture
-def start(sandbox, redis_server):
-    """start("torc" or "redis", *options) returns a Peer."""
+def start(request, sandbox, redis_server):
+    """start("torc", "redis", "redis8" or "valkey", *options) returns a Peer."""
     programs = {"torc": sandbox.server_program, "redis": redis_server}
     # A PING that only the old primary has in its stream would force a full sync when that server becomes a replica.
-    return lambda kind, *options: Peer(sandbox.server("--repl-ping-replica-period", 3600, *options, program=programs[kind]))
+    return lambda kind, *options: Peer(sandbox.server("--repl-ping-replica-period", 3600, *options,
+                                                      program=programs.get(kind) or request.getfixturevalue(kind).server))
 
 
 def write(server, commands):
@@ -87,8 +90,7 @@ def wait_until_same(primary, *replicas):
     wait_until(same, "all servers have the same data")
 
 
-@pytest.mark.quick
-@pytest.mark.parametrize("primary_kind, replica_kind", BOTH_DIRECTIONS)
+@pytest.mark.parametrize("primary_kind, replica_kind", QUICK_AND_WITH_PEERS)
 def test_full_sync_and_stream(start, rng, primary_kind, replica_kind):
     """One full sync brings the replica the earlier data, the writes during the sync, and all later ones."""
     primary, replica = start(primary_kind), start(replica_kind)
@@ -105,7 +107,7 @@ def test_full_sync_and_stream(start, rng, primary_kind, replica_kind):
     assert primary.info("sync_full") == "1"
 
 
-@pytest.mark.parametrize("primary_kind, replica_kind", [*BOTH_DIRECTIONS, ("torc", "torc")])
+@pytest.mark.parametrize("primary_kind, replica_kind", [*BOTH_DIRECTIONS, *WITH_PEERS, ("torc", "torc")])
 def test_broken_link_resumes_with_a_partial_sync(start, rng, primary_kind, replica_kind):
     """The link is cut again and again from either side, and only the missed writes are sent."""
     primary, replica = start(primary_kind, "--repl-backlog-size", "64mb"), start(replica_kind)
@@ -144,8 +146,7 @@ def test_slowly_loading_redis_needs_only_one_full_sync(start, rng):
     assert written >= 12 << 20, "the writes were stalled"
 
 
-@pytest.mark.quick
-@pytest.mark.parametrize("outer_kind, middle_kind", BOTH_DIRECTIONS)
+@pytest.mark.parametrize("outer_kind, middle_kind", QUICK_AND_WITH_PEERS)
 def test_chain_changes_roles_without_a_full_sync(start, rng, outer_kind, middle_kind):
     """In a chain of three servers the middle one is promoted, and the old primary becomes its replica."""
     top, middle, bottom = start(outer_kind), start(middle_kind), start(outer_kind)

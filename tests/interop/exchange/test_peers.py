@@ -1,0 +1,92 @@
+"""What Redis 8.8 and Valkey 9.1 have beyond Redis 7.2, in both directions. test_replication.py covers the rest with them."""
+import shutil
+import subprocess
+
+from interop.exchange.samples import ARRAY, DATA, FAR_MS, FIRST, LATER, STREAM_STATE, contents, run_all
+from lib import TIMEOUT_S, wait_until
+
+
+def fill(server):
+    """The samples, and a hash that a snapshot writes in pieces."""
+    connection, fields = server.connect(), ["field:%d" % i for i in range(5000)]
+    run_all(connection, FIRST)
+    connection.run("HSET", "ttls:huge", *(word for field in fields for word in (field, "value")))
+    for i in range(3):
+        connection.run("HPEXPIREAT", "ttls:huge", FAR_MS + i, "FIELDS", 1000, *fields[i::5])
+    return connection
+
+
+def wait_until_same(primary, *replicas):
+    for replica in replicas:
+        wait_until(lambda r=replica: r.follows(primary) and
+                   r.info("replication")["master_repl_offset"] == primary.info("replication")["master_repl_offset"],
+                   replica.name + " has caught up")
+        assert contents(replica.connect()) == contents(primary.connect())
+        assert "CRITICAL" not in replica.log()
+
+
+def test_torc_follows_a_peer(sandbox, peer):
+    primary, replica = sandbox.server(program=peer.server), sandbox.server()
+    connection = fill(primary)
+    replica.follow(primary)
+    run_all(connection, LATER + (STREAM_STATE if peer.name == "redis8" else []))
+    connection.run("RESTORE", "restored", 100000000, connection.run("DUMP", "ttls:large"))
+    wait_until_same(primary, replica)
+    assert primary.info("stats")["sync_full"] == 1
+
+
+def test_replicas_of_all_kinds_follow_torc(sandbox, redis8, valkey):
+    """They ask at the same time, and each gets a snapshot that it can read."""
+    primary = sandbox.server("--repl-diskless-sync-delay", 3600, "--repl-diskless-sync-max-replicas", 3)
+    connection = fill(primary)
+    replicas = [sandbox.server("--replicaof", primary.host, primary.port, program=program)
+                for program in (valkey.server, redis8.server, None)]
+    wait_until(lambda: replicas[2].follows(primary), "the first full sync ends")
+    connection.run("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    wait_until_same(primary, *replicas)
+    run_all(connection, LATER)
+    connection.run("RESTORE", "restored", 100000000, connection.run("DUMP", "ttls:large"))
+    wait_until_same(primary, *replicas)
+    assert primary.info("stats")["sync_full"] == 3
+
+
+def test_peer_gets_a_stream_with_the_state_of_redis_8(sandbox, peer):
+    """Valkey gets it without the state that it lacks."""
+    primary, replica = sandbox.server(), sandbox.server(program=peer.server)
+    run_all(primary.connect(), STREAM_STATE)
+    replica.follow(primary)
+    assert replica.connect().run("XRANGE", "jobs", "-", "+") == [[b"1-1", [b"a", b"1"]]]
+    assert [entry[:2] for entry in replica.connect().run("XPENDING", "jobs", "g", "-", "+", 10)] == [[b"1-1", b""]]
+
+
+def test_peer_loads_what_torc_check_converts(sandbox, peer):
+    """From Torc's snapshot, and from those of both peers."""
+    torc = sandbox.server()
+    run_all(torc.connect(), FIRST + LATER + [("SAVE",)])
+    for source in torc.folder / "dump.rdb", *DATA.glob("*/common.rdb"):
+        server = sandbox.server(program=peer.server, start=False)
+        subprocess.run([sandbox.program("torc-check"), "--for", "valkey" if peer.name == "valkey" else "redis", "--output",
+                        server.folder / "dump.rdb", source], check=True, timeout=TIMEOUT_S)
+        assert contents(server.start().connect()) == contents(torc.connect())
+
+
+def test_redis_7_loads_a_snapshot_without_newer_features(sandbox, redis7):
+    torc, old = sandbox.server(start=False), sandbox.server(program=redis7.server, start=False)
+    shutil.copy(DATA / "redis-8.8/common.rdb", torc.folder / "dump.rdb")
+    run_all(torc.start().connect(), [("DEL", "ttls:small", "ttls:large", "ttls:new"), ("SAVE",)])
+    shutil.copy(torc.folder / "dump.rdb", old.folder)
+    assert old.start().connect().run("DEBUG", "DIGEST") == torc.connect().run("DEBUG", "DIGEST")
+
+
+def test_array_stops_replication_until_it_is_deleted(sandbox, redis8):
+    primary, replica = sandbox.server(program=redis8.server), sandbox.server()
+    replica.follow(primary)
+    connection = replica.connect()
+    run_all(primary.connect(), ARRAY + [("SET", "later", 1)])
+    wait_until(lambda: "'ARINSERT'" in (connection.info("master_link_error") or ""), "INFO names the command")
+    connection.run("REPLICAOF", primary.host, primary.port)
+    wait_until(lambda: "key 'array': it is an array" in (connection.info("master_link_error") or ""), "INFO names key and type")
+    assert connection.run("DBSIZE") == 0 and primary.info("stats")["sync_full"] == 2
+    primary.run("DEL", "array")
+    replica.follow(primary)
+    assert connection.run("GET", "later") == b"1"
