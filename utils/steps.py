@@ -136,7 +136,8 @@ TEST_FULL = [
     *(waits("%s-%s" % (name, peer), "tests/interop/exchange/%s --peer %s" % (script, peer), RELEASE + PEERS)
       for name, script in (("exchange", "run"), ("exchange-aof", "aof")) for peer in ("redis8", "valkey")),
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
-    waits("exchange-peers", "pytest-3 tests/interop/exchange/test_peers.py tests/interop/exchange/test_samples.py", RELEASE + PEERS),
+    waits("exchange-peers", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py",
+          RELEASE + PEERS),
     waits("proxy", "tests/proxy/run", RELEASE, tool=REDIS),
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
