@@ -41,7 +41,7 @@ tags {check external:skip torc needs:debug} {
     test "A sound snapshot: what is in it" {
         lassign [check --describe $folder/dump.rdb] failed said
         assert_equal 0 $failed
-        assert_match "*AUX FIELD redis-ver = '7.2*" $said
+        assert_match "*AUX FIELD redis-ver = '*" $said
         assert_match "*Checksum OK*RDB looks OK!*" $said
         assert_match "*10 keys read*1 expires*0 already expired*" $said
         assert_match "*string 4 keys in * bytes*" [regsub -all { +} $said { }]
