@@ -22,6 +22,8 @@ static const char *const data_errors[] = {
     "ERR The ID specified in XSETID is smaller",
     "ERR The entries_added specified in XSETID is smaller",
     "ERR The XGROUP subcommand requires the key to exist",
+    "ERR No such message in stream", /* XIDMPRECORD for an entry that was deleted */
+    "ERR IID already exists",
     "ERR Library ",
 };
 
