@@ -50,9 +50,9 @@ struct scan {
     int64_t now_ms;
     size_t record_at; /* where the record under way begins, what belongs to its key included */
     size_t value_at;
-    struct range metadata; /* of modules, in the record under way; it is never copied */
+    struct range metadata;                   /* of modules, in the record under way; it is never copied */
     const struct check_rdb_visitor *visitor; /* borrowed; NULL: none */
-    struct range *good; /* owned; in order, not touching */
+    struct range *good;                      /* owned; in order, not touching */
     size_t good_count, good_cap;
     struct kind kinds[VALUE_TYPES];
     uint64_t keys, expires, expired, empty, mended, functions, damaged, unsupported;
@@ -167,8 +167,8 @@ static void show_progress(const struct scan *s, int *shown) {
 
 static void show_damage(const struct scan *s) {
     struct slice key = rdb_records_key(&s->records);
-    printf("--- %s ---\n[offset %zu] %s\n", s->in.cause == RDB_UNSUPPORTED ? "NOT SUPPORTED" : "RDB ERROR DETECTED",
-           offset(s), s->in.error);
+    printf("--- %s ---\n[offset %zu] %s\n",
+           s->in.cause == RDB_UNSUPPORTED ? "NOT SUPPORTED" : "RDB ERROR DETECTED", offset(s), s->in.error);
     if (s->records.in_value)
         printf("[additional info] While doing: read-object-value\n[additional info] Reading key '%.*s'\n"
                "[additional info] Reading type %d\n",
@@ -365,7 +365,8 @@ static struct scan *scan_file(const char *path, const struct check_rdb_visitor *
                              .mended = on_mended,
                              .aux = on_aux,
                              .function = on_function};
-    *s = (struct scan){.path = path, .visitor = visitor, .now_ms = (int64_t)time(NULL) * 1000, .record_at = RDB_HEADER_LEN};
+    *s = (struct scan){
+        .path = path, .visitor = visitor, .now_ms = (int64_t)time(NULL) * 1000, .record_at = RDB_HEADER_LEN};
     s->rules = (struct rdb_rules){.mends = true,
                                   .hash = {&s->secret, 128, 64, s->now_ms},
                                   .set = {&s->secret, 512, 128, 64},

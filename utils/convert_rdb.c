@@ -44,7 +44,8 @@ static int version_for_valkey(struct copy *c, const struct entry *e) {
     if (entry_type(e) == VALUE_HASH) return RDB_VERSION_VALKEY;
     struct slice key = entry_key(e);
     if (c->reduced_streams++ < STREAMS_SHOWN)
-        printf("[warning] Stream '%.*s' has state that Valkey lacks: its idempotent ids are dropped, and entries "
+        printf("[warning] Stream '%.*s' has state that Valkey lacks: its idempotent ids are dropped, and "
+               "entries "
                "released by XNACK get a consumer with an empty name\n",
                key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX, key.ptr);
     return RDB_VERSION_SETS;
@@ -53,7 +54,8 @@ static int version_for_valkey(struct copy *c, const struct entry *e) {
 static void put_key(void *owner, const struct rdb_key *key) {
     struct copy *c = owner;
     const struct entry *e = key->entry;
-    int version = c->conf->for_valkey ? version_for_valkey(c, e) : rdb_version_for(e, RDB_VERSION_MIN_WRITTEN);
+    int version =
+        c->conf->for_valkey ? version_for_valkey(c, e) : rdb_version_for(e, RDB_VERSION_MIN_WRITTEN);
     if (version > c->version) c->version = version;
     if (key->db_index != c->db_index) {
         c->db_index = key->db_index;
@@ -116,7 +118,9 @@ static bool write_copy(struct copy *c, const char *path, const char *temporary) 
     uint64_t unsupported = 0;
     write_header(c);
     if (!check_rdb_visit(path, &visitor, &unsupported)) {
-        printf("No copy was written, because %s cannot be read whole. torc-check without --output says more.\n", path);
+        printf(
+            "No copy was written, because %s cannot be read whole. torc-check without --output says more.\n",
+            path);
         return false;
     }
     if (unsupported && !c->conf->skip_unsupported) {

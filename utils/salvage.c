@@ -9,9 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define BUFFER_BYTES (1 << 20)
+#define BUFFER_BYTES  (1 << 20)
 #define UNKNOWN_SHOWN 100
-#define WORD(s) (int)((s).len < 80 ? (s).len : 80), (s).ptr
+#define WORD(s)       (int)((s).len < 80 ? (s).len : 80), (s).ptr
 
 static bool put(struct salvage *s, const void *bytes, size_t len) {
     for (const char *at = bytes; len > 0;) {
@@ -50,7 +50,8 @@ static bool read_more(struct salvage *s, struct aof_reader *r, char *buffer) {
 
 bool salvage_is_unknown(const struct aof_reader *r) {
     const struct command_spec *spec = command_lookup(r->argv[0].ptr, r->argv[0].len);
-    if (spec && spec->sub_count && r->argc > 1) spec = command_lookup_sub(spec, r->argv[1].ptr, r->argv[1].len);
+    if (spec && spec->sub_count && r->argc > 1)
+        spec = command_lookup_sub(spec, r->argv[1].ptr, r->argv[1].len);
     return spec == NULL || spec->todo;
 }
 

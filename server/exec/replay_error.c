@@ -63,7 +63,8 @@ static void copy_last_error(const struct resp_writer *w, char *out, size_t size)
     struct buf tail = {0};
     for (const struct resp_chunk *chunk = w->first; chunk; chunk = chunk->next) {
         if (chunk == w->last) {
-            buf_append(&tail, resp_chunk_bytes(chunk), chunk->cap ? (size_t)(w->pos - chunk->bytes) : chunk->len);
+            buf_append(&tail, resp_chunk_bytes(chunk),
+                       chunk->cap ? (size_t)(w->pos - chunk->bytes) : chunk->len);
             break;
         }
         if (chunk->next == w->last) buf_append(&tail, resp_chunk_bytes(chunk), chunk->len);
@@ -74,7 +75,8 @@ static void copy_last_error(const struct resp_writer *w, char *out, size_t size)
     size_t end = start;
     while (end < tail.len && tail.ptr[end] != '\r')
         end++;
-    replay_printable(start ? (struct slice){tail.ptr + start, end - start} : slice_of(w->error_code), out, size);
+    replay_printable(start ? (struct slice){tail.ptr + start, end - start} : slice_of(w->error_code), out,
+                     size);
     buf_deinit(&tail);
 }
 

@@ -13,13 +13,13 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/commands/names.h"
+#include "server/exec/replay_error.h"
 #include "server/keyspace/database.h"
 #include "server/persist/aof_reader.h"
 #include "server/persist/load.h"
 #include "server/persist/persist.h"
 #include "server/persist/rdb_format.h"
 #include "server/persist/rdb_version.h"
-#include "server/exec/replay_error.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -385,8 +385,10 @@ static void command_failed(const struct call *call) {
     replay_error_of(call, log_of(l), &error);
     if (error.stops && !l->aof->conf.load_damaged) {
         log_warning(log_of(l),
-                    "Cannot apply the command '%s' at offset %lld of the append only file %s: %s. Let the server that "
-                    "wrote the file rewrite it (BGREWRITEAOF), or start with aof-load-damaged yes to lose such commands",
+                    "Cannot apply the command '%s' at offset %lld of the append only file %s: %s. Let the "
+                    "server that "
+                    "wrote the file rewrite it (BGREWRITEAOF), or start with aof-load-damaged yes to lose "
+                    "such commands",
                     error.name, (long long)l->reader.item_at, name_of(l), error.reply);
         l->failed = true;
         return;
@@ -396,7 +398,8 @@ static void command_failed(const struct call *call) {
         l->aof->rewrite_wanted = l->aof->strange = l->incomplete = true;
     }
     if (l->errors++ < ERRORS_LOGGED || l->errors % 1000 == 0)
-        log_warning(log_of(l), "The command '%s' at offset %lld of the append only file %s failed, and is lost: %s",
+        log_warning(log_of(l),
+                    "The command '%s' at offset %lld of the append only file %s failed, and is lost: %s",
                     error.name, (long long)l->reader.item_at, name_of(l), error.reply);
 }
 
@@ -422,10 +425,11 @@ static enum aof_load_state refuse_unknown(struct aof_load *l) {
     char text[900], name[REPLAY_NAME_CHARS], first[REPLAY_NAME_CHARS];
     replay_printable(r->argv[0], name, sizeof(name));
     replay_printable(r->argc > 1 ? log_user_data(log_of(l), r->argv[1]) : SLICE(""), first, sizeof(first));
-    snprintf(text, sizeof(text),
-             "Unknown command '%s' reading the append only file %s, with the first argument '%s': a newer server "
-             "or a module wrote it. torc-check --fix %s/%s leaves out such commands, and keeps this file",
-             name, name_of(l), first, l->aof->place.folder, l->aof->place.manifest);
+    snprintf(
+        text, sizeof(text),
+        "Unknown command '%s' reading the append only file %s, with the first argument '%s': a newer server "
+        "or a module wrote it. torc-check --fix %s/%s leaves out such commands, and keeps this file",
+        name, name_of(l), first, l->aof->place.folder, l->aof->place.manifest);
     return fail(l, text);
 }
 

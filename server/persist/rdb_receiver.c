@@ -49,7 +49,7 @@ static bool sink_database(void *owner, uint64_t index, struct rdb_in *in) {
     struct rdb_receiver *r = owner;
     if (shadow_database(r->shadow, index > INT32_MAX ? -1 : (int64_t)index)) return true;
     return rdb_refuse(in, RDB_MISFIT, "the data has a database %llu: `databases` is too low here",
-                    (unsigned long long)index);
+                      (unsigned long long)index);
 }
 
 static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {

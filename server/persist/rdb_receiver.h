@@ -10,8 +10,8 @@
 #include "common/base/log.h"
 #include "common/base/slice.h"
 #include "server/keyspace/shadow.h"
-#include "server/persist/stream_point.h"
 #include "server/persist/rdb_in.h"
+#include "server/persist/stream_point.h"
 
 struct rdb_receiver;
 

@@ -5,9 +5,9 @@
 #include "common/base/log.h"
 #include "common/resp/resp_parser.h"
 #include "server/exec/exec.h"
+#include "server/exec/replay_error.h"
 #include "server/persist/persist.h"
 #include "server/repl/repl_stream.h"
-#include "server/exec/replay_error.h"
 
 struct apply_parts {
     struct logger *log;

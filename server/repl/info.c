@@ -27,7 +27,8 @@ static void write_uplink(const struct repl *r, struct buf *out) {
     if (!up && u->login_rejected) LINE("master_link_login:rejected\r\n");
     if (!up && u->rejected[0]) {
         long long left_s = -seconds_since(r, u->paused_until_us);
-        LINE("master_link_error:%s\r\nmaster_link_retry_in_seconds:%lld\r\n", u->rejected, left_s > 0 ? left_s : 0);
+        LINE("master_link_error:%s\r\nmaster_link_retry_in_seconds:%lld\r\n", u->rejected,
+             left_s > 0 ? left_s : 0);
     }
     LINE("master_last_io_seconds_ago:%lld\r\nmaster_sync_in_progress:%d\r\n",
          up ? seconds_since(r, u->heard_us) : -1, u->state == UPLINK_LOADING);

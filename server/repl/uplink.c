@@ -30,7 +30,7 @@
 #define SECOND_US  1000000
 #define LINE_BYTES 4096
 /* A managed replica's first retry delay. It doubles with each failure. */
-#define FIRST_RETRY_US 20000
+#define FIRST_RETRY_US        20000
 #define REJECTED_DELAY_MIN_US ((int64_t)60 * SECOND_US)
 #define REJECTED_DELAY_MAX_US ((int64_t)3600 * SECOND_US)
 /* The connection stops reading while more than this of the stream waits to be parsed. */
@@ -184,12 +184,13 @@ static void reject(struct uplink *u) {
     if (delay_us == 0 || lasted) delay_us = REJECTED_DELAY_MIN_US;
     u->rejected_delay_us = delay_us < REJECTED_DELAY_MAX_US ? delay_us : REJECTED_DELAY_MAX_US;
     u->paused_until_us = now_us + u->rejected_delay_us;
-    log_warning(u->parts.log,
-                "Replication has stopped at offset %llu: %s. Remove the cause on the primary. This replica tries "
-                "a full sync in %lld seconds%s",
-                (unsigned long long)u->parts.stream->applied, u->rejected,
-                (long long)(u->rejected_delay_us / SECOND_US),
-                repl_is_managed(u->parts.membership) ? "" : ", or at once after REPLICAOF");
+    log_warning(
+        u->parts.log,
+        "Replication has stopped at offset %llu: %s. Remove the cause on the primary. This replica tries "
+        "a full sync in %lld seconds%s",
+        (unsigned long long)u->parts.stream->applied, u->rejected,
+        (long long)(u->rejected_delay_us / SECOND_US),
+        repl_is_managed(u->parts.membership) ? "" : ", or at once after REPLICAOF");
     uplink_drop(u, NULL);
 }
 

@@ -32,6 +32,12 @@ def wait_for_error(replica):
     return error
 
 
+def wait_for_files(replica):
+    """A full sync is followed by a rewrite, during which the server does not shut down."""
+    wait_until(lambda: not any(map(replica.info("persistence").get, ("aof_rewrite_in_progress", "aof_rewrite_scheduled"))),
+               "the replica has its append-only files")
+
+
 def wait_until_same(primary, replica):
     wait_until(lambda: replica.follows(primary) and offset(replica) == offset(primary), "the replica has caught up")
     assert replica.connect().run("DEBUG", "DIGEST") == primary.connect().run("DEBUG", "DIGEST")
@@ -62,7 +68,7 @@ def test_link_goes_down_inside_a_transaction(sandbox, command):
     """A bad argument shows only when EXEC runs. The replica then gives up its replication id, also in its files, so that no
     partial resync applies the rest of the transaction twice."""
     primary, replica = pair(sandbox, "--appendonly", "yes")
-    wait_until(lambda: replica.info("persistence")["aof_rewrite_in_progress"] == 0, "the replica has its files")
+    wait_for_files(replica)
     primary.run("SET", "count", 0)
     before, connection = offset(primary), primary.connect()
     for words in ("MULTI",), ("INCR", "count"), ("DEBUG", "REPLICATE", *command), ("INCR", "count"), ("EXEC",):
@@ -78,6 +84,7 @@ def test_link_goes_down_inside_a_transaction(sandbox, command):
         assert replica.run("GET", "count") == "0"
         replica.follow(primary)
     wait_until_same(primary, replica)
+    wait_for_files(replica)
 
 
 def test_snapshot_that_cannot_be_loaded_is_not_fetched_again_at_once(sandbox):
