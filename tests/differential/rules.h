@@ -38,7 +38,7 @@ struct rule {
     const char *reason;       /* why it need not be called with success; NULL: it must */
     bool pairs;               /* COMPARE_UNORDERED: elements of the RESP2 reply belong together by two */
     bool doubles;             /* scores: equal as numbers is enough, and Torc's text the shortest */
-    bool ignores_lag;         /* COMPARE_STREAM: the reference counts the lag of a group in an older way */
+    bool ignores_lag;         /* COMPARE_STREAM: the reference counts lag and entries-read in an older way */
     bool outside;             /* of transactions only */
     bool blocks;              /* may wait: sent inside MULTI only */
 };
