@@ -333,7 +333,8 @@ static bool agree_stream(const struct rule *rule, struct replies now, const stru
             continue;
         }
         if (!resp_token_next(&redis_at, redis_end, &b)) return false;
-        if (counts_differently(name, deleted, &a, &b) || (rule->ignores_lag && (slice_is(name, "lag") || slice_is(name, "entries-read")))) {
+        if (counts_differently(name, deleted, &a, &b) ||
+            (rule->ignores_lag && (slice_is(name, "lag") || slice_is(name, "entries-read")))) {
             name = a.text;
             continue;
         }

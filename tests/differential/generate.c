@@ -532,6 +532,18 @@ static void script_idempotent(struct generator *g, unsigned session) {
     add(g, session, true);
 }
 
+/* XIDMPRECORD needs an entry that exists. */
+static void script_record(struct generator *g, unsigned session) {
+    struct args entry = {.trace = g->trace};
+    args_add_line(&entry, "xadd stream-recorded");
+    args_addf(&entry, "%u-1", ++g->stream_ms);
+    args_add_line(&entry, "f v");
+    trace_add(g->trace, STEP_COMMAND, session, false, &entry);
+    g->args.argv[1] = entry.argv[1];
+    g->args.argv[4] = entry.argv[2];
+    add(g, session, true);
+}
+
 /* Whether the reference, being older, refuses so many arguments. */
 static bool takes_fewer(const struct generator *g, const struct command_spec *spec) {
     struct command_spec older = *spec;
@@ -581,6 +593,8 @@ static void one(struct generator *g, unsigned session, const struct command_spec
             script_by_name(g, session, spec);
         } else if (spec->id == CMD_XADD && tame_is_idempotent(&g->args)) {
             script_idempotent(g, session);
+        } else if (spec->id == CMD_XIDMPRECORD && g->args.argc == 5 && chance(&g->rng, 2)) {
+            script_record(g, session);
         } else if (takes_fewer(g, spec)) {
             if ((spec->flags & COMMAND_WRITE) || g->follow_misses) return;
             struct args line = {.trace = g->trace};
