@@ -117,8 +117,11 @@ void cmd_trimslots(struct call *call) {
     if (!cluster_is_on(call) || !parse_ranges(call, &slots)) return;
     SLOT_SET_FOR(slot, &slots) {
         if (!may_flush(call, slot)) return;
-        if (call->flags & CALL_REPLAYED || !cluster_serves(call->module, slot)) continue;
-        resp_errorf(call->reply, "ERR the slot %u is served by this node", slot);
+        bool served = cluster_serves(call->module, slot);
+        if (call->flags & CALL_REPLAYED || !(served || keyspace_slot_is_moving(call->keyspace, slot)))
+            continue;
+        resp_errorf(call->reply, "ERR the slot %u is %s", slot,
+                    served ? "served by this node" : "being moved");
         return;
     }
     flush_slots(call, &slots);

@@ -94,6 +94,8 @@ int cluster_slot_of(const struct command_spec *spec, const struct slice *argv, i
     if (likely(at > 0)) return slots_of_key(argv[at]);
     if (!may_have_keys(spec)) {
         bool changes_keys = (spec->flags & COMMAND_WRITE) && !(spec->acl & ACL_SCRIPTING);
+        if (spec->id == CMD_TRIMSLOTS)
+            return CLUSTER_NO_SLOT; /* it refuses slots that are served or moving */
         return changes_keys ? CLUSTER_ALL_SLOTS : CLUSTER_NO_SLOT;
     }
     struct key_refs keys;

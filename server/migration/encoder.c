@@ -100,7 +100,7 @@ static void put_range(struct encoder *e, const struct walk_value *v, size_t offs
     put_command(e, v, (struct slice[]){SLICE("SETRANGE"), v->key, number(digits, offset), bytes}, 4);
 }
 
-/* The groups come first and as RDB, because no command can restore them exactly. */
+/* Groups and idempotent ids come first and as RDB, because no command can restore them exactly. */
 static void put_stream_without_entries(struct encoder *e, const struct walk_value *v,
                                        const struct entry *entry) {
     struct stream empty = *stream_of(entry);
@@ -189,7 +189,7 @@ static void on_element(void *owner, struct walk_value *v, const struct value_ele
     case VALUE_STREAM:
         if (element->head)
             put_stream_head(e, v, element->head);
-        else if (element->group == NULL)
+        else if (element->name.ptr) /* all other parts were in the RESTORE */
             put_stream_node(e, v, element);
         break;
     default: add_element(e, v, element);

@@ -1,6 +1,8 @@
 """What arrives at the target of a slot move. The same commands go to the cluster and to a reference server, which must end up
 with the same data."""
+import contextlib
 import shutil
+import threading
 import time
 
 import pytest
@@ -125,6 +127,26 @@ def test_all_types_and_databases_move(sandbox, shards):
     assert deployment.primary("two").info("cluster")["migration_slots_received"] == 512
 
 
+def test_idempotent_ids_and_released_entries_move(shards):
+    """Of a small and of a large stream. The target's replica has them too."""
+    deployment = shards(members=2)
+    client, keys = FollowingClient(deployment.primary("one")), {"{%s}small" % TAGS[0]: 5, "{%s}large" % TAGS[0]: 8000}
+    ids, before = {}, {}
+    for key, count in keys.items():
+        client.run("EVAL", LARGE["stream"], 1, key, 0, count)
+        ids[key] = client.run("XADD", key, "IDMP", "producer", "first", "*", "f", 1)
+        client.run("XGROUP", "CREATE", key, "workers", 0)
+        client.run("XREADGROUP", "GROUP", "workers", "ann", "COUNT", 3, "STREAMS", key, ">")
+        client.run("XNACK", key, "workers", "FAIL", "IDS", 1, "2-1")
+        before[key] = client.run("XINFO", "STREAM", key, "FULL", "COUNT", 3)[6:]
+    start_move(deployment, "two", SLOTS)
+    wait_for_plan(deployment)
+    client = FollowingClient(deployment.hand_over("two"))
+    for key in keys:
+        assert client.run("XINFO", "STREAM", key, "FULL", "COUNT", 3)[6:] == before[key]
+        assert client.run("XADD", key, "IDMP", "producer", "first", "*", "f", 1) == ids[key]
+
+
 def test_writes_during_the_copy_arrive(sandbox, shards, rng):
     """They hit slots that are copied, being copied and not yet copied, and large values in the middle of their transfer.
     The client gets the reference's replies throughout, and one MOVED."""
@@ -219,6 +241,8 @@ def test_the_copy_is_hidden_and_only_the_source_expires(shards):
     source.run("MSET", "{%s}kept" % first, 1, "{%s}late" % first, 1)
     start_move(deployment, "two", SLOTS, bandwidth=1_000_000)
     wait_until(lambda: target.info("cluster")["cluster_kept_keys"] >= 2, "the first slot is copied")
+    with pytest.raises(ReplyError, match="being moved"):
+        target.connect().run("TRIMSLOTS", "RANGES", 1, 0, 511)
     assert (target.run("DBSIZE"), target.run("KEYS", "*"), target.run("RANDOMKEY")) == (0, [], None)
     # The source sees both commands at one time. The target's clock is beyond the deadline when it gets the first.
     source.run("EVAL", "redis.call('pexpire', KEYS[1], 1) redis.call('persist', KEYS[1])", 1, "{%s}kept" % first)
@@ -293,6 +317,45 @@ def test_the_bandwidth_is_obeyed_and_a_cancelled_copy_is_deleted(shards):
     assert_empty(deployment.groups["two"])
     wait_for_move(source, role="none", buffer_bytes=0)
     assert source.run("DBSIZE") == len(TAGS)
+
+
+def test_a_stalled_target_slows_writes_to_copied_slots(shards):
+    """So the source's buffers stay bounded. Other writes go on, and nothing is lost."""
+    deployment = shards(options=("--snapshot-buffer-max", "1mb"))
+    source, target = deployment.servers
+    first, *_, last = sorted(TAGS, key=slot_of)
+    source.run("SET", "{%s}ballast" % last, "x" * 2_000_000)
+    source.run("SET", "{%s}log" % first, "")
+    start_move(deployment, "two", SLOTS, bandwidth=1_000_000)
+    wait_until(lambda: target.info("cluster")["cluster_kept_keys"], "the first slot is copied")
+    writer, count = source.connect(), 200
+    with target.paused():
+        sender = threading.Thread(target=lambda: [writer.send("APPEND", "{%s}log" % first, "y" * 100_000) for _ in range(count)])
+        sender.start()
+        wait_until(lambda: source.info("cluster")["migration_buffer_bytes"] > 5 << 20, "the buffers are full")
+        assert source.run("SET", "bar", 1)
+        assert source.info("cluster")["migration_buffer_bytes"] < 10 << 20
+        assert source.run("STRLEN", "{%s}log" % first) < count * 100_000
+    acknowledged = 0
+    for _ in range(count):
+        with contextlib.suppress(ReplyError):  # MOVED
+            acknowledged = writer.read()
+    sender.join()
+    wait_for_plan(deployment)
+    assert target.run("STRLEN", "{%s}log" % first) == acknowledged
+
+
+def test_a_target_that_runs_out_of_memory_gives_up(shards):
+    deployment = shards()
+    source, target = deployment.servers
+    for tag in TAGS:
+        source.run("SET", "{%s}k" % tag, "x" * 400_000)
+    start_move(deployment, "two", SLOTS, bandwidth=2_000_000)
+    wait_for_copy(target)
+    target.run("CONFIG", "SET", "maxmemory", target.info("memory")["used_memory"] + 500_000)
+    assert "reached maxmemory" in wait_for_plan(deployment, "failed")["reason"]
+    wait_until(lambda: target.info("cluster")["cluster_kept_keys"] == 0, "the copy is deleted")
+    assert len(source.run("KEYS", "*k")) == len(TAGS)
 
 
 def test_a_target_without_memory_refuses_before_it_starts(shards):
