@@ -99,10 +99,11 @@ static void resume_expiry(struct keyspace *ks, unsigned slot) {
 }
 
 void keyspace_update_moving(struct keyspace *ks) {
-    if (ks->slots_hidden == NULL) return;
+    if (!ks->conf.slotted) return;
     struct slot_set moving = ks->slots_leaving, *before = ks->slots_moving;
     for (size_t i = 0; i < SLOTS_COUNT / 64 && ks->move_mark.copy_id; i++)
-        moving.bits[i] |= ks->move_mark.slots.bits[i] & ks->slots_hidden[i];
+        moving.bits[i] |=
+            ks->move_mark.slots.bits[i] & (keyspace_has_slot_map(ks) ? ks->slots_hidden[i] : UINT64_MAX);
     ks->slots_moving = NULL;
     if (slot_set_next(&moving, 0) < SLOTS_COUNT) {
         ks->slots_moving = mem_alloc(sizeof(moving));

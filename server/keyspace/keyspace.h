@@ -187,6 +187,10 @@ size_t keyspace_hidden_count(const struct keyspace *ks);
 /* With slots: from now on the keys of these slots (a bit each, SLOTS_COUNT of them; copied) are hidden, and
  * no others. */
 void keyspace_hide_slots(struct keyspace *ks, const uint64_t *slots);
+/* Until there is one, this server owns no slot, and hides none. */
+static inline bool keyspace_has_slot_map(const struct keyspace *ks) {
+    return ks->slots_hidden != NULL;
+}
 /* Sets the slots that the source of a move has frozen or still keeps (copied; NULL: none). */
 void keyspace_set_leaving(struct keyspace *ks, const struct slot_set *slots);
 /* Recomputes `slots_moving`, after one of its parts has changed. */

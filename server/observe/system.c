@@ -114,7 +114,7 @@ static void cmd_lolwut(struct call *call) {
 #define SHUTDOWN_FAILED "ERR Errors trying to SHUTDOWN. Check logs."
 
 static bool is_primary_of_slots(const struct keyspace *ks) {
-    for (unsigned slot = 0; ks->conf.slotted && !ks->follows && slot < SLOTS_COUNT; slot++)
+    for (unsigned slot = 0; keyspace_has_slot_map(ks) && !ks->follows && slot < SLOTS_COUNT; slot++)
         if (!slot_is_hidden(ks->slots_hidden, slot)) return true;
     return false;
 }

@@ -116,7 +116,7 @@ static void options_changed(void *owner) {
 /* A slot map fixes a primary's role. Before it has a map, a server may follow a shard of another cluster, and
  * a replica may always take over. */
 static bool may_change_role_in_cluster(const struct repl *r) {
-    return repl_is_replica(r) || r->parts.keyspace->slots_hidden == NULL;
+    return repl_is_replica(r) || !keyspace_has_slot_map(r->parts.keyspace);
 }
 
 static void cmd_replicaof(struct call *call) {
