@@ -532,11 +532,11 @@ static void script_idempotent(struct generator *g, unsigned session) {
     add(g, session, true);
 }
 
-/* XIDMPRECORD needs an entry that exists. */
+/* XIDMPRECORD needs an entry that exists, and whose id is too new for the record to expire. */
 static void script_record(struct generator *g, unsigned session) {
     struct args entry = {.trace = g->trace};
     args_add_line(&entry, "xadd stream-recorded");
-    args_addf(&entry, "%u-1", ++g->stream_ms);
+    args_addf(&entry, "4102444800000-%u", ++g->stream_ms);
     args_add_line(&entry, "f v");
     trace_add(g->trace, STEP_COMMAND, session, false, &entry);
     g->args.argv[1] = entry.argv[1];

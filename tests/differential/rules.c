@@ -98,7 +98,7 @@ static const struct exception exceptions[] = {
     {"cluster|fetchslots", 0, -1, GENERATE_NEVER, NULL, "tests/migration sends it"},
     {"guard|promise", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|report", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
-    {"guard|backup", 0, -1, GENERATE_NEVER, NULL, "the tests of torc-ctl backup send it"},
+    {"guard|backup", 0, -1, GENERATE_NEVER, NULL, "sentinels send it to a guarded server"},
     {"guard|watch", 0, -1, GENERATE_NEVER, NULL, "tests/guard sends it"},
     /* users: 7.2 describes them by more words than 7.0, and keeps their rules in another order */
     {"acl|setuser", 1, -1, GENERATE_FORMS,
