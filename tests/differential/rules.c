@@ -279,6 +279,7 @@ static const struct exception exceptions[] = {
     {"eval_ro", 4, COMPARE_EXACT, GENERATE_GRAMMAR, NULL, NULL},
     {"evalsha", 4, COMPARE_EXACT, GENERATE_GRAMMAR, NULL, NULL},
     {"fcall", 10, COMPARE_EXACT, GENERATE_GRAMMAR, NULL, NULL},
+    {"fcall_ro", 10, COMPARE_EXACT, GENERATE_GRAMMAR, NULL, NULL},
     {"function|load", 4, COMPARE_EXACT, GENERATE_GRAMMAR, NULL, NULL},
     {"function|flush", 0, COMPARE_EXACT, GENERATE_GRAMMAR, NULL, NULL},
     {"function|dump", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},

@@ -25,7 +25,7 @@ def assert_same_replies(sandbox, reference, commands):
 
 
 def test_old_commands_reply_as_redis_7_2(sandbox, redis7):
-    assert_same_replies(sandbox, redis7, 120000)
+    assert_same_replies(sandbox, redis7, 200000)
 
 
 def test_new_commands_reply_as_their_peer(sandbox, peer):
