@@ -128,6 +128,9 @@ bool dialect_shares(enum dialect dialect, const struct command_spec *spec, const
     /* Redis 7.2 leaves out WRONGPASS when earlier replies of a pipeline wait to be sent. */
     if (dialect == DIALECT_REDIS_72 && (spec->id == CMD_AUTH || spec->id == CMD_HELLO))
         return !count_word(a, "nobody");
+    int64_t index; /* declared as lset-index */
+    if (dialect == DIALECT_REDIS_72 && spec->id == CMD_LSET && a->argc > 2)
+        return !num_parse_int64(a->argv[2].ptr, a->argv[2].len, &index) || index == (int32_t)index;
     /* Redis 7.2 repeats a bad argument of FUNCTION LIST in its error, line breaks included. */
     for (int i = 2; dialect == DIALECT_REDIS_72 && spec->id == CMD_FUNCTION_LIST && i < a->argc; i++)
         if (memchr(a->argv[i].ptr, '\n', a->argv[i].len) || memchr(a->argv[i].ptr, '\r', a->argv[i].len))

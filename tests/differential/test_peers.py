@@ -21,7 +21,7 @@ def assert_same_replies(sandbox, reference, commands):
     done = subprocess.run([driver(sandbox), "--server", sandbox.program("torc-server"), "--redis", reference.server,
                            "--differences", ROOT / "tests" / "differences.tsv", "--commands", str(commands), "--failures", "1"],
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", timeout=300, check=False)
-    assert done.returncode == 0, done.stdout[-6000:]
+    assert done.returncode == 0, "\n".join(line[:500] for line in done.stdout.splitlines() if not line.startswith("exempt"))
 
 
 def test_old_commands_reply_as_redis_7_2(sandbox, redis7):
