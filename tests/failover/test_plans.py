@@ -231,3 +231,15 @@ def test_the_command_of_redis(deployment):
     assert cluster(target, "MIGRATION", "CANCEL", "ID", "x") == 0
     assert cluster(target, "MIGRATION", "CANCEL", "ID", task) == 1
     assert cluster(target, "MIGRATION", "CANCEL", "ALL") == 0
+
+
+def test_a_plan_that_stands_still_is_reported_and_continues(deployment):
+    target = deployment.servers[1]
+    with target.paused():
+        migrate(deployment, "START", "MOVE", "two", "0-99")
+        wait_until(lambda: status(deployment)["recent"], "the move times out")
+        assert "no progress" in as_dict(status(deployment)["recent"][0])["reason"]
+        wait_until(lambda: status(deployment)["stuck"], "the plan counts as stuck")
+        assert [kind for kind, text in slot_findings(deployment) if "two has no serving primary" in text] == ["problem"]
+    assert wait_for_end(deployment)["state"] == "done"
+    assert_keys_are_intact(deployment)
