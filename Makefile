@@ -202,7 +202,8 @@ $(REPLICATION_SIM): $(call obj,$(addprefix tests/sim/replication/,planted.c worl
 # asks of them.
 FAILOVER_SIM := $(OUT)/tests/sim/failover/failover_test
 $(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) cluster_take_record guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
-	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority record_acks record_may_lead record_version repl_promote) $(PROXY_LIBS)
+	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority record_acks record_may_lead record_version repl_promote \
+	rule_may_abort rule_may_drop rule_move_epochs_hold rule_stays_frozen) $(PROXY_LIBS)
 $(FAILOVER_SIM): $(call obj,$(filter-out %_test.c %/proxy.c %/sentinel.c,$(wildcard tests/sim/failover/*.c))) \
 	$(addprefix $(OUT)/tests/sim/failover/,sentinel-whole.o proxy-whole.o)
 $(OUT)/tests/sim/failover/sentinel-whole.o: $(call obj,tests/sim/failover/sentinel.c) $(SENTINEL_LIB)

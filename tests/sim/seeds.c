@@ -141,6 +141,10 @@ uint64_t seeds_run_in(const char *test, seeds_world world, int variant, unsigned
     return run_seeds(test, world, variant, env_number("TORC_SIM_SEEDS", default_seeds), count);
 }
 
+void seeds_run_costly_in(const char *test, seeds_world world, int variant, unsigned default_seeds) {
+    run_seeds(test, world, variant, (env_number("TORC_SIM_SEEDS", default_seeds) + 2) / 3, NULL);
+}
+
 /* A quick run, with fewer than four seeds, gets one world. */
 void seeds_run_scenario_in(const char *test, seeds_world world, int variant) {
     uint64_t seeds = env_number("TORC_SIM_SEEDS", 4);

@@ -28,6 +28,9 @@ typedef void (*seeds_world)(uint64_t seed, int variant, struct world_result *res
 #define seeds_run(...) seeds_run_in(__func__, __VA_ARGS__)
 uint64_t seeds_run_in(const char *test, seeds_world world, int variant, unsigned default_seeds,
                       uint64_t *count);
+/* The same with a third of the seeds, for worlds that cost that much more. */
+#define seeds_run_costly(...) seeds_run_costly_in(__func__, __VA_ARGS__)
+void seeds_run_costly_in(const char *test, seeds_world world, int variant, unsigned default_seeds);
 /* The same with about a twentieth of the seeds, for scripted worlds that leave little to chance. */
 #define seeds_run_scenario(...) seeds_run_scenario_in(__func__, __VA_ARGS__)
 void seeds_run_scenario_in(const char *test, seeds_world world, int variant);

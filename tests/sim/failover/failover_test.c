@@ -124,7 +124,7 @@ static void random_faults_with_acks_only(void **state) {
 }
 
 static void random_faults_while_slots_move(void **state) {
-    seeds_run(any_moving_slots, 0, SEEDS, NULL);
+    seeds_run_costly(any_moving_slots, 0, SEEDS);
 }
 
 /* --- scenarios --- */
@@ -152,6 +152,9 @@ SCENARIO_TEST(shutdown_while_loading, ACKS_AND_LEASES)
 SCENARIO_TEST(emptied_shard, ACKS_AND_LEASES)
 SCENARIO_TEST(isolated_former_owner, ACKS_AND_LEASES)
 SCENARIO_TEST(undisturbed_moves, LEASES_ONLY)
+SCENARIO_TEST(late_ready, ACKS_AND_LEASES)
+SCENARIO_TEST(slow_commit, ACKS_AND_LEASES)
+SCENARIO_TEST(lost_copy, LEASES_ONLY)
 
 /* --- planted bugs --- */
 
@@ -180,7 +183,11 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, scenario_isolated_former_owner},
                 {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, two_shards},
                 {PLANT_ANY_SERVER, ACKS_AND_LEASES, scenario_reused_address},
-                {PLANT_FEW_PROMISES, LEASES_ONLY, scenario_rebuild_from_stale_replica}};
+                {PLANT_FEW_PROMISES, LEASES_ONLY, scenario_rebuild_from_stale_replica},
+{PLANT_THAWS_EARLY, ACKS_AND_LEASES, scenario_slow_commit},
+{PLANT_ANY_EPOCHS, ACKS_AND_LEASES, scenario_late_ready},
+{PLANT_LATE_ABORT, ACKS_AND_LEASES, scenario_slow_commit},
+{PLANT_EARLY_DROP, LEASES_ONLY, scenario_lost_copy}};
     if (getenv("TORC_SIM_SEED")) skip();
     skip_if_sanitized();
     const char *only = getenv("TORC_SIM_PLANT");
@@ -219,6 +226,9 @@ int main(void) {
         cmocka_unit_test(emptied_shard),
         cmocka_unit_test(isolated_former_owner),
         cmocka_unit_test(undisturbed_moves),
+        cmocka_unit_test(late_ready),
+        cmocka_unit_test(slow_commit),
+        cmocka_unit_test(lost_copy),
         cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

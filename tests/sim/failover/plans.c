@@ -340,7 +340,7 @@ static const char *missing_service(const struct world *w) {
 }
 
 static void check_final_state(struct world *w) {
-    for (int i = 0; i < w->server_count && must_keep_writes(w); i++) {
+    for (int i = 0; i < w->server_count && (w->keeps_values || must_keep_writes(w)); i++) {
         struct keyspace *ks = &w->servers[i].server->keyspace;
         for (unsigned k = 0; k < TAGS; k++) {
             char name[32];

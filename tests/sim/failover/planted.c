@@ -1,5 +1,6 @@
 /* See planted.h. */
 #include "tests/sim/failover/planted.h"
+#include "common/record/move_rules.h"
 #include "server/guard/guard_int.h"
 #include "server/guard/lease.h"
 #include "server/net/net_int.h"
@@ -134,4 +135,30 @@ void __wrap_cluster_take_record(struct cluster *c, const struct record *r, const
     if (planted == PLANT_EMPTIED_KEEPS_MAP && group->slots == 0) return;
     if (planted == PLANT_NO_RELEASE_WAIT) seen.releaser = NULL;
     __real_cluster_take_record(c, &seen, group, member);
+}
+
+/* --- slot migration, in servers and sentinels alike --- */
+
+bool __real_rule_stays_frozen(const struct move *m, uint64_t frozen_id);
+bool __wrap_rule_stays_frozen(const struct move *m, uint64_t frozen_id);
+bool __wrap_rule_stays_frozen(const struct move *m, uint64_t frozen_id) {
+    return planted != PLANT_THAWS_EARLY && __real_rule_stays_frozen(m, frozen_id);
+}
+
+bool __real_rule_move_epochs_hold(const struct move *m, uint64_t source, uint64_t target);
+bool __wrap_rule_move_epochs_hold(const struct move *m, uint64_t source, uint64_t target);
+bool __wrap_rule_move_epochs_hold(const struct move *m, uint64_t source, uint64_t target) {
+    return planted == PLANT_ANY_EPOCHS || __real_rule_move_epochs_hold(m, source, target);
+}
+
+bool __real_rule_may_abort(const struct move *m);
+bool __wrap_rule_may_abort(const struct move *m);
+bool __wrap_rule_may_abort(const struct move *m) {
+    return planted == PLANT_LATE_ABORT || __real_rule_may_abort(m);
+}
+
+bool __real_rule_may_drop(const struct move *m);
+bool __wrap_rule_may_drop(const struct move *m);
+bool __wrap_rule_may_drop(const struct move *m) {
+    return planted == PLANT_EARLY_DROP || __real_rule_may_drop(m);
 }

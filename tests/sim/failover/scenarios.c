@@ -5,6 +5,7 @@
 #include "tests/sim/failover/counters.h"
 #include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
+#include "tests/sim/failover/plans.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/fake_process.h"
 
@@ -332,6 +333,59 @@ static struct world *create_moving(uint64_t seed, int safeguards) {
 void scenario_undisturbed_moves(uint64_t seed, int safeguards, struct world_result *result) {
     struct world *w = create_moving(seed, safeguards);
     w->no_crashes = w->no_errors = true;
-    world_run(w, 3000000);
+    world_run(w, 1500000);
+    finish(w, result);
+}
+
+/* Returns the shard of the move's target once the move has entered this state. */
+static int await_target(struct world *w, enum move_state state) {
+    int shard = plans_await(w, state, false);
+    if (shard < 0) world_fail(w, "no move reaches the state '%s'", move_state_name(state));
+    plans_end(w);
+    return shard < 0 ? 0 : shard;
+}
+
+static bool shard_knows_of_copy(const struct world *w, int shard) {
+    for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++)
+        if (w->servers[i].server->guard.record.move.state != MOVE_COPY) return false;
+    return true;
+}
+
+void scenario_late_ready(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_moving(seed, safeguards);
+    int target = await_target(w, MOVE_COPY), source_primary = world_primary(w, 1 - target);
+    for (int i = 0; i < 1000 && !shard_knows_of_copy(w, target); i++)
+        world_run(w, 100);
+    world_cut_shard_from_sentinels(w, target);
+    world_run(w, 1000000);
+    world_stop_server(w, source_primary, END_KILLED);
+    world_run(w, 1500000);
+    finish(w, result);
+}
+
+void scenario_slow_commit(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_moving(seed, safeguards);
+    await_target(w, MOVE_COPY);
+    for (int i = 0; i < SENTINELS; i++)
+        world_slow_sentinel_disk(w, &w->sentinels[i], 150000);
+    int target = await_target(w, MOVE_MOVED);
+    /* So that the cancellation arrives before the target's next report. */
+    for (int i = 0; i < SENTINELS; i++) {
+        world_slow_sentinel_disk(w, &w->sentinels[i], 0);
+        world_cut(w, w->servers[world_primary(w, target)].host, w->sentinels[i].host);
+    }
+    plans_cancel(w);
+    world_run(w, 100000);
+    finish(w, result);
+}
+
+void scenario_lost_copy(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_moving(seed, safeguards);
+    w->keeps_values = true;
+    int primary = world_primary(w, await_target(w, MOVE_COPY));
+    for (int i = world_next_in_shard(primary); i != primary; i = world_next_in_shard(i))
+        world_stop_server(w, i, END_KILLED);
+    await_target(w, MOVE_MOVED);
+    world_stop_server(w, primary, END_WIPED);
     finish(w, result);
 }

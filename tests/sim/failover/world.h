@@ -71,6 +71,7 @@ struct world {
     bool fsync_always;            /* otherwise everysec */
     bool no_crashes;              /* set by a scenario: no write may be lost, even without acks */
     bool no_errors;               /* set by a scenario: the proxy must answer every write of a moving slot */
+    bool keeps_values; /* set by a scenario: writes may be lost, but not the keys that have moved */
     unsigned crashes[SHARDS_MAX]; /* of servers, since the world began */
     bool register_lost;           /* most sentinels have lost their folders at some time */
     /* What the deployment has not made up for yet (losses.h). */
