@@ -118,6 +118,9 @@ bool databases_allow(const struct databases *d, const struct command_spec *spec,
     case CMD_FLUSHALL:
     case CMD_CLUSTER_FETCHSLOTS:
     case CMD_CLUSTER_FLUSHSLOT:
+    case CMD_CLUSTER_MIGRATESLOTS:
+    case CMD_CLUSTER_CANCELSLOTMIGRATIONS:
+    case CMD_CLUSTER_MIGRATION:
     case CMD_TRIMSLOTS:
     case CMD_HOTKEYS_GET:
     case CMD_MEMORY_BIGKEYS:

@@ -61,7 +61,8 @@ def test_transactions_scripts_and_selectors(sandbox):
         connection.run("EVAL", "redis.call('select', 2) redis.call('set', 'k', 'v')", 0)
     assert connection.run("EVAL", "return {redis.acl_check_cmd('select', 2), redis.acl_check_cmd('select', 0)}", 0) == [1, None]
     assert not is_allowed(connection, "COPY k c DB 1 REPLACE DB 0")
-    for line in "MEMORY BIGKEYS", "HOTKEYS GET", "CLUSTER FLUSHSLOT 1", "TRIMSLOTS RANGES 1 0 1":
+    for line in ("MEMORY BIGKEYS", "HOTKEYS GET", "CLUSTER FLUSHSLOT 1", "TRIMSLOTS RANGES 1 0 1", "CLUSTER CANCELSLOTMIGRATIONS",
+                 "CLUSTER MIGRATESLOTS SLOTSRANGE 1 2 NODE x", "CLUSTER MIGRATION IMPORT 1 2"):
         assert not is_allowed(connection, line)
 
     connection.run("MULTI")

@@ -19,7 +19,9 @@ start_server {tags {cluster external:skip}} {
     test "Without slots all but READONLY, READWRITE and KEYSLOT say so" {
         foreach command {asking {cluster info} {cluster nodes} {cluster help} {clusterscan 0} {cluster flushslot 1}
                          {cluster slots} {cluster shards} {cluster myid} {cluster countkeysinslot 1}
-                         {cluster meet 127.0.0.1 1} {cluster addslots 1}} {
+                         {cluster meet 127.0.0.1 1} {cluster addslots 1} {cluster migration status all}
+                         {cluster migrateslots slotsrange 1 2 node x} {cluster getslotmigrations}
+                         {cluster cancelslotmigrations} {cluster syncslots x}} {
             assert_error {ERR This instance has cluster support disabled} { r {*}$command }
         }
         assert_equal {OK OK 12182} [list [r readonly] [r readwrite] [r cluster keyslot foo]]
@@ -460,6 +462,18 @@ start_server {overrides {cluster-enabled yes save ""} tags {cluster torc externa
             assert_error $error { r cluster slot-stats {*}$command }
         }
         r flushall
+    }
+
+    test "Without sentinels no slot migration starts" {
+        assert_error {ERR Only sentinels can move slots*} { r cluster migration import 1 2 }
+        assert_error {ERR Only sentinels can move slots*} { r cluster migrateslots slotsrange 1 2 node x }
+        assert_error {ERR No migrations ongoing} { r cluster cancelslotmigrations }
+        assert_error {ERR CLUSTER SYNCSLOTS is the protocol between*} { r cluster syncslots establish }
+        assert_error {ERR unknown argument} { r cluster migration stop all }
+        assert_error {ERR wrong number of arguments*} { r cluster migration status id }
+        assert_equal {} [r cluster getslotmigrations]
+        assert_equal {} [r cluster migration status all]
+        assert_equal 0 [r cluster migration cancel all]
     }
 
     test "What edits a cluster that gossips is refused" {
