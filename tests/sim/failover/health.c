@@ -8,8 +8,8 @@
 
 #define PAUSE_US 1000000
 /* A link that drops packets looks like a slow one at first, so it counts only once it has been cut this long.
- */
-#define CUT_US 2500000
+ * The sentinels report a replica that has acknowledged nothing for three seconds. */
+#define CUT_US 3500000
 
 struct health_client {
     struct client client;
