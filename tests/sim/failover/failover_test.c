@@ -184,10 +184,10 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, two_shards},
                 {PLANT_ANY_SERVER, ACKS_AND_LEASES, scenario_reused_address},
                 {PLANT_FEW_PROMISES, LEASES_ONLY, scenario_rebuild_from_stale_replica},
-{PLANT_THAWS_EARLY, ACKS_AND_LEASES, scenario_slow_commit},
-{PLANT_ANY_EPOCHS, ACKS_AND_LEASES, scenario_late_ready},
-{PLANT_LATE_ABORT, ACKS_AND_LEASES, scenario_slow_commit},
-{PLANT_EARLY_DROP, LEASES_ONLY, scenario_lost_copy}};
+                {PLANT_THAWS_EARLY, ACKS_AND_LEASES, scenario_slow_commit},
+                {PLANT_ANY_EPOCHS, ACKS_AND_LEASES, scenario_late_ready},
+                {PLANT_LATE_ABORT, ACKS_AND_LEASES, scenario_slow_commit},
+                {PLANT_EARLY_DROP, LEASES_ONLY, scenario_lost_copy}};
     if (getenv("TORC_SIM_SEED")) skip();
     skip_if_sanitized();
     const char *only = getenv("TORC_SIM_PLANT");

@@ -28,10 +28,10 @@ enum plant {
     PLANT_NO_RELEASE_WAIT,   /* a new owner serves slots that are not released yet */
     PLANT_ANY_SERVER,        /* the proxy trusts any server at a recorded address */
     PLANT_FEW_PROMISES,      /* a rebuild and its failover use the servers that happen to answer */
-    PLANT_THAWS_EARLY, /* the source of a move unfreezes its slots without a word from the record */
-    PLANT_ANY_EPOCHS, /* a move is committed after a failover */
-    PLANT_LATE_ABORT, /* a committed move can be aborted */
-    PLANT_EARLY_DROP, /* the source drops its keys as soon as the move is committed */
+    PLANT_THAWS_EARLY,       /* the source of a move unfreezes its slots without a word from the record */
+    PLANT_ANY_EPOCHS,        /* a move is committed after a failover */
+    PLANT_LATE_ABORT,        /* a committed move can be aborted */
+    PLANT_EARLY_DROP,        /* the source drops its keys as soon as the move is committed */
     PLANTS
 };
 

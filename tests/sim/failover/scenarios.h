@@ -46,10 +46,11 @@ void scenario_move_during_rebuild(uint64_t seed, int safeguards, struct world_re
 void scenario_shutdown_while_loading(uint64_t seed, int safeguards, struct world_result *result);
 /* Slots move with their keys, without any fault. No write is lost, and the proxy returns no error. */
 void scenario_undisturbed_moves(uint64_t seed, int safeguards, struct world_result *result);
-/* The target's reports stop reaching the sentinels during the copy. The source freezes the slots and fails over,
- * and its new primary takes writes before the target is heard again. */
+/* The target's reports stop reaching the sentinels during the copy. The source freezes the slots and fails
+ * over, and its new primary takes writes before the target is heard again. */
 void scenario_late_ready(uint64_t seed, int safeguards, struct world_result *result);
-/* The sentinels' disks are slow, so the slots stay frozen for long. The plan is cancelled just after the commit. */
+/* The sentinels' disks are slow, so the slots stay frozen for long. The plan is cancelled just after the
+ * commit. */
 void scenario_slow_commit(uint64_t seed, int safeguards, struct world_result *result);
 /* The target's replicas miss the copy, and its primary loses its disk just after the commit. */
 void scenario_lost_copy(uint64_t seed, int safeguards, struct world_result *result);

@@ -66,11 +66,11 @@ struct world {
     int64_t cut_us[SIM_MACHINES][SIM_MACHINES]; /* when the link was cut; 0: it works */
     uint64_t deployment;                        /* its id */
 
-    unsigned acks;                /* replicas that have a write before it is acknowledged */
-    bool leases;                  /* primary-needs-lease */
-    bool fsync_always;            /* otherwise everysec */
-    bool no_crashes;              /* set by a scenario: no write may be lost, even without acks */
-    bool no_errors;               /* set by a scenario: the proxy must answer every write of a moving slot */
+    unsigned acks;     /* replicas that have a write before it is acknowledged */
+    bool leases;       /* primary-needs-lease */
+    bool fsync_always; /* otherwise everysec */
+    bool no_crashes;   /* set by a scenario: no write may be lost, even without acks */
+    bool no_errors;    /* set by a scenario: the proxy must answer every write of a moving slot */
     bool keeps_values; /* set by a scenario: writes may be lost, but not the keys that have moved */
     unsigned crashes[SHARDS_MAX]; /* of servers, since the world began */
     bool register_lost;           /* most sentinels have lost their folders at some time */

@@ -44,7 +44,8 @@ static int clean_up(void **state) {
 
 static bool report(enum move_phase phase, uint64_t bytes) {
     struct move_evidence e = {.id = r.move.id};
-    struct move_report one = {.id = r.move.id, .epoch = 1, .phase = phase, .bytes_done = bytes, .reason = "so"};
+    struct move_report one = {
+        .id = r.move.id, .epoch = 1, .phase = phase, .bytes_done = bytes, .reason = "so"};
     *(phase == PHASE_CLEAN ? &e.source : &e.target) = one;
     bool changed = record_step_move(&r, &e, 2000, &why);
     reparse();
@@ -117,9 +118,10 @@ static void an_excerpt_has_a_target_without_slots(void **state) {
 }
 
 static void invalid_lines_are_rejected(void **state) {
-    static const char *const texts[] = {"version 1\nmove 0 copy 1 a 1 b 1 0 5", "version 1\nmove 1 copy 1 a 1 a 1 0 5",
-                                        "version 1\nmove 1 copy 1 a 1 b 1 0",   "version 1\nmove 1 flying 1 a 1 b 1 0 5",
-                                        "version 1\nplan-step a b 5",           "version 1\nplan x running 0 0 0 0 0 0 0 0"};
+    static const char *const texts[] = {
+        "version 1\nmove 0 copy 1 a 1 b 1 0 5", "version 1\nmove 1 copy 1 a 1 a 1 0 5",
+        "version 1\nmove 1 copy 1 a 1 b 1 0",   "version 1\nmove 1 flying 1 a 1 b 1 0 5",
+        "version 1\nplan-step a b 5",           "version 1\nplan x running 0 0 0 0 0 0 0 0"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
         assert_false(record_parse(&r, slice_of(texts[i]), &why));
 }
