@@ -120,6 +120,8 @@ static void bind_commands(struct server *s) {
     exec_bind(s->exec, debug_bindings, &s->system);
     exec_bind(s->exec, memory_bindings, &s->system);
     observe_bind(&s->observe, s->exec);
+    data_transfer_init(&s->transfer,
+                       &(struct data_transfer_parts){s->io, s->exec, &s->keyspace, s->conf, &s->persist});
     exec_check_bound(s->exec);
 }
 
@@ -765,6 +767,7 @@ void server_destroy(struct server **server) {
     if (s->started) repl_deinit(&s->repl);
     guard_deinit(&s->guard);
     shared_deinit(&s->shared);
+    data_transfer_deinit(&s->transfer);
     while (s->persist.io && !persist_close(&s->persist))
         io_turn(s->io, -1);
     persist_deinit(&s->persist);

@@ -36,6 +36,7 @@
 #include "server/shared/shared.h"
 #include "server/title.h"
 #include "server/tracking/tracking.h"
+#include "server/transfer/transfer.h"
 
 struct server {
     struct mem_account account;          /* used_memory */
@@ -64,6 +65,7 @@ struct server {
     struct guard guard;
     struct migration migration;
     struct shared shared;
+    struct data_transfer transfer;
     struct scripts scripts;
     struct pubsub *pubsub;
     struct acl *acl;

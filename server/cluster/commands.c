@@ -59,7 +59,8 @@ static void cmd_cluster_saveconfig(struct call *call) {
 static void cmd_cluster_edit(struct call *call) {
     if (!cluster_is_on(call)) return;
     resp_errorf(call->reply,
-                "ERR CLUSTER %.*s is for nodes that gossip: here the slot map comes from CLUSTER SETMAP",
+                "ERR CLUSTER %.*s is for nodes that gossip: here the slot map comes from CLUSTER SETMAP. Use "
+                "'torc-ctl create' instead of 'redis-cli --cluster create'",
                 (int)(call->argv[1].len < 64 ? call->argv[1].len : 64), call->argv[1].ptr);
 }
 

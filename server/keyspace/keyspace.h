@@ -146,6 +146,7 @@ struct keyspace {
     size_t *fresh_bytes;   /* borrowed: of replies of this turn, which are about to leave; NULL: none */
     bool expire_on_access; /* false while replaying a journal, or a primary's stream */
     bool follows;          /* a primary, which alone expires: what is due is hidden here */
+    bool has_importer;     /* a connection has sent TRANSFER IMPORT */
     bool unlimited;        /* maxmemory is that primary's business */
     uint64_t dirty;        /* changes since the start; persistence keeps its own mark */
     struct map watched;    /* watch.c's: keys that sessions watch */
@@ -161,7 +162,7 @@ struct keyspace {
 
 /* A primary in import mode neither expires nor evicts keys: a tool is copying another server's changes. */
 static inline bool keyspace_imports(const struct keyspace *ks) {
-    return ks->conf.import_mode && !ks->follows;
+    return (ks->conf.import_mode || ks->has_importer) && !ks->follows;
 }
 /* Whether this server deletes expired keys by itself now. Otherwise it only hides them. */
 static inline bool keyspace_deletes_expired(const struct keyspace *ks) {

@@ -142,9 +142,13 @@ static void snapshot_done(void *owner, const char *error) {
 
 /* --- backpressure, for replicas that take the stream only after the snapshot --- */
 
+static bool stream_waits_for(const struct replica *replica) {
+    return !replica->capa_frames && !replica->snapshot_only;
+}
+
 static void note_lag(struct full_sync *f, struct replica *replica, void *arg) {
     uint64_t *lag = arg, missing = f->parts.stream->applied - replica->sent;
-    if (!replica->capa_frames && missing > *lag) *lag = missing;
+    if (stream_waits_for(replica) && missing > *lag) *lag = missing;
 }
 
 /* The lag at which writes are slowed down. The lag never reaches twice this value. All of it is later
@@ -270,12 +274,19 @@ static void abort_sync(struct full_sync *f, const char *reason) {
         spool_abort(f->spool, reason);
 }
 
+static void note_no_delay(struct full_sync *f, struct replica *replica, void *arg) {
+    *(bool *)arg |= replica->no_delay;
+}
+
 /* Whether the delay is over. A snapshot serves only the replicas that wait when it starts, so it pays to
  * wait for more. */
 static bool delay_is_over(struct full_sync *f, unsigned waiting) {
     int64_t now_us = io_now_us(f->parts.io);
     if (f->since_us == 0) f->since_us = now_us;
     int max = *f->parts.replicas_max;
+    bool no_delay = false;
+    each(f, REPLICA_WAITING, note_no_delay, &no_delay);
+    if (no_delay) return true;
     if (!*f->parts.delays || *f->parts.delay_s == 0 || (max && waiting >= (unsigned)max)) return true;
     return now_us - f->since_us >= (int64_t)*f->parts.delay_s * 1000000;
 }
@@ -318,7 +329,7 @@ static void check_progress(struct full_sync *f, struct replica *replica, void *a
     size_t unsent = f->parts.replicas->parts.unsent(replica->session);
     if (unsent < replica->unsent || unsent == 0) replica->moved_us = now_us;
     replica->unsent = unsent;
-    replica->owed = replica->capa_frames ? 0 : f->parts.stream->applied - replica->sent;
+    replica->owed = stream_waits_for(replica) ? f->parts.stream->applied - replica->sent : 0;
     session_output_pending(replica->session); /* has its output limit checked */
     if (now_us - replica->moved_us <= (int64_t)*f->parts.timeout_s * 1000000) return;
     char name[IO_ADDR_TEXT_MAX + 16];

@@ -122,7 +122,7 @@ static void send_stream(struct replicas *r, struct replica *replica) {
     struct repl_stream *stream = r->parts.stream;
     struct resp_writer *w = &replica->session->reply;
     uint64_t end = stream->applied;
-    if (replica->sent == end) return;
+    if (replica->sent == end || replica->snapshot_only) return;
     if (replica->state == REPLICA_SYNCING && replica->capa_frames) {
         char head[32];
         if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return;
@@ -223,7 +223,8 @@ uint64_t replicas_oldest_needed(const struct replicas *r) {
     uint64_t least = r->parts.stream->applied;
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state >= REPLICA_SYNCING && replica->sent < least) least = replica->sent;
+        if (replica->state >= REPLICA_SYNCING && !replica->snapshot_only && replica->sent < least)
+            least = replica->sent;
     }
     return least;
 }

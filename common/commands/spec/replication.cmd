@@ -280,3 +280,48 @@ WAITAOF 4
     numreplicas integer
     timeout integer
   reply       [int 0..1, int >=0]
+
+TRANSFER -2
+  summary     What torc-ctl needs for backup, restore and import
+  since       7.2.0
+  complexity  Depends on subcommand.
+
+TRANSFER HELP 2
+  status      built
+  summary     The subcommands of TRANSFER
+  since       7.2.0
+  flags       loading stale allow_busy
+  complexity  O(1)
+  route       refused
+  reply       array of simple
+
+TRANSFER HOLD 3
+  status      built
+  summary     Hold commands on data until this connection's snapshot begins
+  since       7.2.0
+  flags       admin noscript no_multi internal
+  complexity  O(1)
+  route       refused
+  args
+    milliseconds integer
+  reply       simple "OK"
+
+TRANSFER IMPORT 2
+  status      built
+  summary     Neither expire nor evict keys while this connection lasts
+  since       7.2.0
+  flags       admin noscript no_multi internal
+  complexity  O(1)
+  route       refused
+  reply       simple "OK"
+
+TRANSFER OPTIONS -3
+  status      built
+  summary     Which of these options are set for a whole deployment
+  since       7.2.0
+  flags       admin noscript loading stale internal
+  complexity  O(N) where N is the number of names
+  route       refused
+  args
+    name+ string
+  reply       array of bulk

@@ -1,0 +1,121 @@
+/* TRANSFER HOLD <ms>
+ *      Commands that touch data wait until the snapshot begins that this connection asks for next, with
+ * PSYNC. If that takes longer than the limit, they go on and the connection is closed. So a snapshot that
+ * arrives always shows the data as of the hold. CLIENT PAUSE would not do: CLIENT UNPAUSE also ends the
+ * pauses of others, and the client cannot tell whether its pause had run out.
+ *
+ * TRANSFER IMPORT
+ *      Turns on import mode for as long as the connection lasts, with this connection as the source. Keys are
+ * then neither expired nor evicted. There is one such connection at most, so two restores cannot mix.
+ *
+ * TRANSFER OPTIONS <name> …
+ *      Replies with those of the names that are options of a whole deployment. */
+#include "server/transfer/transfer.h"
+#include "commands/command_ids.h"
+#include "common/commands/describe.h"
+#include "server/keyspace/evict.h"
+#include "server/persist/persist.h"
+#include "server/repl/replicas.h"
+#include "server/shared/options.h"
+
+#define HOLD_MAX_MS 1000
+
+/* --- HOLD --- */
+
+static bool is_holding(void *owner) {
+    const struct session *s = ((const struct data_transfer *)owner)->holder;
+    return s && !(s->replica && s->replica->state >= REPLICA_SYNCING);
+}
+
+static void on_hold_limit(struct io_timer *timer) {
+    struct data_transfer *t = LIST_OWNER(timer, struct data_transfer, hold_limit);
+    struct session *late = is_holding(t) ? t->holder : NULL;
+    t->holder = NULL;
+    if (late) session_close(late, false);
+}
+
+static void cmd_transfer_hold(struct call *call) {
+    struct data_transfer *t = call->module;
+    int64_t limit_ms;
+    if (!call_int64_range(call, 2, 1, HOLD_MAX_MS, &limit_ms, NULL)) return;
+    if (is_holding(t) || !persist_is_idle(t->parts.persist)) {
+        resp_error(call->reply, "TRYAGAIN Another backup, a snapshot or a rewrite is under way");
+        return;
+    }
+    t->holder = call->session;
+    io_timer_set(t->parts.io, &t->hold_limit, io_now_us(t->parts.io) + limit_ms * 1000);
+    resp_ok(call->reply);
+}
+
+/* --- IMPORT --- */
+
+static void cmd_transfer_import(struct call *call) {
+    struct data_transfer *t = call->module;
+    if (t->importer && t->importer != call->session) {
+        resp_error(call->reply, "ERR Another restore or import is running");
+        return;
+    }
+    t->importer = call->session;
+    call->session->flags |= SESSION_IMPORTS;
+    call->keyspace->has_importer = true;
+    resp_ok(call->reply);
+}
+
+/* --- OPTIONS --- */
+
+static bool is_deployment_option(struct conf *conf, struct slice name) {
+    const struct conf_option *option = conf_option_named(conf, name);
+    return option && slice_is(name, option->name) && option_scope_of(option) == OPTION_SHARED &&
+           !conf_no_effect(conf, option->name) && !conf_refused(conf, option->name);
+}
+
+static void cmd_transfer_options(struct call *call) {
+    struct conf *conf = ((const struct data_transfer *)call->module)->parts.conf;
+    size_t count = 0;
+    for (int i = 2; i < call->argc; i++)
+        count += is_deployment_option(conf, call->argv[i]);
+    resp_array(call->reply, count);
+    for (int i = 2; i < call->argc; i++)
+        if (is_deployment_option(conf, call->argv[i])) resp_bulk_slice(call->reply, call->argv[i]);
+}
+
+static void cmd_transfer_help(struct call *call) {
+    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
+}
+
+/* --- setup --- */
+
+static void on_session_gone(void *owner, struct session *s) {
+    struct data_transfer *t = owner;
+    if (s == t->holder) t->holder = NULL; /* the timer stays, and wakes the loop at the latest */
+    if (s != t->importer) return;
+    t->importer = NULL;
+    t->parts.keyspace->has_importer = false;
+    evict_ask(t->parts.keyspace);
+}
+
+static bool observes_no_commands(void *owner) {
+    return false;
+}
+
+void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts) {
+    static const struct command_binding bindings[] = {
+        {CMD_TRANSFER_HELP, cmd_transfer_help},
+        {CMD_TRANSFER_HOLD, cmd_transfer_hold},
+        {CMD_TRANSFER_IMPORT, cmd_transfer_import},
+        {CMD_TRANSFER_OPTIONS, cmd_transfer_options},
+        COMMAND_BINDINGS_END,
+    };
+    *t = (struct data_transfer){
+        .parts = *parts,
+        .hold = {.owner = t, .active = is_holding},
+        .observer = {.owner = t, .active = observes_no_commands, .gone = on_session_gone}};
+    io_timer_init(&t->hold_limit, on_hold_limit);
+    exec_add_hold(parts->exec, &t->hold);
+    exec_add_observer(parts->exec, &t->observer);
+    exec_bind(parts->exec, bindings, t);
+}
+
+void data_transfer_deinit(struct data_transfer *t) {
+    if (t->parts.io) io_timer_cancel(t->parts.io, &t->hold_limit);
+}

@@ -1,0 +1,32 @@
+/* The TRANSFER command. */
+#ifndef TORC_TRANSFER_TRANSFER_H
+#define TORC_TRANSFER_TRANSFER_H
+
+#include "common/conf/conf.h"
+#include "common/io/io.h"
+#include "server/exec/exec.h"
+
+struct persist;
+
+struct data_transfer_parts {
+    struct io *io;
+    struct exec *exec;
+    struct keyspace *keyspace;
+    struct conf *conf;
+    const struct persist *persist;
+};
+
+struct data_transfer {
+    struct data_transfer_parts parts; /* all borrowed */
+    struct session *holder;           /* the session of TRANSFER HOLD, or NULL */
+    struct session *importer;         /* the session of TRANSFER IMPORT, or NULL */
+    struct io_timer hold_limit;
+    struct exec_hold hold;
+    struct exec_observer observer;
+};
+
+/* Also binds the command. */
+void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts);
+void data_transfer_deinit(struct data_transfer *t);
+
+#endif
