@@ -173,10 +173,10 @@ $(OUT)/torc-proxy: $(call obj,proxy/main.c) $(PROXY_LIB) $(COMMON_LIB)
 	$(call link,$(PROXY_LIBS))
 $(OUT)/torc-sentinel: $(call obj,sentinel/main.c) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link)
-$(OUT)/torc-check: $(call obj,utils/torc-check.c utils/check_rdb.c utils/convert_rdb.c utils/salvage.c) $(SERVER_LIB) $(COMMON_LIB)
+$(OUT)/torc-check: $(call obj,utils/torc-check.c utils/check_backup.c utils/check_rdb.c utils/convert_rdb.c utils/salvage.c) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link)
 
-$(OUT)/torc-ctl: $(call obj,ctl/main.c $(CTL_SRC)) $(SENTINEL_LIB) $(COMMON_LIB)
+$(OUT)/torc-ctl: $(call obj,ctl/main.c $(CTL_SRC)) $(SENTINEL_LIB) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link)
 
 # build/torc-server is the release build, whatever else was built.

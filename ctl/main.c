@@ -16,7 +16,8 @@ static const char usage_tail[] =
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations, and --dry-run shows a\n"
     "change without making it. For TLS, use --tls with --cacert file, --cert file, --key file as in\n"
     "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
-    "them to each sentinel.\n";
+    "them to each sentinel. For backup, restore and import, --server host:port names a server that has no\n"
+    "sentinels, and --group name picks one of several groups that have no slots.\n";
 
 static void print_forms(const struct ctl_command *command, FILE *out) {
     for (const char *line = command->usage; *line;) {
@@ -58,6 +59,8 @@ static bool read_command_line(struct ctl *c, struct command_line *line, int argc
         {"-s", .value = &c->sentinels},
         {"-a", .value = &c->link.login.password},
         {"--user", .value = &c->link.login.user},
+        {"--server", .value = &c->server},
+        {"--group", .value = &c->group},
         {"--server-user", .value = &c->server_login.user},
         {"--server-password", .value = &c->server_login.password},
         {"--tls", .flag = &c->link.use_tls},
@@ -118,7 +121,12 @@ int main(int argc, char **argv) {
         ctl_fail(command->name, "it has no --dry-run; nothing was done");
         return CTL_USAGE;
     }
+    if ((c.server || c.group) && !(command->flags & CTL_HAS_SERVER)) {
+        ctl_fail(command->name, "it takes neither --server nor --group; name the sentinels with -s");
+        return CTL_USAGE;
+    }
     signal(SIGPIPE, SIG_IGN);
     setvbuf(stdout, NULL, _IOLBF, 0); /* show each announcement before waiting, even in a pipe */
+    setvbuf(stdin, NULL, _IONBF, 0);  /* a question reads no more than its answer */
     return run(&c, command, line.count, argv);
 }

@@ -14,6 +14,7 @@
 #include "server/persist/aof_rdb.h"
 #include "server/persist/aof_reader.h"
 #include "server/persist/rdb_version.h"
+#include "utils/check_backup.h"
 #include "utils/check_rdb.h"
 #include "utils/convert_rdb.h"
 #include "utils/salvage.h"
@@ -461,7 +462,7 @@ static void usage(FILE *out, const char *program) {
     const char *slash = strrchr(program, '/');
     fprintf(out,
             "Usage: %s [--fix] [--describe] [--truncate-to-timestamp SECONDS] "
-            "<file.manifest|file.aof|file.rdb>\n",
+            "<file.manifest|file.aof|file.rdb|backup folder>\n",
             slash ? slash + 1 : program);
 }
 
@@ -471,6 +472,7 @@ static const char help[] =
     "       torc-check -h or --help\n"
     "\n"
     "Verifies a snapshot or an append-only file (by its manifest, or one part of it) without changing it.\n"
+    "Given a folder, it verifies a backup of torc-ctl.\n"
     "\n"
     "       --fix         makes a damaged file sound, with all that can be read; keeps the old one; asks "
     "before\n"
@@ -542,6 +544,11 @@ int main(int argc, char **argv) {
     }
     convert.for_valkey = server && strcmp(server, "valkey") == 0;
     if (convert.output) return convert_rdb_file(&convert, path) ? 0 : 1;
+    if (check_backup_is_one(path)) {
+        if (!c.fix && !c.until_s) return check_backup(path, c.describe) ? 0 : 1;
+        puts("A backup can only be verified. To repair one of its RDB files, name a copy of that file.");
+        return 1;
+    }
     if (!c.until_s && is_snapshot(argv[0], path)) {
         const struct check_rdb rdb = {.describe = c.describe, .fix = c.fix, .confirmed = confirmed};
         return check_rdb_file(&rdb, path) ? 0 : 1;

@@ -36,7 +36,7 @@ static void reset_buffers(struct resp_client *c) {
     buf_deinit(&c->in);
     c->scanned = 0;
     c->scan = (struct resp_scan){0};
-    c->expects_pushes = false;
+    c->expects_pushes = c->expects_bytes = false;
 }
 
 void resp_client_deinit(struct resp_client *c) {
@@ -143,9 +143,12 @@ static void parse_replies(struct resp_client *c) {
 static void on_recv(struct io_stream *s, struct io_buf buf) {
     struct resp_client *c = client_of(s);
     c->heard_us = io_now_us(c->io);
-    buf_append(&c->in, buf.bytes, buf.len);
+    if (c->expects_bytes)
+        c->ops->push(c->owner, (struct slice){buf.bytes, buf.len});
+    else
+        buf_append(&c->in, buf.bytes, buf.len);
     io_buf_return(c->io, buf);
-    parse_replies(c);
+    if (!c->expects_bytes) parse_replies(c);
 }
 
 /* --- output --- */
@@ -198,6 +201,11 @@ void resp_client_send(struct resp_client *c, resp_client_reply_fn on_reply, void
 
 void resp_client_expect_pushes(struct resp_client *c) {
     c->expects_pushes = true;
+}
+
+void resp_client_expect_bytes(struct resp_client *c) {
+    must(c->count == 0);
+    c->expects_pushes = c->expects_bytes = true;
 }
 
 /* --- connecting --- */

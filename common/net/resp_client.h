@@ -46,6 +46,7 @@ struct resp_client {
         RESP_CLIENT_CLOSING
     } state;
     bool expects_pushes;                  /* input beyond the pending replies goes to ops->push */
+    bool expects_bytes;                   /* … as it arrives, without being cut into replies */
     const struct resp_credentials *login; /* borrowed */
     struct tls_options *tls;              /* borrowed */
     char host[LOOKUP_HOST_MAX + 1];       /* as it was given, for TLS */
@@ -100,6 +101,8 @@ static inline bool resp_client_has_password(const struct resp_client *c) {
 void resp_client_log_in(struct resp_client *c, resp_client_reply_fn on_reply, void *owner);
 /* Enters push mode, as for SUBSCRIBE: after the pending replies, all input goes to ops->push. */
 void resp_client_expect_pushes(struct resp_client *c);
+/* The same for input that is not RESP, as after PSYNC. No reply may be pending. */
+void resp_client_expect_bytes(struct resp_client *c);
 
 /* The remote and local address of the connection. They return false unless it is up. */
 bool resp_client_peer_addr(const struct resp_client *c, struct io_addr *out);

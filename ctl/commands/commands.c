@@ -29,6 +29,16 @@ const struct ctl_command ctl_commands[] = {
     {"config", ctl_config, 1, -1, CTL_NEEDS_SENTINEL | CTL_RAW_WORDS,
      "config set option value …\tset options on all members\n"
      "config get option\tprint each member's value\n"},
+    {"backup", ctl_backup, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
+     "backup folder\tsave data, users and options, at one point in time across all shards\n"},
+    {"restore", ctl_restore, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
+     "restore folder [--data-only]\treplace all data by a backup, from any number of shards\n"},
+    {"import", ctl_import, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
+     "import file.rdb …\treplace all data by that of RDB files\n"
+     "import host:port\tcopy a running Redis or Valkey, or its whole cluster, and follow it\n"
+     "  --source-user, --source-password\tthe source's login\n"
+     "  --source-tls\tTLS to the source, with --source-cacert, --source-cert, --source-key\n"
+     "  --no-follow, --no-compare\tend after the copy; skip the comparison at the end\n"},
     {"recover", ctl_recover, 0, -1, 0,
      "recover [host:port …]\trebuild the sentinels' lost register from the servers\n"
      "recover --new-id host:port …\tmake a new deployment of these clones of servers\n"},

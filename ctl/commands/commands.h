@@ -12,6 +12,7 @@ enum {
     CTL_NEEDS_SENTINEL = 1, /* c->link is connected to a sentinel before the command runs */
     CTL_HAS_DRY_RUN = 2,    /* it changes nothing before ctl_confirm; other commands refuse --dry-run */
     CTL_RAW_WORDS = 4,      /* its arguments may look like options, so common options must precede its name */
+    CTL_HAS_SERVER = 8,     /* it obeys --server and --group; other commands refuse them */
 };
 
 struct ctl_command {
@@ -31,5 +32,6 @@ ctl_command_fn ctl_failover;
 ctl_command_fn ctl_slots;
 ctl_command_fn ctl_user, ctl_config;
 ctl_command_fn ctl_recover;
+ctl_command_fn ctl_backup, ctl_restore, ctl_import;
 
 #endif

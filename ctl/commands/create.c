@@ -1,6 +1,7 @@
 /* `torc-ctl create`: makes groups of running servers. It is the only command that contacts all sentinels. */
 #include "common/base/mem.h"
 #include "ctl/commands/commands.h"
+#include "ctl/commands/create_layout.h"
 #include "ctl/commands/managed.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
@@ -8,7 +9,7 @@
 struct plan {
     char name[RECORD_NAME_MAX + 1];
     const char *members; /* "host:port,host:port": the primary first */
-    char slots[32];      /* "" if the deployment has only one group */
+    struct buf slots;    /* empty if the deployment has only one group */
 };
 
 static bool read_plan(struct plan *p, const char *word) {
@@ -20,10 +21,10 @@ static bool read_plan(struct plan *p, const char *word) {
     return true;
 }
 
-static void show_plan(const struct plan *p) {
+static void show_plan(struct plan *p) {
     const char *rest = p->members;
     char at[SLOT_MAP_HOST_MAX + 16];
-    printf("%s%s%s\n", p->name, p->slots[0] ? ": slots " : "", p->slots);
+    printf("%s%s%s\n", p->name, p->slots.len ? ": slots " : "", buf_cstr(&p->slots));
     for (bool first = true; ctl_next_item(&rest, at, sizeof(at)); first = false)
         printf("  %s  %s%s\n", first ? "primary" : "replica", at,
                first ? "" : "  its current data will be replaced");
@@ -95,7 +96,7 @@ static bool needs_all_slots(struct ctl *c, const char *group) {
     return false;
 }
 
-static bool make_group(struct ctl *c, const struct plan *p) {
+static bool make_group(struct ctl *c, struct plan *p) {
     const char *rest = p->members;
     char at[SLOT_MAP_HOST_MAX + 16];
     if (!monitor(c, p)) return false;
@@ -112,7 +113,7 @@ static bool make_group(struct ctl *c, const struct plan *p) {
     ctl_next_item(&rest, at, sizeof(at));
     while (ctl_next_item(&rest, at, sizeof(at)))
         if (!ctl_send_with_address(c, "ADD", p->name, at, NULL)) return false;
-    const char *slots = p->slots[0] == '\0' && needs_all_slots(c, p->name) ? "0-16383" : p->slots;
+    const char *slots = p->slots.len == 0 && needs_all_slots(c, p->name) ? "0-16383" : buf_cstr(&p->slots);
     return slots[0] == '\0' ||
            ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "SLOTS", p->name, slots, NULL));
 }
@@ -131,6 +132,20 @@ static bool has_other_groups(struct ctl *c, int count, char **words) {
     return others;
 }
 
+static bool assign_slots(struct ctl *c, struct plan *plans, int count) {
+    struct slot_set *slots = mem_zalloc((size_t)count * sizeof(*slots));
+    struct texts primaries = {0};
+    for (int i = 0; i < count; i++)
+        texts_add(&primaries, (struct slice){plans[i].members, strcspn(plans[i].members, ",")}, 0);
+    bool ok = create_layout(c, &primaries, slots);
+    if (!ok) ctl_fail("create", c->error);
+    for (int i = 0; i < count; i++)
+        slot_set_print(&slots[i], ',', &plans[i].slots);
+    texts_clear(&primaries);
+    mem_free(slots);
+    return ok;
+}
+
 int ctl_create(struct ctl *c, int count, char **words) {
     struct plan *plans = mem_zalloc(((size_t)count + 1) * sizeof(*plans));
     int code = 1, made = 0;
@@ -141,12 +156,10 @@ int ctl_create(struct ctl *c, int count, char **words) {
             ctl_fail(words[i], "a group is name=host:port,host:port, its primary first");
             goto end;
         }
-        if (count > 1 && !adds_to_others)
-            snprintf(plans[i].slots, sizeof(plans[i].slots), "%d-%d", SLOTS_COUNT * i / count,
-                     SLOTS_COUNT * (i + 1) / count - 1);
-        show_plan(&plans[i]);
     }
-    if (count == 0) goto end;
+    if (count == 0 || (count > 1 && !adds_to_others && !assign_slots(c, plans, count))) goto end;
+    for (int i = 0; i < count; i++)
+        show_plan(&plans[i]);
     if (!ctl_confirm(c)) {
         code = ctl_declined(c);
         goto end;
@@ -159,6 +172,8 @@ int ctl_create(struct ctl *c, int count, char **words) {
     for (int i = 0; i < made; i++)
         ctl_mark_managed(&c->link, &c->server_login, plans[i].members);
 end:
+    for (int i = 0; i < count; i++)
+        buf_deinit(&plans[i].slots);
     mem_free(plans);
     return code;
 }

@@ -12,7 +12,9 @@
 struct search {
     struct ctl_link link;
     bool lost[SLOTS_COUNT];
-    int slot; /* a lost slot that has a key; -1: none was found */
+    int slot;             /* a lost slot that has a key; -1: none was found */
+    struct slot_set *all; /* if set, it collects every slot with keys, and `slot` stays -1 */
+    unsigned counted;     /* replies to COUNTKEYSINSLOT */
 };
 
 /* Each entry is [slot, ["key-count", count]]. */
@@ -42,13 +44,34 @@ static bool scan_database(struct search *s) {
             return false;
         snprintf(cursor, sizeof(cursor), "%.*s", slice_shown(token.text), token.text.ptr);
         while (s->slot < 0 && resp_token_next(&at, end, &token))
-            if (s->lost[slots_of_key(token.text)]) s->slot = (int)slots_of_key(token.text);
+            if (s->all)
+                slot_set_add(s->all, slots_of_key(token.text));
+            else if (s->lost[slots_of_key(token.text)])
+                s->slot = (int)slots_of_key(token.text);
     } while (s->slot < 0 && strcmp(cursor, "0") != 0);
     return true;
 }
 
-/* Scans the databases that INFO lists as "db<number>:". */
-static bool scan_databases(struct search *s) {
+/* An error counts as a slot with keys, which is the safe side. */
+static void on_key_count(void *owner, struct slice reply) {
+    struct search *s = owner;
+    if (!slice_is(reply, ":0\r\n")) slot_set_add(s->all, s->counted);
+    s->counted++;
+}
+
+/* SCAN and SLOT-STATS leave out the slots that a server in cluster mode does not own. */
+static bool count_in_database(struct search *s) {
+    char digits[8];
+    s->counted = 0;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        snprintf(digits, sizeof(digits), "%u", slot);
+        resp_client_send(&s->link.conn, on_key_count, s, "CLUSTER", "COUNTKEYSINSLOT", digits, NULL);
+    }
+    return ctl_command(&s->link, "PING", NULL) != NULL;
+}
+
+/* Searches the databases that INFO lists as "db<number>:". */
+static bool scan_databases(struct search *s, bool (*search)(struct search *s)) {
     const struct buf *reply = ctl_command(&s->link, "INFO", "keyspace", NULL);
     struct buf info = {0};
     bool ok = ctl_is_ok(&s->link, reply);
@@ -56,7 +79,7 @@ static bool scan_databases(struct search *s) {
     for (const char *at = buf_cstr(&info); ok && s->slot < 0 && (at = strstr(at, "\ndb")); at++) {
         char number[16];
         snprintf(number, sizeof(number), "%.*s", (int)strspn(at + 3, "0123456789"), at + 3);
-        ok = ctl_is_ok(&s->link, ctl_command(&s->link, "SELECT", number, NULL)) && scan_database(s);
+        ok = ctl_is_ok(&s->link, ctl_command(&s->link, "SELECT", number, NULL)) && search(s);
     }
     buf_deinit(&info);
     return ok;
@@ -69,9 +92,23 @@ static bool search_primary(struct search *s, const struct record_member *primary
     const struct buf *reply =
         ctl_command(&s->link, "CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", "16383", NULL);
     if (reply == NULL) return false;
-    if (reply->ptr[0] == '-') return scan_databases(s);
+    if (reply->ptr[0] == '-') return scan_databases(s, scan_database);
     read_slot_stats(s, reply);
     return true;
+}
+
+bool ctl_slots_with_keys(struct ctl *c, const char *address, struct slot_set *slots) {
+    struct search s = {.slot = -1, .all = slots};
+    ctl_server_link_init(c, &s.link);
+    bool ok = ctl_link_reach(&s.link, address, CTL_GIVE_UP_MS);
+    bool cluster_mode =
+        ok && ctl_reply_contains(ctl_command(&s.link, "INFO", "cluster", NULL), "cluster_enabled:1");
+    ok = ok && scan_databases(&s, cluster_mode ? count_in_database : scan_database);
+    if (!ok)
+        ctl_error(c, "%s cannot be asked for its keys: %s%s", address, s.link.why,
+                  s.link.login_rejected ? " (--server-password, --server-user)" : "");
+    ctl_link_deinit(&s.link);
+    return ok;
 }
 
 /* Before any slot is assigned, a group serves whatever keys it has. */

@@ -51,11 +51,17 @@ int ctl_no_sentinel(const struct ctl *c) {
     return ctl_fail(c->link.login_rejected ? "cannot log in" : "no sentinel answers", c->link.why);
 }
 
-bool ctl_server_link_init(const struct ctl *c, struct ctl_link *l) {
-    *l = (struct ctl_link){.login = c->server_login.password ? c->server_login : c->link.login,
-                           .tls.conf = c->link.tls.conf,
-                           .use_tls = c->link.use_tls};
-    return ctl_link_init(l);
+void ctl_server_link_init(const struct ctl *c, struct ctl_link *l) {
+    ctl_link_init_like(l, &c->link);
+    if (c->server_login.password) l->login = c->server_login;
+}
+
+bool ctl_error(struct ctl *c, const char *format, ...) {
+    va_list args;
+    va_start(args, format);
+    if (c->error[0] == '\0') vsnprintf(c->error, sizeof(c->error), format, args);
+    va_end(args);
+    return false;
 }
 
 void ctl_say(const struct ctl *c, const char *format, ...) {

@@ -15,14 +15,19 @@
 struct ctl {
     struct ctl_link link; /* to a sentinel */
     char *sentinels;      /* "host:port,host:port" */
+    char *server, *group; /* --server and --group, or NULL */
     struct resp_credentials server_login;
     bool json, yes, dry_run;
+    char error[640]; /* of ctl_error; "": none */
 };
 
 /* --- the operator --- */
 
 /* Prints "torc-ctl: what: why" to standard error, and returns the exit code 1. */
 int ctl_fail(const char *what, const char *why);
+/* For long work, whose failure is printed later: stores the reason in c->error unless that has one. Returns
+ * false. */
+bool ctl_error(struct ctl *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints a text for a human reader: to standard output, or with --json to standard error. */
 void ctl_say(const struct ctl *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Call it after describing a change and before making it. Returns whether to go on: never with --dry-run,
@@ -60,6 +65,6 @@ int ctl_no_sentinel(const struct ctl *c);
 bool ctl_send_with_address(struct ctl *c, const char *word, const char *group, const char *at,
                            const char *more);
 /* Initialises a further link for servers, with their login (or else the sentinels') and the TLS options. */
-bool ctl_server_link_init(const struct ctl *c, struct ctl_link *l);
+void ctl_server_link_init(const struct ctl *c, struct ctl_link *l);
 
 #endif

@@ -4,6 +4,7 @@
 #include "common/slots/slot_map.h"
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #define TIMEOUT_MS 15000
 
@@ -16,12 +17,15 @@ static void down(void *owner, const char *why, int error) {
     l->up = false;
     l->failed = true;
 }
-static void push(void *owner, struct slice message) {}
+static void push(void *owner, struct slice bytes) {
+    struct ctl_link *l = owner;
+    l->on_bytes(l, bytes);
+}
 static const struct resp_client_ops ops = {up, down, push};
 
 bool ctl_link_init(struct ctl_link *l) {
     char error[160];
-    l->io = io_create(NULL, error);
+    if (!l->borrows_io) l->io = io_create(NULL, error);
     if (l->io == NULL) {
         snprintf(l->why, sizeof(l->why), "%s", error);
         return false;
@@ -30,6 +34,21 @@ bool ctl_link_init(struct ctl_link *l) {
     resp_pool_init(&l->pool);
     resp_client_init(&l->conn, l->io, &l->pool, &ops, l);
     return true;
+}
+
+void ctl_link_init_like(struct ctl_link *l, const struct ctl_link *model) {
+    *l = (struct ctl_link){.io = model->io,
+                           .borrows_io = true,
+                           .login = model->login,
+                           .tls.conf = model->tls.conf,
+                           .use_tls = model->use_tls};
+    ctl_link_init(l);
+}
+
+/* The loop's clock stands still between turns, such as while the operator reads a question. */
+static int64_t deadline_us(struct ctl_link *l) {
+    io_turn(l->io, 0);
+    return io_now_us(l->io) + l->timeout_ms * 1000;
 }
 
 static void disconnect(struct ctl_link *l) {
@@ -45,7 +64,7 @@ void ctl_link_deinit(struct ctl_link *l) {
     buf_deinit(&l->reply);
     resp_pool_deinit(&l->pool);
     tls_deinit(&l->tls);
-    io_destroy(&l->io);
+    if (!l->borrows_io) io_destroy(&l->io);
 }
 
 static void note_timeout(struct ctl_link *l) {
@@ -61,7 +80,7 @@ bool ctl_link_open(struct ctl_link *l, const char *address) {
         return false;
     }
     disconnect(l);
-    int64_t until_us = io_now_us(l->io) + l->timeout_ms * 1000;
+    int64_t until_us = deadline_us(l);
     resp_client_open(&l->conn, host, port, true, &l->login, l->use_tls ? &l->tls : NULL);
     while (!l->up && !l->failed && io_now_us(l->io) < until_us)
         io_turn(l->io, 100000);
@@ -77,8 +96,8 @@ static void on_answer(void *owner, struct slice reply) {
 }
 
 const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count) {
+    int64_t until_us = deadline_us(l);
     if (!l->up) return NULL;
-    int64_t until_us = io_now_us(l->io) + l->timeout_ms * 1000;
     l->answered = false;
     resp_client_send_argv(&l->conn, words, count, on_answer, l);
     while (!l->answered && io_now_us(l->io) < until_us)
@@ -131,6 +150,20 @@ const char *ctl_field(struct slice reply, const char *name, struct buf *out) {
     while (resp_token_next(&at, end, &key) && resp_token_next(&at, end, &value))
         if (slice_eq(key.text, slice_of(name))) buf_append_slice(out, value.text);
     return buf_cstr(out);
+}
+
+const char *ctl_info_field(const char *info, const char *name, char *out, size_t size) {
+    size_t len = strlen(name);
+    out[0] = '\0';
+    for (const char *at = info; (at = strchr(at, '\n')) != NULL;)
+        if (strncmp(++at, name, len) == 0 && at[len] == ':')
+            snprintf(out, size, "%.*s", (int)strcspn(at + len + 1, "\r\n"), at + len + 1);
+    return out;
+}
+
+uint64_t ctl_info_number(const char *info, const char *name) {
+    char digits[24];
+    return strtoull(ctl_info_field(info, name, digits, sizeof(digits)), NULL, 10);
 }
 
 static void on_time(struct io_timer *timer) {}

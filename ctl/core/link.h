@@ -6,6 +6,7 @@
 
 struct ctl_link {
     struct io *io;
+    bool borrows_io;
     struct resp_pool pool;
     struct resp_client conn;
     struct resp_credentials login;
@@ -14,11 +15,15 @@ struct ctl_link {
     struct buf reply;
     char why[200]; /* the reason for the last failure */
     bool up, answered, failed;
-    bool timed_out, login_rejected; /* why ctl_link_reach has failed */
-    int64_t timeout_ms;             /* for connecting and for each reply */
+    bool timed_out, login_rejected;                           /* why ctl_link_reach has failed */
+    int64_t timeout_ms;                                       /* for connecting and for each reply */
+    void (*on_bytes)(struct ctl_link *l, struct slice bytes); /* after resp_client_expect_bytes */
 };
 
 bool ctl_link_init(struct ctl_link *l); /* set `login`, `tls` and `use_tls` first; zero the rest */
+/* Initialises `l` with the login and TLS options of `model`, and on its event loop, so that waiting for one
+ * of them lets both work. */
+void ctl_link_init_like(struct ctl_link *l, const struct ctl_link *model);
 void ctl_link_deinit(struct ctl_link *l);
 /* Closes any previous connection and connects to "host:port". On failure, returns false and sets l->why. */
 bool ctl_link_open(struct ctl_link *l, const char *address);
@@ -35,6 +40,9 @@ bool ctl_reply_contains(const struct buf *reply, const char *text); /* `reply` m
 /* Returns the value of `name` in a reply of name-value pairs, or "" if it is missing. `out` holds the
  * text. */
 const char *ctl_field(struct slice reply, const char *name, struct buf *out);
+/* Copies the value of `name` in the text of INFO to `out`, or "" if it is missing. Returns `out`. */
+const char *ctl_info_field(const char *info, const char *name, char *out, size_t size);
+uint64_t ctl_info_number(const char *info, const char *name);
 void ctl_sleep(struct ctl_link *l, int64_t ms);
 
 #endif

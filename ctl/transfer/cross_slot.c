@@ -1,0 +1,124 @@
+/* A command is in the stream only if it had an effect, so its conditions are known to hold. Moves of one
+ * element become a removal and an insertion. Any other command runs on copies of its keys that share a slot:
+ *
+ *      keys ── DUMP, RESTORE ──► scratch keys ── the command ──► scratch keys ── DUMP, RESTORE ──► the keys that it writes */
+#include "ctl/transfer/cross_slot.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include <stdio.h>
+
+#define COPY_BYTES_MAX (16 << 20)
+#define SCRATCH_PREFIX "{torc-ctl import scratch}"
+#define SCRATCH_CHARS  (sizeof(SCRATCH_PREFIX) + 12)
+
+bool cross_slot_is_split(unsigned id) {
+    return id == CMD_DEL || id == CMD_UNLINK || id == CMD_MSET || id == CMD_MSETNX;
+}
+
+bool cross_slot_split(struct writer *w, const struct keyed_command *command) {
+    bool deletes = command->id == CMD_DEL || command->id == CMD_UNLINK, ok = true;
+    for (int i = 0; ok && i < command->keys->count; i++) {
+        int at = command->keys->refs[i].pos;
+        const struct slice *key = &command->argv[at];
+        ok = deletes || (unsigned)at + 1 == command->argc
+                 ? writer_send(w, command->db, *key, WORDS(command->argv[0], *key))
+                 : writer_send(w, command->db, *key, WORDS(SLICE("SET"), *key, key[1]));
+    }
+    return ok;
+}
+
+/* Reads the reply of writer_call. Returns false if there is none. */
+static bool read_token(const struct buf *reply, struct resp_token *out) {
+    const char *at = reply ? reply->ptr : NULL;
+    return reply && resp_token_next(&at, reply->ptr + reply->len, out);
+}
+
+static bool move_element(struct writer *w, const struct keyed_command *command, bool from_left, bool to_left,
+                         const char **obstacle) {
+    struct slice from = command->argv[1], to = command->argv[2];
+    struct resp_token element;
+    if (!read_token(writer_call(w, command->db, from, WORDS(slice_of(from_left ? "LPOP" : "RPOP"), from)),
+                    &element))
+        return false;
+    if (element.null)
+        *obstacle = "its list is missing on the target; does another client write to the target?";
+    return !element.null &&
+           writer_send(w, command->db, to, WORDS(slice_of(to_left ? "LPUSH" : "RPUSH"), to, element.text));
+}
+
+/* Makes `to` equal to `from`, which may be missing. */
+static bool copy_key(struct writer *w, int db, struct slice from, struct slice to, const char **obstacle) {
+    struct resp_token size, deadline, payload;
+    char digits[24];
+    if (!read_token(writer_call(w, db, from, WORDS(SLICE("MEMORY"), SLICE("USAGE"), from)), &size))
+        return false;
+    if (size.null) return writer_send(w, db, to, WORDS(SLICE("UNLINK"), to));
+    if (size.count > COPY_BYTES_MAX) {
+        *obstacle = "its keys are in different slots, and a value has more than 16 MB. Give these keys the "
+                    "same {tag}";
+        return false;
+    }
+    if (!read_token(writer_call(w, db, from, WORDS(SLICE("PEXPIRETIME"), from)), &deadline) ||
+        !read_token(writer_call(w, db, from, WORDS(SLICE("DUMP"), from)), &payload))
+        return false;
+    snprintf(digits, sizeof(digits), "%lld", (long long)(deadline.count > 0 ? deadline.count : 0));
+    return writer_send(
+        w, db, to,
+        WORDS(SLICE("RESTORE"), to, slice_of(digits), payload.text, SLICE("REPLACE"), SLICE("ABSTTL")));
+}
+
+/* The first of the command's keys that has the name of key number `index`. */
+static int first_mention(const struct keyed_command *command, int index) {
+    const struct key_position *refs = command->keys->refs;
+    int first = 0;
+    while (!slice_eq(command->argv[refs[first].pos], command->argv[refs[index].pos]))
+        first++;
+    return first;
+}
+
+static bool run_on_copies(struct writer *w, const struct keyed_command *command, const char **obstacle) {
+    const struct key_position *refs = command->keys->refs;
+    int count = command->keys->count, db = command->db;
+    struct slice *argv = mem_alloc(command->argc * sizeof(*argv));
+    char(*names)[SCRATCH_CHARS] = mem_alloc((size_t)count * sizeof(*names));
+    bool ok = true;
+    memcpy(argv, command->argv, command->argc * sizeof(*argv));
+    for (int i = 0; ok && i < count; i++) {
+        snprintf(names[i], sizeof(names[i]), SCRATCH_PREFIX "%d", first_mention(command, i));
+        argv[refs[i].pos] = slice_of(names[i]);
+        ok = copy_key(w, db, command->argv[refs[i].pos], argv[refs[i].pos], obstacle);
+    }
+    ok = ok && writer_send(w, db, argv[refs[0].pos], argv, command->argc);
+    for (int i = 0; ok && i < count; i++)
+        if (!(refs[i].flags & KEY_RO))
+            ok = copy_key(w, db, argv[refs[i].pos], command->argv[refs[i].pos], obstacle);
+    for (int i = 0; ok && i < count; i++)
+        ok = writer_send(w, db, argv[refs[i].pos], WORDS(SLICE("UNLINK"), argv[refs[i].pos]));
+    mem_free(names);
+    mem_free(argv);
+    return ok;
+}
+
+static bool copies_to_other_database(const struct keyed_command *command) {
+    for (unsigned i = 3; i < command->argc; i++)
+        if (slice_is(command->argv[i], "db")) return true;
+    return false;
+}
+
+bool cross_slot_apply(struct writer *w, const struct keyed_command *command, const char **obstacle) {
+    const struct slice *argv = command->argv;
+    switch (command->id) {
+    case CMD_SMOVE:
+        return writer_send(w, command->db, argv[1], WORDS(SLICE("SREM"), argv[1], argv[3])) &&
+               writer_send(w, command->db, argv[2], WORDS(SLICE("SADD"), argv[2], argv[3]));
+    case CMD_RPOPLPUSH: return move_element(w, command, false, true, obstacle);
+    case CMD_LMOVE:
+        return move_element(w, command, slice_is(argv[3], "left"), slice_is(argv[4], "left"), obstacle);
+    case CMD_COPY:
+        if (!copies_to_other_database(command)) break;
+        *obstacle = "its keys differ in both slot and database";
+        return false;
+    default: break;
+    }
+    return run_on_copies(w, command, obstacle);
+}

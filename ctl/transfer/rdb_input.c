@@ -1,0 +1,167 @@
+/* The parsing is the server's (server/persist/rdb_records.h). This file buffers for it, filters the keys and
+ * verifies the file's checksum. */
+#include "ctl/transfer/rdb_input.h"
+#include "common/base/crc.h"
+#include "common/base/mem.h"
+#include "server/persist/rdb_format.h"
+#include "server/persist/script_store.h"
+#include "server/types/value.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define READ_BYTES    ((size_t)256 << 10)
+#define STEP_BUDGET   1024
+#define KEY_SHOWN_MAX 80
+
+static bool on_database(void *owner, uint64_t index, struct rdb_in *in) {
+    return index <= INT32_MAX || rdb_fail(in, "a database has an impossible number");
+}
+
+static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
+    struct rdb_input *r = owner;
+    const struct rdb_input_conf *conf = &r->conf;
+    bool ok = true;
+    if (conf->slots && !slot_set_has(conf->slots, slots_of_key(entry_key(key->entry)))) {
+        r->counts.foreign++;
+    } else if (conf->expired_before_ms && entry_due(key->entry, conf->expired_before_ms)) {
+        r->counts.expired++;
+    } else {
+        r->counts.keys++;
+        ok = conf->sink.key == NULL || conf->sink.key(conf->sink.owner, key);
+    }
+    value_free(key->entry);
+    return ok || rdb_fail(in, "the sink has failed");
+}
+
+/* No server loads a collection without elements. */
+static void on_empty_key(void *owner, struct slice key) {}
+
+static void on_aux(void *owner, struct slice name, struct slice value) {
+    const struct key_sink *sink = &((struct rdb_input *)owner)->conf.sink;
+    if (sink->script && (slice_is(name, SCRIPT_LOADED_AUX) || slice_is(name, SCRIPT_EVAL_AUX)))
+        (void)sink->script(sink->owner, value); /* rdb_input_add sees the error */
+}
+
+static bool on_function(void *owner, struct slice library, struct rdb_in *in) {
+    const struct key_sink *sink = &((struct rdb_input *)owner)->conf.sink;
+    return sink->function == NULL || sink->function(sink->owner, library) ||
+           rdb_fail(in, "the sink has failed");
+}
+
+void rdb_input_init(struct rdb_input *r, struct ctl *c, const struct rdb_input_conf *conf) {
+    struct rng rng;
+    int64_t now_us = io_wall_us(c->link.io);
+    *r = (struct rdb_input){.ctl = c, .conf = *conf};
+    rng_seed(&rng, (uint64_t)now_us);
+    hash_secret_draw(&r->secret, &rng);
+    r->rules = (struct rdb_rules){.mends = true,
+                                  .hash = {&r->secret, 128, 64, now_us / 1000},
+                                  .set = {&r->secret, 512, 128, 64},
+                                  .zset = {&r->secret, 128, 64},
+                                  .list = list_rules(-2, 0, 0)};
+    r->records_sink = (struct rdb_sink){.owner = r,
+                                        .database = on_database,
+                                        .key = on_key,
+                                        .empty_key = on_empty_key,
+                                        .aux = on_aux,
+                                        .function = on_function};
+    rdb_records_init(&r->records, &r->rules, &r->records_sink);
+}
+
+void rdb_input_deinit(struct rdb_input *r) {
+    rdb_records_deinit(&r->records);
+    buf_deinit(&r->window);
+}
+
+static bool report_damage(struct rdb_input *r, const struct rdb_in *in) {
+    struct slice key = rdb_records_key(&r->records);
+    if (key.len == 0) return ctl_error(r->ctl, "%s: %s", r->conf.name, in->error);
+    return ctl_error(r->ctl, "%s: key '%.*s': %s", r->conf.name,
+                     key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX, key.ptr, in->error);
+}
+
+/* Takes `len` bytes that were read out of the window. */
+static bool consume(struct rdb_input *r, size_t len) {
+    const struct key_sink *sink = &r->conf.sink;
+    bool has_checksum = r->ended && r->records.version >= RDB_VERSION_CHECKSUM;
+    r->crc = crc64(r->crc, r->window.ptr, len - (has_checksum ? RDB_CHECKSUM_LEN : 0));
+    if (has_checksum && r->records.checksum && r->records.checksum != r->crc)
+        return ctl_error(r->ctl, "%s is damaged: its checksum is wrong", r->conf.name);
+    if (sink->bytes && !sink->bytes(sink->owner, (struct slice){r->window.ptr, len})) return false;
+    r->window.len -= len;
+    memmove(r->window.ptr, r->window.ptr + len, r->window.len);
+    return true;
+}
+
+bool rdb_input_add(struct rdb_input *r, struct slice bytes, uint64_t beyond) {
+    struct rdb_in in;
+    enum rdb_status status;
+    buf_append_slice(&r->window, bytes);
+    if (r->window.len < r->wanted && beyond > 0) return true;
+    rdb_in_init(&in, buf_slice(&r->window), beyond);
+    do
+        status = rdb_records_step(&r->records, &in, STEP_BUDGET);
+    while (status == RDB_AGAIN);
+    if (status == RDB_BAD || r->ctl->error[0]) return report_damage(r, &in);
+    r->ended = status == RDB_DONE;
+    size_t left = rdb_in_left(&in);
+    /* A stream's group is read again from its start each time, so a window that was too short doubles. */
+    r->wanted = in.wanted > left ? in.wanted : left + 1;
+    if (beyond != RDB_ENDLESS && r->wanted < 2 * left) r->wanted = 2 * left;
+    return consume(r, r->window.len - left);
+}
+
+static bool read_pieces(struct rdb_input *r, int fd, uint64_t size) {
+    char *piece = mem_alloc(READ_BYTES);
+    bool ok = true;
+    while (ok && !r->ended) {
+        ssize_t len = read(fd, piece, size < READ_BYTES ? size : READ_BYTES);
+        if (len < 0 && errno == EINTR) continue;
+        if (len <= 0) {
+            ok = ctl_error(r->ctl, "%s cannot be read: %s", r->conf.name,
+                           len ? strerror(errno) : "it ends too early");
+            break;
+        }
+        size -= (uint64_t)len;
+        ok = rdb_input_add(r, (struct slice){piece, (size_t)len}, size);
+    }
+    mem_free(piece);
+    if (ok && (size || r->window.len))
+        return ctl_error(r->ctl,
+                         "%s has more bytes after its snapshot. If it is an append-only file, load it into a "
+                         "server and import that server",
+                         r->conf.name);
+    return ok;
+}
+
+bool rdb_input_file(struct ctl *c, const struct rdb_input_conf *conf, struct key_counts *counts) {
+    struct rdb_input r;
+    struct stat file;
+    int fd = open(conf->name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) return ctl_error(c, "%s cannot be read: %s", conf->name, strerror(errno));
+    rdb_input_init(&r, c, conf);
+    bool ok = fstat(fd, &file) == 0 && S_ISREG(file.st_mode) ? read_pieces(&r, fd, (uint64_t)file.st_size)
+                                                             : ctl_error(c, "%s is not a file", conf->name);
+    key_counts_add(counts, &r.counts);
+    rdb_input_deinit(&r);
+    close(fd);
+    return ok;
+}
+
+void key_counts_add(struct key_counts *sum, const struct key_counts *more) {
+    sum->keys += more->keys;
+    sum->foreign += more->foreign;
+    sum->expired += more->expired;
+}
+
+void key_counts_say(const struct ctl *c, const struct key_counts *counts) {
+    if (counts->expired)
+        ctl_say(c, "Keys that have expired, and are left out: %llu.\n", (unsigned long long)counts->expired);
+    if (counts->foreign)
+        ctl_say(c,
+                "Keys in slots that their server did not own, which no client could reach and a restore or "
+                "import leaves out: %llu.\n",
+                (unsigned long long)counts->foreign);
+}

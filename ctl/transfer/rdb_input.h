@@ -1,0 +1,59 @@
+/* Reads an RDB file that arrives in pieces, from a disk or a connection, and hands each key to a sink. It
+ * holds one value at a time. */
+#ifndef TORC_CTL_RDB_INPUT_H
+#define TORC_CTL_RDB_INPUT_H
+
+#include "common/slots/slot_set.h"
+#include "ctl/core/ctl.h"
+#include "server/persist/rdb_records.h"
+
+/* Each function may be NULL. It borrows its arguments, and calls ctl_error before it returns false. */
+struct key_sink {
+    void *owner;
+    bool (*key)(void *owner, const struct rdb_key *key);
+    bool (*function)(void *owner, struct slice library);
+    bool (*script)(void *owner, struct slice text);
+    bool (*bytes)(void *owner, struct slice bytes); /* the file itself */
+};
+
+struct key_counts {
+    uint64_t keys;    /* given to the sink */
+    uint64_t foreign; /* left out, because their slot is another shard's */
+    uint64_t expired; /* left out, because their time had passed */
+};
+
+struct rdb_input_conf {
+    const char *name; /* borrowed; for messages */
+    struct key_sink sink;
+    const struct slot_set *slots; /* borrowed; NULL: all */
+    int64_t expired_before_ms;    /* 0: no key counts as expired */
+};
+
+struct rdb_input {
+    struct ctl *ctl;
+    struct rdb_input_conf conf;
+    struct key_counts counts;
+    bool ended;
+    struct buf window; /* bytes that were added and not read yet; after the end, those that follow the file */
+    uint64_t wanted;   /* the length that the window needs before reading can go on */
+    uint64_t crc;
+    struct hash_secret secret;
+    struct rdb_rules rules;
+    struct rdb_sink records_sink;
+    struct rdb_records records;
+};
+
+void rdb_input_init(struct rdb_input *r, struct ctl *c,
+                    const struct rdb_input_conf *conf); /* `r` must not move */
+void rdb_input_deinit(struct rdb_input *r);
+/* Reads as far as these bytes allow. `beyond` is the number of bytes that follow them, or RDB_ENDLESS. */
+bool rdb_input_add(struct rdb_input *r, struct slice bytes, uint64_t beyond);
+
+/* Reads the file at conf->name, and adds to *counts. */
+bool rdb_input_file(struct ctl *c, const struct rdb_input_conf *conf, struct key_counts *counts);
+
+void key_counts_add(struct key_counts *sum, const struct key_counts *more);
+/* Tells the operator about the keys that are left out, if there are any. */
+void key_counts_say(const struct ctl *c, const struct key_counts *counts);
+
+#endif

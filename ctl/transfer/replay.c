@@ -1,0 +1,125 @@
+/* Each command goes to the owner of its keys, or to all shards if it has none. The target has no clients yet,
+ * so the commands of a transaction are applied one by one; an import ends only at an offset that the source
+ * reported, which is never inside a transaction. */
+#include "ctl/transfer/replay.h"
+#include "commands/command_ids.h"
+#include "common/base/num.h"
+#include "ctl/transfer/cross_slot.h"
+#include "server/persist/script_store.h"
+
+#define NAME_SHOWN_MAX 64
+
+static bool refuse(const struct replay *r, struct slice name, const char *why) {
+    return ctl_error(r->writer->to->ctl, "%s ran %.*s, which cannot be applied: %s", r->source->address,
+                     name.len < NAME_SHOWN_MAX ? (int)name.len : NAME_SHOWN_MAX, name.ptr, why);
+}
+
+static const struct command_spec *find_spec(const struct slice *argv, unsigned argc) {
+    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
+    if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
+    return spec && command_arity_ok(spec, (int)argc) ? spec : NULL;
+}
+
+static bool select_database(struct replay *r, const struct slice *argv) {
+    int64_t db;
+    if (!num_parse_int64(argv[1].ptr, argv[1].len, &db) || db < 0 || db > INT32_MAX)
+        return refuse(r, argv[0], "the number is invalid");
+    r->db = (int)db;
+    return true;
+}
+
+/* Torc sends a loaded script as the argument of a PING. */
+static bool replay_ping(struct replay *r, const struct slice *argv, unsigned argc) {
+    size_t len = strlen(SCRIPT_MESSAGE);
+    if (argc != 2 || argv[1].len < len || memcmp(argv[1].ptr, SCRIPT_MESSAGE, len) != 0) return true;
+    struct slice text = {argv[1].ptr + len, argv[1].len - len};
+    return writer_send_to_all(r->writer, WRITER_ANY_DB, WORDS(SLICE("SCRIPT"), SLICE("LOAD"), text));
+}
+
+/* Each shard of a source cluster sends the same change of the functions, so it must be harmless to repeat. */
+static bool replay_function(struct replay *r, unsigned id, const struct slice *argv, unsigned argc) {
+    r->counts->writes++;
+    if (id == CMD_FUNCTION_LOAD)
+        return writer_send_to_all(r->writer, WRITER_ANY_DB,
+                                  WORDS(argv[0], argv[1], SLICE("REPLACE"), argv[argc - 1]));
+    if (id == CMD_FUNCTION_RESTORE && !slice_is(argv[argc - 1], "flush"))
+        return writer_send_to_all(r->writer, WRITER_ANY_DB,
+                                  WORDS(argv[0], argv[1], argv[2], SLICE("REPLACE")));
+    return writer_send_to_all(r->writer, WRITER_ANY_DB, argv, argc);
+}
+
+static bool replay_whole_database(struct replay *r, const struct slice *argv, unsigned argc) {
+    r->counts->writes++;
+    if (!r->is_only_source) return refuse(r, argv[0], "it concerns only that shard's part of the keys");
+    return writer_send_to_all(r->writer, r->db, argv, argc);
+}
+
+/* Whether SORT reads keys that its arguments do not name. */
+static bool has_key_patterns(const struct slice *argv, unsigned argc) {
+    for (unsigned i = 2; i + 1 < argc; i++)
+        if ((slice_is(argv[i], "by") || slice_is(argv[i], "get")) &&
+            memchr(argv[i + 1].ptr, '*', argv[i + 1].len))
+            return true;
+    return false;
+}
+
+static bool route(struct replay *r, const struct keyed_command *command) {
+    const struct shards *to = r->writer->to;
+    const struct slice *argv = command->argv;
+    struct slice first = argv[command->keys->refs[0].pos];
+    unsigned slot = slots_of_key(first);
+    bool cluster_mode = to->all[to->owner[slot]].cluster_mode, fits = true;
+    for (int i = 0; i < command->keys->count; i++) {
+        unsigned its = i ? slots_of_key(argv[command->keys->refs[i].pos]) : slot;
+        if (!slot_set_has(&r->source->slots, its))
+            return refuse(r, argv[0], "its key was in another shard's slot, so the source has moved slots");
+        fits &= cluster_mode ? its == slot : to->owner[its] == to->owner[slot];
+    }
+    if (command->id == CMD_SORT && to->count > 1 && has_key_patterns(argv, command->argc))
+        return refuse(r, argv[0], "its patterns name keys on any shard");
+    if (fits) return writer_send(r->writer, r->db, first, argv, command->argc);
+    if (cross_slot_is_split(command->id)) return cross_slot_split(r->writer, command);
+    r->counts->cross_slot++;
+    const char *obstacle = NULL;
+    return cross_slot_apply(r->writer, command, &obstacle) || (obstacle && refuse(r, argv[0], obstacle));
+}
+
+static bool replay_write(struct replay *r, const struct command_spec *spec, const struct slice *argv,
+                         unsigned argc) {
+    struct key_refs keys;
+    key_refs_init(&keys);
+    r->counts->writes += spec->id != CMD_DEL && spec->id != CMD_UNLINK && spec->id != CMD_HDEL;
+    bool ok = command_keys(spec, argv, (int)argc, &keys) == KEYS_OK && keys.count > 0
+                  ? route(r, &(struct keyed_command){spec->id, r->db, argv, argc, &keys})
+                  : refuse(r, argv[0], "it names no keys, so its shard is unknown");
+    key_refs_deinit(&keys);
+    return ok;
+}
+
+bool replay_command(void *replay, const struct slice *argv, unsigned argc) {
+    struct replay *r = replay;
+    const struct command_spec *spec = find_spec(argv, argc);
+    if (spec == NULL) return refuse(r, argv[0], "Torc does not have this command");
+    switch (spec->id) {
+    case CMD_MULTI:
+    case CMD_EXEC:
+    case CMD_REPLCONF: return true;
+    case CMD_PING: return replay_ping(r, argv, argc);
+    case CMD_SELECT: return select_database(r, argv);
+    case CMD_PUBLISH:
+    case CMD_SPUBLISH: r->counts->messages++; return true;
+    case CMD_SCRIPT_LOAD:
+    case CMD_SCRIPT_FLUSH: return writer_send_to_all(r->writer, WRITER_ANY_DB, argv, argc);
+    case CMD_FUNCTION_LOAD:
+    case CMD_FUNCTION_DELETE:
+    case CMD_FUNCTION_FLUSH:
+    case CMD_FUNCTION_RESTORE: return replay_function(r, spec->id, argv, argc);
+    case CMD_FLUSHALL:
+    case CMD_FLUSHDB:
+    case CMD_SWAPDB: return replay_whole_database(r, argv, argc);
+    case CMD_PFCOUNT: return replay_write(r, spec, argv, argc); /* it stores the count in the value */
+    default: break;
+    }
+    if (!(spec->flags & COMMAND_WRITE)) return refuse(r, argv[0], "it is not a plain write");
+    return replay_write(r, spec, argv, argc);
+}

@@ -1,0 +1,252 @@
+/* A restore sets what differs from the backup, with two exceptions that protect the target. A user that is
+ * logged in stays as it is, because replicas, sentinels, proxies and torc-ctl itself may depend on its
+ * password. A memory limit or persistence option stays if the target has set its own. */
+#include "ctl/transfer/settings.h"
+#include "common/base/mem.h"
+#include "common/conf/conf_words.h"
+#include <stdio.h>
+
+#define SHARE_TRIES 50 /* a member answers TRYAGAIN until a sentinel has compared its copy */
+#define SHARE_WORDS 2
+
+/* The defaults of the options that the target may have set for itself. */
+static const char *const own_defaults[] = {"maxmemory 0", "appendonly no", "appendfsync everysec",
+                                           "save \"3600 1 300 100 60 10000\""};
+
+static void read_strings(const struct buf *reply, struct texts *out) {
+    struct resp_token token;
+    for (const char *at = reply->ptr; resp_token_next(&at, reply->ptr + reply->len, &token);)
+        if (token.type == '$') texts_add(out, token.text, 0);
+}
+
+static const struct buf *send_texts(struct ctl_link *link, const struct texts *words, size_t from) {
+    struct slice *argv = mem_alloc(words->count * sizeof(*argv));
+    for (size_t i = 0; i < words->count; i++)
+        argv[i] = text_slice(&words->items[i]);
+    const struct buf *reply = ctl_command_argv(link, argv + from, (unsigned)(words->count - from));
+    mem_free(argv);
+    return reply;
+}
+
+/* --- fetching --- */
+
+bool settings_fetch_users(struct shards *s, struct buf *out) {
+    struct ctl_link *link = &s->all->link;
+    struct texts lines = {0};
+    if (!ctl_is_ok(link, ctl_command(link, "ACL", "LIST", NULL))) return shard_error(s, s->all);
+    read_strings(&link->reply, &lines);
+    for (size_t i = 0; i < lines.count; i++)
+        buf_printf(out, "%s\n", lines.items[i].bytes);
+    texts_clear(&lines);
+    return true;
+}
+
+bool settings_fetch_options(struct shards *s, struct buf *out) {
+    struct ctl_link *link = &s->all->link;
+    struct texts pairs = {0}, words = {0}, shared = {0};
+    if (!ctl_is_ok(link, ctl_command(link, "CONFIG", "GET", "*", NULL))) return shard_error(s, s->all);
+    read_strings(&link->reply, &pairs);
+    texts_add(&words, SLICE("TRANSFER"), 0);
+    texts_add(&words, SLICE("OPTIONS"), 0);
+    for (size_t i = 0; i < pairs.count; i += 2)
+        texts_add(&words, text_slice(&pairs.items[i]), 0);
+    const struct buf *reply = send_texts(link, &words, 0);
+    bool is_unknown = reply && resp_is_error(buf_slice(reply), "ERR unknown");
+    bool ok = is_unknown || ctl_is_ok(link, reply) || shard_error(s, s->all);
+    if (ok) read_strings(reply, &shared);
+    for (size_t i = 0; i + 1 < pairs.count; i += 2) {
+        if (texts_find(&shared, text_slice(&pairs.items[i])) == NULL) continue;
+        buf_printf(out, "%s ", pairs.items[i].bytes);
+        conf_word_append(out, text_slice(&pairs.items[i + 1]));
+        buf_append_char(out, '\n');
+    }
+    texts_clear(&pairs);
+    texts_clear(&words);
+    texts_clear(&shared);
+    return ok;
+}
+
+/* --- planning --- */
+
+static void split(struct slice text, char separator, struct texts *parts) {
+    for (size_t at = 0, end; at < text.len; at = end + 1) {
+        const char *found = memchr(text.ptr + at, separator, text.len - at);
+        end = found ? (size_t)(found - text.ptr) : text.len;
+        if (end > at) texts_add(parts, (struct slice){text.ptr + at, end - at}, 0);
+    }
+}
+
+/* The name in "user <name> …" or "<option> …". */
+static struct slice name_in(const struct text *line, bool is_user) {
+    const char *name = line->bytes + (is_user && line->len > 5 ? 5 : 0);
+    return (struct slice){name, strcspn(name, " ")};
+}
+
+static const struct text *find_named(const struct texts *lines, struct slice name, bool is_user) {
+    for (size_t i = 0; i < lines->count; i++)
+        if (slice_eq(name_in(&lines->items[i], is_user), name)) return &lines->items[i];
+    return NULL;
+}
+
+/* `clients` is the text of CLIENT LIST. */
+static bool is_logged_in(struct buf *clients, struct slice user) {
+    for (const char *at = buf_cstr(clients); (at = strstr(at, " user=")) != NULL; at++)
+        if (slice_eq(user, (struct slice){at + 6, strcspn(at + 6, " \n")})) return true;
+    return false;
+}
+
+static bool plan_users(struct settings_plan *plan, struct shards *s, const struct texts *wanted,
+                       const struct texts *actual) {
+    struct ctl_link *link = &s->all->link;
+    if (!ctl_is_ok(link, ctl_command(link, "CLIENT", "LIST", NULL))) return shard_error(s, s->all);
+    for (const struct text *line = wanted->items; line < wanted->items + wanted->count; line++) {
+        struct slice name = name_in(line, true);
+        if (texts_find(actual, text_slice(line))) continue;
+        if (is_logged_in(&link->reply, name)) {
+            ctl_say(s->ctl,
+                    "The user '%.*s' differs from the backup's, but is logged in, so it stays as it is.\n",
+                    slice_shown(name), name.ptr);
+            continue;
+        }
+        ctl_say(s->ctl, "The user '%.*s' will be %s.\n", slice_shown(name), name.ptr,
+                find_named(actual, name, true) ? "replaced" : "created");
+        texts_add(&plan->users, text_slice(line), 0);
+    }
+    for (size_t i = 0; wanted->count && i < actual->count; i++) {
+        struct slice name = name_in(&actual->items[i], true);
+        if (find_named(wanted, name, true) == NULL)
+            ctl_say(s->ctl, "The user '%.*s' is not in the backup, and stays.\n", slice_shown(name),
+                    name.ptr);
+    }
+    return true;
+}
+
+static bool is_targets_own(const struct text *actual, bool has_fewer_shards) {
+    struct slice name = name_in(actual, false);
+    if (has_fewer_shards && slice_is(name, "maxmemory")) return true; /* each shard now holds more */
+    for (size_t i = 0; i < sizeof(own_defaults) / sizeof(own_defaults[0]); i++)
+        if (strncmp(own_defaults[i], actual->bytes, name.len + 1) == 0)
+            return strcmp(own_defaults[i], actual->bytes) != 0;
+    return false;
+}
+
+static void plan_options(struct settings_plan *plan, const struct ctl *c, const struct texts *wanted,
+                         const struct texts *actual, bool has_fewer_shards) {
+    for (const struct text *line = wanted->items; line < wanted->items + wanted->count; line++) {
+        const struct text *now = find_named(actual, name_in(line, false), false);
+        if (now && strcmp(now->bytes, line->bytes) == 0) continue;
+        if (now == NULL) {
+            ctl_say(c, "The target does not have the backup's option '%s'.\n", line->bytes);
+        } else if (is_targets_own(now, has_fewer_shards)) {
+            ctl_say(c, "The option '%s' stays; the backup has '%s'.\n", now->bytes, line->bytes);
+        } else {
+            ctl_say(c, "The option '%s' will become '%s'.\n", now->bytes, line->bytes);
+            texts_add(&plan->options, text_slice(line), 0);
+        }
+    }
+}
+
+bool settings_plan(struct settings_plan *plan, struct shards *s, struct slice users, struct slice options,
+                   bool has_fewer_shards) {
+    struct buf users_now = {0}, options_now = {0};
+    struct texts wanted = {0}, actual = {0};
+    bool ok = settings_fetch_users(s, &users_now) && settings_fetch_options(s, &options_now);
+    split(users, '\n', &wanted);
+    split(buf_slice(&users_now), '\n', &actual);
+    ok = ok && plan_users(plan, s, &wanted, &actual);
+    texts_clear(&wanted);
+    texts_clear(&actual);
+    split(options, '\n', &wanted);
+    split(buf_slice(&options_now), '\n', &actual);
+    if (ok) plan_options(plan, s->ctl, &wanted, &actual, has_fewer_shards);
+    texts_clear(&wanted);
+    texts_clear(&actual);
+    buf_deinit(&users_now);
+    buf_deinit(&options_now);
+    return ok;
+}
+
+void settings_plan_deinit(struct settings_plan *plan) {
+    texts_clear(&plan->users);
+    texts_clear(&plan->options);
+}
+
+/* --- applying --- */
+
+static bool report_failure(const struct texts *words, const char *address, const char *why) {
+    fprintf(stderr, "torc-ctl: '%s' could not be set on %s: %s\n", words->items[SHARE_WORDS + 2].bytes,
+            address, why);
+    return false;
+}
+
+static bool change_each_member(struct shards *s, const struct texts *words) {
+    struct ctl_link link;
+    bool ok = true;
+    shards_link_init(s, &link);
+    for (size_t i = 0; i < s->layout.members.count; i++) {
+        const char *address = s->layout.members.items[i].bytes;
+        if (!ctl_link_open(&link, address) || !ctl_is_ok(&link, send_texts(&link, words, SHARE_WORDS)))
+            ok = report_failure(words, address, link.why);
+    }
+    ctl_link_deinit(&link);
+    return ok;
+}
+
+/* `words` begin with GUARD SHARE. Sets *unshared if the change lives only in the servers' memory. */
+static bool change(struct shards *s, const struct texts *words, bool *unshared) {
+    struct ctl_link *link = &s->all->link;
+    const struct buf *reply = send_texts(link, words, 0);
+    for (int tries = 0; tries < SHARE_TRIES && reply && resp_is_error(buf_slice(reply), "TRYAGAIN");
+         tries++) {
+        ctl_sleep(link, CTL_POLL_MS);
+        reply = send_texts(link, words, 0);
+    }
+    if (reply == NULL || !resp_is_error(buf_slice(reply), "NOTSHARED"))
+        return ctl_is_ok(link, reply) || report_failure(words, s->all->place->address, link->why);
+    *unshared = true;
+    return change_each_member(s, words);
+}
+
+static bool set_option(struct shards *s, const struct text *line, bool *unshared) {
+    struct texts words = {0};
+    struct conf_line parts;
+    if (!conf_line_split(text_slice(line), &parts))
+        return !ctl_fail(line->bytes, "the backup's line is invalid");
+    split(SLICE("GUARD SHARE CONFIG SET"), ' ', &words);
+    texts_add(&words, name_in(line, false), 0);
+    for (int i = 1; i < parts.count; i++)
+        texts_add(&words, parts.word[i], 0);
+    bool ok = change(s, &words, unshared);
+    conf_line_deinit(&parts);
+    texts_clear(&words);
+    return ok;
+}
+
+static bool set_user(struct shards *s, const struct text *line, bool *unshared) {
+    struct texts words = {0};
+    struct slice name = name_in(line, true);
+    split(SLICE("GUARD SHARE ACL SETUSER"), ' ', &words);
+    texts_add(&words, name, 0);
+    texts_add(&words, SLICE("reset"), 0);
+    split(slice_of(name.ptr + name.len), ' ', &words);
+    bool ok = change(s, &words, unshared);
+    texts_clear(&words);
+    return ok;
+}
+
+unsigned settings_apply(const struct settings_plan *plan, struct shards *s) {
+    unsigned failures = 0;
+    bool unshared = false;
+    /* Other options may need the append-only file, so it is turned on first. */
+    const struct text *appendonly = find_named(&plan->options, SLICE("appendonly"), false);
+    if (appendonly) failures += !set_option(s, appendonly, &unshared);
+    for (size_t i = 0; i < plan->options.count; i++)
+        if (&plan->options.items[i] != appendonly)
+            failures += !set_option(s, &plan->options.items[i], &unshared);
+    for (size_t i = 0; i < plan->users.count; i++)
+        failures += !set_user(s, &plan->users.items[i], &unshared);
+    if (unshared)
+        ctl_say(s->ctl, "Note: no sentinels share these users and options. To keep them after a restart, run "
+                        "CONFIG REWRITE, and ACL SAVE if there is an ACL file.\n");
+    return failures;
+}

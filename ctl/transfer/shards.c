@@ -1,0 +1,326 @@
+/* The layout comes from the sentinels' record, or from CLUSTER NODES of one server. It is read once to find
+ * the primaries, and again afterwards to prove that it held in between. */
+#include "ctl/transfer/shards.h"
+#include "common/base/mem.h"
+#include "common/conf/conf_words.h"
+#include "ctl/core/view.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PING_INTERVAL_US 500000
+#define NODE_SLOTS_WORD  8 /* in a line of CLUSTER NODES */
+
+static void layout_deinit(struct layout *l) {
+    mem_free(l->places);
+    texts_clear(&l->members);
+}
+
+static struct shard_place *add_place(struct layout *l, const char *name, const char *address) {
+    l->places = mem_realloc(l->places, (l->count + 1) * sizeof(*l->places));
+    struct shard_place *p = &l->places[l->count++];
+    memset(p, 0, sizeof(*p));
+    snprintf(p->name, sizeof(p->name), "%s", name);
+    snprintf(p->address, sizeof(p->address), "%s", address);
+    return p;
+}
+
+static void format_address(char out[SHARD_ADDRESS_MAX], const char *host, unsigned port) {
+    snprintf(out, SHARD_ADDRESS_MAX, strchr(host, ':') ? "[%.255s]:%u" : "%.255s:%u", host, port);
+}
+
+void shards_link_init(const struct shards *s, struct ctl_link *l) {
+    if (s->spec.source_access)
+        ctl_link_init_like(l, s->spec.source_access);
+    else
+        ctl_server_link_init(s->ctl, l);
+}
+
+static bool link_error(struct shards *s, const struct ctl_link *l, const char *address) {
+    if (l->login_rejected)
+        return ctl_error(s->ctl, "%s (%s)", l->why,
+                         s->spec.source_access ? "--source-password, --source-user"
+                                               : "--server-password, --server-user");
+    s->transient = s->layout.version && !strstr(l->why, "NOPERM");
+    return ctl_error(s->ctl, "%s: %s", address, l->why);
+}
+
+bool shard_error(struct shards *s, const struct shard *sh) {
+    return link_error(s, &sh->link, sh->place->address);
+}
+
+static bool slots_are_moving(struct shards *s) {
+    s->transient = true;
+    return ctl_error(s->ctl, "slots are moving between shards; wait until that has ended");
+}
+
+/* --- from the record --- */
+
+static void add_group(struct layout *l, const struct record *r, unsigned index, bool has_all_slots) {
+    const struct record_group *g = &r->groups[index];
+    char address[SHARD_ADDRESS_MAX];
+    for (unsigned k = 0; k < g->member_count; k++) {
+        format_address(address, g->members[k].host, g->members[k].port);
+        texts_add(&l->members, slice_of(address), 0);
+    }
+    if (!has_all_slots && g->slots == 0) return;
+    format_address(address, record_primary(g)->host, record_primary(g)->port);
+    struct shard_place *p = add_place(l, g->name, address);
+    p->epoch = g->epoch;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (has_all_slots || r->owner[slot] == index) slot_set_add(&p->slots, slot);
+}
+
+static bool take_record(struct shards *s, struct layout *l, const struct record *r) {
+    const struct record_group *only = r->group_count == 1 ? r->groups : NULL;
+    bool sharded = false;
+    l->version = r->version;
+    l->move_id = r->move.id;
+    if (r->group_count == 0)
+        return ctl_error(s->ctl, "the sentinels know no server; run 'torc-ctl create' first");
+    if (move_is_active(&r->move) || r->releaser) return slots_are_moving(s);
+    for (unsigned i = 0; i < r->group_count; i++)
+        sharded |= r->groups[i].slots > 0;
+    if (s->spec.group) {
+        only = record_group(r, slice_of(s->spec.group));
+        if (only == NULL) return ctl_error(s->ctl, "there is no group '%s'", s->spec.group);
+        if (only->slots)
+            return ctl_error(s->ctl, "'%s' is a shard, and shards are taken together; leave out --group",
+                             only->name);
+    } else if (sharded) {
+        for (unsigned i = 0; i < r->group_count; i++)
+            add_group(l, r, i, false);
+        return true;
+    }
+    if (only == NULL)
+        return ctl_error(s->ctl, "the groups have no slots, so each has its own data; pick one with --group");
+    add_group(l, r, (unsigned)(only - r->groups), true);
+    return true;
+}
+
+static bool read_record(struct shards *s, struct layout *l) {
+    struct ctl *c = s->ctl;
+    struct view v;
+    if (!ctl_connect_sentinel(c))
+        return ctl_error(
+            c,
+            c->link.login_rejected
+                ? "%s"
+                : "no sentinel answers: %s. For a server without sentinels, give --server host:port",
+            c->link.why);
+    bool ok = view_fetch(&v, &c->link);
+    if (!ok && strstr(c->link.why, "not a Torc sentinel"))
+        ctl_error(c, "-s names no Torc sentinel. For a server without sentinels, give --server host:port");
+    ok = ok ? take_record(s, l, &v.record) : ctl_error(c, "%s", c->link.why);
+    view_deinit(&v);
+    return ok;
+}
+
+/* --- from a server --- */
+
+/* `word` is "host:port@bus-port…", with an IPv6 host in no brackets. A node that is alone does not know its
+ * host. */
+static void read_node_address(const struct shards *s, const char *word, char out[SHARD_ADDRESS_MAX]) {
+    char host[SHARD_ADDRESS_MAX];
+    snprintf(host, sizeof(host), "%.*s", (int)strcspn(word, "@,"), word);
+    char *colon = strrchr(host, ':');
+    if (colon == NULL || colon == host) {
+        snprintf(out, SHARD_ADDRESS_MAX, "%s", s->spec.server);
+        return;
+    }
+    *colon = '\0';
+    format_address(out, host, (unsigned)strtoul(colon + 1, NULL, 10));
+}
+
+static bool take_node(struct shards *s, struct layout *l, const struct conf_line *node) {
+    char address[SHARD_ADDRESS_MAX];
+    if (node->count < NODE_SLOTS_WORD) return true;
+    read_node_address(s, node->word[1].ptr, address);
+    texts_add(&l->members, slice_of(address), 0);
+    if (node->count == NODE_SLOTS_WORD || !strstr(node->word[2].ptr, "master")) return true;
+    struct shard_place *p = add_place(l, node->word[0].ptr, address);
+    for (int i = NODE_SLOTS_WORD; i < node->count; i++) {
+        struct slice range = node->word[i];
+        unsigned first, last;
+        if (!slots_next_range(&range, &first, &last)) return slots_are_moving(s); /* "[slot->-node]" */
+        while (first <= last)
+            slot_set_add(&p->slots, first++);
+    }
+    return true;
+}
+
+static int by_first_slot(const void *a, const void *b) {
+    return (int)slot_set_next(&((const struct shard_place *)a)->slots, 0) -
+           (int)slot_set_next(&((const struct shard_place *)b)->slots, 0);
+}
+
+static bool read_nodes(struct shards *s, struct layout *l, struct ctl_link *link) {
+    if (!ctl_is_ok(link, ctl_command(link, "CLUSTER", "NODES", NULL)))
+        return link_error(s, link, s->spec.server);
+    bool ok = true;
+    for (const char *at = buf_cstr(&link->reply); ok && (at = strchr(at, '\n')) != NULL;) {
+        struct conf_line node;
+        at++;
+        if (!conf_line_split((struct slice){at, strcspn(at, "\r\n")}, &node)) continue;
+        ok = take_node(s, l, &node);
+        conf_line_deinit(&node);
+    }
+    if (ok && l->count == 0)
+        return ctl_error(s->ctl, "%s is in cluster mode, but no slot has an owner", s->spec.server);
+    if (ok) qsort(l->places, l->count, sizeof(*l->places), by_first_slot);
+    return ok;
+}
+
+static bool is_managed(struct ctl_link *link) {
+    struct buf text = {0};
+    const struct buf *reply = ctl_command(link, "GUARD", "STATUS", NULL);
+    bool managed = ctl_is_ok(link, reply) && ctl_field(buf_slice(reply), "group", &text)[0];
+    buf_deinit(&text);
+    return managed;
+}
+
+static bool ask_server(struct shards *s, struct layout *l, struct ctl_link *link) {
+    const char *address = s->spec.server;
+    if (!ctl_link_reach(link, address, CTL_GIVE_UP_MS)) return link_error(s, link, address);
+    if (!s->spec.source_access && is_managed(link))
+        return ctl_error(s->ctl, "sentinels manage %s; name them with -s instead of --server", address);
+    if (!ctl_is_ok(link, ctl_command(link, "INFO", NULL))) return link_error(s, link, address);
+    if (!ctl_reply_contains(&link->reply, "master_repl_offset:"))
+        return ctl_error(s->ctl, "%s is not a server; a proxy or a sentinel will not do", address);
+    if (ctl_info_number(buf_cstr(&link->reply), "cluster_enabled")) return read_nodes(s, l, link);
+    memset(&add_place(l, "server", address)->slots, 0xff, sizeof(struct slot_set));
+    texts_add(&l->members, slice_of(address), 0);
+    return true;
+}
+
+static bool read_layout(struct shards *s, struct layout *l) {
+    struct ctl_link link;
+    if (s->spec.server == NULL) return read_record(s, l);
+    if (s->spec.group) return ctl_error(s->ctl, "--group is for sentinels, not for --server");
+    shards_link_init(s, &link);
+    bool ok = ask_server(s, l, &link);
+    ctl_link_deinit(&link);
+    return ok;
+}
+
+/* --- the primaries --- */
+
+bool shard_is_primary(struct shard *sh) {
+    return strstr(buf_cstr(&sh->info), "\nrole:master") != NULL;
+}
+
+void shards_keep_alive(struct shards *s) {
+    int64_t now_us = io_now_us(s->ctl->link.io);
+    if (now_us - s->pinged_us < PING_INTERVAL_US) return;
+    s->pinged_us = now_us;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
+        if (sh->link.up) resp_client_send(&sh->link.conn, NULL, NULL, "PING", NULL);
+}
+
+bool shards_refresh(struct shards *s) {
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
+        if (!ctl_is_ok(&sh->link, ctl_command(&sh->link, "INFO", NULL))) return shard_error(s, sh);
+        buf_clear(&sh->info);
+        buf_append_slice(&sh->info, buf_slice(&sh->link.reply));
+        if ((s->layout.version || s->count > 1) && !shard_is_primary(sh)) {
+            s->transient = true;
+            return ctl_error(s->ctl, "%s is no longer a primary", sh->place->address);
+        }
+    }
+    return true;
+}
+
+bool shards_open(struct shards *s, struct ctl *c, const struct shards_spec *spec) {
+    *s = (struct shards){.ctl = c,
+                         .spec = spec ? *spec : (struct shards_spec){.server = c->server, .group = c->group}};
+    memset(s->owner, 0xff, sizeof(s->owner));
+    if (!read_layout(s, &s->layout)) return false;
+    s->all = mem_zalloc(s->layout.count * sizeof(*s->all));
+    while (s->count < s->layout.count) {
+        struct shard *sh = &s->all[s->count];
+        sh->place = &s->layout.places[s->count];
+        SLOT_SET_FOR(slot, &sh->place->slots) {
+            s->owner[slot] = (uint16_t)s->count;
+        }
+        shards_link_init(s, &sh->link);
+        s->count++;
+        if (!ctl_link_reach(&sh->link, sh->place->address, CTL_GIVE_UP_MS)) return shard_error(s, sh);
+    }
+    if (!shards_refresh(s)) return false;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
+        ctl_info_field(buf_cstr(&sh->info), "run_id", sh->run_id, sizeof(sh->run_id));
+        sh->cluster_mode = shard_number(sh, "cluster_enabled");
+    }
+    return true;
+}
+
+void shards_close(struct shards *s) {
+    for (unsigned i = 0; i < s->count; i++) {
+        ctl_link_deinit(&s->all[i].link);
+        buf_deinit(&s->all[i].info);
+    }
+    mem_free(s->all);
+    layout_deinit(&s->layout);
+    *s = (struct shards){0};
+}
+
+uint64_t shards_key_count(struct shards *s) {
+    uint64_t keys = 0;
+    for (unsigned i = 0; i < s->count; i++)
+        for (const char *at = buf_cstr(&s->all[i].info); (at = strstr(at, "\ndb")) != NULL; at++) {
+            const char *rest = at + 3 + strspn(at + 3, "0123456789");
+            if (strncmp(rest, ":keys=", 6) == 0) keys += strtoull(rest + 6, NULL, 10);
+        }
+    return keys;
+}
+
+/* --- the proof --- */
+
+static bool layouts_are_equal(const struct layout *a, const struct layout *b) {
+    if (a->count != b->count || a->move_id != b->move_id) return false;
+    for (unsigned i = 0; i < a->count; i++) {
+        const struct shard_place *p = &a->places[i], *q = &b->places[i];
+        if (strcmp(p->address, q->address) != 0 || p->epoch != q->epoch ||
+            memcmp(&p->slots, &q->slots, sizeof(p->slots)) != 0)
+            return false;
+    }
+    return true;
+}
+
+static bool layout_has_changed(struct shards *s) {
+    s->transient = true;
+    return ctl_error(s->ctl, "a failover or a slot move happened meanwhile%s",
+                     s->spec.source_access ? " at the source" : "");
+}
+
+/* A managed server answers DBSIZE only under its lease, so no successor had taken over by then. Raises
+ * *version to that of the server's record. */
+static bool is_still_leading(struct shards *s, struct shard *sh, uint64_t *version) {
+    struct buf text = {0};
+    if (!ctl_is_ok(&sh->link, ctl_command(&sh->link, "DBSIZE", NULL))) return shard_error(s, sh);
+    const struct buf *reply = ctl_command(&sh->link, "GUARD", "STATUS", NULL);
+    if (reply && resp_is_error(buf_slice(reply), "ERR unknown")) return true; /* Redis */
+    if (!ctl_is_ok(&sh->link, reply)) return shard_error(s, sh);
+    uint64_t its_version = strtoull(ctl_field(buf_slice(reply), "version", &text), NULL, 10);
+    uint64_t epoch = strtoull(ctl_field(buf_slice(reply), "epoch", &text), NULL, 10);
+    buf_deinit(&text);
+    if (its_version > *version) *version = its_version;
+    return epoch == sh->place->epoch || layout_has_changed(s);
+}
+
+/* The connections have been up since shards_open, so the processes are the same. */
+bool shards_are_unchanged(struct shards *s) {
+    uint64_t version = 0;
+    for (unsigned i = 0; s->layout.version && i < s->count; i++)
+        if (!is_still_leading(s, &s->all[i], &version)) return false;
+    if (!shards_refresh(s)) return false;
+    for (int tries = 0; tries < CTL_RELEASE_TRIES_MAX; tries++) {
+        struct layout now = {0};
+        bool ok = read_layout(s, &now) && (layouts_are_equal(&s->layout, &now) || layout_has_changed(s));
+        bool is_current = now.version >= version;
+        layout_deinit(&now);
+        if (!ok || is_current) return ok;
+        ctl_sleep(&s->ctl->link, CTL_POLL_MS);
+    }
+    s->transient = true;
+    return ctl_error(s->ctl, "the sentinel has an older record than the servers");
+}

@@ -1,0 +1,136 @@
+/* Each pipe remembers the name and key of its unanswered commands in a ring, for the error message. The
+ * limits keep the work of one turn of a server short. */
+#include "ctl/transfer/writer.h"
+#include "common/base/mem.h"
+#include <stdio.h>
+
+#define PENDING_MAX       512
+#define PENDING_BYTES_MAX ((size_t)2 << 20)
+#define SILENCE_US        60000000
+#define TURN_US           100000
+#define NAME_SHOWN_MAX    24
+#define KEY_SHOWN_MAX     80
+
+struct pending {
+    char name[NAME_SHOWN_MAX + 1], key[KEY_SHOWN_MAX + 1];
+    size_t bytes;
+    bool keeps_reply;
+};
+
+struct writer_pipe {
+    struct ctl *ctl;
+    struct shard *shard;
+    int db; /* selected */
+    struct pending ring[PENDING_MAX];
+    unsigned first, count;
+    size_t bytes;
+    struct buf reply; /* for writer_call */
+};
+
+void writer_init(struct writer *w, struct shards *to) {
+    *w = (struct writer){.to = to, .pipes = mem_zalloc(to->count * sizeof(*w->pipes))};
+    for (unsigned i = 0; i < to->count; i++) {
+        w->pipes[i].ctl = to->ctl;
+        w->pipes[i].shard = &to->all[i];
+    }
+}
+
+void writer_deinit(struct writer *w) {
+    for (unsigned i = 0; w->pipes && i < w->to->count; i++) {
+        struct writer_pipe *p = &w->pipes[i];
+        if (p->count) resp_client_close(&p->shard->link.conn);
+        buf_deinit(&p->reply);
+    }
+    mem_free(w->pipes);
+    w->pipes = NULL;
+}
+
+static void on_reply(void *owner, struct slice reply) {
+    struct writer_pipe *p = owner;
+    const struct pending *command = &p->ring[p->first];
+    p->first = (p->first + 1) % PENDING_MAX;
+    p->count--;
+    p->bytes -= command->bytes;
+    if (reply.ptr == NULL) return; /* wait_for reports the lost connection */
+    if (command->keeps_reply) buf_append_slice(&p->reply, reply);
+    /* Each shard of a source cluster sends the deletion of a library. */
+    if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR Library not found")) return;
+    ctl_error(p->ctl, "%s refused %s%s%s%s: %.*s", p->shard->place->address, command->name,
+              command->key[0] ? " for the key '" : "", command->key, command->key[0] ? "'" : "",
+              slice_shown(reply) - 3, reply.ptr + 1);
+}
+
+static bool wait_for(struct writer_pipe *p, unsigned count, size_t bytes) {
+    struct ctl_link *link = &p->shard->link;
+    int64_t began_us = 0;
+    while (link->up && !p->ctl->error[0] && (p->count > count || p->bytes > bytes)) {
+        io_turn(link->io, TURN_US);
+        int64_t now_us = io_now_us(link->io);
+        if (began_us == 0) began_us = now_us;
+        if (now_us - began_us > SILENCE_US && now_us - link->conn.heard_us > SILENCE_US)
+            return ctl_error(p->ctl, "%s has not answered for a minute", p->shard->place->address);
+    }
+    if (!link->up)
+        ctl_error(p->ctl, "the connection to %s was lost: %s", p->shard->place->address, link->why);
+    return p->ctl->error[0] == '\0';
+}
+
+static void copy_shown(char *out, size_t max, struct slice text) {
+    size_t len = text.len < max ? text.len : max;
+    for (size_t i = 0; i < len; i++)
+        out[i] = (char)((unsigned char)text.ptr[i] < ' ' ? '?' : text.ptr[i]);
+    out[len] = '\0';
+}
+
+static bool put(struct writer_pipe *p, struct slice key, const struct slice *argv, unsigned argc,
+                bool keeps_reply) {
+    bool is_full = p->count == PENDING_MAX || p->bytes > PENDING_BYTES_MAX;
+    if (!(is_full ? wait_for(p, PENDING_MAX / 2, PENDING_BYTES_MAX / 2) : wait_for(p, PENDING_MAX, SIZE_MAX)))
+        return false;
+    struct pending *command = &p->ring[(p->first + p->count++) % PENDING_MAX];
+    copy_shown(command->name, NAME_SHOWN_MAX, argv[0]);
+    copy_shown(command->key, KEY_SHOWN_MAX, key);
+    command->keeps_reply = keeps_reply;
+    command->bytes = 0;
+    for (unsigned i = 0; i < argc; i++)
+        command->bytes += argv[i].len;
+    p->bytes += command->bytes;
+    resp_client_send_argv(&p->shard->link.conn, argv, argc, on_reply, p);
+    return true;
+}
+
+static bool select_database(struct writer_pipe *p, int db) {
+    char digits[16];
+    if (db == WRITER_ANY_DB || db == p->db) return true;
+    snprintf(digits, sizeof(digits), "%d", db);
+    p->db = db;
+    return put(p, SLICE(""), WORDS(SLICE("SELECT"), slice_of(digits)), false);
+}
+
+static struct writer_pipe *pipe_of(const struct writer *w, struct slice key) {
+    return &w->pipes[w->to->owner[slots_of_key(key)]];
+}
+
+bool writer_send(struct writer *w, int db, struct slice key, const struct slice *argv, unsigned argc) {
+    struct writer_pipe *p = pipe_of(w, key);
+    return select_database(p, db) && put(p, key, argv, argc, false);
+}
+
+bool writer_send_to_all(struct writer *w, int db, const struct slice *argv, unsigned argc) {
+    for (struct writer_pipe *p = w->pipes; p < w->pipes + w->to->count; p++)
+        if (!select_database(p, db) || !put(p, SLICE(""), argv, argc, false)) return false;
+    return true;
+}
+
+const struct buf *writer_call(struct writer *w, int db, struct slice key, const struct slice *argv,
+                              unsigned argc) {
+    struct writer_pipe *p = pipe_of(w, key);
+    buf_clear(&p->reply);
+    return select_database(p, db) && put(p, key, argv, argc, true) && wait_for(p, 0, 0) ? &p->reply : NULL;
+}
+
+bool writer_drain(struct writer *w) {
+    for (unsigned i = 0; i < w->to->count; i++)
+        if (!wait_for(&w->pipes[i], 0, 0)) return false;
+    return true;
+}

@@ -1,0 +1,37 @@
+/* Sends pipelined commands to the primaries of the target. They are ordinary commands, so they reach replicas
+ * and append-only files.
+ *
+ * A function waits only while too much is unanswered. The first error reply is reported through ctl_error
+ * with its command and key, and from then on all functions return false. */
+#ifndef TORC_CTL_WRITER_H
+#define TORC_CTL_WRITER_H
+
+#include "ctl/transfer/shards.h"
+
+#define WRITER_ANY_DB (-1)
+
+struct writer_pipe;
+
+struct writer {
+    struct shards *to;         /* borrowed; every slot has an owner */
+    struct writer_pipe *pipes; /* owned; one for each shard, on the shard's own link */
+};
+
+void writer_init(struct writer *w, struct shards *to);
+void writer_deinit(struct writer *w); /* closes the connections that still await replies */
+
+/* Sends a command to the owner of `key`. */
+bool writer_send(struct writer *w, int db, struct slice key, const struct slice *argv, unsigned argc);
+bool writer_send_to_all(struct writer *w, int db, const struct slice *argv, unsigned argc);
+/* Like writer_send, but waits for the reply. It is valid until the next call for that shard, and NULL after
+ * an error. */
+const struct buf *writer_call(struct writer *w, int db, struct slice key, const struct slice *argv,
+                              unsigned argc);
+/* Waits for all replies. */
+bool writer_drain(struct writer *w);
+
+/* The last two arguments of the functions above, from a list of slices. */
+#define WORDS(...)                                                                                           \
+    (const struct slice[]){__VA_ARGS__}, sizeof((const struct slice[]){__VA_ARGS__}) / sizeof(struct slice)
+
+#endif
