@@ -7,10 +7,11 @@ from lib import TIMEOUT_S, wait_until
 
 
 def fill(server):
-    """The samples, and a hash that a snapshot writes in pieces."""
+    """The samples, scores with many digits, and a hash that a snapshot writes in pieces."""
     connection, fields = server.connect(), ["field:%d" % i for i in range(5000)]
     run_all(connection, FIRST)
     connection.run("HSET", "ttls:huge", *(word for field in fields for word in (field, "value")))
+    connection.run("ZADD", "scores", *(word for score in (0.1, 1 / 3, 1e300, 5e-324, 1 << 62) for word in (score, "of %r" % score)))
     for i in range(3):
         connection.run("HPEXPIREAT", "ttls:huge", FAR_MS + i, "FIELDS", 1000, *fields[i::5])
     return connection

@@ -41,6 +41,10 @@ def start(request, sandbox, redis_server):
                                                       program=programs.get(kind) or request.getfixturevalue(kind).server))
 
 
+def fill_for(rng, *kinds):
+    return fill(rng, short_scores=bool({"redis8", "valkey"} & set(kinds)))
+
+
 def write(server, commands):
     """Pipelines a list of (key, command), in which None stands for the key."""
     for key, (name, *rest) in commands:
@@ -94,7 +98,7 @@ def wait_until_same(primary, *replicas):
 def test_full_sync_and_stream(start, rng, primary_kind, replica_kind):
     """One full sync brings the replica the earlier data, the writes during the sync, and all later ones."""
     primary, replica = start(primary_kind), start(replica_kind)
-    write(primary, fill(rng) + fill_streams(rng))
+    write(primary, fill_for(rng, primary_kind, replica_kind) + fill_streams(rng))
     replica.run("SET", "only on the replica", "is discarded")
     replica.run("REPLICAOF", "127.0.0.1", primary.node.port)
     wait_until(lambda: change(rng, primary) or replica.is_linked(), "the link is up", pause_s=0)
@@ -102,7 +106,7 @@ def test_full_sync_and_stream(start, rng, primary_kind, replica_kind):
         change(rng, primary)
     wait_until_same(primary, replica)
     primary.run("FLUSHALL")
-    write(primary, fill(rng))
+    write(primary, fill_for(rng, primary_kind, replica_kind))
     wait_until_same(primary, replica)
     assert primary.info("sync_full") == "1"
 
@@ -111,7 +115,7 @@ def test_full_sync_and_stream(start, rng, primary_kind, replica_kind):
 def test_broken_link_resumes_with_a_partial_sync(start, rng, primary_kind, replica_kind):
     """The link is cut again and again from either side, and only the missed writes are sent."""
     primary, replica = start(primary_kind, "--repl-backlog-size", "64mb"), start(replica_kind)
-    write(primary, fill(rng))
+    write(primary, fill_for(rng, primary_kind, replica_kind))
     replica.node.follow(primary.node)
     for _ in range(CUTS):
         if rng.randrange(2):
@@ -150,7 +154,7 @@ def test_slowly_loading_redis_needs_only_one_full_sync(start, rng):
 def test_chain_changes_roles_without_a_full_sync(start, rng, outer_kind, middle_kind):
     """In a chain of three servers the middle one is promoted, and the old primary becomes its replica."""
     top, middle, bottom = start(outer_kind), start(middle_kind), start(outer_kind)
-    write(top, fill(rng))
+    write(top, fill_for(rng, outer_kind, middle_kind))
     middle.node.follow(top.node)
     bottom.node.follow(middle.node)
     change(rng, top, expiring=False)  # a DEL that only the old primary has would force a full sync too

@@ -29,8 +29,13 @@ def score(rng):
                        rng.uniform(-1e6, 1e6), rng.randrange(-1000, 1000)))
 
 
-def fill(rng):
-    """(key, command) of values of every type and size."""
+def short_score(rng):
+    return rng.choice((0, 1, -1, -2.5, "inf", "-inf", rng.randrange(-1000, 1000), rng.randrange(1000) / 4))
+
+
+def fill(rng, short_scores=False):
+    """(key, command) of values of every type and size. DEBUG DIGEST prints a score with 17 digits in Torc and Redis 7.0, and
+    with the fewest digits in later servers. Short scores are the same both ways."""
     made = []
     for text in (b"", b"0", b"-1", b"127", b"128", b"-129", b"32768", b"2147483647", b"2147483648", b"-2147483649",
                  b"9223372036854775807", b"007", b"1.5", b"x" * 20, b"x" * 21, b"ab" * 5000, bytes(range(256)),
@@ -44,7 +49,7 @@ def fill(rng):
         for bits in (7, 15, 31, 62):
             numbers = sorted({rng.getrandbits(bits) - (1 << bits - 1) for _ in range(size)})
             made.append((b"ints:%d:%d" % (size, bits), ("SADD", None, *numbers)))
-        made.append((b"zset:%d" % size, ("ZADD", None, *sum(([score(rng), w] for w in plain), []))))
+        made.append((b"zset:%d" % size, ("ZADD", None, *sum(([(short_score if short_scores else score)(rng), w] for w in plain), []))))
     made.append((b"list:large", ("RPUSH", None, b"first", b"x" * 70000, b"", b"12", b"y" * 9000, b"last")))
     return made
 
