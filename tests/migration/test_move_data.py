@@ -204,8 +204,8 @@ def test_snapshots_rewrites_and_full_syncs_go_on(sandbox, shards):
         assert (info["rdb_last_bgsave_status"], info["aof_last_bgrewrite_status"]) == ("ok", "ok")
     twins.assert_equal_to(deployment.groups["two"])
     for server in deployment.servers:
-        server.restart()
-    deployment.wait_until_healthy()
+        server.kill()
+    deployment.recover()
     twins.assert_equal_to(deployment.groups["two"])
     assert_empty(deployment.groups["one"])
 
