@@ -150,6 +150,14 @@ static bool restore_deadline(struct call *call, struct restore *r) {
     return !bad;
 }
 
+/* Redis 8 replicates the keys of an imported slot as payloads whose checksum is zero. */
+static bool is_replayed_without_checksum(const struct call *call) {
+    static const char zero[sizeof(uint64_t)];
+    struct slice payload = call->argv[3];
+    return (call->flags & CALL_REPLAYED) && payload.len >= RDB_FOOTER_LEN &&
+           memcmp(payload.ptr + payload.len - sizeof(zero), zero, sizeof(zero)) == 0;
+}
+
 /* The value of argv[3]; NULL: the error was replied. */
 static struct entry *restore_value(struct call *call) {
     struct persist *p = call->module;
@@ -158,7 +166,8 @@ static struct entry *restore_value(struct call *call) {
     struct entry *e = NULL;
     char reason[DUMP_REASON_CHARS];
     p->stats.payloads_checked++;
-    switch (dump_read(call->argv[3], call->argv[1], &rules, p->checksum_skipped, &e, reason)) {
+    bool unchecked = p->checksum_skipped || is_replayed_without_checksum(call);
+    switch (dump_read(call->argv[3], call->argv[1], &rules, unchecked, &e, reason)) {
     case DUMP_OK: return e;
     case DUMP_REFUSED: resp_error(call->reply, ERR_REFUSED); return NULL;
     case DUMP_UNSUPPORTED: resp_errorf(call->reply, ERR_DAMAGED ": %s", reason); return NULL;

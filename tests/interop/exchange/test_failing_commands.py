@@ -104,6 +104,17 @@ def test_error_from_a_writable_replicas_own_data_keeps_the_link(sandbox):
     assert replica.follows(primary) and "WRONGTYPE" in replica.log() and "the command 'incr'" in replica.log()
 
 
+def test_payload_without_a_checksum_is_taken_only_from_the_primary(sandbox):
+    """Redis 8 replicates the keys of an imported slot in this way."""
+    primary, replica = pair(sandbox)
+    connection = primary.connect()
+    connection.run("RPUSH", "list", "a")
+    payload = connection.run("DUMP", "list")[:-8] + bytes(8)
+    assert "checksum" in str(connection.run("RESTORE", "copy", 0, payload))
+    connection.run("DEBUG", "REPLICATE", "RESTORE", "copy", 0, payload)
+    wait_until(lambda: replica.run("LRANGE", "copy", 0, -1) == ["a"], "the replica has the key")
+
+
 def server_with_commands(sandbox, commands):
     server = sandbox.server("--appendonly", "yes", start=False)
     (server.folder / "appendonly.aof").write_text(
