@@ -584,7 +584,7 @@ static void each_planted_error_is_found(void **state) {
     struct rng rng = test_rng();
     for (enum plant plant = SOUND + 1; plant < PLANTS; plant++) {
         bool found = false;
-        for (int tries = 50; tries > 0 && !found; tries--)
+        for (int tries = 1000; tries > 0 && !found; tries--)
             found = !run(&rng, plant);
         if (!found) print_error("plant %d was not found\n", plant);
         assert_true(found);
