@@ -3,7 +3,7 @@
 DEBUG REPLICATE makes a Torc send what a newer server would."""
 import pytest
 
-from lib import wait_until
+from lib import ReplyError, wait_until
 from lib.process import Process
 
 pytestmark = pytest.mark.quick
@@ -110,7 +110,8 @@ def test_payload_without_a_checksum_is_taken_only_from_the_primary(sandbox):
     connection = primary.connect()
     connection.run("RPUSH", "list", "a")
     payload = connection.run("DUMP", "list")[:-8] + bytes(8)
-    assert "checksum" in str(connection.run("RESTORE", "copy", 0, payload))
+    with pytest.raises(ReplyError, match="checksum"):
+        connection.run("RESTORE", "copy", 0, payload)
     connection.run("DEBUG", "REPLICATE", "RESTORE", "copy", 0, payload)
     wait_until(lambda: replica.run("LRANGE", "copy", 0, -1) == ["a"], "the replica has the key")
 
