@@ -3,17 +3,19 @@ import contextlib
 import hashlib
 import itertools
 import json
+import os
 import re
 import shutil
 import socket
 import stat
+import subprocess
 import threading
 import time
 
 import pytest
 import redis
 
-from lib import Certificates, Counters, Deployment, wait_until
+from lib import TIMEOUT_S, Certificates, Counters, Deployment, wait_until
 from lib.datasets import (FAR_MS, LIBRARY, contents, large_commands, primaries, run_all, run_tool, sharded, small_commands,
                           wait_for_output)
 from lib.moves import start_move, wait_for_copy, wait_for_plan
@@ -143,6 +145,32 @@ def test_json_output(sandbox, saved):
     *steps, last = map(json.loads, lines)
     assert last == {"event": "done", "keys": 160}
     assert steps[-1]["step"] == "Restoring" and steps[-1]["done"] == steps[-1]["total"] == (folder / "shard-1.rdb").stat().st_size
+
+
+def test_progress_is_a_bar_on_a_terminal(sandbox, saved):
+    ours, theirs = os.openpty()
+    with open(ours, "rb", buffering=0) as terminal, open(theirs, "wb") as output:
+        subprocess.run([sandbox.program("torc-ctl"), "--server", saved[0].address, "backup", sandbox.folder / "second"], stdout=output,
+                       timeout=TIMEOUT_S, check=True)
+        assert b"\rSaving [####################] 100% 160 keys of 160 keys" in terminal.read(65536)
+
+
+def test_groups_without_slots_are_saved_one_by_one(sandbox):
+    """One of them runs Redis, which can be saved but is no target."""
+    sentinel, folder = sandbox.sentinel(), sandbox.folder / "backup"
+    servers = {"torc": sandbox.server(), "redis": sandbox.server(program="redis-server")}
+
+    def run(*words):
+        return run_tool(sandbox, "torc-ctl", "-s", sentinel.address, "--yes", *words)
+
+    for name, server in servers.items():
+        server.run("SET", name, 1)
+        assert run("create", name + "=" + server.address).status == 0
+    assert "pick one with --group" in run("backup", folder).output
+    assert run("backup", folder, "--group", "redis").status == 0
+    assert "upgrade it first" in run("restore", folder, "--group", "redis", "--data-only").output
+    status, output = run("restore", folder, "--group", "torc", "--data-only")
+    assert status == 0 and [server.run("KEYS", "*") for server in servers.values()] == [["redis"], ["redis"]], output
 
 
 def test_three_shards_into_the_same_and_into_five(sandbox):
