@@ -78,7 +78,9 @@ static bool shake_hands(struct sync_link *l) {
     if (!ctl_link_reach(link, address_of(l), CTL_GIVE_UP_MS) ||
         !ctl_is_ok(link, ctl_command(link, "REPLCONF", "capa", "eof", "capa", "psync2", NULL)))
         return false;
-    return ctl_command(link, "REPLCONF", "version", VALKEY_VERSION, NULL) &&
+    /* Torc would answer that version with Valkey's format, which lacks some state of streams. */
+    bool is_torc = ctl_reply_contains(&l->shard->info, "\ntorc_version:");
+    return (is_torc || ctl_command(link, "REPLCONF", "version", VALKEY_VERSION, NULL)) &&
            ctl_command(link, "REPLCONF", "no-delay", "1", NULL) &&
            (l->follows || ctl_command(link, "REPLCONF", "rdb-only", "1", NULL));
 }

@@ -3,22 +3,25 @@
  *
  *      string                 APPEND …
  *      list, set, hash, zset  RPUSH, SADD, HMSET, ZADD …, as in an append-only file
- *      stream                 RESTORE of its groups without any entry, XADD …, XSETID
+ *      stream                 RESTORE of its groups without any entry, XADD …, XSETID, XCLAIM …
  *
- * No command can set all the state of a stream's groups, which is why they travel in a RESTORE. */
+ * No command can set all the state of a stream's groups, which is why they travel in a RESTORE. Only a long
+ * list of pending entries is left out of it and claimed afterwards, which resets its consumers' idle times.
+ */
 #include "ctl/transfer/values.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/persist/aof_base.h"
 #include "server/persist/dump.h"
 #include "server/persist/rdb_format.h"
-#include "server/types/stream.h"
+#include "server/types/stream_group.h"
 #include "server/types/string.h"
 #include <stdio.h>
 
-#define SMALL_BYTES_MAX ((size_t)128 << 10) /* of a value in memory */
-#define PIECE_BYTES     ((size_t)256 << 10)
-#define ID_CHARS        48
+#define SMALL_BYTES_MAX        ((size_t)128 << 10) /* of a value in memory */
+#define PIECE_BYTES            ((size_t)256 << 10)
+#define PENDING_IN_RESTORE_MAX 2048 /* for each group */
+#define ID_CHARS               48
 
 static struct slice digits_of(int64_t number, char out[24]) {
     return (struct slice){out, (size_t)snprintf(out, 24, "%lld", (long long)number)};
@@ -96,6 +99,47 @@ static bool send_collection(struct writer *w, int db, const struct entry *e) {
     return ok;
 }
 
+struct claim {
+    struct stream_group *group;
+    struct stream_id id;
+    struct stream_nack pending;
+};
+
+/* Moves the pending entries of large groups into `claims`, an array of struct claim. XCLAIM cannot make those
+ * that are deleted from the stream or have no consumer, so they stay. */
+static void take_claims(const struct stream *s, struct buf *claims) {
+    struct name_cursor groups;
+    struct id_cursor at;
+    name_cursor_begin(&groups, &s->groups);
+    for (struct stream_group *g; (g = name_cursor_next(&groups)) != NULL;) {
+        if (g->pending.count <= PENDING_IN_RESTORE_MAX) continue;
+        for (bool more = id_cursor_seek(&at, &g->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
+            struct claim claim = {g, at.id, *(const struct stream_nack *)at.value};
+            if (claim.pending.consumer && stream_has(s, at.id)) buf_append(claims, &claim, sizeof(claim));
+        }
+    }
+    const struct claim *all = (const void *)claims->ptr;
+    for (size_t i = 0; i < claims->len / sizeof(*all); i++)
+        stream_nack_remove(all[i].group, all[i].id);
+}
+
+static bool send_claims(struct writer *w, const struct rdb_key *key, const struct buf *claims) {
+    const struct claim *all = (const void *)claims->ptr;
+    struct slice name = entry_key(key->entry);
+    char id[ID_CHARS], when[24], count[24];
+    bool ok = true;
+    for (size_t i = 0; ok && i < claims->len / sizeof(*all); i++) {
+        const struct stream_nack *pending = &all[i].pending;
+        ok = writer_send(w, key->db_index, name,
+                         WORDS(SLICE("XCLAIM"), name, stream_group_name(all[i].group),
+                               stream_consumer_name(pending->consumer), SLICE("0"), id_text(all[i].id, id),
+                               SLICE("TIME"), digits_of(pending->delivered_ms, when), SLICE("RETRYCOUNT"),
+                               digits_of((int64_t)pending->deliveries, count), SLICE("FORCE"),
+                               SLICE("JUSTID")));
+    }
+    return ok;
+}
+
 /* The stream is made to look empty while it is dumped. */
 static bool send_groups(struct writer *w, const struct rdb_key *key) {
     struct stream *s = stream_of(key->entry), whole = *s;
@@ -135,16 +179,20 @@ static bool send_stream(struct writer *w, const struct rdb_key *key) {
     struct stream_range range;
     struct texts words = {0};
     char last[ID_CHARS], deleted[ID_CHARS], added[24];
+    struct buf claims = {0};
+    take_claims(s, &claims);
     bool ok = send_groups(w, key);
     stream_range_begin(&range, s, STREAM_ID_MIN, STREAM_ID_MAX, false);
     while (ok && stream_range_next(&range))
         ok = send_stream_entry(w, key->db_index, name, &range, &words);
-    return ok &&
-           writer_send(w, key->db_index, name,
-                       WORDS(SLICE("XSETID"), name, id_text(s->last_id, last), SLICE("ENTRIESADDED"),
-                             digits_of((int64_t)s->entries_added, added), SLICE("MAXDELETEDID"),
-                             id_text(s->max_deleted_id, deleted))) &&
-           send_deadline(w, key->db_index, key->entry);
+    ok = ok &&
+         writer_send(w, key->db_index, name,
+                     WORDS(SLICE("XSETID"), name, id_text(s->last_id, last), SLICE("ENTRIESADDED"),
+                           digits_of((int64_t)s->entries_added, added), SLICE("MAXDELETEDID"),
+                           id_text(s->max_deleted_id, deleted))) &&
+         send_claims(w, key, &claims) && send_deadline(w, key->db_index, key->entry);
+    buf_deinit(&claims);
+    return ok;
 }
 
 static bool send_key(void *owner, const struct rdb_key *key) {

@@ -64,7 +64,7 @@ def test_one_server(sandbox):
 
     before = state()
     assert "Saved 407 keys" in succeed(sandbox, server, "backup", folder)
-    assert run_tool(sandbox, "torc-check", folder).status == 0
+    assert run_tool(sandbox, "torc-check", folder).status == 0 and (folder / "shard-1.rdb").read_bytes().startswith(b"REDIS0012")
     assert {stat.S_IMODE(path.stat().st_mode) for path in folder.iterdir()} == {0o600}
     assert stat.S_IMODE(folder.stat().st_mode) == 0o700
     assert hashlib.sha256((folder / "shard-1.rdb").read_bytes()).hexdigest() in (folder / "manifest").read_text()
@@ -137,6 +137,26 @@ def test_a_target_that_is_too_small_is_not_touched(sandbox):
         target.run("SET", "mine", 1)
         status, output = ctl(sandbox, target, "--yes", "restore", folder)
         assert status == 1 and message in output and "Nothing was changed" in output and target.run("DBSIZE") == 1
+
+
+def test_many_pending_entries_come_in_pieces(sandbox):
+    """Among them are entries that were deleted, released or delivered twice. The idempotent ids come back too."""
+    server, folder = sandbox.server(), sandbox.folder / "backup"
+    run_all(server.client(), [("XADD", "jobs", "%d-1" % i, "job", i) for i in range(1, 5001)] + [
+        ("XADD", "jobs", "IDMP", "producer", "once", "*", "job", 0), ("XGROUP", "CREATE", "jobs", "workers", 0),
+        ("XREADGROUP", "GROUP", "workers", "ann", "STREAMS", "jobs", ">"), ("XCLAIM", "jobs", "workers", "bob", 0, "7-1"),
+        ("XDEL", "jobs", "8-1"), ("XNACK", "jobs", "workers", "FAIL", "IDS", 1, "9-1")])
+
+    def state():
+        connection = server.connect()
+        reply = connection.run("XINFO", "STREAM", "jobs", "FULL", "COUNT", 0)
+        group = reply[reply.index(b"groups") + 1][0]
+        return group[:group.index(b"consumers")], connection.run("XADD", "jobs", "IDMP", "producer", "once", "*", "job", 0)
+
+    before = state()
+    succeed(sandbox, server, "backup", folder)
+    succeed(sandbox, server, "restore", folder)
+    assert state() == before and server.info("commandstats")["cmdstat_xclaim"]["calls"] == 1 + 4999
 
 
 def test_json_output(sandbox, saved):
