@@ -189,6 +189,7 @@ $(BENCH_PROGRAMS): $(OUT)/%: $(OUT)/obj/tests/bench/%.o $$(call obj,$$(wildcard 
 	$(call link)
 $(UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(UNIT_HELPERS)) $(SERVER_LIB) $(PROXY_LIB) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link,-lcmocka $(PROXY_LIBS))
+$(OUT)/tests/unit/ctl/balance_test: $(call obj,ctl/scaling/balance.c)
 $(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/support/filter.c)
 $(SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SIM_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link,$(PLANT) -lcmocka)

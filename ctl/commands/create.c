@@ -1,4 +1,5 @@
-/* `torc-ctl create`: makes groups of running servers. It is the only command that contacts all sentinels. */
+/* `torc-ctl create`: makes groups of running servers. It contacts all sentinels, unlike most commands. */
+#include "ctl/commands/create.h"
 #include "common/base/mem.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create_layout.h"
@@ -116,6 +117,12 @@ static bool make_group(struct ctl *c, struct plan *p) {
     const char *slots = p->slots.len == 0 && needs_all_slots(c, p->name) ? "0-16383" : buf_cstr(&p->slots);
     return slots[0] == '\0' ||
            ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "SLOTS", p->name, slots, NULL));
+}
+
+bool ctl_create_group(struct ctl *c, const char *name, const char *members) {
+    struct plan p = {.members = members};
+    snprintf(p.name, sizeof(p.name), "%s", name);
+    return make_group(c, &p);
 }
 
 /* Whether the sentinels already have a group that `words` do not name. Its slots must stay where they are. */

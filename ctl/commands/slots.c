@@ -22,7 +22,8 @@ static bool may_give_slots(struct ctl *c, const char *group, const char *ranges,
     fputs(buf_cstr(&risks), stdout);
     if (ok && risks.len && !forced) {
         snprintf(c->link.why, sizeof(c->link.why),
-                 "clients could no longer reach those keys; move or delete them first, or add --force");
+                 "clients could no longer reach those keys; 'torc-ctl move' moves slots with their keys, and "
+                 "--force assigns them anyway");
         ok = false;
     }
     view_deinit(&v);

@@ -120,6 +120,10 @@ static bool fetch_observed_states(struct view *v, struct ctl_link *l) {
         if (!fetch_members(l, &v->record.groups[i], v->members + at_member)) return false;
         at_member += v->record.groups[i].member_count;
     }
+    /* A sentinel of release 1592ee1 keeps the record's plan, but cannot describe it. */
+    if (v->record.plan.state != PLAN_NONE && !plan_status_fetch(&v->plan, l) &&
+        !strstr(l->why, "unknown subcommand"))
+        return false;
     return fetch_sentinels(v, l);
 }
 
@@ -243,6 +247,7 @@ void view_print(const struct view *v, struct buf *out) {
     for (unsigned i = 0; i < r->sentinel_count; i++)
         buf_printf(out, "  %s:%u%s\n", r->sentinels[i].host, r->sentinels[i].port,
                    v->sentinel_down[i] ? "  does not answer" : "");
+    plan_status_print(&v->plan, out);
     print_findings(&v->findings, true, out);
     print_findings(&v->findings, false, out);
     if (v->findings.problem_count == 0) buf_append_str(out, "Nothing is wrong.\n");
@@ -294,6 +299,19 @@ static void print_findings_json(const struct findings *found, struct buf *out) {
     }
 }
 
+static void print_plan_json(const struct plan_status *p, struct buf *out) {
+    struct json j = {0};
+    if (p->state == PLAN_NONE) {
+        json_null(&j, "migration");
+    } else {
+        json_open(&j, "migration", '{');
+        plan_status_json(p, &j);
+        json_close(&j, '}');
+    }
+    buf_append_slice(out, buf_slice(&j.text));
+    buf_deinit(&j.text);
+}
+
 void view_print_json(const struct view *v, struct buf *out) {
     const struct record *r = &v->record;
     const struct member_view *m = v->members;
@@ -317,7 +335,9 @@ void view_print_json(const struct view *v, struct buf *out) {
         buf_printf(out, ", \"port\": %u, \"answers\": %s}", r->sentinels[i].port,
                    answers_json(v->sentinels_known, v->sentinel_down[i]));
     }
-    buf_append_str(out, "], \"problems\": [");
+    buf_append_str(out, "], ");
+    print_plan_json(&v->plan, out);
+    buf_append_str(out, ", \"problems\": [");
     print_lines_json(&v->findings, false, out);
     buf_append_str(out, "], \"notices\": [");
     print_lines_json(&v->findings, true, out);

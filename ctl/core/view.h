@@ -5,6 +5,7 @@
 
 #include "common/record/record.h"
 #include "ctl/core/link.h"
+#include "ctl/core/plan_status.h"
 #include "sentinel/health/findings.h"
 
 struct member_view {
@@ -22,6 +23,7 @@ struct view {
     bool *sentinel_down;         /* owned; in the record's order */
     bool sentinels_known;        /* the sentinel has described the others */
     struct findings findings;
+    struct plan_status plan;
 };
 
 /* Gets the record from the sentinel that `l` is connected to. On failure, returns false and sets l->why. */

@@ -1,0 +1,267 @@
+/* A server counts the keys of each slot, but neither their bytes nor their requests, which would cost time in
+ * every command. It does know its largest and its hottest keys, so those are booked to their slots. Every
+ * other key counts with the mean size of a random sample, and with an equal part of the remaining requests.
+ */
+#include "ctl/scaling/usage.h"
+#include "common/acl/texts.h"
+#include "common/base/mem.h"
+#include "common/commands/command.h"
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define REACH_MS 3000
+#define SAMPLES  2000 /* keys of one primary */
+
+/* One primary's counters at one time. */
+struct load_sample {
+    double requests;
+    int64_t at_us;
+    double hits[SLOTS_COUNT]; /* of its hottest keys */
+};
+
+const char *usage_address(const char *host, uint16_t port, char out[USAGE_ADDRESS_MAX]) {
+    snprintf(out, USAGE_ADDRESS_MAX, strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
+    return out;
+}
+
+bool usage_fetch_info(struct ctl *c, struct ctl_link *l, const char *address, const char *section,
+                      struct buf *info) {
+    const struct buf *reply =
+        ctl_link_reach(l, address, REACH_MS) ? ctl_command(l, "INFO", section, NULL) : NULL;
+    if (!ctl_is_ok(l, reply))
+        return ctl_error(c, "%s cannot be asked: %s%s", address, l->why,
+                         l->login_rejected ? " (--server-password, --server-user)" : "");
+    buf_clear(info);
+    buf_append_slice(info, buf_slice(reply));
+    return true;
+}
+
+static bool fetch_primary_info(struct ctl *c, struct ctl_link *l, const struct record_group *g,
+                               const char *section, struct buf *info) {
+    char address[USAGE_ADDRESS_MAX];
+    const struct record_member *primary = record_primary(g);
+    return usage_fetch_info(c, l, usage_address(primary->host, primary->port, address), section, info);
+}
+
+static bool failed(struct ctl *c, const struct ctl_link *l, const struct record_group *g) {
+    return ctl_error(c, "the primary of %s cannot be asked: %s", g->name, l->why);
+}
+
+/* Each entry is [slot, ["key-count", count]]. */
+static bool read_key_counts(struct ctl_link *l, const struct record *r, unsigned group, double *keys) {
+    const struct buf *reply = ctl_command(l, "CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", "16383", NULL);
+    if (!ctl_is_ok(l, reply)) return false;
+    const char *at = reply->ptr, *end = at + reply->len;
+    struct resp_token head, slot, count;
+    resp_token_next(&at, end, &head);
+    while (resp_token_next(&at, end, &head) && resp_token_next(&at, end, &slot)) {
+        const char *stats = at;
+        if (!resp_token_next(&stats, end, &head) || !resp_value_skip(&stats, end) ||
+            !resp_token_next(&stats, end, &count) || !resp_value_skip(&at, end))
+            break;
+        if (slot.count >= 0 && slot.count < SLOTS_COUNT && r->owner[slot.count] == group)
+            keys[slot.count] = (double)count.count;
+    }
+    return true;
+}
+
+/* Adds the figure of each key that MEMORY <list> names to its slot in `sums`. `names` may be NULL. */
+static bool read_key_list(struct ctl_link *l, const char *list, const char *figure, double *sums,
+                          struct texts *names) {
+    const struct buf *reply = ctl_command(l, "MEMORY", list, "COUNT", "1000", NULL);
+    if (!ctl_is_ok(l, reply)) return false;
+    const char *at = reply->ptr, *end = at + reply->len;
+    struct resp_token entry, name, value;
+    resp_token_next(&at, end, &entry);
+    while (resp_token_next(&at, end, &entry)) {
+        struct slice key = SLICE("");
+        double amount = 0;
+        for (int64_t i = 0;
+             i < entry.count && resp_token_next(&at, end, &name) && resp_token_next(&at, end, &value); i += 2)
+            if (slice_is(name.text, "key"))
+                key = value.text;
+            else if (slice_is(name.text, figure))
+                amount = (double)value.count;
+        sums[slots_of_key(key)] += amount;
+        if (names) texts_add(names, key, 0);
+    }
+    return true;
+}
+
+static double group_sum(const struct record *r, unsigned group, const double *figures) {
+    double sum = 0;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (r->owner[slot] == group) sum += figures[slot];
+    return sum;
+}
+
+/* --- keys and bytes --- */
+
+struct size_sample {
+    struct ctl_link *link;
+    struct texts big;   /* they would spoil the mean */
+    struct texts drawn; /* in the selected database */
+    double bytes, keys;
+    bool refused;
+};
+
+/* Returns false if the reply has no value, as for a key that is gone. */
+static bool read_value(struct size_sample *s, struct slice reply, struct resp_token *value) {
+    const char *at = reply.ptr;
+    if (at == NULL || !resp_token_next(&at, reply.ptr + reply.len, value)) return false;
+    if (value->type != '-') return !value->null;
+    snprintf(s->link->why, sizeof(s->link->why), "%.*s", slice_shown(value->text), value->text.ptr);
+    s->refused = true;
+    return false;
+}
+
+static void on_key(void *owner, struct slice reply) {
+    struct size_sample *s = owner;
+    struct resp_token key;
+    if (read_value(s, reply, &key) && !texts_find(&s->big, key.text)) texts_add(&s->drawn, key.text, 0);
+}
+
+static void on_size(void *owner, struct slice reply) {
+    struct size_sample *s = owner;
+    struct resp_token size;
+    if (!read_value(s, reply, &size)) return;
+    s->bytes += (double)size.count;
+    s->keys++;
+}
+
+/* Returns when all commands that were sent have their replies, or never will. */
+static bool finish_pipeline(struct size_sample *s) {
+    if (ctl_command(s->link, "PING", NULL)) return !s->refused;
+    resp_client_close(&s->link->conn);
+    while (!resp_client_is_drained(&s->link->conn))
+        io_turn(s->link->io, 100000);
+    return false;
+}
+
+static bool sample_database(struct size_sample *s, const char *db, unsigned count) {
+    struct ctl_link *l = s->link;
+    if (!ctl_is_ok(l, ctl_command(l, "SELECT", db, NULL))) return false;
+    for (unsigned i = 0; i < count && l->up; i++)
+        resp_client_send_argv(&l->conn, &SLICE("RANDOMKEY"), 1, on_key, s);
+    bool ok = finish_pipeline(s);
+    for (unsigned i = 0; ok && i < s->drawn.count && l->up; i++) {
+        const struct slice words[] = {SLICE("MEMORY"), SLICE("USAGE"), text_slice(&s->drawn.items[i])};
+        resp_client_send_argv(&l->conn, words, 3, on_size, s);
+    }
+    texts_clear(&s->drawn);
+    return ok && finish_pipeline(s);
+}
+
+/* Draws from each database that INFO lists as "db<number>:keys=<count>", in proportion to its keys. */
+static bool sample_databases(struct size_sample *s, const char *info, double total_keys) {
+    bool ok = true;
+    for (const char *at = info; ok && total_keys > 0 && (at = strstr(at, "\ndb")) != NULL; at++) {
+        char db[16];
+        const char *equals = strchr(at, '=');
+        double keys = equals ? strtod(equals + 1, NULL) : 0;
+        snprintf(db, sizeof(db), "%.*s", (int)strspn(at + 3, "0123456789"), at + 3);
+        ok = sample_database(s, db, (unsigned)ceil(SAMPLES * fmin(1, keys / total_keys)));
+    }
+    return ok;
+}
+
+static bool read_group_data(struct slot_usage *u, struct ctl_link *l, const struct record *r, unsigned group,
+                            const char *info) {
+    struct size_sample sample = {.link = l};
+    double *big_bytes = mem_zalloc(SLOTS_COUNT * sizeof(*big_bytes));
+    bool ok = read_key_counts(l, r, group, u->keys) &&
+              read_key_list(l, "BIGKEYS", "bytes", big_bytes, &sample.big) &&
+              sample_databases(&sample, info, group_sum(r, group, u->keys));
+    double mean = sample.keys > 0 ? sample.bytes / sample.keys : 0;
+    for (unsigned i = 0; i < sample.big.count; i++)
+        big_bytes[slots_of_key(text_slice(&sample.big.items[i]))] -= mean;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (r->owner[slot] == group) u->bytes[slot] = fmax(0, big_bytes[slot] + mean * u->keys[slot]);
+    texts_clear(&sample.big);
+    mem_free(big_bytes);
+    return ok;
+}
+
+bool usage_read_data(struct slot_usage *u, struct ctl *c, const struct record *r, const bool *asked) {
+    struct ctl_link l;
+    struct buf info = {0};
+    bool ok = true;
+    ctl_server_link_init(c, &l);
+    for (unsigned i = 0; ok && i < r->group_count; i++) {
+        const struct record_group *g = &r->groups[i];
+        if (!asked[i] || g->slots == 0) continue;
+        ok = fetch_primary_info(c, &l, g, "keyspace", &info) &&
+             (read_group_data(u, &l, r, i, buf_cstr(&info)) || failed(c, &l, g));
+    }
+    buf_deinit(&info);
+    ctl_link_deinit(&l);
+    return ok;
+}
+
+/* --- requests --- */
+
+/* Adds up the lines "cmdstat_<name>:calls=<number>" of commands that have keys. */
+static double count_requests(const char *info) {
+    static const char prefix[] = "\ncmdstat_", calls[] = ":calls=";
+    double sum = 0;
+    for (const char *at = info; (at = strstr(at, prefix)) != NULL;) {
+        at += strlen(prefix);
+        size_t len = strcspn(at, ":");
+        const struct command_spec *spec = command_lookup_full(at, len);
+        if (spec && spec->key_spec_count && strncmp(at + len, calls, strlen(calls)) == 0)
+            sum += strtod(at + len + strlen(calls), NULL);
+    }
+    return sum;
+}
+
+static bool sample_load(struct ctl *c, struct ctl_link *l, const struct record_group *g,
+                        struct load_sample *out) {
+    struct buf info = {0};
+    memset(out, 0, sizeof(*out));
+    bool ok = fetch_primary_info(c, l, g, "commandstats", &info) &&
+              (read_key_list(l, "HOTKEYS", "hits", out->hits, NULL) || failed(c, l, g));
+    out->requests = count_requests(buf_cstr(&info));
+    out->at_us = io_now_us(l->io);
+    buf_deinit(&info);
+    return ok;
+}
+
+/* A server halves the hits of its hottest keys once a minute, which may happen between the samples. */
+static void spread_load(struct slot_usage *u, const struct record *r, unsigned group,
+                        const struct load_sample *before, const struct load_sample *after) {
+    double seconds = (double)(after->at_us - before->at_us) / 1e6;
+    double requests = fmax(0, after->requests - before->requests), hot = 0;
+    bool halved = group_sum(r, group, after->hits) < group_sum(r, group, before->hits);
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        if (r->owner[slot] != group) continue;
+        u->requests[slot] = fmax(0, after->hits[slot] - before->hits[slot] / (halved ? 2 : 1));
+        hot += u->requests[slot];
+    }
+    double keys = group_sum(r, group, u->keys), scale = hot > requests ? requests / hot : 1;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        if (r->owner[slot] != group) continue;
+        double share = keys > 0 ? u->keys[slot] / keys : 1.0 / r->groups[group].slots;
+        u->requests[slot] = (u->requests[slot] * scale + share * fmax(0, requests - hot)) / seconds;
+    }
+}
+
+bool usage_read_load(struct slot_usage *u, struct ctl *c, const struct record *r, const bool *asked,
+                     int64_t seconds) {
+    struct load_sample *before = mem_zalloc((r->group_count + 1) * sizeof(*before)),
+                       *after = before + r->group_count;
+    struct ctl_link l;
+    bool ok = true;
+    ctl_server_link_init(c, &l);
+    for (unsigned i = 0; ok && i < r->group_count; i++)
+        if (asked[i] && r->groups[i].slots) ok = sample_load(c, &l, &r->groups[i], &before[i]);
+    if (ok) ctl_sleep(&l, seconds * 1000);
+    for (unsigned i = 0; ok && i < r->group_count; i++) {
+        if (!asked[i] || r->groups[i].slots == 0) continue;
+        ok = sample_load(c, &l, &r->groups[i], after);
+        if (ok) spread_load(u, r, i, &before[i], after);
+    }
+    ctl_link_deinit(&l);
+    mem_free(before);
+    return ok;
+}

@@ -1,0 +1,201 @@
+"""torc-ctl add-shard, remove-shard, rebalance, move, watch and cancel."""
+import json
+import subprocess
+import threading
+
+import pytest
+
+from lib import Counters, wait_until
+from lib.moves import plan_status, slot_of, wait_for_copy
+from lib.scaling import CLUSTER_MODE, assert_holds, events, fill, new_shard, slot_counts, start_cluster, stored_keys
+
+
+def refusal(deployment, *words, status=1):
+    result = deployment.ctl("--yes", *words)
+    assert result.status == status, result.output
+    return result.output
+
+
+def migration(deployment):
+    return json.loads(deployment.order("--json", "status"))["migration"]
+
+
+@pytest.mark.quick
+def test_the_plan_comes_first_and_is_carried_out(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    data = fill(deployment, 3000)
+    shard = new_shard(deployment, "three")
+    assert migration(deployment) is None
+    record = deployment.record().slots
+
+    assert "Move 5461 slots" in deployment.order("add-shard", shard, "--dry-run")
+    assert deployment.ctl("add-shard", shard, answer="n\n").status == 1
+    assert deployment.record().slots == record and "three" not in deployment.record().groups
+
+    plan, *progress, end = events(deployment.order("--json", "add-shard", shard))
+    assert (plan["event"], plan["slots"]) == ("plan", 5461)
+    assert [(step["source"], step["target"]) for step in plan["steps"]] == [("one", "three"), ("two", "three")]
+    assert plan["keys"] == end["keys_done"] == stored_keys(deployment.primary("three")) > 900
+    assert progress[-1]["done"] == progress[-1]["total"] == end["bytes_done"] > 0
+    assert (end["state"], end["slots_done"]) == ("done", 5461)
+    assert migration(deployment)["id"] == end["id"]
+    assert "last migration: done" in deployment.order("status")
+    assert "No slot needs to move" in deployment.order("rebalance")
+
+    deployment.order("remove-shard", "one")
+    assert slot_counts(deployment) == {"two": 8192, "three": 8192}
+    assert "one" not in deployment.record().groups
+    assert_holds(deployment, data)
+
+
+def test_wrong_requests_change_nothing(sandbox):
+    deployment = start_cluster(sandbox, ("one",), members=2)
+    deployment.set_acks(1, "one")
+    empty, plain, used = sandbox.server(*CLUSTER_MODE), sandbox.server(), sandbox.server(*CLUSTER_MODE)
+    used.run("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    used.run("SET", "key", "value")
+    record = deployment.record()
+
+    assert "not in cluster mode" in refusal(deployment, "add-shard", "two=%s,%s" % (empty.address, plain.address))
+    assert "holds keys" in refusal(deployment, "add-shard", "two=%s,%s" % (empty.address, used.address))
+    assert "named twice" in refusal(deployment, "add-shard", "two=%s,%s" % (empty.address, empty.address))
+    assert "is a member of one" in refusal(deployment, "add-shard", "two=" + deployment.replicas("one")[0].address)
+    assert "cannot be asked" in refusal(deployment, "add-shard", "two=127.0.0.1:%d" % sandbox.port())
+    assert "lower --acks" in refusal(deployment, "add-shard", "two=" + empty.address)
+    assert "torc-ctl add" in refusal(deployment, "add-shard", "one=" + empty.address)
+    assert "no shard is left" in refusal(deployment, "remove-shard", "one")
+    assert "no group 'other'" in refusal(deployment, "move", "other", "5")
+    assert "no group 'other'" in refusal(deployment, "rebalance", "--weights", "other=2")
+    assert "no requests" in refusal(deployment, "rebalance", "--by", "load", "--sample", 1)
+    for words in (["add-shard", "two"], ["move", "one", "16384"], ["move", "one"], ["rebalance", "--by", "keys"],
+                  ["rebalance", "--weights", "one=-1"], ["rebalance", "--bandwidth", "fast"], ["rebalance", "--sample", 5]):
+        assert "Usage" in refusal(deployment, *words, status=2)
+    assert "No migration is running" in deployment.order("cancel")
+    assert "No migration is running" in deployment.order("watch")
+    assert (deployment.record().slots, deployment.record().members) == (record.slots, record.members)
+
+
+def test_a_new_shard_gets_the_settings_and_users_of_the_others(sandbox):
+    deployment = start_cluster(sandbox, ("one",), members=2, server_password="servers", sentinel_password="sentinels")
+    deployment.set_acks(1, "one")
+    login = ["--server-password", "servers"]
+    deployment.order(*login, "user", "set", "app", "on", ">secret", "~*", "+@all")
+    servers = [sandbox.server(*CLUSTER_MODE, "--masterauth", "servers", "--sentinel-password", "sentinels", password="servers")
+               for _ in range(2)]
+    deployment.groups["two"] = servers
+    shard = "two=" + ",".join(server.address for server in servers)
+    assert "--server-password" in refusal(deployment, "add-shard", shard)
+
+    deployment.order("-s", deployment.sentinels[0].address, *login, "add-shard", shard)
+    record = deployment.record()
+    assert record.groups["two"].acks == 1
+    assert record.settings["two"]["down-after-milliseconds"] == record.settings["one"]["down-after-milliseconds"]
+    assert all(server.client(username="app", password="secret").ping() for server in servers)
+    deployment.wait_until_check_passes()
+
+
+def test_rebalance_by_weights_and_by_memory(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    data = fill(deployment, 4000, 500)
+    deployment.order("rebalance", "--weights", "one=3")
+    assert slot_counts(deployment) == {"one": 12288, "two": 4096}
+
+    deployment.proxy.client().set("bar", b"x" * 1000000)
+    assert slot_of("bar") < 8192
+    plan = events(deployment.order("--json", "rebalance", "--by", "memory"))[0]
+    assert 800000 < plan["bytes"] < 1500000
+    used = [sum(map(client.memory_usage, client.keys())) for client in (server.client() for server in deployment.servers)]
+    assert max(used) < 1.1 * min(used)
+    assert_holds(deployment, data)
+
+
+def test_rebalance_by_load_separates_hot_keys(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    fill(deployment, 1000)
+    hot, stopping = ["bar", "hello"], threading.Event()
+    assert all(slot_of(key) < 8192 for key in hot)
+
+    def read():
+        connection = deployment.primary("one").client().connection_pool.make_connection()
+        batch = connection.pack_commands([("GET", key) for key in hot * 500])
+        while not stopping.is_set():
+            connection.send_packed_command(batch)
+            for _ in range(1000):
+                connection.read_response()
+
+    reader = threading.Thread(target=read)
+    reader.start()
+    try:
+        plan = events(deployment.order("--json", "rebalance", "--by", "load", "--sample", 2, "--dry-run"))[0]
+    finally:
+        stopping.set()
+        reader.join()
+    one, two = plan["shards"]
+    assert two["before"]["requests_per_second"] == 0
+    assert 0.3 < two["after"]["requests_per_second"] / one["before"]["requests_per_second"] < 0.7
+    moving = {int(slot) for step in plan["steps"] for piece in step["ranges"].split(",")
+              for slot in range(int(piece.split("-")[0]), int(piece.split("-")[-1]) + 1)}
+    assert len(moving & set(map(slot_of, hot))) == 1
+
+
+def test_a_hot_key_gets_a_shard_of_its_own(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    data = fill(deployment, 100)
+    deployment.order("add-shard", new_shard(deployment, "hot"), "--slot-of", "key:7")
+    assert deployment.record().slots["hot"] == str(slot_of("key:7"))
+    assert "hot is reserved" in deployment.order("rebalance")
+    deployment.order("remove-shard", "two")
+    assert slot_counts(deployment) == {"one": 16383, "hot": 1}
+    assert "torc-ctl move" in deployment.ctl("slots", "hot", "0-16383").output
+    deployment.order("move", "one", "--slot-of", "key:7")
+    assert slot_counts(deployment) == {"one": 16384}
+    assert_holds(deployment, data)
+
+
+def test_closing_watching_and_cancelling(sandbox):
+    """The plan outlives torc-ctl and the sentinel that a watcher uses. A cancelled add-shard can be repeated."""
+    deployment = start_cluster(sandbox, ("one",))
+    data = fill(deployment, 4000, 1000)
+    shard = new_shard(deployment, "two")
+    ctl = [deployment.ctl_program, "-s", deployment.sentinels[0].address]
+    with Counters(deployment, 2, prefix="load:", pause_s=0.005) as counters:
+        first = sandbox.spawn("ctl", *ctl, "--yes", "add-shard", shard, "--bandwidth", "10k", stdin=subprocess.DEVNULL)
+        wait_for_copy(deployment.groups["two"][0])
+        first.kill()
+        assert "migration: running" in deployment.order("status")
+        running = migration(deployment)
+        assert (running["state"], running["bandwidth"], running["move"]["target"]) == ("running", 10000, "two")
+        assert "torc-ctl watch" in refusal(deployment, "rebalance")
+
+        watcher = sandbox.spawn("ctl", *ctl, "--json", "watch")
+        wait_until(lambda: any(event["seconds_left"] for event in events(watcher.log())), "it shows the remaining time")
+        deployment.sentinels[0].kill()
+        assert "was cancelled" in deployment.order("cancel")
+        assert watcher.wait() == 1 and events(watcher.log())[-1]["state"] == "cancelled"
+
+        deployment.order("add-shard", shard, "--no-wait")
+        assert "Done." in deployment.order("watch")
+    counters.assert_undisturbed()
+    assert slot_counts(deployment) == {"one": 8192, "two": 8192}
+    assert_holds(deployment, data)
+
+
+def test_a_refused_move_fails_the_command(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    deployment.proxy.client().set("bar", b"x" * 20000000)
+    target = deployment.primary("two")
+    target.run("CONFIG", "SET", "maxmemory", target.info("memory")["used_memory"] + 5000000)
+    assert "memory" in refusal(deployment, "move", "two", "--slot-of", "bar").splitlines()[-1]
+    assert migration(deployment)["state"] == "failed"
+
+
+def test_cancel_by_force_asks_first(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    data = fill(deployment, 2000, 1000)
+    deployment.order("move", "two", "0-8000", "--bandwidth", "5k", "--no-wait")
+    wait_for_copy(deployment.primary("two"))
+    deployment.primary("two").kill()
+    assert deployment.ctl("cancel", "--force", answer="n\n").status == 1
+    assert plan_status(deployment)["state"] == "running"
+    assert "was cancelled" in deployment.order("cancel", "--force")
+    assert_holds(deployment, {key: value for key, value in data.items() if slot_of(key.decode()) < 8192})
