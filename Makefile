@@ -242,7 +242,7 @@ run: ## install what is missing, build, and serve on port 6379 in the foreground
 	@exec $(OUT)/torc-server $(ARGS)
 
 .PHONY: cluster
-cluster: ## groups of servers, three sentinels and a proxy, on loopback (SHARDS=3 REPLICAS=1 PORT=6379)
+cluster: ## groups of servers, three sentinels and a proxy, on loopback (SHARDS=3 REPLICAS=1 PORT=6379); SHARDS also resizes one
 	@deps/install build cluster
 	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=release programs
 	@utils/cluster up
@@ -346,6 +346,13 @@ bench-failover: ## how long a group is without a primary that dies (ARGS for tes
 	@deps/install build test
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/failover $(ARGS)
+
+.PHONY: bench-migration
+bench-migration: ## moving a third of five million keys, beside Valkey 9.1 and Redis 8.8 (ARGS for tests/bench/migration)
+	@deps/install build test
+	@-deps/peers redis8 valkey
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/migration $(ARGS)
 
 .PHONY: bench-watching
 bench-watching: ## what sentinels spend on a thousand groups (ARGS for tests/bench/watching)
