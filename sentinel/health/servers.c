@@ -6,7 +6,8 @@
 #include <stdio.h>
 
 #define LONG_TURN_MS  1000
-#define SILENT_LINK_S 3 /* a replica acknowledges every second */
+#define SILENT_LINK_S 3   /* a replica acknowledges every second */
+#define SILENT_MS     900 /* less than the time for which SENTINEL HEALTH waits for a server */
 
 /* A server, and how findings name it. */
 struct subject {
@@ -185,6 +186,7 @@ static bool is_in_role(const struct record_group *g, const struct observed_state
 static void report_service(const struct health *h, const struct record_group *g, const struct subject *x,
                            struct findings *out) {
     const struct observed_state *o = controller_observed_state(h->controller, g->primary);
+    int64_t silent_ms = (h->now_us - controller_last_heard_us(h->controller, g->primary)) / 1000;
     if (o->state == MEMBER_FENCED) {
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s has restarted, and is not confirmed yet.",
                      x->title);
@@ -194,6 +196,10 @@ static void report_service(const struct health *h, const struct record_group *g,
     } else if (!is_in_role(g, o) || controller_in_failover(h->controller, g->name)) {
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s is changing its primary, or has not started it yet.", g->name);
+        findings_fix(out, "Run 'torc-ctl check' again in a moment. If this lasts, see the log of %s.", x->at);
+    } else if (o->guarded && silent_ms >= SILENT_MS) { /* not down yet, by a long down-after-milliseconds */
+        findings_add(out, FINDING_NOT_SERVING, g->name, "%s has sent no heartbeat for %lld ms.", x->title,
+                     (long long)silent_ms);
         findings_fix(out, "Run 'torc-ctl check' again in a moment. If this lasts, see the log of %s.", x->at);
     } else if (x->s->ping_error[0]) {
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s answers PING with: %s.", x->title,

@@ -186,3 +186,11 @@ def test_cluster_commands_report_failed_members(sandbox):
         assert "cluster_state:fail" in text("INFO") and "cluster_slots_fail:8192" in text("INFO")
     deployment.recover()
     wait_until(lambda: "cluster_state:ok" in text("INFO") and "fail" not in text("NODES"), "all members are back")
+
+
+def test_a_silent_primary_fails_the_check_before_it_counts_as_down(sandbox):
+    deployment = Deployment(sandbox, tolerant=True).start()
+    deployment.wait_until_check_passes()
+    with deployment.primary().paused():
+        wait_until(lambda: "has sent no heartbeat" in deployment.ctl("check").output, "the check reports the silence")
+    deployment.wait_until_check_passes()
