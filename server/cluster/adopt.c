@@ -13,6 +13,7 @@
 #include "common/base/panic.h"
 #include "common/conf/conf_file.h"
 #include "common/record/record.h"
+#include "common/slots/slot_digest.h"
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/watch.h"
 
@@ -44,6 +45,9 @@ static void hide_others(struct cluster *c) {
         hidden[slot / 64] |= (uint64_t)!cluster_serves(c, slot) << slot % 64;
     for (size_t i = 0; i < SLOTS_COUNT / 64 && c->moving == CLUSTER_ARRIVING; i++)
         hidden[i] |= c->moving_slots.bits[i];
+    c->shown_digest = 0;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (!(hidden[slot / 64] >> slot % 64 & 1)) c->shown_digest += slot_digest_of(slot);
     keyspace_hide_slots(c->parts.keyspace, hidden);
 }
 
@@ -245,6 +249,8 @@ void cluster_take_record(struct cluster *c, const struct record *r, const struct
         bool same = c->recorded && self == c->self && same_maps(&map, &c->map);
         map.epoch = c->map.epoch = epoch;
         c->recorded = true;
+        bool imports = r->move.state == MOVE_COPY && group && strcmp(r->move.target, group->name) == 0;
+        c->incoming_slots = imports ? r->move.slots : (struct slot_set){.bits = {0}};
         if (!same) cluster_adopt(c, &map, self);
         take_ids(c, r);
         bus_start_probing(&c->bus);

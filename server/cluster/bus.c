@@ -10,6 +10,7 @@
 #define WAITING_MAX    ((size_t)16 << 20) /* bytes queued for a slow peer; further messages are dropped */
 #define RETRY_US       100000
 #define PROBE_US       1000000
+#define DEPARTED_US    2000000
 #define UNANSWERED_MAX 3 /* probes in a row, after which a peer counts as disconnected */
 
 struct peer {
@@ -22,6 +23,7 @@ struct peer {
     bool known;             /* mark used by bus_follow: the new map lists it */
     bool up;                /* it has replied on this link */
     int64_t failed_us;      /* when the last connection attempt failed; 0: it did not */
+    int64_t departed_us;    /* since when the map does not list it; 0: it does */
     unsigned silent_probes; /* probe periods since its last reply */
     enum bus_health health;
     struct buf waiting;               /* commands queued while the link is still sending */
@@ -163,7 +165,11 @@ static void on_probe(struct io_timer *timer) {
     struct bus *b = LIST_OWNER(timer, struct bus, probe);
     io_timer_set(b->io, timer, io_now_us(b->io) + PROBE_US);
     LIST_FOR(at, next, &b->peers) {
-        probe(LIST_OWNER(at, struct peer, at));
+        struct peer *p = LIST_OWNER(at, struct peer, at);
+        if (p->departed_us && io_now_us(b->io) - p->departed_us > DEPARTED_US)
+            drop(p);
+        else
+            probe(p);
     }
 }
 
@@ -197,10 +203,15 @@ void bus_follow(struct bus *b, const struct slot_map *map, int self) {
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         if (!p->known) {
-            drop(p);
+            /* Proxies still listen for a moment at a group that has just given up its last slot. */
+            if (!p->up || !io_timer_is_set(&b->probe))
+                drop(p);
+            else if (p->departed_us == 0)
+                p->departed_us = io_now_us(b->io);
             continue;
         }
         p->known = false;
+        p->departed_us = 0;
         ensure_link(p); /* connect now, so that the first message need not wait */
     }
 }

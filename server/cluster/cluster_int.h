@@ -31,6 +31,8 @@ struct cluster {
     bool unavailable;                  /* see cluster_set_unavailable */
     enum cluster_moving moving;
     struct slot_set moving_slots;
+    struct slot_set incoming_slots; /* those that the record's move is copying to this group */
+    uint64_t shown_digest;          /* of the slots that are not hidden (common/slots/slot_digest.h) */
     struct bus bus;
     struct exec_gate gate;
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */

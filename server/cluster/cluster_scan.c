@@ -14,8 +14,9 @@
 #include "server/commands/scan.h"
 #include "server/keyspace/database.h"
 
-#define ANY_SLOT    (-1)
-#define FINGERPRINT "%06x"
+#define ANY_SLOT              (-1)
+#define FINGERPRINT           "%06x"
+#define FINGERPRINT_CHARS_MIN 3 /* a proxy has room for only so many in its numeric cursor */
 
 static unsigned fingerprint(const struct keyspace *ks) {
     return (unsigned)(hash_slice(&ks->secret, SLICE("clusterscan")) >> 40);
@@ -49,7 +50,10 @@ static bool parse_cursor(struct call *call, unsigned *slot, uint64_t *position) 
     }
     struct buf own = {0};
     buf_printf(&own, FINGERPRINT, fingerprint(call->keyspace));
-    if (!slice_eq(buf_slice(&own), (struct slice){text.ptr, tag_at - 2})) *position = 0;
+    struct slice given = {text.ptr, tag_at - 2};
+    if (given.len < FINGERPRINT_CHARS_MIN || given.len > own.len ||
+        memcmp(given.ptr, own.ptr, given.len) != 0)
+        *position = 0;
     buf_deinit(&own);
     *slot = slots_of_key(text);
     return true;
@@ -91,7 +95,7 @@ static void scan_from(struct call *call, const struct scan_options *options, uns
                       bool one_slot) {
     struct scan_found found;
     unsigned end = slot + 1;
-    while (!one_slot && end < SLOTS_COUNT && cluster_serves(call->module, end))
+    while (!one_slot && end < SLOTS_COUNT && !database_hides(call->db, end))
         end++;
     uint64_t next = scan_find_keys(call, options, position * SLOTS_COUNT + slot, end, &found);
     if (next && next % SLOTS_COUNT < end)

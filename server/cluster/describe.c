@@ -60,6 +60,7 @@ static void write_state(struct buf *out, void *module) {
     buf_printf(out, "cluster_my_slots:%d\r\ncluster_kept_keys:%zu\r\n",
                c->shard == SLOT_MAP_NONE ? 0 : c->map.shards[c->shard].slots,
                keyspace_hidden_count(c->parts.keyspace));
+    buf_printf(out, "cluster_shown_slots_digest:%llu\r\n", (unsigned long long)c->shown_digest);
 }
 
 void cmd_cluster_info(struct call *call) {

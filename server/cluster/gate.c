@@ -119,6 +119,14 @@ static bool is_arriving(const struct cluster *c, int slot) {
     return c->moving == CLUSTER_ARRIVING && slot_set_has(&c->moving_slots, (unsigned)slot);
 }
 
+/* A proxy subscribes at the target of a move in advance, so that it gets the first message published there.
+ */
+static bool is_early_subscription(const struct cluster *c, const struct call *call, int slot) {
+    if (!(call->session->flags & SESSION_PROXY)) return false;
+    return call->spec->id == CMD_SUNSUBSCRIBE ||
+           (call->spec->id == CMD_SSUBSCRIBE && slot_set_has(&c->incoming_slots, (unsigned)slot));
+}
+
 /* --- the gate --- */
 
 const char *cluster_check(void *owner, const struct call *call) {
@@ -143,6 +151,7 @@ const char *cluster_check(void *owner, const struct call *call) {
     } else if (likely(cluster_serves(c, (unsigned)slot)) && likely(!c->replica || reads_from_replica(call))) {
         return NULL;
     }
+    if (is_early_subscription(c, call, slot)) return NULL;
     const struct slot_map_member *to = &c->map.members[c->map.shards[c->map.owner[slot]].primary];
     snprintf(c->error, sizeof(c->error), "MOVED %d %s:%d", slot, to->host, to->port);
     return c->error;

@@ -7,9 +7,11 @@
  * A blocked command is counted once, when it is answered, with all the time that its attempts took; observers
  * hear of its beginning at the first attempt and of its end with the answer. What it writes is a unit of its
  * own, behind the unit that woke it. */
+#include "commands/command_ids.h"
 #include "common/base/clock.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/waiting.h"
+#include <stdio.h>
 
 /* The session has its answer. That may tell of whatever woke it, so it waits for the same journal position.
  */
@@ -101,12 +103,24 @@ struct refusing {
     void *owner;
 };
 
+/* A proxy continues the command at another server, and needs the ids that `$` stood for. It accepts a push in
+ * either protocol. */
+static void push_waiting_command(const struct blocked_state *state) {
+    struct resp_writer *reply = &state->session->reply;
+    char head[32];
+    resp_raw(reply, head, (size_t)snprintf(head, sizeof(head), ">%d\r\n", state->argc));
+    for (int i = 0; i < state->argc; i++)
+        resp_bulk_slice(reply, state->argv[i]);
+}
+
 static void refuse_if_told(void *arg, struct blocked_state *state) {
     struct refusing *r = arg;
     struct call call;
     begin_again(r->exec, &call, state);
     const char *error = r->why(r->owner, &call);
-    if (error) answer_unserved(r->exec, state, error);
+    if (error == NULL) return;
+    if (state->spec->id == CMD_XREAD && (state->session->flags & SESSION_PROXY)) push_waiting_command(state);
+    answer_unserved(r->exec, state, error);
 }
 
 void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const struct call *call),
