@@ -45,6 +45,7 @@ enum client_flags {
     CLIENT_ACL_PENDING = 1 << 22,     /* its next command waits for a refresh of the user table */
     CLIENT_OWN_CREDENTIALS = 1 << 23, /* its requests in flight run as its own user (dispatch.c) */
     CLIENT_WANTS_DEBUGGER = 1 << 24,  /* has sent SCRIPT DEBUG YES or SYNC: its EVAL commands are rejected */
+    CLIENT_RUNS_ALONE = 1 << 25,      /* its command in flight may be repeated, so the next one waits */
     CLIENT_REDIRECTS = 1 << 29,       /* has sent CLIENT CAPA redirect; only filters look at it */
 };
 

@@ -5,6 +5,7 @@
 #include "proxy/clients/redirect.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "proxy/clients/blocked.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/probe.h"
 #include "proxy/clients/reads.h"
@@ -129,6 +130,14 @@ static void resend(struct thread *t, struct retry *retry) {
     mem_free_sized(p, sizeof(*p));
 }
 
+/* The bytes to resend. A blocking command that was redirected goes on waiting where it stopped. */
+static void read_for_resend(struct backend *b, const struct request *r, bool redirected, struct buf *text) {
+    if (redirected && backend_blocks(b, r))
+        blocked_resume_text(b, r, text);
+    else
+        backend_read_back(b, r, text);
+}
+
 /* Takes a request off `b` for a later resend. If `at` is NULL it will go to the slot's owner at that time. */
 static struct retry *park(struct backend *b, struct request *r, uint16_t slot, const char *at) {
     struct parked *p = mem_zalloc(sizeof(*p));
@@ -141,7 +150,7 @@ static struct retry *park(struct backend *b, struct request *r, uint16_t slot, c
     p->is_private = b->is_private;
     p->as = credentials_hold(b->credentials);
     if (at) memcpy(p->at, at, strlen(at));
-    backend_read_back(b, r, &p->text);
+    read_for_resend(b, r, at != NULL, &p->text);
     buf_clear(&r->reply);
     return &p->retry;
 }
@@ -207,14 +216,18 @@ bool redirect_refused(struct backend *b, struct request *r) {
         retry_after(t, park(b, r, slot, at), r->redirects - HOPS_MAX, resend);
         return true;
     }
+    struct buf text = {0};
+    read_for_resend(b, r, true, &text);
     struct backend *next = next_backend(r, to, b->is_private, b->db, b->proto, b->conns_id, b->credentials);
-    if (next == NULL) {
+    if (next) {
+        if (!moved) backend_send_words(next, request_new(t, NULL, request_ignore, NULL), &SLICE("ASKING"), 1);
+        buf_clear(&r->reply);
+        backend_send(next, r, text.ptr, text.len);
+    } else {
         fail_down(t, r, slot, to);
-        return false;
     }
-    if (!moved) backend_send_words(next, request_new(t, NULL, request_ignore, NULL), &SLICE("ASKING"), 1);
-    backend_send_on(next, b, r);
-    return true;
+    buf_deinit(&text);
+    return next != NULL;
 }
 
 /* --- waiting for a failover --- */

@@ -11,13 +11,17 @@
  * subscriptions_tend.
  *
  * A sharded channel is its slot's: a server refuses it with MOVED, and ends it with `sunsubscribe` when the
- * slot goes. Then redirect_find_owner finds the new owner, and the map that comes of it moves the channel. */
+ * slot goes. Then redirect_find_owner finds the new owner, and the map that comes of it moves the channel.
+ *
+ * Around a slot move a channel is on a second feed too: a sharded one at the target before the move, and an
+ * ordinary one at the source after it (channel_moves.h). */
 #include "proxy/clients/subscriptions.h"
 #include "commands/command_ids.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
+#include "proxy/clients/channel_moves.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/redirect.h"
 #include "proxy/clients/subscriber_counts.h"
@@ -37,7 +41,9 @@ static const struct {
 struct channel {
     enum kind kind;
     struct link members;
-    struct upstream *owner; /* NULL: everywhere, or nobody owns the slot */
+    struct upstream *owner;        /* NULL: everywhere, or nobody owns the slot */
+    const struct upstream *second; /* the other side of its slot's move, or NULL; only compared */
+    uint64_t epoch;                /* servers.epoch at which it was subscribed */
     bool everywhere;
     bool confirmed; /* of a sharded one: its owner has it */
     struct buf key; /* mark and name */
@@ -65,6 +71,7 @@ struct subscriptions {
     struct thread *thread;
     struct map_listener listener;
     struct map channels;
+    struct channel_moves moves;
     bool broken;  /* a feed was lost */
     bool moved;   /* a sharded channel was refused because its slot is somewhere else */
     bool refused; /* or for another reason */
@@ -81,6 +88,7 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
     s->servers = clients->servers;
     s->thread = clients->thread;
     s->listener.changed = map_changed;
+    channel_moves_init(&s->moves);
     servers_listen(s->servers, &s->listener);
     map_init(&s->channels, (uint64_t)io_wall_us(t->io) * (t->index + 1u));
     return s;
@@ -90,6 +98,7 @@ void subscriptions_destroy(struct subscriptions **subscriptions) {
     struct subscriptions *s = *subscriptions;
     must(s->channels.count == 0);
     map_deinit(&s->channels);
+    channel_moves_deinit(&s->moves);
     buf_deinit(&s->key);
     mem_free_sized(s, sizeof(*s));
     *subscriptions = NULL;
@@ -118,6 +127,7 @@ static void feed_lost(struct backend *b) {
     if (b->upstream->push_conn != b) return;
     b->upstream->push_conn = NULL;
     subscriptions_of(b)->broken = true;
+    channel_moves_hurry(&subscriptions_of(b)->moves, b->upstream);
 }
 
 /* A confirmation leaves no reply. */
@@ -130,9 +140,15 @@ static void sharded_answered(struct request *r) {
 
 /* The reply is the confirmation, which is a push, or an error. */
 static void ask_for_sharded(struct subscriptions *s, struct backend *feed, struct channel *ch) {
-    ch->confirmed = false;
+    if (feed->upstream == ch->owner) ch->confirmed = false;
     backend_send_words(feed, request_new(s->thread, NULL, sharded_answered, s),
                        (struct slice[]){SLICE("SSUBSCRIBE"), name_of(ch)}, 2);
+}
+
+/* SUNSUBSCRIBE is answered by a push or by MOVED. In the first case it has received the reply to the PING
+ * behind it. */
+static void sharded_left(struct request *r) {
+    if (r->reply.len && r->reply.ptr[0] != '-') backend_confirm(r->owner);
 }
 
 static void feed_say(struct subscriptions *s, struct backend *feed, struct channel *ch, bool joins) {
@@ -141,7 +157,11 @@ static void feed_say(struct subscriptions *s, struct backend *feed, struct chann
         return;
     }
     const char *command = joins ? kinds[ch->kind].subscribe : kinds[ch->kind].unsubscribe;
-    backend_write_words(feed, (struct slice[]){slice_of(command), name_of(ch)}, 2);
+    struct slice words[] = {slice_of(command), name_of(ch)};
+    if (ch->kind == KIND_SHARDED)
+        backend_send_words(feed, request_new(s->thread, NULL, sharded_left, feed), words, 2);
+    else
+        backend_write_words(feed, words, 2);
     backend_send_words(feed, request_new(s->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
 }
 
@@ -158,7 +178,7 @@ static void ask_for_gossip(struct upstream *u) {
 }
 
 static bool belongs(const struct channel *ch, const struct upstream *u) {
-    return ch->everywhere || ch->owner == u;
+    return ch->everywhere || ch->owner == u || ch->second == u;
 }
 
 /* The server's feed, opened with all that belongs there. NULL: the server is down; tend tries again. */
@@ -179,40 +199,96 @@ static struct backend *feed_of(struct subscriptions *s, struct upstream *u) {
     return u->push_conn;
 }
 
-/* Tells the servers that have the channel, or are to have it. */
-static void each_upstream(struct subscriptions *s, struct channel *ch, bool joins) {
+static void tell(struct subscriptions *s, struct upstream *u, struct channel *ch, bool joins) {
+    if (u->push_conn)
+        feed_say(s, u->push_conn, ch, joins);
+    else if (joins)
+        feed_of(s, u); /* a fresh one is told all its channels */
+}
+
+/* Tells the servers of `of` about `ch`, except those of `unchanged`, which may be NULL. A
+ * shard that has left the map keeps its feed for a moment. */
+static void tell_servers(struct subscriptions *s, struct channel *ch, bool joins, const struct channel *of,
+                         const struct channel *unchanged) {
     TOPOLOGY_FOR(i, s->servers->map) {
         struct upstream *u = servers_upstream(s->servers, i);
-        if (!belongs(ch, u)) continue;
-        bool fresh = u->push_conn == NULL;
-        struct backend *feed = joins ? feed_of(s, u) : u->push_conn;
-        if (feed && !(fresh && joins)) feed_say(s, feed, ch, joins); /* a fresh one was told already */
+        if (belongs(of, u) && !(unchanged && belongs(unchanged, u))) tell(s, u, ch, joins);
     }
+    for (unsigned i = 0; i < s->servers->unmapped_count; i++) {
+        struct upstream *u = s->servers->unmapped[i];
+        if (u->push_conn && belongs(of, u) && !(unchanged && belongs(unchanged, u))) tell(s, u, ch, joins);
+    }
+}
+
+static void each_upstream(struct subscriptions *s, struct channel *ch, bool joins) {
+    tell_servers(s, ch, joins, ch, NULL);
 }
 
 static struct upstream *owner_of_name(struct subscriptions *s, struct slice name) {
     return servers_owner(s->servers, router_place(&s->servers->router, name));
 }
 
-static struct upstream *owner_of(struct subscriptions *s, const struct channel *ch) {
-    return ch->everywhere ? NULL : owner_of_name(s, name_of(ch));
+static void choose_servers(struct subscriptions *s, struct channel *ch) {
+    const struct topology *map = s->servers->map;
+    if (ch->everywhere) return;
+    ch->owner = owner_of_name(s, name_of(ch));
+    ch->second = NULL;
+    if (!map->has_migrated) return;
+    unsigned slot = slots_of_key(name_of(ch));
+    if (ch->kind == KIND_CHANNEL)
+        ch->second = channel_moves_source(&s->moves, slot, ch->epoch);
+    else if (slot_set_has(&map->copied, slot))
+        ch->second = servers_upstream(s->servers, map->copy_target);
+}
+
+static void relocate_channels(struct subscriptions *s) {
+    size_t cursor = 0;
+    struct slice key;
+    void *value;
+    while (map_next(&s->channels, &cursor, &key, &value)) {
+        struct channel *ch = value, was = *ch;
+        choose_servers(s, ch);
+        if (ch->owner == was.owner && ch->second == was.second) continue;
+        tell_servers(s, ch, false, &was, ch);
+        /* The target may have refused the early subscription, so it is asked again. */
+        tell_servers(s, ch, true, ch, ch->kind == KIND_SHARDED ? NULL : &was);
+    }
+}
+
+static void open_feeds(struct subscriptions *s) {
+    size_t cursor = 0;
+    struct slice key;
+    void *value;
+    s->broken = false;
+    while (map_next(&s->channels, &cursor, &key, &value))
+        TOPOLOGY_FOR(i, s->servers->map) {
+            struct upstream *u = servers_upstream(s->servers, i);
+            if (belongs(value, u)) feed_of(s, u);
+        }
+}
+
+static void note_moved_slots(struct subscriptions *s, const struct topology *old,
+                             const struct topology *now) {
+    uint16_t shard = TOPOLOGY_NONE;
+    const struct upstream *from = NULL;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        if (old->owner[slot] == now->owner[slot] || old->owner[slot] == TOPOLOGY_NONE) continue;
+        if (old->owner[slot] != shard) {
+            shard = old->owner[slot];
+            from = servers_at(s->servers, old->shards[shard].primary.at);
+        }
+        if (from && from->push_conn)
+            channel_moves_begin(&s->moves, slot, from, s->servers->epoch, io_now_us(s->thread->io));
+    }
 }
 
 /* Owners by another map. What is in both keeps its feed; one that left has lost it already. */
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now) {
     struct subscriptions *s = LIST_OWNER(l, struct subscriptions, listener);
-    size_t cursor = 0;
-    struct slice key;
-    void *value;
-    s->broken = true; /* who listens everywhere needs feeds of what is new */
-    while (map_next(&s->channels, &cursor, &key, &value)) {
-        struct channel *ch = value;
-        struct upstream *owner = owner_of(s, ch);
-        if (owner == ch->owner) continue;
-        each_upstream(s, ch, false);
-        ch->owner = owner;
-        each_upstream(s, ch, true);
-    }
+    if (s->channels.count == 0) return;
+    if (now->has_migrated && !old->is_pool) note_moved_slots(s, old, now);
+    relocate_channels(s);
+    open_feeds(s); /* patterns and keyspace events need a new shard's feed at once */
 }
 
 static void send_scouts(struct subscriptions *s) {
@@ -237,24 +313,18 @@ static void ask_again(struct subscriptions *s) {
     s->asked_again_us = now_us;
     while (map_next(&s->channels, &cursor, &key, &value)) {
         struct channel *ch = value;
-        if (ch->kind == KIND_SHARDED && !ch->confirmed) each_upstream(s, ch, true);
+        if (ch->kind == KIND_SHARDED && (!ch->confirmed || ch->second)) each_upstream(s, ch, true);
     }
 }
 
+static void deliver_withheld(void *owner, struct slice message);
+
 void subscriptions_tend(struct subscriptions *s) {
+    if (channel_moves_tend(&s->moves, io_now_us(s->thread->io), deliver_withheld, s)) relocate_channels(s);
     if (s->channels.count == 0) return;
     send_scouts(s);
     ask_again(s);
-    if (!s->broken) return;
-    s->broken = false;
-    size_t cursor = 0;
-    struct slice key;
-    void *value;
-    while (map_next(&s->channels, &cursor, &key, &value))
-        TOPOLOGY_FOR(i, s->servers->map) {
-            struct upstream *u = servers_upstream(s->servers, i);
-            if (belongs(value, u)) feed_of(s, u);
-        }
+    if (s->broken) open_feeds(s);
 }
 
 /* --- messages --- */
@@ -297,34 +367,23 @@ static void deliver(const struct channel *ch, struct slice message) {
 
 /* Nodes of a Redis Cluster tell each other of every message, and each tells those who have a pattern: one is
  * enough. */
-static bool is_echo(struct subscriptions *s, const struct backend *b, struct slice channel) {
-    return b->upstream->gossips && !subscriber_counts_is_event(channel) &&
-           owner_of_name(s, channel) != b->upstream;
+static bool is_echo(struct subscriptions *s, const struct upstream *u, const struct channel *ch,
+                    struct slice channel, struct slice message) {
+    bool migrates = s->servers->map->has_migrated;
+    if (ch->kind == KIND_SHARDED || !(migrates || (ch->kind == KIND_PATTERN && u->gossips))) return false;
+    if (subscriber_counts_is_event(channel)) return false;
+    bool is_owner = u == (ch->everywhere ? owner_of_name(s, channel) : ch->owner);
+    if (likely(s->moves.slots == NULL)) return !is_owner;
+    return !channel_moves_admit(&s->moves, slots_of_key(channel), ch->epoch, u, is_owner, message,
+                                io_now_us(s->thread->io));
 }
 
-/* What a server says of sharded channels: that it has one, or lost it. */
-static void note_sharded(struct subscriptions *s, struct backend *b, struct slice name, bool has) {
-    struct channel *ch = map_get(&s->channels, key_of(s, KIND_SHARDED, name));
-    if (has && b->first && b->first->done == sharded_answered) backend_confirm(b);
-    if (ch == NULL || ch->owner != b->upstream) return;
-    if (!has) {
-        ask_for_sharded(s, b, ch);
-        return;
-    }
-    ch->confirmed = true;
-}
-
-static void feed_pushed(struct backend *b, struct slice message) {
-    struct subscriptions *s = subscriptions_of(b);
-    const char *at = message.ptr, *end = message.ptr + message.len;
-    struct resp_token head, what, name, channel;
-    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return;
+/* Returns the subscription that a push is a message for, or NULL. `*channel` is where it was published. */
+static struct channel *subscription_of(struct subscriptions *s, struct slice push, struct slice *channel) {
+    const char *at = push.ptr, *end = push.ptr + push.len;
+    struct resp_token head, what, name, published;
     enum kind kind;
-    bool joined = slice_eq(what.text, SLICE("ssubscribe"));
-    if (joined || slice_eq(what.text, SLICE("sunsubscribe"))) {
-        if (resp_token_next(&at, end, &name)) note_sharded(s, b, name.text, joined);
-        return;
-    }
+    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return NULL;
     if (slice_eq(what.text, SLICE("message")))
         kind = KIND_CHANNEL;
     else if (slice_eq(what.text, SLICE("pmessage")))
@@ -332,11 +391,46 @@ static void feed_pushed(struct backend *b, struct slice message) {
     else if (slice_eq(what.text, SLICE("smessage")))
         kind = KIND_SHARDED;
     else
-        return; /* a confirmation; PING's reply tells the same */
-    if (!resp_token_next(&at, end, &name)) return;
-    if (kind == KIND_PATTERN && (!resp_token_next(&at, end, &channel) || is_echo(s, b, channel.text))) return;
-    struct channel *ch = map_get(&s->channels, key_of(s, kind, name.text));
+        return NULL;
+    if (!resp_token_next(&at, end, &name)) return NULL;
+    if (kind == KIND_PATTERN && !resp_token_next(&at, end, &published)) return NULL;
+    *channel = kind == KIND_PATTERN ? published.text : name.text;
+    return map_get(&s->channels, key_of(s, kind, name.text));
+}
+
+static void deliver_withheld(void *owner, struct slice message) {
+    struct slice channel;
+    const struct channel *ch = subscription_of(owner, message, &channel);
     if (ch) deliver(ch, message);
+}
+
+/* What a server says of sharded channels: that it has one, or lost it. */
+static void note_sharded(struct subscriptions *s, struct backend *b, struct slice name, bool has) {
+    struct channel *ch = map_get(&s->channels, key_of(s, KIND_SHARDED, name));
+    if (has && b->first && b->first->done == sharded_answered) backend_confirm(b);
+    if (ch == NULL || !belongs(ch, b->upstream)) return;
+    if (!has) {
+        ask_for_sharded(s, b, ch);
+        return;
+    }
+    if (ch->owner == b->upstream) ch->confirmed = true;
+}
+
+static void feed_pushed(struct backend *b, struct slice message) {
+    struct subscriptions *s = subscriptions_of(b);
+    struct slice channel;
+    const struct channel *ch = subscription_of(s, message, &channel);
+    if (ch) {
+        if (!is_echo(s, b->upstream, ch, channel, message)) deliver(ch, message);
+        return;
+    }
+    const char *at = message.ptr, *end = message.ptr + message.len;
+    struct resp_token head, what, name;
+    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return;
+    /* For other confirmations, PING's reply tells the same. */
+    bool joined = slice_eq(what.text, SLICE("ssubscribe"));
+    if ((joined || slice_eq(what.text, SLICE("sunsubscribe"))) && resp_token_next(&at, end, &name))
+        note_sharded(s, b, name.text, joined);
 }
 
 /* --- joining and leaving --- */
@@ -347,7 +441,8 @@ static struct channel *channel_new(struct subscriptions *s, enum kind kind, stru
     ch->everywhere = kind == KIND_PATTERN || (kind == KIND_CHANNEL && subscriber_counts_is_event(name));
     list_init(&ch->members);
     buf_append_slice(&ch->key, key_of(s, kind, name));
-    ch->owner = owner_of(s, ch);
+    ch->epoch = s->servers->epoch;
+    choose_servers(s, ch);
     map_put(&s->channels, buf_slice(&ch->key), ch);
     each_upstream(s, ch, true);
     return ch;

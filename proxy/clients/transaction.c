@@ -84,6 +84,14 @@ static bool is_lost(const struct client *c) {
     return c->transaction->watches && c->flags & CLIENT_LOST;
 }
 
+void transaction_check_watch(struct client *c) {
+    const struct transaction *t = c->transaction;
+    if (t == NULL || !t->watches || c->own == NULL) return;
+    if (servers_owner(c->servers, (uint32_t)t->place) == c->own->upstream) return;
+    private_drop(c);
+    c->flags |= CLIENT_LOST;
+}
+
 static void reply_error(struct client *c, const char *text) {
     resp_error(client_reply_begin(c), text);
     client_reply_end(c);

@@ -14,6 +14,10 @@ bool transaction_active(const struct client *c);
 /* True: between MULTI and EXEC, so commands are queued. */
 bool transaction_queues(const struct client *c);
 
+/* Gives up the client's private connection if the watched keys have moved to another server. EXEC will then
+ * answer null. */
+void transaction_check_watch(struct client *c);
+
 /* Commands that are queued; -1: it is not in MULTI. */
 int transaction_length(const struct client *c);
 

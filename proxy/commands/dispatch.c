@@ -26,6 +26,7 @@
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/transaction.h"
 #include "proxy/commands/acl_command.h"
+#include "proxy/commands/all_slots.h"
 #include "proxy/commands/commands.h"
 #include "proxy/commands/config.h"
 #include "proxy/commands/copies.h"
@@ -263,6 +264,11 @@ static void route_all(const struct way *way) {
         scan_run(way->client, way->spec, way->argv, way->argc);
         return;
     }
+    if (all_slots_applies(way->client, way->spec)) {
+        all_slots_run(way->client, way->spec, multibulk(way, &room));
+        buf_deinit(&room);
+        return;
+    }
     if (way->spec->id == CMD_DEBUG && route_debug(way)) return;
     if (logs_take(way->client, way->spec, way->argv, way->argc)) return;
     bool (*merge)(struct gather * g) = way->spec->parent == CMD_PUBSUB    ? publish_merge
@@ -303,6 +309,7 @@ static void route_blocking(const struct way *way) {
     }
     if (unlikely(c->servers->router.copies > 1) && copies_refuse(c, way->spec, way->argv, way->argc)) return;
     struct upstream *u = servers_owner(c->servers, (uint32_t)(place < 0 ? 0 : place));
+    transaction_check_watch(c);
     if (u && c->own && c->own->upstream != u) {
         reply_error(c, "CROSSSLOT a command cannot block on another server than that of the watched keys");
         return;
@@ -442,6 +449,11 @@ static bool goes_as_itself(const struct way *way) {
     return needs_own(way) || keys == KEYS_INVALID || keys == KEYS_ARITY;
 }
 
+/* A command for all shards would arrive before an earlier one that is redirected. */
+static bool may_overtake(const struct way *way) {
+    return way->client->servers->map->can_migrate;
+}
+
 /* What is under way was routed by an older map, or the command changes the connection itself, or the client
  * has a connection of its own, on which one thing happens at a time. */
 static bool must_wait(const struct way *way) {
@@ -456,7 +468,8 @@ static bool must_wait(const struct way *way) {
     }
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if (likely(c->first == NULL)) return false;
-    if (c->epoch != c->servers->epoch || c->own || c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING))
+    if (c->epoch != c->servers->epoch || c->own ||
+        c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING | CLIENT_RUNS_ALONE))
         return true;
     if (unlikely(c->flags & CLIENT_RESTRICTED) &&
         goes_as_itself(way) != !!(c->flags & CLIENT_OWN_CREDENTIALS))
@@ -467,7 +480,8 @@ static bool must_wait(const struct way *way) {
         return true; /* it may publish to itself */
     if (way->spec->route == ROUTE_LOCAL) return local_waits(way->spec);
     return way->spec->id == CMD_WATCH || needs_own(way) ||
-           (unlikely(way->spec->route == ROUTE_ALL_SHARDS) && shared_change_applies(c, way->spec));
+           (unlikely(way->spec->route == ROUTE_ALL_SHARDS) &&
+            (shared_change_applies(c, way->spec) || may_overtake(way)));
 }
 
 /* Why a restricted client may not run it; NULL: it may. */

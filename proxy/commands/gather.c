@@ -56,7 +56,7 @@ static void finish(struct gather *g) {
         over = g->finished(g);
     else if (whole->client)
         gather_merge(g, &whole->reply);
-    for (unsigned i = 0; i < g->part_count; i++) {
+    for (unsigned i = 0; i < g->part_count + g->check_count; i++) {
         if (!merge_is_error(&g->parts[i].reply))
             g->clients->thread->stats.copies_missed += g->parts[i].failed;
         buf_deinit(&g->parts[i].reply);
@@ -261,6 +261,34 @@ void gather_all_more(struct request *whole, struct slice text, bool (*finished)(
     ask_all(whole->client, whole->spec, whole, text, finished, owner);
 }
 
+void gather_owners_checked(struct request *whole, struct slice text, struct slice check,
+                           bool (*finished)(struct gather *g), void *owner) {
+    struct client *c = whole->client;
+    const struct topology *map = c->servers->map;
+    bool owns[TOPOLOGY_SHARDS_MAX] = {false};
+    unsigned count = 0, part = 0;
+    must(map->can_migrate);
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        owns[map->owner[slot]] = true;
+    TOPOLOGY_FOR(shard, map) count += owns[shard];
+    struct gather *g = gather_for(c->clients, whole, 3 * count);
+    g->part_count = count;
+    g->check_count = 2 * count;
+    g->finished = finished;
+    g->owner = owner;
+    TOPOLOGY_FOR(shard, map) {
+        if (!owns[shard]) continue;
+        const unsigned order[] = {count + part, part, 2 * count + part};
+        for (unsigned i = 0; i < 3; i++) {
+            struct slice command = order[i] == part ? text : check;
+            struct request *r = part_new(g, order[i], REQUEST_NO_PLACE);
+            struct backend *b = part_backend(c, r, servers_upstream(c->servers, shard));
+            if (b) backend_send(b, r, command.ptr, command.len);
+        }
+        part++;
+    }
+}
+
 void gather_first_shard(struct client *c, const struct command_spec *spec, struct slice text,
                         bool (*finished)(struct gather *g), void *owner) {
     struct gather *g = gather_new(c, spec, 1, text.len);
@@ -339,6 +367,24 @@ void gather_one_more(struct request *whole, uint16_t shard, const struct slice *
     struct request *r = part_new(g, 0, REQUEST_NO_PLACE);
     struct backend *b = part_backend(c, r, servers_upstream(c->servers, shard));
     if (b) backend_send_words(b, r, words, count);
+}
+
+void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
+                       bool (*finished)(struct gather *g), void *owner) {
+    struct client *c = whole->client;
+    struct gather *g = gather_for(c->clients, whole, 1);
+    g->finished = finished;
+    g->owner = owner;
+    struct request *r = part_new(g, 0, place);
+    struct upstream *u = servers_owner(c->servers, place);
+    struct backend *b =
+        u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c)) : NULL;
+    if (b)
+        backend_send_words(b, r, words, count);
+    else if (u && redirect_may_wait(c->servers, place))
+        part_hold(c, r, words, count);
+    else
+        part_refuse(c->thread, r, u);
 }
 
 void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_t shard,

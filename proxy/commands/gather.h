@@ -19,7 +19,8 @@ struct gather {
     struct clients *clients;
     struct request *whole;
     unsigned left, part_count;
-    uint32_t *positions; /* owned; where the elements of the parts stand in the whole reply; NULL: nowhere */
+    unsigned check_count; /* further parts behind those, which are not merged */
+    uint32_t *positions;  /* owned; where the elements of the parts stand in the whole reply; NULL: nowhere */
     struct merge_part parts[];
 };
 
@@ -52,6 +53,13 @@ void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_
 /* The same for a request of a client that is there, deferred already, with `finished` as above. */
 void gather_one_more(struct request *whole, uint16_t shard, const struct slice *words, int count,
                      bool (*finished)(struct gather *g), void *owner);
+/* To the owner of a place. It follows redirects in order, and waits for a failover. */
+void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
+                       bool (*finished)(struct gather *g), void *owner);
+/* To each shard that owns slots, with the command `check` before and after it on the same connection. For
+ * part i, their replies are parts part_count + i and 2 * part_count + i. */
+void gather_owners_checked(struct request *whole, struct slice text, struct slice check,
+                           bool (*finished)(struct gather *g), void *owner);
 void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
                      void *owner);
 

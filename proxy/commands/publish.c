@@ -27,9 +27,8 @@ static bool published(struct gather *g) {
 bool publish_take(struct client *c, const struct command_spec *spec, uint32_t place, const struct slice *argv,
                   int argc) {
     int64_t more = subscriber_counts_hidden(c->clients->subscriber_counts, spec->id == CMD_SPUBLISH, argv[1]);
-    uint16_t shard = more ? router_owner(&c->servers->router, place) : TOPOLOGY_NONE;
-    if (shard == TOPOLOGY_NONE) return false;
-    gather_one_more(deferred_create(c, spec), shard, argv, argc, published, (void *)(intptr_t)more);
+    if (more == 0) return false;
+    gather_place_more(deferred_create(c, spec), place, argv, argc, published, (void *)(intptr_t)more);
     return true;
 }
 

@@ -135,6 +135,7 @@ static void complete(struct backend *b) {
         bool wanted = r->done && !(r->flags & REQUEST_ANSWERED); /* otherwise `reply` is incomplete */
         again = wanted && r->ops && r->ops->refused(b, r);
     }
+    if (unlikely(is_error) && b->pushed == NULL) buf_clear(&b->message);
     outlet_done(&b->out, text_end);
     if (unlikely(again)) return;
     r->flags &= (uint16_t)~REQUEST_PASSING;
@@ -175,7 +176,7 @@ static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
         return len;
     }
     if (b->unasked) { /* a push, which answers no request */
-        if (b->pushed) buf_append(&b->message, bytes, used);
+        if (b->pushed || b->holder) buf_append(&b->message, bytes, used);
         if (result == RESP_OK && b->pushed) {
             b->pushed(b, buf_slice(&b->message));
             buf_recycle(&b->message);

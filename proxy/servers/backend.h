@@ -47,7 +47,7 @@ struct backend {
     unsigned greetings;              /* unanswered handshake commands; requests wait until it is 0 */
     struct client *holder;           /* the one client of a private connection, or NULL */
     int64_t server_id;               /* CLIENT ID of a private connection; 0: not known yet */
-    struct buf message;              /* the push being received */
+    struct buf message;              /* the push being received; with a holder, those before the next reply */
     size_t reply_bytes;              /* bytes received of the first request's reply */
     void (*pushed)(struct backend *b, struct slice message); /* gets whole pushes; may be NULL */
     void (*broken)(struct backend *b); /* called when a private connection closes; may be NULL */

@@ -44,9 +44,13 @@ static void put_address(const char *host, uint16_t port, char out[TOPOLOGY_TEXT_
 }
 
 /* A group without slots holds unrelated data, or none yet. Commands such as FLUSHALL must not reach it, and
- * its failure must not concern the proxy's clients. */
+ * its failure must not concern the proxy's clients. The target of a move is served from the start, so that
+ * subscriptions, tracking and new scripts are there before the first key is. */
 static bool is_served(const struct record *r, unsigned group) {
-    return r->owner ? r->groups[group].slots || r->groups[group].release_version : group == 0;
+    const struct record_group *g = &r->groups[group];
+    if (r->owner == NULL) return group == 0;
+    return g->slots || g->release_version ||
+           (r->move.state == MOVE_COPY && strcmp(r->move.target, g->name) == 0);
 }
 
 static void put_slots(const struct record *r, unsigned group, struct buf *out) {
@@ -116,6 +120,13 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
     return map;
 }
 
+static void set_move(struct topology *map, const struct record *r) {
+    map->can_migrate = r->owner && topology_slots_owned(map) == SLOTS_COUNT;
+    map->has_migrated = r->move.state != MOVE_NONE;
+    map->copy_target = topology_shard_named(map, slice_of(r->move.target));
+    if (r->move.state == MOVE_COPY && map->copy_target != TOPOLOGY_NONE) map->copied = r->move.slots;
+}
+
 static bool apply(struct proposal *p, struct topology **next) {
     struct record_proposal *record_proposal = LIST_OWNER(p, struct record_proposal, proposal);
     struct conf_error err;
@@ -130,6 +141,7 @@ static bool apply(struct proposal *p, struct topology **next) {
     for (unsigned i = 0; i < record_proposal->record.group_count;
          i++) /* topology_follow may have restored older members */
         set_members(map, &record_proposal->record.groups[i]);
+    set_move(map, &record_proposal->record);
     topology_return(&old);
     *next = map;
     return true;

@@ -5,6 +5,8 @@
 #include "common/base/mem.h"
 #include "proxy/servers/backend.h"
 
+#define FEED_LINGER_US 1000000 /* longer than the overlap of clients/channel_moves.c */
+
 /* --- one shard --- */
 
 static void add_replica(struct upstream *primary, struct upstream *u, unsigned weight) {
@@ -86,7 +88,8 @@ static void tend_unmapped(struct servers *s, int64_t now_us) {
         struct upstream *u = s->unmapped[i];
         bool late = now_us - u->left_us > (int64_t)s->thread->conf->request_timeout_ms * 1000;
         backends_expire(u, now_us);
-        if (backends_answered(u) || late) backends_close(u);
+        bool lingers = u->push_conn && now_us - u->left_us < FEED_LINGER_US;
+        if (!lingers && (backends_answered(u) || late)) backends_close(u);
         if (!backends_drained(u)) {
             i++;
             continue;
@@ -180,10 +183,12 @@ static void empty_into(struct spares *spares, struct upstream *u) {
     put(spares, u);
 }
 
+/* A shard that has given up its last slot may still have messages on their way to the proxy. */
 static void unmap(struct servers *s, struct upstream *u) {
+    bool emptied = s->map->has_migrated && topology_shard_named(s->map, slice_of(u->shard)) == TOPOLOGY_NONE;
     u->primary = NULL;
     add_unmapped(s, u);
-    if (u->push_conn) backend_close(u->push_conn, "its server left the map");
+    if (u->push_conn && !emptied) backend_close(u->push_conn, "its server left the map");
 }
 
 static void sort_upstreams(struct servers *s, const struct topology *old) {

@@ -13,6 +13,7 @@
 #include "common/base/slice.h"
 #include "common/conf/conf.h"
 #include "common/record/record.h"
+#include "common/slots/slot_set.h"
 #include "common/slots/slots.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -46,6 +47,10 @@ struct topology {
     struct topology_shard *shards; /* owned; indexed by shard number */
     unsigned shard_count;          /* including gaps */
     uint16_t owner[SLOTS_COUNT];   /* number of a shard, or TOPOLOGY_NONE */
+    bool can_migrate;              /* it is from a record that gives every slot an owner */
+    bool has_migrated;             /* the record has or had a move, so its servers are Torc in cluster mode */
+    struct slot_set copied;        /* the slots that a move is copying, */
+    uint16_t copy_target;          /* and the shard that will own them */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
 };
 

@@ -1,0 +1,14 @@
+/* KEYS, DBSIZE, RANDOMKEY, FLUSHALL and FLUSHDB in a deployment whose slots can move. The source and the
+ * target of a move switch at different moments, so a command that is sent to both may see a slot twice or not
+ * at all. */
+#ifndef TORC_PROXY_ALL_SLOTS_H
+#define TORC_PROXY_ALL_SLOTS_H
+
+#include "proxy/clients/client.h"
+
+bool all_slots_applies(const struct client *c, const struct command_spec *spec);
+/* The client must have nothing in flight. Its next command waits for the reply, because this one may be
+ * repeated. */
+void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text);
+
+#endif
