@@ -1,0 +1,181 @@
+"""Clients of the proxy notice nothing when slots move, whichever process learns of the move last."""
+import contextlib
+import time
+
+import pytest
+
+from lib import wait_until
+from lib.moves import sentinels_paused, start_move, wait_for_copy, wait_for_move, wait_for_plan
+from lib.proxy_clients import SLOTS, TAGS, all_clients, fill, key, pipeline, running, scan
+
+EVENTS = ("--notify-keyspace-events", "Ks")
+BANDWIDTH = 400_000
+LATE = ["source", "target", "proxy"]
+
+
+def add_ballast(deployment):
+    """With BANDWIDTH, a copy then takes about a second."""
+    c = deployment.proxy.connect()
+    c.run("SELECT", 9)
+    pipeline(c, [("SET", key("ballast", i), "%d" % i * 30_000) for i in range(len(TAGS))])
+
+
+def add_group(deployment, name, options=()):
+    server = deployment.sandbox.server("--cluster-enabled", "yes", *options)
+    deployment.groups[name] = [server]
+    deployment.sentinel().execute_command("SENTINEL", "MONITOR", name, server.host, server.port, 2)
+    deployment.wait_until_healthy()
+    deployment.set_down_after(10000, name)
+    return server
+
+
+def move(deployment, target, bandwidth=0):
+    start_move(deployment, target, SLOTS, bandwidth)
+    wait_for_plan(deployment)
+
+
+def own_slots(server):
+    return int(server.connect().info("cluster_my_slots"))
+
+
+@contextlib.contextmanager
+def late(deployment, which, source_name="one", target_name="two", in_freeze=lambda: None):
+    """Moves the slots. In the body the move is committed, but the source, the target or the proxy does not know it."""
+    source, target, proxy = deployment.primary(source_name), deployment.primary(target_name), deployment.proxy
+    start_move(deployment, target_name, SLOTS, BANDWIDTH)
+    wait_for_copy(target)
+    stopped, informed = {"source": (source, target), "target": (target, source), "proxy": (proxy, source)}[which]
+    before = own_slots(informed)
+    with sentinels_paused(deployment):
+        wait_for_move(source, phase="frozen")
+        wait_for_move(target, phase="ready")
+        in_freeze()
+        stopped.pause()
+    try:
+        wait_until(lambda: own_slots(informed) != before, "the move is committed")
+        yield
+    finally:
+        stopped.resume()
+    wait_for_plan(deployment)
+
+
+def wait_until_blocked(server, count):
+    wait_until(lambda: server.info("clients")["blocked_clients"] == count, "%d clients are blocked" % count)
+
+
+def test_a_shard_joins_and_leaves_under_load(shards):
+    deployment = shards(options=EVENTS)
+    add_ballast(deployment)
+    with running(all_clients(deployment.proxy)) as wait_for_rounds:
+        third = add_group(deployment, "three", EVENTS)
+        for target, shard_count in (("three", 3), ("two", 2), ("three", 3), ("one", 2)):
+            move(deployment, target, BANDWIDTH)
+            wait_until(lambda n=shard_count: deployment.proxy.info("shards")["proxy_shards"] == n, "the proxy has the new map")
+            wait_for_rounds()
+        deployment.sentinel().execute_command("SENTINEL", "REMOVE", "three")
+        wait_until(lambda: not third.connect().run("PUBSUB", "NUMPAT"), "the proxy has left the empty group")
+        third.kill()
+
+
+def test_one_process_learns_last_under_load(shards):
+    deployment = shards(members=2, options=EVENTS)
+    add_ballast(deployment)
+    groups = ["one", "two"]
+    with running(all_clients(deployment.proxy)) as wait_for_rounds:
+        for which in LATE:
+            with late(deployment, which, *groups):
+                pass
+            wait_for_rounds()
+            groups.reverse()
+
+
+@pytest.mark.quick
+def test_waiting_clients_and_cursors_carry_on(shards):
+    deployment = shards()
+    add_ballast(deployment)
+    c, popper, reader, member, watcher, idle_watcher, scanner = (deployment.proxy.connect() for _ in range(7))
+    keys = fill(scanner, 1)
+    cursor, seen = scanner.run("SCAN", 0, "COUNT", 1)
+    stream = key("stream")
+    c.run("XADD", stream, "1-0", "f", "old")
+    c.run("XGROUP", "CREATE", stream, "g", "$")
+    watcher.run("WATCH", key("watched"))
+    idle_watcher.run("WATCH", key("watched"))
+    popper.send("BLPOP", key("list"), 0)
+    reader.send("XREAD", "BLOCK", 0, "STREAMS", stream, "$")
+    member.send("XREADGROUP", "GROUP", "g", "me", "BLOCK", 0, "STREAMS", stream, ">")
+    wait_until_blocked(deployment.primary("one"), 3)
+
+    with late(deployment, "proxy"):
+        direct = deployment.primary("two").connect()
+        wait_until(lambda: own_slots(deployment.primary("two")) > 8192, "the target owns the slots")
+        pipeline(direct, [("XADD", stream, "2-0", "f", "new"), ("RPUSH", key("list"), "job"), ("SET", key("watched"), 1)])
+
+    entries = [[stream.encode(), [[b"2-0", [b"f", b"new"]]]]]
+    assert (reader.read(), member.read(), popper.read()[1]) == (entries, entries, b"job")
+    assert pipeline(watcher, [("MULTI",), ("INCR", key("watched")), ("EXEC",)])[2] is None
+    assert pipeline(idle_watcher, [("BLPOP", key("list"), 0.01), ("MULTI",), ("EXEC",)]) == [None, b"OK", None]
+    assert c.run("GET", key("watched")) == b"1"
+    assert sorted(scan(scanner, cursor) | set(seen)) == keys
+
+
+def test_blocked_clients_keep_their_remaining_timeout(shards):
+    deployment = shards()
+    target = deployment.primary("two")
+    commands = [("BLPOP", key("a"), 600), ("BLMPOP", 600, 1, key("b"), "LEFT"), ("XREAD", "BLOCK", 600_000, "STREAMS", key("c"), "$")]
+    clients = [deployment.proxy.connect() for _ in commands]
+    for client, command in zip(clients, commands):
+        client.send(*command)
+    wait_until_blocked(deployment.primary("one"), 3)
+    blocked_at = time.monotonic()
+    add_ballast(deployment)
+    monitor = target.connect()
+    monitor.run("MONITOR")
+    start_move(deployment, "two", SLOTS, BANDWIDTH)
+    wait_for_copy(target)
+    waited = time.monotonic() - blocked_at
+    wait_for_plan(deployment)
+    wait_until_blocked(target, 3)
+    deployment.proxy.run("RPUSH", key("a"), 1), deployment.proxy.run("RPUSH", key("b"), 1), deployment.proxy.run("XADD", key("c"), "*", 1, 1)
+    remaining = {}
+    while len(remaining) < 3:
+        words = monitor.read().decode().split('"')[1::2]
+        if words[0] in ("BLPOP", "BLMPOP", "XREAD"):
+            remaining[words[0]] = float(words[1 if words[0] == "BLMPOP" else 2]) / (1000 if words[0] == "XREAD" else 1)
+    assert all(500 < seconds <= 600 - waited for seconds in remaining.values()), remaining
+    assert all(client.read() for client in clients)
+
+
+@pytest.mark.parametrize("which", LATE)
+def test_commands_for_all_keys_in_the_middle_of_a_move(shards, which):
+    deployment = shards()
+    add_group(deployment, "three")
+    add_ballast(deployment)
+    counter, lister, flusher = (deployment.proxy.connect() for _ in range(3))
+    keys = fill(counter, 1)
+    fill(lister, 1)
+    fill(flusher, 2)
+
+    def flush():
+        for command in (("SET", key("before"), 1), ("FLUSHDB",), ("SET", key("after"), 1), ("KEYS", "*")):
+            flusher.send(*command)
+
+    with late(deployment, which, target_name="three", in_freeze=flush):
+        counter.send("DBSIZE")
+        lister.send("KEYS", "*")
+    assert counter.read() == len(keys)
+    assert sorted(lister.read()) == keys
+    assert [flusher.read() for _ in range(4)] == [b"OK", b"OK", b"OK", [key("after").encode()]]
+
+
+def test_flushall_in_the_freeze_reaches_the_moved_keys(shards):
+    """The source runs it only after the slots have left, and the target had none when it was sent."""
+    deployment = shards()
+    add_group(deployment, "three")
+    add_ballast(deployment)
+    c = deployment.proxy.connect()
+    fill(c, 0)
+    with late(deployment, "proxy", target_name="three", in_freeze=lambda: c.send("FLUSHALL")):
+        pass
+    assert c.read() == b"OK"
+    assert [server.info("keyspace") for server in deployment.servers] == [{}] * 3
