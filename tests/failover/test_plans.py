@@ -136,6 +136,21 @@ def test_a_plan_outlives_a_sentinel_and_a_primary(sandbox):
     assert_keys_are_intact(deployment)
 
 
+def test_a_source_that_missed_the_move_keeps_slots_that_were_given_back(deployment):
+    """The source restarts from a snapshot from before the move, while the record still has the finished move."""
+    source = deployment.servers[0]
+    source.run("SAVE")
+    snapshot = (source.folder / "dump.rdb").read_bytes()
+    migrate(deployment, "START", "MOVE", "two", "0-511")
+    assert wait_for_end(deployment)["state"] == "done"
+    source.kill()
+    (source.folder / "dump.rdb").write_bytes(snapshot)
+    deployment.sentinel().execute_command("SENTINEL", "SLOTS", "one", "0-8191")
+    source.start()
+    wait_until(lambda: succeeds(deployment.proxy.client().mget, [f"key{i}" for i in range(KEYS)]), "all slots are served")
+    assert_keys_are_intact(deployment)
+
+
 def test_a_refusal_ends_the_plan(deployment):
     target = deployment.servers[1].client()
     target.config_set("maxmemory", 1)
