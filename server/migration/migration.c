@@ -97,15 +97,8 @@ static void set_dropping(struct migration *m, enum migration_drop what, uint64_t
     m->dropping = what;
     m->drop_id = id;
     m->drop_slots = *slots;
-    /* A finished move stays in the record, and an operator may have given its slots back since. */
-    const struct guard *g = m->parts.guard;
-    SLOT_SET_FOR(slot, slots) {
-        if (what == DROP_MOVED_KEYS && g->record.owner &&
-            g->record.owner[slot] == g->group - g->record.groups)
-            slot_set_remove(&m->drop_slots, slot);
-    }
     m->drop = (struct slot_drop){0};
-    m->drop_total = keyspace_count_slots(m->parts.keyspace, &m->drop_slots);
+    m->drop_total = keyspace_count_slots(m->parts.keyspace, slots);
 }
 
 static bool may_drop(const struct migration *m) {
