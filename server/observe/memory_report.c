@@ -69,6 +69,8 @@ void memory_report(struct system *sys, struct memory_report *r) {
     r->overhead = r->startup + r->clients_normal + r->clients_replicas + r->backlog + r->sync_buffer +
                   r->cluster_links + r->aof_buffer + r->snapshot_buffers + r->scripts + ks->move_bytes +
                   r->tables;
+    /* The empty slot tables of one database are part of both `startup` and `tables`. */
+    if (ks->databases[0]) r->overhead -= memory_slots_bytes(ks->databases[0]);
     r->dataset = r->used > r->overhead ? r->used - r->overhead : 0;
     uint64_t net = r->used > r->startup ? r->used - r->startup : 1;
     r->dataset_percent = (double)r->dataset * 100 / (double)net;

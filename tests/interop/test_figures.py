@@ -83,3 +83,10 @@ def test_cluster_links(sandbox):
     stats = client.memory_stats()
     assert stats["cluster.links"] == client.info("memory")["mem_cluster_links"] > 0
     assert stats["db.0"]["overhead.hashtable.slot-to-keys"] > 0
+
+
+def test_dataset_in_cluster_mode(sandbox):
+    server = sandbox.server("--cluster-enabled", "yes")
+    server.run("CLUSTER", "SETMAP", "epoch 1\nshard a %s 0-16383\n" % server.address)
+    server.client().set("k", b"x" * 2000000)
+    assert 2000000 < server.info("memory")["used_memory_dataset"] < 5000000
