@@ -2,7 +2,6 @@
 import subprocess
 import threading
 
-import pytest
 import redis
 
 from lib import TIMEOUT_S, Counters, wait_until
@@ -51,8 +50,14 @@ class Cluster:
         client = self.deployment.proxy.client()
         for first in range(0, self.members, BATCH):
             client.eval(ADD_BATCH, 1, ZSET, first, BATCH)
+        self.ranker = None
+
+    def start_ranker(self):
+        client = self.deployment.proxy.client()
+        client.zremrangebyscore(ZSET, "-inf", "(0")
         self.ranker = Ranker(client)
-        sandbox.on_close(self.ranker.stopping.set)
+        self.sandbox.on_close(self.ranker.stopping.set)
+        self.ranker.start()
 
     def spawn_ctl(self, *words):
         return self.sandbox.spawn("ctl", self.deployment.ctl_program, "-s", self.deployment.sentinel_addresses(), "--yes", *words,
@@ -86,14 +91,9 @@ class Cluster:
                        "the servers of %s hold only its keys" % name)
 
 
-@pytest.fixture(name="cluster")
-def cluster_fixture(sandbox):
-    return Cluster(sandbox)
-
-
-def test_without_faults_no_client_sees_an_error(cluster):
+def round_without_faults(cluster):
     deployment = cluster.deployment
-    cluster.ranker.start()
+    cluster.start_ranker()
     with Counters(deployment, 16, prefix="load:", pause_s=0.005) as counters:
         deployment.order("add-shard", new_shard(deployment, "four", 3))
         assert set(slot_counts(deployment).values()) == {4096}
@@ -107,7 +107,7 @@ def test_without_faults_no_client_sees_an_error(cluster):
     cluster.assert_complete()
 
 
-def test_a_primary_a_sentinel_and_a_proxy_are_killed(cluster):
+def round_with_kills(cluster):
     """The kills hit the copy of the sorted set: on the way out its source, and on the way back its target."""
     deployment = cluster.deployment
     limit = ["--bandwidth", max(10 * cluster.members, 200000)]  # the copy takes about two seconds
@@ -126,8 +126,8 @@ def test_a_primary_a_sentinel_and_a_proxy_are_killed(cluster):
             victim.start()
         wait_until(lambda: plan_status(deployment)["state"] == "done", "the restarted sentinel has caught up")
 
-    cluster.ranker.start()
-    with Counters(deployment, 16, prefix="load:", pause_s=0.005) as counters:
+    cluster.start_ranker()
+    with Counters(deployment, 16, prefix="kills:", pause_s=0.005) as counters:
         run_with_kills(deployment.sentinels[0], "add-shard", new_shard(deployment, "four", 3))
         assert set(slot_counts(deployment).values()) == {4096}
         assert deployment.record().groups["four"].acks == 1
@@ -140,3 +140,10 @@ def test_a_primary_a_sentinel_and_a_proxy_are_killed(cluster):
     counters.assert_nothing_lost()
     cluster.assert_complete()
     deployment.wait_until_check_passes()
+
+
+def test_three_shards_to_four_and_back(sandbox):
+    """First no client sees an error. Then a primary, a sentinel and a proxy are killed, and nothing acknowledged is lost."""
+    cluster = Cluster(sandbox)
+    round_without_faults(cluster)
+    round_with_kills(cluster)
