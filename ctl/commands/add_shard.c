@@ -1,14 +1,16 @@
 /* `torc-ctl add-shard`: makes a group of running servers, and moves its share of the slots to it.
  *
- * The group gets the `acks` and the failover settings of the other shards before any slot moves, so no key is
- * ever less safe than it was. A group that exists already is completed, so the command can be repeated after
- * a failure or a cancel. */
+ * Before any slot moves, its replicas follow, and it has the `acks` and the failover settings of the other
+ * shards. A group that exists already is completed, so the command can be repeated after a failure or a
+ * cancel. */
 #include "common/base/num.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create.h"
 #include "ctl/commands/managed.h"
 #include "ctl/scaling/reshard.h"
 #include <stdio.h>
+
+#define SAY_AFTER_TRIES 10
 
 struct new_shard {
     struct reshard reshard;
@@ -173,14 +175,26 @@ static bool copy_settings(struct new_shard *s) {
     return true;
 }
 
-/* Whether all replicas have the data, and the group's `acks` is at least this. */
+static bool replicas_have_synced(const struct ctl *c, const struct record_group *g) {
+    struct ctl_link l;
+    char at[USAGE_ADDRESS_MAX];
+    bool synced = true;
+    ctl_server_link_init(c, &l);
+    for (const struct record_member *m = g->members; synced && m < g->members + g->member_count; m++)
+        synced = m == record_primary(g) ||
+                 (!m->away && ctl_link_reach(&l, usage_address(m->host, m->port, at), CTL_GIVE_UP_MS) &&
+                  ctl_reply_contains(ctl_command(&l, "INFO", "replication", NULL), "master_link_status:up"));
+    ctl_link_deinit(&l);
+    return synced;
+}
+
+/* Whether the group's `acks` is at least this, and, before its first slots, all its replicas follow. */
 static bool is_ready(struct new_shard *s, int64_t acks) {
+    struct ctl *c = s->reshard.ctl;
     struct view v;
     const struct record_group *g =
-        view_fetch(&v, &s->reshard.ctl->link) ? record_group(&v.record, slice_of(s->name)) : NULL;
-    bool ready = g && g->epoch && g->acks >= acks;
-    for (unsigned i = 0; ready && i < g->member_count; i++)
-        ready = !g->members[i].away;
+        view_fetch(&v, &c->link) ? record_group(&v.record, slice_of(s->name)) : NULL;
+    bool ready = g && g->epoch && g->acks >= acks && (g->slots || replicas_have_synced(c, g));
     view_deinit(&v);
     return ready;
 }
@@ -189,6 +203,7 @@ static bool wait_until_ready(struct new_shard *s, int64_t acks) {
     struct ctl_link *l = &s->reshard.ctl->link;
     for (int tries = 0; tries < CTL_TRIES_MAX; tries++) {
         if (is_ready(s, acks)) return true;
+        if (tries == SAY_AFTER_TRIES) ctl_say(s->reshard.ctl, "Waiting for the replicas of %s.\n", s->name);
         ctl_sleep(l, CTL_POLL_MS);
     }
     snprintf(l->why, sizeof(l->why), "its replicas do not follow its primary; 'torc-ctl status' tells why");

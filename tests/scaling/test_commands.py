@@ -5,8 +5,8 @@ import threading
 
 import pytest
 
-from lib import Counters, wait_until
-from lib.moves import plan_status, slot_of, wait_for_copy
+from lib import Counters, succeeds, wait_until
+from lib.moves import plan_status, sentinels_paused, slot_of, wait_for_copy, wait_for_move
 from lib.scaling import CLUSTER_MODE, assert_holds, events, fill, new_shard, slot_counts, start_cluster, stored_keys
 
 
@@ -92,6 +92,17 @@ def test_a_new_shard_gets_the_settings_and_users_of_the_others(sandbox):
     assert record.settings["two"]["down-after-milliseconds"] == record.settings["one"]["down-after-milliseconds"]
     assert all(server.client(username="app", password="secret").ping() for server in servers)
     deployment.wait_until_check_passes()
+
+
+def test_no_slot_moves_before_the_new_replicas_have_synced(sandbox):
+    deployment = start_cluster(sandbox, ("one",))
+    primary, replica = (sandbox.server(*CLUSTER_MODE, "--repl-diskless-sync-delay", 1000) for _ in range(2))
+    ctl = sandbox.spawn("ctl", deployment.ctl_program, "-s", deployment.sentinel_addresses(), "--yes", "add-shard",
+                        "two=%s,%s" % (primary.address, replica.address))
+    wait_until(lambda: "Waiting for the replicas" in ctl.log(), "torc-ctl waits")
+    assert plan_status(deployment)["state"] == "none"
+    primary.run("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    assert ctl.wait() == 0 and replica.follows(primary)
 
 
 def test_rebalance_by_weights_and_by_memory(sandbox):
@@ -189,13 +200,24 @@ def test_a_refused_move_fails_the_command(sandbox):
     assert migration(deployment)["state"] == "failed"
 
 
-def test_cancel_by_force_asks_first(sandbox):
+def test_cancel_by_force_returns_the_slots_of_a_lost_target(sandbox):
     deployment = start_cluster(sandbox, ("one", "two"))
-    data = fill(deployment, 2000, 1000)
-    deployment.order("move", "two", "0-8000", "--bandwidth", "5k", "--no-wait")
-    wait_for_copy(deployment.primary("two"))
-    deployment.primary("two").kill()
+    data = {key: value for key, value in fill(deployment, 2000, 1000).items() if slot_of(key.decode()) < 8192}
+    target = deployment.primary("two")
+    deployment.order("move", "two", "0-499", "--bandwidth", "30k", "--no-wait")
+    wait_for_copy(target)
+    with sentinels_paused(deployment):
+        wait_for_move(target, phase="ready")
+        target.pause()
+    wait_until(lambda: plan_status(deployment)["slots-done"] == 500, "the target owns the slots")
+    target.kill()
+    assert "--force" in refusal(deployment, "cancel")
     assert deployment.ctl("cancel", "--force", answer="n\n").status == 1
-    assert plan_status(deployment)["state"] == "running"
+    assert plan_status(deployment)["state"] == "cancelling"
     assert "was cancelled" in deployment.order("cancel", "--force")
-    assert_holds(deployment, {key: value for key, value in data.items() if slot_of(key.decode()) < 8192})
+    assert slot_counts(deployment) == {"one": 8192, "two": 8192}
+
+    deployment.order("slots", "one", "0-16383")
+    deployment.order("remove", "two")
+    wait_until(lambda: succeeds(deployment.proxy.client().mget, list(data)), "the source serves the slots again")
+    assert_holds(deployment, data)
