@@ -230,7 +230,7 @@ def the_reference_names_all(world):
             with urllib.request.urlopen("http://127.0.0.1:%d/metrics" % metrics, timeout=PATIENCE_S) as page:
                 seen = re.findall(r"^# TYPE (\w+)", page.read().decode(), re.M)
             equal([name for name in seen if name not in named], [])
-            has = r.config_get("*")
+            has = r.config_get("*") | r.config_get("redis-version")  # which no pattern shows
     options = dict(re.findall(r"^\| `([\w-]+)` \| (.*?) \| ", text.partition("## Options")[2].partition("## INFO")[0], re.M))
     defaults = {name: value for name, value in options.items() if re.fullmatch(r"\d+|yes|no", value) and "port" not in name}
     equal({name: has[name] for name in defaults}, defaults)
