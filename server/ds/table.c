@@ -368,6 +368,7 @@ static void fetch_unwalked(const struct table *t, size_t index) {
     if (index + WALK_AHEAD < t->buckets.count) prefetch(table_bucket(t, index + WALK_AHEAD));
     if (index >= t->buckets.count) return;
     const struct bucket *b = table_bucket(t, index);
+    if (bucket_next(b)) prefetch(bucket_next(b));
     unsigned walked = t->parity ? b->marks : ~(unsigned)b->marks;
     for (unsigned left = bucket_occupied(b) & ~walked; left; left &= left - 1) {
         const char *item = bucket_item(b, (unsigned)__builtin_ctz(left));
@@ -383,6 +384,9 @@ void table_walk_begin(struct table *t) {
 
 bool table_walk_step(struct table *t, size_t *cursor, table_visit_fn visit, void *arg) {
     if (*cursor >= t->buckets.count) return false;
+    /* The first buckets have no predecessor that fetches them, and a slot's table has few others. */
+    for (size_t i = 0; visit && *cursor == 0 && i < WALK_AHEAD; i++)
+        fetch_unwalked(t, i);
     unsigned visits = 0;
     for (struct bucket *b = table_bucket(t, *cursor); b; b = bucket_next(b))
         for (unsigned used = bucket_occupied(b); used; used &= used - 1) {
