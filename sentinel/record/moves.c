@@ -16,7 +16,7 @@
 
 #define FIRST_MOVE_SLOTS 512
 #define MOVE_SLOTS_MIN   16
-#define MOVE_SLOTS_MAX   2048
+#define MOVE_SLOTS_MAX   8192
 #define MOVE_BYTES       (256ull << 20)
 
 static bool fail(struct buf *why, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
