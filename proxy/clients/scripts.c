@@ -84,10 +84,10 @@ static bool begin_search(struct backend *b, struct request *r) {
     s->place = r->place;
     s->left = 1; /* keeps the search alive until all shards have been asked */
     r->flags |= REQUEST_SCRIPT_SEARCHED;
-    if (read_digest(b, r, &text, &digest))
-        for (unsigned i = 0; i < servers->count; i++)
-            if (servers_upstream(servers, (uint16_t)i) != b->upstream)
-                ask(s, servers_upstream(servers, (uint16_t)i), digest);
+    if (read_digest(b, r, &text, &digest)) TOPOLOGY_FOR(shard, servers->map) {
+            struct upstream *u = servers_upstream(servers, shard);
+            if (u != b->upstream) ask(s, u, digest);
+        }
     buf_deinit(&text);
     if (s->left > 1 && r->next == NULL && r->client) s->parked = redirect_detain(b, r);
     bool waits = s->parked != NULL;
