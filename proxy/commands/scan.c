@@ -2,11 +2,13 @@
  * JavaScript can hold.
  *
  *      by slot    │ 1 │ position (26 bits) │ fingerprint (12) │ slot (14) │
- *      by shard   │ 0 │ cursor of the server (38 bits) │ mark (4) │ shard (10) │
+ *      by shard   │ 0 │ fallback (1) │ cursor of the server (37 bits) │ mark (4) │ shard (10) │
  *
- * Where slots can move, the scan goes by slot, with CLUSTERSCAN. That is routed and redirected like a key, so
- * each slot is read from its owner of the moment. The server starts a slot anew if the fingerprint is not its
- * own. Servers that lack the command make the scan begin again by shard.
+ * Once slots have begun to move, the scan goes by slot, with CLUSTERSCAN. That is routed and redirected like
+ * a key, so each slot is read from its owner of the moment. The server starts a slot anew if the fingerprint
+ * is not its own. A scan by shard from before the first move begins again. Until then cursors keep the form
+ * that older proxies understand. If a server refuses CLUSTERSCAN, the scan begins again by shard, with the
+ * fallback bit set so that it stays that way.
  *
  * A server's cursor is below the number of its buckets. When a server is through, the next shard begins with
  * cursor 0; after the last one the answer is 0. A shard that had nothing at all is passed over in the same
@@ -25,7 +27,8 @@
 
 #define SHARD_BITS       10
 #define MARK_BITS        4
-#define CURSOR_BITS      38
+#define CURSOR_BITS      37
+#define FALLBACK         ((uint64_t)1 << (SHARD_BITS + MARK_BITS + CURSOR_BITS))
 #define SLOT_BITS        14
 #define FINGERPRINT_BITS 12
 #define POSITION_BITS    26
@@ -36,6 +39,7 @@ _Static_assert(TOPOLOGY_SHARDS_MAX <= 1 << SHARD_BITS, "a cursor names any shard
 struct scan {
     struct slice *words; /* owned, with their bytes; the cursor's is replaced */
     int count;
+    bool is_fallback;
     unsigned empty_ranges; /* passed over in this call */
 };
 
@@ -73,7 +77,7 @@ static bool is_barren(const struct buf *reply) {
 }
 
 /* The shard's reply with our cursor in it. False: it is no reply to SCAN. */
-static bool translate(struct servers *s, const struct merge_part *part, struct buf *out) {
+static bool translate(struct servers *s, const struct merge_part *part, bool is_fallback, struct buf *out) {
     const char *at = part->reply.ptr, *end = at + part->reply.len;
     struct resp_token head, cursor;
     uint64_t position, shard = part->first;
@@ -85,7 +89,7 @@ static bool translate(struct servers *s, const struct merge_part *part, struct b
     if (next == s->map->shard_count) next = 0;
     if (position && shard < s->map->shard_count && s->map->shards[shard].name)
         next = position << (MARK_BITS + SHARD_BITS) | mark_of(s, (uint16_t)shard) << SHARD_BITS | shard;
-    write_reply(out, next, (struct slice){at, (size_t)(end - at)});
+    write_reply(out, next && is_fallback ? next | FALLBACK : next, (struct slice){at, (size_t)(end - at)});
     return true;
 }
 
@@ -101,7 +105,7 @@ static bool answered(struct gather *g) {
     }
     if (merge_is_error(&part->reply))
         buf_append_slice(&whole->reply, buf_slice(&part->reply));
-    else if (!translate(s, part, &whole->reply))
+    else if (!translate(s, part, scan->is_fallback, &whole->reply))
         buf_append_str(&whole->reply, "-ERR the shard's reply is none to SCAN\r\n");
     scan_free(scan);
     return true;
@@ -155,6 +159,7 @@ static bool slot_answered(struct gather *g) {
     uint64_t cursor;
     bool may_ask = whole->client && !g->clients->thread->closing && servers_next(s, 0) < s->map->shard_count;
     if (may_ask && lacks_clusterscan(buf_slice(reply))) {
+        scan->is_fallback = true;
         ask(whole, scan, servers_next(s, 0), 0);
         return false;
     }
@@ -182,7 +187,8 @@ static bool slot_answered(struct gather *g) {
 static bool goes_by_slot(const struct topology *map, uint64_t cursor, const struct slice *argv, int argc) {
     for (int i = 2; i < argc; i += 2)
         if (slice_is(argv[i], "slot")) return false;
-    return cursor ? cursor / BY_SLOT == 1 && !map->is_pool : map->can_migrate;
+    if (cursor / BY_SLOT == 1) return !map->is_pool;
+    return map->can_migrate && map->has_migrated && cursor < FALLBACK;
 }
 
 /* --- the command --- */
@@ -203,12 +209,12 @@ void scan_run(struct client *c, const struct command_spec *spec, const struct sl
         return;
     }
     if (goes_by_slot(s->map, cursor, argv, argc)) {
-        ask_slot(deferred_create(c, spec), scan_create(argv, argc), cursor);
+        ask_slot(deferred_create(c, spec), scan_create(argv, argc), cursor & BY_SLOT ? cursor : 0);
         return;
     }
     unsigned shard = cursor & ((1 << SHARD_BITS) - 1);
     uint64_t mark = cursor >> SHARD_BITS & ((1 << MARK_BITS) - 1),
-             position = cursor >> (MARK_BITS + SHARD_BITS);
+             position = (cursor & ~FALLBACK) >> (MARK_BITS + SHARD_BITS);
     uint16_t asked = servers_next(s, shard);
     if (asked >= s->map->shard_count) { /* of a map that is gone: it ends here */
         struct resp_writer *reply = client_reply_begin(c);
@@ -219,5 +225,7 @@ void scan_run(struct client *c, const struct command_spec *spec, const struct sl
         return;
     }
     if (asked != shard || mark != mark_of(s, asked)) position = 0;
-    ask(deferred_create(c, spec), scan_create(argv, argc), asked, position);
+    struct scan *scan = scan_create(argv, argc);
+    scan->is_fallback = cursor & FALLBACK;
+    ask(deferred_create(c, spec), scan, asked, position);
 }
