@@ -27,6 +27,7 @@
 #include "proxy/clients/subscriber_counts.h"
 #include "proxy/servers/backend.h"
 
+#define SETTLE_US    10000   /* by then, what a sharded channel's last server has sent has been read */
 #define ASK_AGAIN_US 1000000 /* for what was refused */
 
 enum kind { KIND_CHANNEL, KIND_PATTERN, KIND_SHARDED, KINDS };
@@ -44,6 +45,8 @@ struct channel {
     struct upstream *owner;        /* NULL: everywhere, or nobody owns the slot */
     const struct upstream *second; /* the other side of its slot's move, or NULL; only compared */
     uint64_t epoch;                /* servers.epoch at which it was subscribed */
+    const struct upstream *sender; /* of a sharded one: where its last message came from; only compared */
+    struct buf waiting;            /* messages from another server, which must not overtake those */
     bool everywhere;
     bool confirmed; /* of a sharded one: its owner has it */
     struct buf key; /* mark and name */
@@ -76,7 +79,8 @@ struct subscriptions {
     bool moved;   /* a sharded channel was refused because its slot is somewhere else */
     bool refused; /* or for another reason */
     int64_t asked_again_us;
-    struct buf key; /* room */
+    int64_t waiting_us; /* when a channel last began to have waiting messages; 0: none has any */
+    struct buf key;     /* room */
 };
 
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now);
@@ -287,6 +291,7 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
     struct subscriptions *s = LIST_OWNER(l, struct subscriptions, listener);
     if (s->channels.count == 0) return;
     if (now->has_migrated && !old->is_pool) note_moved_slots(s, old, now);
+    s->asked_again_us = 0;
     relocate_channels(s);
     open_feeds(s); /* patterns and keyspace events need a new shard's feed at once */
 }
@@ -318,10 +323,12 @@ static void ask_again(struct subscriptions *s) {
 }
 
 static void deliver_withheld(void *owner, struct slice message);
+static void deliver_waiting(struct subscriptions *s);
 
 void subscriptions_tend(struct subscriptions *s) {
     if (channel_moves_tend(&s->moves, io_now_us(s->thread->io), deliver_withheld, s)) relocate_channels(s);
     if (s->channels.count == 0) return;
+    deliver_waiting(s);
     send_scouts(s);
     ask_again(s);
     if (s->broken) open_feeds(s);
@@ -404,6 +411,34 @@ static void deliver_withheld(void *owner, struct slice message) {
     if (ch) deliver(ch, message);
 }
 
+/* After a move, the first messages from the target and the last ones from the source may become readable at
+ * the same time, and be read in either order. So the target's wait a moment. */
+static bool waits_for_last_sender(struct subscriptions *s, struct channel *ch, const struct upstream *u,
+                                  struct slice message) {
+    if (ch->kind != KIND_SHARDED || !s->servers->map->has_migrated) return false;
+    if (ch->sender == u) return false;
+    if (ch->waiting.len == 0) s->waiting_us = io_now_us(s->thread->io);
+    buf_append_slice(&ch->waiting, message);
+    return true;
+}
+
+static void deliver_waiting(struct subscriptions *s) {
+    size_t cursor = 0;
+    struct slice key;
+    void *value;
+    if (s->waiting_us == 0 || io_now_us(s->thread->io) - s->waiting_us < SETTLE_US) return;
+    s->waiting_us = 0;
+    while (map_next(&s->channels, &cursor, &key, &value)) {
+        struct channel *ch = value;
+        if (ch->waiting.len == 0) continue;
+        const char *at = ch->waiting.ptr, *end = at + ch->waiting.len;
+        for (const char *start = at; at < end && resp_value_skip(&at, end); start = at)
+            deliver(ch, (struct slice){start, (size_t)(at - start)});
+        buf_deinit(&ch->waiting);
+        ch->sender = ch->owner;
+    }
+}
+
 /* What a server says of sharded channels: that it has one, or lost it. */
 static void note_sharded(struct subscriptions *s, struct backend *b, struct slice name, bool has) {
     struct channel *ch = map_get(&s->channels, key_of(s, KIND_SHARDED, name));
@@ -419,9 +454,11 @@ static void note_sharded(struct subscriptions *s, struct backend *b, struct slic
 static void feed_pushed(struct backend *b, struct slice message) {
     struct subscriptions *s = subscriptions_of(b);
     struct slice channel;
-    const struct channel *ch = subscription_of(s, message, &channel);
+    struct channel *ch = subscription_of(s, message, &channel);
     if (ch) {
-        if (!is_echo(s, b->upstream, ch, channel, message)) deliver(ch, message);
+        if (!is_echo(s, b->upstream, ch, channel, message) &&
+            !waits_for_last_sender(s, ch, b->upstream, message))
+            deliver(ch, message);
         return;
     }
     const char *at = message.ptr, *end = message.ptr + message.len;
@@ -443,6 +480,7 @@ static struct channel *channel_new(struct subscriptions *s, enum kind kind, stru
     buf_append_slice(&ch->key, key_of(s, kind, name));
     ch->epoch = s->servers->epoch;
     choose_servers(s, ch);
+    ch->sender = ch->owner;
     map_put(&s->channels, buf_slice(&ch->key), ch);
     each_upstream(s, ch, true);
     return ch;
@@ -453,6 +491,7 @@ static void channel_leave_if_empty(struct subscriptions *s, struct channel *ch) 
     each_upstream(s, ch, false);
     map_remove(&s->channels, buf_slice(&ch->key));
     buf_deinit(&ch->key);
+    buf_deinit(&ch->waiting);
     mem_free_sized(ch, sizeof(*ch));
 }
 

@@ -58,6 +58,10 @@ void cluster_set_moving(struct cluster *c, enum cluster_moving moving, const str
     if (hides) hide_others(c);
 }
 
+bool cluster_has_local_messages(const struct cluster *c) {
+    return pubsub_count(c->parts.pubsub, PUBSUB_SHARD) || pubsub_notifies(c->parts.pubsub);
+}
+
 bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     c->parts = *parts;
     if (!c->conf.enabled) return true;

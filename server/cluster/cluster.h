@@ -66,6 +66,9 @@ enum cluster_moving {
 };
 /* `slots` is copied. Scripts cannot wait, so they are refused access to these slots. */
 void cluster_set_moving(struct cluster *c, enum cluster_moving moving, const struct slot_set *slots);
+/* Whether there may be subscribers to messages that the bus does not carry: sharded ones and keyspace events.
+ */
+bool cluster_has_local_messages(const struct cluster *c);
 /* The slot of a command's first key or sharded channel, or one of these. */
 #define CLUSTER_NO_SLOT   (-1)
 #define CLUSTER_ALL_SLOTS (-2) /* it changes keys without naming them: FLUSHALL, SWAPDB */

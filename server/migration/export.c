@@ -25,13 +25,14 @@
 #define QUEUE_BYTES ((size_t)2 << 20)
 #define BACKLOG_MAX ((uint64_t)8 << 20)
 #define SLOT_SLACK                                                                                           \
-    ((int64_t)64 << 10)     /* by which a slot may exceed the limits, so that a small one completes */
-#define BURST_US      50000 /* unused bandwidth accumulates for this long */
-#define CLOSE_BYTES   ((uint64_t)128 << 10) /* a lag that the target applies in a millisecond or two */
-#define CATCH_UP_US   3000000 /* if the lag has not shrunk for this long, the slots are frozen anyway */
-#define SLOT_US_MAX   1000000 /* for which one slot may keep a full sync from beginning */
-#define SAMPLES       512
-#define VALUE_SAMPLES 8
+    ((int64_t)64 << 10)      /* by which a slot may exceed the limits, so that a small one completes */
+#define BURST_US       50000 /* unused bandwidth accumulates for this long */
+#define CLOSE_BYTES    ((uint64_t)128 << 10) /* a lag that the target applies in a millisecond or two */
+#define CATCH_UP_US    3000000 /* if the lag has not shrunk for this long, the slots are frozen anyway */
+#define SLOT_US_MAX    1000000 /* for which one slot may keep a full sync from beginning */
+#define SUBSCRIBERS_US 200000  /* for proxies to subscribe at the target before it serves the slots */
+#define SAMPLES        512
+#define VALUE_SAMPLES  8
 
 struct export {
     const struct migration_parts *parts;
@@ -43,7 +44,7 @@ struct export {
     unsigned slot; /* the one that is walked or comes next; SLOTS_COUNT: all are copied */
     bool started;  /* the target has accepted the size, and asked for data */
     bool finished;
-    int64_t slot_began_us;
+    int64_t began_us, slot_began_us;
     uint64_t sent;     /* stream offsets: what was handed to the connection, */
     uint64_t copy_end; /* where the last slot ends, */
     uint64_t applied;  /* and what the target has applied */
@@ -298,6 +299,9 @@ void export_note_progress(struct export *x, uint64_t applied, uint64_t backlog) 
 
 bool export_is_caught_up(const struct export *x) {
     if (x->error || x->session == NULL || x->least_lag_us == 0) return false;
+    if (io_now_us(x->parts->io) - x->began_us < SUBSCRIBERS_US &&
+        cluster_has_local_messages(x->parts->cluster))
+        return false;
     return lag_of(x) <= CLOSE_BYTES || io_now_us(x->parts->io) - x->least_lag_us > CATCH_UP_US;
 }
 
@@ -347,7 +351,7 @@ struct export *export_create(const struct migration_parts *parts, const struct m
     x->move = *move;
     x->session = call->session;
     x->slot = slot_set_next(&move->slots, 0);
-    x->allowed_us = io_now_us(parts->io);
+    x->began_us = x->allowed_us = io_now_us(parts->io);
     copy_queue_init(&x->queue);
     copy_queue_init(&x->deferred);
     encoder_init(&x->encoder, parts->keyspace, &x->queue);

@@ -159,6 +159,10 @@ static void changed(void *owner, const struct change *change) {
     buf_deinit(&channel);
 }
 
+bool pubsub_notifies(const struct pubsub *ps) {
+    return ps->notify != 0;
+}
+
 void notify_start(struct pubsub *ps) {
     ps->observer.owner = ps;
     ps->observer.changed = changed;

@@ -58,6 +58,7 @@ bool pubsub_session_all(const struct session *s,
 size_t pubsub_session_bytes(const struct session *s);
 /* Channels or patterns with at least one subscriber; subscribers of one of them. */
 size_t pubsub_count(const struct pubsub *ps, enum pubsub_kind kind);
+bool pubsub_notifies(const struct pubsub *ps); /* notify-keyspace-events is not empty */
 size_t pubsub_subscribers(const struct pubsub *ps, enum pubsub_kind kind, struct slice name);
 
 /* Its fields of INFO stats. */
