@@ -107,13 +107,15 @@ def scans(c: Connection) -> Rounds:
         yield
 
 
-def messages(c: Connection, listener: Connection, subscribe: str, publish: str, name: str) -> Rounds:
+def messages(c: Connection, listener: Connection, subscribe: str, publish: str, name: str, batch: int = 5) -> Rounds:
     """Each message arrives once and in order, and nothing else arrives."""
     channel = key(name, 4)
     listener.run(subscribe, "*" + name if subscribe == "PSUBSCRIBE" else channel)
-    for first in itertools.count(0, 5):
-        pipeline(c, [(publish, channel, n) for n in range(first, first + 5)])
-        assert [listener.read()[-2:] for _ in range(5)] == [[channel.encode(), b"%d" % n] for n in range(first, first + 5)]
+    for first in itertools.count(0, batch):
+        pipeline(c, [(publish, channel, n) for n in range(first, first + batch)])
+        for n in range(first, first + batch):
+            heard = listener.read()[-2:]
+            assert heard == [channel.encode(), b"%d" % n], "%s instead of %d" % (heard, n)
         yield
 
 

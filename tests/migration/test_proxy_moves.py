@@ -4,9 +4,10 @@ import time
 
 import pytest
 
-from lib import wait_until
+from lib import ReplyError, wait_until
 from lib.moves import sentinels_paused, start_move, wait_for_copy, wait_for_move, wait_for_plan
-from lib.proxy_clients import SLOTS, TAGS, all_clients, fill, key, pipeline, running, scan
+from lib.proxy_clients import SLOTS, TAGS, all_clients, fill, key, messages, pipeline, running, scan
+from lib.scaling import new_shard
 
 EVENTS = ("--notify-keyspace-events", "Ks")
 BANDWIDTH = 400_000
@@ -75,6 +76,32 @@ def test_a_shard_joins_and_leaves_under_load(shards):
         deployment.sentinel().execute_command("SENTINEL", "REMOVE", "three")
         wait_until(lambda: not third.connect().run("PUBSUB", "NUMPAT"), "the proxy has left the empty group")
         third.kill()
+
+
+def test_the_first_shard_is_replaced_at_full_speed(shards):
+    """A plan of many short moves. It leaves a gap in the proxy's shard numbers."""
+    deployment = shards(options=EVENTS)
+    with running(all_clients(deployment.proxy)) as wait_for_rounds:
+        third = new_shard(deployment, "three")
+        deployment.groups["three"][0].run("CONFIG", "SET", "notify-keyspace-events", "Ks")
+        deployment.order("add-shard", third)
+        wait_for_rounds()
+        deployment.order("remove-shard", "one")
+    with pytest.raises(ReplyError, match="NOSCRIPT"):
+        deployment.proxy.connect().run("EVALSHA", "0" * 40, 1, "k")
+
+
+def test_messages_arrive_once_in_short_moves(shards):
+    """There are no keys to copy, so the proxy has little time to subscribe at the target."""
+    deployment = shards()
+    add_group(deployment, "three")
+    connect = deployment.proxy.connect
+    kinds = {"SUBSCRIBE": "PUBLISH", "PSUBSCRIBE": "PUBLISH", "SSUBSCRIBE": "SPUBLISH"}
+    with running({kind: messages(connect(), connect(), kind, publish, "-" + kind, 100) for kind, publish in kinds.items()}):
+        for source, target in (("one", "two"), ("two", "three"), ("three", "one")) * 2:
+            move(deployment, target)
+            old = deployment.primary(source).connect()
+            wait_until(lambda c=old: not c.run("PUBSUB", "CHANNELS", "*-SUBSCRIBE"), "the proxy has unsubscribed at the source")
 
 
 def test_one_process_learns_last_under_load(shards):
@@ -179,3 +206,60 @@ def test_flushall_in_the_freeze_reaches_the_moved_keys(shards):
         pass
     assert c.read() == b"OK"
     assert [server.info("keyspace") for server in deployment.servers] == [{}] * 3
+
+
+def test_code_loaded_in_the_freeze_reaches_a_shard_without_slots(shards):
+    deployment = shards()
+    add_group(deployment, "three")
+    add_ballast(deployment)
+    c = deployment.proxy.connect()
+    digests = []
+
+    def load():
+        wait_until(lambda: deployment.proxy.info("shards")["proxy_shards"] == 3, "the proxy knows the target")
+        c.run("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('seven', function() return 7 end)")
+        digests.append(c.run("SCRIPT", "LOAD", "return 8"))
+
+    with late(deployment, "source", target_name="three", in_freeze=load):
+        pass
+    assert pipeline(c, [("EVALSHA", digests[0], 1, key("k")), ("FCALL", "seven", 1, key("k"))]) == [8, 7]
+
+
+def test_scan_after_a_move(shards):
+    """Its options, a cursor in the middle of a slot that moves, and servers that refuse CLUSTERSCAN."""
+    deployment = shards()
+    c = deployment.proxy.connect()
+    c.run("FLUSHALL")
+    keys = sorted(key(str(i)).encode() for i in range(500))
+    c.run("MSET", *(word for k in keys for word in (k, 1)))
+    move(deployment, "two")
+    cursor, seen = c.run("SCAN", 0, "COUNT", 100)
+    assert 0 < len(seen) < len(keys)
+    move(deployment, "one")
+    assert sorted(scan(c, cursor) | set(seen)) == keys
+
+    c.run("SADD", "set", 1)
+    client = deployment.proxy.client()
+    assert list(client.scan_iter(_type="set")) == list(client.scan_iter("set")) == [b"set"]
+    assert list(client.scan_iter(key("49?"))) and len(list(client.scan_iter())) == len(keys) + 1
+    with pytest.raises(ReplyError, match="syntax error"):
+        c.run("SCAN", 0, "SLOT", 1)
+
+    deployment.primary("two").run("ACL", "SETUSER", "default", "-clusterscan")
+    assert scan(c) == {*keys, b"set"}
+
+
+def test_reads_from_replicas_get_no_error(shards):
+    deployment = shards(members=2, proxy_options=("--read-policy", "replicas-first"))
+    c = deployment.proxy.connect()
+    keys = fill(c, 0)
+    assert c.run("WAIT", 1, 0) == 1
+
+    def reads():
+        while True:
+            assert c.run("MGET", *keys) == [b"1"] * len(keys)
+            yield
+
+    with running({"reads": reads()}):
+        for target in ("two", "one"):
+            move(deployment, target)
