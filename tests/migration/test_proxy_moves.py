@@ -163,7 +163,7 @@ def test_blocked_clients_keep_their_remaining_timeout(shards):
     waited = time.monotonic() - blocked_at
     wait_for_plan(deployment)
     wait_until_blocked(target, 3)
-    deployment.proxy.run("RPUSH", key("a"), 1), deployment.proxy.run("RPUSH", key("b"), 1), deployment.proxy.run("XADD", key("c"), "*", 1, 1)
+    pipeline(deployment.proxy.connect(), [("RPUSH", key("a"), 1), ("RPUSH", key("b"), 1), ("XADD", key("c"), "*", 1, 1)])
     remaining = {}
     while len(remaining) < 3:
         words = monitor.read().decode().split('"')[1::2]
