@@ -1,6 +1,7 @@
 /* Keys and fields take the same words, but other ranges of times: a key's must be positive and fit into 64
  * bits, a field's may be zero and must fit into 46. */
 #include "server/commands/expiry_words.h"
+#include "server/commands/copied.h"
 
 #define FIELD_DEADLINE_MAX_MS (((int64_t)1 << 46) - 1) /* the latest that Redis takes, in the year 4199 */
 
@@ -16,7 +17,7 @@ bool expiry_parse(const struct call *call, int *at, enum expiry_word timeless, s
     enum expiry_word word = expiry_word_of(call->argv[*at], timeless);
     if (word == EXPIRY_NONE) return false;
     /* Of a repeated EX, Redis and Valkey rewrite only the last for their replicas: EX 1 PXAT 2. */
-    bool replayed = call->flags & CALL_REPLAYED;
+    bool replayed = call_is_copied(call);
     if (expiry->word != EXPIRY_NONE && expiry->word != word && !(replayed && word == EXPIRY_PXAT))
         return false;
     expiry->word = word;
@@ -50,6 +51,6 @@ bool expiry_field_deadline(struct call *call, struct expiry expiry, int64_t *dea
         return false;
     }
     if (!to_unix_ms(call, expiry.word, deadline_ms)) return refuse_time(call);
-    /* Valkey takes later times, and its replica must take what it sends. */
-    return *deadline_ms <= FIELD_DEADLINE_MAX_MS || (call->flags & CALL_REPLAYED) || refuse_time(call);
+    /* Valkey takes later times, and a copy of its data must keep them. */
+    return *deadline_ms <= FIELD_DEADLINE_MAX_MS || call_is_copied(call) || refuse_time(call);
 }

@@ -8,6 +8,7 @@
  * rest. Valkey checks less than that and propagates what it has let pass, so a replayed command may repeat an
  * option, or have another word in the place of FIELDS. */
 #include "server/commands/hash_arguments.h"
+#include "server/commands/copied.h"
 #include "server/types/entry.h"
 
 static bool fail(struct call *call, const char *error) {
@@ -24,8 +25,7 @@ static bool fail_unknown(struct call *call, struct slice word) {
 #define ERR_MISMATCH  "ERR The `numfields` parameter must match the number of arguments"
 
 bool hash_parse_fields(struct call *call, struct hash_fields *out) {
-    if (!slice_is(call->argv[2], "fields") && !(call->flags & CALL_REPLAYED))
-        return fail(call, ERR_NO_FIELDS);
+    if (!slice_is(call->argv[2], "fields") && !call_is_copied(call)) return fail(call, ERR_NO_FIELDS);
     int64_t count;
     if (!call_int64_range(call, 3, 1, INT64_MAX, &count, "ERR Number of fields must be a positive integer"))
         return false;
@@ -91,7 +91,7 @@ static bool take_fields(struct call *call, int *at, int width, struct hash_field
 
 static bool take_expiry(struct call *call, int *at, enum expiry_word word, bool sets,
                         struct hash_request *out) {
-    if (out->expiry != EXPIRY_NONE && !(call->flags & CALL_REPLAYED)) {
+    if (out->expiry != EXPIRY_NONE && !call_is_copied(call)) {
         resp_errorf(call->reply, "ERR Only one of EX, PX, EXAT, PXAT or %s arguments can be specified",
                     sets ? "KEEPTTL" : "PERSIST");
         return false;

@@ -6,6 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "server/commands/copied.h"
 #include "server/commands/families.h"
 #include "server/commands/journal.h"
 #include "server/commands/stream_delete.h"
@@ -92,7 +93,7 @@ static uint64_t default_limit(const struct call *call) {
 
 static bool check_options(struct call *call, struct add_request *r, bool adds) {
     const char *error = NULL;
-    bool replayed = call->flags & CALL_REPLAYED;
+    bool replayed = call_is_copied(call);
     if (r->idempotent.arg_count && r->id_arg && r->id_kind != ID_AUTO && !replayed)
         error = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs";
     else if (r->trim.limit && r->trim.by == STREAM_TRIM_NONE)

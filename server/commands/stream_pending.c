@@ -6,6 +6,7 @@
  *
  * No older command can leave an entry without a consumer, so XNACK is journaled as it is. */
 #include "commands/command_ids.h"
+#include "server/commands/copied.h"
 #include "server/commands/families.h"
 #include "server/commands/stream_common.h"
 #include <limits.h>
@@ -249,6 +250,26 @@ static bool claim_one(struct call *call, struct claim_request *r, struct stream_
     return true;
 }
 
+/* Whether `id` is the entry that the group would read next. */
+static bool is_next_entry(const struct claim_request *r, struct stream_id id) {
+    struct stream_range range;
+    stream_range_begin(&range, r->stream, r->group->last_id, id, false);
+    while (stream_range_next(&range))
+        if (!stream_id_eq(range.entry.id, r->group->last_id)) return stream_id_eq(range.entry.id, id);
+    return false;
+}
+
+/* Redis 7.2 propagates XREADGROUP only as an XCLAIM of each entry, with the entry as LASTID, and its own
+ * replicas lose count of the entries read. Here such a claim counts as the read that it stands for. */
+static void move_group(const struct call *call, struct claim_request *r) {
+    struct stream_id id;
+    if (call_is_copied(call) && r->force && stream_id_parse(call->argv[5], 0, &id) &&
+        stream_id_eq(id, r->last_id) && is_next_entry(r, id))
+        stream_group_advance(r->stream, r->group, id);
+    else
+        r->group->last_id = r->last_id;
+}
+
 static void cmd_xclaim(struct call *call) {
     struct claim_request r = {.delivered_ms = -1, .deliveries = -1};
     if (!open_group(call, &r) || !parse_idle_min(call, &r, "ERR Invalid min-idle-time argument for XCLAIM"))
@@ -261,7 +282,7 @@ static void cmd_xclaim(struct call *call) {
 
     unit_journal_none(call);
     bool moved = stream_id_less(r.group->last_id, r.last_id);
-    if (moved) r.group->last_id = r.last_id;
+    if (moved) move_group(call, &r);
     r.consumer = stream_consumer_take(call, &r.ref, r.group, call->argv[3], &r.consumer_made);
     struct resp_deferred header = resp_deferred(call->reply);
     size_t claimed = 0;
@@ -271,7 +292,8 @@ static void cmd_xclaim(struct call *call) {
     }
     resp_deferred_fill(call->reply, header, RESP_ARRAY, claimed);
 
-    if (moved && r.journaled == 0) { /* otherwise the records say it */
+    /* The records of the claims carry the position, but a claim of that very entry looks like a read. */
+    if (moved && (r.journaled == 0 || stream_nack_find(r.group, r.last_id))) {
         stream_journal_position(call, r.ref.name, r.group);
         stream_group_changed(call, &r.ref, NULL);
     }

@@ -188,3 +188,28 @@ def test_a_file(sandbox, redis8):
     run_all(source.client(), [("ARSET", "some array", 0, "x"), ("SAVE",)])
     status, output = target.ctl("--yes", "import", source.folder / "dump.rdb")
     assert status == 1 and "key 'some array'" in output and contents(target.servers) == imported
+
+
+def test_consumer_groups_keep_count_behind_redis_7(sandbox, redis7):
+    """Redis 7.2 propagates reads as claims. An import and a replica count them as its primary does."""
+    source, target, replica = sandbox.server(program=redis7.server), sandbox.server(), sandbox.server()
+    run_all(source.client(), [("XADD", "jobs", "%d-1" % i, "n", i) for i in range(1, 10)] + [("XGROUP", "CREATE", "jobs", "g", 0)])
+    replica.follow(source)
+    process = start_import(sandbox, "--server", target.address, source.address)
+    read = ("XREADGROUP", "GROUP", "g", "ann", "COUNT", 2, "STREAMS", "jobs", ">")
+    for command in [read, read, ("XGROUP", "SETID", "jobs", "g", 0), read, ("XCLAIM", "jobs", "g", "bob", 0, "1-1", "LASTID", "3-1"), read]:
+        source.run(*command)
+        expected = source.run("XINFO", "GROUPS", "jobs")
+        wait_until(lambda: all(s.run("XINFO", "GROUPS", "jobs") == expected for s in (target, replica)), "the groups are equal")
+    cut_over(process)
+
+
+def test_forms_that_only_a_primary_sends(sandbox, redis8):
+    """Redis propagates these commands in forms that it refuses from clients. They also reach the target's replica."""
+    source, target, replica = sandbox.server(program=redis8.server), sandbox.server(), sandbox.server()
+    replica.follow(target)
+    process = start_import(sandbox, "--server", target.address, source.address)
+    run_all(source.client(), [("XADD", "jobs", "IDMP", "producer", i, "*", "n", i) for i in range(250)] +
+            [("XTRIM", "jobs", "MAXLEN", "~", 10, "LIMIT", 100), ("SET", "timed", 1, "EX", 1000, "EX", 2000)])
+    cut_over(process)
+    assert contents([replica]) == contents([target]) and target.run("XLEN", "jobs") == source.run("XLEN", "jobs")

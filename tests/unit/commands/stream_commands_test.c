@@ -308,7 +308,9 @@ static void test_claim(void **state) {
     fixture_run(&f, "XCLAIM s g bob 0 2 JUSTID IDLE -9223372036854775808"); /* not in the future: now */
     expect_told("", 1, "XCLAIM s g bob 0 2-0 TIME 2000 RETRYCOUNT 1 FORCE JUSTID LASTID 0-0");
     expect_reply(&f, "*1\n$3\n5-0\n", "XCLAIM s g bob 0 5 JUSTID FORCE TIME 1234 RETRYCOUNT 9 LASTID 5-0");
-    expect_told("", 1, "XCLAIM s g bob 0 5-0 TIME 1234 RETRYCOUNT 9 FORCE JUSTID LASTID 5-0");
+    expect_told("", 2,
+                "MULTI, XCLAIM s g bob 0 5-0 TIME 1234 RETRYCOUNT 9 FORCE JUSTID LASTID 5-0, "
+                "XGROUP SETID s g 5-0 ENTRIESREAD -1, EXEC");
     expect_reply(&f, "*0\n", "XCLAIM s g carol 0 9 LASTID 6-0");
     expect_told("xgroup-createconsumer s", 2,
                 "MULTI, XGROUP SETID s g 6-0 ENTRIESREAD -1, XGROUP CREATECONSUMER s g carol, EXEC");
