@@ -105,7 +105,7 @@ UNIT_HELPERS := $(filter-out %_test.c,$(call find,tests/unit,*.c))
 SIM_HELPERS := $(filter-out %_test.c tests/sim/proxy/% tests/sim/replication/% tests/sim/sentinel/% tests/sim/failover/%,$(call find,tests/sim,*.c))
 SENTINEL_SIM_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/sentinel/*.c))
 PROXY_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/proxy/*.c))
-FUZZ_HELPERS := $(filter-out %_fuzz.c,$(wildcard tests/fuzz/*.c)) tests/unit/support/certificate.c \
+FUZZ_HELPERS := $(filter-out %_fuzz.c,$(wildcard tests/fuzz/*.c)) tests/unit/support/certificate.c tests/unit/support/engine.c \
 	$(wildcard $(addprefix tests/differential/,dialect.c generate.c lua.c payload.c rules.c step.c tame.c values.c))
 
 # --- building ------------------------------------------------------------------------------------------------------

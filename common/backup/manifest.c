@@ -116,8 +116,7 @@ static bool parse_line(struct backup_manifest *m, struct slice line) {
     return true;
 }
 
-/* Returns what is wrong with the text, or NULL. */
-static const char *parse(struct backup_manifest *m, struct slice text) {
+const char *backup_manifest_parse(struct backup_manifest *m, struct slice text) {
     char end[END_LINE_LEN + 1];
     if (text.len < strlen(FIRST_LINE) + END_LINE_LEN || memcmp(text.ptr, MARK, strlen(MARK)) != 0)
         return "is damaged, or not that of a Torc backup";
@@ -160,7 +159,7 @@ static void append_to(void *buf, struct slice bytes) {
 bool backup_manifest_read(struct backup_manifest *m, const char *folder, struct buf *error) {
     struct buf text = {0};
     int code = read_file(folder, BACKUP_MANIFEST_NAME, MANIFEST_BYTES_MAX, append_to, &text);
-    const char *problem = code ? NULL : parse(m, buf_slice(&text));
+    const char *problem = code ? NULL : backup_manifest_parse(m, buf_slice(&text));
     if (code == ENOENT && access(folder, F_OK) == 0)
         buf_printf(error, "%s has no manifest: it is not a backup, or the backup was not finished", folder);
     else if (code)

@@ -40,6 +40,8 @@ struct backup_manifest {
 void backup_manifest_deinit(struct backup_manifest *m);
 void backup_manifest_add(struct backup_manifest *m, const struct backup_file *file);
 void backup_manifest_print(const struct backup_manifest *m, struct buf *out);
+/* Parses into the empty `m`. Returns what is wrong with the text, or NULL. */
+const char *backup_manifest_parse(struct backup_manifest *m, struct slice text);
 /* Reads the manifest of `folder` into the empty `m`. On failure, appends the reason to *error. */
 bool backup_manifest_read(struct backup_manifest *m, const char *folder, struct buf *error);
 
