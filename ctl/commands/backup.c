@@ -150,6 +150,19 @@ static bool save_text(struct attempt *a, enum backup_kind kind, const struct buf
     return backup_output_end(&output, ok);
 }
 
+/* The backup is made nevertheless, because its keys are sound. */
+static void warn_of_libraries(struct attempt *a) {
+    struct library_survey survey = {0};
+    library_survey_ask(&survey, &a->shards);
+    if (!library_survey_is_uniform(&survey))
+        fprintf(stderr,
+                "Warning: %s. Load the same libraries on all shards. Restoring this backup %s "
+                "--functions-from.\n",
+                survey.conflict[0] ? survey.conflict : "the shards have different function libraries",
+                survey.conflict[0] ? "needs" : "may need");
+    library_survey_deinit(&survey);
+}
+
 static bool save(struct attempt *a) {
     struct buf users = {0}, options = {0};
     bool ok = settings_fetch_users(&a->shards, &users) && settings_fetch_options(&a->shards, &options) &&
@@ -163,6 +176,7 @@ static bool save(struct attempt *a) {
             ctl_say(
                 a->ctl,
                 "Note: the server runs Redis or an older release, so its options are not in the backup.\n");
+        warn_of_libraries(a);
         key_counts_say(a->ctl, &counts);
         transfer_report(a->ctl, "Saved", counts.keys);
     }

@@ -52,7 +52,8 @@ const struct ctl_command ctl_commands[] = {
     {"backup", ctl_backup, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "backup folder\tsave data, users and options, at one point in time across all shards\n"},
     {"restore", ctl_restore, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
-     "restore folder [--data-only]\treplace all data by a backup, from any number of shards\n"},
+     "restore folder [--data-only]\treplace all data by a backup, from any number of shards\n"
+     "  --functions-from file\ttake only the function libraries of this RDB file; also for import\n"},
     {"import", ctl_import, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "import file.rdb …\treplace all data by that of RDB files\n"
      "import host:port\tcopy a running Redis or Valkey, or its whole cluster, and follow it\n"

@@ -22,6 +22,7 @@
 struct import {
     struct ctl *ctl;
     bool no_follow, no_compare;
+    char *functions_from;
     struct ctl_link access; /* holds only the source's login and TLS options */
     struct target target;
     struct shards sources;
@@ -41,6 +42,7 @@ static int load_files(struct import *im, const struct data_file *files, unsigned
     struct target *t = &im->target;
     struct key_counts counts = {0};
     char keys[PROGRESS_TEXT_MAX];
+    t->functions_from = im->functions_from;
     if (!target_survey(t, files, count, summary, &counts)) return 1;
     ctl_say(im->ctl, "The source has %s.\n", progress_amount(PROGRESS_KEYS, counts.keys, keys));
     key_counts_say(im->ctl, &counts);
@@ -224,7 +226,7 @@ static int import_servers(struct import *im, char *address) {
     struct follower *f = &im->follower;
     struct shards_spec spec = {.server = address, .source_access = &im->access};
     if (!shards_open(&im->sources, im->ctl, &spec) || !are_distinct(im) ||
-        !target_has_database(t, highest_database(&im->sources)))
+        !target_has_database(t, highest_database(&im->sources)) || !target_survey_libraries(t, &im->sources))
         return 1;
     show_sources(im);
     if (!target_confirm(t)) return ctl_declined(im->ctl);
@@ -256,9 +258,11 @@ int ctl_import(struct ctl *c, int count, char **words) {
         {"--source-key", .value = &tls->client_key_file},
         {"--no-follow", .flag = &im.no_follow},
         {"--no-compare", .flag = &im.no_compare},
+        {"--functions-from", .value = &im.functions_from},
         {0},
     };
-    if (!ctl_take_options(options, &count, words) || count == 0 || (count > 1 && is_address(words[0])))
+    if (!ctl_take_options(options, &count, words) || count == 0 ||
+        ((count > 1 || im.functions_from) && is_address(words[0])))
         return CTL_USAGE;
     if (!im.access.use_tls && (tls->ca_file || tls->client_cert_file || tls->client_key_file)) {
         ctl_fail("import", "--source-cacert, --source-cert and --source-key need --source-tls");

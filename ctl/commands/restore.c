@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/progress.h"
+#include "ctl/transfer/readiness.h"
 #include "ctl/transfer/settings.h"
 #include "ctl/transfer/target.h"
 #include <stdio.h>
@@ -16,6 +17,7 @@ struct restore {
     struct ctl *ctl;
     const char *folder;
     bool data_only;
+    char *functions_from;
     struct backup_manifest manifest;
     struct texts paths;
     struct data_file *files; /* owned */
@@ -85,29 +87,34 @@ static bool show_plan(struct restore *r, const struct key_counts *counts) {
     ctl_say(r->ctl, "The backup of %s UTC has %s.\n", when,
             progress_amount(PROGRESS_KEYS, counts->keys, keys));
     key_counts_say(r->ctl, counts);
-    return r->data_only || settings_plan(&r->plan, &r->target.shards, buf_slice(&r->users),
-                                         buf_slice(&r->options), r->target.shards.count < r->file_count);
+    return r->data_only ||
+           settings_plan(
+               &r->plan, &r->target.shards, buf_slice(&r->users), buf_slice(&r->options),
+               (struct settings_fit){r->target.shards.count < r->file_count, r->target.memory_expected});
 }
 
 /* Returns the exit code, unless there is an error for target_close. */
 static int run(struct restore *r) {
     struct target *t = &r->target;
     struct key_counts counts = {0};
-    if (!target_open(t, r->ctl) || !verify(r) || !target_survey(t, r->files, r->file_count, NULL, &counts) ||
-        !show_plan(r, &counts))
+    if (!target_open(t, r->ctl)) return 1;
+    t->functions_from = r->functions_from;
+    if (!verify(r) || !target_survey(t, r->files, r->file_count, NULL, &counts) || !show_plan(r, &counts))
         return 1;
     if (!target_confirm(t)) return ctl_declined(r->ctl);
     if (!target_empty(t) || !target_load(t, "Restoring", r->files, r->file_count) || !target_finish(t))
         return 1;
-    if (settings_apply(&r->plan, &t->shards) > 0)
-        return ctl_fail("restore", "all data is restored, but not all users and options");
+    unsigned failures = settings_apply(&r->plan, &t->shards);
+    if (!shards_refresh(&t->shards) || !readiness_check_eviction(&t->shards)) return 1;
+    if (failures > 0) return ctl_fail("restore", "all data is restored, but not all users and options");
     transfer_report(r->ctl, "Restored", counts.keys);
     return 0;
 }
 
 int ctl_restore(struct ctl *c, int count, char **words) {
     struct restore r = {.ctl = c};
-    const struct ctl_option options[] = {{"--data-only", .flag = &r.data_only}, {0}};
+    const struct ctl_option options[] = {
+        {"--data-only", .flag = &r.data_only}, {"--functions-from", .value = &r.functions_from}, {0}};
     if (!ctl_take_options(options, &count, words) || count != 1) return CTL_USAGE;
     r.folder = words[0];
     int code = run(&r);

@@ -1,10 +1,13 @@
-/* A restore sets what differs from the backup, with two exceptions that protect the target. A user that is
+/* A restore sets what differs from the backup, with exceptions that protect the target. A user that is
  * logged in stays as it is, because replicas, sentinels, proxies and torc-ctl itself may depend on its
- * password. A memory limit or persistence option stays if the target has set its own. */
+ * password. A memory limit or persistence option stays if the target has set its own. An option stays if
+ * the backup's value would evict restored keys, or stop writes for lack of replicas. */
 #include "ctl/transfer/settings.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
+#include "ctl/transfer/readiness.h"
 #include <stdio.h>
+#include <stdlib.h>
 
 #define SHARE_TRIES 50 /* a member answers TRYAGAIN until a sentinel has compared its copy */
 #define SHARE_WORDS 2
@@ -130,15 +133,40 @@ static bool is_targets_own(const struct text *actual, bool has_fewer_shards) {
     return false;
 }
 
-static void plan_options(struct settings_plan *plan, const struct ctl *c, const struct texts *wanted,
-                         const struct texts *actual, bool has_fewer_shards) {
+static uint64_t fewest_replicas(struct shards *s) {
+    uint64_t fewest = UINT64_MAX;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
+        if (shard_number(sh, "connected_slaves") < fewest) fewest = shard_number(sh, "connected_slaves");
+    return fewest;
+}
+
+/* Why the target cannot take an option's line, or NULL. `memory` is that of the fullest shard. */
+static const char *obstacle_to(const struct text *line, struct shards *s, uint64_t memory) {
+    struct slice name = name_in(line, false);
+    uint64_t value = strtoull(line->bytes + name.len, NULL, 10);
+    if (slice_is(name, "maxmemory") && value && value < memory) return "the keys need more memory";
+    if (slice_is(name, "min-replicas-to-write") && value > fewest_replicas(s))
+        return "the target has too few replicas";
+    return NULL;
+}
+
+static void say_not_set(const struct ctl *c, const struct text *line, const char *obstacle) {
+    ctl_say(c, "The backup's option '%s' is not set, because %s.\n", line->bytes, obstacle);
+}
+
+static void plan_options(struct settings_plan *plan, struct shards *s, const struct texts *wanted,
+                         const struct texts *actual, struct settings_fit fit) {
+    const struct ctl *c = s->ctl;
     for (const struct text *line = wanted->items; line < wanted->items + wanted->count; line++) {
         const struct text *now = find_named(actual, name_in(line, false), false);
         if (now && strcmp(now->bytes, line->bytes) == 0) continue;
+        const char *obstacle = obstacle_to(line, s, fit.memory);
         if (now == NULL) {
             ctl_say(c, "The target does not have the backup's option '%s'.\n", line->bytes);
-        } else if (is_targets_own(now, has_fewer_shards)) {
+        } else if (is_targets_own(now, fit.has_fewer_shards)) {
             ctl_say(c, "The option '%s' stays; the backup has '%s'.\n", now->bytes, line->bytes);
+        } else if (obstacle) {
+            say_not_set(c, line, obstacle);
         } else {
             ctl_say(c, "The option '%s' will become '%s'.\n", now->bytes, line->bytes);
             texts_add(&plan->options, text_slice(line), 0);
@@ -147,7 +175,7 @@ static void plan_options(struct settings_plan *plan, const struct ctl *c, const 
 }
 
 bool settings_plan(struct settings_plan *plan, struct shards *s, struct slice users, struct slice options,
-                   bool has_fewer_shards) {
+                   struct settings_fit fit) {
     struct buf users_now = {0}, options_now = {0};
     struct texts wanted = {0}, actual = {0};
     bool ok = settings_fetch_users(s, &users_now) && settings_fetch_options(s, &options_now);
@@ -158,7 +186,7 @@ bool settings_plan(struct settings_plan *plan, struct shards *s, struct slice us
     texts_clear(&actual);
     split(options, '\n', &wanted);
     split(buf_slice(&options_now), '\n', &actual);
-    if (ok) plan_options(plan, s->ctl, &wanted, &actual, has_fewer_shards);
+    if (ok) plan_options(plan, s, &wanted, &actual, fit);
     texts_clear(&wanted);
     texts_clear(&actual);
     buf_deinit(&users_now);
@@ -234,15 +262,28 @@ static bool set_user(struct shards *s, const struct text *line, bool *unshared) 
     return ok;
 }
 
+/* The plan had only an estimate of this. */
+static uint64_t most_memory_used(struct shards *s) {
+    uint64_t most = 0;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
+        if (readiness_memory_used(sh) > most) most = readiness_memory_used(sh);
+    return most;
+}
+
 unsigned settings_apply(const struct settings_plan *plan, struct shards *s) {
     unsigned failures = 0;
     bool unshared = false;
     /* Other options may need the append-only file, so it is turned on first. */
     const struct text *appendonly = find_named(&plan->options, SLICE("appendonly"), false);
     if (appendonly) failures += !set_option(s, appendonly, &unshared);
-    for (size_t i = 0; i < plan->options.count; i++)
-        if (&plan->options.items[i] != appendonly)
-            failures += !set_option(s, &plan->options.items[i], &unshared);
+    for (size_t i = 0; i < plan->options.count; i++) {
+        const struct text *line = &plan->options.items[i];
+        const char *obstacle = obstacle_to(line, s, most_memory_used(s));
+        if (obstacle)
+            say_not_set(s->ctl, line, obstacle);
+        else if (line != appendonly)
+            failures += !set_option(s, line, &unshared);
+    }
     for (size_t i = 0; i < plan->users.count; i++)
         failures += !set_user(s, &plan->users.items[i], &unshared);
     if (unshared)

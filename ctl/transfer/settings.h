@@ -15,10 +15,16 @@ struct settings_plan {
     struct texts users, options;
 };
 
+/* How the backup's data lies on the target. */
+struct settings_fit {
+    bool has_fewer_shards;
+    uint64_t memory; /* of the fullest shard */
+};
+
 /* Compares the backup's lines with the target's, and tells the operator what will change and what will not.
  */
 bool settings_plan(struct settings_plan *plan, struct shards *s, struct slice users, struct slice options,
-                   bool has_fewer_shards);
+                   struct settings_fit fit);
 /* Applies all that it can, prints each failure, and returns their number. */
 unsigned settings_apply(const struct settings_plan *plan, struct shards *s);
 void settings_plan_deinit(struct settings_plan *plan);

@@ -1,14 +1,19 @@
-/* Files are read twice: once to prove that they are sound and fit, and once to send their keys. */
+/* Files are read twice: once to prove that they are sound and fit, and once to send their keys. Files that
+ * share slots are read a third time, to find keys that they share. */
 #include "ctl/transfer/target.h"
 #include "common/base/mem.h"
 #include "ctl/core/json.h"
 #include "ctl/core/progress.h"
+#include "ctl/transfer/readiness.h"
 #include "ctl/transfer/values.h"
+#include "server/script/function_dump.h"
+#include "server/types/string.h"
 #include "server/types/value.h"
 #include <stdio.h>
 #include <stdlib.h>
 
 #define TABLE_BYTES_PER_KEY 12
+#define KEY_SHOWN_MAX       80
 #define WAIT_MS             "1000"
 #define WAIT_TRIES          60
 
@@ -22,16 +27,17 @@ bool target_open(struct target *t, struct ctl *c) {
             return ctl_error(c, "slot %u has no owner; assign it first", slot);
     writer_init(&t->writer, &t->shards);
     t->began_ms = io_wall_us(c->link.io) / 1000;
-    return true;
+    return readiness_check_commands(&t->shards);
 }
 
 int target_close(struct target *t, const char *command) {
     struct ctl *c = t->ctl;
     int code = c->error[0] ? ctl_fail(command, c->error) : 0;
     if (code)
-        fputs(t->emptied ? "The target's data is incomplete. Remove the cause, and run the command again.\n"
+        fputs(t->changed ? "The target's data is incomplete. Remove the cause, and run the command again.\n"
                          : "Nothing was changed.\n",
               stderr);
+    library_survey_deinit(&t->libraries);
     writer_deinit(&t->writer);
     shards_close(&t->shards);
     return code;
@@ -44,21 +50,71 @@ struct pass {
     struct target *target;
     struct key_sink next;
     struct progress progress;
-    uint64_t *memory; /* owned; an estimate for each shard */
-    int db_max;
+    const struct data_file *file; /* that is being read */
+    struct survey *survey;        /* NULL in the later passes */
 };
 
+/* What the first pass finds out. */
+struct survey {
+    uint64_t word_max, command_max; /* the target's limits, in bytes */
+    uint64_t *memory;               /* owned; an estimate for each shard */
+    int db_max;
+    const struct data_file *file_of_slot[SLOTS_COUNT]; /* the latest with a key in it */
+    struct slot_set shared_slots;                      /* with keys in several files */
+};
+
+static int shown_len(struct slice key) {
+    return key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX;
+}
+
+static bool is_within(const struct pass *p, struct slice key, size_t bytes, uint64_t limit,
+                      const char *option) {
+    return bytes <= limit ||
+           ctl_error(p->target->ctl, "the key '%.*s' needs %s to be at least %zu, but the target has %llu",
+                     shown_len(key), key.ptr, option, bytes, (unsigned long long)limit);
+}
+
+/* Measures the commands that would carry the key. That may change a stream, so it is the key's last use. */
+static bool check_lengths(const struct pass *p, const struct rdb_key *key) {
+    struct writer measuring = {0};
+    struct key_sink sink = values_sink(&measuring);
+    char scratch[STRING_VIEW_CHARS];
+    if (entry_type(key->entry) == VALUE_STRING) /* the limit also applies to the sum of its pieces */
+        measuring.longest_word = string_view(key->entry, scratch).len;
+    struct slice name = entry_key(key->entry);
+    return sink.key(sink.owner, key) &&
+           is_within(p, name, measuring.longest_word, p->survey->word_max, "proto-max-bulk-len") &&
+           is_within(p, name, measuring.longest_command, p->survey->command_max, "client-query-buffer-limit");
+}
+
+static bool survey_key(const struct pass *p, const struct rdb_key *key) {
+    struct survey *s = p->survey;
+    unsigned slot = slots_of_key(entry_key(key->entry));
+    uint64_t bytes = entry_size(key->entry) + value_memory(key->entry, 0);
+    s->memory[p->target->shards.owner[slot]] += bytes + TABLE_BYTES_PER_KEY;
+    if (key->db_index > s->db_max) s->db_max = key->db_index;
+    if (s->file_of_slot[slot] && s->file_of_slot[slot] != p->file) slot_set_add(&s->shared_slots, slot);
+    s->file_of_slot[slot] = p->file;
+    return (bytes <= s->word_max && bytes <= s->command_max) || check_lengths(p, key);
+}
+
 static bool pass_key(void *owner, const struct rdb_key *key) {
-    struct pass *p = owner;
-    unsigned shard = p->target->shards.owner[slots_of_key(entry_key(key->entry))];
-    if (p->memory)
-        p->memory[shard] += entry_size(key->entry) + value_memory(key->entry, 0) + TABLE_BYTES_PER_KEY;
-    if (key->db_index > p->db_max) p->db_max = key->db_index;
-    return p->next.key == NULL || p->next.key(p->next.owner, key);
+    const struct pass *p = owner;
+    return (p->next.key == NULL || p->next.key(p->next.owner, key)) &&
+           (p->survey == NULL || survey_key(p, key));
+}
+
+/* --functions-from names a file by its path, or by the last part of that. */
+static bool gives_functions(const struct target *t, const struct data_file *file) {
+    const char *slash = strrchr(file->path, '/');
+    return t->functions_from == NULL || strcmp(t->functions_from, file->path) == 0 ||
+           (slash && strcmp(t->functions_from, slash + 1) == 0);
 }
 
 static bool pass_function(void *owner, struct slice library) {
     const struct pass *p = owner;
+    if (!gives_functions(p->target, p->file)) return true;
+    if (p->survey) library_survey_add(&p->target->libraries, p->file->path, library);
     return p->next.function == NULL || p->next.function(p->next.owner, library);
 }
 
@@ -89,6 +145,7 @@ static bool read_files(struct pass *p, const char *label, const struct data_file
                                       {p, pass_key, pass_function, pass_script, pass_bytes},
                                       files[i].slots,
                                       p->target->began_ms};
+        p->file = &files[i];
         ok = rdb_input_file(c, &conf, counts);
     }
     ok = ok && writer_drain(&p->target->writer);
@@ -109,21 +166,87 @@ bool target_has_database(struct target *t, int db) {
     return true;
 }
 
-bool target_survey(struct target *t, const struct data_file *files, unsigned count, struct summary *summary,
-                   struct key_counts *counts) {
-    struct pass p = {.target = t, .memory = mem_zalloc(t->shards.count * sizeof(*p.memory))};
-    if (summary) p.next = summary_sink(summary);
-    bool ok = read_files(&p, "Checking", files, count, counts) && target_has_database(t, p.db_max);
-    for (unsigned i = 0; ok && i < t->shards.count; i++) {
+static bool check_memory(struct target *t, const struct survey *s) {
+    for (unsigned i = 0; i < t->shards.count; i++) {
         struct shard *sh = &t->shards.all[i];
         char needed[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
-        uint64_t limit = shard_number(sh, "maxmemory");
-        if (limit && p.memory[i] > limit)
-            ok = ctl_error(t->ctl, "%s would need about %s, but its maxmemory is %s", sh->place->address,
-                           progress_amount(PROGRESS_BYTES, p.memory[i], needed),
-                           progress_amount(PROGRESS_BYTES, limit, allowed));
+        uint64_t limit = shard_number(sh, "maxmemory"),
+                 bytes = shard_number(sh, "used_memory_startup") + s->memory[i];
+        if (bytes > t->memory_expected) t->memory_expected = bytes;
+        if (limit && bytes > limit)
+            return ctl_error(t->ctl, "%s would need about %s, but its maxmemory is %s", sh->place->address,
+                             progress_amount(PROGRESS_BYTES, bytes, needed),
+                             progress_amount(PROGRESS_BYTES, limit, allowed));
     }
-    mem_free(p.memory);
+    return true;
+}
+
+static bool check_libraries(struct target *t, const char *remedy) {
+    if (t->libraries.conflict[0]) return ctl_error(t->ctl, "%s. %s", t->libraries.conflict, remedy);
+    if (!library_survey_is_uniform(&t->libraries))
+        ctl_say(
+            t->ctl,
+            "Note: the source's shards have different function libraries. Each shard gets all of them.\n");
+    return true;
+}
+
+bool target_survey_libraries(struct target *t, struct shards *sources) {
+    library_survey_ask(&t->libraries, sources);
+    return check_libraries(t, "Load the same code on all shards of the source");
+}
+
+/* The pass that looks for a key in two files. */
+struct duplicates {
+    struct pass pass;
+    const struct slot_set *slots;
+    struct map paths; /* by database and key */
+    struct buf name;
+};
+
+static bool check_duplicate(void *owner, const struct rdb_key *key) {
+    struct duplicates *d = owner;
+    struct slice name = entry_key(key->entry);
+    if (!slot_set_has(d->slots, slots_of_key(name))) return true;
+    buf_clear(&d->name);
+    buf_append(&d->name, &key->db_index, sizeof(key->db_index));
+    buf_append_slice(&d->name, name);
+    const char *other = map_put(&d->paths, buf_slice(&d->name), (void *)(uintptr_t)d->pass.file->path);
+    return other == NULL ||
+           ctl_error(d->pass.target->ctl, "the key '%.*s' of database %d is in both %s and %s",
+                     shown_len(name), name.ptr, key->db_index, other, d->pass.file->path);
+}
+
+static bool check_duplicates(struct target *t, const struct data_file *files, unsigned count,
+                             const struct slot_set *slots) {
+    if (slot_set_count(slots) == 0) return true;
+    struct duplicates d = {.pass = {.target = t, .next = {.owner = &d, .key = check_duplicate}},
+                           .slots = slots};
+    struct key_counts counts = {0};
+    map_init(&d.paths, (uint64_t)t->began_ms);
+    bool ok = read_files(&d.pass, "Checking for duplicates", files, count, &counts);
+    map_deinit(&d.paths);
+    buf_deinit(&d.name);
+    return ok;
+}
+
+bool target_survey(struct target *t, const struct data_file *files, unsigned count, struct summary *summary,
+                   struct key_counts *counts) {
+    for (unsigned i = 0; i < count; i++)
+        t->libraries.sources += gives_functions(t, &files[i]);
+    if (t->libraries.sources == 0)
+        return ctl_error(t->ctl, "--functions-from must name one of the RDB files, such as %s", files->path);
+    struct survey *s = mem_zalloc(sizeof(*s));
+    struct pass p = {.target = t, .survey = s};
+    s->memory = mem_zalloc(t->shards.count * sizeof(*s->memory));
+    s->word_max = readiness_lowest_option(&t->shards, "proto-max-bulk-len");
+    s->command_max = readiness_lowest_option(&t->shards, "client-query-buffer-limit");
+    if (summary) p.next = summary_sink(summary);
+    bool ok = read_files(&p, "Checking", files, count, counts) && target_has_database(t, s->db_max) &&
+              check_memory(t, s) && check_libraries(t, "Choose one file's libraries with --functions-from") &&
+              check_duplicates(t, files, count, &s->shared_slots);
+    t->keys_expected = counts->keys;
+    mem_free(s->memory);
+    mem_free(s);
     return ok;
 }
 
@@ -144,18 +267,42 @@ bool target_confirm(struct target *t) {
     return ctl_confirm(t->ctl);
 }
 
+/* Returns the reply like writer_try. A command that was refused has changed nothing. */
+static const struct buf *try_change(struct target *t, unsigned shard, const struct slice *argv,
+                                    unsigned argc) {
+    const struct buf *reply = writer_try(&t->writer, shard, argv, argc);
+    t->changed |= reply == NULL || reply->ptr[0] != '-';
+    return reply;
+}
+
+/* FUNCTION RESTORE takes all libraries or none, so as the first change it proves that they load together. A
+ * full server refuses it, which matters only if no source has had these libraries together. */
+static bool try_libraries(struct target *t) {
+    struct shard *sh = t->shards.all;
+    struct buf payload = {0};
+    bool is_uniform = library_survey_is_uniform(&t->libraries);
+    if (t->libraries.all.count == 0) return true;
+    function_dump_write(&t->libraries.all, &payload);
+    const struct buf *reply =
+        try_change(t, 0, WORDS(SLICE("FUNCTION"), SLICE("RESTORE"), buf_slice(&payload), SLICE("FLUSH")));
+    buf_deinit(&payload);
+    if (ctl_is_ok(&sh->link, reply) || (reply && is_uniform && resp_is_error(buf_slice(reply), "OOM")))
+        return true;
+    return ctl_error(t->ctl, "%s cannot load the function libraries: %s%s", sh->place->address, sh->link.why,
+                     is_uniform ? "" : ". With files, choose one file's libraries with --functions-from");
+}
+
 bool target_empty(struct target *t) {
-    if (!shards_are_unchanged(&t->shards)) return false;
-    for (struct shard *sh = t->shards.all; sh < t->shards.all + t->shards.count; sh++) {
-        const struct buf *reply = ctl_command(&sh->link, "TRANSFER", "IMPORT", NULL);
-        if (reply && resp_is_error(buf_slice(reply), "ERR unknown"))
-            return ctl_error(t->ctl, "%s runs Redis or an older release of Torc; upgrade it first",
-                             sh->place->address);
-        if (!ctl_is_ok(&sh->link, reply)) return shard_error(&t->shards, sh);
-    }
-    t->emptied = true;
-    return writer_send_to_all(&t->writer, WRITER_ANY_DB, WORDS(SLICE("FLUSHALL"), SLICE("SYNC"))) &&
-           writer_send_to_all(&t->writer, WRITER_ANY_DB, WORDS(SLICE("FUNCTION"), SLICE("FLUSH"))) &&
+    struct shards *s = &t->shards;
+    if (!shards_are_unchanged(s)) return false;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
+        if (!ctl_is_ok(&sh->link, ctl_command(&sh->link, "TRANSFER", "IMPORT", NULL)))
+            return shard_error(s, sh);
+    if (!try_libraries(t)) return false;
+    for (unsigned i = 0; i < s->count; i++)
+        if (!ctl_is_ok(&s->all[i].link, try_change(t, i, WORDS(SLICE("FLUSHALL"), SLICE("SYNC")))))
+            return shard_error(s, &s->all[i]);
+    return writer_send_to_all(&t->writer, WRITER_ANY_DB, WORDS(SLICE("FUNCTION"), SLICE("FLUSH"))) &&
            writer_drain(&t->writer);
 }
 
@@ -182,7 +329,13 @@ bool target_finish(struct target *t) {
         if (!await_copies(t, sh, false, shard_number(sh, "connected_slaves")) ||
             !await_copies(t, sh, true, shard_number(sh, "aof_enabled")))
             return false;
-    return shards_are_unchanged(&t->shards);
+    if (!shards_are_unchanged(&t->shards)) return false;
+    uint64_t keys = shards_key_count(&t->shards);
+    if (keys < t->keys_expected)
+        return ctl_error(t->ctl,
+                         "the target has only %llu of the %llu keys. Does another client delete keys?",
+                         (unsigned long long)keys, (unsigned long long)t->keys_expected);
+    return readiness_check_eviction(&t->shards);
 }
 
 void transfer_report(const struct ctl *c, const char *verb, uint64_t keys) {

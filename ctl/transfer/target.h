@@ -7,6 +7,7 @@
 #ifndef TORC_CTL_TARGET_H
 #define TORC_CTL_TARGET_H
 
+#include "ctl/transfer/library_survey.h"
 #include "ctl/transfer/summary.h"
 #include "ctl/transfer/writer.h"
 
@@ -14,8 +15,12 @@ struct target {
     struct ctl *ctl;
     struct shards shards;
     struct writer writer;
-    int64_t began_ms; /* keys of files that expired before this are left out */
-    bool emptied;
+    int64_t began_ms;     /* keys of files that expired before this are left out */
+    char *functions_from; /* the only file whose libraries count, or NULL; set it after target_open */
+    struct library_survey libraries; /* of the data */
+    uint64_t keys_expected;          /* of the files */
+    uint64_t memory_expected;        /* an estimate for the fullest shard */
+    bool changed;
 };
 
 struct data_file {
@@ -28,10 +33,12 @@ bool target_open(struct target *t, struct ctl *c);
 /* Prints the command's error if there is one, with the state that the target is in. Returns the exit code. */
 int target_close(struct target *t, const char *command);
 
-/* Reads the files completely, and checks that they fit the target's memory and databases. `summary` may be
+/* Reads the files completely, and checks that they agree and fit the target's limits. `summary` may be
  * NULL. */
 bool target_survey(struct target *t, const struct data_file *files, unsigned count, struct summary *summary,
                    struct key_counts *counts);
+/* Checks that the function libraries of running shards agree. */
+bool target_survey_libraries(struct target *t, struct shards *sources);
 /* Checks that the target has a database with this number. */
 bool target_has_database(struct target *t, int db);
 /* Says what will be deleted, and asks. */
@@ -39,7 +46,8 @@ bool target_confirm(struct target *t);
 /* Deletes all keys and functions. Until target_close the target neither expires nor evicts keys. */
 bool target_empty(struct target *t);
 bool target_load(struct target *t, const char *label, const struct data_file *files, unsigned count);
-/* Waits for replicas and append-only files, and checks that no failover or slot move has happened. */
+/* Waits for replicas and append-only files, and checks that no failover or slot move has happened, that no
+ * key of the files is missing, and that none will be evicted. */
 bool target_finish(struct target *t);
 
 /* Prints the last line of a command that succeeded. */

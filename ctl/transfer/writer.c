@@ -24,7 +24,8 @@ struct writer_pipe {
     struct pending ring[PENDING_MAX];
     unsigned first, count;
     size_t bytes;
-    struct buf reply; /* for writer_call */
+    struct buf reply; /* for writer_call and writer_try */
+    bool is_trying;
 };
 
 void writer_init(struct writer *w, struct shards *to) {
@@ -53,6 +54,7 @@ static void on_reply(void *owner, struct slice reply) {
     p->bytes -= command->bytes;
     if (reply.ptr == NULL) return; /* wait_for reports the lost connection */
     if (command->keeps_reply) buf_append_slice(&p->reply, reply);
+    if (command->keeps_reply && p->is_trying) return;
     /* Each shard of a source cluster sends the deletion of a library. */
     if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR Library not found")) return;
     ctl_error(p->ctl, "%s refused %s%s%s%s: %.*s", p->shard->place->address, command->name,
@@ -111,7 +113,18 @@ static struct writer_pipe *pipe_of(const struct writer *w, struct slice key) {
     return &w->pipes[w->to->owner[slots_of_key(key)]];
 }
 
+static bool measure(struct writer *w, const struct slice *argv, unsigned argc) {
+    size_t bytes = 0;
+    for (unsigned i = 0; i < argc; i++) {
+        bytes += argv[i].len;
+        if (argv[i].len > w->longest_word) w->longest_word = argv[i].len;
+    }
+    if (bytes > w->longest_command) w->longest_command = bytes;
+    return true;
+}
+
 bool writer_send(struct writer *w, int db, struct slice key, const struct slice *argv, unsigned argc) {
+    if (w->pipes == NULL) return measure(w, argv, argc);
     struct writer_pipe *p = pipe_of(w, key);
     return select_database(p, db) && put(p, key, argv, argc, false);
 }
@@ -127,6 +140,15 @@ const struct buf *writer_call(struct writer *w, int db, struct slice key, const 
     struct writer_pipe *p = pipe_of(w, key);
     buf_clear(&p->reply);
     return select_database(p, db) && put(p, key, argv, argc, true) && wait_for(p, 0, 0) ? &p->reply : NULL;
+}
+
+const struct buf *writer_try(struct writer *w, unsigned shard, const struct slice *argv, unsigned argc) {
+    struct writer_pipe *p = &w->pipes[shard];
+    buf_clear(&p->reply);
+    p->is_trying = true;
+    bool answered = put(p, SLICE(""), argv, argc, true) && wait_for(p, 0, 0);
+    p->is_trying = false;
+    return answered ? &p->reply : NULL;
 }
 
 bool writer_drain(struct writer *w) {

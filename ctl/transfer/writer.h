@@ -15,6 +15,8 @@ struct writer_pipe;
 struct writer {
     struct shards *to;         /* borrowed; every slot has an owner */
     struct writer_pipe *pipes; /* owned; one for each shard, on the shard's own link */
+    /* A writer without pipes sends nothing: writer_send only measures, in bytes. */
+    size_t longest_word, longest_command;
 };
 
 void writer_init(struct writer *w, struct shards *to);
@@ -27,6 +29,9 @@ bool writer_send_to_all(struct writer *w, int db, const struct slice *argv, unsi
  * an error. */
 const struct buf *writer_call(struct writer *w, int db, struct slice key, const struct slice *argv,
                               unsigned argc);
+/* Sends a command to one shard and waits. Returns the reply, also an error, which is left to the caller; NULL
+ * if none arrives. */
+const struct buf *writer_try(struct writer *w, unsigned shard, const struct slice *argv, unsigned argc);
 /* Waits for all replies. */
 bool writer_drain(struct writer *w);
 
