@@ -26,7 +26,7 @@ struct move_source_input {
     bool sending;    /* the target is fetching the slots */
     bool caught_up;  /* it has the snapshot, and its lag behind the journal is small */
     bool has_keys;   /* keys of the slots are left; read only in MOVE_DROP */
-    bool replicated; /* the replicas have everything up to the last drop; read only in MOVE_DROP */
+    bool replicated; /* its replicas and files have everything up to the last drop; read only in MOVE_DROP */
 };
 
 struct move_source_step {
@@ -56,7 +56,8 @@ struct move_target_input {
     uint64_t live_id;        /* the last move whose copy became live, or 0 */
     bool fetching;           /* it is connecting to the source or receiving, for the record's move */
     /* The replicas have everything up to the end of the copy, or up to the marker once that is written. These
-     * are the replicas that `acks` requires, and with `acks` 0 all that are linked. */
+     * are the replicas that `acks` requires, and with `acks` 0 all members. The marker must also be in the
+     * file that a restart loads. */
     bool replicated;
 };
 

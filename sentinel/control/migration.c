@@ -378,7 +378,8 @@ bool controller_plan_is_stuck(const struct controller *c, struct buf *why) {
     const struct migration *m = &c->migration;
     const struct move *move = &c->record.move;
     bool active = move_is_active(move);
-    int64_t limit_us = move->state == MOVE_COPY && postponement(m) ? POSTPONED_US : STUCK_US;
+    bool postponed = active && postponement(m) && is_led(c, move->source) && is_led(c, move->target);
+    int64_t limit_us = postponed ? POSTPONED_US : STUCK_US;
     if (!move_plan_is_active(&c->record.plan) || c->now_us - m->progress_us < limit_us) return false;
     if (!active && m->next_step == NULL) {
         buf_append_str(why, "the sentinels cannot record its end");

@@ -53,10 +53,14 @@ void check_group_slots(const struct health *h, const struct record_group *g, str
         findings_add(out, FINDING_PROBLEM, g->name,
                      "%s holds %.*s keys in slots that it does not own, so clients cannot reach them.",
                      g->name, (int)hidden.len, hidden.ptr);
-        findings_fix(
-            out,
-            "Give it those slots again with 'torc-ctl slots %s RANGES', then move or delete the keys. "
-            "'CLUSTER COUNTKEYSINSLOT' on %s:%u finds them.",
-            g->name, s->host, s->port);
+        findings_fix(out,
+                     "'CLUSTER COUNTKEYSINSLOT' on %s:%u finds them. If those slots were moved with their "
+                     "keys, these are "
+                     "outdated copies from an older file: delete them there with 'TRIMSLOTS RANGES 1 FIRST "
+                     "LAST', and do not "
+                     "assign the slots back, which would hide the current keys. Only if the slots were "
+                     "assigned without their "
+                     "keys, and their owner has none in them, undo that with 'torc-ctl slots'.",
+                     s->host, s->port);
     }
 }

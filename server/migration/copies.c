@@ -1,5 +1,6 @@
 /* Reads the acknowledgements of replicas and the positions of the journal (see copies.h). */
 #include "server/migration/copies.h"
+#include <stdio.h>
 
 #define SILENT_US 2000000 /* replicas acknowledge every second */
 
@@ -13,7 +14,12 @@ static struct journal *journal_of(const struct migration_parts *parts) {
 
 struct write_point copies_present_point(const struct migration_parts *parts) {
     const struct journal *journal = journal_of(parts);
-    return (struct write_point){parts->repl->stream.applied, journal ? journal->appended : 0};
+    return (struct write_point){parts->repl->stream.applied, journal ? journal->appended : 0,
+                                parts->persist->begun};
+}
+
+static bool answers(const struct migration_parts *parts, const struct replica *replica) {
+    return replica->state == REPLICA_ONLINE && io_now_us(parts->io) - replica->acked_us < SILENT_US;
 }
 
 /* The offset that all linked replicas that still answer have acknowledged. */
@@ -21,9 +27,7 @@ static uint64_t linked_offset(const struct migration_parts *parts) {
     uint64_t least = parts->repl->stream.applied;
     LIST_FOR(at, next, &parts->repl->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        bool answers =
-            replica->state == REPLICA_ONLINE && io_now_us(parts->io) - replica->acked_us < SILENT_US;
-        if (answers && replica->acked < least) least = replica->acked;
+        if (answers(parts, replica) && replica->acked < least) least = replica->acked;
     }
     return least;
 }
@@ -33,14 +37,56 @@ static uint64_t required_offset(const struct migration_parts *parts) {
     return acks ? replicas_quorum_offset(&parts->repl->replicas, acks) : linked_offset(parts);
 }
 
-bool copies_hold(const struct migration_parts *parts, struct write_point point, bool synced) {
+bool copies_on_linked_replicas(const struct migration_parts *parts, struct write_point point) {
+    if (required_offset(parts) >= point.stream_offset) return true;
+    replicas_request_acks(&parts->repl->replicas);
+    return false;
+}
+
+static bool is_linked(const struct migration_parts *parts, const struct record_member *member) {
+    LIST_FOR(at, next, &parts->repl->replicas.all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->member && strcmp(replica->member, member->id) == 0 && answers(parts, replica))
+            return true;
+    }
+    return false;
+}
+
+const struct record_member *copies_absent_replica(const struct migration_parts *parts) {
+    const struct record_group *g = parts->guard->group;
+    const struct record_member *absent = NULL;
+    unsigned present = 0;
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        if (m->leaving || strcmp(m->id, g->primary) == 0) continue;
+        if (is_linked(parts, m))
+            present++;
+        else
+            absent = m;
+    }
+    return acks_of(parts) && present >= acks_of(parts) ? NULL : absent;
+}
+
+bool copies_survive_failover(const struct migration_parts *parts, struct write_point point) {
+    return copies_on_linked_replicas(parts, point) &&
+           (acks_of(parts) || copies_absent_replica(parts) == NULL);
+}
+
+bool copies_in_journal(const struct migration_parts *parts, struct write_point point) {
+    const struct journal *journal = journal_of(parts);
+    return journal == NULL || journal_safe(journal) >= point.journal_position;
+}
+
+bool copies_survive_restart(const struct migration_parts *parts, struct write_point point) {
     struct journal *journal = journal_of(parts);
-    bool replicated = required_offset(parts) >= point.stream_offset;
-    bool written =
-        journal == NULL || (synced ? journal->synced : journal_safe(journal)) >= point.journal_position;
-    if (!replicated) replicas_request_acks(&parts->repl->replicas);
-    if (!written && synced) journal_ask_sync(journal, point.journal_position);
-    return replicated && written;
+    struct persist *persist = parts->persist;
+    if (journal) {
+        if (journal->synced >= point.journal_position) return parts->aof->published;
+        journal_ask_sync(journal, point.journal_position);
+        return false;
+    }
+    if (persist->conf.save.count == 0 || persist->saved > point.snapshots) return true;
+    persist_save_after(persist, point.snapshots);
+    return false;
 }
 
 static bool has_replica_in(const struct migration_parts *parts, enum replica_state state) {
@@ -50,12 +96,36 @@ static bool has_replica_in(const struct migration_parts *parts, enum replica_sta
     return false;
 }
 
-bool copies_in_full_sync(const struct migration_parts *parts) {
+static bool in_full_sync(const struct migration_parts *parts) {
     return has_replica_in(parts, REPLICA_SYNCING) || has_replica_in(parts, REPLICA_LOADING);
 }
 
 bool copies_await_full_sync(const struct migration_parts *parts) {
     return has_replica_in(parts, REPLICA_WAITING);
+}
+
+void copies_report_replicas(const struct migration_parts *parts, struct move_report *report) {
+    const struct record_member *absent = copies_absent_replica(parts);
+    if (in_full_sync(parts) || (absent && copies_await_full_sync(parts)))
+        snprintf(report->reason, sizeof(report->reason), "the target waits for the full sync of a replica");
+    else if (absent)
+        snprintf(report->reason, sizeof(report->reason),
+                 "the target's replica %.64s:%u is down or does not follow, and a failover to it would lose "
+                 "the keys. "
+                 "Start it, or run 'torc-ctl remove'",
+                 absent->host, absent->port);
+    else
+        return;
+    report->phase = PHASE_WAITING;
+}
+
+void copies_report_files(const struct migration_parts *parts, const char *side, struct move_report *report) {
+    if (journal_of(parts) && parts->aof->published) return;
+    report->phase = PHASE_WAITING;
+    snprintf(report->reason, sizeof(report->reason), "the %s %s", side,
+             journal_of(parts)               ? "writes the base of its append-only file"
+             : parts->persist->stats.last_ok ? "saves a snapshot"
+                                             : "cannot save its snapshot; its log has the cause");
 }
 
 uint64_t copies_backlog(const struct migration_parts *parts) {
@@ -64,7 +134,7 @@ uint64_t copies_backlog(const struct migration_parts *parts) {
              required = required_offset(parts);
     uint64_t behind = end - (linked < required ? linked : required),
              unwritten = journal ? journal_unwritten(journal) : 0;
-    if (copies_in_full_sync(parts) || (acks_of(parts) && required == 0)) return COPIES_FAR_BEHIND;
+    if (in_full_sync(parts) || (acks_of(parts) && required == 0)) return COPIES_FAR_BEHIND;
     return behind > unwritten ? behind : unwritten;
 }
 

@@ -1,7 +1,7 @@
-/* How far a primary's other copies of its data have come: its replicas and its append-only file.
+/* How far a primary's other copies of its data have come: its replicas and its files.
  *
- * With `acks`, the replicas that count are those that the quorum needs. Without, they are all linked ones,
- * except those that have stopped answering. */
+ * With `acks`, the replicas that count are those that the quorum needs. Without, a failover may promote any
+ * member, so keys that arrive must reach all of them. Deletions wait only for the linked ones that answer. */
 #ifndef TORC_MIGRATION_COPIES_H
 #define TORC_MIGRATION_COPIES_H
 
@@ -10,17 +10,30 @@
 /* A point in this server's history of writes. */
 struct write_point {
     uint64_t stream_offset, journal_position;
+    uint64_t snapshots; /* how many had begun; only a later one has everything */
 };
 
 struct write_point copies_present_point(const struct migration_parts *parts);
-/* Whether they have everything up to `point`. If not, it asks them. The file must have it as safely as
- * `appendfsync` promises, or, with `synced`, on the disk. */
-bool copies_hold(const struct migration_parts *parts, struct write_point point, bool synced);
+
+/* These say whether a copy has everything up to `point`. If not, they ask for it. */
+bool copies_on_linked_replicas(const struct migration_parts *parts, struct write_point point);
+/* Whichever replica a failover promotes. */
+bool copies_survive_failover(const struct migration_parts *parts, struct write_point point);
+/* The append-only file, if there is one, as safely as `appendfsync` promises. */
+bool copies_in_journal(const struct migration_parts *parts, struct write_point point);
+/* The file that a restart loads: the append-only file, or else the snapshot if there are save points. */
+bool copies_survive_restart(const struct migration_parts *parts, struct write_point point);
+
+/* A member that copies_survive_failover needs, and that is not linked or does not answer; or NULL. */
+const struct record_member *copies_absent_replica(const struct migration_parts *parts);
+/* These turn the report into PHASE_WAITING with a reason, if the wait may be long. `side` is "source" or
+ * "target". Call the second only while copies_survive_restart is false. */
+void copies_report_replicas(const struct migration_parts *parts, struct move_report *report);
+void copies_report_files(const struct migration_parts *parts, const char *side, struct move_report *report);
+
 /* Bytes that the slowest of them is behind. COPIES_FAR_BEHIND during a full sync, or without a quorum. */
 #define COPIES_FAR_BEHIND ((uint64_t)1 << 40)
 uint64_t copies_backlog(const struct migration_parts *parts);
-/* Whether a replica is receiving or loading a snapshot. */
-bool copies_in_full_sync(const struct migration_parts *parts);
 /* Whether a replica waits for its full sync to begin. */
 bool copies_await_full_sync(const struct migration_parts *parts);
 /* The newest version of the record that this server and the replicas that `acks` requires have stored. */

@@ -6,7 +6,6 @@
 #include "common/base/panic.h"
 #include "common/record/move_rules.h"
 #include "server/keyspace/evict.h"
-#include "server/migration/copies.h"
 #include "server/repl/memory_limit.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -203,6 +202,13 @@ static const struct record_group *source_group(const struct import *im) {
     return record_group(&im->parts->guard->record, slice_of(im->move.source));
 }
 
+/* The source neither copies nor freezes for a target that is far behind. So clients do not wait for a replica
+ * that is gone or has stalled. After MOVED they are waiting already. */
+static uint64_t backlog_of(const struct import *im) {
+    bool lacks_replica = may_refuse(im) && !copies_survive_failover(im->parts, im->began_at);
+    return lacks_replica ? COPIES_FAR_BEHIND : copies_backlog(im->parts);
+}
+
 static void request(struct import *im) {
     char id[24], applied[24], backlog[24];
     snprintf(id, sizeof(id), "%" PRIu64, im->move.id);
@@ -212,7 +218,7 @@ static void request(struct import *im) {
         return;
     }
     snprintf(applied, sizeof(applied), "%" PRIu64, im->decoder.applied);
-    snprintf(backlog, sizeof(backlog), "%" PRIu64, copies_backlog(im->parts));
+    snprintf(backlog, sizeof(backlog), "%" PRIu64, backlog_of(im));
     resp_client_send(&im->link, on_data_reply, im, "CLUSTER", "FETCHSLOTS", id, applied, backlog, NULL);
 }
 
@@ -313,9 +319,8 @@ void import_report(const struct import *im, struct move_report *report) {
     report->bytes_done = im->decoder.applied;
     report->keys_total = im->keys_total > report->keys_done ? im->keys_total : report->keys_done;
     report->bytes_total = im->bytes_total > report->bytes_done ? im->bytes_total : report->bytes_done;
-    if (!copies_in_full_sync(im->parts)) return;
-    report->phase = PHASE_WAITING;
-    snprintf(report->reason, sizeof(report->reason), "the target waits for the full sync of a replica");
+    if (may_refuse(im) || copies_backlog(im->parts) == COPIES_FAR_BEHIND)
+        copies_report_replicas(im->parts, report);
 }
 
 size_t import_buffer_bytes(const struct import *im) {
@@ -330,6 +335,7 @@ void import_begin(struct import *im) {
     im->state = IMPORT_CLEARING;
     im->move = guard->record.move;
     im->source_epoch = source_group(im)->epoch;
+    im->began_at = copies_present_point(im->parts);
     im->drop = (struct slot_drop){0};
     im->source_has_more = im->has_end = false;
     im->idle_rounds = 0;

@@ -5,6 +5,7 @@
 
 #include "common/net/resp_client.h"
 #include "server/keyspace/slot_drop.h"
+#include "server/migration/copies.h"
 #include "server/migration/copy_stream.h"
 #include "server/migration/decoder.h"
 
@@ -29,6 +30,7 @@ struct import {
     struct move move;
     uint64_t source_epoch;
     int64_t began_us, asked_us;
+    struct write_point began_at;
     struct slot_drop drop;
     struct decoder decoder;
     struct copy_digest digest;

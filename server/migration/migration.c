@@ -105,13 +105,12 @@ static bool may_drop(const struct migration *m) {
     return m->dropping && may_write(m) && (m->drop_total == 0 || copies_backlog(&m->parts) < BACKLOG_MAX);
 }
 
-/* Without an append-only file, a restart would otherwise bring back the slots as they were before the move.
- */
+/* A move waits only for the snapshots of the primaries. This brings those of the replicas up to date. */
 static void on_save_due(struct io_timer *timer) {
     struct migration *m = LIST_OWNER(timer, struct migration, save);
     if (m->busy)
         io_timer_set(m->parts.io, timer, io_now_us(m->parts.io) + SAVE_US);
-    else if (m->parts.aof->state == AOF_OFF)
+    else if (m->parts.aof->state == AOF_OFF && m->parts.keyspace->dirty)
         persist_save_soon(m->parts.persist);
 }
 
@@ -139,6 +138,20 @@ static void drop_keys(struct migration *m) {
 
 /* --- the source --- */
 
+/* A restart from an older file, or the promotion of a replica that lagged, can bring the keys back. Data that
+ * is older than the last move of a completed plan has only outdated keys in all the slots that the plan took
+ * from this group, because slots cannot be assigned while a plan runs. */
+static void drop_returned_keys(struct migration *m) {
+    const struct move_plan *plan = &m->parts.guard->record.plan;
+    struct slot_set slots = move_of(m)->slots, step;
+    for (unsigned i = 0; plan->state == PLAN_DONE && i < plan->step_count; i++) {
+        if (!is_own_group(m, plan->steps[i].source) || !slot_set_parse(&step, slice_of(plan->steps[i].slots)))
+            continue;
+        SLOT_SET_FOR(slot, &step) slot_set_add(&slots, slot);
+    }
+    set_dropping(m, DROP_MOVED_KEYS, move_of(m)->id, &slots);
+}
+
 /* Returns whether the slots are frozen or kept. */
 static bool update_source(struct migration *m, uint64_t stored_version) {
     const struct guard *g = m->parts.guard;
@@ -146,26 +159,31 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
     if (m->export && (export_is_abandoned(m->export) || export_move_id(m->export) != move->id))
         export_destroy(&m->export);
     bool has_keys = m->parts.keyspace->move_mark.dropped_id != move->id;
+    /* Only the latest move is in the record, so no restart may bring the keys back after the next has begun.
+     */
+    bool dropped = move->state == MOVE_DROP && !has_keys && is_own_group(m, move->source);
+    bool saved = dropped && copies_survive_restart(&m->parts, m->marked);
     struct move_source_input in = {.stored_version = stored_version,
                                    .frozen_id = m->frozen_id,
                                    .sending = m->export != NULL,
                                    .caught_up = m->export && export_is_caught_up(m->export),
                                    .has_keys = has_keys,
-                                   .replicated = move->state == MOVE_DROP && !has_keys &&
-                                                 copies_hold(&m->parts, m->marked, true)};
+                                   .replicated =
+                                       dropped && copies_on_linked_replicas(&m->parts, m->marked) && saved};
     struct move_source_step step = move_source_step(&g->record, g->group, &in);
     m->may_send = step.may_send;
     m->frozen_id = step.frozen_id;
     if (m->export && !step.may_send) export_destroy(&m->export);
     if (m->export && (step.frozen_id == move->id || step.keep)) export_finish(m->export);
 
-    /* A restart from an older file, or the promotion of a replica that lagged, can bring the keys back. */
     bool came_back = move->state == MOVE_DONE && is_own_group(m, move->source) && has_keys;
-    if ((step.drop || came_back) && m->dropping != DROP_UNUSED_COPY)
+    if (came_back && m->dropping == DROP_NOTHING) drop_returned_keys(m);
+    if (step.drop && m->dropping != DROP_UNUSED_COPY)
         set_dropping(m, DROP_MOVED_KEYS, move->id, &move->slots);
     if (step.phase != PHASE_NONE) {
         m->report.phase = step.phase;
         if (m->export) export_report(m->export, &m->report);
+        if (dropped && !saved) copies_report_files(&m->parts, "source", &m->report);
         if (step.drop) {
             m->report.keys_done = m->drop.dropped;
             m->report.keys_total = m->drop_total;
@@ -216,18 +234,25 @@ static void go_live(struct migration *m) {
                &(struct move_mark){.live_id = ks->move_mark.copy_id, .dropped_id = ks->move_mark.dropped_id});
 }
 
+/* The source deletes its keys after LIVE, so by then the copy must be on the disk. */
+static bool copy_is_safe(struct migration *m, bool live) {
+    bool written =
+        live ? copies_survive_restart(&m->parts, m->marked) : copies_in_journal(&m->parts, m->marked);
+    return copies_survive_failover(&m->parts, m->marked) && written;
+}
+
 static struct move_target_step target_step(struct migration *m, uint64_t stored_version) {
     const struct guard *g = m->parts.guard;
     const struct move *move = move_of(m);
     const struct move_mark *mark = &m->parts.keyspace->move_mark;
-    bool live = mark->live_id == move->id, reports = move_is_active(move) && (live || mark->complete);
-    /* The source deletes its keys after LIVE, so by then the copy must be on the disk. */
+    bool live = mark->live_id == move->id,
+         reports = live ? move->state == MOVE_MOVED : move_is_active(move) && mark->complete;
     struct move_target_input in = {.stored_version = stored_version,
                                    .copy_id = mark->copy_id,
                                    .complete = mark->complete,
                                    .live_id = mark->live_id,
                                    .fetching = import_is_running(&m->import),
-                                   .replicated = reports && copies_hold(&m->parts, m->marked, live)};
+                                   .replicated = reports && copy_is_safe(m, live)};
     return move_target_step(&g->record, g->group, &in);
 }
 
@@ -253,6 +278,11 @@ static bool update_target(struct migration *m, uint64_t stored_version) {
     if (step.phase == PHASE_NONE) return step.hold;
     m->report.phase = step.phase;
     if (import_is_running(&m->import)) import_report(&m->import, &m->report);
+    if (step.phase == PHASE_WAITING) {
+        if (mark->live_id == move->id && !copies_survive_restart(&m->parts, m->marked))
+            copies_report_files(&m->parts, "target", &m->report);
+        copies_report_replicas(&m->parts, &m->report);
+    }
     if (awaits_abort) m->report.phase = m->failure.phase;
     if (has_failed && !mark->complete && mark->live_id != move->id && m->report.reason[0] == 0)
         memcpy(m->report.reason, m->failure.reason, sizeof(m->report.reason));

@@ -301,6 +301,7 @@ static void task_done(void *owner, const char *error) {
         p->stats.last_save_ms = p->keyspace->now_ms;
         p->stats.last_save_us = io_now_us(p->io);
         p->stats.saves++;
+        p->saved = p->begun;
         p->stats.last_ok = true;
         p->stats.failures = 0;
         log_notice(p->log, "DB saved on disk");
@@ -360,6 +361,7 @@ void persist_hold(struct persist *p, enum persist_holder who, bool held) {
 }
 
 static void begin_task(struct persist *p) {
+    p->begun++;
     p->task = p->wanted;
     p->wanted = PERSIST_NOTHING;
     p->forgiven = p->emptied ? p->keyspace->dirty : 0;
@@ -441,6 +443,11 @@ void persist_cron(struct persist *p) {
 
 void persist_save_soon(struct persist *p) {
     if (p->conf.save.count > 0 && p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_BGSAVE;
+}
+
+void persist_save_after(struct persist *p, uint64_t begun) {
+    bool rests = !p->stats.last_ok && io_now_us(p->io) - p->stats.last_try_us <= RETRY_US;
+    if (!rests && !(p->snapshot && p->begun > begun)) persist_save_soon(p);
 }
 
 /* --- limits --- */

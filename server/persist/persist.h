@@ -95,7 +95,8 @@ struct persist {
     bool cancelled; /* … or because of BGSAVE CANCEL */
     unsigned held;  /* by enum persist_holder: snapshots wait */
     struct persist_reload reload;
-    bool emptied; /* by FLUSHALL since the last snapshot began */
+    bool emptied;          /* by FLUSHALL since the last snapshot began */
+    uint64_t begun, saved; /* snapshots are numbered from 1: the latest that began, and that succeeded */
     uint64_t dirty_at_epoch;
     uint64_t forgiven; /* changes before FLUSHALL: the snapshot under way owes its emptiness, not them */
     struct persist_stats stats;
@@ -150,6 +151,8 @@ void persist_load_step(struct persist *p);
 void persist_cron(struct persist *p);
 /* Asks for a background save, as a save point does, if there are save points. */
 void persist_save_soon(struct persist *p);
+/* The same, unless a snapshot with a higher number than `begun` is under way, or one has just failed. */
+void persist_save_after(struct persist *p, uint64_t begun);
 /* Why what is under way has to be put off, or NULL (backpressure.h). */
 const char *persist_must_end(const struct persist *p);
 /* For the append-only file, which is rewritten by the same walk: how a snapshot is made here (folder and name

@@ -36,6 +36,7 @@ struct plans {
     struct writer writers[WRITERS];
     unsigned filled; /* the number of sorted sets that have their elements */
     bool loss_admitted;
+    bool lost[TAGS];        /* see plans_expect_loss */
     uint64_t noted_version; /* of the record whose owners the operator knows */
     struct client planner;
     enum { PLANS_NONE, PLANS_MANY, PLANS_ONE_MORE } wanted;
@@ -91,6 +92,14 @@ static bool must_keep_writes(struct world *w) {
             w->crashes[shard_named(w, r->groups[i].name)] > w->acks)
             w->plans->loss_admitted = true;
     return w->acks ? !w->plans->loss_admitted : w->no_crashes;
+}
+
+void plans_expect_loss(struct world *w, int shard) {
+    for (unsigned i = 0; i < TAGS; i++) {
+        const char *tag = w->plans->tags[i];
+        bool moving = slot_set_has(&newest_record(w)->move.slots, slots_of_key(slice_of(tag)));
+        w->plans->lost[i] |= tag_owner(w, tag) == shard && !moving;
+    }
 }
 
 int plans_await(struct world *w, enum move_state state, bool source) {
@@ -348,7 +357,7 @@ static void check_final_state(struct world *w) {
             struct slice key = slice_of(name);
             const struct entry *e =
                 database_find(keyspace_database(ks, 0), key, hash_slice(&ks->secret, key)).entry;
-            if (e && zset_count(e) != ELEMENTS + WRITERS)
+            if (e && !w->plans->lost[k] && zset_count(e) != ELEMENTS + WRITERS)
                 world_fail(w, "%s ends with %zu elements on server %d", name, (size_t)zset_count(e),
                            w->servers[i].port);
         }

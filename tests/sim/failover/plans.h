@@ -22,6 +22,8 @@ void plans_run_one(struct world *w);
 void plans_note_owners(struct world *w);
 /* Makes the planner send SENTINEL MIGRATE CANCEL next. */
 void plans_cancel(struct world *w);
+/* The shard is about to lose all its data. Only the values of the current move must survive that. */
+void plans_expect_loss(struct world *w, int shard);
 /* Runs until some sentinel's move has just entered `state`, or for a few seconds if none does. Returns the
  * shard of the move's source or target, or -1. */
 int plans_await(struct world *w, enum move_state state, bool source);

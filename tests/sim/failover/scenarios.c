@@ -382,10 +382,10 @@ void scenario_slow_commit(uint64_t seed, int safeguards, struct world_result *re
 void scenario_lost_copy(uint64_t seed, int safeguards, struct world_result *result) {
     struct world *w = create_moving(seed, safeguards);
     w->keeps_values = true;
-    int primary = world_primary(w, await_target(w, MOVE_COPY));
+    int primary = world_primary(w, await_target(w, MOVE_MOVED));
+    plans_expect_loss(w, world_shard_of(primary));
     for (int i = world_next_in_shard(primary); i != primary; i = world_next_in_shard(i))
-        world_stop_server(w, i, END_KILLED);
-    await_target(w, MOVE_MOVED);
+        world_stop_server(w, i, END_WIPED);
     world_stop_server(w, primary, END_WIPED);
     finish(w, result);
 }

@@ -52,7 +52,7 @@ void scenario_late_ready(uint64_t seed, int safeguards, struct world_result *res
 /* The sentinels' disks are slow, so the slots stay frozen for long. The plan is cancelled just after the
  * commit. */
 void scenario_slow_commit(uint64_t seed, int safeguards, struct world_result *result);
-/* The target's replicas miss the copy, and its primary loses its disk just after the commit. */
+/* All servers of the target lose their disks just after the commit. */
 void scenario_lost_copy(uint64_t seed, int safeguards, struct world_result *result);
 
 #endif
