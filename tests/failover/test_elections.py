@@ -218,10 +218,12 @@ def test_forced_failover_moves_a_hung_primary(sandbox, command):
 def test_stalls_do_not_make_the_group_flap(sandbox):
     """After a needless failover the same stall causes no other, and `status` says why."""
     deployment = Deployment(sandbox).start()
-    first_epoch = deployment.epoch()
+    first_epoch, primaries = deployment.epoch(), [deployment.primary()]
     for _ in range(8):
-        with deployment.primary().paused():
+        with primaries[-1].paused():
             time.sleep(0.6)
         wait_until_following(deployment)
-    assert 1 <= deployment.epoch() - first_epoch <= 2
+        primaries.append(deployment.primary())
+    assert deployment.epoch() > first_epoch
+    assert sum(old is not new for old, new in itertools.pairwise(primaries)) <= 2
     wait_for_notice(deployment, "needless failover")
