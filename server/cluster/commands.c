@@ -56,12 +56,27 @@ static void cmd_cluster_saveconfig(struct call *call) {
     reply_outcome(call, ok, &error);
 }
 
+static const char *replacement_of(unsigned command) {
+    switch (command) {
+    case CMD_CLUSTER_SETSLOT:
+        return "'torc-ctl move' or 'torc-ctl rebalance' instead of 'redis-cli --cluster reshard' or "
+               "'rebalance'";
+    case CMD_CLUSTER_FAILOVER: return "'torc-ctl failover'";
+    case CMD_CLUSTER_FORGET:
+        return "'torc-ctl remove' or 'torc-ctl remove-shard' instead of 'redis-cli --cluster del-node'";
+    default:
+        return "'torc-ctl create' instead of 'redis-cli --cluster create', and 'torc-ctl add-shard' or "
+               "'torc-ctl add' instead of 'add-node'";
+    }
+}
+
 static void cmd_cluster_edit(struct call *call) {
     if (!cluster_is_on(call)) return;
-    resp_errorf(call->reply,
-                "ERR CLUSTER %.*s is for nodes that gossip: here the slot map comes from CLUSTER SETMAP. Use "
-                "'torc-ctl create' instead of 'redis-cli --cluster create'",
-                (int)(call->argv[1].len < 64 ? call->argv[1].len : 64), call->argv[1].ptr);
+    resp_errorf(
+        call->reply,
+        "ERR CLUSTER %.*s is for nodes that gossip: here the slot map comes from CLUSTER SETMAP. Use %s",
+        (int)(call->argv[1].len < 64 ? call->argv[1].len : 64), call->argv[1].ptr,
+        replacement_of(call->spec->id));
 }
 
 static void cmd_cluster_edit_slots(struct call *call) {

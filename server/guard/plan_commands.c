@@ -244,6 +244,12 @@ static void describe_steps(struct call *call,
 
 /* --- Valkey's commands, sent to the source --- */
 
+/* valkey-cli sends the word with a trailing NUL, which Valkey ignores. */
+static bool is_slotsrange(struct slice word) {
+    if (word.len && word.ptr[word.len - 1] == '\0') word.len--;
+    return slice_is(word, "slotsrange");
+}
+
 /* Reads `SLOTSRANGE <first> <last>… NODE <id>` at *arg. Only the sentinels know the groups without slots, so
  * they look the node up. */
 static bool read_export(struct call *call, int *arg, struct buf *destinations) {
@@ -252,7 +258,7 @@ static bool read_export(struct call *call, int *arg, struct buf *destinations) {
     int from = *arg + 1, to = from;
     while (to < call->argc && !slice_is(call->argv[to], "node"))
         to++;
-    if (!slice_is(call->argv[*arg], "slotsrange") || to == from || (to - from) % 2 || to + 1 >= call->argc)
+    if (!is_slotsrange(call->argv[*arg]) || to == from || (to - from) % 2 || to + 1 >= call->argc)
         return refuse(call, "ERR syntax error");
     if (!read_ranges(call, from, to, false, &slots)) return false;
     SLOT_SET_FOR(slot, &slots) {

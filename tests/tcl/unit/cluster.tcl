@@ -480,7 +480,7 @@ start_server {overrides {cluster-enabled yes save ""} tags {cluster torc externa
         foreach command {{meet 127.0.0.1 7000} {addslots 1} {addslotsrange 1 2} {delslots 1} {delslotsrange 1 2}
                          {flushslots} {setslot 1 stable} {failover} {forget x} {replicate x} {reset hard}
                          {set-config-epoch 3} {bumpepoch}} {
-            assert_error "ERR CLUSTER [lindex $command 0] is for nodes that gossip: here the slot map comes from CLUSTER SETMAP*torc-ctl create*" {
+            assert_error "ERR CLUSTER [lindex $command 0] is for nodes that gossip: here the slot map comes from CLUSTER SETMAP*torc-ctl *" {
                 r cluster {*}$command
             }
         }
