@@ -4,7 +4,7 @@
  *                └ one: nobody's ───────────────────────► CLUSTERDOWN Hash slot not served
  *                       the map has holes ──────────────► CLUSTERDOWN The cluster is down (unless allowed)
  *                       another shard's ────────────────► MOVED
- *                       ours, and we are its replica ───► MOVED, but for reads after READONLY
+ *                       ours, and we are its replica ───► MOVED, but for subscriptions, and reads after READONLY
  *                       ours ───────────────────────────► it runs
  *
  * EXEC is asked once more, with all that is queued: the map may be another by then, and a transaction lies in
@@ -83,6 +83,7 @@ static const char *check_state(const struct cluster *c, const struct call *call)
 }
 
 static bool reads_from_replica(const struct call *call) {
+    if (call->spec->id == CMD_SSUBSCRIBE || call->spec->id == CMD_SUNSUBSCRIBE) return true;
     return (call->session->flags & SESSION_READONLY) &&
            !(call->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
 }

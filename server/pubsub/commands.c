@@ -95,9 +95,9 @@ void pubsub_on_publish(struct pubsub *ps,
     ps->published_owner = owner;
 }
 
-/* Subscribers of replicas hear of it, too. In a cluster the servers tell each other (pubsub_on_publish). */
+/* Subscribers of replicas hear of it, too. */
 static void tell_replicas(struct call *call) {
-    if (call->keyspace->conf.slotted || call->keyspace->frozen || (call->flags & CALL_REPLAYED)) return;
+    if (call->keyspace->frozen || (call->flags & CALL_REPLAYED)) return;
     unit_route(call->keyspace, false, true);
     unit_journal_before(call->keyspace, call->db, call->argv, call->argc);
     unit_route(call->keyspace, true, true);
@@ -107,7 +107,7 @@ static void cmd_publish(struct call *call) {
     const struct pubsub *ps = call->module;
     size_t receivers = pubsub_publish(call->module, call->argv[1], call->argv[2], false);
     if (ps->published) ps->published(ps->published_owner, call->argv[1], call->argv[2]);
-    tell_replicas(call);
+    if (!call->keyspace->conf.slotted) tell_replicas(call); /* a cluster's servers tell each other */
     resp_int(call->reply, (int64_t)receivers);
 }
 

@@ -237,3 +237,17 @@ def test_an_unsharded_group_becomes_a_shard(sandbox):
     start_move(deployment, "two", SLOTS)
     assert_moved(deployment, VALUES)
     assert client.mget(VALUES) == list(VALUES.values())
+
+
+def test_a_replica_serves_sharded_channels_until_their_slot_moves(shards):
+    deployment = shards(members=2)
+    source, (replica,) = deployment.primary("one"), deployment.replicas("one")
+    subscriber = replica.connect()
+    wait_until(lambda: replica.follows(source), "the replica has synced")
+    assert subscriber.run("SSUBSCRIBE", TAG) == [b"ssubscribe", TAG.encode(), 1]
+    source.run("SPUBLISH", TAG, "once")
+    assert subscriber.read() == [b"smessage", TAG.encode(), b"once"]
+    start_move(deployment, "two", SLOTS)
+    assert subscriber.read() == [b"sunsubscribe", TAG.encode(), 0]
+    subscriber.send("SSUBSCRIBE", TAG)
+    assert error_of(subscriber) == "MOVED %d %s" % (SLOT, deployment.primary("two").address)
