@@ -52,6 +52,7 @@ struct export {
     uint64_t least_lag;   /* since the target reached `copy_end`, in steps of a tenth */
     int64_t least_lag_us; /* when that was; 0: it has not reached it */
     uint64_t allowed;     /* the encoder's byte count may rise to this */
+    uint64_t charged;     /* its count after the last slice of work */
     int64_t allowed_us;   /* when that was last raised */
     uint64_t keys_total, bytes_total;
     struct map code_sent; /* hashes of the libraries and scripts */
@@ -187,7 +188,10 @@ static void put_new_code(struct export *x) {
 
 /* --- copying --- */
 
+/* What the encoder took between two slices are keys that clients were about to change. Like the writes, they
+ * come on top of the limit: resting to make up for them would only let more writes pile up. */
 static void raise_allowance(struct export *x) {
+    x->allowed += x->encoder.bytes - x->charged;
     int64_t now_us = io_now_us(x->parts->io);
     double per_us = (double)x->move.bytes_per_second / 1e6, more = per_us * (double)(now_us - x->allowed_us);
     if (more < 1) return;
@@ -277,6 +281,7 @@ void export_work(struct export *x) {
     give_way_to_full_sync(x);
     raise_allowance(x);
     if (export_has_work(x)) copy_slots(x);
+    x->charged = x->encoder.bytes;
 }
 
 /* --- the target's requests --- */

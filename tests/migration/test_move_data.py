@@ -1,5 +1,6 @@
 """What arrives at the target of a slot move. The same commands go to the cluster and to a reference server, which must end up
 with the same data."""
+import os
 import contextlib
 import shutil
 import threading
@@ -387,3 +388,19 @@ def test_the_link_uses_tls_and_needs_its_own_right(sandbox, shards):
     start_move(deployment, "two", SLOTS)
     wait_for_plan(deployment)
     assert target.run("GET", key) == "v"
+
+
+def test_keys_that_are_sent_early_do_not_use_up_the_bandwidth(shards):
+    """A write makes the source send its key at once. At this limit, making up for those keys would take 80 seconds."""
+    deployment = shards()
+    source, target = deployment.primary("one"), deployment.primary("two")
+    tag = next(tag for tag in map(str, range(1000)) if slot_of(tag) < 512)
+    keys, client = ["{%s}%d" % (tag, i) for i in range(1000)], FollowingClient(source)
+    for key in keys:
+        client.run("SET", key, os.urandom(2000))
+    start_move(deployment, "two", SLOTS, bandwidth=25_000)
+    wait_for_copy(source)
+    for key in keys:
+        client.run("SET", key, "new")
+    wait_for_plan(deployment)
+    assert target.run("MGET", *keys) == ["new"] * len(keys)
