@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #define SAY_AFTER_TRIES 10
+#define EXPLAIN_TRIES   40 /* between two health checks, which take up to a second */
 
 struct new_shard {
     struct reshard reshard;
@@ -199,15 +200,35 @@ static bool is_ready(struct new_shard *s, int64_t acks) {
     return ready;
 }
 
+/* Prints the group's problems as `status` does, except those in `said`, which collects them. */
+static void explain_wait(struct new_shard *s, struct buf *said) {
+    struct ctl *c = s->reshard.ctl;
+    struct view v;
+    bool known = view_fetch(&v, &c->link) && view_check(&v, &c->link);
+    for (unsigned i = 0; known && i < v.findings.count; i++) {
+        const struct finding *f = &v.findings.all[i];
+        if (f->kind == FINDING_NOTICE || strcmp(f->group, s->name) != 0 || strstr(buf_cstr(said), f->text))
+            continue;
+        ctl_say(c, "  %s %s\n", f->text, f->fix);
+        buf_append_str(said, f->text);
+    }
+    view_deinit(&v);
+}
+
 static bool wait_until_ready(struct new_shard *s, int64_t acks) {
     struct ctl_link *l = &s->reshard.ctl->link;
-    for (int tries = 0; tries < CTL_TRIES_MAX; tries++) {
-        if (is_ready(s, acks)) return true;
+    struct buf said = {0};
+    bool ready = false;
+    for (int tries = 0; tries < CTL_TRIES_MAX && !(ready = is_ready(s, acks)); tries++) {
         if (tries == SAY_AFTER_TRIES) ctl_say(s->reshard.ctl, "Waiting for the replicas of %s.\n", s->name);
+        if (tries % EXPLAIN_TRIES == SAY_AFTER_TRIES) explain_wait(s, &said);
         ctl_sleep(l, CTL_POLL_MS);
     }
-    snprintf(l->why, sizeof(l->why), "its replicas do not follow its primary; 'torc-ctl status' tells why");
-    return false;
+    buf_deinit(&said);
+    if (!ready)
+        snprintf(l->why, sizeof(l->why),
+                 "its replicas do not follow its primary; 'torc-ctl status' tells why");
+    return ready;
 }
 
 static bool prepare_group(struct new_shard *s) {

@@ -10,7 +10,7 @@ int ctl_watch(struct ctl *c, int count, char **words) {
     if (!plan_status_fetch(&p, &c->link)) return ctl_fail("watch", c->link.why);
     if (!plan_status_is_active(&p))
         ctl_say(c, "No migration is running.%s\n", p.state == PLAN_NONE ? "" : " This was the last one:");
-    return p.state == PLAN_NONE || follow_to_the_end(c, &p) ? 0 : ctl_fail("watch", c->error);
+    return p.state == PLAN_NONE || follow_to_the_end(c, &p, NULL) ? 0 : ctl_fail("watch", c->error);
 }
 
 static bool confirm_force(const struct ctl *c) {

@@ -7,9 +7,12 @@
 #include "ctl/core/json.h"
 #include <math.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #define BAR_WIDTH        20
+#define BAR_WIDTH_MIN    5
+#define DEFAULT_COLUMNS  80
 #define BAR_INTERVAL_US  100000
 #define LINE_INTERVAL_US 1000000
 #define SMOOTHING_US     3e6 /* the rate follows a change within about this time */
@@ -57,29 +60,54 @@ static void print_json(const struct progress *p) {
     json_print(&j);
 }
 
-static void print_text(const struct progress *p) {
+static double share_done(const struct progress *p) {
+    return p->total ? fmin(1, (double)p->done / (double)p->total) : 0;
+}
+
+static void describe(const struct progress *p, struct buf *out) {
     char text[PROGRESS_TEXT_MAX];
-    double share = p->total ? fmin(1, (double)p->done / (double)p->total) : 0;
     long long left = seconds_left(p);
-    printf(p->style == PROGRESS_BAR ? "\r%s " : "%s: ", p->label);
-    if (p->style == PROGRESS_BAR && p->total) {
-        putchar('[');
-        for (int i = 0; i < BAR_WIDTH; i++)
-            putchar(i < (int)(share * BAR_WIDTH) ? '#' : '-');
-        fputs("] ", stdout);
-    }
-    if (p->total) printf("%d%% ", (int)(share * 100));
-    fputs(progress_amount(p->unit, p->done, text), stdout);
-    if (p->total) printf(" of %s", progress_amount(p->unit, p->total, text));
-    printf(", %s/s", progress_amount(p->unit, (uint64_t)p->rate, text));
+    if (p->total) buf_printf(out, "%d%% ", (int)(share_done(p) * 100));
+    buf_append_str(out, progress_amount(p->unit, p->done, text));
+    if (p->total) buf_printf(out, " of %s", progress_amount(p->unit, p->total, text));
+    buf_printf(out, ", %s/s", progress_amount(p->unit, (uint64_t)p->rate, text));
     if (left >= 3600)
-        printf(", %lld h %lld min left", left / 3600, left / 60 % 60);
+        buf_printf(out, ", %lld h %lld min left", left / 3600, left / 60 % 60);
     else if (left >= 60)
-        printf(", %lld min %lld s left", left / 60, left % 60);
+        buf_printf(out, ", %lld min %lld s left", left / 60, left % 60);
     else if (left > 0)
-        printf(", %lld s left", left);
-    fputs(p->style == PROGRESS_BAR ? "\033[K" : "\n", stdout);
+        buf_printf(out, ", %lld s left", left);
+}
+
+/* A line that wraps cannot be overwritten. So the bar shrinks or is left out, and then the text is cut. */
+static void print_bar(const struct progress *p, const char *numbers) {
+    struct winsize size;
+    struct buf line = {0};
+    int columns =
+        (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col ? size.ws_col : DEFAULT_COLUMNS) - 1;
+    int width = columns - (int)(strlen(p->label) + strlen(" [] ") + strlen(numbers));
+    if (width > BAR_WIDTH) width = BAR_WIDTH;
+    buf_printf(&line, "%s ", p->label);
+    if (p->total && width >= BAR_WIDTH_MIN) {
+        buf_append_str(&line, "[");
+        for (int i = 0; i < width; i++)
+            buf_append_str(&line, i < (int)(share_done(p) * width) ? "#" : "-");
+        buf_append_str(&line, "] ");
+    }
+    buf_append_str(&line, numbers);
+    printf("\r%.*s\033[K", columns, buf_cstr(&line));
+    buf_deinit(&line);
+}
+
+static void print_text(const struct progress *p) {
+    struct buf numbers = {0};
+    describe(p, &numbers);
+    if (p->style == PROGRESS_BAR)
+        print_bar(p, buf_cstr(&numbers));
+    else
+        printf("%s: %s\n", p->label, buf_cstr(&numbers));
     fflush(stdout);
+    buf_deinit(&numbers);
 }
 
 static void print(const struct progress *p) {

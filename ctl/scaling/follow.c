@@ -2,6 +2,7 @@
  * that has lost its majority keeps answering with an old state, so a standstill also leads to a new
  * connection. */
 #include "ctl/scaling/follow.h"
+#include "common/base/mem.h"
 #include "ctl/core/progress.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
@@ -12,17 +13,41 @@
 #define GIVE_UP_US    60000000 /* without any sentinel */
 
 /* Adds the record's sentinels to those of the command line. `list` holds the text. */
-static void learn_sentinels(struct ctl *c, struct buf *list) {
-    struct view v;
+static void learn_sentinels(struct ctl *c, const struct record *r, struct buf *list) {
     buf_append_str(list, c->sentinels);
-    bool known = view_fetch(&v, &c->link);
-    for (unsigned i = 0; known && i < v.record.sentinel_count; i++) {
-        const struct record_sentinel *s = &v.record.sentinels[i];
+    for (unsigned i = 0; i < r->sentinel_count; i++) {
+        const struct record_sentinel *s = &r->sentinels[i];
         buf_printf(list, strchr(s->host, ':') ? ",[%s]:%u" : ",%s:%u", s->host, s->port);
     }
-    view_deinit(&v);
     buf_cstr(list);
     c->sentinels = list->ptr;
+}
+
+/* Entry n is the size of the slots that are left after the first n. The sentinels take the steps in order,
+ * and the lowest slots of each first. The caller frees the table. */
+static double *bytes_left_table(const struct move_plan *plan, const struct slot_usage *usage) {
+    double *left = mem_zalloc((SLOTS_COUNT + 1) * sizeof(*left));
+    unsigned count = 0;
+    for (unsigned i = 0; i < plan->step_count; i++) {
+        struct slot_set slots;
+        if (!slot_set_parse(&slots, slice_of(plan->steps[i].slots))) continue;
+        SLOT_SET_FOR(slot, &slots) {
+            if (count < SLOTS_COUNT) left[count++] = usage->bytes[slot];
+        }
+    }
+    while (count--)
+        left[count] += left[count + 1];
+    return left;
+}
+
+static uint64_t bytes_total(const struct plan_status *p, const double *bytes_left) {
+    if (bytes_left == NULL || p->state != PLAN_RUNNING) return plan_status_bytes_total(p);
+    uint64_t slots = p->slots_done, bytes = p->bytes_done;
+    if (p->move.copying && p->move.bytes_total) {
+        slots += p->move.slots;
+        if (p->move.bytes_total > p->move.bytes_done) bytes += p->move.bytes_total - p->move.bytes_done;
+    }
+    return bytes + (slots < SLOTS_COUNT ? (uint64_t)bytes_left[slots] : 0);
 }
 
 static void note(const struct ctl *c, const struct progress *bar, const char *text, const char *reason) {
@@ -47,7 +72,8 @@ static bool poll_plan(struct ctl *c, const struct plan_status *known, struct pla
            (strcmp(now->id, known->id) == 0 || now->started_ms > known->started_ms);
 }
 
-static bool follow_with_bar(struct ctl *c, struct plan_status *p, struct progress *bar) {
+static bool follow_with_bar(struct ctl *c, struct plan_status *p, struct progress *bar,
+                            const double *bytes_left) {
     int64_t answered_us = io_now_us(c->link.io), changed_us = answered_us;
     while (plan_status_is_active(p)) {
         struct plan_status now;
@@ -61,7 +87,7 @@ static bool follow_with_bar(struct ctl *c, struct plan_status *p, struct progres
             if (now.bytes_done != p->bytes_done || now.slots_done != p->slots_done) changed_us = now_us;
             note_changes(c, bar, p, &now);
             *p = now;
-            progress_update(bar, p->bytes_done, plan_status_bytes_total(p), now_us);
+            progress_update(bar, p->bytes_done, bytes_total(p, bytes_left), now_us);
         } else if (now_us - answered_us > GIVE_UP_US) {
             return ctl_error(
                 c, "no sentinel answers. The migration goes on when they return; see 'torc-ctl watch'");
@@ -74,15 +100,20 @@ static bool follow_with_bar(struct ctl *c, struct plan_status *p, struct progres
     return true;
 }
 
-bool follow_plan(struct ctl *c, struct plan_status *p) {
+bool follow_plan(struct ctl *c, struct plan_status *p, const struct slot_usage *usage) {
     if (!plan_status_is_active(p)) return true;
     char *given = c->sentinels;
     struct buf sentinels = {0};
     struct progress bar;
-    learn_sentinels(c, &sentinels);
-    progress_begin(&bar, c, "Moving", PROGRESS_BYTES, p->bytes_done, plan_status_bytes_total(p),
+    struct view v;
+    bool sizes_known = view_fetch(&v, &c->link) && usage && strcmp(v.record.plan.id, p->id) == 0;
+    double *bytes_left = sizes_known ? bytes_left_table(&v.record.plan, usage) : NULL;
+    learn_sentinels(c, &v.record, &sentinels);
+    view_deinit(&v);
+    progress_begin(&bar, c, "Moving", PROGRESS_BYTES, p->bytes_done, bytes_total(p, bytes_left),
                    io_now_us(c->link.io));
-    bool ended = follow_with_bar(c, p, &bar);
+    bool ended = follow_with_bar(c, p, &bar, bytes_left);
+    mem_free(bytes_left);
     if (p->state != PLAN_DONE) bar.total = 0;
     progress_end(&bar, io_now_us(c->link.io));
     c->sentinels = given;
@@ -112,8 +143,8 @@ void follow_report(const struct ctl *c, const struct plan_status *p) {
     }
 }
 
-bool follow_to_the_end(struct ctl *c, struct plan_status *p) {
-    if (!follow_plan(c, p)) return false;
+bool follow_to_the_end(struct ctl *c, struct plan_status *p, const struct slot_usage *usage) {
+    if (!follow_plan(c, p, usage)) return false;
     follow_report(c, p);
     return p->state == PLAN_DONE || ctl_error(c, "%s", p->reason);
 }

@@ -296,7 +296,7 @@ int reshard_run(struct reshard *r) {
         follow_report(r->ctl, &p);
         return 0;
     }
-    return !follow_to_the_end(r->ctl, &p);
+    return !follow_to_the_end(r->ctl, &p, r->usage);
 }
 
 int reshard_confirm_and_run(struct reshard *r) {

@@ -1,6 +1,10 @@
 """torc-ctl add-shard, remove-shard, rebalance, move, watch and cancel."""
+import contextlib
 import json
+import os
+import re
 import subprocess
+import termios
 import threading
 
 import pytest
@@ -220,4 +224,59 @@ def test_cancel_by_force_returns_the_slots_of_a_lost_target(sandbox):
     deployment.order("slots", "one", "0-16383")
     deployment.order("remove", "two")
     wait_until(lambda: succeeds(deployment.proxy.client().mget, list(data)), "the source serves the slots again")
+    assert_holds(deployment, data)
+
+
+def test_add_shard_says_why_a_replica_does_not_follow(sandbox):
+    deployment = start_cluster(sandbox, ("one",))
+    primary, replica = sandbox.server(*CLUSTER_MODE), sandbox.server(*CLUSTER_MODE, "--masteruser", "typo", "--masterauth", "typo")
+    ctl = sandbox.spawn("ctl", deployment.ctl_program, "-s", deployment.sentinel_addresses(), "--yes", "add-shard",
+                        "two=%s,%s" % (primary.address, replica.address))
+    wait_until(lambda: "masterauth" in ctl.log(), "torc-ctl names the cause")
+    replica.run("CONFIG", "SET", "masteruser", "", "masterauth", "")
+    assert ctl.wait() == 0
+
+
+def test_the_total_of_a_plan_with_one_large_key(sandbox):
+    """The key is in the first move, which has a tenth of the slots."""
+    deployment = start_cluster(sandbox, ("one", "two"))
+    size = 1_500_000
+    deployment.primary("one").run("SET", "b", os.urandom(size))
+    output = deployment.order("--json", "move", "two", "%d-8191" % slot_of("b"), "--bandwidth", "600k")
+    totals = [event["total"] for event in events(output) if event["event"] == "progress"]
+    assert len(totals) > 1 and all(0.9 * size < total < 1.5 * size for total in totals), totals
+
+
+@pytest.mark.parametrize("columns", [30, 60])
+def test_the_progress_bar_fits_the_terminal(sandbox, columns):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    deployment.primary("one").run("SET", "b", os.urandom(300_000))
+    ours, theirs = os.openpty()
+    termios.tcsetwinsize(theirs, (20, columns))
+    output = b""
+    with subprocess.Popen([deployment.ctl_program, "-s", deployment.sentinel_addresses(), "--yes", "move", "two", "--slot-of", "b",
+                           "--bandwidth", "400k"], stdout=theirs):
+        os.close(theirs)
+        with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):  # EIO at the end
+            while piece := terminal.read(4096):
+                output += piece
+    lines = re.findall(r"\r(Moving .*?)\033", output.decode())
+    assert len(lines) > 1 and max(map(len, lines)) < columns, lines
+
+
+def test_valkey_cli_rebalances_and_a_reshard_is_told_our_commands(sandbox, valkey):
+    deployment = start_cluster(sandbox)
+    data = fill(deployment, 300)
+    one, two = deployment.primary("one"), deployment.primary("two")
+    one_id, two_id = (server.connect().run("CLUSTER", "MYID").decode() for server in (one, two))
+
+    def cli(command, *words):
+        return subprocess.run([valkey.tool("cli"), "--cluster", command, one.address, *words], stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True, timeout=60, check=False)
+
+    refused = cli("reshard", "--cluster-from", one_id, "--cluster-to", two_id, "--cluster-slots", "1", "--cluster-yes")
+    assert "'torc-ctl move' or 'torc-ctl rebalance'" in refused.stdout, refused.stdout
+    done = cli("rebalance", "--cluster-weight", one_id + "=2", "--cluster-use-atomic-slot-migration")
+    assert done.returncode == 0, done.stdout
+    assert abs(slot_counts(deployment)["one"] - 8192) <= 2
     assert_holds(deployment, data)
