@@ -93,6 +93,15 @@ static void print_slots(const struct record *r, struct buf *out) {
     free_ranges(r, released);
 }
 
+static void print_pins(const struct record *r, struct buf *out) {
+    if (r->pins.count) {
+        buf_append_str(out, "pins ");
+        pins_print(&r->pins, out);
+        buf_append_char(out, '\n');
+    }
+    pin_change_print(&r->pin_change, out);
+}
+
 static void print_head(const struct record *r, struct buf *out) {
     buf_printf(out, "version %llu\nconfiguration %llu\n", (unsigned long long)r->version,
                (unsigned long long)r->configuration);
@@ -115,6 +124,7 @@ void record_print(const struct record *r, struct buf *out) {
     print_slots(r, out);
     move_print(&r->move, out);
     move_plan_print(&r->plan, out);
+    print_pins(r, out);
     for (unsigned i = 0; i < r->forgotten_count; i++)
         buf_printf(out, "forgotten %s\n", r->forgotten[i]);
     buf_append_slice(out, buf_slice(&r->others));
@@ -130,6 +140,7 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
     print_slots(r, out);
     move_print(&r->move, out);
     move_plan_print(&r->plan, out);
+    print_pins(r, out);
     buf_append_slice(out, buf_slice(&r->others));
 }
 

@@ -14,6 +14,8 @@
  *      releasing <group> <version> 100-199
  *      move …                                     the latest slot migration (move_line.h)
  *      plan …                                     the latest plan of moves (move_plan.h)
+ *      pins bull:* db2                            common/slots/pins.h
+ *      pin-change …                               the latest change of a pin (pin_change.h)
  *      setting <group> <name> <value…>
  *
  * Ids are 40 hex digits, and setting values are quoted as in redis.conf. A `group` line precedes all other
@@ -39,6 +41,7 @@
 #include "common/record/generation.h"
 #include "common/record/move_line.h"
 #include "common/record/move_plan.h"
+#include "common/record/pin_change.h"
 #include "common/slots/slot_map.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -112,6 +115,8 @@ struct record {
     uint16_t *releaser; /* owned, like `owner`: the former owner that may still serve the slot */
     struct move move;
     struct move_plan plan;
+    struct pins pins;
+    struct pin_change pin_change;
     struct buf others; /* unknown lines, preserved verbatim */
 };
 
@@ -126,8 +131,8 @@ bool record_parse(struct record *r, struct slice text, struct buf *error);
 /* Appends the record as text. Equal records print identically. */
 void record_print(const struct record *r, struct buf *out);
 /* Appends what a member of `g` needs, as a record of the same version: the sentinels, its own group, the
- * slots, the move, the plan, and every group that owns, releases or moves slots. `g` is NULL if the member's
- * group was removed. */
+ * slots, the move, the plan, the pins, and every group that owns, releases or moves slots. `g` is NULL if the
+ * member's group was removed. */
 void record_print_for(const struct record *r, const struct record_group *g, struct buf *out);
 /* Reads just the version from the first line. Returns 0 if the text does not start like a record. */
 uint64_t record_version(struct slice text);

@@ -272,6 +272,15 @@ static bool take_setting(struct reader *r, struct slice rest) {
     return true;
 }
 
+/* pins bull:* db2 */
+static bool take_pins(struct reader *r, struct slice rest) {
+    struct buf why = {0};
+    if (r->record->pins.count) return fail(r, "there are two lines of pins");
+    bool ok = pins_parse(&r->record->pins, rest, &why) || fail(r, "%s", buf_cstr(&why));
+    buf_deinit(&why);
+    return ok;
+}
+
 static bool take_line(struct reader *r, struct slice line) {
     struct slice rest = line, word = next_word(&rest);
     if (slice_eq(word, SLICE("version")))
@@ -294,6 +303,11 @@ static bool take_line(struct reader *r, struct slice line) {
                fail(r, "invalid move");
     if (move_plan_has_line(word))
         return move_plan_parse_line(&r->record->plan, word, rest) || fail(r, "invalid plan");
+    if (slice_eq(word, SLICE("pins"))) return take_pins(r, rest);
+    if (slice_eq(word, SLICE("pin-change")))
+        return (r->record->pin_change.state == PIN_CHANGE_NONE &&
+                pin_change_parse(&r->record->pin_change, rest)) ||
+               fail(r, "invalid pin change");
     if (slice_eq(word, SLICE("setting"))) return take_setting(r, rest);
     buf_append_slice(&r->record->others, line);
     buf_append_char(&r->record->others, '\n');

@@ -103,7 +103,7 @@ static bool plan(struct new_shard *s, const char *key) {
     if (!reshard_open(r, s->name) || !reshard_find(r, s->name, &s->index)) return false;
     choose_settings(s);
     if (key) {
-        r->owner[slots_of_key(slice_of(key))] = (uint16_t)s->index;
+        r->owner[pins_slot(&r->view.record.pins, 0, slice_of(key))] = (uint16_t)s->index;
         return reshard_measure(r) && check_servers(s);
     }
     for (unsigned i = 0; i < r->count; i++)

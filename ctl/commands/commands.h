@@ -29,7 +29,7 @@ ctl_command_fn ctl_status, ctl_check, ctl_export;
 ctl_command_fn ctl_create;
 ctl_command_fn ctl_add, ctl_remove, ctl_acks;
 ctl_command_fn ctl_failover;
-ctl_command_fn ctl_slots;
+ctl_command_fn ctl_slots, ctl_pin, ctl_unpin;
 ctl_command_fn ctl_add_shard, ctl_remove_shard, ctl_rebalance, ctl_move, ctl_watch, ctl_cancel;
 ctl_command_fn ctl_user, ctl_config;
 ctl_command_fn ctl_recover;

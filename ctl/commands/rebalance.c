@@ -65,12 +65,12 @@ int ctl_move(struct ctl *c, int count, char **words) {
     const struct ctl_option options[] = {{"--slot-of", .value = &key}, RESHARD_RUN_OPTIONS(&r.options), {0}};
     if (!ctl_take_options(options, &count, words) || count != (key ? 1 : 2) || !reshard_read_options(&r, c))
         return CTL_USAGE;
-    if (key) {
-        slot_set_add(&slots, slots_of_key(slice_of(key)));
-    } else if (words[1][0] == '\0' || !slot_set_parse(&slots, slice_of(words[1]))) {
+    if (!key && (words[1][0] == '\0' || !slot_set_parse(&slots, slice_of(words[1])))) {
         ctl_fail(words[1], "this is not a list of slots from 0 to 16383, such as 0-5460,9000");
         return CTL_USAGE;
     }
-    bool planned = reshard_open(&r, NULL) && plan_move(&r, words[0], &slots);
+    bool planned = reshard_open(&r, NULL);
+    if (planned && key) slot_set_add(&slots, pins_slot(&r.view.record.pins, 0, slice_of(key)));
+    planned = planned && plan_move(&r, words[0], &slots);
     return reshard_close(&r, "move", planned ? reshard_confirm_and_run(&r) : 1);
 }

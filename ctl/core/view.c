@@ -230,6 +230,20 @@ static void print_findings(const struct findings *found, bool notices, struct bu
     }
 }
 
+static const char *owner_name(const struct record *r, unsigned slot) {
+    return r->owner && r->owner[slot] != SLOT_MAP_NONE ? r->groups[r->owner[slot]].name : "";
+}
+
+static void print_pins(const struct record *r, struct buf *out) {
+    bool checking = r->pin_change.state == PIN_CHANGE_CHECKING;
+    if (r->pins.count || checking) buf_append_str(out, "pins:\n");
+    for (const struct pin *pin = r->pins.all; pin < r->pins.all + r->pins.count; pin++)
+        buf_printf(out, "  %s  slot %u  %s\n", pin->name, pin->slot, owner_name(r, pin->slot));
+    if (checking)
+        buf_printf(out, "  %s  is being %s; commands with its keys wait\n", r->pin_change.pin.name,
+                   r->pin_change.removes ? "unpinned" : "pinned");
+}
+
 void view_print(const struct view *v, struct buf *out) {
     const struct record *r = &v->record;
     const struct member_view *m = v->members;
@@ -243,6 +257,7 @@ void view_print(const struct view *v, struct buf *out) {
         for (unsigned k = 0; k < g->member_count; k++, m++)
             print_member(&g->members[k], m, out);
     }
+    print_pins(r, out);
     buf_printf(out, "sentinels:\n");
     for (unsigned i = 0; i < r->sentinel_count; i++)
         buf_printf(out, "  %s:%u%s\n", r->sentinels[i].host, r->sentinels[i].port,
@@ -312,6 +327,16 @@ static void print_plan_json(const struct plan_status *p, struct buf *out) {
     buf_deinit(&j.text);
 }
 
+static void print_pins_json(const struct record *r, struct buf *out) {
+    for (const struct pin *pin = r->pins.all; pin < r->pins.all + r->pins.count; pin++) {
+        buf_printf(out, "%s{\"pin\": ", pin > r->pins.all ? ", " : "");
+        json_quote(out, pin->name);
+        buf_printf(out, ", \"slot\": %u, \"group\": ", pin->slot);
+        json_quote(out, owner_name(r, pin->slot));
+        buf_append_char(out, '}');
+    }
+}
+
 void view_print_json(const struct view *v, struct buf *out) {
     const struct record *r = &v->record;
     const struct member_view *m = v->members;
@@ -328,6 +353,8 @@ void view_print_json(const struct view *v, struct buf *out) {
         buf_append_str(out, "]}");
         m += g->member_count;
     }
+    buf_append_str(out, "], \"pins\": [");
+    print_pins_json(r, out);
     buf_append_str(out, "], \"sentinels\": [");
     for (unsigned i = 0; i < r->sentinel_count; i++) {
         buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", i ? ", " : "", r->sentinels[i].id);

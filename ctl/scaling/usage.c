@@ -67,8 +67,8 @@ static bool read_key_counts(struct ctl_link *l, const struct record *r, unsigned
 }
 
 /* Adds the figure of each key that MEMORY <list> names to its slot in `sums`. `names` may be NULL. */
-static bool read_key_list(struct ctl_link *l, const char *list, const char *figure, double *sums,
-                          struct texts *names) {
+static bool read_key_list(struct ctl_link *l, const struct pins *pins, const char *list, const char *figure,
+                          double *sums, struct texts *names) {
     const struct buf *reply = ctl_command(l, "MEMORY", list, "COUNT", "1000", NULL);
     if (!ctl_is_ok(l, reply)) return false;
     const char *at = reply->ptr, *end = at + reply->len;
@@ -77,14 +77,18 @@ static bool read_key_list(struct ctl_link *l, const char *list, const char *figu
     while (resp_token_next(&at, end, &entry)) {
         struct slice key = SLICE("");
         double amount = 0;
+        int db = 0;
         for (int64_t i = 0;
              i < entry.count && resp_token_next(&at, end, &name) && resp_token_next(&at, end, &value); i += 2)
             if (slice_is(name.text, "key"))
                 key = value.text;
+            else if (slice_is(name.text, "db"))
+                db = (int)value.count;
             else if (slice_is(name.text, figure))
                 amount = (double)value.count;
-        sums[slots_of_key(key)] += amount;
-        if (names) texts_add(names, key, 0);
+        unsigned slot = pins_slot(pins, db, key);
+        sums[slot] += amount;
+        if (names) texts_add(names, key, slot);
     }
     return true;
 }
@@ -171,11 +175,11 @@ static bool read_group_data(struct slot_usage *u, struct ctl_link *l, const stru
     struct size_sample sample = {.link = l};
     double *big_bytes = mem_zalloc(SLOTS_COUNT * sizeof(*big_bytes));
     bool ok = read_key_counts(l, r, group, u->keys) &&
-              read_key_list(l, "BIGKEYS", "bytes", big_bytes, &sample.big) &&
+              read_key_list(l, &r->pins, "BIGKEYS", "bytes", big_bytes, &sample.big) &&
               sample_databases(&sample, info, group_sum(r, group, u->keys));
     double mean = sample.keys > 0 ? sample.bytes / sample.keys : 0;
     for (unsigned i = 0; i < sample.big.count; i++)
-        big_bytes[slots_of_key(text_slice(&sample.big.items[i]))] -= mean;
+        big_bytes[sample.big.items[i].tag] -= mean;
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
         if (r->owner[slot] == group) u->bytes[slot] = fmax(0, big_bytes[slot] + mean * u->keys[slot]);
     texts_clear(&sample.big);
@@ -215,12 +219,12 @@ static double count_requests(const char *info) {
     return sum;
 }
 
-static bool sample_load(struct ctl *c, struct ctl_link *l, const struct record_group *g,
-                        struct load_sample *out) {
+static bool sample_load(struct ctl *c, struct ctl_link *l, const struct pins *pins,
+                        const struct record_group *g, struct load_sample *out) {
     struct buf info = {0};
     memset(out, 0, sizeof(*out));
     bool ok = fetch_primary_info(c, l, g, "commandstats", &info) &&
-              (read_key_list(l, "HOTKEYS", "hits", out->hits, NULL) || failed(c, l, g));
+              (read_key_list(l, pins, "HOTKEYS", "hits", out->hits, NULL) || failed(c, l, g));
     out->requests = count_requests(buf_cstr(&info));
     out->at_us = io_now_us(l->io);
     buf_deinit(&info);
@@ -254,11 +258,11 @@ bool usage_read_load(struct slot_usage *u, struct ctl *c, const struct record *r
     bool ok = true;
     ctl_server_link_init(c, &l);
     for (unsigned i = 0; ok && i < r->group_count; i++)
-        if (asked[i] && r->groups[i].slots) ok = sample_load(c, &l, &r->groups[i], &before[i]);
+        if (asked[i] && r->groups[i].slots) ok = sample_load(c, &l, &r->pins, &r->groups[i], &before[i]);
     if (ok) ctl_sleep(&l, seconds * 1000);
     for (unsigned i = 0; ok && i < r->group_count; i++) {
         if (!asked[i] || r->groups[i].slots == 0) continue;
-        ok = sample_load(c, &l, &r->groups[i], after);
+        ok = sample_load(c, &l, &r->pins, &r->groups[i], after);
         if (ok) spread_load(u, r, i, &before[i], after);
     }
     ctl_link_deinit(&l);

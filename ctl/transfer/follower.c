@@ -34,8 +34,8 @@ bool follower_open(struct follower *f, struct target *t, struct shards *sources)
     *f = (struct follower){
         .target = t, .sources = sources, .followed = mem_zalloc(count * sizeof(*f->followed))};
     for (unsigned i = 0; i < count; i++)
-        f->followed[i].replay =
-            (struct replay){&t->writer, sources->all[i].place, &f->counts, .is_only_source = count == 1};
+        f->followed[i].replay = (struct replay){&t->writer, sources->all[i].place, &sources->pins, &f->counts,
+                                                .is_only_source = count == 1};
     set_limits(f, NO_LIMIT);
     if (!sync_links_open(&f->links, sources, true, &sink)) return false;
     sync_links_request(f->links, count);

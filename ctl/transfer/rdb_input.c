@@ -23,7 +23,8 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     struct rdb_input *r = owner;
     const struct rdb_input_conf *conf = &r->conf;
     bool ok = true;
-    if (conf->slots && !slot_set_has(conf->slots, slots_of_key(entry_key(key->entry)))) {
+    if (conf->slots &&
+        !slot_set_has(conf->slots, pins_slot(&r->counts.pins, key->db_index, entry_key(key->entry)))) {
         r->counts.foreign++;
     } else if (conf->expired_before_ms && entry_due(key->entry, conf->expired_before_ms)) {
         r->counts.expired++;
@@ -39,7 +40,12 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
 static void on_empty_key(void *owner, struct slice key) {}
 
 static void on_aux(void *owner, struct slice name, struct slice value) {
-    const struct key_sink *sink = &((struct rdb_input *)owner)->conf.sink;
+    struct rdb_input *r = owner;
+    const struct key_sink *sink = &r->conf.sink;
+    struct buf why = {0};
+    if (slice_is(name, PINS_AUX) && !pins_parse(&r->counts.pins, value, &why))
+        ctl_error(r->ctl, "the pins of %s cannot be read: %s", r->conf.name, buf_cstr(&why));
+    buf_deinit(&why);
     if (sink->script && (slice_is(name, SCRIPT_LOADED_AUX) || slice_is(name, SCRIPT_EVAL_AUX)))
         (void)sink->script(sink->owner, value); /* rdb_input_add sees the error */
 }
@@ -154,6 +160,7 @@ void key_counts_add(struct key_counts *sum, const struct key_counts *more) {
     sum->keys += more->keys;
     sum->foreign += more->foreign;
     sum->expired += more->expired;
+    if (more->pins.count) sum->pins = more->pins;
 }
 
 void key_counts_say(const struct ctl *c, const struct key_counts *counts) {

@@ -3,7 +3,7 @@
 #ifndef TORC_CTL_RDB_INPUT_H
 #define TORC_CTL_RDB_INPUT_H
 
-#include "common/slots/slot_set.h"
+#include "common/slots/pins.h"
 #include "ctl/core/ctl.h"
 #include "server/persist/rdb_records.h"
 
@@ -20,6 +20,7 @@ struct key_counts {
     uint64_t keys;    /* given to the sink */
     uint64_t foreign; /* left out, because their slot is another shard's */
     uint64_t expired; /* left out, because their time had passed */
+    struct pins pins; /* by which their server placed them */
 };
 
 struct rdb_input_conf {

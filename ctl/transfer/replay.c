@@ -67,12 +67,15 @@ static bool route(struct replay *r, const struct keyed_command *command) {
     const struct shards *to = r->writer->to;
     const struct slice *argv = command->argv;
     struct slice first = argv[command->keys->refs[0].pos];
-    unsigned slot = slots_of_key(first);
+    unsigned slot = pins_slot(&to->pins, r->db, first);
     bool cluster_mode = to->all[to->owner[slot]].cluster_mode, fits = true;
     for (int i = 0; i < command->keys->count; i++) {
-        unsigned its = i ? slots_of_key(argv[command->keys->refs[i].pos]) : slot;
-        if (!slot_set_has(&r->source->slots, its))
-            return refuse(r, argv[0], "its key was in another shard's slot, so the source has moved slots");
+        struct slice key = argv[command->keys->refs[i].pos];
+        unsigned its = pins_slot(&to->pins, r->db, key);
+        if (!slot_set_has(&r->source->slots, pins_slot(r->source_pins, r->db, key)))
+            return refuse(
+                r, argv[0],
+                "its key was in another shard's slot, so the source has moved slots or changed pins");
         fits &= cluster_mode ? its == slot : to->owner[its] == to->owner[slot];
     }
     if (command->id == CMD_SORT && to->count > 1 && has_key_patterns(argv, command->argc))

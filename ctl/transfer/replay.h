@@ -13,8 +13,9 @@ struct replay_counts {
 };
 
 struct replay {
-    struct writer *writer; /* borrowed, as are the next two */
+    struct writer *writer; /* borrowed, as are the next three */
     const struct shard_place *source;
+    const struct pins *source_pins;
     struct replay_counts *counts;
     bool is_only_source;
     int db;

@@ -229,6 +229,27 @@ bool shards_refresh(struct shards *s) {
     return true;
 }
 
+static bool read_pins(struct shards *s, struct shard *sh, struct pins *pins) {
+    char text[PINS_MAX * (PIN_PREFIX_MAX + 2)];
+    struct buf why = {0};
+    ctl_info_field(buf_cstr(&sh->info), "cluster_pins", text, sizeof(text));
+    bool ok = pins_parse(pins, slice_of(text), &why) ||
+              ctl_error(s->ctl, "the pins of %s cannot be read: %s", sh->place->address, buf_cstr(&why));
+    buf_deinit(&why);
+    return ok;
+}
+
+static bool pins_are_unchanged(struct shards *s) {
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
+        struct pins pins;
+        if (!read_pins(s, sh, &pins)) return false;
+        if (pins_equal(&pins, &s->pins)) continue;
+        s->transient = true;
+        return ctl_error(s->ctl, "a pin is being changed, or was changed meanwhile");
+    }
+    return true;
+}
+
 bool shards_open(struct shards *s, struct ctl *c, const struct shards_spec *spec) {
     *s = (struct shards){.ctl = c,
                          .spec = spec ? *spec : (struct shards_spec){.server = c->server, .group = c->group}};
@@ -250,7 +271,7 @@ bool shards_open(struct shards *s, struct ctl *c, const struct shards_spec *spec
         ctl_info_field(buf_cstr(&sh->info), "run_id", sh->run_id, sizeof(sh->run_id));
         sh->cluster_mode = shard_number(sh, "cluster_enabled");
     }
-    return true;
+    return s->count == 0 || (read_pins(s, s->all, &s->pins) && pins_are_unchanged(s));
 }
 
 void shards_close(struct shards *s) {
@@ -312,7 +333,7 @@ bool shards_are_unchanged(struct shards *s) {
     uint64_t version = 0;
     for (unsigned i = 0; s->layout.version && i < s->count; i++)
         if (!is_still_leading(s, &s->all[i], &version)) return false;
-    if (!shards_refresh(s)) return false;
+    if (!shards_refresh(s) || !pins_are_unchanged(s)) return false;
     for (int tries = 0; tries < CTL_RELEASE_TRIES_MAX; tries++) {
         struct layout now = {0};
         bool ok = read_layout(s, &now) && (layouts_are_equal(&s->layout, &now) || layout_has_changed(s));

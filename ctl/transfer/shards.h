@@ -4,8 +4,8 @@
 #define TORC_CTL_SHARDS_H
 
 #include "common/acl/texts.h"
+#include "common/slots/pins.h"
 #include "common/slots/slot_map.h"
-#include "common/slots/slot_set.h"
 #include "ctl/core/ctl.h"
 
 #define SHARD_ADDRESS_MAX (SLOT_MAP_HOST_MAX + 16)
@@ -49,6 +49,7 @@ struct shards {
     struct shard *all; /* owned */
     unsigned count;
     uint16_t owner[SLOTS_COUNT]; /* an index into `all`, or SLOT_MAP_NONE */
+    struct pins pins;            /* on which all primaries agree */
     int64_t pinged_us;
     bool transient; /* the last failure may end by itself, as a failover or a slot move does */
 };

@@ -89,7 +89,7 @@ static bool check_lengths(const struct pass *p, const struct rdb_key *key) {
 
 static bool survey_key(const struct pass *p, const struct rdb_key *key) {
     struct survey *s = p->survey;
-    unsigned slot = slots_of_key(entry_key(key->entry));
+    unsigned slot = pins_slot(&p->target->shards.pins, key->db_index, entry_key(key->entry));
     uint64_t bytes = entry_size(key->entry) + value_memory(key->entry, 0);
     s->memory[p->target->shards.owner[slot]] += bytes + TABLE_BYTES_PER_KEY;
     if (key->db_index > s->db_max) s->db_max = key->db_index;
@@ -206,7 +206,7 @@ struct duplicates {
 static bool check_duplicate(void *owner, const struct rdb_key *key) {
     struct duplicates *d = owner;
     struct slice name = entry_key(key->entry);
-    if (!slot_set_has(d->slots, slots_of_key(name))) return true;
+    if (!slot_set_has(d->slots, pins_slot(&d->pass.target->shards.pins, key->db_index, name))) return true;
     buf_clear(&d->name);
     buf_append(&d->name, &key->db_index, sizeof(key->db_index));
     buf_append_slice(&d->name, name);
@@ -229,6 +229,19 @@ static bool check_duplicates(struct target *t, const struct data_file *files, un
     return ok;
 }
 
+static void say_missing_pins(struct target *t, const struct pins *pins) {
+    for (const struct pin *pin = pins->all; t->shards.count > 1 && pin < pins->all + pins->count; pin++) {
+        if (pins_has(&t->shards.pins, pin)) continue;
+        struct buf argument = {0};
+        pin_print_argument(pin, &argument);
+        ctl_say(t->ctl,
+                "Note: %s was pinned, but its keys will spread over the shards. To keep them together, run "
+                "torc-ctl pin %s first.\n",
+                pin->name, buf_cstr(&argument));
+        buf_deinit(&argument);
+    }
+}
+
 bool target_survey(struct target *t, const struct data_file *files, unsigned count, struct summary *summary,
                    struct key_counts *counts) {
     for (unsigned i = 0; i < count; i++)
@@ -244,6 +257,7 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
     bool ok = read_files(&p, "Checking", files, count, counts) && target_has_database(t, s->db_max) &&
               check_memory(t, s) && check_libraries(t, "Choose one file's libraries with --functions-from") &&
               check_duplicates(t, files, count, &s->shared_slots);
+    if (ok) say_missing_pins(t, &counts->pins);
     t->keys_expected = counts->keys;
     mem_free(s->memory);
     mem_free(s);

@@ -109,8 +109,8 @@ static bool select_database(struct writer_pipe *p, int db) {
     return put(p, SLICE(""), WORDS(SLICE("SELECT"), slice_of(digits)), false);
 }
 
-static struct writer_pipe *pipe_of(const struct writer *w, struct slice key) {
-    return &w->pipes[w->to->owner[slots_of_key(key)]];
+static struct writer_pipe *pipe_of(const struct writer *w, int db, struct slice key) {
+    return &w->pipes[w->to->owner[pins_slot(&w->to->pins, db, key)]];
 }
 
 static bool measure(struct writer *w, const struct slice *argv, unsigned argc) {
@@ -125,7 +125,7 @@ static bool measure(struct writer *w, const struct slice *argv, unsigned argc) {
 
 bool writer_send(struct writer *w, int db, struct slice key, const struct slice *argv, unsigned argc) {
     if (w->pipes == NULL) return measure(w, argv, argc);
-    struct writer_pipe *p = pipe_of(w, key);
+    struct writer_pipe *p = pipe_of(w, db, key);
     return select_database(p, db) && put(p, key, argv, argc, false);
 }
 
@@ -137,7 +137,7 @@ bool writer_send_to_all(struct writer *w, int db, const struct slice *argv, unsi
 
 const struct buf *writer_call(struct writer *w, int db, struct slice key, const struct slice *argv,
                               unsigned argc) {
-    struct writer_pipe *p = pipe_of(w, key);
+    struct writer_pipe *p = pipe_of(w, db, key);
     buf_clear(&p->reply);
     return select_database(p, db) && put(p, key, argv, argc, true) && wait_for(p, 0, 0) ? &p->reply : NULL;
 }

@@ -170,8 +170,10 @@ void redirect_probe_done(struct thread *t, struct request *r) {
 static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, const char *at, bool moved) {
     struct clients *c = clients_of(b->upstream->thread);
     if (r->place == REQUEST_NO_PLACE) return false;
+    bool is_about_place = slot == r->place; /* otherwise the server has other pins than the proxy */
     if (b->is_private) {
-        if (moved) r->flags |= REQUEST_LEARNS_OWNER;
+        if (moved)
+            r->flags = is_about_place ? r->flags | REQUEST_LEARNS_OWNER : r->flags & ~REQUEST_LEARNS_OWNER;
         return false;
     }
     if (probe_is_older(c, r->place, r->serial)) {
@@ -180,7 +182,7 @@ static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, 
     }
     if (!moved) return false; /* ASK redirects one request; the slot keeps its owner */
     r->flags |= REQUEST_PROBES;
-    probe_begin(c, r->place, r->serial, at);
+    probe_begin(c, r->place, r->serial, is_about_place ? at : "");
     return false;
 }
 

@@ -86,6 +86,12 @@ static bool invalidate_if_lost(void *arg, struct slice key, const struct readers
 }
 
 static void forget_slots(struct tracking *t, const struct slot_set *set) {
+    const struct pins *pins = &t->servers->map->pins;
+    for (unsigned i = 0; i < pins->count; i++) {
+        if (!slot_set_has(set, pins->all[i].slot)) continue;
+        forget_all(t); /* pinned keys are in any part */
+        return;
+    }
     struct loss loss = {t, set, NAMED_MAX};
     uint64_t parts = 0; /* bit i: part i holds some of the slots */
     for (unsigned i = 0; i < SLOTS_COUNT / 64; i++)

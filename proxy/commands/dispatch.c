@@ -118,7 +118,10 @@ static void refuse_apart(struct client *c) {
 }
 
 static uint32_t place_of_key(const struct way *way, struct slice key) {
-    return router_place(&way->client->servers->router, key);
+    const struct router *r = &way->client->servers->router;
+    bool may_be_pinned = unlikely(r->map->pins.count) && way->spec->route_kind != ROUTE_KIND_CHANNEL &&
+                         way->spec->id != CMD_SPUBLISH;
+    return may_be_pinned ? router_key_place(r, way->client->db, key) : router_place(r, key);
 }
 
 static bool together(const struct way *way, uint32_t place, uint32_t other) {
@@ -130,6 +133,12 @@ static bool together(const struct way *way, uint32_t place, uint32_t other) {
 static bool pattern_stays(const struct way *way, struct slice pattern, uint32_t place) {
     const char *star = pattern.len ? memchr(pattern.ptr, '*', pattern.len) : NULL;
     if (star == NULL) return true; /* no key: it is the same for all elements */
+    const struct pins *pins = &way->client->servers->map->pins;
+    if (pins->count) {
+        int slot = pins_slot_of_start(pins, way->client->db,
+                                      (struct slice){pattern.ptr, (size_t)(star - pattern.ptr)});
+        return slot >= 0 && together(way, (uint32_t)slot, place);
+    }
     const char *open = memchr(pattern.ptr, '{', pattern.len);
     const char *close = open ? memchr(open, '}', (size_t)(pattern.ptr + pattern.len - open)) : NULL;
     bool tagged = close && close > open + 1 && !(star > open && star < close);

@@ -31,9 +31,10 @@ static const char *shard_of(const struct servers *s, unsigned slot) {
     return name_of(s, s->map->owner[slot]);
 }
 
-static const char *shard_of_key(const struct servers *s, struct slice key) {
+static const char *shard_of_key(const struct servers *s, int db, struct slice key) {
     uint16_t shards[ROUTER_COPIES_MAX];
-    return router_owners(&s->router, router_place(&s->router, key), shards) ? name_of(s, shards[0]) : "";
+    return router_owners(&s->router, router_key_place(&s->router, db, key), shards) ? name_of(s, shards[0])
+                                                                                    : "";
 }
 
 /* How many of `order` are used at all. */
@@ -80,7 +81,7 @@ void heat_write_info(const struct servers *s, struct metrics_totals *t, bool nam
     count = names_keys ? hot_keys(s->thread, t, found, HEAT_TOP) : 0;
     for (size_t i = 0; i < count; i++) {
         buf_printf(out, "hot_key%zu:db=%d,shard=%s,hits=%llu,key=", i, found[i].db_index,
-                   shard_of_key(s, found[i].name), (unsigned long long)found[i].uses);
+                   shard_of_key(s, found[i].db_index, found[i].name), (unsigned long long)found[i].uses);
         buf_append_quoted(out, shown(found[i].name).ptr, shown(found[i].name).len);
         buf_append_str(out, "\r\n");
     }

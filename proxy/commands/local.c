@@ -145,7 +145,7 @@ static void local_help(struct local_call *call) {
 }
 
 static void local_cluster_keyslot(struct local_call *call) {
-    resp_int(call->reply, slots_of_key(call->argv[2]));
+    resp_int(call->reply, pins_slot(&call->client->servers->map->pins, call->client->db, call->argv[2]));
 }
 
 static void local_lolwut(struct local_call *call) {

@@ -27,6 +27,10 @@ static bool take_node(void *owner, const struct slice *words, int count, struct 
     return map_lines_take(((struct proxy_options *)owner)->map, "pool", words, count, err);
 }
 
+static bool take_pin(void *owner, const struct slice *words, int count, struct conf_error *err) {
+    return map_lines_take(((struct proxy_options *)owner)->map, "pin", words, count, err);
+}
+
 static bool tag_ok(void *owner, const void *value, struct conf_error *err) {
     const char *tag = *(char *const *)value;
     return tag == NULL || strlen(tag) == 0 || strlen(tag) == 2 ||
@@ -119,6 +123,9 @@ static bool rewrite(const struct proxy_options *o, const char *name, const char 
 static bool rewrite_shards(void *owner, struct buf *out) {
     return rewrite(owner, "shard", "shard ", out);
 }
+static bool rewrite_pins(void *owner, struct buf *out) {
+    return rewrite(owner, "pin", "pin ", out);
+}
 static bool rewrite_pool(void *owner, struct buf *out) {
     return rewrite(owner, "pool", "pool ", out);
 }
@@ -189,6 +196,7 @@ static const struct conf_option table[] = {
     CONF_OPT_LINE("shard", 2, 3, take_shard, .line_rewrite = rewrite_shards),
     CONF_OPT_LINE("pool", 2, 3, take_node, .line_rewrite = rewrite_pool),
     CONF_OPT_LINE("replica", 2, 3, take_replica, .line_rewrite = rewrite_replicas),
+    CONF_OPT_LINE("pin", 1, 1, take_pin, .line_rewrite = rewrite_pins),
 };
 
 void proxy_options_register(struct proxy_options *o, struct conf *conf) {
@@ -224,6 +232,11 @@ bool proxy_options_check(const struct proxy_options *o, struct conf_error *err) 
     const struct topology *map = o->map;
     if (o->port == 0 && o->tls_port == 0)
         return conf_fail(err, "there is no port for clients: set port or tls-port");
+    if (map->pins.count && map->is_pool)
+        return conf_fail(err, "a hashing pool has no pins; use its hash tag");
+    if (map->pins.count && map->shard_count == 0 && o->sentinels)
+        return conf_fail(err,
+                         "the pins come from the sentinels: remove the option pin, and run 'torc-ctl pin'");
     if (map->shard_count == 0 && o->sentinels) return true; /* they tell all */
     if (map->shard_count == 0)
         return conf_fail(err, "there is no shard; name one: shard one 127.0.0.1:7001 0-16383; or "

@@ -102,6 +102,7 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
     struct topology *map = topology_create();
     const struct topology *held = map;
     map->deployment = r->deployment;
+    map->pins = r->pins;
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
         char group[TOPOLOGY_NAME_MAX + 2];

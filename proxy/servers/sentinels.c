@@ -248,9 +248,10 @@ static void listen_to(struct sentinel *of) {
     if (u->push_conn) return;
     u->push_conn = backend_for_pushes(u, pushed, push_conn_lost);
     if (u->push_conn == NULL) return;
-    backend_write_words(
-        u->push_conn,
-        (struct slice[]){SLICE("SUBSCRIBE"), SLICE("+switch-master"), SLICE("+slave"), SLICE("+record")}, 4);
+    backend_write_words(u->push_conn,
+                        (struct slice[]){SLICE("SUBSCRIBE"), SLICE("+switch-master"), SLICE("+slave"),
+                                         SLICE("+record"), SLICE("+pins")},
+                        5);
     backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
 }
 

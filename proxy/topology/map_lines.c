@@ -44,10 +44,24 @@ static bool take_replica(struct topology *t, const struct slice *words, int coun
            topology_add_replica(t, words[0], words[1], weight, err);
 }
 
+/* pin <prefix*|db2> */
+static bool take_pin(struct topology *t, const struct slice *words, int count, struct conf_error *err) {
+    struct pin pin;
+    struct buf why = {0};
+    bool ok = (pin_parse(&pin, words[0], &why) && pins_add(&t->pins, &pin, &why)) ||
+              conf_fail(err, "%s", buf_cstr(&why));
+    buf_deinit(&why);
+    return ok;
+}
+
+static bool is_pin(const char *name) {
+    return strcmp(name, "pin") == 0;
+}
+
 static const struct {
     const char *name;
     bool (*take)(struct topology *t, const struct slice *words, int count, struct conf_error *err);
-} lines[] = {{"shard", take_shard}, {"pool", take_node}, {"replica", take_replica}};
+} lines[] = {{"shard", take_shard}, {"pool", take_node}, {"replica", take_replica}, {"pin", take_pin}};
 enum { LINES = sizeof(lines) / sizeof(lines[0]) };
 
 const char *map_lines_name(size_t i) {
@@ -66,7 +80,7 @@ bool map_lines_take(struct topology *t, const char *name, const struct slice *wo
     while (i < LINES && strcmp(lines[i].name, name) != 0)
         i++;
     if (i == LINES) return conf_fail(err, "there is no such option");
-    if (count < 2 || count > 3) return conf_fail(err, "wrong number of words");
+    if (is_pin(name) ? count != 1 : count < 2 || count > 3) return conf_fail(err, "wrong number of words");
     return lines[i].take(t, words, count, err);
 }
 
@@ -87,7 +101,9 @@ static void print_slots(const struct topology *map, uint16_t shard, struct buf *
 void map_lines_print(const struct topology *map, const char *name, const char *before, const char *after,
                      struct buf *out) {
     bool replicas = strcmp(name, "replica") == 0, nodes = strcmp(name, "pool") == 0;
-    if (!replicas && nodes != map->is_pool) return;
+    for (unsigned i = 0; is_pin(name) && i < map->pins.count; i++)
+        buf_printf(out, "%s%s%s", before, map->pins.all[i].name, after);
+    if (is_pin(name) || (!replicas && nodes != map->is_pool)) return;
     TOPOLOGY_FOR(i, map) {
         const struct topology_shard *s = &map->shards[i];
         for (unsigned k = 0; k < (replicas ? s->replica_count : 1); k++) {
@@ -129,8 +145,10 @@ static bool take_value(struct topology *t, const char *name, struct slice value,
     for (int i = 0; ok && i < count;) {
         int left = count - i, take = left < 3 ? left : 3;
         if (left > 3 && is_address(words[i + 3])) take = 2;
-        ok = take >= 2 ? map_lines_take(t, name, words + i, take, err)
-                       : conf_fail(err, "'%.*s' has no address", (int)words[i].len, words[i].ptr);
+        if (is_pin(name)) take = 1;
+        ok = take >= 2 || is_pin(name)
+                 ? map_lines_take(t, name, words + i, take, err)
+                 : conf_fail(err, "'%.*s' has no address", (int)words[i].len, words[i].ptr);
         i += take;
     }
     mem_free(words);

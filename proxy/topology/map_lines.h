@@ -1,4 +1,4 @@
-/* The map in configuration syntax: the `shard`, `pool` and `replica` lines. For CONFIG each of the three
+/* The map in configuration syntax: the `shard`, `pool`, `replica` and `pin` lines. For CONFIG each of them
  * is one option, whose value is the words of all its lines.
  *
  *      shard one 10.0.0.1:6379 0-8191  ─┐
@@ -15,7 +15,7 @@
 const char *map_lines_name(size_t i);
 bool map_lines_known(struct slice name);
 
-/* Adds one line to the map. `words` are its two or three arguments. */
+/* Adds one line to the map. `words` are its arguments. */
 bool map_lines_take(struct topology *t, const char *name, const struct slice *words, int count,
                     struct conf_error *err);
 /* Appends all lines of one option, each between `before` and `after`. */

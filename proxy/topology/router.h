@@ -3,8 +3,8 @@
  *      key ─► place ─┬─► group: keys of one group may stand in one command
  *                    └─► owners: the shards that hold it, in the order in which they are asked
  *
- * A place is a number that depends on the key alone: its slot, or where it lies on the ring. So it may be
- * kept while the map changes; a group may not. */
+ * A place is a number that depends on the key and the pins alone: its slot, or where it lies on the ring. So
+ * it may be kept while the map changes; a group may not. If the pins change, the servers redirect. */
 #ifndef TORC_PROXY_ROUTER_H
 #define TORC_PROXY_ROUTER_H
 
@@ -42,8 +42,12 @@ void router_deinit(struct router *r);
 /* A pool's server gets no keys, or gets some again. */
 void router_set_out(struct router *r, uint16_t shard, bool out);
 
+/* The place of a channel, or of a key that is not pinned. */
 static inline uint32_t router_place(const struct router *r, struct slice key) {
     return likely(!r->is_pool) ? slots_of_key(key) : r->kind->place(r, key);
+}
+static inline uint32_t router_key_place(const struct router *r, int db, struct slice key) {
+    return likely(!r->is_pool) ? pins_slot(&r->map->pins, db, key) : r->kind->place(r, key);
 }
 static inline uint32_t router_group(const struct router *r, uint32_t place) {
     return r->kind->group(r, place);

@@ -51,6 +51,7 @@ struct topology {
     bool has_migrated;             /* the record has or had a move, so its servers are Torc in cluster mode */
     struct slot_set copied;        /* the slots that a move is copying, */
     uint16_t copy_target;          /* and the shard that will own them */
+    struct pins pins;              /* from the record, or from `pin` lines */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
 };
 

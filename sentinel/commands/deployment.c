@@ -264,6 +264,7 @@ const struct sentinel_command deployment_commands[] = {
     {"migrate", -3, migrate_run,
      "START [BANDWIDTH <bytes>] [MOVE <group> <ranges> ...] [REMOVE <group>] | STATUS | CANCEL [FORCE]",
      "Start, show or cancel a plan that moves slots with their keys."},
+    {"pin", 4, pin_run, "ADD|REMOVE <prefix*|db2>", "Begin to pin keys to one slot, or to unpin them."},
     {"forget", 3, cmd_forget, "<sentinel-id>", "Remove a permanently lost sentinel from the voters."},
     {"recover", -3, recover_run, "<step> [<argument> ...]",
      "Rebuild a lost register from the servers; sent by torc-ctl recover."},

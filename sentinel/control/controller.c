@@ -275,6 +275,7 @@ static void read_record(struct controller *c) {
     membership_record(c);
     watch_record(c, &before);
     migration_record(c, &before);
+    pins_record(c, &before);
     if (c->announced) c->ops->record(c->owner, &before, &c->record);
     record_deinit(&before);
 }

@@ -147,6 +147,15 @@ const char *controller_promoter(const struct controller *c, const char *group);
 /* Whether this sentinel has recently heard from a majority of sentinels, counting itself. */
 bool controller_has_majority(const struct controller *c);
 
+/* --- pins (pins.c) --- */
+
+/* Enters the change into `r`, for controller_change. Returns false and appends the reason if it cannot begin.
+ */
+bool controller_pins_begin(const struct controller *c, struct record *r, const struct pin_change *change,
+                           struct buf *why);
+/* A member has sent `PINS <text>` (common/record/pin_change.h). */
+void controller_pins_reported(struct controller *c, const char *member_id, struct slice text, int64_t now_us);
+
 /* --- the plan of slot moves (migration.c) --- */
 
 /* Call on every tick. The wall clock only dates plans. */

@@ -22,6 +22,8 @@
 enum reconf { RECONF_DUE, RECONF_SENT, RECONF_IN_PROGRESS, RECONF_DONE };
 
 struct watched_member {
+    struct pin_report pin_report; /* its latest */
+    int64_t pin_reported_us;
     char id[RECORD_ID_LEN + 1];
     unsigned group, index; /* indices into the record */
     struct observed_state observed;
@@ -142,6 +144,15 @@ struct migration {
     bool changing;             /* a change is queued */
 };
 
+/* The pin change that is being checked. */
+struct pinning {
+    uint64_t id;
+    int64_t began_us; /* when this sentinel learned of it */
+    int64_t due_us;   /* since when it can be decided; 0: it cannot */
+    int64_t retry_us;
+    bool deciding;
+};
+
 struct controller {
     const struct controller_ops *ops;
     void *owner;
@@ -160,6 +171,7 @@ struct controller {
     int64_t sentinels_heard_us[RECORD_SENTINELS_MAX];
     struct probes probes;
     struct migration migration;
+    struct pinning pinning;
 
     struct pending_change *pending; /* owned; the first `in_flight` entries are in the register */
     unsigned pending_count, in_flight, run;
@@ -246,6 +258,11 @@ void report_observed_state(struct controller *c, struct watched_group *w, const 
 bool migration_differs(const struct record *a, const struct record *b);
 /* Call after c->record has been replaced, and after watch_record. */
 void migration_record(struct controller *c, const struct record *before);
+
+/* --- pins.c --- */
+void pins_tick(struct controller *c);
+/* Call after c->record has been replaced. */
+void pins_record(struct controller *c, const struct record *before);
 
 /* --- probe.c --- */
 void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh);

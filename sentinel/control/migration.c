@@ -255,6 +255,7 @@ void controller_plan_tick(struct controller *c, uint64_t wall_ms, int64_t now_us
     else if (m->older_sentinel_us == 0)
         m->older_sentinel_us = now_us;
     act(c);
+    pins_tick(c);
     controller_leave(c);
 }
 

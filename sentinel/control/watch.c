@@ -154,7 +154,9 @@ void watch_record(struct controller *c, const struct record *before) {
     unsigned old_count = c->group_count;
     bool sentinels = same_sentinels(before, &c->record);
     bool map = !same_table(before->owner, c->record.owner) ||
-               !same_table(before->releaser, c->record.releaser) || migration_differs(before, &c->record);
+               !same_table(before->releaser, c->record.releaser) || migration_differs(before, &c->record) ||
+               before->pin_change.id != c->record.pin_change.id ||
+               before->pin_change.state != c->record.pin_change.state;
     c->group_count = c->record.group_count;
     c->groups = mem_zalloc((c->group_count + 1) * sizeof(*c->groups));
     struct map names;

@@ -364,6 +364,11 @@ static void on_move(struct server *s, struct slice report) {
     if (server_is_member(s))
         controller_move_reported(mon->controller, s->id, report, watch_now_us(&mon->watch));
 }
+static void on_pins(struct server *s, struct slice report) {
+    struct monitored *mon = s->watch->owner;
+    if (server_is_member(s))
+        controller_pins_reported(mon->controller, s->id, report, watch_now_us(&mon->watch));
+}
 static void on_migrate(struct server *s, struct slice request) {
     struct monitored *mon = s->watch->owner;
     if (server_is_member(s)) controller_plan_requested(mon->controller, request, watch_now_us(&mon->watch));
@@ -377,6 +382,7 @@ static const struct watch_ops watch_ops = {.up = up,
                                            .on_bye = on_bye,
                                            .on_stay = on_stay,
                                            .on_move = on_move,
+                                           .on_pins = on_pins,
                                            .on_migrate = on_migrate,
                                            .on_hello_message = on_hello_message};
 

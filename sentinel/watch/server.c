@@ -370,6 +370,8 @@ static void on_beat(void *owner, struct slice message) {
         generation_parse(words[1], &s->generation);
     else if (count >= 2 && slice_is(words[0], "MOVE"))
         s->watch->ops->on_move(s, words[1]);
+    else if (count >= 2 && slice_is(words[0], "PINS"))
+        s->watch->ops->on_pins(s, words[1]);
     else if (count >= 2 && slice_is(words[0], "MIGRATE"))
         s->watch->ops->on_migrate(s, words[1]);
     else if (count && slice_is(words[0], "STAY"))

@@ -92,11 +92,42 @@ void cluster_destroy(struct cluster **c) {
 
 /* --- adopting --- */
 
-static bool is_lost(void *owner, struct slice name) {
+static bool is_channel_lost(void *owner, struct slice name) {
     return !cluster_serves(owner, slots_of_key(name));
 }
 
+/* Watchers and caches are asked by name alone, so with a pinned database they may lose more than they must.
+ */
+struct loss {
+    const struct cluster *cluster;
+    struct slot_set slots;          /* served until now */
+    const struct pins *former_pins; /* NULL: the pins are the same */
+};
+
+static bool is_lost(void *owner, struct slice name) {
+    const struct loss *loss = owner;
+    const struct pins *pins = &loss->cluster->parts.keyspace->pins;
+    if (loss->former_pins) return pins_may_differ(loss->former_pins, pins, name);
+    if (pins->count) return pins_may_be_in(pins, name, &loss->slots);
+    return !cluster_serves(loss->cluster, slots_of_key(name));
+}
+
+static void lose_keys(struct cluster *c, struct loss *loss) {
+    exec_refuse_waiting(c->parts.exec, cluster_check, c);
+    watch_keys_lost(c->parts.keyspace, is_lost, loss);
+    tracking_keys_lost(c->parts.tracking, is_lost, loss);
+}
+
+void cluster_pins_changed(struct cluster *c, const struct pins *before) {
+    lose_keys(c, &(struct loss){.cluster = c, .former_pins = before});
+}
+
 void cluster_adopt(struct cluster *c, struct slot_map *map, int self) {
+    struct loss loss = {.cluster = c};
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (cluster_serves(c, slot) &&
+            (self == CLUSTER_NOBODY || map->owner[slot] != map->members[self].shard))
+            slot_set_add(&loss.slots, slot);
     struct slot_map old = c->map;
     c->map = *map;
     slot_map_init(map);
@@ -105,10 +136,8 @@ void cluster_adopt(struct cluster *c, struct slot_map *map, int self) {
     c->shard = self == CLUSTER_NOBODY ? SLOT_MAP_NONE : c->map.members[self].shard;
     c->replica = self != CLUSTER_NOBODY && c->map.members[self].replica;
     hide_others(c);
-    exec_refuse_waiting(c->parts.exec, cluster_check, c);
-    watch_keys_lost(c->parts.keyspace, is_lost, c);
-    pubsub_drop_sharded(c->parts.pubsub, is_lost, c);
-    tracking_keys_lost(c->parts.tracking, is_lost, c);
+    lose_keys(c, &loss);
+    pubsub_drop_sharded(c->parts.pubsub, is_channel_lost, c);
     bus_follow(&c->bus, &c->map, self);
     if (self == CLUSTER_NOBODY)
         log_warning(c->parts.log,

@@ -72,7 +72,13 @@ bool cluster_has_local_messages(const struct cluster *c);
 /* The slot of a command's first key or sharded channel, or one of these. */
 #define CLUSTER_NO_SLOT   (-1)
 #define CLUSTER_ALL_SLOTS (-2) /* it changes keys without naming them: FLUSHALL, SWAPDB */
-int cluster_slot_of(const struct command_spec *spec, const struct slice *argv, int argc);
+int cluster_slot_of(const struct database *db, const struct command_spec *spec, const struct slice *argv,
+                    int argc);
+
+/* False if the command's "keys" are channels or a cursor, which keep their plain slots. */
+bool cluster_pins_apply(const struct command_spec *spec);
+/* Call between units when the data's pins have changed. Keys whose slot has changed count as lost. */
+void cluster_pins_changed(struct cluster *c, const struct pins *before);
 
 /* The section of INFO. */
 void cluster_register_info(struct cluster *c, struct info_registry *registry);

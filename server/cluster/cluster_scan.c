@@ -82,13 +82,14 @@ static bool parse_options(struct call *call, struct scan_options *options, int64
     return ok;
 }
 
-/* The one slot of all keys that match: the pattern has a hash tag before its first special character. */
-static int slot_of_pattern(struct slice pattern) {
+/* The one slot of all keys that match: a pin or a hash tag decides it before the first special character. */
+static int slot_of_pattern(const struct database *db, struct slice pattern) {
     struct slice plain = {pattern.ptr, 0};
-    if (pattern.ptr == NULL) return ANY_SLOT;
+    if (pattern.ptr == NULL || db->keyspace->pins_changing) return ANY_SLOT;
     while (plain.len < pattern.len && memchr("*?[\\", pattern.ptr[plain.len], 4) == NULL)
         plain.len++;
-    return plain.len == pattern.len || slots_tag(plain).len < plain.len ? slots_of_key(plain) : ANY_SLOT;
+    return plain.len == pattern.len ? database_slot(db, plain)
+                                    : pins_slot_of_start(db->pins, db->number, plain);
 }
 
 static void scan_from(struct call *call, const struct scan_options *options, unsigned slot, uint64_t position,
@@ -113,7 +114,7 @@ void cmd_clusterscan(struct call *call) {
     if (!cluster_is_on(call) || !parse_options(call, &options, &asked)) return;
     bool starts = cluster_scan_starts(call->argv);
     if (!starts && !parse_cursor(call, &slot, &position)) return;
-    int matched = slot_of_pattern(options.pattern), only = asked != ANY_SLOT ? (int)asked : matched;
+    int matched = slot_of_pattern(call->db, options.pattern), only = asked != ANY_SLOT ? (int)asked : matched;
     if (!starts && asked != ANY_SLOT && slot != asked)
         resp_error(call->reply, "ERR Cursor slot mismatch with SLOT argument");
     else if (matched != ANY_SLOT && matched != only)

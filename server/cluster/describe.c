@@ -77,6 +77,9 @@ static void write_info(struct buf *out, void *module) {
     if (!c->started) return;
     buf_printf(out, "cluster_slots_assigned:%u\r\ncluster_kept_keys:%zu\r\n", c->map.assigned,
                keyspace_hidden_count(c->parts.keyspace));
+    buf_append_str(out, "cluster_pins:");
+    pins_print(&c->parts.keyspace->pins, out);
+    buf_append_str(out, "\r\n");
 }
 
 static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER,

@@ -13,6 +13,7 @@
 #include "common/base/panic.h"
 #include "common/commands/keys.h"
 #include "server/cluster/cluster_int.h"
+#include "server/keyspace/database.h"
 #include <stdio.h>
 
 static const char crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -29,29 +30,39 @@ static const char *take_slot(const struct cluster *c, unsigned its, int *slot) {
     return c->map.owner[its] == SLOT_MAP_NONE ? not_served : NULL;
 }
 
-static const char *take_key(const struct cluster *c, struct slice key, int *slot) {
-    return take_slot(c, slots_of_key(key), slot);
+static bool is_about_channels(unsigned id) {
+    return id == CMD_SSUBSCRIBE || id == CMD_SUNSUBSCRIBE || id == CMD_SPUBLISH;
+}
+
+bool cluster_pins_apply(const struct command_spec *spec) {
+    return !is_about_channels(spec->id) && spec->id != CMD_CLUSTERSCAN;
+}
+
+static unsigned slot_of(const struct database *db, const struct command_spec *spec, struct slice key) {
+    return likely(db->pins->count == 0) || !cluster_pins_apply(spec) ? slots_of_key(key)
+                                                                     : database_slot(db, key);
 }
 
 static bool may_have_keys(const struct command_spec *spec) {
     return spec->key_spec_count || spec->extractor;
 }
 
-static const char *take_command(const struct cluster *c, const struct command_spec *spec,
-                                const struct slice *argv, int argc, int *slot) {
+static const char *take_command(const struct cluster *c, const struct database *db,
+                                const struct command_spec *spec, const struct slice *argv, int argc,
+                                int *slot) {
     int at = command_key_single(spec);
     if (unlikely(spec->id == CMD_CLUSTERSCAN) && cluster_scan_starts(argv)) return NULL;
-    if (likely(at > 0)) return take_key(c, argv[at], slot);
+    if (likely(at > 0)) return take_slot(c, slot_of(db, spec, argv[at]), slot);
     if (!may_have_keys(spec)) return NULL;
     const char *error = NULL;
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, &keys) == KEYS_OK) {
         for (int i = 0; i < keys.count && error == NULL; i++)
-            error = take_key(c, argv[keys.refs[i].pos], slot);
+            error = take_slot(c, slot_of(db, spec, argv[keys.refs[i].pos]), slot);
     } else if (spec->first_key > 0 && spec->first_key < argc) {
         /* what no rule finds whole may run all the same: PFMERGE with a destination alone */
-        error = take_key(c, argv[spec->first_key], slot);
+        error = take_slot(c, slot_of(db, spec, argv[spec->first_key]), slot);
     }
     key_refs_deinit(&keys);
     return error;
@@ -63,13 +74,9 @@ static const char *take_transaction(const struct cluster *c, const struct sessio
         const struct slice *argv;
         int argc;
         const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
-        error = take_command(c, spec, argv, argc, slot);
+        error = take_command(c, s->db, spec, argv, argc, slot);
     }
     return error;
-}
-
-static bool is_about_channels(unsigned id) {
-    return id == CMD_SSUBSCRIBE || id == CMD_SUNSUBSCRIBE || id == CMD_SPUBLISH;
 }
 
 static const char *check_state(const struct cluster *c, const struct call *call) {
@@ -90,9 +97,10 @@ static bool reads_from_replica(const struct call *call) {
 
 /* --- while slots move --- */
 
-int cluster_slot_of(const struct command_spec *spec, const struct slice *argv, int argc) {
+int cluster_slot_of(const struct database *db, const struct command_spec *spec, const struct slice *argv,
+                    int argc) {
     int at = command_key_single(spec);
-    if (likely(at > 0)) return slots_of_key(argv[at]);
+    if (likely(at > 0)) return (int)slot_of(db, spec, argv[at]);
     if (!may_have_keys(spec)) {
         bool changes_keys = (spec->flags & COMMAND_WRITE) && !(spec->acl & ACL_SCRIPTING);
         if (spec->id == CMD_TRIMSLOTS)
@@ -106,12 +114,12 @@ int cluster_slot_of(const struct command_spec *spec, const struct slice *argv, i
     else if (keys.count)
         at = keys.refs[0].pos;
     key_refs_deinit(&keys);
-    return at > 0 && at < argc ? slots_of_key(argv[at]) : CLUSTER_NO_SLOT;
+    return at > 0 && at < argc ? (int)slot_of(db, spec, argv[at]) : CLUSTER_NO_SLOT;
 }
 
 /* A script was held if it declared a key of a moving slot, so this is about keys that it did not declare. */
 static const char *check_script(const struct cluster *c, const struct call *call) {
-    int slot = cluster_slot_of(call->spec, call->argv, call->argc);
+    int slot = cluster_slot_of(call->db, call->spec, call->argv, call->argc);
     bool moving = slot == CLUSTER_ALL_SLOTS || (slot >= 0 && slot_set_has(&c->moving_slots, (unsigned)slot));
     return moving ? "TRYAGAIN The script uses undeclared keys of a slot that is being moved" : NULL;
 }
@@ -138,12 +146,13 @@ const char *cluster_check(void *owner, const struct call *call) {
     if (unlikely(c->moving) && (call->flags & CALL_IN_SCRIPT) && (error = check_script(c, call)) != NULL)
         return error;
     int at = command_key_single(call->spec);
-    if (likely(at > 0 && call->hashes.slot && call->hashes.count && call->hashes.first == at))
+    if (likely(at > 0 && call->hashes.slot && call->hashes.count && call->hashes.first == at &&
+               call->db->pins->count == 0))
         error = take_slot(c, call->hashes.slot[0], &slot); /* it was found for the prefetch */
     else if (unlikely(call->spec->id == CMD_EXEC))
         error = take_transaction(c, call->session, &slot);
     else
-        error = take_command(c, call->spec, call->argv, call->argc, &slot);
+        error = take_command(c, call->db, call->spec, call->argv, call->argc, &slot);
     if (unlikely(error != NULL)) return error;
     if (slot == CLUSTER_NO_SLOT) return NULL;
     if ((error = check_state(c, call)) != NULL) return error;

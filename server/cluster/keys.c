@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 void cmd_cluster_keyslot(struct call *call) {
-    resp_int(call->reply, slots_of_key(call->argv[2]));
+    resp_int(call->reply, database_slot(call->db, call->argv[2]));
 }
 
 void cmd_cluster_countkeysinslot(struct call *call) {

@@ -60,14 +60,14 @@ struct sorting {
 /* --- arguments --- */
 
 /* With slots, a pattern must name keys of the slot that the sorted key is in, whatever the element is: by a
- * tag before the star, since an element before the tag could bring one of its own. Otherwise it is refused,
- * and the error replied. */
+ * pin, or a tag before the star, since an element before the tag could bring one of its own. Otherwise it is
+ * refused, and the error replied. */
 static bool pattern_stays(struct call *call, struct slice pattern, const char *option) {
     const char *star = memchr(pattern.ptr, '*', pattern.len);
     if (!call->keyspace->conf.slotted || star == NULL) return true;
-    struct slice tag = slots_tag(pattern);
-    bool tagged = tag.ptr != pattern.ptr && star >= tag.ptr + tag.len;
-    if (tagged && slots_of_key(pattern) == slots_of_key(call->argv[1])) return true;
+    struct slice start = {pattern.ptr, (size_t)(star - pattern.ptr)};
+    if (pins_slot_of_start(call->db->pins, call->db->number, start) == database_slot(call->db, call->argv[1]))
+        return true;
     resp_errorf(call->reply,
                 "ERR %s option of SORT denied in cluster mode when keys formed by the pattern may be in "
                 "different slots.",

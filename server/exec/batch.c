@@ -48,7 +48,7 @@ static inline void prepare_key(const struct exec *x, struct group *g, const stru
         latest->db = r->session->db;
         latest->hash = hash_slice(&x->keyspace->secret, key);
         if (unlikely(x->keyspace->conf.slotted)) {
-            latest->slot = slots_of_key(key);
+            latest->slot = database_slot(latest->db, key);
             database_prefetch_table(latest->db, latest->slot);
         }
         searches_add(&g->searches, &latest->db->tables[latest->slot].table, latest->hash);

@@ -174,7 +174,8 @@ struct exec_hold {
     bool (*holds)(void *owner, const struct database *db, struct slice key);
     /* If set, it replaces `holds`, and is asked about every command: also about reads, about each command of
      * an EXEC, and about a blocked command before that is tried again. */
-    bool (*holds_command)(void *owner, const struct command_spec *spec, const struct slice *argv, int argc);
+    bool (*holds_command)(void *owner, const struct database *db, const struct command_spec *spec,
+                          const struct slice *argv, int argc);
     /* exec's: */
     bool skipped_blocked; /* a blocked command was not tried again */
     struct link sessions; /* those that are held */

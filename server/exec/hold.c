@@ -55,12 +55,12 @@ static bool holds_call(const struct exec_hold *hold, const struct call *call) {
 static bool holds_commands_of(const struct exec_hold *hold, const struct call *call) {
     const struct session *s = call->session;
     if (call->spec->id != CMD_EXEC)
-        return hold->holds_command(hold->owner, call->spec, call->argv, call->argc);
+        return hold->holds_command(hold->owner, call->db, call->spec, call->argv, call->argc);
     for (size_t i = 0; i < session_multi_count(s); i++) {
         const struct slice *argv;
         int argc;
         const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
-        if (hold->holds_command(hold->owner, spec, argv, argc)) return true;
+        if (hold->holds_command(hold->owner, call->db, spec, argv, argc)) return true;
     }
     return false;
 }

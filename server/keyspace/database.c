@@ -30,7 +30,8 @@ static void keytable_init(struct keytable *kt, struct keyspace *ks) {
 
 struct database *database_create(struct keyspace *ks, int index) {
     struct database *db = mem_zalloc(sizeof(*db));
-    db->index = index;
+    db->index = db->number = index;
+    db->pins = &ks->pins;
     db->keyspace = ks;
     map_init(&db->waited, rng_next(&ks->rng));
     db->table_count = ks->conf.slotted ? SLOTS_COUNT : 1;
@@ -69,7 +70,7 @@ void database_destroy(struct database **db) {
 }
 
 struct keytable *database_table_slotted(const struct database *db, struct slice key) {
-    return &db->tables[slots_of_key(key)];
+    return &db->tables[database_slot(db, key)];
 }
 
 size_t database_count(const struct database *db) {

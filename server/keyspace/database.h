@@ -30,6 +30,8 @@ static inline bool keytable_has_deadlines(const struct keytable *kt) {
 
 struct database {
     int index;
+    int number;               /* as clients select it; `index` differs only in a shadow */
+    const struct pins *pins;  /* borrowed from its keyspace or shadow */
     uint32_t table_count;     /* 1, or SLOTS_COUNT */
     struct keytable *tables;  /* owned */
     struct slot_index *slots; /* owned; NULL without slots */
@@ -40,6 +42,10 @@ struct database {
 struct database *database_create(struct keyspace *ks, int index);
 void database_destroy(struct database **db); /* at once; see reaper.h for what clients empty */
 
+/* The slot of a key in this database. */
+static inline uint16_t database_slot(const struct database *db, struct slice key) {
+    return pins_slot(db->pins, db->number, key);
+}
 struct keytable *database_table_slotted(const struct database *db, struct slice key);
 static inline struct keytable *database_table(const struct database *db, struct slice key) {
     return __builtin_expect(db->table_count == 1, 1) ? db->tables : database_table_slotted(db, key);

@@ -140,7 +140,8 @@ static struct entry_at find_alive(struct keyspace *ks, struct database *db, stru
                                   bool to_read) {
     struct entry_at at = database_find(db, name, hash);
     if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
-    bool deletes = !to_read || (keyspace_deletes_expired(ks) && !keyspace_key_is_moving(ks, name));
+    bool deletes =
+        !to_read || (keyspace_deletes_expired(ks) && !keyspace_key_is_moving(ks, db->number, name));
     if (entry_due(at.entry, ks->now_ms)) {
         if (deletes) key_expire(ks, db, at, hash);
         return (struct entry_at){NULL, {NULL, 0}};
@@ -180,7 +181,7 @@ bool key_met_due(struct call *call, const struct entry *entry) {
     struct keyspace *ks = call->keyspace;
     if (!entry_due(entry, call->now_ms)) return false;
     if (ks->expire_on_access && keyspace_deletes_expired(ks) &&
-        !keyspace_key_is_moving(ks, entry_key(entry))) {
+        !keyspace_key_is_moving(ks, call->db->number, entry_key(entry))) {
         uint64_t hash = hash_slice(&ks->secret, entry_key(entry));
         key_expire(ks, call->db, database_find(call->db, entry_key(entry), hash), hash);
     }
@@ -339,8 +340,14 @@ size_t key_flush_database(struct keyspace *ks, struct database *db) {
     return database_empty(db);
 }
 
-static bool is_in_slots(void *slots, struct slice name) {
-    return slot_set_has(slots, slots_of_key(name));
+struct flushed_slots {
+    const struct pins *pins;
+    const struct slot_set *slots;
+};
+
+static bool is_in_slots(void *arg, struct slice name) {
+    const struct flushed_slots *flushed = arg;
+    return pins_may_be_in(flushed->pins, name, flushed->slots);
 }
 
 size_t key_flush_slots(struct keyspace *ks, const struct slot_set *slots) {
@@ -354,7 +361,7 @@ size_t key_flush_slots(struct keyspace *ks, const struct slot_set *slots) {
         if (ks->waiting.key_count) waiting_database_changed(ks, db);
     }
     if (shown == 0) return count; /* watchers and caches lost the hidden keys when they were hidden */
-    watch_keys_lost(ks, is_in_slots, (void *)(uintptr_t)slots);
+    watch_keys_lost(ks, is_in_slots, &(struct flushed_slots){&ks->pins, slots});
     unit_emptied(ks);
     return count;
 }

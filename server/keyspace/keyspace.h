@@ -18,7 +18,7 @@
 #include "common/base/mem.h"
 #include "common/base/rng.h"
 #include "common/base/slice.h"
-#include "common/slots/slot_set.h"
+#include "common/slots/pins.h"
 #include "server/keyspace/unit.h"
 #include <stdint.h>
 
@@ -158,6 +158,9 @@ struct keyspace {
     size_t move_bytes;             /* of the buffers of a slot move, which do not count towards maxmemory */
     struct slot_set slots_leaving; /* see keyspace_set_leaving */
     struct move_mark move_mark;
+    bool pins_changing;   /* other shards may have other pins already */
+    uint64_t pins_serial; /* grows when the pins are replaced */
+    struct pins pins;     /* see data_pins.h */
 };
 
 /* A primary in import mode neither expires nor evicts keys: a tool is copying another server's changes. */
@@ -199,8 +202,9 @@ void keyspace_update_moving(struct keyspace *ks);
 static inline bool keyspace_slot_is_moving(const struct keyspace *ks, size_t slot) {
     return __builtin_expect(ks->slots_moving != NULL, 0) && slot_set_has(ks->slots_moving, (unsigned)slot);
 }
-static inline bool keyspace_key_is_moving(const struct keyspace *ks, struct slice key) {
-    return __builtin_expect(ks->slots_moving != NULL, 0) && slot_set_has(ks->slots_moving, slots_of_key(key));
+static inline bool keyspace_key_is_moving(const struct keyspace *ks, int db, struct slice key) {
+    return __builtin_expect(ks->slots_moving != NULL, 0) &&
+           slot_set_has(ks->slots_moving, pins_slot(&ks->pins, db, key));
 }
 /* Keys of these slots in all databases, hidden or not. */
 uint64_t keyspace_count_slots(const struct keyspace *ks, const struct slot_set *slots);

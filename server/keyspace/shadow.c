@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/big_keys.h"
+#include "server/keyspace/data_pins.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/keys.h"
 #include "server/keyspace/move_mark.h"
@@ -15,6 +16,7 @@
 struct shadow {
     struct keyspace *keyspace;
     struct move_mark mark;
+    struct pins pins;
     int count;
     struct database *databases[]; /* owned; NULL: not used yet */
 };
@@ -30,12 +32,19 @@ struct shadow *shadow_create(struct keyspace *ks) {
 struct database *shadow_database(struct shadow *shadow, int64_t index) {
     if (index < 0 || index >= shadow->count) return NULL;
     struct database **db = &shadow->databases[index];
-    if (*db == NULL) *db = database_create(shadow->keyspace, shadow->count + (int)index);
+    if (*db) return *db;
+    *db = database_create(shadow->keyspace, shadow->count + (int)index);
+    (*db)->number = (int)index;
+    (*db)->pins = &shadow->pins;
     return *db;
 }
 
 struct move_mark *shadow_move_mark(struct shadow *shadow) {
     return &shadow->mark;
+}
+
+struct pins *shadow_pins(struct shadow *shadow) {
+    return &shadow->pins;
 }
 
 size_t shadow_count(const struct shadow *shadow) {
@@ -60,6 +69,7 @@ void shadow_serve(struct shadow **shadow) {
     struct keyspace *ks = (*shadow)->keyspace;
     must((*shadow)->count == ks->conf.databases);
     key_flush_all(ks);
+    data_pins_set(ks, &(*shadow)->pins);
     for (int i = 0; i < (*shadow)->count; i++) {
         struct database *fresh = (*shadow)->databases[i];
         if (fresh == NULL) continue;

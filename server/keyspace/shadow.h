@@ -13,6 +13,8 @@ struct shadow *shadow_create(struct keyspace *ks);
 struct database *shadow_database(struct shadow *shadow, int64_t index);
 /* The mark that comes with its data; borrowed. */
 struct move_mark *shadow_move_mark(struct shadow *shadow);
+/* The same for its pins, which must be set before its first key. */
+struct pins *shadow_pins(struct shadow *shadow);
 /* Empties the served databases as FLUSHALL does, and serves the shadow's data instead. Takes the shadow. */
 void shadow_serve(struct shadow **shadow);
 /* Destroys the shadow; the reaper frees its keys in the background. */

@@ -61,7 +61,7 @@ void unit_set_tap(struct keyspace *ks, const struct journal_sink *sink) {
 /* --- recording --- */
 
 static void record(struct unit *u, struct database *db, struct slice key, uint32_t class, const char *event) {
-    if (keyspace_key_is_moving(db->keyspace, key)) return;
+    if (keyspace_key_is_moving(db->keyspace, db->number, key)) return;
     if (u->change_count == u->change_cap) {
         u->change_cap = u->change_cap ? u->change_cap * 2 : 16;
         u->changes = mem_realloc(u->changes, u->change_cap * sizeof(*u->changes));

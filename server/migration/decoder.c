@@ -52,7 +52,7 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     struct keyspace *ks = d->parts->keyspace;
     struct slice name = entry_key(key->entry);
     uint64_t hash = hash_slice(&ks->secret, name);
-    if (slots_of_key(name) != d->slot || database_find(d->db, name, hash).entry) {
+    if (database_slot(d->db, name) != d->slot || database_find(d->db, name, hash).entry) {
         value_free(key->entry);
         return rdb_fail(in, "a key comes twice, or belongs to another slot");
     }
@@ -139,7 +139,7 @@ static bool run(struct decoder *d, const struct slice *argv, int argc) {
 
 static bool stays_in_slots(const struct decoder *d, const struct command_spec *spec, const struct slice *argv,
                            int argc) {
-    int slot = cluster_slot_of(spec, argv, argc);
+    int slot = cluster_slot_of(d->db, spec, argv, argc);
     if (slot < 0 || !slot_set_has(d->slots, (unsigned)slot)) return false;
     if (command_key_single(spec) > 0) return true;
     struct key_refs keys;
@@ -147,7 +147,7 @@ static bool stays_in_slots(const struct decoder *d, const struct command_spec *s
     key_refs_init(&keys);
     command_keys(spec, argv, argc, &keys);
     for (int i = 0; i < keys.count; i++)
-        stays &= slots_of_key(argv[keys.refs[i].pos]) == slot;
+        stays &= database_slot(d->db, argv[keys.refs[i].pos]) == slot;
     key_refs_deinit(&keys);
     return stays;
 }

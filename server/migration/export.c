@@ -97,7 +97,8 @@ static uint64_t estimate_bytes(struct export *x) {
     size_t listed = big_keys_list(x->parts->keyspace, VALUE_TYPES, big, max), count = 0;
     uint64_t bytes = 0;
     for (size_t i = 0; i < listed; i++) {
-        if (!slot_set_has(&x->move.slots, slots_of_key(big[i].name))) continue;
+        if (!slot_set_has(&x->move.slots, pins_slot(&x->parts->keyspace->pins, big[i].db_index, big[i].name)))
+            continue;
         bytes += big[i].bytes;
         big[count++] = big[i];
     }
@@ -143,7 +144,7 @@ static bool has_backpressure(void *owner) {
 }
 
 static bool would_fill(void *owner, const struct database *db, struct slice key) {
-    return is_forwarded(owner, slots_of_key(key));
+    return is_forwarded(owner, database_slot(db, key));
 }
 
 void export_take_record(struct export *x, int slot, int db_index, const struct slice *argv, int argc) {

@@ -52,9 +52,10 @@ static bool always(void *owner) {
     return true;
 }
 
-static bool holds_command(void *owner, const struct command_spec *spec, const struct slice *argv, int argc) {
+static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
+                          const struct slice *argv, int argc) {
     const struct migration *m = owner;
-    int slot = cluster_slot_of(spec, argv, argc);
+    int slot = cluster_slot_of(db, spec, argv, argc);
     if (slot == CLUSTER_ALL_SLOTS) return !m->parts.keyspace->follows;
     return slot >= 0 && slot_set_has(&m->moving_slots, (unsigned)slot);
 }
@@ -272,7 +273,7 @@ static bool update_target(struct migration *m, uint64_t stored_version) {
         import_end(&m->import);
         if (mark->copy_id) set_dropping(m, DROP_UNUSED_COPY, mark->copy_id, &mark->slots);
     } else if (step.action == TARGET_FETCH && !awaits_abort && may_write(m) && m->dropping == DROP_NOTHING &&
-               io_now_us(m->parts.io) >= m->retry_us) {
+               !m->pinning.changing && io_now_us(m->parts.io) >= m->retry_us) {
         begin_import(m);
     }
     if (step.phase == PHASE_NONE) return step.hold;
@@ -356,7 +357,11 @@ void migration_update(struct migration *m) {
     if (g->record.version != m->seen_version || g->state != m->seen_state) recheck_held_commands(m);
     m->seen_version = g->record.version;
     m->seen_state = g->state;
-    if (!ks->conf.slotted) return;
+    if (!ks->conf.slotted) {
+        m->pinning.shown_serial = ks->pins_serial;
+        return;
+    }
+    bool pins_busy = pinning_update(&m->pinning, is_primary(m));
     begin_report(m);
     if (is_primary(m))
         update_primary(m);
@@ -367,7 +372,7 @@ void migration_update(struct migration *m) {
     bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
     unit_set_tap(ks, copies ? &m->tap : NULL);
     ks->move_bytes = (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import);
-    m->busy = takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
+    m->busy = pins_busy || takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
               (guard_is_primary(g) && ks->move_mark.copy_id);
     int64_t now_us = io_now_us(m->parts.io);
     if (m->busy && !io_timer_is_set(&m->tick)) io_timer_set(m->parts.io, &m->tick, now_us + REPORT_US);
@@ -376,7 +381,7 @@ void migration_update(struct migration *m) {
 
 bool migration_has_work(const struct migration *m) {
     return (m->export && export_has_work(m->export)) || (may_write(m) && import_has_work(&m->import)) ||
-           may_drop(m);
+           may_drop(m) || pinning_has_work(&m->pinning);
 }
 
 void migration_work(struct migration *m) {
@@ -384,6 +389,7 @@ void migration_work(struct migration *m) {
     if (m->export) export_work(m->export);
     if (may_write(m)) import_work(&m->import);
     if (may_drop(m)) drop_keys(m);
+    if (is_primary(m) && pinning_has_work(&m->pinning)) pinning_work(&m->pinning);
     if (m->parts.repl->stream.applied != offset) replicas_request_acks(&m->parts.repl->replicas);
     migration_update(m);
 }
@@ -398,7 +404,8 @@ static uint64_t on_record(void *owner, int db_index, const struct slice *argv, i
     struct migration *m = owner;
     if (m->import.writing) return 0;
     const struct command_spec *spec = copy_stream_command(argv, argc);
-    int slot = spec && copy_stream_carries(spec) ? cluster_slot_of(spec, argv, argc) : CLUSTER_NO_SLOT;
+    const struct database *db = keyspace_database(m->parts.keyspace, db_index < 0 ? 0 : db_index);
+    int slot = spec && copy_stream_carries(spec) ? cluster_slot_of(db, spec, argv, argc) : CLUSTER_NO_SLOT;
     if (slot == CLUSTER_NO_SLOT) return 0;
     if (m->export) export_take_record(m->export, slot, db_index, argv, argc);
     import_take_record(&m->import, slot);
@@ -412,7 +419,7 @@ static void on_session_gone(void *owner, struct session *s) {
 
 static void begin_export(struct migration *m, struct call *call, uint64_t id) {
     const struct move *move = move_of(m);
-    if (!m->may_send || id != move->id) {
+    if (!m->may_send || m->pinning.changing || id != move->id) {
         resp_error(call->reply,
                    "TRYAGAIN This server is not the source of that move, or does not know it yet");
         return;
@@ -469,6 +476,7 @@ void migration_start(struct migration *m, const struct migration_parts *parts) {
     m->parts = *parts;
     m->started = true;
     import_init(&m->import, &m->parts);
+    pinning_start(&m->pinning, &m->parts);
     m->hold = (struct exec_hold){.owner = m, .active = always, .holds_command = holds_command};
     m->tap = (struct journal_sink){m, on_record};
     m->observer = (struct exec_observer){.owner = m, .active = never, .gone = on_session_gone};

@@ -4,13 +4,14 @@
  *      record ─► move_source_step ─► export.c: send the slots ─► freeze ─► drop the keys
  *            └─► move_target_step ─► import.c: fill hidden slots ─► hold commands ─► go live
  *
- * A server that takes part in no move pays two comparisons per turn. */
+ * A server that takes part in no move pays a few comparisons per turn. */
 #ifndef TORC_MIGRATION_MIGRATION_H
 #define TORC_MIGRATION_MIGRATION_H
 
 #include "server/migration/copies.h"
 #include "server/migration/export.h"
 #include "server/migration/import.h"
+#include "server/migration/pinning.h"
 
 /* The keys that are being deleted. */
 enum migration_drop { DROP_NOTHING, DROP_MOVED_KEYS, DROP_UNUSED_COPY };
@@ -48,6 +49,8 @@ struct migration {
     int64_t pause_began_us;
     struct exec_hold hold; /* added while `moving` */
 
+    struct pinning pinning;
+
     struct journal_sink tap;
     struct exec_observer observer;
     struct io_timer tick, save;
@@ -71,7 +74,8 @@ void migration_deinit(struct migration *m);
 void migration_update(struct migration *m);
 static inline void migration_turn_begin(struct migration *m) {
     const struct guard *g = m->parts.guard;
-    if (unlikely(m->busy || g->record.version != m->seen_version || g->state != m->seen_state))
+    if (unlikely(m->busy || g->record.version != m->seen_version || g->state != m->seen_state ||
+                 m->parts.keyspace->pins_serial != m->pinning.shown_serial))
         migration_update(m);
 }
 /* Call after the requests of a turn while `busy`. Copies or deletes for about a millisecond. */

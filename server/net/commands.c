@@ -1,6 +1,7 @@
 /* Small commands of a connection, and the table of all that net binds. */
 #include "commands/command_ids.h"
 #include "server/keyspace/call.h"
+#include "server/keyspace/data_pins.h"
 #include "server/keyspace/move_mark.h"
 #include "server/net/net_int.h"
 
@@ -15,7 +16,10 @@ static void cmd_ping(struct call *call) {
         resp_bulk_cstr(call->reply, "pong");
         resp_bulk_slice(call->reply, call->argc == 2 ? call->argv[1] : SLICE(""));
     } else if (call->argc == 2) {
-        if (call->flags & CALL_REPLAYED) move_mark_replay(call->keyspace, call->argv[1]);
+        if (call->flags & CALL_REPLAYED) {
+            move_mark_replay(call->keyspace, call->argv[1]);
+            data_pins_replay(call->keyspace, call->argv[1], call->session->flags & SESSION_PRIMARY);
+        }
         resp_bulk_slice(call->reply, call->argv[1]);
     } else {
         resp_simple(call->reply, "PONG");

@@ -12,6 +12,7 @@
 #include "common/commands/keys.h"
 #include "common/metrics/hot_keys.h"
 #include "common/slots/slot_set.h"
+#include "server/keyspace/database.h"
 #include "server/keyspace/slot_index.h"
 #include "server/observe/redact.h"
 #include <sys/resource.h>
@@ -61,7 +62,8 @@ static void count_call(struct hotkeys_session *s, const struct call *call, const
     struct keyspace *ks = call->keyspace;
     const uint64_t cost[METRICS] = {call->took_ns, call_request_bytes(call) + call->reply_bytes};
     add_cost(s->all, cost);
-    if (s->has_slots && !slot_set_has(&s->slots, slots_of_key(call->argv[keys->refs[0].pos]))) return;
+    if (s->has_slots && !slot_set_has(&s->slots, database_slot(call->db, call->argv[keys->refs[0].pos])))
+        return;
     add_cost(s->selected, cost);
     if (s->sample_ratio > 1 && rng_below(&ks->rng, (uint64_t)s->sample_ratio) != 0) return;
     add_cost(s->sampled, cost);

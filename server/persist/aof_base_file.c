@@ -7,6 +7,7 @@
 #include "server/persist/aof_base_file.h"
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
+#include "server/keyspace/data_pins.h"
 #include "server/keyspace/move_mark.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/aof_base.h"
@@ -267,6 +268,12 @@ struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
     for (size_t i = 0; i < conf->functions->count; i++) {
         struct slice load[4] = {SLICE("FUNCTION"), SLICE("LOAD"), SLICE("REPLACE"), conf->functions->list[i]};
         aof_put_command(&b->open, load, 4);
+    }
+    if (conf->keyspace->pins.count) {
+        struct buf message = {0};
+        data_pins_print_message(&conf->keyspace->pins, true, &message);
+        aof_put_command(&b->open, (struct slice[]){SLICE("PING"), buf_slice(&message)}, 2);
+        buf_deinit(&message);
     }
     if (!move_mark_is_empty(&conf->keyspace->move_mark)) {
         struct buf message = {0};

@@ -15,6 +15,7 @@
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
 #include "server/keyspace/access.h"
+#include "server/keyspace/data_pins.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/move_mark.h"
 #include "server/persist/rdb_format.h"
@@ -223,6 +224,8 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     stream_point_read(&l->result.point, name, value);
     script_store_read(l->conf.scripts, name, value);
     move_mark_read_aux(l->conf.keyspace, name, value);
+    struct pins pins;
+    if (data_pins_read_aux(&pins, name, value)) data_pins_set(l->conf.keyspace, &pins);
     if (slice_is(name, "redis-ver") || slice_is(name, "valkey-ver"))
         log_notice(l->conf.log, "Loading RDB produced by version %.*s", value.len < 64 ? (int)value.len : 64,
                    value.ptr);

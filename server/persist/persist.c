@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/io/io_file.h"
+#include "server/keyspace/data_pins.h"
 #include "server/keyspace/keys.h"
 #include "server/keyspace/move_mark.h"
 #include "server/keyspace/walk.h"
@@ -194,6 +195,7 @@ static void begin_reload(struct persist *p) {
     if (p->reload.flush) {
         key_flush_all(p->keyspace);
         move_mark_set(p->keyspace, NULL);
+        data_pins_set(p->keyspace, NULL);
     }
     begin_load(p, p->reload.merge, reloaded);
 }

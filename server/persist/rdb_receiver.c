@@ -13,6 +13,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/keyspace/access.h"
+#include "server/keyspace/data_pins.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/move_mark.h"
 #include "server/persist/rdb_format.h"
@@ -86,6 +87,7 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     stream_point_read(&r->point, name, value);
     script_store_read(r->conf.scripts, name, value);
     if (slice_is(name, MOVE_MARK_AUX)) move_mark_parse(shadow_move_mark(r->shadow), value);
+    if (shadow_count(r->shadow) == 0) data_pins_read_aux(shadow_pins(r->shadow), name, value);
 }
 
 static bool sink_function(void *owner, struct slice library, struct rdb_in *in) {

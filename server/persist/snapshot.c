@@ -541,6 +541,12 @@ static void put_header(struct snapshot *s) {
     origin_print(&s->conf.origin, &origin);
     put_aux(s, ORIGIN_AUX, buf_slice(&origin));
     buf_deinit(&origin);
+    if (ks->pins.count) {
+        struct buf pins = {0};
+        pins_print(&ks->pins, &pins);
+        put_aux(s, PINS_AUX, buf_slice(&pins));
+        buf_deinit(&pins);
+    }
     if (!move_mark_is_empty(&ks->move_mark)) {
         struct buf mark = {0};
         move_mark_print(&ks->move_mark, &mark);

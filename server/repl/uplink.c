@@ -19,6 +19,7 @@
 #include "common/base/panic.h"
 #include "common/io/io_job.h"
 #include "common/record/stream_epoch.h"
+#include "server/keyspace/data_pins.h"
 #include "server/keyspace/keys.h"
 #include "server/keyspace/move_mark.h"
 #include "server/persist/aof_format.h"
@@ -821,6 +822,7 @@ static void check_memory(struct uplink *u) {
     u->old_data_dropped = parts->persist->loading = true;
     key_flush_all(parts->keyspace);
     move_mark_set(parts->keyspace, NULL);
+    data_pins_set(parts->keyspace, NULL);
     repl_stream_reset_id(parts->stream);
     replicas_disconnect(parts->replicas);
 }

@@ -238,7 +238,7 @@ static const char *check_slot(struct runner *r, const struct call *call) {
     const char *error = NULL;
     key_refs_init(&keys);
     if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK && keys.count) {
-        int slot = (int)slots_of_key(call->argv[keys.refs[0].pos]);
+        int slot = database_slot(call->db, call->argv[keys.refs[0].pos]);
         if (r->slot < 0) r->slot = slot;
         if (r->slot != slot) error = "Script attempted to access keys that do not hash to the same slot";
     }

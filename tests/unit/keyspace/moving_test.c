@@ -93,11 +93,11 @@ static void a_copy_is_protected_only_while_it_is_hidden(void **state) {
     struct fixture *f = *state;
     struct keyspace *ks = &f->e.keyspace;
     move_mark_set(ks, &(struct move_mark){.copy_id = 7, .slots = f->slots});
-    assert_false(keyspace_key_is_moving(ks, SLICE("a")));
+    assert_false(keyspace_key_is_moving(ks, 0, SLICE("a")));
     keyspace_hide_slots(ks, f->slots.bits);
-    assert_true(keyspace_key_is_moving(ks, SLICE("a")));
+    assert_true(keyspace_key_is_moving(ks, 0, SLICE("a")));
     move_mark_set(ks, &(struct move_mark){.live_id = 7});
-    assert_false(keyspace_key_is_moving(ks, SLICE("a")));
+    assert_false(keyspace_key_is_moving(ks, 0, SLICE("a")));
 }
 
 static void on_entry(void *owner, int db_index, const struct entry *e) {

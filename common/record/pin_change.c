@@ -1,0 +1,46 @@
+/* The texts of a pin change and of the members' reports (see pin_change.h). */
+#include "common/record/pin_change.h"
+#include "common/record/words.h"
+#include <inttypes.h>
+
+static const char *const states[] = {"none", "checking", "done", "refused"};
+static const char *const actions[] = {"add", "remove"};
+static const char *const verdicts[] = {"searching", "ready", "refused"};
+
+void pin_change_print(const struct pin_change *change, struct buf *out) {
+    if (change->state == PIN_CHANGE_NONE) return;
+    buf_printf(out, "pin-change %" PRIu64 " %s %s %s%s%s\n", change->id, states[change->state],
+               actions[change->removes], change->pin.name, change->reason[0] ? " " : "", change->reason);
+}
+
+bool pin_change_parse(struct pin_change *change, struct slice rest) {
+    struct buf why = {0};
+    if (!take_number(&rest, &change->id) || change->id == 0) return false;
+    unsigned state = take_choice(&rest, states, 4), action = take_choice(&rest, actions, 2);
+    bool ok = state != PIN_CHANGE_NONE && state < 4 && action < 2 &&
+              pin_parse(&change->pin, next_word(&rest), &why);
+    buf_deinit(&why);
+    if (!ok) return false;
+    change->state = (enum pin_change_state)state;
+    change->removes = action;
+    copy_reason(change->reason, sizeof(change->reason), rest);
+    return true;
+}
+
+bool pin_change_apply(const struct pin_change *change, struct pins *pins, struct buf *why) {
+    return change->removes ? pins_remove(pins, &change->pin, why) : pins_add(pins, &change->pin, why);
+}
+
+void pin_report_print(const struct pin_report *report, struct buf *out) {
+    buf_printf(out, "%" PRIu64 " %" PRIu64 " %s %s", report->id, report->epoch, verdicts[report->verdict],
+               report->reason);
+}
+
+bool pin_report_parse(struct pin_report *report, struct slice text) {
+    if (!take_number(&text, &report->id) || !take_number(&text, &report->epoch)) return false;
+    unsigned verdict = take_choice(&text, verdicts, 3);
+    if (verdict == 3) return false;
+    report->verdict = (enum pin_verdict)verdict;
+    copy_reason(report->reason, sizeof(report->reason), text);
+    return true;
+}

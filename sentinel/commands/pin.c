@@ -1,0 +1,70 @@
+/* SENTINEL PIN ADD|REMOVE <pin>, with which torc-ctl begins a pin change. It replies with the change's id
+ * when the record has it. sentinel/control/pins.c decides the change, and SENTINEL RECORD shows the outcome.
+ */
+#include "common/base/mem.h"
+#include "sentinel/commands/commands.h"
+
+#define CHANGE_US 10000000
+
+/* Lives until on_done. It may outlive its client, so it holds the client's id. */
+struct pin_order {
+    struct command_context *context;
+    uint64_t client;
+    struct pin_change change;
+    bool already_applied; /* by an earlier attempt that timed out */
+};
+
+static bool apply_order(void *arg, struct record *r, struct buf *why) {
+    struct pin_order *order = arg;
+    order->already_applied = r->pin_change.id == order->change.id;
+    return !order->already_applied &&
+           controller_pins_begin(order->context->controller, r, &order->change, why);
+}
+
+static void on_done(void *arg, const char *why_not) {
+    struct pin_order *order = arg;
+    struct client *c = clients_find(order->context->clients, order->client);
+    if (c) {
+        if (why_not && !order->already_applied)
+            resp_errorf(&c->out.writer, "ERR %s", why_not);
+        else
+            resp_int(&c->out.writer, (int64_t)order->change.id);
+        client_unblock(c);
+    }
+    mem_free(order);
+}
+
+/* A proxy subscribes at every sentinel. One without pins subscribes to exactly these channels. */
+static const struct client *older_proxy(const struct clients *clients) {
+    LIST_FOR(at, next, &clients->all) {
+        const struct client *c = LIST_OWNER(at, struct client, all);
+        if (!(c->flags & CLIENT_CLOSED) &&
+            slice_eq(buf_slice(&c->channels), SLICE("+switch-master\0+slave\0+record\0")))
+            return c;
+    }
+    return NULL;
+}
+
+void pin_run(struct call *call) {
+    struct command_context *ctx = call->owner;
+    struct pin_change change = {.id = rng_next(ctx->monitored->rng) >> 1 | 1,
+                                .removes = slice_is(call->argv[2], "remove")};
+    struct buf why = {0};
+    if (!change.removes && !slice_is(call->argv[2], "add")) {
+        resp_error(call->reply, "ERR syntax error. Try SENTINEL HELP.");
+    } else if (!pin_parse(&change.pin, call->argv[3], &why)) {
+        resp_errorf(call->reply, "ERR %s", buf_cstr(&why));
+    } else if (!change.removes && older_proxy(ctx->clients)) {
+        resp_errorf(call->reply,
+                    "ERR a proxy runs a release without pins; upgrade it first. It is client %llu in CLIENT "
+                    "LIST of this sentinel",
+                    (unsigned long long)older_proxy(ctx->clients)->id);
+    } else {
+        struct pin_order *order = mem_alloc(sizeof(*order));
+        *order = (struct pin_order){.context = ctx, .client = call->client->id, .change = change};
+        client_block(call->client);
+        controller_change(ctx->controller, apply_order, on_done, order, CHANGE_US,
+                          watch_now_us(&ctx->monitored->watch));
+    }
+    buf_deinit(&why);
+}

@@ -1,0 +1,237 @@
+/* A search stays valid for as long as `wanted` and the data's pins stay the same, because the hold and the
+ * gate let no command create a misplaced key meanwhile. So when the record confirms a change that was checked
+ * here, the pins are written at once (see pinning.h). */
+#include "server/migration/pinning.h"
+#include "commands/command_ids.h"
+#include "common/commands/keys.h"
+#include "common/record/words.h"
+#include "server/keyspace/database.h"
+
+#define SEARCH_US     1000
+#define REPORT_US     100000
+#define KEY_SHOWN_MAX 80
+
+/* --- commands --- */
+
+static bool changes_slot(const struct pinning *p, const struct database *db, struct slice key) {
+    return database_slot(db, key) != pins_slot(&p->wanted, db->number, key);
+}
+
+static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
+                          const struct slice *argv, int argc) {
+    const struct pinning *p = owner;
+    bool crosses_databases = spec->id == CMD_MOVE || spec->id == CMD_COPY, held = false;
+    if (crosses_databases && pins_may_differ(db->pins, &p->wanted, SLICE(""))) return true;
+    if (spec->id == CMD_SWAPDB) return true;
+    if (spec->id == CMD_DEBUG) return slice_is(argv[1], "populate");
+    if (!cluster_pins_apply(spec) || (spec->key_spec_count == 0 && !spec->extractor)) return false;
+    struct key_refs keys;
+    key_refs_init(&keys);
+    if (command_keys(spec, argv, argc, &keys) != KEYS_OK)
+        held = spec->first_key > 0 && spec->first_key < argc && changes_slot(p, db, argv[spec->first_key]);
+    else
+        for (int i = 0; i < keys.count && !held; i++)
+            held = changes_slot(p, db, argv[keys.refs[i].pos]);
+    key_refs_deinit(&keys);
+    return held;
+}
+
+/* -1: it is no database's number, which the command itself will say. */
+static int database_number(struct slice word) {
+    int64_t number;
+    return num_parse_int64(word.ptr, word.len, &number) && number >= 0 && number <= INT32_MAX ? (int)number
+                                                                                              : -1;
+}
+
+static bool is_pinned(const struct pinning *p, int db) {
+    return pins_has_database(&p->parts->keyspace->pins, db) ||
+           (p->changing && pins_has_database(&p->wanted, db));
+}
+
+/* The other database that a command uses, or -1. */
+static int other_database(const struct command_spec *spec, const struct slice *argv, int argc) {
+    int db = spec->id == CMD_MOVE ? database_number(argv[2]) : -1;
+    for (int i = 3; spec->id == CMD_COPY && i + 1 < argc; i++)
+        if (slice_is(argv[i], "db")) db = database_number(argv[++i]);
+    return db;
+}
+
+static bool crosses_pin(const struct pinning *p, int db, int other) {
+    return db >= 0 && other >= 0 && db != other && (is_pinned(p, db) || is_pinned(p, other));
+}
+
+/* The cluster's gate judges keys in the selected database only. In a pinned one they have another slot. */
+static const char *check_databases(const struct pinning *p, const struct database *db,
+                                   const struct command_spec *spec, const struct slice *argv, int argc) {
+    if (spec->id == CMD_SWAPDB && crosses_pin(p, database_number(argv[1]), database_number(argv[2])))
+        return "ERR SWAPDB cannot swap a pinned database, whose keys are on one shard";
+    if (crosses_pin(p, db->number, other_database(spec, argv, argc)))
+        return "CROSSSLOT Keys cannot be moved or copied into or out of a pinned database; use DUMP and "
+               "RESTORE";
+    return NULL;
+}
+
+static const char *check_transaction(const struct pinning *p, const struct call *call) {
+    const char *error = NULL;
+    for (size_t i = 0; i < session_multi_count(call->session) && error == NULL; i++) {
+        const struct slice *argv;
+        int argc;
+        const struct command_spec *spec = session_multi_at(call->session, i, &argv, &argc);
+        if (spec->id == CMD_SELECT && crosses_pin(p, call->db->number, database_number(argv[1])))
+            return "CROSSSLOT A transaction cannot SELECT into or out of a pinned database";
+        error = check_databases(p, call->db, spec, argv, argc);
+    }
+    return error;
+}
+
+static const char *check(void *owner, const struct call *call) {
+    const struct pinning *p = owner;
+    if (call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA)) return NULL;
+    if (call->spec->id == CMD_EXEC) return check_transaction(p, call);
+    if (p->changing && (call->flags & CALL_IN_SCRIPT) &&
+        holds_command(owner, call->db, call->spec, call->argv, call->argc))
+        return "TRYAGAIN The script uses undeclared keys whose pin is being changed";
+    return check_databases(p, call->db, call->spec, call->argv, call->argc);
+}
+
+/* The databases' pins come first in a set. */
+static bool needs_gate(void *owner) {
+    const struct pinning *p = owner;
+    const struct pins *pins = &p->parts->keyspace->pins;
+    return p->changing || (pins->count && pins->all[0].db != PIN_NO_DB);
+}
+
+static bool always(void *owner) {
+    return true;
+}
+
+/* --- the search --- */
+
+static void stop(struct pinning *p) {
+    if (p->changing) exec_remove_hold(p->parts->exec, &p->hold);
+    p->changing = p->parts->keyspace->pins_changing = false;
+}
+
+static void begin(struct pinning *p, const struct pins *wanted) {
+    stop(p);
+    p->wanted = *wanted;
+    p->search = (struct pins_search){0};
+    p->report = (struct pin_report){.verdict = PIN_SEARCHING};
+    p->changing = p->parts->keyspace->pins_changing = true;
+    p->reported_us = 0;
+    exec_add_hold(p->parts->exec, &p->hold);
+}
+
+static void note_found_key(struct pinning *p) {
+    struct slice name = entry_key(p->search.found);
+    struct buf text = {0};
+    if (name.len > KEY_SHOWN_MAX) name.len = KEY_SHOWN_MAX;
+    name = log_user_data(p->parts->log, name);
+    buf_printf(&text,
+               "has keys that would change their slot, such as '%.*s' in database %d. Delete them first",
+               (int)name.len, name.ptr, p->search.db_index);
+    copy_reason(p->report.reason, sizeof(p->report.reason), buf_slice(&text));
+    buf_deinit(&text);
+}
+
+void pinning_work(struct pinning *p) {
+    struct budget budget = budget_of(p->parts, SEARCH_US);
+    while (pins_search_step(&p->search, p->parts->keyspace, &p->wanted))
+        if (!budget_allows(&budget)) return;
+    if (p->search.found) note_found_key(p);
+    p->report.verdict = p->search.found ? PIN_REFUSED : PIN_READY;
+    p->reported_us = 0;
+}
+
+/* --- following the record --- */
+
+/* Misplaced keys exist here only if the data is older than the record's pins, or was written without them. */
+static void write_pins(struct pinning *p) {
+    struct keyspace *ks = p->parts->keyspace;
+    size_t hidden = keyspace_hidden_count(ks);
+    size_t sorted = data_pins_write(ks, &p->wanted, p->report.verdict == PIN_REFUSED);
+    unit_end(ks, NULL);
+    if (sorted)
+        log_warning(
+            p->parts->log,
+            "%zu keys were stored under other pins than the record's, and have changed their slot. Keys "
+            "in slots of other shards are kept but not served: %zu before, %zu now",
+            sorted, hidden, keyspace_hidden_count(ks));
+}
+
+static void show_pins(struct pinning *p) {
+    const struct keyspace *ks = p->parts->keyspace;
+    if (p->shown_serial == ks->pins_serial) return;
+    struct buf text = {0};
+    pins_print(&ks->pins, &text);
+    log_notice(p->parts->log, "Pins: %s", text.len ? buf_cstr(&text) : "none");
+    buf_deinit(&text);
+    stop(p);
+    cluster_pins_changed(p->parts->cluster, &p->shown);
+    p->shown = ks->pins;
+    p->shown_serial = ks->pins_serial;
+}
+
+static void aim_at(struct pinning *p, const struct pins *wanted) {
+    if (!p->changing || !pins_equal(&p->wanted, wanted)) begin(p, wanted);
+}
+
+/* Returns whether the data has the record's pins. */
+static bool settle(struct pinning *p, const struct record *r) {
+    struct keyspace *ks = p->parts->keyspace;
+    if (pins_equal(&ks->pins, &r->pins)) return true;
+    aim_at(p, &r->pins);
+    if (p->report.verdict == PIN_SEARCHING || ks->paused) return false;
+    write_pins(p);
+    show_pins(p);
+    return true;
+}
+
+/* Keys that refused an earlier attempt may have been deleted since. */
+static void check_change(struct pinning *p, const struct record *r) {
+    struct pins wanted = r->pins;
+    struct buf why = {0};
+    if (p->change_id != r->pin_change.id) stop(p);
+    p->change_id = r->pin_change.id;
+    if (!p->changing && pin_change_apply(&r->pin_change, &wanted, &why)) begin(p, &wanted);
+    buf_deinit(&why);
+}
+
+static void send_report(struct pinning *p, struct pin_report report) {
+    int64_t now_us = io_now_us(p->parts->io);
+    if (p->reported_us && now_us - p->reported_us < REPORT_US) return;
+    struct buf text = {0};
+    report.id = p->parts->guard->record.pin_change.id;
+    pin_report_print(&report, &text);
+    (void)heartbeat_broadcast(&p->parts->guard->heartbeat, "PINS", buf_cstr(&text));
+    buf_deinit(&text);
+    p->reported_us = now_us;
+}
+
+bool pinning_update(struct pinning *p, bool is_primary) {
+    const struct guard *g = p->parts->guard;
+    const struct record *r = &g->record;
+    bool is_sharded = g->group && cluster_is_recorded(p->parts->cluster);
+    bool checks = is_sharded && r->pin_change.state == PIN_CHANGE_CHECKING;
+    struct pin_report report = {.verdict = is_primary ? PIN_SEARCHING : PIN_READY};
+    show_pins(p);
+    if (!is_primary || !is_sharded) {
+        stop(p);
+    } else if (settle(p, r)) {
+        if (checks)
+            check_change(p, r);
+        else
+            stop(p);
+        if (p->changing) report = p->report;
+        report.epoch = g->epoch;
+    }
+    if (checks) send_report(p, report);
+    return checks || p->changing;
+}
+
+void pinning_start(struct pinning *p, const struct migration_parts *parts) {
+    p->parts = parts;
+    p->hold = (struct exec_hold){.owner = p, .active = always, .holds_command = holds_command};
+    p->gate = (struct exec_gate){.name = "pins", .owner = p, .active = needs_gate, .check = check};
+    if (parts->keyspace->conf.slotted) exec_add_gate(parts->exec, &p->gate);
+}

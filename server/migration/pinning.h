@@ -1,0 +1,39 @@
+/* A server's part in changing pins (common/record/pin_change.h). A primary brings its data's pins to those of
+ * the record, and checks the change that the record announces. Both take the same steps:
+ *
+ *      hold commands with keys whose slot would change ─► search for such keys ─┬─► report to the sentinels
+ *                                                                               └─► write the new pins
+ *
+ * A replica gets the pins with the replication stream. */
+#ifndef TORC_MIGRATION_PINNING_H
+#define TORC_MIGRATION_PINNING_H
+
+#include "server/keyspace/data_pins.h"
+#include "server/migration/parts.h"
+
+struct pinning {
+    const struct migration_parts *parts;
+    bool changing;      /* commands are held; the fields below describe why */
+    struct pins wanted; /* by the record, or else by its pending change */
+    uint64_t change_id; /* that of the last search */
+    struct pins_search search;
+    struct pin_report report;
+    int64_t reported_us;
+    struct pins shown; /* the data's pins as clients last saw them */
+    uint64_t shown_serial;
+    struct exec_hold hold;
+    struct exec_gate gate;
+};
+
+/* `p` is zero-initialised, and `parts` is borrowed. */
+void pinning_start(struct pinning *p, const struct migration_parts *parts);
+/* Call between units, after any change of the record, the role or the data's pins. Returns whether it must
+ * be called in every turn. */
+bool pinning_update(struct pinning *p, bool is_primary);
+static inline bool pinning_has_work(const struct pinning *p) {
+    return p->changing && p->report.verdict == PIN_SEARCHING;
+}
+/* Searches for about a millisecond. */
+void pinning_work(struct pinning *p);
+
+#endif
