@@ -71,6 +71,7 @@ static bool decide(void *arg, struct record *r, struct buf *why) {
     bool done = all == PIN_READY && pin_change_apply(change, &r->pins, why);
     change->state = done ? PIN_CHANGE_DONE : PIN_CHANGE_REFUSED;
     if (!done) copy_reason(change->reason, sizeof(change->reason), buf_slice(why));
+    r->version++;
     return true;
 }
 
@@ -147,5 +148,6 @@ bool controller_pins_begin(const struct controller *c, struct record *r, const s
     }
     r->pin_change = *change;
     r->pin_change.state = PIN_CHANGE_CHECKING;
+    r->version++;
     return true;
 }
