@@ -229,6 +229,7 @@ static int import_servers(struct import *im, char *address) {
         !target_has_database(t, highest_database(&im->sources)) || !target_survey_libraries(t, &im->sources))
         return 1;
     show_sources(im);
+    target_say_missing_pins(t, &im->sources.pins);
     if (!target_confirm(t)) return ctl_declined(im->ctl);
     signal(SIGUSR1, on_signal);
     if (!follower_open(f, t, &im->sources) || !target_empty(t) || !follower_copy(f)) return 1;

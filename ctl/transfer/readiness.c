@@ -40,6 +40,8 @@ static bool try_command(struct shards *s, struct shard *sh, const char *command,
     if (slice_is(line.word[1], "key")) line.word[1] = slice_of(key);
     const struct buf *reply = ctl_command_argv(&sh->link, line.word, (unsigned)line.count);
     conf_line_deinit(&line);
+    /* With database 0 pinned, one shard has all its keys. The others redirect after checking the rights. */
+    if (reply && pins_has_database(&s->pins, 0) && resp_is_error(buf_slice(reply), "MOVED")) return true;
     /* The target will have room once it is emptied. */
     return ctl_is_ok(&sh->link, reply) || (reply && resp_is_error(buf_slice(reply), "OOM")) ||
            refuses(s, sh, command);

@@ -229,7 +229,7 @@ static bool check_duplicates(struct target *t, const struct data_file *files, un
     return ok;
 }
 
-static void say_missing_pins(struct target *t, const struct pins *pins) {
+void target_say_missing_pins(struct target *t, const struct pins *pins) {
     for (const struct pin *pin = pins->all; t->shards.count > 1 && pin < pins->all + pins->count; pin++) {
         if (pins_has(&t->shards.pins, pin)) continue;
         struct buf argument = {0};
@@ -257,7 +257,7 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
     bool ok = read_files(&p, "Checking", files, count, counts) && target_has_database(t, s->db_max) &&
               check_memory(t, s) && check_libraries(t, "Choose one file's libraries with --functions-from") &&
               check_duplicates(t, files, count, &s->shared_slots);
-    if (ok) say_missing_pins(t, &counts->pins);
+    if (ok) target_say_missing_pins(t, &counts->pins);
     t->keys_expected = counts->keys;
     mem_free(s->memory);
     mem_free(s);

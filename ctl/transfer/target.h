@@ -41,6 +41,8 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
 bool target_survey_libraries(struct target *t, struct shards *sources);
 /* Checks that the target has a database with this number. */
 bool target_has_database(struct target *t, int db);
+/* Tells the operator which pins of the data the target lacks. */
+void target_say_missing_pins(struct target *t, const struct pins *pins);
 /* Says what will be deleted, and asks. */
 bool target_confirm(struct target *t);
 /* Deletes all keys and functions. Until target_close the target neither expires nor evicts keys. */
