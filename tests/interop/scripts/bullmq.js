@@ -5,8 +5,8 @@ const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");
 
-// One slot for all keys, as for Redis Cluster: so it works behind a proxy, too.
-const prefix = "{bull}";
+// A hash tag gives all keys one slot, so it works behind a proxy too. With the pin bull:*, the default prefix does.
+const prefix = process.env.TORC_PINNED ? "bull" : "{bull}";
 const connection = { port, host: "127.0.0.1", maxRetriesPerRequest: null };
 const db = new Redis(connection);
 const open = [];
