@@ -226,7 +226,8 @@ bool pinning_update(struct pinning *p, bool is_primary) {
         report.epoch = g->epoch;
     }
     if (checks) send_report(p, report);
-    bool is_unsettled = is_sharded && guard_is_primary(g) && !pins_equal(&p->shown, &r->pins); /* or loading */
+    bool is_unsettled =
+        is_sharded && guard_is_primary(g) && !pins_equal(&p->shown, &r->pins); /* or loading */
     return checks || p->changing || is_unsettled;
 }
 

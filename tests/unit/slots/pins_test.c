@@ -26,8 +26,8 @@ static void equal_sets_have_equal_texts(void **state) {
 }
 
 static void invalid_texts_change_nothing(void **state) {
-    static const char *const invalid[] = {"*",    "bull", "a**",    "a?*",     "a[*",    "'*",
-                                          "db",   "db-1", "db02",   "db2 db2", "a* ab*", "ab* a*",
+    static const char *const invalid[] = {"*",    "bull", "a**",    "a?*",         "a[*",    "'*",
+                                          "db",   "db-1", "db02",   "db2 db2",     "a* ab*", "ab* a*",
                                           "a\n*", " a*",  "a*  b*", "db2147483648"};
     struct pins pins = {0};
     assert_true(parses(&pins, "x*"));
