@@ -74,6 +74,9 @@ bool cluster_has_local_messages(const struct cluster *c);
 #define CLUSTER_ALL_SLOTS (-2) /* it changes keys without naming them: FLUSHALL, SWAPDB */
 int cluster_slot_of(const struct database *db, const struct command_spec *spec, const struct slice *argv,
                     int argc);
+/* Whether any of its keys is in `slots`, or it is a command for CLUSTER_ALL_SLOTS. */
+bool cluster_uses_slots(const struct database *db, const struct command_spec *spec, const struct slice *argv,
+                        int argc, const struct slot_set *slots);
 
 /* False if the command's "keys" are channels or a cursor, which keep their plain slots. */
 bool cluster_pins_apply(const struct command_spec *spec);

@@ -8,7 +8,10 @@
  *                       ours ───────────────────────────► it runs
  *
  * EXEC is asked once more, with all that is queued: the map may be another by then, and a transaction lies in
- * one slot. The order of the checks is Redis's. */
+ * one slot. The order of the checks is Redis's.
+ *
+ * A proxy's request may have several slots if one shard owns them all. One of them then stands for the rest.
+ * Its transactions are checked only at EXEC, so that they get one answer under one map. */
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
 #include "common/commands/keys.h"
@@ -17,16 +20,41 @@
 #include <stdio.h>
 
 static const char crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
+static const char parted[] = "CROSSSLOT Keys in request belong to different shards";
 static const char not_served[] = "CLUSTERDOWN Hash slot not served";
 
 bool cluster_is_up(const struct cluster *c) {
     return c->map.epoch && (c->map.assigned == SLOTS_COUNT || !c->conf.full_coverage);
 }
 
-/* Adds a key's slot to those before it, all of them *slot. NULL, or why not. */
-static const char *take_slot(const struct cluster *c, unsigned its, int *slot) {
-    if (*slot != CLUSTER_NO_SLOT) return *slot == (int)its ? NULL : crossslot;
-    *slot = (int)its;
+static bool is_arriving(const struct cluster *c, int slot) {
+    return c->moving == CLUSTER_ARRIVING && slot_set_has(&c->moving_slots, (unsigned)slot);
+}
+
+/* The slots of a request, as far as they were read. */
+struct request_slots {
+    int slot;      /* the one that stands for all; CLUSTER_NO_SLOT: none yet */
+    bool may_span; /* the request is a proxy's */
+};
+
+/* A primary counts arriving slots as its own, because it holds their commands until the move is decided. */
+static uint16_t shard_of(const struct cluster *c, int slot) {
+    return is_arriving(c, slot) && !c->replica ? c->shard : c->map.owner[slot];
+}
+
+static const char *take_further_slot(const struct cluster *c, int its, struct request_slots *slots) {
+    if (!slots->may_span) return crossslot;
+    if (c->map.owner[its] == SLOT_MAP_NONE) return not_served;
+    if (shard_of(c, its) != shard_of(c, slots->slot)) return parted;
+    if (is_arriving(c, its)) slots->slot = its; /* a replica must redirect the request */
+    return NULL;
+}
+
+/* Adds a key's slot to those before it. NULL, or why not. */
+static const char *take_slot(const struct cluster *c, unsigned its, struct request_slots *slots) {
+    if (slots->slot != CLUSTER_NO_SLOT)
+        return slots->slot == (int)its ? NULL : take_further_slot(c, (int)its, slots);
+    slots->slot = (int)its;
     return c->map.owner[its] == SLOT_MAP_NONE ? not_served : NULL;
 }
 
@@ -49,32 +77,33 @@ static bool may_have_keys(const struct command_spec *spec) {
 
 static const char *take_command(const struct cluster *c, const struct database *db,
                                 const struct command_spec *spec, const struct slice *argv, int argc,
-                                int *slot) {
+                                struct request_slots *slots) {
     int at = command_key_single(spec);
     if (unlikely(spec->id == CMD_CLUSTERSCAN) && cluster_scan_starts(argv)) return NULL;
-    if (likely(at > 0)) return take_slot(c, slot_of(db, spec, argv[at]), slot);
+    if (likely(at > 0)) return take_slot(c, slot_of(db, spec, argv[at]), slots);
     if (!may_have_keys(spec)) return NULL;
     const char *error = NULL;
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, &keys) == KEYS_OK) {
         for (int i = 0; i < keys.count && error == NULL; i++)
-            error = take_slot(c, slot_of(db, spec, argv[keys.refs[i].pos]), slot);
+            error = take_slot(c, slot_of(db, spec, argv[keys.refs[i].pos]), slots);
     } else if (spec->first_key > 0 && spec->first_key < argc) {
         /* what no rule finds whole may run all the same: PFMERGE with a destination alone */
-        error = take_slot(c, slot_of(db, spec, argv[spec->first_key]), slot);
+        error = take_slot(c, slot_of(db, spec, argv[spec->first_key]), slots);
     }
     key_refs_deinit(&keys);
     return error;
 }
 
-static const char *take_transaction(const struct cluster *c, const struct session *s, int *slot) {
+static const char *take_transaction(const struct cluster *c, const struct session *s,
+                                    struct request_slots *slots) {
     const char *error = NULL;
     for (size_t i = 0; i < session_multi_count(s) && error == NULL; i++) {
         const struct slice *argv;
         int argc;
         const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
-        error = take_command(c, s->db, spec, argv, argc, slot);
+        error = take_command(c, s->db, spec, argv, argc, slots);
     }
     return error;
 }
@@ -117,15 +146,26 @@ int cluster_slot_of(const struct database *db, const struct command_spec *spec, 
     return at > 0 && at < argc ? (int)slot_of(db, spec, argv[at]) : CLUSTER_NO_SLOT;
 }
 
-/* A script was held if it declared a key of a moving slot, so this is about keys that it did not declare. */
-static const char *check_script(const struct cluster *c, const struct call *call) {
-    int slot = cluster_slot_of(call->db, call->spec, call->argv, call->argc);
-    bool moving = slot == CLUSTER_ALL_SLOTS || (slot >= 0 && slot_set_has(&c->moving_slots, (unsigned)slot));
-    return moving ? "TRYAGAIN The script uses undeclared keys of a slot that is being moved" : NULL;
+bool cluster_uses_slots(const struct database *db, const struct command_spec *spec, const struct slice *argv,
+                        int argc, const struct slot_set *slots) {
+    int first = cluster_slot_of(db, spec, argv, argc);
+    if (first < 0) return first == CLUSTER_ALL_SLOTS;
+    bool uses = slot_set_has(slots, (unsigned)first);
+    if (uses || command_key_single(spec) > 0) return uses;
+    struct key_refs keys;
+    key_refs_init(&keys);
+    command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, &keys);
+    for (int i = 1; i < keys.count && !uses; i++)
+        uses = slot_set_has(slots, slot_of(db, spec, argv[keys.refs[i].pos]));
+    key_refs_deinit(&keys);
+    return uses;
 }
 
-static bool is_arriving(const struct cluster *c, int slot) {
-    return c->moving == CLUSTER_ARRIVING && slot_set_has(&c->moving_slots, (unsigned)slot);
+/* A script was held if it declared a key of a moving slot, so this is about keys that it did not declare. */
+static const char *check_script(const struct cluster *c, const struct call *call) {
+    return cluster_uses_slots(call->db, call->spec, call->argv, call->argc, &c->moving_slots)
+               ? "TRYAGAIN The script uses undeclared keys of a slot that is being moved"
+               : NULL;
 }
 
 /* A proxy subscribes at the target of a move in advance, so that it gets the first message published there.
@@ -140,20 +180,23 @@ static bool is_early_subscription(const struct cluster *c, const struct call *ca
 
 const char *cluster_check(void *owner, const struct call *call) {
     struct cluster *c = owner;
-    int slot = CLUSTER_NO_SLOT;
+    struct request_slots slots = {CLUSTER_NO_SLOT, call->session->key_share != KEY_SHARE_UNKNOWN};
     const char *error;
     if (unlikely(call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA))) return NULL;
+    if (unlikely(call->session->flags & SESSION_MULTI) && slots.may_span && call->spec->id != CMD_EXEC)
+        return NULL;
     if (unlikely(c->moving) && (call->flags & CALL_IN_SCRIPT) && (error = check_script(c, call)) != NULL)
         return error;
     int at = command_key_single(call->spec);
     if (likely(at > 0 && call->hashes.slot && call->hashes.count && call->hashes.first == at &&
                call->db->pins->count == 0))
-        error = take_slot(c, call->hashes.slot[0], &slot); /* it was found for the prefetch */
+        error = take_slot(c, call->hashes.slot[0], &slots); /* it was found for the prefetch */
     else if (unlikely(call->spec->id == CMD_EXEC))
-        error = take_transaction(c, call->session, &slot);
+        error = take_transaction(c, call->session, &slots);
     else
-        error = take_command(c, call->db, call->spec, call->argv, call->argc, &slot);
+        error = take_command(c, call->db, call->spec, call->argv, call->argc, &slots);
     if (unlikely(error != NULL)) return error;
+    int slot = slots.slot;
     if (slot == CLUSTER_NO_SLOT) return NULL;
     if ((error = check_state(c, call)) != NULL) return error;
     if (unlikely(is_arriving(c, slot))) {

@@ -59,13 +59,34 @@ struct sorting {
 
 /* --- arguments --- */
 
+/* Whether the keys that a pattern names through the proxy are certainly on this server. The proxy has checked
+ * the patterns of its own requests, but not those of scripts. */
+static bool pattern_is_on_shard(const struct call *call, struct slice start) {
+    const struct keyspace *ks = call->keyspace;
+    int slot = pins_slot_of_start(call->db->pins, call->db->number, start);
+    if (ks->conf.slotted)
+        return slot >= 0 ? keyspace_serves_slot(ks, (unsigned)slot) : keyspace_serves_all_slots(ks);
+    if (call->session->key_share == KEY_SHARE_ALL || !(call->flags & CALL_IN_SCRIPT)) return true;
+    return slot >= 0 && call->session->key_share == KEY_SHARE_BY_TAG &&
+           slice_eq(slots_tag(start), slots_tag(call->argv[1]));
+}
+
 /* With slots, a pattern must name keys of the slot that the sorted key is in, whatever the element is: by a
  * pin, or a tag before the star, since an element before the tag could bring one of its own. Otherwise it is
  * refused, and the error replied. */
 static bool pattern_stays(struct call *call, struct slice pattern, const char *option) {
     const char *star = memchr(pattern.ptr, '*', pattern.len);
-    if (!call->keyspace->conf.slotted || star == NULL) return true;
+    if (star == NULL || (call->flags & CALL_REPLAYED)) return true;
     struct slice start = {pattern.ptr, (size_t)(star - pattern.ptr)};
+    if (call->session->key_share != KEY_SHARE_UNKNOWN) {
+        if (pattern_is_on_shard(call, start)) return true;
+        resp_errorf(call->reply,
+                    "ERR %s option of SORT may name keys of another shard. Begin the pattern with the {tag} "
+                    "of the sorted key",
+                    option);
+        return false;
+    }
+    if (!call->keyspace->conf.slotted) return true;
     if (pins_slot_of_start(call->db->pins, call->db->number, start) == database_slot(call->db, call->argv[1]))
         return true;
     resp_errorf(call->reply,

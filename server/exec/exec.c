@@ -26,6 +26,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     x->cycles_per_us = (uint64_t)clock_cycles_per_us();
     x->request_limit = x->reply_limit = UINT64_MAX;
     map_init(&x->errors, rng_next(&ks->rng));
+    map_init(&x->proxy_pins, 0);
     commit_gate_init(&x->gate);
     durability_init(&x->durability, ks);
     pause_init(&x->pause);
@@ -37,6 +38,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
 void exec_destroy(struct exec **x) {
     yield_deinit(&(*x)->yield);
     stats_deinit(*x);
+    map_deinit(&(*x)->proxy_pins);
     commit_gate_deinit(&(*x)->gate);
     durability_deinit(&(*x)->durability);
     mem_free_sized(*x, sizeof(**x));
@@ -671,6 +673,7 @@ void exec_session_gone(struct exec *x, struct session *s) {
     for (unsigned i = 0; i < x->observer_count; i++)
         if (x->observers[i]->gone) x->observers[i]->gone(x->observers[i]->owner, s);
     multi_discard(x->keyspace, s);
+    if (s->key_share != KEY_SHARE_UNKNOWN) exec_set_proxy_pins(x, s, SLICE(""));
     waiting_end(x->keyspace, s);
     list_remove(&s->paused);
     task_cancel_session(x->keyspace, s);

@@ -258,4 +258,10 @@ void exec_register_info(struct exec *x, struct info_registry *registry);
 extern const struct command_binding multi_bindings[], command_bindings[];
 /* WAIT. No module. */
 
+/* The pins that the session's proxy has announced, as pins_print writes them. An empty or invalid text means
+ * none, and exec_proxy_pins then returns NULL. */
+struct pins;
+void exec_set_proxy_pins(struct exec *x, const struct session *s, struct slice text);
+const struct pins *exec_proxy_pins(const struct exec *x, const struct session *s);
+
 #endif

@@ -52,7 +52,8 @@ struct exec {
     uint8_t member_at[CMD_COUNT]; /* where a command names a member or field of its first key; 0: nowhere */
     struct command_stats stats[CMD_COUNT];
     struct exec_stats totals;
-    struct map errors; /* error code → counter (uint64_t, owned) */
+    struct map errors;     /* error code → counter (uint64_t, owned) */
+    struct map proxy_pins; /* see proxy_pins.c */
     struct commit_gate gate;
     struct durability durability;
     uint64_t (*script_flags)(void *owner, const struct call *call); /* NULL: there are no scripts */

@@ -13,6 +13,7 @@
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/waiting.h"
+#include "server/keyspace/watch.h"
 
 #define KEPT (SESSION_REPLICA | SESSION_PRIMARY)
 
@@ -52,6 +53,18 @@ static bool holds_call(const struct exec_hold *hold, const struct call *call) {
     return false;
 }
 
+struct watch_check {
+    const struct exec_hold *hold;
+    struct keyspace *keyspace;
+};
+
+static bool holds_watched_key(const void *owner, int db_index, struct slice name) {
+    const struct watch_check *check = owner;
+    return check->hold->holds_command(check->hold->owner, keyspace_database(check->keyspace, db_index),
+                                      command_by_id(CMD_WATCH), (struct slice[]){SLICE("WATCH"), name}, 2);
+}
+
+/* EXEC also depends on its watched keys, which their next owner may have changed already. */
 static bool holds_commands_of(const struct exec_hold *hold, const struct call *call) {
     const struct session *s = call->session;
     if (call->spec->id != CMD_EXEC)
@@ -62,7 +75,8 @@ static bool holds_commands_of(const struct exec_hold *hold, const struct call *c
         const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
         if (hold->holds_command(hold->owner, call->db, spec, argv, argc)) return true;
     }
-    return false;
+    return !(s->flags & SESSION_DIRTY_CAS) &&
+           watch_any(s, holds_watched_key, &(struct watch_check){hold, call->keyspace});
 }
 
 static bool applies(const struct exec_hold *hold, const struct call *call) {

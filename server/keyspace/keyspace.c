@@ -116,6 +116,16 @@ void keyspace_update_moving(struct keyspace *ks) {
     mem_free(before);
 }
 
+bool keyspace_serves_slot(const struct keyspace *ks, unsigned slot) {
+    return !slot_is_hidden(ks->slots_hidden, slot) && !keyspace_slot_is_moving(ks, slot);
+}
+
+bool keyspace_serves_all_slots(const struct keyspace *ks) {
+    for (size_t i = 0; ks->slots_hidden && i < SLOTS_COUNT / 64; i++)
+        if (ks->slots_hidden[i]) return false;
+    return ks->slots_moving == NULL;
+}
+
 uint64_t keyspace_count_slots(const struct keyspace *ks, const struct slot_set *slots) {
     uint64_t count = 0;
     for (int i = 0; i < ks->databases_end; i++) {

@@ -206,6 +206,9 @@ static inline bool keyspace_key_is_moving(const struct keyspace *ks, int db, str
     return __builtin_expect(ks->slots_moving != NULL, 0) &&
            slot_set_has(ks->slots_moving, pins_slot(&ks->pins, db, key));
 }
+/* Whether the slot is neither hidden nor moving, so that its keys here are the current ones. */
+bool keyspace_serves_slot(const struct keyspace *ks, unsigned slot);
+bool keyspace_serves_all_slots(const struct keyspace *ks);
 /* Keys of these slots in all databases, hidden or not. */
 uint64_t keyspace_count_slots(const struct keyspace *ks, const struct slot_set *slots);
 

@@ -56,6 +56,15 @@ enum session_flags {
      SESSION_MONITOR | SESSION_REPLICA | SESSION_PRIMARY | SESSION_INTERNAL | SESSION_PAUSED |               \
      SESSION_HELD | SESSION_PEER | SESSION_RESTRICTED | SESSION_IMPORTS)
 
+/* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also
+ * lets the session's requests span the slots of one shard. */
+enum key_share {
+    KEY_SHARE_UNKNOWN, /* a direct client */
+    KEY_SHARE_ALL,     /* this is the only shard */
+    KEY_SHARE_BY_TAG,  /* there are others, and keys with the same {tag} are on the same one */
+    KEY_SHARE_BY_NAME, /* there are others, in a pool that has other tags or none */
+};
+
 /* What the owner of a session does for those who write to it or end it. All optional for internal sessions.
  */
 struct session_ops {
@@ -100,7 +109,8 @@ struct session {
     struct multi_state *multi; /* owned by exec; NULL outside MULTI */
     struct link paused;        /* on exec's list while SESSION_PAUSED */
     struct link watches;       /* keys watched, owned by keyspace/watch */
-    size_t watch_bytes;        /* memory that they take */
+    size_t watch_bytes : 62;   /* memory that they take */
+    size_t key_share : 2;      /* enum key_share */
     struct pubsub_member *pubsub;            /* owned by pubsub; NULL without subscriptions */
     struct blocked_state *blocked;           /* owned by keyspace/waiting; NULL: it waits for no key */
     const struct acl_user *user;             /* borrowed; NULL: no rights are checked */

@@ -151,6 +151,16 @@ bool watch_any_due(const struct keyspace *ks, const struct session *s) {
     return false;
 }
 
+bool watch_any(const struct session *s, bool (*test)(const void *owner, int db_index, struct slice name),
+               const void *owner) {
+    for (const struct link *at = s->watches.next; at != &s->watches; at = at->next) {
+        const struct watched_key *key = LIST_OWNER(at, struct watch, of_session)->key;
+        struct slice name = {key->map_key + key->name_at, key->map_key_len - key->name_at};
+        if (test(owner, key->db_index, name)) return true;
+    }
+    return false;
+}
+
 size_t watch_key_count(const struct keyspace *ks) {
     return ks->watched.count;
 }

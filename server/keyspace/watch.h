@@ -19,6 +19,9 @@ void watch_database_replaced(struct keyspace *ks, const struct database *db, con
 void watch_keys_lost(struct keyspace *ks, bool (*lost)(void *owner, struct slice name), void *owner);
 /* True if a key that the session watches existed when it was watched and is due by now. */
 bool watch_any_due(const struct keyspace *ks, const struct session *s);
+/* True if `test` holds for a key that the session watches. */
+bool watch_any(const struct session *s, bool (*test)(const void *owner, int db_index, struct slice name),
+               const void *owner);
 /* Sessions that watch something, and keys watched, for INFO. */
 size_t watch_key_count(const struct keyspace *ks);
 

@@ -1,5 +1,5 @@
-/* Slots are copied one after another, each by a walk of its own. Every command stays within one slot, so the
- * slots need no common point in time, and a write is handled by the state of its slot:
+/* Slots are copied one after another, each by a walk of its own. Every forwarded record stays within one slot
+ * (effects.h), so the slots need no common point in time, and a write is handled by the state of its slot:
  *
  *      not copied yet     nothing: the walk will find its effect
  *      being walked       deferred until the walk has ended, which hands over the slot as it was at its start
@@ -16,6 +16,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/big_keys.h"
 #include "server/migration/copies.h"
+#include "server/migration/effects.h"
 #include "server/migration/encoder.h"
 #include "server/types/value.h"
 #include <stdio.h>
@@ -147,21 +148,32 @@ static bool would_fill(void *owner, const struct database *db, struct slice key)
     return is_forwarded(owner, database_slot(db, key));
 }
 
-void export_take_record(struct export *x, int slot, int db_index, const struct slice *argv, int argc) {
-    if (x->error || !x->started) return;
-    if (slot == CLUSTER_ALL_SLOTS) {
-        x->error = "a database of the source was flushed or swapped during the copy";
-        return;
-    }
-    if (!is_forwarded(x, (unsigned)slot)) return;
+static bool wants_slot(void *owner, unsigned slot) {
+    return is_forwarded(owner, slot);
+}
+
+static void forward(void *owner, unsigned slot, int db_index, const struct slice *argv, int argc) {
+    struct export *x = owner;
     if (x->finished) {
         x->error = "the source changed a key after it had frozen the slots";
         return;
     }
-    struct copy_queue *queue = (unsigned)slot == x->slot ? &x->deferred : &x->queue;
+    struct copy_queue *queue = slot == x->slot ? &x->deferred : &x->queue;
     if (queue == &x->queue) encoder_end_batch(&x->encoder);
     copy_queue_select(queue, db_index);
     copy_queue_put(queue, argv, argc);
+}
+
+void export_take_record(struct export *x, int slot, int db_index, const struct command_spec *spec,
+                        const struct slice *argv, int argc) {
+    if (x->error || !x->started) return;
+    if (slot == CLUSTER_ALL_SLOTS)
+        x->error = "a database of the source was flushed or swapped during the copy";
+    else if (effects_span_slots(keyspace_database(x->parts->keyspace, db_index), spec, argv, argc))
+        effects_split(x->parts->keyspace, db_index, spec, argv, argc,
+                      &(struct effects_sink){x, wants_slot, forward});
+    else if (is_forwarded(x, (unsigned)slot))
+        forward(x, (unsigned)slot, db_index, argv, argc);
 }
 
 /* --- functions and scripts --- */

@@ -21,7 +21,8 @@ bool export_is_abandoned(const struct export *x);
 void export_fail(struct export *x, const char *reason);
 
 /* Takes a record of the journal. `slot` is that of cluster_slot_of. */
-void export_take_record(struct export *x, int slot, int db_index, const struct slice *argv, int argc);
+void export_take_record(struct export *x, int slot, int db_index, const struct command_spec *spec,
+                        const struct slice *argv, int argc);
 /* Copies for about a millisecond, between units. */
 void export_work(struct export *x);
 bool export_has_work(const struct export *x);

@@ -55,9 +55,8 @@ static bool always(void *owner) {
 static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
                           const struct slice *argv, int argc) {
     const struct migration *m = owner;
-    int slot = cluster_slot_of(db, spec, argv, argc);
-    if (slot == CLUSTER_ALL_SLOTS) return !m->parts.keyspace->follows;
-    return slot >= 0 && slot_set_has(&m->moving_slots, (unsigned)slot);
+    if (!cluster_uses_slots(db, spec, argv, argc, &m->moving_slots)) return false;
+    return !m->parts.keyspace->follows || cluster_slot_of(db, spec, argv, argc) != CLUSTER_ALL_SLOTS;
 }
 
 /* Commands that the cluster's gate redirects never reach the hold. So slots that have left hold only FLUSHALL
@@ -407,7 +406,7 @@ static uint64_t on_record(void *owner, int db_index, const struct slice *argv, i
     const struct database *db = keyspace_database(m->parts.keyspace, db_index < 0 ? 0 : db_index);
     int slot = spec && copy_stream_carries(spec) ? cluster_slot_of(db, spec, argv, argc) : CLUSTER_NO_SLOT;
     if (slot == CLUSTER_NO_SLOT) return 0;
-    if (m->export) export_take_record(m->export, slot, db_index, argv, argc);
+    if (m->export) export_take_record(m->export, slot, db_index, spec, argv, argc);
     import_take_record(&m->import, slot);
     return 0;
 }

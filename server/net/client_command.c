@@ -50,8 +50,26 @@ void cmd_client_no_touch(struct call *call) {
     client_run_switch(&call->session->flags, SESSION_NO_TOUCH, call->argv, call->reply);
 }
 
+/* A proxy sends CLIENT CAPA torc-… <its pins>. Returns false for any other form. */
+static bool take_key_share(struct call *call) {
+    if (call->argc != 4) return false;
+    enum key_share share = slice_is(call->argv[2], "torc-only-shard")      ? KEY_SHARE_ALL
+                           : slice_is(call->argv[2], "torc-shard-by-tag")  ? KEY_SHARE_BY_TAG
+                           : slice_is(call->argv[2], "torc-shard-by-name") ? KEY_SHARE_BY_NAME
+                                                                           : KEY_SHARE_UNKNOWN;
+    if (share == KEY_SHARE_UNKNOWN) return false;
+    const struct net *net = call->module;
+    call->session->key_share = share;
+    if (!call->keyspace->conf.slotted) exec_set_proxy_pins(net->exec, call->session, call->argv[3]);
+    return true;
+}
+
+/* Valkey replies OK to capabilities that it ignores, so the proxy gets another word. */
 void cmd_client_capa(struct call *call) {
-    client_run_capa(&call->session->flags, SESSION_REDIRECTS, call->argv, call->argc, call->reply);
+    if (take_key_share(call))
+        resp_simple(call->reply, "UNDERSTOOD");
+    else
+        client_run_capa(&call->session->flags, SESSION_REDIRECTS, call->argv, call->argc, call->reply);
 }
 
 void cmd_client_import_source(struct call *call) {

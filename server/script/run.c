@@ -285,11 +285,16 @@ static const char *rejection_of(struct runner *r, const struct call *call) {
     const char *forbidden = exec_refused_right(r->parts.exec, call);
     if (forbidden) return forbidden;
     const char *gate, *error = exec_ask_gates(r->parts.exec, call, "maxmemory", &gate);
-    if (error && (!r->wrote || applies_after_write(gate))) return translate(gate, error);
+    bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
+    if (error && (!r->wrote || applies_after_write(gate))) {
+        bool elsewhere = strncmp(error, "MOVED", 5) == 0 || strncmp(error, "CROSSSLOT", 9) == 0;
+        const char *advice = proxied && elsewhere ? shard_rules_foreign_key(&r->rules, call) : NULL;
+        return advice ? advice : translate(gate, error);
+    }
     if (r->no_memory && !r->wrote && (spec->flags & COMMAND_DENYOOM) &&
         !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
         return "OOM command not allowed when used memory > 'maxmemory'.";
-    return check_slot(r, call);
+    return proxied ? shard_rules_check(&r->rules, call) : check_slot(r, call);
 }
 
 /* Errors from gates start with an error code; the texts in this file do not. */
@@ -554,6 +559,12 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     s->db = call->session->db;
     s->db_index = call->session->db_index;
     s->user = call->session->user;
+    s->key_share = call->session->key_share;
+    if (s->key_share != KEY_SHARE_UNKNOWN)
+        r->rules = (struct shard_rules){.exec = r->parts.exec,
+                                        .script = call,
+                                        .keys = call->argv + q->first_key,
+                                        .key_count = q->key_count};
     s->reply.proto = 2;
     s->flags =
         SESSION_INTERNAL |
@@ -576,6 +587,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     }
     lua_settop(L, VM_SLOTS);
     vm_tidy(r->vm);
+    if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
     exec_inner_end(&r->inner);
     unit_route(call->keyspace, true, true);
     call->flags |= CALL_COUNTED;

@@ -11,6 +11,7 @@
 #include "common/io/io.h"
 #include "common/io/io_alarm.h"
 #include "server/exec/inner.h"
+#include "server/script/shard_rules.h"
 #include "server/script/vm.h"
 
 /* The flags that a script or function declares. */
@@ -82,6 +83,7 @@ struct runner {
     struct slice *argv; /* owned: buffer for the arguments of a called command */
     int argv_cap;
     struct buf digits, reply;
+    struct shard_rules rules; /* set only for the script of a proxy */
 };
 
 void runner_init(struct runner *r, const struct run_parts *parts);
