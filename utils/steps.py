@@ -75,7 +75,7 @@ def pytest_files() -> list[Step]:
     for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
         folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
         if folder != "interop":
-            needs = RELEASE + PEERS + (RELEASED if subject == "upgrade" else ())
+            needs = RELEASE + PEERS + (RELEASED if subject in ("upgrade", "one_shard") else ())
             steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, needs))
     return steps
 

@@ -114,7 +114,9 @@ static void show_here(struct clients *clients, struct slice lines) {
 void monitor_show(const struct client *c, const struct command_spec *spec, const struct slice *argv,
                   int argc) {
     struct monitor *m = c->clients->monitor;
-    if (spec->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) return;
+    /* Scripts have that flag because a server shows them itself, before their commands. */
+    bool skips = (spec->flags & COMMAND_SKIP_MONITOR) && !(spec->acl & ACL_SCRIPTING);
+    if (skips || (spec->flags & COMMAND_ADMIN)) return;
     write_line(m, c, spec, argv, argc);
     if (m->own) show_here(m->clients, buf_slice(&m->line));
     if (m->all > m->own && m->lines.len < LINES_MAX) buf_append_slice(&m->lines, buf_slice(&m->line));

@@ -57,8 +57,8 @@ static bool begins_with(const struct buf *reply, const char *word) {
 }
 
 /* Writes "host:port" to `at`. A missing or unknown ("?") host means the host of the server that replied. */
-static bool read_redirect(const struct backend *b, const struct buf *reply, uint16_t *slot,
-                          char at[TOPOLOGY_TEXT_MAX + 1]) {
+bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *slot,
+                   char at[TOPOLOGY_TEXT_MAX + 1]) {
     struct slice address;
     if (!begins_with(reply, "-MOVED ") && !begins_with(reply, "-ASK ")) return false;
     if (!parse(buf_slice(reply), slot, &address) || address.len == 0 || address.len > TOPOLOGY_TEXT_MAX)
@@ -74,9 +74,16 @@ static bool read_redirect(const struct backend *b, const struct buf *reply, uint
                     (int)(address.len - unknown), address.ptr + unknown) <= TOPOLOGY_TEXT_MAX;
 }
 
-bool redirect_read(const struct backend *b, const struct buf *reply, char at[TOPOLOGY_TEXT_MAX + 1]) {
-    uint16_t slot;
-    return read_redirect(b, reply, &slot, at);
+bool redirect_explain_crossslot(const struct servers *s, struct buf *reply) {
+    if (!begins_with(reply, "-CROSSSLOT ")) return false;
+    bool needs_one_slot = begins_with(reply, "-CROSSSLOT Keys in request don't hash to the same slot");
+    buf_clear(reply);
+    buf_printf(reply, "-%s\r\n",
+               needs_one_slot
+                   ? "CROSSSLOT Keys in request don't hash to the same slot, which this shard's server "
+                     "requires. Give them a common {tag}, or upgrade it to the proxy's release of Torc"
+                   : s->router.kind->apart);
+    return true;
 }
 
 /* --- resending --- */
@@ -200,7 +207,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
         return waits_for_primary(b, r); /* the server was just demoted */
     if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
-    if (!read_redirect(b, &r->reply, &slot, at)) return false;
+    if (redirect_explain_crossslot(s, &r->reply) || !redirect_read(b, &r->reply, &slot, at)) return false;
     bool moved = begins_with(&r->reply, "-MOVED ");
     struct upstream *to = servers_at(s, at);
     if (to == NULL) return false;

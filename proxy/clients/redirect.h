@@ -12,8 +12,11 @@ bool redirect_refused(struct backend *b, struct request *r);
 bool redirect_lost(struct backend *b, struct request *r);
 void redirect_probe_done(struct thread *t, struct request *r);
 
-/* Extracts the address from a MOVED or ASK that `b` sent. Returns false if `reply` is neither. */
-bool redirect_read(const struct backend *b, const struct buf *reply, char at[TOPOLOGY_TEXT_MAX + 1]);
+/* Extracts the slot and address from a MOVED or ASK that `b` sent. Returns false if `reply` is neither. */
+bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *slot,
+                   char at[TOPOLOGY_TEXT_MAX + 1]);
+/* If `reply` is a server's CROSSSLOT, replaces it with one that says what to do, and returns true. */
+bool redirect_explain_crossslot(const struct servers *s, struct buf *reply);
 /* True if the place's shard is managed by Sentinel and so will get a new primary soon. Requests that could
  * not be sent to it wait for that primary, for at most request-timeout. */
 bool redirect_may_wait(const struct servers *s, uint32_t place);

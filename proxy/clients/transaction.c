@@ -5,6 +5,7 @@
 #include "proxy/clients/transaction.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
@@ -26,7 +27,12 @@ struct transaction {
     bool queues, spoiled, watches, writes;
     bool moved;                     /* a queued command was answered with MOVED */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
-    int64_t place;                  /* of its first key (router.h); PLACE_NONE: none yet */
+    bool has_scripts, needs_only_shard;
+    struct places places;  /* of the watched keys and the queued commands */
+    int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
+    struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
+    struct amendments *amendments; /* owned; NULL: none */
+    unsigned selects;
     int db;
     uint8_t proto;
     uint64_t conns_id;
@@ -42,7 +48,7 @@ static struct transaction *transaction_of(struct client *c) {
     if (c->transaction == NULL) {
         c->transaction = mem_zalloc(sizeof(*c->transaction));
         c->transaction->clients = c->clients;
-        c->transaction->place = PLACE_NONE;
+        c->transaction->places.first = c->transaction->channel_place = PLACE_NONE;
     }
     return c->transaction;
 }
@@ -50,6 +56,8 @@ static struct transaction *transaction_of(struct client *c) {
 static void transaction_free(struct transaction *t) {
     buf_deinit(&t->texts);
     buf_deinit(&t->queued);
+    buf_deinit(&t->crossslot);
+    amendments_destroy(&t->amendments);
     credentials_return(&t->as);
     mem_free_sized(t, sizeof(*t));
 }
@@ -87,7 +95,7 @@ static bool is_lost(const struct client *c) {
 void transaction_check_watch(struct client *c) {
     const struct transaction *t = c->transaction;
     if (t == NULL || !t->watches || c->own == NULL) return;
-    if (servers_owner(c->servers, (uint32_t)t->place) == c->own->upstream) return;
+    if (servers_owner(c->servers, (uint32_t)t->places.first) == c->own->upstream) return;
     private_drop(c);
     c->flags |= CLIENT_LOST;
 }
@@ -102,30 +110,64 @@ static void reply_ok(struct client *c) {
     client_reply_end(c);
 }
 
-static bool fits(struct client *c, int64_t place) {
-    struct transaction *t = transaction_of(c);
+/* Adds a command's places to `all`. Returns false, after replying, if they are not on one shard. */
+static bool add_places(struct client *c, struct places *all, struct places more) {
     const struct router *r = &c->servers->router;
-    if (place < 0 || t->place < 0 || router_group(r, (uint32_t)t->place) == router_group(r, (uint32_t)place))
-        return true;
-    reply_error(c, r->kind->apart);
-    return false;
+    struct places sum = {all->first, all->spans || more.spans};
+    if (more.first >= 0) router_add_place(r, &sum, (uint32_t)more.first);
+    if (more.first == PLACE_CROSS || sum.first == PLACE_CROSS) {
+        reply_error(c, r->kind->apart);
+        return false;
+    }
+    *all = sum;
+    return true;
+}
+
+/* In cluster mode, Torc passes a message on to the subscribers at all shards. */
+static bool publishes_anywhere(struct client *c, const struct command_spec *spec, int64_t place) {
+    if (likely(spec->id != CMD_PUBLISH) || place < 0) return false;
+    const struct upstream *u = servers_owner(c->servers, (uint32_t)place);
+    return u && u->identity.in_cluster;
+}
+
+void transaction_amend_next(struct client *c, amendment_handler *handler, const struct slice *argv,
+                            int argc) {
+    struct transaction *t = c->transaction;
+    if (!t->spoiled) amendments_add(&t->amendments, t->count, handler, argv, argc);
+}
+
+void transaction_need_only_shard(struct client *c) {
+    c->transaction->needs_only_shard = true;
+}
+
+unsigned transaction_selects(const struct client *c) {
+    return c->transaction->selects;
+}
+
+bool transaction_runs_alone(const struct client *c) {
+    const struct transaction *t = c->transaction;
+    return t && (t->places.spans || t->amendments || t->needs_only_shard || t->channel_place >= 0);
 }
 
 bool transaction_writes(const struct client *c) {
     return c->transaction && c->transaction->writes;
 }
 
-static void keep(struct transaction *t, const struct command_spec *spec, struct slice text, int64_t place) {
-    if (place >= 0) t->place = place;
+static void keep(struct transaction *t, const struct command_spec *spec, struct slice text) {
+    t->has_scripts |= (spec->acl & ACL_SCRIPTING) != 0;
+    t->selects += spec->id == CMD_SELECT;
     t->writes |= (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
     buf_append_slice(&t->texts, text);
     buf_append(&t->queued, &(struct queued){spec, text.len}, sizeof(struct queued));
     t->count++;
 }
 
-void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text, int64_t place) {
+void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
+                       struct places places) {
     struct transaction *t = transaction_of(c);
-    if (!fits(c, place)) {
+    if (publishes_anywhere(c, spec, places.first)) {
+        if (t->channel_place < 0) t->channel_place = places.first;
+    } else if (!add_places(c, &t->places, places)) {
         t->spoiled = true;
         return;
     }
@@ -134,7 +176,7 @@ void transaction_queue(struct client *c, const struct command_spec *spec, struct
         reply_error(c, "ERR the transaction is larger than client-query-buffer-limit");
         return;
     }
-    if (!t->spoiled) keep(t, spec, text, place); /* else none of it will run */
+    if (!t->spoiled) keep(t, spec, text); /* else none of it will run */
     resp_simple(client_reply_begin(c), "QUEUED");
     client_reply_end(c);
 }
@@ -149,7 +191,7 @@ static const struct queued *queued_of(const struct transaction *t) {
 
 /* Commands without keys go where those of the first slot go. */
 static uint32_t goes_to(const struct transaction *t) {
-    return t->place < 0 ? 0 : (uint32_t)t->place;
+    return t->places.first < 0 ? 0 : (uint32_t)t->places.first;
 }
 
 /* Others wait until it has found the owner. */
@@ -158,8 +200,12 @@ static bool is_probe(const struct transaction *t) {
 }
 
 static void finish(struct transaction *t, struct slice reply) {
-    buf_append_slice(&t->whole->reply, reply);
-    deferred_finish(t->clients->thread, t->whole);
+    if (unlikely(t->amendments != NULL) && reply.ptr[0] == '*' && reply.ptr[1] != '-') {
+        amendments_apply(&t->amendments, t->clients->thread, t->whole, reply, t->count);
+    } else {
+        buf_append_slice(&t->whole->reply, reply);
+        deferred_finish(t->clients->thread, t->whole);
+    }
     probe_end(t->clients, goes_to(t), t->retry.serial, reply.ptr[0] == '*');
     transaction_free(t);
 }
@@ -174,6 +220,8 @@ static bool may_wait(const struct transaction *t) {
     return !t->clients->thread->closing && redirect_may_wait(t->clients->servers, goes_to(t));
 }
 
+static void exec_done(struct request *r);
+
 /* Parts do not follow MOVED one by one. */
 static bool part_refused(struct backend *b, struct request *r) {
     struct transaction *t = r->owner;
@@ -184,8 +232,17 @@ static bool part_refused(struct backend *b, struct request *r) {
         t->moved = true;
         return false;
     }
-    if (t->clients->servers->map->is_pool || !redirect_read(b, &r->reply, t->at)) return false;
-    t->moved = true;
+    const struct servers *s = t->clients->servers;
+    uint16_t slot;
+    if (s->map->is_pool || t->crossslot.len || (t->moved && t->places.spans)) return false;
+    if (redirect_explain_crossslot(s, &r->reply)) {
+        buf_append_slice(&t->crossslot, buf_slice(&r->reply));
+    } else if (redirect_read(b, &r->reply, &slot, t->at)) {
+        /* A server that checks each queued command has accepted the first slot, but not this one. */
+        bool parted = t->places.spans && r->done != exec_done && slot != goes_to(t);
+        if (parted) buf_printf(&t->crossslot, "-%s\r\n", s->router.kind->apart);
+        t->moved = !parted;
+    }
     return false;
 }
 
@@ -247,7 +304,9 @@ static void exec_done(struct request *r) {
         t->at[0] = '\0'; /* EXEC was never sent */
         moved = true;
     }
-    if (!moved)
+    if (t->crossslot.len && begins_with(&r->reply, "-EXECABORT"))
+        finish(t, buf_slice(&t->crossslot));
+    else if (!moved)
         finish(t, buf_slice(&r->reply));
     else if (t->watches) /* as if a key had changed */
         finish(t, t->proto == 3 ? SLICE("_\r\n") : SLICE("*-1\r\n"));
@@ -257,12 +316,18 @@ static void exec_done(struct request *r) {
         lead(t);
 }
 
-static void send_part(struct transaction *t, struct backend *b, const char *text, size_t len,
-                      void (*done)(struct request *r)) {
+static struct request *part_new(struct transaction *t, void (*done)(struct request *r)) {
     struct request *r = request_new(t->clients->thread, NULL, done, t);
-    if (t->place >= 0) r->place = (uint32_t)t->place;
+    if (t->places.first >= 0) r->place = (uint32_t)t->places.first;
     r->ops = &part_ops;
-    backend_send(b, r, text, len);
+    return r;
+}
+
+/* Other clients share the connection, so the transaction's last command returns to their database. */
+static void select_again(struct transaction *t, struct backend *b) {
+    char digits[NUM_INT64_CHARS_MAX];
+    backend_send_words(b, part_new(t, request_ignore),
+                       (struct slice[]){SLICE("SELECT"), {digits, num_format_int64(digits, t->db)}}, 2);
 }
 
 static void send_all(struct transaction *t, struct backend *b) {
@@ -271,11 +336,15 @@ static void send_all(struct transaction *t, struct backend *b) {
     const char *text = t->texts.ptr;
     t->tries++;
     t->moved = false;
+    buf_clear(&t->crossslot);
     if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
-    send_part(t, b, multi, sizeof(multi) - 1, request_ignore);
+    struct request *first = part_new(t, request_ignore);
+    if (t->places.spans || t->has_scripts) first->flags |= REQUEST_NEEDS_SHARE;
+    backend_send(b, first, multi, sizeof(multi) - 1);
     for (unsigned i = 0; i < t->count; text += queued[i++].len)
-        send_part(t, b, text, queued[i].len, request_ignore);
-    send_part(t, b, exec, sizeof(exec) - 1, exec_done);
+        backend_send(b, part_new(t, request_ignore), text, queued[i].len);
+    if (t->selects) select_again(t, b);
+    backend_send(b, part_new(t, exec_done), exec, sizeof(exec) - 1);
 }
 
 /* Shows the queued commands as they run to who watches them, or remembers what they read. */
@@ -301,6 +370,8 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
         reply_error(c, "ERR EXEC without MULTI");
         return;
     }
+    t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
+    if (t->places.first < 0) t->places.first = t->channel_place;
     if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches)) {
         struct resp_writer *reply = client_reply_begin(c);
         if (t->spoiled)
@@ -323,13 +394,14 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
         transaction_drop(c);
         return;
     }
+    bool alone = transaction_runs_alone(c);
     c->transaction = NULL;
     t->db = c->db;
     t->proto = c->out.writer.proto;
     t->conns_id = c->conns_id;
     t->as = credentials_hold(client_credentials(c));
     t->whole = client_request(c, spec);
-    t->whole->flags |= REQUEST_PARTS;
+    t->whole->flags |= REQUEST_PARTS | (alone ? REQUEST_RUNS_ALONE : 0);
     t->retry.serial = t->whole->serial;
     t->begun_us = io_now_us(c->thread->io);
     client_queue(c, t->whole, t->texts.len);
@@ -343,13 +415,15 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
 
 /* --- the others --- */
 
-static void run_watch(struct client *c, const struct command_spec *spec, struct slice text, int64_t place) {
+static void run_watch(struct client *c, const struct command_spec *spec, struct slice text,
+                      struct places places) {
     if (transaction_queues(c)) {
         reply_error(c, "ERR WATCH inside MULTI is not allowed");
         return;
     }
-    if (!fits(c, place)) return;
-    struct upstream *u = servers_owner(c->servers, (uint32_t)place);
+    struct places all = transaction_of(c)->places;
+    if (!add_places(c, &all, places)) return;
+    struct upstream *u = servers_owner(c->servers, (uint32_t)places.first);
     if (!c->transaction->watches) c->flags &= ~(uint32_t)CLIENT_LOST;
     struct backend *b = u ? private_take(c, u) : NULL;
     if (b == NULL) {
@@ -359,9 +433,10 @@ static void run_watch(struct client *c, const struct command_spec *spec, struct 
     }
     struct transaction *t = transaction_of(c);
     t->watches = true;
-    t->place = place;
+    t->places = all;
     struct request *r = client_request(c, spec);
-    r->place = (uint32_t)place;
+    r->place = (uint32_t)places.first;
+    if (places.spans) r->flags |= REQUEST_NEEDS_SHARE;
     client_queue(c, r, text.len);
     backend_send(b, r, text.ptr, text.len);
 }
@@ -371,7 +446,8 @@ static void run_unwatch(struct client *c) {
     reply_ok(c);
 }
 
-void transaction_run(struct client *c, const struct command_spec *spec, struct slice text, int64_t place) {
+void transaction_run(struct client *c, const struct command_spec *spec, struct slice text,
+                     struct places places) {
     switch (spec->id) {
     case CMD_MULTI:
         if (transaction_queues(c)) {
@@ -390,7 +466,7 @@ void transaction_run(struct client *c, const struct command_spec *spec, struct s
         reply_ok(c);
         break;
     case CMD_EXEC: run_exec(c, spec); break;
-    case CMD_WATCH: run_watch(c, spec, text, place); break;
+    case CMD_WATCH: run_watch(c, spec, text, places); break;
     default: run_unwatch(c); break;
     }
 }

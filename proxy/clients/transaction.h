@@ -1,4 +1,4 @@
-/* MULTI, EXEC, DISCARD, WATCH and UNWATCH, within one group of keys (router.h).
+/* MULTI, EXEC, DISCARD, WATCH and UNWATCH, for keys of one shard.
  *
  * The proxy queues a transaction itself and sends it at EXEC in one piece: MULTI, the commands, EXEC. So a
  * transaction without WATCH needs no connection of its own, and one that met a moved slot, which the server
@@ -7,6 +7,7 @@
 #ifndef TORC_PROXY_TRANSACTION_H
 #define TORC_PROXY_TRANSACTION_H
 
+#include "proxy/clients/amendments.h"
 #include "proxy/clients/client.h"
 
 /* True: the client is in MULTI or watches keys. */
@@ -21,14 +22,23 @@ void transaction_check_watch(struct client *c);
 /* Commands that are queued; -1: it is not in MULTI. */
 int transaction_length(const struct client *c);
 
-/* Queues a command (its bytes are copied). `place` is that of its keys (router.h), or PLACE_NONE. */
-void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text, int64_t place);
+/* Queues a command (its bytes are copied). Refuses it if its keys are on another shard. */
+void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
+                       struct places places);
+/* The reply of the command that is queued next will come from `handler`. */
+void transaction_amend_next(struct client *c, amendment_handler *handler, const struct slice *argv, int argc);
+/* EXEC will abort if there are several shards by then. */
+void transaction_need_only_shard(struct client *c);
+unsigned transaction_selects(const struct client *c); /* how many SELECT are queued */
+/* Whether EXEC must wait for the client's earlier requests, and its later ones for EXEC. */
+bool transaction_runs_alone(const struct client *c);
 bool transaction_writes(const struct client *c); /* some queued command may */
 /* A command of the transaction was refused: EXEC will abort. */
 void transaction_spoil(struct client *c);
 
-/* The five commands. `place` as above, of WATCH's keys. */
-void transaction_run(struct client *c, const struct command_spec *spec, struct slice text, int64_t place);
+/* The five commands. `places` are those of WATCH's keys. */
+void transaction_run(struct client *c, const struct command_spec *spec, struct slice text,
+                     struct places places);
 
 /* Forgets it, with what is watched (RESET, the end of the client). */
 void transaction_drop(struct client *c);

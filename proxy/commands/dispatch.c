@@ -6,6 +6,9 @@
  *                                                   ├─ local       ─► local_run
  *                                                   └─ refused     ─► an error that says so
  *
+ * The proxy keeps a client's requests in order slot by slot (clients/probe.h). So a request that spans slots
+ * runs alone: after the client's earlier requests are answered, and before its later ones are sent.
+ *
  * A multibulk request is forwarded as the bytes that came; an inline one is written anew. The commonest case,
  * one key at a fixed place for a server that is up, allocates nothing. */
 #include "proxy/commands/dispatch.h"
@@ -30,11 +33,13 @@
 #include "proxy/commands/commands.h"
 #include "proxy/commands/config.h"
 #include "proxy/commands/copies.h"
+#include "proxy/commands/enqueue.h"
 #include "proxy/commands/gather.h"
 #include "proxy/commands/heat.h"
 #include "proxy/commands/hotkeys.h"
 #include "proxy/commands/local.h"
 #include "proxy/commands/logs.h"
+#include "proxy/commands/places.h"
 #include "proxy/commands/publish.h"
 #include "proxy/commands/scan.h"
 #include "proxy/commands/shared_change.h"
@@ -46,7 +51,8 @@ struct way {
     const struct command_spec *spec;
     const struct slice *argv;
     int argc;
-    struct slice text; /* as received */
+    struct slice text;    /* as received */
+    struct places places; /* set by locate */
 };
 
 static void reply_error(struct client *c, const char *text) {
@@ -65,12 +71,21 @@ static void refuse_down(struct client *c, const struct upstream *u) {
     reply_error(c, text);
 }
 
+static struct request *request_for(const struct way *way, uint32_t place) {
+    struct request *r = client_request(way->client, way->spec);
+    r->place = place;
+    if (unlikely(way->places.spans)) r->flags |= REQUEST_RUNS_ALONE | REQUEST_NEEDS_SHARE;
+    if (unlikely(way->spec->acl & ACL_SCRIPTING)) {
+        r->flags |= REQUEST_NEEDS_SHARE;
+        if (scripts_applies(way->spec)) r->ops = &scripts_ops;
+    }
+    client_queue(way->client, r, way->text.len);
+    return r;
+}
+
 static struct request *forward(const struct way *way, struct backend *b, uint32_t place) {
     struct client *c = way->client;
-    struct request *r = client_request(c, way->spec);
-    r->place = place;
-    if (unlikely(scripts_applies(way->spec))) r->ops = &scripts_ops;
-    client_queue(c, r, way->text.len);
+    struct request *r = request_for(way, place);
     if (likely(way->text.ptr[0] == '*'))
         backend_send(b, r, way->text.ptr, way->text.len);
     else
@@ -90,10 +105,7 @@ static struct slice multibulk(const struct way *way, struct buf *room) {
 static void hold(const struct way *way, uint32_t place) {
     struct client *c = way->client;
     struct buf room = {0};
-    struct request *r = client_request(c, way->spec);
-    r->place = place;
-    client_queue(c, r, way->text.len);
-    redirect_hold(c, r, multibulk(way, &room));
+    redirect_hold(c, request_for(way, place), multibulk(way, &room));
     buf_deinit(&room);
 }
 
@@ -118,69 +130,16 @@ static void refuse_apart(struct client *c) {
 }
 
 static uint32_t place_of_key(const struct way *way, struct slice key) {
-    const struct router *r = &way->client->servers->router;
-    bool may_be_pinned = unlikely(r->map->pins.count) && way->spec->route_kind != ROUTE_KIND_CHANNEL &&
-                         way->spec->id != CMD_SPUBLISH;
-    return may_be_pinned ? router_key_place(r, way->client->db, key) : router_place(r, key);
+    return places_of_key(way->client, way->spec, key);
 }
 
-static bool together(const struct way *way, uint32_t place, uint32_t other) {
+static bool same_group(const struct way *way, uint32_t place, uint32_t other) {
     const struct router *r = &way->client->servers->router;
     return place == other || router_group(r, place) == router_group(r, other);
 }
 
-/* The keys that a pattern of SORT stands for lie where its {tag} says, or anywhere. */
-static bool pattern_stays(const struct way *way, struct slice pattern, uint32_t place) {
-    const char *star = pattern.len ? memchr(pattern.ptr, '*', pattern.len) : NULL;
-    if (star == NULL) return true; /* no key: it is the same for all elements */
-    const struct pins *pins = &way->client->servers->map->pins;
-    if (pins->count) {
-        int slot = pins_slot_of_start(pins, way->client->db,
-                                      (struct slice){pattern.ptr, (size_t)(star - pattern.ptr)});
-        return slot >= 0 && together(way, (uint32_t)slot, place);
-    }
-    const char *open = memchr(pattern.ptr, '{', pattern.len);
-    const char *close = open ? memchr(open, '}', (size_t)(pattern.ptr + pattern.len - open)) : NULL;
-    bool tagged = close && close > open + 1 && !(star > open && star < close);
-    return tagged && together(way, place_of_key(way, pattern), place);
-}
-
-/* SORT's BY and GET name keys that its declaration cannot find. */
-static bool patterns_stay(const struct way *way, uint32_t place) {
-    for (int i = 2; i + 1 < way->argc; i++) {
-        if (slice_is(way->argv[i], "limit")) {
-            i += 2;
-            continue;
-        }
-        if (!slice_is(way->argv[i], "by") && !slice_is(way->argv[i], "get")) continue;
-        if (!pattern_stays(way, way->argv[++i], place)) return false;
-    }
-    return true;
-}
-
-/* The place of the command's first key; PLACE_NONE: it has no keys, or only a server can tell what is wrong
- * with them; PLACE_CROSS: they are not of one group. */
-static int64_t place_of(const struct way *way) {
-    struct key_refs *keys = &commands_of(way->client)->keys;
-    int single = command_key_single(way->spec);
-    if (likely(single && single < way->argc) && likely(way->spec->id != CMD_SORT_RO))
-        return place_of_key(way, way->argv[single]);
-    if (command_keys_options(way->spec, way->argv, way->argc, KEYS_WITH_NOT_KEYS, keys) != KEYS_OK ||
-        keys->count == 0) {
-        /* PFMERGE of a destination alone has keys that no rule finds: the first one is a key all the same. */
-        int first = way->spec->route_kind == ROUTE_KIND_CHANNEL ? 1 : way->spec->first_key;
-        return first > 0 && first < way->argc ? (int64_t)place_of_key(way, way->argv[first])
-                                              : (int64_t)PLACE_NONE;
-    }
-    uint32_t place = place_of_key(way, way->argv[keys->refs[0].pos]);
-    for (int i = 1; i < keys->count; i++)
-        if (!together(way, place_of_key(way, way->argv[keys->refs[i].pos]), place)) return PLACE_CROSS;
-    bool sorts = way->spec->id == CMD_SORT || way->spec->id == CMD_SORT_RO;
-    return unlikely(sorts) && !patterns_stay(way, place) ? (int64_t)PLACE_CROSS : place;
-}
-
 static void route_by_keys(const struct way *way) {
-    int64_t place = place_of(way);
+    int64_t place = way->places.first;
     if (unlikely(place == PLACE_CROSS)) {
         refuse_apart(way->client);
         return;
@@ -217,7 +176,7 @@ static void route_split(const struct way *way) {
     bool same = true;
     for (unsigned i = 0; i < count; i++) {
         places[i] = place_of_key(way, way->argv[keys.first + i * keys.step]);
-        same = same && together(way, places[i], places[0]);
+        same = same && same_group(way, places[i], places[0]);
     }
     bool odd = !keys.counted && ((unsigned)way->argc - keys.first) % keys.step;
     if (same || odd) /* an odd MSET: the server says what is wrong with it */
@@ -248,7 +207,7 @@ static bool route_debug(const struct way *way) {
         uint32_t place = place_of_key(way, way->argv[2]);
         for (int k = 3; k < way->argc; k++)
             if (slice_is(way->argv[1], "digest-value") &&
-                !together(way, place_of_key(way, way->argv[k]), place)) {
+                !router_together(&way->client->servers->router, place, place_of_key(way, way->argv[k]))) {
                 refuse_apart(way->client);
                 return true;
             }
@@ -311,7 +270,7 @@ static bool has_block_option(const struct way *way) {
 
 static void route_blocking(const struct way *way) {
     struct client *c = way->client;
-    int64_t place = place_of(way);
+    int64_t place = way->places.first;
     if (place == PLACE_CROSS) {
         refuse_apart(c);
         return;
@@ -320,7 +279,8 @@ static void route_blocking(const struct way *way) {
     struct upstream *u = servers_owner(c->servers, (uint32_t)(place < 0 ? 0 : place));
     transaction_check_watch(c);
     if (u && c->own && c->own->upstream != u) {
-        reply_error(c, "CROSSSLOT a command cannot block on another server than that of the watched keys");
+        reply_error(c, "CROSSSLOT a command cannot block on another shard than that of the watched keys. "
+                       "Send UNWATCH first");
         return;
     }
     struct backend *b = u ? private_take(c, u) : NULL;
@@ -334,12 +294,11 @@ static void route_blocking(const struct way *way) {
 
 static void route_transaction(const struct way *way) {
     struct buf room = {0};
-    int64_t place = place_of(way);
-    if (place == PLACE_CROSS)
+    if (way->places.first == PLACE_CROSS)
         refuse_apart(way->client);
     else if (likely(way->client->servers->router.copies == 1) ||
              !copies_refuse(way->client, way->spec, way->argv, way->argc))
-        transaction_run(way->client, way->spec, multibulk(way, &room), place);
+        transaction_run(way->client, way->spec, multibulk(way, &room), way->places);
     buf_deinit(&room);
 }
 
@@ -371,28 +330,9 @@ static void route_private(const struct way *way) {
     }
 }
 
-/* Within MULTI. What the proxy answers itself, or asks of all, has no place in one server's transaction. */
-static void enqueue(const struct way *way) {
-    struct client *c = way->client;
-    unsigned id = way->spec->id;
-    bool sleeps = id == CMD_DEBUG && slice_is(way->argv[1], "sleep"); /* the server of the transaction */
-    bool anywhere = id == CMD_PING || id == CMD_ECHO || id == CMD_TIME || sleeps;
-    bool fits = way->spec->route == ROUTE_ONE_SLOT || way->spec->route == ROUTE_SPLIT ||
-                (way->spec->route == ROUTE_PRIVATE && way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION &&
-                 way->spec->route_kind != ROUTE_KIND_MONITOR);
-    int64_t place = fits ? place_of(way) : PLACE_NONE;
+static void route_queued(const struct way *way) {
     struct buf room = {0};
-    if ((!fits && !anywhere) || place == PLACE_CROSS) {
-        transaction_spoil(c);
-        if (place == PLACE_CROSS)
-            refuse_apart(c);
-        else
-            resp_errorf(client_reply_begin(c), "ERR '%s' inside MULTI is not possible through the proxy",
-                        way->spec->name);
-        if (place != PLACE_CROSS) client_reply_end(c);
-        return;
-    }
-    transaction_queue(c, way->spec, multibulk(way, &room), place);
+    enqueue(way->client, way->spec, way->argv, way->argc, multibulk(way, &room), way->places);
     buf_deinit(&room);
 }
 
@@ -426,6 +366,31 @@ static bool is_queued(const struct way *way) {
            id != CMD_RESET;
 }
 
+/* Whether the command goes to one server as it is, by its keys. */
+static bool goes_whole(const struct way *way) {
+    struct split_keys keys;
+    switch (way->spec->route) {
+    case ROUTE_ONE_SLOT: return true;
+    case ROUTE_PRIVATE: return way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION;
+    case ROUTE_SPLIT: return is_queued(way) || (way->spec->id == CMD_MSETEX && !counted_keys(way, &keys));
+    default: return false;
+    }
+}
+
+static void locate(struct way *way) {
+    if (unlikely(way->spec->route != ROUTE_ONE_SLOT) && !goes_whole(way)) return;
+    int single = command_key_single(way->spec);
+    if (likely(single && single < way->argc) && likely(way->spec->id != CMD_SORT_RO))
+        way->places.first = place_of_key(way, way->argv[single]);
+    else
+        way->places = places_of(way->client, way->spec, way->argv, way->argc);
+}
+
+static bool runs_alone(const struct way *way) {
+    if (unlikely(way->spec->id == CMD_EXEC)) return transaction_runs_alone(way->client);
+    return unlikely(way->places.spans) && !is_queued(way);
+}
+
 /* CLIENT PAUSE. A transaction waits as a whole, at its EXEC. */
 static bool is_paused(const struct way *way) {
     if (way->client->clients->pauses_all) return true;
@@ -436,7 +401,7 @@ static bool is_paused(const struct way *way) {
 /* The command has a key whose slot is being looked for, or cannot tell. */
 static bool is_unsettled(const struct way *way) {
     if (way->spec->route == ROUTE_LOCAL) return false;
-    int64_t place = way->spec->route == ROUTE_ONE_SLOT ? place_of(way) : PLACE_NONE;
+    int64_t place = way->spec->route == ROUTE_ONE_SLOT ? way->places.first : PLACE_NONE;
     return place < 0 || probe_pending(way->client->clients, (uint32_t)place);
 }
 
@@ -477,6 +442,7 @@ static bool must_wait(const struct way *way) {
     }
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if (likely(c->first == NULL)) return false;
+    if (unlikely(c->first->flags & REQUEST_RUNS_ALONE) || runs_alone(way)) return true;
     if (c->epoch != c->servers->epoch || c->own ||
         c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING | CLIENT_RUNS_ALONE))
         return true;
@@ -567,7 +533,7 @@ static bool looks_like_http(struct slice name) {
 }
 
 bool dispatch(struct client *c, const struct resp_command *command, struct slice text) {
-    struct way way = {c, NULL, command->argv, (int)command->argc, text};
+    struct way way = {c, NULL, command->argv, (int)command->argc, text, {PLACE_NONE, false}};
     if (unlikely(looks_like_http(way.argv[0]))) {
         log_warning(c->thread->log,
                     "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or "
@@ -583,6 +549,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
             tracking_refused(c);
         return true;
     }
+    locate(&way);
     if (unlikely(must_wait(&way))) {
         client_hold(c);
         return false;
@@ -600,7 +567,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     if (unlikely(--commands_of(c)->until_sample == 0))
         heat_sample(commands_of(c), c->db, way.spec, way.argv, way.argc);
     if (unlikely(is_queued(&way))) {
-        enqueue(&way);
+        route_queued(&way);
         return true;
     }
     run_routed(&way);

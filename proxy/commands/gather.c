@@ -97,6 +97,7 @@ static const struct request_ops part_ops = {redirect_refused, redirect_lost, par
 static struct request *part_new(struct gather *g, unsigned index, uint32_t place) {
     struct request *r = request_new(g->clients->thread, g->whole->spec, part_done, g);
     r->ops = &part_ops;
+    if (unlikely(r->spec->acl & ACL_SCRIPTING) && place != REQUEST_NO_PLACE) r->flags |= REQUEST_NEEDS_SHARE;
     r->part = index;
     r->place = place;
     return r;

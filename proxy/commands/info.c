@@ -163,6 +163,7 @@ struct waiting {
     int count;
     struct slice *names;        /* owned, with their bytes */
     struct shard_info *servers; /* owned; NULL: not asked */
+    struct amendments *exec;    /* NULL unless the reply is an element of EXEC's */
     bool names_keys;
 };
 
@@ -177,7 +178,10 @@ static struct waiting *waiting_new(struct local_call *call, int skip) {
 
 static void waiting_end(struct metrics_totals *t, struct waiting *wait) {
     deferred_end(t->call.origin, wait->whole);
-    deferred_finish(t->call.origin, wait->whole);
+    if (wait->exec)
+        amendments_continue(wait->exec);
+    else
+        deferred_finish(t->call.origin, wait->whole);
     mem_free(wait->names);
     shard_info_destroy(&wait->servers);
     mem_free_sized(wait, sizeof(*wait));
@@ -221,30 +225,38 @@ static void info_of_shard(struct local_call *call) {
 
 static bool servers_answered(struct gather *g) {
     struct waiting *wait = g->owner;
-    wait->whole = g->whole;
     for (unsigned i = 0; i < g->part_count; i++)
         shard_info_add(wait->servers, buf_slice(&g->parts[i].reply));
     metrics_collect(g->clients->thread, asks_for_heat(wait->names, wait->count), info_ready, wait);
     return false;
 }
 
-void proxy_info(struct local_call *call) {
-    struct client *c = call->client;
-    if (call->argc > 1 && slice_is(call->argv[1], "shard")) {
-        info_of_shard(call);
-        return;
-    }
-    struct waiting *wait = waiting_new(call, 1);
+static void collect(struct request *whole, struct waiting *wait) {
+    struct client *c = whole->client;
     bool asks = false;
+    wait->whole = whole;
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++)
         asks |= sections[i].of_servers && wanted(&sections[i], wait->names, wait->count);
     if (asks && c->servers->map->shard_count) {
         wait->servers = shard_info_create((int)c->thread->conf->databases);
-        gather_all_shards(c, call->spec, shard_info_request, servers_answered, wait);
+        gather_all_more(whole, shard_info_request, servers_answered, wait);
     } else {
-        wait->whole = deferred_create(c, call->spec);
         metrics_collect(c->thread, asks_for_heat(wait->names, wait->count), info_ready, wait);
     }
+}
+
+void proxy_info(struct local_call *call) {
+    if (call->argc > 1 && slice_is(call->argv[1], "shard"))
+        info_of_shard(call);
+    else
+        collect(deferred_create(call->client, call->spec), waiting_new(call, 1));
+}
+
+void proxy_info_in_exec(struct amendments *a, struct request *whole, const struct slice *argv, int argc) {
+    struct waiting *wait =
+        waiting_new(&(struct local_call){.client = whole->client, .argv = argv, .argc = argc}, 1);
+    wait->exec = a;
+    collect(whole, wait);
 }
 
 static void histogram_ready(struct metrics_totals *t) {

@@ -5,6 +5,8 @@
 #include "common/base/version.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/subscriber_counts.h"
+#include "proxy/commands/gather.h"
+#include "proxy/commands/shard_info.h"
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/utsname.h>
@@ -185,7 +187,7 @@ void process_info_memory(const struct thread *thread, const struct metrics_total
     LINE(out, "mem_allocator:%s\r\nactive_defrag_running:0\r\n", mem_allocator_name());
 }
 
-static void write_memory_stats(const struct metrics_totals *t, struct resp_writer *reply) {
+static void write_memory_stats(const struct metrics_totals *t, uint64_t keys, struct resp_writer *reply) {
     struct memory_use use = use_of(t);
     const struct mem_allocator_stats *heap = &use.heap;
     const struct {
@@ -203,7 +205,7 @@ static void write_memory_stats(const struct metrics_totals *t, struct resp_write
                 {"lua.caches", 0, 0},
                 {"functions.caches", 0, 0},
                 {"overhead.total", (int64_t)use.overhead, 0},
-                {"keys.count", 0, 0},
+                {"keys.count", (int64_t)keys, 0},
                 {"keys.bytes-per-key", 0, 0},
                 {"dataset.bytes", (int64_t)use.rest, 0},
                 {"dataset.percentage", 0, rest_percent(&use)},
@@ -229,16 +231,40 @@ static void write_memory_stats(const struct metrics_totals *t, struct resp_write
     }
 }
 
+struct memory_stats {
+    struct request *whole;
+    uint64_t keys; /* of all shards */
+};
+
 static void memory_stats_ready(struct metrics_totals *t) {
     struct thread *thread = t->call.origin;
-    struct request *whole = t->owner;
-    write_memory_stats(t, deferred_begin(thread, whole));
-    deferred_end(thread, whole);
-    deferred_finish(thread, whole);
+    struct memory_stats *stats = t->owner;
+    write_memory_stats(t, stats->keys, deferred_begin(thread, stats->whole));
+    deferred_end(thread, stats->whole);
+    deferred_finish(thread, stats->whole);
+    mem_free(stats);
     metrics_totals_free(&t);
+}
+
+static void collect_memory_stats(struct thread *thread, struct request *whole, uint64_t keys) {
+    struct memory_stats *stats = mem_alloc(sizeof(*stats));
+    *stats = (struct memory_stats){whole, keys};
+    metrics_collect(thread, false, memory_stats_ready, stats);
+}
+
+static bool keys_counted(struct gather *g) {
+    struct shard_info *info = shard_info_create((int)g->clients->thread->conf->databases);
+    for (unsigned i = 0; i < g->part_count; i++)
+        shard_info_add(info, buf_slice(&g->parts[i].reply));
+    collect_memory_stats(g->clients->thread, g->whole, shard_info_keys(info));
+    shard_info_destroy(&info);
+    return false;
 }
 
 void process_memory_stats(struct local_call *call) {
     struct client *c = call->client;
-    metrics_collect(c->thread, false, memory_stats_ready, deferred_create(c, call->spec));
+    if (c->servers->map->shard_count)
+        gather_all_shards(c, call->spec, SLICE("*2\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n"), keys_counted, NULL);
+    else
+        collect_memory_stats(c->thread, deferred_create(c, call->spec), 0);
 }

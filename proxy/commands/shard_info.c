@@ -207,6 +207,13 @@ void shard_info_add(struct shard_info *info, struct slice reply) {
     }
 }
 
+uint64_t shard_info_keys(const struct shard_info *info) {
+    uint64_t keys = 0;
+    for (int i = 0; i < info->databases; i++)
+        keys += info->db[i].keys;
+    return keys;
+}
+
 /* --- writing --- */
 
 static void write_databases(const struct shard_info *info, struct buf *out) {

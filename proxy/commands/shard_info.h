@@ -14,6 +14,7 @@ struct shard_info *shard_info_create(int databases);
 void shard_info_destroy(struct shard_info **info);
 /* Adds a server's reply (borrowed). One that is an error, or is not understood, adds nothing. */
 void shard_info_add(struct shard_info *info, struct slice reply);
+uint64_t shard_info_keys(const struct shard_info *info); /* in all databases */
 /* Appends the lines of a section ("clients", "persistence", "stats", "errorstats", "keyspace"), without its
  * title. */
 void shard_info_write(const struct shard_info *info, const char *section, struct buf *out);

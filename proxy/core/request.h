@@ -35,6 +35,8 @@ enum request_flags {
     REQUEST_FAILED = 1 << 9,           /* the reply is an error made by the proxy, not by a server */
     REQUEST_MARKS = 1 << 10,           /* a marker: client_hooks.told runs when it leaves the queue */
     REQUEST_SCRIPT_SEARCHED = 1 << 11, /* its script has been searched for once (scripts.h) */
+    REQUEST_RUNS_ALONE = 1 << 12,      /* it is first in its client's queue, and later commands wait for it */
+    REQUEST_NEEDS_SHARE = 1 << 13,     /* a script, or it spans slots: see tell_share in servers/backend.c */
 };
 
 struct request;

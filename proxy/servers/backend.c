@@ -84,13 +84,54 @@ static void append(struct backend *b, struct request *r, uint64_t text_at) {
     touch(b);
 }
 
+static void on_share_told(struct request *r) {
+    struct upstream *u = r->owner;
+    char title[UPSTREAM_TITLE_MAX];
+    struct slice reply = buf_slice(&r->reply);
+    if (u->share_warned || (r->flags & REQUEST_FAILED) || slice_eq(reply, SLICE("+UNDERSTOOD\r\n"))) return;
+    bool denied = resp_is_error(reply, "NOPERM");
+    if (!denied && topology_shards(*u->traffic->map) == 1) return;
+    u->share_warned = true;
+    log_warning(
+        u->thread->log,
+        "%s does not check scripts: their undeclared keys, PUBLISH, KEYS and the like may reach only this "
+        "shard, without an error. %s",
+        upstream_title(u, title),
+        denied ? "If it is a Torc server, give 'server-user' the permission +client|capa"
+               : "A Torc server of the proxy's release checks them");
+}
+
+/* Tells the server that this is a proxy, its pins, and whether there are other shards (enum key_share in
+ * server/keyspace/session.h). Only requests that depend on it cause this. Other servers ignore or reject it.
+ */
+static void tell_share(struct backend *b) {
+    struct upstream *u = b->upstream;
+    const struct topology *map = *u->traffic->map;
+    if (b->share_hash && b->share_epoch == map->epoch) return;
+    const char *tag = u->thread->conf->pool_hash_tag;
+    struct slice share = topology_shards(map) == 1                          ? SLICE("torc-only-shard")
+                         : !map->is_pool || (tag && strcmp(tag, "{}") == 0) ? SLICE("torc-shard-by-tag")
+                                                                            : SLICE("torc-shard-by-name");
+    struct buf pins = {0};
+    pins_print(&map->pins, &pins);
+    const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), share, slice_of(buf_cstr(&pins))};
+    uint64_t hash = (upstream_hash(share) + 31 * upstream_hash(words[3])) | 1;
+    if (hash != b->share_hash)
+        backend_send_words(b, request_new(u->thread, NULL, on_share_told, u), words, 4);
+    b->share_epoch = map->epoch;
+    b->share_hash = hash;
+    buf_deinit(&pins);
+}
+
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len) {
+    if (unlikely(r->flags & REQUEST_NEEDS_SHARE)) tell_share(b);
     uint64_t at = outlet_position(&b->out);
     resp_raw(&b->out.writer, text, len);
     append(b, r, at);
 }
 
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count) {
+    if (unlikely(r->flags & REQUEST_NEEDS_SHARE)) tell_share(b);
     uint64_t at = outlet_position(&b->out);
     backend_write_words(b, words, count);
     append(b, r, at);
@@ -449,6 +490,7 @@ static void greet_server(struct backend *b) {
                  4, request_ignore);
     if (b->upstream->primary) send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
+    if (b->credentials) tell_share(b);
     if (b->credentials) /* comes last, because this user may not be allowed the commands above */
         greet(b, GREETING_USER,
               (struct slice[]){SLICE("AUTH"), b->credentials->user, b->credentials->password}, 3);

@@ -40,15 +40,16 @@ struct backend {
     struct request *first, *last; /* unanswered requests, in the order of their bytes in `out` */
     struct link dirty, all;       /* in traffic.dirty; in upstream.backends */
     int db;
-    struct credentials *credentials; /* held; the user that it is logged in as. NULL: the proxy's */
-    int64_t used_us;                 /* time of the last send; kept only with `credentials` */
-    uint64_t conns_id;               /* its set of tracking connections; 0: a common connection */
-    bool tracks;                     /* CLIENT TRACKING is on */
-    unsigned greetings;              /* unanswered handshake commands; requests wait until it is 0 */
-    struct client *holder;           /* the one client of a private connection, or NULL */
-    int64_t server_id;               /* CLIENT ID of a private connection; 0: not known yet */
-    struct buf message;              /* the push being received; with a holder, those before the next reply */
-    size_t reply_bytes;              /* bytes received of the first request's reply */
+    struct credentials *credentials;  /* held; the user that it is logged in as. NULL: the proxy's */
+    int64_t used_us;                  /* time of the last send; kept only with `credentials` */
+    uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */
+    uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
+    bool tracks;                      /* CLIENT TRACKING is on */
+    unsigned greetings;               /* unanswered handshake commands; requests wait until it is 0 */
+    struct client *holder;            /* the one client of a private connection, or NULL */
+    int64_t server_id;                /* CLIENT ID of a private connection; 0: not known yet */
+    struct buf message; /* the push being received; with a holder, those before the next reply */
+    size_t reply_bytes; /* bytes received of the first request's reply */
     void (*pushed)(struct backend *b, struct slice message); /* gets whole pushes; may be NULL */
     void (*broken)(struct backend *b); /* called when a private connection closes; may be NULL */
     void (*left)(struct backend *b);   /* called when a tracking connection closes; may be NULL */

@@ -91,6 +91,7 @@ enum identity_result identity_check(const struct topology *map, struct upstream 
     struct status s = {0};
     u->identity.answered = true;
     u->identity.has_guard = parse_status(reply, &s);
+    u->identity.in_cluster = s.redirects;
     snprintf(u->identity.member, sizeof(u->identity.member), "%.*s", slice_shown(s.member),
              s.member.len ? s.member.ptr : "");
     if (!u->identity.has_guard) {

@@ -44,6 +44,7 @@ struct upstream {
     struct backend *push_conn; /* the connection for subscriptions, or NULL */
     struct link inval_conns;   /* invalidation connections (tracking_conns.h) */
     bool gossips;              /* it forwards published messages to other servers (subscriptions.c) */
+    bool share_warned;         /* the log has said that it does not check scripts */
     bool closing;              /* its connections are closing, and it is freed after them */
     unsigned idle_count;       /* number of its backends that have `idle` set */
     int64_t down_until_us;     /* 0: not known to be down */
@@ -65,7 +66,7 @@ struct upstream {
 
     /* What the server said about itself in the last handshake (identity.c). */
     struct {
-        bool answered, has_guard;
+        bool answered, has_guard, in_cluster;
         char member[RECORD_ID_LEN + 1];
         bool was_member; /* it was a member when it last passed the check */
         bool warned;     /* the log has said that it denies the check */

@@ -1,5 +1,5 @@
-/* Slots: what Redis Cluster does. A command's keys share one slot even where their slots share an owner,
- * since the slots may part at any moment, and a server in cluster mode insists on it.
+/* Slots: a command's keys may have any slots of one shard. Those may part at any moment, which the server
+ * notices. Commands that can be split are split by slot, so that a part never has two owners.
  *
  * A pool: the ring says who holds a key. Its servers know nothing of that, so keys with the same holders, in
  * the same order, may stand in one command. */
@@ -20,7 +20,8 @@ static unsigned slot_owners(const struct router *r, uint32_t place, uint16_t sha
 
 static const struct router_kind by_slot = {
     slot_place, slot_group, slot_owners,
-    "CROSSSLOT Keys in request don't hash to the same slot; keys with the same {tag} do"};
+    "CROSSSLOT Keys in request are on different shards. Give them a common {tag}, or keep them together with "
+    "'torc-ctl pin'"};
 
 /* --- pools --- */
 
@@ -50,6 +51,15 @@ static void make_ring(struct router *r, const struct ring_shape *shape) {
     for (unsigned i = 0; i < r->map->shard_count; i++) /* a gap has no name */
         nodes[i] = (struct ring_node){r->map->shards[i].name, r->map->shards[i].primary.weight};
     ring_init(&r->ring, shape, nodes, r->map->shard_count);
+}
+
+/* A MOVED tells of one slot, but others may have moved with it. Its server is in cluster mode, so it checks
+ * the request itself. */
+bool router_together(const struct router *r, uint32_t place, uint32_t other) {
+    if (r->is_pool) return pool_group(r, place) == pool_group(r, other);
+    const struct topology *map = r->map;
+    return map->owner[place] == map->owner[other] || slot_set_has(&map->redirected, place) ||
+           slot_set_has(&map->redirected, other);
 }
 
 /* --- life --- */

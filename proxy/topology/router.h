@@ -1,6 +1,6 @@
 /* Which servers a key belongs to: the one question that slots and hashing pools answer differently.
  *
- *      key ─► place ─┬─► group: keys of one group may stand in one command
+ *      key ─► place ─┬─► group: keys of one group always have the same owners
  *                    └─► owners: the shards that hold it, in the order in which they are asked
  *
  * A place is a number that depends on the key and the pins alone: its slot, or where it lies on the ring. So
@@ -17,7 +17,13 @@
 enum {
     PLACE_NONE = -1,
     PLACE_CROSS = -2
-}; /* where a place may be missing (int64_t): no keys, several groups */
+}; /* where a place may be missing (int64_t): no keys, several shards */
+
+/* The places of a request's keys. */
+struct places {
+    int64_t first; /* that of the first key, PLACE_NONE or PLACE_CROSS */
+    bool spans;    /* there are several slots, so their order against other requests needs care */
+};
 
 struct router;
 
@@ -25,7 +31,7 @@ struct router_kind {
     uint32_t (*place)(const struct router *r, struct slice key);
     uint32_t (*group)(const struct router *r, uint32_t place);
     unsigned (*owners)(const struct router *r, uint32_t place, uint16_t shards[ROUTER_COPIES_MAX]);
-    const char *apart; /* the error for keys of several groups */
+    const char *apart; /* the error for keys that are not together */
 };
 
 struct router {
@@ -51,6 +57,14 @@ static inline uint32_t router_key_place(const struct router *r, int db, struct s
 }
 static inline uint32_t router_group(const struct router *r, uint32_t place) {
     return r->kind->group(r, place);
+}
+/* Whether a request with keys of both places may be sent to the owner of the first. */
+bool router_together(const struct router *r, uint32_t place, uint32_t other);
+static inline void router_add_place(const struct router *r, struct places *p, uint32_t place) {
+    if (p->first == PLACE_NONE) p->first = place;
+    if (p->first == place || p->first == PLACE_CROSS) return;
+    p->spans = !r->is_pool;
+    if (!router_together(r, (uint32_t)p->first, place)) p->first = PLACE_CROSS;
 }
 /* The first of the shards that hold the place; TOPOLOGY_NONE: nobody does. */
 static inline uint16_t router_owner(const struct router *r, uint32_t place) {

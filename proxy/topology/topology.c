@@ -301,6 +301,7 @@ bool topology_move(struct topology *t, uint16_t slot, const char *at) {
     if (replica < s->replica_count && s->group == NULL) promote(s, replica);
     bool promoted = replica < s->replica_count && s->group == NULL;
     t->owner[slot] = to;
+    if (was != to) slot_set_add(&t->redirected, slot);
     return promoted || was != to;
 }
 

@@ -52,6 +52,7 @@ struct topology {
     struct slot_set copied;        /* the slots that a move is copying, */
     uint16_t copy_target;          /* and the shard that will own them */
     struct pins pins;              /* from the record, or from `pin` lines */
+    struct slot_set redirected;    /* the slots whose owner was learned from a MOVED */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
 };
 

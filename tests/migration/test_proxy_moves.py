@@ -1,24 +1,15 @@
 """Clients of the proxy notice nothing when slots move, whichever process learns of the move last."""
-import contextlib
 import time
 
 import pytest
 
 from lib import ReplyError, wait_until
-from lib.moves import sentinels_paused, start_move, wait_for_copy, wait_for_move, wait_for_plan
-from lib.proxy_clients import SLOTS, TAGS, all_clients, fill, key, messages, pipeline, running, scan
+from lib.late_moves import BANDWIDTH, LATE, add_ballast, late, own_slots, wait_until_blocked
+from lib.moves import start_move, wait_for_copy, wait_for_plan
+from lib.proxy_clients import SLOTS, all_clients, fill, key, messages, pipeline, running, scan
 from lib.scaling import new_shard
 
 EVENTS = ("--notify-keyspace-events", "Ks")
-BANDWIDTH = 400_000
-LATE = ["source", "target", "proxy"]
-
-
-def add_ballast(deployment):
-    """With BANDWIDTH, a copy then takes about a second."""
-    c = deployment.proxy.connect()
-    c.run("SELECT", 9)
-    pipeline(c, [("SET", key("ballast", i), "%d" % i * 30_000) for i in range(len(TAGS))])
 
 
 def add_group(deployment, name, options=()):
@@ -33,35 +24,6 @@ def add_group(deployment, name, options=()):
 def move(deployment, target, bandwidth=0):
     start_move(deployment, target, SLOTS, bandwidth)
     wait_for_plan(deployment)
-
-
-def own_slots(server):
-    return int(server.connect().info("cluster_my_slots"))
-
-
-@contextlib.contextmanager
-def late(deployment, which, source_name="one", target_name="two", in_freeze=lambda: None):
-    """Moves the slots. In the body the move is committed, but the source, the target or the proxy does not know it."""
-    source, target, proxy = deployment.primary(source_name), deployment.primary(target_name), deployment.proxy
-    start_move(deployment, target_name, SLOTS, BANDWIDTH)
-    wait_for_copy(target)
-    stopped, informed = {"source": (source, target), "target": (target, source), "proxy": (proxy, source)}[which]
-    before = own_slots(informed)
-    with sentinels_paused(deployment):
-        wait_for_move(source, phase="frozen")
-        wait_for_move(target, phase="ready")
-        in_freeze()
-        stopped.pause()
-    try:
-        wait_until(lambda: own_slots(informed) != before, "the move is committed")
-        yield
-    finally:
-        stopped.resume()
-    wait_for_plan(deployment)
-
-
-def wait_until_blocked(server, count):
-    wait_until(lambda: server.info("clients")["blocked_clients"] == count, "%d clients are blocked" % count)
 
 
 def test_a_shard_joins_and_leaves_under_load(shards):

@@ -41,7 +41,7 @@ def split_commands_keep_the_order(world):
 
 
 @test
-def one_slot_commands_say_crossslot(world):
+def keys_of_different_shards_say_crossslot(world):
     r = world.client()
     refused("CROSSSLOT", r.sunion, "a", "b")
     refused("CROSSSLOT", r.rename, "a", "b")

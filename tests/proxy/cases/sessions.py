@@ -10,13 +10,13 @@ from world import PATIENCE_S, wait_until
 
 
 @test
-def transactions_within_a_slot(world):
+def transactions_within_a_shard(world):
     r = world.client()
     p = r.pipeline()
     p.set("{x}a", 1).incr("{x}a").get("{x}a")
     equal(p.execute(), [True, 2, b"2"])
     s = world.raw()
-    s.sendall(b"MULTI\r\nSET {x}a 5\r\nSET y 1\r\nEXEC\r\nGET {x}a\r\n")
+    s.sendall(b"MULTI\r\nSET {x}a 5\r\nSET b 1\r\nEXEC\r\nGET {x}a\r\n")
     data = b""
     while not data.endswith(b"$1\r\n2\r\n"):
         data += s.recv(4096)

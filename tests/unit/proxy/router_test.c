@@ -30,8 +30,13 @@ static void test_slots(void **state) {
     assert_int_equal(shards[0], 1);
     assert_int_equal(router_owner(&r, 16383), TOPOLOGY_NONE);
     assert_int_equal(router_owners(&r, 16383, shards), 0);
-    assert_int_not_equal(router_group(&r, 1), router_group(&r, 2)); /* of one owner, and yet apart */
+    assert_int_not_equal(router_group(&r, 1), router_group(&r, 2)); /* they may part at any moment */
+    assert_true(router_together(&r, 1, 2));
+    assert_false(router_together(&r, 1, 12182));
+    assert_false(router_together(&r, 1, 12183));
     assert_true(topology_move(map, 12182, "127.0.0.1:7001"));
+    assert_true(router_together(&r, 12183, 12182)); /* 12183 may have moved too: the server decides */
+    assert_false(router_together(&r, 1, 12183));
     assert_int_equal(owner_of(&r, "foo"), 0);
     router_deinit(&r);
     drop(map);

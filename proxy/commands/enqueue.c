@@ -1,0 +1,89 @@
+/* A transaction runs on one server. So besides commands with keys it may hold those that any server answers
+ * alike, those whose reply the proxy replaces (amendments.h), and, if there is only one shard, those for the
+ * whole data set. */
+#include "proxy/commands/enqueue.h"
+#include "commands/command_ids.h"
+#include "common/base/num.h"
+#include "proxy/clients/transaction.h"
+#include "proxy/commands/info.h"
+
+#define SELECTS_MAX 1000 /* each takes some stack when the reply is built */
+
+static bool is_routed_by_keys(const struct command_spec *spec) {
+    return spec->route == ROUTE_ONE_SLOT || spec->route == ROUTE_SPLIT ||
+           (spec->route == ROUTE_PRIVATE && spec->route_kind != ROUTE_KIND_SUBSCRIPTION &&
+            spec->route_kind != ROUTE_KIND_MONITOR);
+}
+
+static bool runs_anywhere(unsigned id, const struct slice *argv) {
+    return id == CMD_PING || id == CMD_ECHO || id == CMD_TIME ||
+           (id == CMD_DEBUG && slice_is(argv[1], "sleep"));
+}
+
+static bool needs_only_shard(unsigned id) {
+    switch (id) {
+    case CMD_KEYS:
+    case CMD_DBSIZE:
+    case CMD_RANDOMKEY:
+    case CMD_FLUSHALL:
+    case CMD_FLUSHDB:
+    case CMD_SWAPDB:
+    case CMD_SELECT:
+    case CMD_SCRIPT_LOAD:
+    case CMD_SCRIPT_EXISTS:
+    case CMD_SCRIPT_FLUSH: return true;
+    default: return false;
+    }
+}
+
+/* The server has accepted the index. */
+static void select_in_exec(struct amendments *a, struct request *whole, const struct slice *argv, int argc) {
+    int64_t db;
+    if (num_parse_int64(argv[1].ptr, argv[1].len, &db)) whole->client->db = (int)db;
+    buf_append_str(&whole->reply, "+OK\r\n");
+    amendments_continue(a);
+}
+
+static void refuse(struct client *c, const struct command_spec *spec, const char *advice) {
+    transaction_spoil(c);
+    resp_errorf(client_reply_begin(c), "ERR '%s' inside MULTI is not possible through the proxy%s",
+                spec->name, advice);
+    client_reply_end(c);
+}
+
+static bool is_valid_database(const struct client *c, struct slice index) {
+    int64_t db;
+    return num_parse_int64(index.ptr, index.len, &db) && db < c->thread->conf->databases;
+}
+
+static void enqueue_for_only_shard(struct client *c, const struct command_spec *spec,
+                                   const struct slice *argv, int argc, struct slice text) {
+    bool selects = spec->id == CMD_SELECT;
+    if (topology_shards(c->servers->map) != 1) {
+        refuse(c, spec, " with several shards. Send it outside the transaction");
+    } else if (selects && c->servers->map->pins.count) {
+        refuse(c, spec, " while there are pins. Send it before the transaction");
+    } else if (selects && !is_valid_database(c, argv[1])) {
+        refuse(c, spec, " with an index that is out of range");
+    } else if (selects && transaction_selects(c) == SELECTS_MAX) {
+        refuse(c, spec, " more than 1000 times");
+    } else {
+        transaction_need_only_shard(c);
+        if (selects) transaction_amend_next(c, select_in_exec, argv, argc);
+        transaction_queue(c, spec, text, (struct places){PLACE_NONE, false});
+    }
+}
+
+void enqueue(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
+             struct slice text, struct places places) {
+    if (likely(is_routed_by_keys(spec)) || runs_anywhere(spec->id, argv)) {
+        transaction_queue(c, spec, text, places);
+    } else if (spec->id == CMD_INFO && !(argc > 1 && slice_is(argv[1], "shard"))) {
+        transaction_amend_next(c, proxy_info_in_exec, argv, argc);
+        transaction_queue(c, spec, text, places);
+    } else if (needs_only_shard(spec->id)) {
+        enqueue_for_only_shard(c, spec, argv, argc, text);
+    } else {
+        refuse(c, spec, "");
+    }
+}

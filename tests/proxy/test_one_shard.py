@@ -1,0 +1,157 @@
+"""Through the proxy, keys of one shard work together whatever their slots, and no script sees a part for the whole."""
+import itertools
+import os
+import pathlib
+
+import pytest
+
+from lib import ROOT, Deployment, wait_until
+from lib.moves import slot_of
+from lib.proxy_clients import pipeline
+from lib.resp import ReplyError
+
+CLUSTER = ("--cluster-enabled", "yes")
+HERE = [name for name in ("k%d" % i for i in range(60)) if slot_of(name) < 8192]
+THERE = [name for name in ("k%d" % i for i in range(60)) if slot_of(name) >= 8192]
+A, B, C, D = HERE[:4]
+COMMANDS = [
+    ("MSETNX", A, 1, B, 2), ("MSETNX", B, 3, C, 4), ("MSETEX", 2, C, 5, D, 6, "NX", "EX", 100), ("RENAME", A, B), ("COPY", B, A),
+    ("MULTI",), ("MGET", A, B, C), ("MSET", A, 7, D, 8), ("DEL", A, B, C, D), ("EXEC",),
+    ("RPUSH", B, 1, 2, 3), ("BLPOP", A, B, 1), ("LMOVE", B, A, "LEFT", "LEFT"), ("BLMOVE", B, A, "LEFT", "RIGHT", 1),
+    ("SORT", A, "DESC", "STORE", C), ("LRANGE", C, 0, -1),
+    ("WATCH", A, B), ("WATCH", C), ("MULTI",), ("UNLINK", A, C), ("SADD", D, "x"), ("EXEC",),
+    ("WATCH", A, B), ("SADD", B, "y"), ("MULTI",), ("DEL", D), ("EXEC",), ("SUNIONSTORE", A, B, D),
+    ("EVAL", "return redis.call('smove', KEYS[1], KEYS[2], 'x')", 2, A, C),
+    ("EVAL", "#!lua\nreturn {redis.call('scard', KEYS[1]), redis.call('scard', KEYS[2])}", 2, A, C),
+]
+FOR_ALL_KEYS = ["'keys', '*'", "'scan', 0", "'dbsize'", "'randomkey'", "'flushdb'", "'flushall'", "'swapdb', 0, 1"]
+
+
+def replies(connection, commands):
+    """Sends them as one pipeline. An error becomes its text."""
+    def read():
+        try:
+            return connection.read()
+        except ReplyError as error:
+            return str(error)
+
+    for command in commands:
+        connection.send(*command)
+    return [read() for _ in commands]
+
+
+def error_of(connection, *command):
+    with pytest.raises(ReplyError) as caught:
+        connection.run(*command)
+    return str(caught.value)
+
+
+def static_proxy(sandbox, *options, program=None, ranges=("0-8191", "8192-16383")):
+    shards = [("--shard", "s%d" % i, sandbox.server(program=program).address, slots) for i, slots in enumerate(ranges)]
+    return sandbox.proxy(*itertools.chain(*shards), *options)
+
+
+def deploy(sandbox, groups, options=CLUSTER, **settings):
+    return Deployment(sandbox, groups, use_ctl=True, tolerant=True, server_options=options, **settings).start(replicate=False)
+
+
+def assert_as_one_server(sandbox, proxy, commands):
+    assert replies(proxy.connect(), commands) == replies(sandbox.server().connect(), commands)
+
+
+@pytest.mark.quick
+def test_servers_in_cluster_mode(sandbox):
+    deployment = deploy(sandbox, {"one": 1, "two": 1})
+    assert_as_one_server(sandbox, deployment.proxy, COMMANDS)
+    c, direct = deployment.proxy.connect(), deployment.primary("one").connect()
+    assert error_of(direct, "RENAME", A, B).startswith("CROSSSLOT")
+    for command in [("RENAME", A, THERE[0]), ("BLPOP", A, THERE[0], 1), ("WATCH", A, THERE[0]), ("EVAL", "return 1", 2, A, THERE[0])]:
+        assert all(word in error_of(c, *command) for word in ("CROSSSLOT", "{tag}", "torc-ctl pin"))
+
+    assert c.run("EVAL", "#!lua\nreturn redis.call('incr', ARGV[1])", 1, A, HERE[5]) == 1
+    foreign = next(name for name in ("job:%d" % i for i in range(99)) if slot_of(name) >= 8192)
+    assert "torc-ctl pin 'job:*'" in error_of(c, "EVAL", "return redis.call('incr', ARGV[1])", 1, A, foreign)
+    for words in FOR_ALL_KEYS:
+        assert "only one of several shards" in error_of(c, "EVAL", "return redis.call(%s)" % words, 0)
+    assert direct.run("EVAL", "return redis.call('dbsize')", 0) == c.run("DBSIZE") > 0
+
+    listener = deployment.proxy.connect()
+    listener.run("SUBSCRIBE", THERE[0])
+    wait_until(lambda: c.run("PUBLISH", THERE[0], "first"), "the subscription is there")
+    assert pipeline(c, [("MULTI",), ("SET", A, 1), ("PUBLISH", THERE[0], "done"), ("EXEC",)])[3][0] == b"OK"
+    assert [listener.read()[2] for _ in range(2)] == [b"first", b"done"]
+
+
+@pytest.mark.parametrize("options", [(), CLUSTER], ids=["plain", "cluster"])
+def test_a_single_group_through_a_failover(sandbox, options):
+    deployment = deploy(sandbox, {"mymaster": 2}, options)
+    commands = [("FLUSHALL",), *COMMANDS, ("RENAME", A, THERE[0]), ("RPUSH", "ids", 1, 2), ("MSET", "w1", 9, "w2", 3), ("SORT", "ids", "BY", "w*"),
+                ("EVAL", "return {redis.call('dbsize'), redis.call('keys', 'w1'), redis.call('get', 'w2')}", 0),
+                ("MULTI",), ("DBSIZE",), ("SELECT", 2), ("SET", A, "two"), ("EXEC",), ("GET", A), ("SELECT", 0), ("GET", A),
+                ("MULTI",), ("FLUSHALL",), ("KEYS", "*"), ("EXEC",)]
+    assert_as_one_server(sandbox, deployment.proxy, commands)
+    c = deployment.proxy.connect()
+    c.run("SET", A, 0)
+    rounds = [("INCR", A), ("RENAME", A, THERE[0]), ("INCR", THERE[0]), ("RENAME", THERE[0], A)] * 300
+    deployment.request_handover()
+    for command in rounds:
+        c.send(*command)
+    assert [c.read() for _ in rounds][::2] == list(range(1, 601))
+    deployment.wait_until_healthy()
+    assert c.run("GETDEL", A) == b"600"
+    assert_as_one_server(sandbox, deployment.proxy, commands)
+
+
+@pytest.mark.quick
+def test_servers_without_cluster_mode(sandbox):
+    proxy = static_proxy(sandbox, "--pin", "bull:*")
+    assert_as_one_server(sandbox, proxy, COMMANDS)
+    c = proxy.connect()
+    incr, publish = "return redis.call('incr', ARGV[1])", "return redis.call('publish', ARGV[1], 1)"
+    assert "Pass it in KEYS" in error_of(c, "EVAL", incr, 1, A, THERE[0])
+    assert "Pass it in KEYS" in error_of(c, "EVAL", incr, 12, *HERE[:12], THERE[0])
+    assert "Pass it in KEYS" in error_of(c, "EVAL", incr, 1, "{x}", "bull:{x}")
+    for declared, used in [([A], "{%s}n" % A), (HERE[:12], HERE[11]), (["bull:wait"], "bull:17")]:
+        assert c.run("EVAL", incr, len(declared), *declared, used) == int(c.run("GET", used)) == 1
+    assert "subscribers may be on another shard" in error_of(c, "EVAL", publish, 1, A, THERE[0])
+    assert c.run("EVAL", publish, 1, A, "news:{%s}" % A) == 0
+    assert "another shard" in error_of(c, "EVAL", "return redis.call('sort', KEYS[1], 'by', 'w*')", 1, "ids")
+    for words in FOR_ALL_KEYS:
+        assert "only one of several shards" in error_of(c, "EVAL", "return redis.call(%s)" % words, 0)
+    assert replies(c, [("MULTI",), ("SET", A, 1), ("PUBLISH", THERE[0], 1), ("EXEC",)])[2].startswith("CROSSSLOT")
+
+
+def test_redis_servers(sandbox, redis8):
+    proxy = static_proxy(sandbox, program=redis8.server)
+    assert_as_one_server(sandbox, proxy, COMMANDS)
+    assert "does not check scripts" in proxy.log()
+
+
+def test_servers_of_the_last_release_refuse_several_slots_whole(sandbox):
+    released = (pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released") / "torc-server").resolve()
+    if not released.exists():
+        pytest.skip("the last release is not built: see tests/README.md")
+    deployment = deploy(sandbox, {"one": 1, "two": 1}, server_program=str(released))
+    c = deployment.proxy.connect()
+    for commands in ([("MSETNX", A, 1, B, 2)], [("MULTI",), ("SET", A, 1), ("SET", B, 2), ("EXEC",)],
+                     [("MULTI",), ("MSET", A, 1, B, 2), ("EXEC",)], [("BLPOP", A, B, 1)]):
+        assert all(word in replies(c, commands)[-1] for word in ("CROSSSLOT", "{tag}", "upgrade"))
+    assert pipeline(c, [("MGET", A, B), ("MSET", A, 1, B, 2), ("EVAL", "return redis.call('get', KEYS[1])", 1, B)]) == [[None, None], b"OK", b"2"]
+
+
+@pytest.mark.quick
+def test_monitor_memory_stats_and_info_within_multi(sandbox):
+    proxy = static_proxy(sandbox, "--threads", 1)
+    c, monitor = proxy.connect(), proxy.connect()
+    c.run("MSET", A, 1, THERE[0], 2, THERE[1], 3)
+    stats = c.run("MEMORY", "STATS")
+    assert stats[stats.index(b"keys.count") + 1] == 3
+    *_, results, after = pipeline(c, [("MULTI",), ("INFO", "server"), ("INCR", A), ("INFO", "keyspace"), ("SET", A, 9), ("EXEC",), ("GET", A)])
+    assert b"torc_role:proxy" in results[0] and b"db0:keys=3," in results[2]
+    assert (results[1], results[3:], after) == (2, [b"OK"], b"9")
+    assert "several shards" in replies(c, [("MULTI",), ("DBSIZE",), ("DISCARD",)])[1]
+
+    monitor.run("MONITOR")
+    wait_until(lambda: b"flags=O" in c.run("CLIENT", "LIST"), "the monitor is there")
+    c.run("EVAL", "return 1", 0), c.run("ECHO", "end")
+    assert any(b'"EVAL"' in line for line in itertools.takewhile(lambda line: b'"end"' not in line, iter(monitor.read, None)))
