@@ -4,11 +4,27 @@
 #include "ctl/core/view.h"
 #include <stdio.h>
 
+/* A server that is down may be added, and `check` reports it later. */
+static bool lacks_pins(struct ctl *c, const char *at) {
+    struct ctl_link link;
+    ctl_server_link_init(c, &link);
+    const struct buf *reply =
+        ctl_link_reach(&link, at, CTL_GIVE_UP_MS) ? ctl_command(&link, "INFO", "cluster", NULL) : NULL;
+    bool lacks = reply && ctl_is_ok(&link, reply) && !ctl_reply_contains(reply, "cluster_pins:");
+    ctl_link_deinit(&link);
+    return lacks;
+}
+
 int ctl_add(struct ctl *c, int count, char **words) {
     const char *group = words[0], *at = words[1];
     struct view v;
     uint64_t deployment = view_fetch(&v, &c->link) ? v.record.deployment : 0;
+    const struct record_group *g = record_group(&v.record, slice_of(group));
+    bool needs_pins = v.record.pins.count && g && g->slots;
     view_deinit(&v);
+    if (needs_pins && lacks_pins(c, at))
+        return ctl_fail(at,
+                        "the deployment has pins, so it needs a release with pins and 'cluster-enabled yes'");
     if (ctl_is_foreign(&c->link, &c->server_login, at, deployment) || !ctl_connect_sentinel(c))
         return ctl_fail(at, c->link.why);
     printf("%s will become a replica of %s. Its current data will be replaced by the group's data.\n", at,

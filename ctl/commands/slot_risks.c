@@ -101,12 +101,19 @@ bool ctl_slots_with_keys(struct ctl *c, const char *address, struct slot_set *sl
     struct search s = {.slot = -1, .all = slots};
     ctl_server_link_init(c, &s.link);
     bool ok = ctl_link_reach(&s.link, address, CTL_GIVE_UP_MS);
-    bool cluster_mode =
-        ok && ctl_reply_contains(ctl_command(&s.link, "INFO", "cluster", NULL), "cluster_enabled:1");
+    const struct buf *info = ok ? ctl_command(&s.link, "INFO", "cluster", NULL) : NULL;
+    bool cluster_mode = ctl_reply_contains(info, "cluster_enabled:1");
+    bool has_pins = ctl_reply_contains(info, "cluster_pins:") && !ctl_reply_contains(info, "cluster_pins:\r");
     ok = ok && scan_databases(&s, cluster_mode ? count_in_database : scan_database);
     if (!ok)
         ctl_error(c, "%s cannot be asked for its keys: %s%s", address, s.link.why,
                   s.link.login_rejected ? " (--server-password, --server-user)" : "");
+    if (ok && has_pins && slot_set_count(slots))
+        ok = ctl_error(
+            c,
+            "%s has keys and the pins of an earlier deployment, which a new one would hide. Run 'torc-ctl "
+            "recover', or create the deployment from empty servers, pin, and import the data",
+            address);
     ctl_link_deinit(&s.link);
     return ok;
 }

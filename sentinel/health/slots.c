@@ -34,8 +34,23 @@ void check_plan(const struct health *h, struct findings *out) {
     buf_deinit(&why);
 }
 
+static void check_members_have_pins(const struct health *h, const struct record_group *g,
+                                    struct findings *out) {
+    for (unsigned i = 0; h->record->pins.count && g->slots && i < g->member_count; i++) {
+        const struct server *s = monitored_find(h->monitored, g->members[i].id);
+        if (s == NULL || !server_is_up(s) || server_info_field(&s->info, "run_id").len == 0 ||
+            memmem(s->info.text.ptr, s->info.text.len, "\ncluster_pins:", strlen("\ncluster_pins:")))
+            continue;
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     "%s:%u of %s ignores pins, so as a primary it would hide pinned keys.", s->host, s->port,
+                     g->name);
+        findings_fix(out, "Upgrade it, and start it with 'cluster-enabled yes'.");
+    }
+}
+
 void check_group_slots(const struct health *h, const struct record_group *g, struct findings *out) {
     const struct server *s = monitored_find(h->monitored, g->primary);
+    check_members_have_pins(h, g, out);
     if (g->release_version) {
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s has not released its former slots, so no other group serves them.", g->name);

@@ -10,7 +10,7 @@ import redis
 
 from lib import ROOT, ReplyError, javascript, wait_until
 from lib.moves import sentinels_paused, slot_of
-from lib.scaling import CLUSTER_MODE, start_cluster
+from lib.scaling import CLUSTER_MODE, new_shard, start_cluster
 
 NAMES = ["bull:%d" % i for i in range(40)] + ["bull:{tag}:x"]
 PLAIN = ["key:%d" % i for i in range(40)]
@@ -129,6 +129,8 @@ def test_pinned_keys_move_together_and_are_scanned(sandbox):
     writer.start()
     try:
         ctl(deployment, "--yes", "move", "one" if owner(deployment, "bull:*") != "one" else "two", "--slot-of", "bull:any")
+        ctl(deployment, "--yes", "add-shard", new_shard(deployment, "four"), "--slot-of", "bull:any")
+        assert owner(deployment, "bull:*") == "four"
         leaving = owner(deployment, "db2")
         ctl(deployment, "--yes", "remove-shard", leaving)
         assert writer.is_alive()
@@ -195,15 +197,15 @@ def test_commands_wait_for_the_decision_and_blocked_clients_follow(sandbox):
 
     def is_holding(server):
         with pytest.raises(redis.ResponseError) as error:
-            server.client().eval("redis.call('swapdb', 7, 8) return redis.error_reply('ran')", 0)
+            server.client().eval("redis.call('swapdb', 7, 8) return redis.error_reply('not yet')", 0)
         return "TRYAGAIN" in str(error.value)
 
     with silent.paused():
         deployment.sentinel().execute_command("SENTINEL", "PIN", "ADD", "bull:*")
         wait_until(lambda: all(map(is_holding, primaries)), "the primaries hold commands")
-        held.send("SET", names[1], "v")
         assert deployment.proxy.client().set("key:1", 1)
-        assert deployment.proxy.client().keys("bull:*") == []
+        held.send("SET", names[1], "v")
+        assert [server.client().keys("bull:*") for server in primaries] == [[]] * 3
     assert held.read() == b"OK"
     wait_until(lambda: all(pins_of(server) == "bull:*" for server in deployment.servers), "all members have the pin")
     deployment.proxy.client().rpush(names[0], "job")
@@ -334,6 +336,36 @@ def test_the_last_release_refuses(sandbox):
     ctl(deployment, "--yes", "add", "one", member.address)
     output = refusal(deployment, "pin", "bull:*")
     assert member.address in output and "release without pins" in output
+
+    ctl(deployment, "--yes", "remove", "one", member.address)
+    ctl(deployment, "pin", "bull:*")
+    member = sandbox.server(*CLUSTER_MODE, program=released / "torc-server")
+    assert "needs a release with pins" in refusal(deployment, "--yes", "add", "one", member.address)
+    deployment.sentinel().execute_command("SENTINEL", "ADD", "one", member.host, member.port)
+    wait_until(lambda: member.address + " of one ignores pins" in deployment.ctl("check").output, "check reports it")
+
+
+def test_pins_outlive_the_sentinels(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    pin_both(deployment)
+    fill(deployment)
+    deployment.empty_sentinels()
+    deployment.wait_until_rebuilt()
+    assert "  bull:*  slot" in ctl(deployment, "status")
+    assert_filled(deployment)
+
+
+def test_a_new_deployment_refuses_pinned_data(sandbox):
+    deployment = start_cluster(sandbox, ("one",))
+    pin_both(deployment)
+    fill(deployment)
+    deployment.servers[0].run("SAVE")
+    copy, empty = sandbox.server(*CLUSTER_MODE, start=False), sandbox.server(*CLUSTER_MODE)
+    shutil.copy(deployment.servers[0].folder / "dump.rdb", copy.folder)
+    copy.start()
+    wait_until(lambda: pins_of(copy) and not copy.info("persistence")["loading"], "the snapshot is loaded")
+    deployment.sentinels = [sandbox.sentinel()]
+    assert "pins of an earlier deployment" in refusal(deployment, "--yes", "create", "a=" + copy.address, "b=" + empty.address)
 
 
 def test_a_static_map_has_an_option(sandbox):
