@@ -66,7 +66,7 @@ static const char *check_databases(const struct pinning *p, const struct databas
     if (spec->id == CMD_SWAPDB && crosses_pin(p, database_number(argv[1]), database_number(argv[2])))
         return "ERR SWAPDB cannot swap a pinned database, whose keys are on one shard";
     if (crosses_pin(p, db->number, other_database(spec, argv, argc)))
-        return "CROSSSLOT Keys cannot be moved or copied into or out of a pinned database; use DUMP and "
+        return "ERR Keys cannot be moved or copied into or out of a pinned database; use DUMP and "
                "RESTORE";
     return NULL;
 }
@@ -78,7 +78,7 @@ static const char *check_transaction(const struct pinning *p, const struct call 
         int argc;
         const struct command_spec *spec = session_multi_at(call->session, i, &argv, &argc);
         if (spec->id == CMD_SELECT && crosses_pin(p, call->db->number, database_number(argv[1])))
-            return "CROSSSLOT A transaction cannot SELECT into or out of a pinned database";
+            return "ERR A transaction cannot SELECT into or out of a pinned database";
         error = check_databases(p, call->db, spec, argv, argc);
     }
     return error;

@@ -93,6 +93,8 @@ def test_pinned_keys_share_a_slot_and_existing_keys_refuse(sandbox):
     assert keys_in_slot(deployment.primary(owner(deployment, "bull:*")), 0, slot_of("bull:")) == len(NAMES)
     assert keys_in_slot(deployment.primary(owner(deployment, "db2")), 2, slot_of("db2")) == len(NAMES + PLAIN)
     assert client.eval(UNDECLARED, 1, "bull:q", "bull:q:") == second.eval(UNDECLARED, 1, "a", "n") == 1
+    with pytest.raises(redis.ResponseError, match=r"pin 'job:\*'"):
+        client.eval(UNDECLARED, 1, "job:q", "job:")
     assert second.rename("n1", "other") and client.copy("bull:q:1", "bull:copy", destination_db=1)
     client.rpush("bull:list", 2, 1)
     assert client.sort("bull:list", get="bull:*") == [b"bull:1", b"bull:2"]
@@ -110,6 +112,18 @@ def test_pinned_keys_share_a_slot_and_existing_keys_refuse(sandbox):
     assert "Nothing was changed" in refusal(deployment, "unpin", "bull:*")
     assert "Nothing was changed" in refusal(deployment, "unpin", "--db", 2)
     assert_filled(deployment)
+
+
+def test_the_search_finds_one_key_among_many(sandbox):
+    deployment = start_cluster(sandbox, ("one",))
+    server = deployment.servers[0]
+    server.run("DEBUG", "POPULATE", 30000, "{a}")
+    server.run("DEBUG", "POPULATE", 30000)
+    for db, key in (0, "bull:{a}1"), (0, "bull:{a}2"), (0, "bull:{a}3"), (0, "bull:x"), (15, "bull:y"):
+        server.client(db=db).set(key, 1)
+        assert "'%s' in database %d" % (key, db) in refusal(deployment, "pin", "bull:*")
+        server.client(db=db).delete(key)
+    ctl(deployment, "pin", "bull:*")
 
 
 def test_pinned_keys_move_together_and_are_scanned(sandbox):
@@ -350,6 +364,7 @@ def test_pins_outlive_the_sentinels(sandbox):
     pin_both(deployment)
     fill(deployment)
     deployment.empty_sentinels()
+    ctl(deployment, "--yes", "recover", *(server.address for server in deployment.servers))
     deployment.wait_until_rebuilt()
     assert "  bull:*  slot" in ctl(deployment, "status")
     assert_filled(deployment)
