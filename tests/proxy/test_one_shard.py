@@ -153,5 +153,5 @@ def test_monitor_memory_stats_and_info_within_multi(sandbox):
 
     monitor.run("MONITOR")
     wait_until(lambda: b"flags=O" in c.run("CLIENT", "LIST"), "the monitor is there")
-    c.run("EVAL", "return 1", 0), c.run("ECHO", "end")
+    pipeline(c, [("EVAL", "return 1", 0), ("ECHO", "end")])
     assert any(b'"EVAL"' in line for line in itertools.takewhile(lambda line: b'"end"' not in line, iter(monitor.read, None)))
