@@ -139,7 +139,7 @@ static bool run(struct decoder *d, const struct slice *argv, int argc) {
 
 static bool stays_in_slots(const struct decoder *d, const struct command_spec *spec, const struct slice *argv,
                            int argc) {
-    int slot = cluster_slot_of(d->db, spec, argv, argc);
+    int slot = cluster_slot_of(d->session.db, spec, argv, argc);
     if (slot < 0 || !slot_set_has(d->slots, (unsigned)slot)) return false;
     if (command_key_single(spec) > 0) return true;
     struct key_refs keys;
@@ -147,7 +147,7 @@ static bool stays_in_slots(const struct decoder *d, const struct command_spec *s
     key_refs_init(&keys);
     command_keys(spec, argv, argc, &keys);
     for (int i = 0; i < keys.count; i++)
-        stays &= database_slot(d->db, argv[keys.refs[i].pos]) == slot;
+        stays &= database_slot(d->session.db, argv[keys.refs[i].pos]) == slot;
     key_refs_deinit(&keys);
     return stays;
 }
