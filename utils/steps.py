@@ -70,11 +70,11 @@ REDIS = "redis-server"
 
 
 def pytest_files() -> list[Step]:
-    """A step for each pytest file outside tests/interop: tests/failover/test_cuts.py is `failover-cuts`."""
+    """A step for each pytest file directly in a folder of tests/: tests/failover/test_cuts.py is `failover-cuts`."""
     steps = []
     for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
         folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
-        if folder != "interop":
+        if path != "tests/interop/test_sentinel.py":  # which runs twice, in steps of its own
             needs = RELEASE + PEERS + (RELEASED if subject in ("upgrade", "one_shard") else ())
             steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, needs))
     return steps
