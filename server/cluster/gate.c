@@ -205,6 +205,9 @@ const char *cluster_check(void *owner, const struct call *call) {
         return NULL;
     }
     if (is_early_subscription(c, call, slot)) return NULL;
+    /* The proxy may know the new pins first. Redirecting one command and running the next would reorder them.
+     */
+    if (call->keyspace->pins_changing && exec_will_hold(c->parts.exec, call)) return NULL;
     const struct slot_map_member *to = &c->map.members[c->map.shards[c->map.owner[slot]].primary];
     snprintf(c->error, sizeof(c->error), "MOVED %d %s:%d", slot, to->host, to->port);
     return c->error;

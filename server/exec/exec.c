@@ -501,6 +501,10 @@ static bool pass_checks(struct exec *x, struct call *call) {
     return true;
 }
 
+bool exec_will_hold(const struct exec *x, const struct call *call) {
+    return !(call->flags & CALL_IN_SCRIPT) && !queued_in_multi(call) && hold_of(x, call) != NULL;
+}
+
 /* A container's name becomes its subcommand. False: refused. */
 static bool resolve_sub(struct exec *x, struct call *call) {
     if (call->argc < 2) return true; /* fails on its arity */

@@ -184,6 +184,8 @@ struct exec_hold {
 void exec_add_hold(struct exec *x, struct exec_hold *hold); /* borrowed until it is removed */
 /* Its sessions resume. */
 void exec_remove_hold(struct exec *x, struct exec_hold *hold);
+/* For a gate: whether a hold makes the call wait if all gates let it pass. It meets them again afterwards. */
+bool exec_will_hold(const struct exec *x, const struct call *call);
 
 /* --- observers of executed commands: slowlog, monitor, latency --- */
 struct exec_observer {

@@ -219,8 +219,18 @@ def test_commands_wait_for_the_decision_and_blocked_clients_follow(sandbox):
         wait_until(lambda: all(map(is_holding, primaries)), "the primaries hold commands")
         assert deployment.proxy.client().set("key:1", 1)
         held.send("SET", names[1], "v")
+        direct = [server.connect() for server in primaries]
+        for connection in direct:
+            connection.send("EXISTS", names[2])
         assert [server.client().keys("bull:*") for server in primaries] == [[]] * 3
     assert held.read() == b"OK"
+    replies = []
+    for connection in direct:  # none was redirected by the old pins, which would have let a later command overtake it
+        try:
+            replies.append(str(connection.read()))
+        except ReplyError as error:
+            replies.append(str(error).rpartition(" ")[0])
+    assert sorted(replies) == ["0"] + ["MOVED %d" % slot_of("bull:")] * 2
     wait_until(lambda: all(pins_of(server) == "bull:*" for server in deployment.servers), "all members have the pin")
     deployment.proxy.client().rpush(names[0], "job")
     assert blocked.read() == [names[0].encode(), b"job"]
