@@ -75,6 +75,8 @@ def test_replica_ends_with_equal_data(sandbox, peer, torc_is):
     torc, other = sandbox.server(*options), sandbox.server(*options, program=peer.server)
     primary, replica = (torc, other) if torc_is == "primary" else (other, torc)
     replica.follow(primary)
+    # Until Redis has seen its child exit, FLUSHALL makes it drop the replica.
+    wait_until(lambda: not primary.info("persistence")["rdb_bgsave_in_progress"], "the snapshot has ended")
     without = NOT_FOR_VALKEY if peer.name == "valkey" and torc_is == "primary" else ""
     for seed in range(1, ROUNDS + 1):
         writes = subprocess.run([driver(sandbox), "--print", "--seed", str(seed), "--commands", str(WRITES_PER_ROUND),
