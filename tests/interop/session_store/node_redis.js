@@ -24,7 +24,7 @@ for (const RESP of [2, 3]) {
     assert.equal(hello.proto, RESP);
     assert.equal(hello.mode, "standalone");
     assert.equal(hello.role, "master");
-    assert.match(hello.version, /^7\./);
+    assert.match(hello.version, /^[78]\./);
   });
 
   test(`RESP${RESP}: ${USERS} users' sessions as hashes, written and read at once`, async () => {
