@@ -1,5 +1,6 @@
 """Clients that disconnect, move large values or block must not harm other clients."""
 
+import os
 import signal
 import socket
 import threading
@@ -25,6 +26,7 @@ def elements_popped_for_a_disconnected_client_are_requeued(world):
             waiting.sendall(" ".join(map(str, words)).encode() + b"\r\n")
             wait_until(lambda: direct.info("clients")["blocked_clients"] == 1, "it waits")
             proxy.process.send_signal(signal.SIGSTOP)
+            os.waitpid(proxy.process.pid, os.WUNTRACED)  # until all its threads have stopped
             waiting.close()
             if "l" in words:
                 direct.rpush("l", "first", "second")
