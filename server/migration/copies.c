@@ -2,7 +2,8 @@
 #include "server/migration/copies.h"
 #include <stdio.h>
 
-#define SILENT_US 2000000 /* replicas acknowledge every second */
+#define SILENT_US      2000000               /* replicas acknowledge every second */
+#define QUORUM_LAG_MAX ((uint64_t)256 << 10) /* what a replica applies in a few milliseconds */
 
 static unsigned acks_of(const struct migration_parts *parts) {
     return record_acks(parts->guard->group);
@@ -136,6 +137,11 @@ uint64_t copies_backlog(const struct migration_parts *parts) {
              unwritten = journal ? journal_unwritten(journal) : 0;
     if (in_full_sync(parts) || (acks_of(parts) && required == 0)) return COPIES_FAR_BEHIND;
     return behind > unwritten ? behind : unwritten;
+}
+
+bool copies_delay_writes(const struct migration_parts *parts, uint64_t offset) {
+    uint64_t required = acks_of(parts) ? required_offset(parts) : 0;
+    return required && required + QUORUM_LAG_MAX < offset;
 }
 
 static unsigned count_with_version(const struct replicas *r, uint64_t version) {

@@ -34,6 +34,9 @@ void copies_report_files(const struct migration_parts *parts, const char *side, 
 /* Bytes that the slowest of them is behind. COPIES_FAR_BEHIND during a full sync, or without a quorum. */
 #define COPIES_FAR_BEHIND ((uint64_t)1 << 40)
 uint64_t copies_backlog(const struct migration_parts *parts);
+/* Whether the replicas that `acks` requires are so far behind `offset` of the replication stream that later
+ * writes of clients would wait noticeably. */
+bool copies_delay_writes(const struct migration_parts *parts, uint64_t offset);
 /* Whether a replica waits for its full sync to begin. */
 bool copies_await_full_sync(const struct migration_parts *parts);
 /* The newest version of the record that this server and the replicas that `acks` requires have stored. */

@@ -274,7 +274,10 @@ static bool wants_request(const struct import *im) {
 
 static void fetch(struct import *im) {
     struct budget budget = budget_of(im->parts, WORK_US);
-    while (decoder_step(&im->decoder) && budget_allows(&budget)) {
+    if (!copies_delay_writes(im->parts, im->journaled)) {
+        while (decoder_step(&im->decoder) && budget_allows(&budget)) {
+        }
+        im->journaled = im->parts->repl->stream.applied;
     }
     if (im->decoder.error[0]) end_as(im, IMPORT_REFUSED, "%s", im->decoder.error);
     check_memory(im);
@@ -304,8 +307,9 @@ void import_work(struct import *im) {
 }
 
 bool import_has_work(const struct import *im) {
-    return may_clear(im) || (im->state == IMPORT_FETCHING && (!im->decoder.starved || im->has_end)) ||
-           wants_request(im);
+    bool applies = im->state == IMPORT_FETCHING &&
+                   (im->decoder.starved ? im->has_end : !copies_delay_writes(im->parts, im->journaled));
+    return may_clear(im) || applies || wants_request(im);
 }
 
 void import_take_record(struct import *im, int slot) {
@@ -339,7 +343,7 @@ void import_begin(struct import *im) {
     im->drop = (struct slot_drop){0};
     im->source_has_more = im->has_end = false;
     im->idle_rounds = 0;
-    im->keys_total = im->bytes_total = 0;
+    im->keys_total = im->bytes_total = im->journaled = 0;
     im->reason[0] = 0;
     /* A shard without slots of its own has missed the commands that changed the libraries elsewhere. */
     unsigned arrived = im->move.state == MOVE_COPY ? 0 : slot_set_count(&im->move.slots);

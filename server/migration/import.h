@@ -42,6 +42,7 @@ struct import {
     uint64_t final_offset;
     int64_t final_digest;
     uint64_t keys_total, bytes_total; /* the source's estimates */
+    uint64_t journaled;               /* the replication offset after the last slice of the copy */
     char reason[MOVE_REASON_MAX + 1]; /* why it failed, or why the source has not answered yet */
 };
 
