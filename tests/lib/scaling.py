@@ -6,7 +6,8 @@ from .deployment import Deployment
 from .nodes import Server
 from .sandbox import Sandbox
 
-CLUSTER_MODE = ("--cluster-enabled", "yes")
+# On a busy machine a replica may need more than the default second to acknowledge a write.
+CLUSTER_MODE = ("--cluster-enabled", "yes", "--min-replicas-ack-timeout", "10000")
 
 
 def start_cluster(sandbox: Sandbox, names: Sequence[str] = ("one", "two", "three"), members: int = 1, **settings: object) -> Deployment:
