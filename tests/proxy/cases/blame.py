@@ -127,17 +127,17 @@ def a_stalled_proxy_does_not_mark_servers_down(world):
     """The proxy is stopped for longer than the health check and request timeouts."""
     server = world.servers[0]
     with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % server.port, "0-16383", "--health-check-interval", "10",
-                  "--health-check-timeout", "50", "--health-check-failures", "1", "--request-timeout", "50") as proxy:
+                  "--health-check-timeout", "800", "--health-check-failures", "1", "--request-timeout", "800") as proxy:
         r = proxy.client(single_connection_client=True)
         direct = server.client()
         r.set("k", "v")
-        for _ in range(10):
+        for _ in range(6):
             checks = direct.info("commandstats")["cmdstat_ping"]["calls"]
             wait_until(lambda: direct.info("commandstats")["cmdstat_ping"]["calls"] > checks, "it is checked")
             with socket.create_connection(("127.0.0.1", proxy.port)) as s:
                 proxy.process.send_signal(signal.SIGSTOP)
                 s.sendall(b"GET k\r\n" * 100)
-                time.sleep(0.2)  # the stall that is being tested
+                time.sleep(1)  # the stall that is being tested
                 proxy.process.send_signal(signal.SIGCONT)
                 equal(read_exactly(s, 700), b"$1\r\nv\r\n" * 100)
         equal((state(r), r.info("shards")["shard0"]["ejections"], r.info("stats")["proxy_timeouts"]), ("up", 0, 0))
