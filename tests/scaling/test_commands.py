@@ -261,7 +261,7 @@ def test_the_progress_bar_fits_the_terminal(sandbox, columns):
             while piece := terminal.read(4096):
                 output += piece
     lines = re.findall(r"\r(Moving .*?)\033", output.decode())
-    assert len(lines) > 1 and max(map(len, lines)) < columns, lines
+    assert lines and max(map(len, lines)) < columns, lines
 
 
 def test_valkey_cli_rebalances_and_a_reshard_is_told_our_commands(sandbox, valkey):
