@@ -1,0 +1,66 @@
+/* What a data set knows about transactions across shards (server/transaction): the locks of a participant,
+ * and the commit records of a coordinator. They are not keys, and survive FLUSHALL. The journal carries each
+ * change as `PING "torc-txn <record>"`, which other servers ignore, and snapshots carry each record as an aux
+ * field `torc-txn`. So a promoted replica or a restarted server has the records that belong to its keys.
+ *
+ *      lock <id> <payload> <db> <key> <db> <key> …        unlock <id>
+ *      commit <id> <payload>                              forget <id>
+ *
+ * Every field after the first word is written as `<length>:<bytes>`. Ids and payloads are opaque here.
+ *
+ * A locked key neither expires nor is evicted. server/transaction/lock_queue.h makes commands wait for it. */
+#ifndef TORC_KEYSPACE_TXN_RECORDS_H
+#define TORC_KEYSPACE_TXN_RECORDS_H
+
+#include "common/base/buf.h"
+#include "common/base/list.h"
+#include "common/base/slice.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+struct keyspace;
+
+#define TXN_RECORDS_AUX "torc-txn"
+
+struct txn_key {
+    int db;
+    struct slice name;
+};
+
+enum txn_record_kind { TXN_LOCK, TXN_COMMIT, TXN_RECORD_KINDS };
+
+/* Read-only for its users. Do not keep a pointer beyond the turn, but look the id up again: a replica's
+ * stream and a full sync replace records. */
+struct txn_record {
+    struct link link; /* in the list of its kind, oldest first */
+    enum txn_record_kind kind;
+    bool journaled;   /* false: a lock in memory only, which ends with this server's role as primary */
+    int64_t since_ms; /* when this process wrote, replayed or loaded it */
+    struct slice id, payload;
+    size_t key_count; /* 0 in a commit record */
+    struct txn_key keys[];
+};
+
+/* Locks the keys under a new id. None of them may be locked, so call it in a turn that the lock queue has
+ * granted. A key may be named twice. Everything is copied. The caller ends the unit (unit_end). */
+const struct txn_record *txn_lock(struct keyspace *ks, struct slice id, struct slice payload,
+                                  const struct txn_key *keys, size_t key_count, bool journaled);
+/* Writes a commit record under a new id. Call it between unit_exec_begin and unit_exec_end, with the
+ * transaction's own effects. */
+const struct txn_record *txn_commit(struct keyspace *ks, struct slice id, struct slice payload);
+/* Releases a lock or drops a commit record, frees it, and journals that if the record was journaled. To apply
+ * and unlock in one unit, call it between unit_exec_begin and unit_exec_end. Waiting commands and requests go
+ * on later in the turn, never from within this call. */
+void txn_record_drop(struct keyspace *ks, const struct txn_record *record);
+
+/* These return NULL if there is none. */
+const struct txn_record *txn_record_find(const struct keyspace *ks, enum txn_record_kind kind,
+                                         struct slice id);
+/* The record after `record`, or the oldest if that is NULL. */
+const struct txn_record *txn_record_next(const struct keyspace *ks, enum txn_record_kind kind,
+                                         const struct txn_record *record);
+const struct txn_record *txn_lock_of(const struct keyspace *ks, int db, struct slice key);
+
+size_t txn_record_count(const struct keyspace *ks, enum txn_record_kind kind);
+
+#endif

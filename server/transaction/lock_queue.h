@@ -1,0 +1,61 @@
+/* Everything that waits for locks (server/keyspace/txn_records.h), in order of arrival: the commands of
+ * clients, and the steps of transactions.
+ *
+ *      lock_queue_enter ─► waits for locks, earlier waiters, moves, pauses ─► turn(LOCK_GRANTED)
+ *                                                                               └─► txn_lock, or execute
+ *
+ * A turn is a moment at which the keys are free and the server may write. It reserves nothing: a participant
+ * takes its lock within the callback, and a coordinator executes there. Slots may have moved during the wait,
+ * so the callback checks ownership first. */
+#ifndef TORC_TRANSACTION_LOCK_QUEUE_H
+#define TORC_TRANSACTION_LOCK_QUEUE_H
+
+#include "server/keyspace/txn_records.h"
+
+/* A lock of this age makes its waiters fail with TRYAGAIN. The lock itself never times out. */
+#define LOCK_STUCK_MS 2000
+#define LOCK_STUCK_ERROR                                                                                     \
+    "TRYAGAIN A key is locked by a transaction across shards that has not finished. Nothing was executed"
+
+struct lock_queue; /* `struct server` has it; the server starts, updates and stops it */
+
+enum lock_purpose {
+    /* A participant will call txn_lock. It also waits for earlier waiters with any of its keys. */
+    LOCK_TO_PREPARE,
+    /* A coordinator will execute on its own keys, which may be none. It also waits during a backup's cut. */
+    LOCK_TO_EXECUTE,
+    /* Any other write to the journal: applying, unlocking, dropping a commit record. It names no keys, and
+     * waits only while the data must stand still (CLIENT PAUSE, a slow script, the start of a backup). */
+    LOCK_TO_FINISH,
+};
+
+enum lock_outcome {
+    LOCK_GRANTED,
+    LOCK_STUCK,       /* a needed lock is older than LOCK_STUCK_MS; never for LOCK_TO_FINISH */
+    LOCK_NOT_PRIMARY, /* the server is not the primary, or no longer in the same epoch */
+};
+
+/* Embed it, zero-initialised, and fill in the first part. It may be used again once its turn has begun. */
+struct lock_request {
+    enum lock_purpose purpose;
+    const struct txn_key *keys; /* borrowed until the turn; a key may be named twice */
+    size_t key_count;
+    /* Called once, between two commands and outside any unit. It may free the request. */
+    void (*turn)(struct lock_request *request, enum lock_outcome outcome);
+
+    struct lock_waiter *waiter; /* the queue's; NULL: it does not wait */
+};
+
+/* Never calls back from within. If nothing is in the way, the turn comes after the requests of this turn of
+ * the event loop, and before its replies are sent. There is no timeout. */
+void lock_queue_enter(struct lock_queue *q, struct lock_request *request);
+/* Withdraws a request. Does nothing if it does not wait. */
+void lock_queue_leave(struct lock_queue *q, struct lock_request *request);
+
+struct lock_queue_stats {
+    uint64_t command_waits, request_waits; /* commands and lock requests that met a lock */
+    uint64_t stuck;                        /* those of them that failed because the lock was too old */
+};
+const struct lock_queue_stats *lock_queue_stats(const struct lock_queue *q);
+
+#endif

@@ -1,0 +1,37 @@
+/* Waits until everything that this primary has journaled so far is safe, which means all of these:
+ *
+ *      with an append-only file    it is written, or synced, as `appendfsync` says
+ *      with `acks` or min-replicas-ack     that many replicas have acknowledged it
+ *      otherwise, with replicas    one that can be promoted has, unless none has answered for a second
+ *      with a `promise` for a key  that promise is kept
+ *
+ * Unlike a client's reply, such a wait is ended by no timeout and no disk failure. */
+#ifndef TORC_TRANSACTION_SAFE_H
+#define TORC_TRANSACTION_SAFE_H
+
+#include "server/keyspace/txn_records.h"
+
+struct safe_waits; /* `struct server` has it; the server starts, updates and stops it */
+
+/* Embed it, zero-initialised, and set `done`. It may be used again once `done` has been called. */
+struct safe_wait {
+    /* Called once, between two commands and outside any unit. It may free the wait. `safe` is false if the
+     * server is no longer the primary of the epoch in which the wait began: then nothing may be sent. */
+    void (*done)(struct safe_wait *wait, bool safe);
+
+    /* safe.c's: */
+    bool waiting;
+    struct link link;
+    uint64_t epoch, stream_offset, journal_position;
+    uint32_t promised; /* bit set of enum promise_line */
+};
+
+/* Call it after the unit has ended. `keys` are those whose promises apply; they are read only now, and may be
+ * none. Never calls back from within. If the journal is safe already, `done` is called before the replies of
+ * this turn are sent. */
+void safe_wait_begin(struct safe_waits *waits, struct safe_wait *wait, const struct txn_key *keys,
+                     size_t key_count);
+/* Does nothing if it is not waiting. */
+void safe_wait_cancel(struct safe_wait *wait);
+
+#endif
