@@ -296,6 +296,16 @@ static void grow(struct acl_poller *c) {
     c->count = count;
 }
 
+/* A shard's number may be given to another shard later. */
+static void forget_removed_shards(struct acl_poller *c) {
+    const struct topology *map = c->clients->servers->map;
+    for (unsigned i = 0; i < c->count; i++) {
+        if (i < map->shard_count && map->shards[i].name) continue;
+        c->of[i].received = false;
+        c->of[i].version = 0;
+    }
+}
+
 static void broken(struct backend *b) {
     const struct acl_poller *c = ((struct clients *)b->upstream->thread->members[CREW_CLIENTS])->acl_poller;
     for (unsigned i = 0; i < c->count; i++)
@@ -329,6 +339,7 @@ static void begin(struct acl_poller *c) {
         list_append(&c->in_round, at);
     }
     grow(c);
+    forget_removed_shards(c);
     c->began_us = io_now_us(thread_of(c)->io);
     must(!c->polling && !c->publishing);
     c->polling = true;
