@@ -170,6 +170,11 @@ static void on_event(void *owner, const char *name, const struct record_group *g
     if (strcmp(name, "+sdown") == 0 && m == record_primary(g)) monitored_refresh_info(&s->monitored, g->name);
 }
 
+static enum users_comparison compare_users(void *owner, const char *one, const char *other) {
+    const struct monitored *mon = &((struct service *)owner)->monitored;
+    return relay_compare_users(&mon->relay, monitored_find(mon, one), monitored_find(mon, other));
+}
+
 static const struct controller_ops controller_ops = {.store = store_state,
                                                      .send = send_to_peer,
                                                      .record = on_record,
@@ -177,7 +182,8 @@ static const struct controller_ops controller_ops = {.store = store_state,
                                                      .fence = fence,
                                                      .detach = detach,
                                                      .replicaof = replicaof,
-                                                     .event = on_event};
+                                                     .event = on_event,
+.compare_users = compare_users};
 
 /* --- other sentinels --- */
 

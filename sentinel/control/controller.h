@@ -18,6 +18,12 @@
 
 struct controller;
 
+enum users_comparison {
+    USERS_SAME,    /* or the members cannot tell, and no users are shared */
+    USERS_PENDING, /* a member has not confirmed the latest shared users yet */
+    USERS_DIFFER,
+};
+
 struct controller_ops {
     /* Replace the state file durably, then call controller_stored. Only one write is in progress at a
      * time. */
@@ -45,6 +51,9 @@ struct controller_ops {
      * or "". */
     void (*event)(void *owner, const char *name, const struct record_group *g, const struct record_member *m,
                   const char *more);
+
+    /* Compare the ACL users of two members, by their ids. NULL if the members have no users. */
+    enum users_comparison (*compare_users)(void *owner, const char *one, const char *other);
 };
 
 /* --- lifecycle --- */

@@ -19,6 +19,7 @@
 #define STUCK_US         30000000
 #define POSTPONED_US     600000000 /* the same, while a server gives a reason for waiting */
 #define PROBE_US         3000000
+#define USERS_US         2500000 /* what a sentinel knows of a member's users can be a second old */
 /* A sentinel that has just started looks like an older one until its first probe, which comes within a
  * second. */
 #define OLDER_SENTINEL_US 2500000
@@ -83,6 +84,15 @@ static bool is_down(const struct controller *c, const char *group) {
     return w == NULL || watch_primary(c, w)->down;
 }
 
+/* A proxy allows only what all its shards allow, and a move's target counts from the start of the copy. So
+ * a group that is about to become a shard needs the users of the others first. */
+static enum users_comparison new_shard_users(const struct controller *c, const struct move_plan_step *step) {
+    const struct record_group *source = record_group(&c->record, slice_of(step->source));
+    const struct record_group *target = record_group(&c->record, slice_of(step->target));
+    if (source == NULL || target == NULL || target->slots || c->ops->compare_users == NULL) return USERS_SAME;
+    return c->ops->compare_users(c->owner, source->primary, target->primary);
+}
+
 /* --- deciding --- */
 
 /* Why a server is putting off its part of the move, as it does for a snapshot of its own. NULL if none is. */
@@ -113,7 +123,15 @@ static enum action next_action(const struct controller *c, struct buf *reason) {
     const struct move_plan_step *step = m->next_step;
     if (step == NULL) return ACTION_CONTINUE;
     if (!step_can_run(c, step, reason)) return ACTION_FAIL;
+    enum users_comparison users = new_shard_users(c, step);
+    if (users == USERS_DIFFER && c->now_us - m->changed_us >= USERS_US) {
+        const struct record_member *p = record_primary(record_group(&c->record, slice_of(step->source)));
+        buf_printf(reason, "'%s' lacks the users of '%s'; run 'torc-ctl user sync %s:%u' or see 'torc-ctl check'", step->target,
+                   step->source, p->host, p->port);
+        return ACTION_FAIL;
+    }
     bool ready = is_led(c, step->source) && is_led(c, step->target) && older_sentinel(c) == NULL &&
+                 users == USERS_SAME &&
                  c->now_us - m->changed_us >= (int64_t)r->plan.failures * BACKOFF_US;
     return ready ? ACTION_CONTINUE : ACTION_NONE;
 }
@@ -384,6 +402,11 @@ bool controller_plan_is_stuck(const struct controller *c, struct buf *why) {
     if (!move_plan_is_active(&c->record.plan) || c->now_us - m->progress_us < limit_us) return false;
     if (!active && m->next_step == NULL) {
         buf_append_str(why, "the sentinels cannot record its end");
+        return true;
+    }
+    if (!active && is_led(c, m->next_step->source) && is_led(c, m->next_step->target) &&
+        new_shard_users(c, m->next_step) == USERS_PENDING) {
+        buf_printf(why, "%s has not confirmed the shared users", m->next_step->target);
         return true;
     }
     describe_side(c, active ? move->source : m->next_step->source, active ? &m->evidence.source : NULL, why);

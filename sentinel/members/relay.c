@@ -116,8 +116,12 @@ static bool cannot_share(const struct server *s) {
            s->shared.state == SHARED_COPY_DENIED;
 }
 
+static bool is_current(const struct relay *relay, const struct server *s) {
+    return s->shared.state == SHARED_COPY_KNOWN && !is_behind(relay, &s->shared);
+}
+
 static bool has_stored(const struct relay *relay, const struct server *s) {
-    return s->shared.state == SHARED_COPY_KNOWN && !is_behind(relay, &s->shared) && !s->shared.writing;
+    return is_current(relay, s) && !s->shared.writing;
 }
 
 void relay_tick(struct relay *relay, const struct controller *controller, struct link *servers,
@@ -141,6 +145,14 @@ void relay_tick(struct relay *relay, const struct controller *controller, struct
             is_due(relay, &s->shared, settled, now_us))
             send_sync(relay, s, mixed ? "mixed" : settled ? "settled" : "spreading");
     }
+}
+
+enum users_comparison relay_compare_users(const struct relay *relay, const struct server *one,
+                                          const struct server *other) {
+    if (one == NULL || other == NULL) return USERS_PENDING;
+    if (cannot_share(one) || cannot_share(other)) return relay->value.count ? USERS_DIFFER : USERS_SAME;
+    if (!is_current(relay, one) || !is_current(relay, other)) return USERS_PENDING;
+    return one->shared.users_digest == other->shared.users_digest ? USERS_SAME : USERS_DIFFER;
 }
 
 void relay_deinit(struct relay *relay) {

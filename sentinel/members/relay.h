@@ -22,6 +22,9 @@ struct relay { /* zero-initialised at the start */
 /* Call on every tick, with the list of monitored servers. */
 void relay_tick(struct relay *relay, const struct controller *controller, struct link *servers,
                 int64_t now_us);
+/* Either server may be NULL. */
+enum users_comparison relay_compare_users(const struct relay *relay, const struct server *one,
+                                          const struct server *other);
 void relay_deinit(struct relay *relay);
 
 #endif

@@ -40,6 +40,33 @@ def test_a_shard_joins_and_leaves_under_load(shards):
         third.kill()
 
 
+def test_a_new_shard_that_cannot_take_the_shared_users_gets_no_slots(shards):
+    deployment = shards()
+    app = deployment.proxy.connect()
+    app.run("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@string")
+    app.run("AUTH", "app", "secret")
+    add_group(deployment, "three", ("--rename-command", "ACL", "RIGHTS"))
+    start_move(deployment, "three", SLOTS)
+    assert "'three' lacks the users of 'one'" in wait_for_plan(deployment, "failed")["reason"]
+    assert app.run("INCR", key("counter")) == 1
+
+
+def test_a_new_shard_without_the_users_of_the_others_gets_no_slots(shards):
+    """A user from the servers' own configuration is not shared."""
+    deployment = shards(options=("--user", "app", "on", ">secret", "~*", "+@string"))
+    app = deployment.proxy.connect()
+    app.run("AUTH", "app", "secret")
+    add_group(deployment, "three")
+    start_move(deployment, "three", SLOTS)
+    advice = "torc-ctl user sync " + deployment.primary("one").address
+    assert advice in wait_for_plan(deployment, "failed")["reason"]
+    assert app.run("INCR", key("counter")) == 1
+
+    deployment.order(*advice.split()[1:])
+    move(deployment, "three")
+    assert app.run("INCR", key("counter")) == 2
+
+
 def test_the_first_shard_is_replaced_at_full_speed(shards):
     """A plan of many short moves. It leaves a gap in the proxy's shard numbers."""
     deployment = shards(options=EVENTS)
