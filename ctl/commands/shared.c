@@ -81,22 +81,6 @@ static const char *connect_to_any(const struct members *m) {
     return NULL;
 }
 
-static const struct buf *send_words(struct ctl_link *link, const struct texts *words, size_t from) {
-    struct slice *argv = mem_alloc(words->count * sizeof(*argv));
-    for (size_t i = 0; i < words->count; i++)
-        argv[i] = text_slice(&words->items[i]);
-    const struct buf *reply = ctl_command_argv(link, argv + from, (unsigned)(words->count - from));
-    mem_free(argv);
-    return reply;
-}
-
-/* Appends the strings of an array reply. */
-static void read_strings(const struct buf *reply, struct texts *out) {
-    struct resp_token token;
-    for (const char *at = reply->ptr; resp_token_next(&at, reply->ptr + reply->len, &token);)
-        if (token.type == '$') texts_add(out, token.text, 0);
-}
-
 /* --- changes --- */
 
 static void begin_change(struct texts *words, const char *command, const char *subcommand) {
@@ -106,10 +90,10 @@ static void begin_change(struct texts *words, const char *command, const char *s
 }
 
 static const struct buf *share(struct ctl_link *link, const struct texts *words) {
-    const struct buf *reply = send_words(link, words, 0);
+    const struct buf *reply = ctl_command_texts(link, words, 0);
     for (int i = 0; i < RETRIES && reply && resp_is_error(buf_slice(reply), "TRYAGAIN"); i++) {
         ctl_sleep(link, RETRY_MS);
-        reply = send_words(link, words, 0);
+        reply = ctl_command_texts(link, words, 0);
     }
     return reply;
 }
@@ -125,7 +109,7 @@ static int set_login_on_each(const struct members *m, const struct texts *words)
     int code = 0;
     for (size_t i = 0; i < m->addresses.count; i++) {
         const char *at = address_of(m, i);
-        if (!is_result(m->link, at, ctl_link_open(m->link, at) ? send_words(m->link, words, 2) : NULL))
+        if (!is_result(m->link, at, ctl_link_open(m->link, at) ? ctl_command_texts(m->link, words, 2) : NULL))
             code = 1;
         else if (!is_result(m->link, at, ctl_command(m->link, "CONFIG", "REWRITE", NULL)))
             code = ctl_fail(at, "it uses the new value until it stops; put the value into its configuration");
@@ -180,7 +164,7 @@ static int get_option(const struct members *m, const char *pattern) {
             ctl_link_open(m->link, at) ? ctl_command(m->link, "CONFIG", "GET", pattern, NULL) : NULL;
         struct texts pairs = {0};
         if (is_result(m->link, at, reply)) {
-            read_strings(reply, &pairs);
+            ctl_read_strings(reply, &pairs);
             if (pairs.count == 0) ctl_fail(at, "it has no such option");
         }
         for (size_t k = 0; k + 1 < pairs.count; k += 2)
@@ -195,7 +179,7 @@ static int get_option(const struct members *m, const char *pattern) {
 static bool fetch_users(struct ctl_link *link, const char *at, struct texts *lines) {
     const struct buf *reply = ctl_link_open(link, at) ? ctl_command(link, "ACL", "LIST", NULL) : NULL;
     if (!is_result(link, at, reply)) return false;
-    read_strings(reply, lines);
+    ctl_read_strings(reply, lines);
     return true;
 }
 

@@ -1,6 +1,7 @@
 /* Makes the asynchronous RESP client blocking: each call runs a private event loop until the result
  * arrives or the timeout has passed. */
 #include "ctl/core/link.h"
+#include "common/base/mem.h"
 #include "common/slots/slot_map.h"
 #include <stdarg.h>
 #include <stdio.h>
@@ -105,6 +106,21 @@ const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words
     if (l->answered && l->reply.len) return &l->reply;
     if (!l->answered) note_timeout(l);
     return NULL;
+}
+
+const struct buf *ctl_command_texts(struct ctl_link *link, const struct texts *words, size_t from) {
+    struct slice *argv = mem_alloc(words->count * sizeof(*argv));
+    for (size_t i = 0; i < words->count; i++)
+        argv[i] = text_slice(&words->items[i]);
+    const struct buf *reply = ctl_command_argv(link, argv + from, (unsigned)(words->count - from));
+    mem_free(argv);
+    return reply;
+}
+
+void ctl_read_strings(const struct buf *reply, struct texts *out) {
+    struct resp_token token;
+    for (const char *at = reply->ptr; resp_token_next(&at, reply->ptr + reply->len, &token);)
+        if (token.type == '$') texts_add(out, token.text, 0);
 }
 
 const struct buf *ctl_command(struct ctl_link *l, ...) {

@@ -2,6 +2,7 @@
 #ifndef TORC_CTL_LINK_H
 #define TORC_CTL_LINK_H
 
+#include "common/acl/texts.h"
 #include "common/net/resp_client.h"
 
 struct ctl_link {
@@ -32,6 +33,10 @@ bool ctl_link_reach(struct ctl_link *l, const char *address, int64_t timeout_ms)
 /* Sends a command and returns its raw reply, which may be an error and is valid until the next command. If
  * no reply arrives, returns NULL and sets l->why. */
 const struct buf *ctl_command_argv(struct ctl_link *l, const struct slice *words, unsigned count);
+/* The same, with the words from index `from` on. */
+const struct buf *ctl_command_texts(struct ctl_link *link, const struct texts *words, size_t from);
+/* Appends the strings of an array reply. */
+void ctl_read_strings(const struct buf *reply, struct texts *out);
 const struct buf *ctl_command(struct ctl_link *l, ...)
     __attribute__((sentinel)); /* the same, with C strings ended by NULL */
 /* Returns false for a missing reply or an error reply, and leaves the reason in l->why. */

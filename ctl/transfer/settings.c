@@ -16,28 +16,13 @@
 static const char *const own_defaults[] = {"maxmemory 0", "appendonly no", "appendfsync everysec",
                                            "save \"3600 1 300 100 60 10000\""};
 
-static void read_strings(const struct buf *reply, struct texts *out) {
-    struct resp_token token;
-    for (const char *at = reply->ptr; resp_token_next(&at, reply->ptr + reply->len, &token);)
-        if (token.type == '$') texts_add(out, token.text, 0);
-}
-
-static const struct buf *send_texts(struct ctl_link *link, const struct texts *words, size_t from) {
-    struct slice *argv = mem_alloc(words->count * sizeof(*argv));
-    for (size_t i = 0; i < words->count; i++)
-        argv[i] = text_slice(&words->items[i]);
-    const struct buf *reply = ctl_command_argv(link, argv + from, (unsigned)(words->count - from));
-    mem_free(argv);
-    return reply;
-}
-
 /* --- fetching --- */
 
 bool settings_fetch_users(struct shards *s, struct buf *out) {
     struct ctl_link *link = &s->all->link;
     struct texts lines = {0};
     if (!ctl_is_ok(link, ctl_command(link, "ACL", "LIST", NULL))) return shard_error(s, s->all);
-    read_strings(&link->reply, &lines);
+    ctl_read_strings(&link->reply, &lines);
     for (size_t i = 0; i < lines.count; i++)
         buf_printf(out, "%s\n", lines.items[i].bytes);
     texts_clear(&lines);
@@ -48,15 +33,15 @@ bool settings_fetch_options(struct shards *s, struct buf *out) {
     struct ctl_link *link = &s->all->link;
     struct texts pairs = {0}, words = {0}, shared = {0};
     if (!ctl_is_ok(link, ctl_command(link, "CONFIG", "GET", "*", NULL))) return shard_error(s, s->all);
-    read_strings(&link->reply, &pairs);
+    ctl_read_strings(&link->reply, &pairs);
     texts_add(&words, SLICE("TRANSFER"), 0);
     texts_add(&words, SLICE("OPTIONS"), 0);
     for (size_t i = 0; i < pairs.count; i += 2)
         texts_add(&words, text_slice(&pairs.items[i]), 0);
-    const struct buf *reply = send_texts(link, &words, 0);
+    const struct buf *reply = ctl_command_texts(link, &words, 0);
     bool is_unknown = reply && resp_is_error(buf_slice(reply), "ERR unknown");
     bool ok = is_unknown || ctl_is_ok(link, reply) || shard_error(s, s->all);
-    if (ok) read_strings(reply, &shared);
+    if (ok) ctl_read_strings(reply, &shared);
     for (size_t i = 0; i + 1 < pairs.count; i += 2) {
         if (texts_find(&shared, text_slice(&pairs.items[i])) == NULL) continue;
         buf_printf(out, "%s ", pairs.items[i].bytes);
@@ -213,7 +198,7 @@ static bool change_each_member(struct shards *s, const struct texts *words) {
     shards_link_init(s, &link);
     for (size_t i = 0; i < s->layout.members.count; i++) {
         const char *address = s->layout.members.items[i].bytes;
-        if (!ctl_link_open(&link, address) || !ctl_is_ok(&link, send_texts(&link, words, SHARE_WORDS)))
+        if (!ctl_link_open(&link, address) || !ctl_is_ok(&link, ctl_command_texts(&link, words, SHARE_WORDS)))
             ok = report_failure(words, address, link.why);
     }
     ctl_link_deinit(&link);
@@ -223,11 +208,11 @@ static bool change_each_member(struct shards *s, const struct texts *words) {
 /* `words` begin with GUARD SHARE. Sets *unshared if the change lives only in the servers' memory. */
 static bool change(struct shards *s, const struct texts *words, bool *unshared) {
     struct ctl_link *link = &s->all->link;
-    const struct buf *reply = send_texts(link, words, 0);
+    const struct buf *reply = ctl_command_texts(link, words, 0);
     for (int tries = 0; tries < SHARE_TRIES && reply && resp_is_error(buf_slice(reply), "TRYAGAIN");
          tries++) {
         ctl_sleep(link, CTL_POLL_MS);
-        reply = send_texts(link, words, 0);
+        reply = ctl_command_texts(link, words, 0);
     }
     if (reply == NULL || !resp_is_error(buf_slice(reply), "NOTSHARED"))
         return ctl_is_ok(link, reply) || report_failure(words, s->all->place->address, link->why);
