@@ -183,7 +183,7 @@ static const struct controller_ops controller_ops = {.store = store_state,
                                                      .detach = detach,
                                                      .replicaof = replicaof,
                                                      .event = on_event,
-.compare_users = compare_users};
+                                                     .compare_users = compare_users};
 
 /* --- other sentinels --- */
 

@@ -126,13 +126,13 @@ static enum action next_action(const struct controller *c, struct buf *reason) {
     enum users_comparison users = new_shard_users(c, step);
     if (users == USERS_DIFFER && c->now_us - m->changed_us >= USERS_US) {
         const struct record_member *p = record_primary(record_group(&c->record, slice_of(step->source)));
-        buf_printf(reason, "'%s' lacks the users of '%s'; run 'torc-ctl user sync %s:%u' or see 'torc-ctl check'", step->target,
-                   step->source, p->host, p->port);
+        buf_printf(reason,
+                   "'%s' lacks the users of '%s'; run 'torc-ctl user sync %s:%u' or see 'torc-ctl check'",
+                   step->target, step->source, p->host, p->port);
         return ACTION_FAIL;
     }
     bool ready = is_led(c, step->source) && is_led(c, step->target) && older_sentinel(c) == NULL &&
-                 users == USERS_SAME &&
-                 c->now_us - m->changed_us >= (int64_t)r->plan.failures * BACKOFF_US;
+                 users == USERS_SAME && c->now_us - m->changed_us >= (int64_t)r->plan.failures * BACKOFF_US;
     return ready ? ACTION_CONTINUE : ACTION_NONE;
 }
 

@@ -32,7 +32,8 @@ void copies_report_replicas(const struct migration_parts *parts, struct move_rep
 void copies_report_files(const struct migration_parts *parts, const char *side, struct move_report *report);
 
 /* Bytes that the slowest of them is behind. COPIES_FAR_BEHIND during a full sync, or without a quorum. */
-#define COPIES_FAR_BEHIND ((uint64_t)1 << 40)
+#define COPIES_FAR_BEHIND  ((uint64_t)1 << 40)
+#define COPIES_BACKLOG_MAX ((uint64_t)8 << 20) /* beyond this, copying and deleting rest */
 uint64_t copies_backlog(const struct migration_parts *parts);
 /* Whether the replicas that `acks` requires are so far behind `offset` of the replication stream that later
  * writes of clients would wait noticeably. */

@@ -24,7 +24,6 @@
 #define WORK_US     600  /* no further slot is begun after this */
 #define WORK_US_MAX 1000 /* a slot is interrupted after this */
 #define QUEUE_BYTES ((size_t)2 << 20)
-#define BACKLOG_MAX ((uint64_t)8 << 20)
 #define SLOT_SLACK                                                                                           \
     ((int64_t)64 << 10)      /* by which a slot may exceed the limits, so that a small one completes */
 #define BURST_US       50000 /* unused bandwidth accumulates for this long */
@@ -215,7 +214,7 @@ static void raise_allowance(struct export *x) {
 
 static bool has_room(const struct export *x, uint64_t slack) {
     if (x->move.bytes_per_second && x->encoder.bytes >= x->allowed + slack) return false;
-    return copy_queue_bytes(&x->queue) < QUEUE_BYTES + slack && x->backlog < BACKLOG_MAX;
+    return copy_queue_bytes(&x->queue) < QUEUE_BYTES + slack && x->backlog < COPIES_BACKLOG_MAX;
 }
 
 static bool is_copying(const struct export *x) {
@@ -307,7 +306,7 @@ void export_note_progress(struct export *x, uint64_t applied, uint64_t backlog) 
     x->started = true;
     x->applied = applied < x->sent ? applied : x->sent;
     x->backlog = backlog;
-    if (x->slot < SLOTS_COUNT || x->applied < x->copy_end || backlog >= BACKLOG_MAX) {
+    if (x->slot < SLOTS_COUNT || x->applied < x->copy_end || backlog >= COPIES_BACKLOG_MAX) {
         x->least_lag_us = 0;
     } else if (x->least_lag_us == 0 || lag_of(x) < x->least_lag - x->least_lag / 10) {
         x->least_lag = lag_of(x);

@@ -14,7 +14,6 @@
 #define WORK_US         1000
 #define REQUESTS_MAX    8
 #define INPUT_BYTES     ((size_t)1 << 20) /* no request is sent while more than this waits to be applied */
-#define BACKLOG_MAX     ((uint64_t)8 << 20)
 #define PAUSE_US        1000
 #define LONG_PAUSE_US   10000 /* after IDLE_ROUNDS replies without data */
 #define IDLE_ROUNDS     20
@@ -241,7 +240,7 @@ static void connect_to_source(struct import *im) {
 /* --- work --- */
 
 static bool may_clear(const struct import *im) {
-    return im->state == IMPORT_CLEARING && copies_backlog(im->parts) < BACKLOG_MAX;
+    return im->state == IMPORT_CLEARING && copies_backlog(im->parts) < COPIES_BACKLOG_MAX;
 }
 
 static void clear(struct import *im) {

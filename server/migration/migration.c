@@ -11,11 +11,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define REPORT_US   100000
-#define RETRY_US    250000 /* between two imports of a move that can no longer be aborted */
-#define DROP_US     1000
-#define BACKLOG_MAX ((uint64_t)8 << 20) /* deleting rests while replicas or the disk are further behind */
-#define SAVE_US     2000000             /* after a move; the next move of a plan begins sooner */
+#define REPORT_US 100000
+#define RETRY_US  250000 /* between two imports of a move that can no longer be aborted */
+#define DROP_US   1000
+#define SAVE_US   2000000 /* after a move; the next move of a plan begins sooner */
 
 static const struct move *move_of(const struct migration *m) {
     return &m->parts.guard->record.move;
@@ -102,7 +101,8 @@ static void set_dropping(struct migration *m, enum migration_drop what, uint64_t
 }
 
 static bool may_drop(const struct migration *m) {
-    return m->dropping && may_write(m) && (m->drop_total == 0 || copies_backlog(&m->parts) < BACKLOG_MAX);
+    return m->dropping && may_write(m) &&
+           (m->drop_total == 0 || copies_backlog(&m->parts) < COPIES_BACKLOG_MAX);
 }
 
 /* A move waits only for the snapshots of the primaries. This brings those of the replicas up to date. */
