@@ -1,0 +1,126 @@
+/* What a transaction across shards does, without the network and the commit protocol. All that travels is
+ * opaque bytes.
+ *
+ *      coordinator                                     participant
+ *      work_plan ─────────── part->request ──────────► work_lending_begin, _step …
+ *      work_add_values ◄──────── values ───────────────┘
+ *      work_step …
+ *      work_execute ──────── part->writes ───────────► work_writes_open, _step …, _apply
+ *      work_add_replies ◄─────── replies ──────────────┘
+ *      work_reply
+ *
+ * A command whose keys are on one participant runs there unchanged, as part of its writes. The other commands
+ * and all scripts run at the coordinator, on borrowed copies of the participants' keys; their effects and
+ * keyspace events become the writes. A read-only transaction takes the same path: its participants "apply"
+ * when they release their locks, and only if they still hold them.
+ *
+ * Each _step function takes a few dozen microseconds. Call it until it is done, over as many turns as the
+ * turn's budget asks for. Small values need one call. Any of these objects may be destroyed between calls. */
+#ifndef TORC_TRANSACTION_WORK_H
+#define TORC_TRANSACTION_WORK_H
+
+#include "server/exec/exec.h"
+#include "server/keyspace/txn_records.h"
+
+/* --- the server's side of all work --- */
+
+struct work_context;
+
+/* All are borrowed. */
+struct work_context *work_context_create(struct keyspace *ks, struct exec *x, struct resp_pool *pool);
+void work_context_destroy(struct work_context **context);
+
+/* Use these in place of unit_exec_begin and unit_exec_end, around any number of work_execute or
+ * work_writes_apply and the caller's own records. The end also tells the commit gates which keys were
+ * written, and serves the clients that are blocked on them. */
+void work_unit_begin(struct work_context *context);
+void work_unit_end(struct work_context *context);
+
+enum work_progress { WORK_DONE, WORK_AGAIN, WORK_FAILED };
+
+/* --- the coordinator --- */
+
+struct work;
+
+/* Says where keys are. */
+struct work_map {
+    const void *owner;
+    int (*shard_of)(const void *owner, unsigned slot); /* any number >= 0; negative: the slot has no owner */
+    int own_shard;
+};
+
+/* What one shard has to do with the transaction. Read-only, and valid as long as the work. */
+struct work_part {
+    int shard;
+    const struct txn_key *keys; /* to be locked, each named once; none if it only gets an SPUBLISH */
+    size_t key_count;
+    uint64_t command_flags; /* of all commands with keys here: COMMAND_WRITE, COMMAND_DENYOOM … */
+    struct buf request;     /* for work_lending_begin; empty: nothing is borrowed */
+    struct buf writes;      /* for work_writes_open, after work_execute; may be empty */
+};
+
+/* Plans the call: an ordinary command, or an EXEC with the queue of its session. The commands, the database
+ * and the RESP version are copied, and the session is left as it is. `bytes_max` limits what may be borrowed.
+ * Returns NULL and sets *error (a whole error reply, static) if the request cannot run across shards. */
+struct work *work_plan(struct work_context *context, const struct call *call, const struct work_map *map,
+                       uint64_t bytes_max, const char **error);
+void work_destroy(struct work **w);
+
+/* Part 0 is the coordinator's own, even without keys. The others are in no particular order. */
+size_t work_part_count(const struct work *w);
+const struct work_part *work_part(const struct work *w, size_t index);
+bool work_is_read_only(const struct work *w); /* it neither writes nor publishes */
+bool work_borrows(const struct work *w);
+/* work_execute may then take long, so call it through exec_run_yielding. */
+bool work_runs_scripts(const struct work *w);
+
+/* Forgets values, writes and replies, so that the work can be tried again. Not after a writing work has been
+ * executed. */
+void work_restart(struct work *w);
+
+/* Appends what the part's participant has lent (copied), whole or in pieces that are cut anywhere. */
+void work_add_values(struct work *w, size_t part, struct slice values);
+/* Once all values are there: loads them, and computes large results ahead. It reads the coordinator's own
+ * keys, which must not change from the first step until work_execute. So if the steps do not all fit into the
+ * turn that executes, take a memory-only lock on part 0's keys meanwhile.
+ * After WORK_FAILED nothing has happened, and work_error is the reply. */
+enum work_progress work_step(struct work *w);
+const char *work_error(const struct work *w);
+
+/* Runs the commands, inside work_unit_begin and _end, with part 0's keys unlocked. It cannot fail: errors of
+ * commands are replies. `client` gives the user whose rights apply, and is not used after a script yielded.
+ */
+void work_execute(struct work *w, const struct session *client);
+
+/* Takes a participant's replies (copied). */
+void work_add_replies(struct work *w, size_t part, struct slice replies);
+/* Writes the reply of one Redis to client->reply, and leaves the database selected that the commands chose.
+ * The reply waits in the commit gates for what the coordinator has read. Returns false, and writes nothing,
+ * if replies are missing or damaged. */
+bool work_reply(struct work *w, struct session *client);
+
+/* --- a participant --- */
+
+struct work_lending;
+
+/* The keys must stay locked until the last step. `request` is copied. */
+struct work_lending *work_lending_begin(struct work_context *context, struct slice request);
+/* Appends to `values`, which the caller may send and clear between steps. After WORK_FAILED, *error is the
+ * reply for the client (static). */
+enum work_progress work_lending_step(struct work_lending *lending, struct buf *values, const char **error);
+void work_lending_destroy(struct work_lending **lending);
+
+struct work_writes;
+
+/* `bytes` are borrowed until work_writes_destroy. */
+struct work_writes *work_writes_open(struct work_context *context, struct slice bytes);
+/* Checks the bytes, and builds large values ahead. It touches no key. WORK_FAILED: they are damaged, or from
+ * a newer release. */
+enum work_progress work_writes_step(struct work_writes *writes);
+/* After WORK_DONE: applies them inside work_unit_begin and _end, after the lock was dropped. Neither memory
+ * limits nor rights apply. Appends the replies for work_add_replies. `link` (may be NULL) is the session that
+ * will carry them: its replies then wait in the commit gates for what the commands have read. */
+void work_writes_apply(struct work_writes *writes, struct session *link, struct buf *replies);
+void work_writes_destroy(struct work_writes **writes);
+
+#endif
