@@ -54,6 +54,8 @@ static void local_select(struct local_call *call) {
     int64_t db;
     if (!num_parse_int64(call->argv[1].ptr, call->argv[1].len, &db)) {
         resp_error(call->reply, "ERR value is not an integer or out of range");
+    } else if (db != (int32_t)db) {
+        resp_error(call->reply, "ERR value is out of range, value must between -2147483648 and 2147483647");
     } else if (db < 0 || db >= call->client->thread->conf->databases) {
         resp_error(call->reply, "ERR DB index is out of range");
     } else {
