@@ -27,6 +27,7 @@ def pytest_addoption(parser):
     parser.addoption("--build", default=str(ROOT / "build" / "release"), help="the folder with Torc's programs")
     parser.addoption("--server", help="the default program for servers, such as redis-server (default: torc-server of --build)")
     parser.addoption("--engine", default="auto", choices=["auto", "io_uring", "epoll"], help="--io-engine of Torc's programs")
+    parser.addoption("--shards", type=int, default=3, help="behind the proxy, in tests that expect it to behave as one Redis")
 
 
 def pytest_configure():
@@ -58,6 +59,12 @@ def network(sandbox):
     if obstacle:
         pytest.skip("network namespaces cannot be made here: " + obstacle)
     return Network(sandbox)
+
+
+@pytest.fixture
+def shards(request):
+    """The number of shards for lib/shards.py."""
+    return request.config.option.shards
 
 
 @pytest.fixture
@@ -115,6 +122,8 @@ def repeat_command(config, test_id):
     words += ["pytest-3", test_id, "--build=" + config.option.build, "--engine=" + config.option.engine]
     if config.option.server:
         words.append("--server=" + config.option.server)
+    if config.option.shards != 3:
+        words.append("--shards=%d" % config.option.shards)
     return shlex.join(words)
 
 

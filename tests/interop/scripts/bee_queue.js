@@ -5,11 +5,13 @@ const BeeQueue = require("bee-queue");
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");
 
+// A hash tag gives all keys one slot. The proxy of a deployment does not need it.
+const prefix = process.env.TORC_UNTAGGED ? "bq" : "{bq}";
 const db = new Redis({ port, host: "127.0.0.1" });
 const open = [];
 
 function queue(name) {
-  const made = new BeeQueue(name, { prefix: "{bq}", redis: { port, host: "127.0.0.1" }, activateDelayedJobs: true, removeOnSuccess: true });
+  const made = new BeeQueue(name, { prefix, redis: { port, host: "127.0.0.1" }, activateDelayedJobs: true, removeOnSuccess: true });
   made.on("error", () => {});
   open.push(made);
   return made;

@@ -1,0 +1,100 @@
+"""Real applications in their default configuration, which are told nothing but the address of a deployment's proxy."""
+import pathlib
+import sys
+
+import pytest
+
+from lib import ROOT, javascript, wait_until
+from lib.shards import assert_shards_were_crossed, start_shards
+
+HERE = pathlib.Path(__file__).parent
+SCRIPTS = ROOT / "tests" / "interop" / "scripts"
+
+
+@pytest.fixture
+def deployment(sandbox, shards):
+    return start_shards(sandbox, shards)
+
+
+def start(deployment, kind, *command):
+    env = {"REDIS_URL": "redis://%s/0" % deployment.proxy.address, "PYTHONPATH": "%s:%s" % (HERE, HERE.parent),
+           "PYTHONDONTWRITEBYTECODE": "1"}
+    return deployment.sandbox.spawn(kind, *command, env=env, cwd=deployment.sandbox.folder)
+
+
+def assert_succeeds(deployment, client, worker=None):
+    """The client checks the results itself. A worker may retry for ever after an error, so its log is watched too."""
+    def refusals():
+        return [line for process in (client, worker) if process for line in process.log().splitlines() if "CROSSSLOT" in line][:3]
+
+    def has_ended():
+        assert not worker or worker.is_running(), "the worker has exited"
+        return not client.is_running() or refusals()
+
+    wait_until(has_ended, client.name + " has finished", timeout_s=120)
+    status = None if client.is_running() else client.wait()
+    assert not refusals()
+    assert status == 0, client.log()
+
+
+def test_celery(deployment):
+    """A chord, a chain and a retry, with the proxy as broker and as result backend."""
+    worker = start(deployment, "worker", sys.executable, "-m", "celery", "-A", "celery_app", "worker", "--concurrency", 2,
+                   "--queues", "celery,reports")
+    assert_succeeds(deployment, start(deployment, "client", sys.executable, "-c", "import celery_app; celery_app.main()"), worker)
+    assert_shards_were_crossed(deployment)
+
+
+def test_sidekiq(deployment):
+    """Two queues in their order of priority, a scheduled job, and one that ends among the dead."""
+    worker = start(deployment, "worker", "sidekiq", "-r", HERE / "sidekiq_app.rb", "-c", 1, "-q", "critical", "-q", "default")
+    assert_succeeds(deployment, start(deployment, "client", "ruby", HERE / "sidekiq_app.rb"), worker)
+    assert_shards_were_crossed(deployment)
+
+
+def test_rq(deployment):
+    """Two queues, a job that depends on another, and a failed job that is queued again."""
+    worker = start(deployment, "worker", sys.executable, "-c", "import rq_app; rq_app.work()")
+    assert_succeeds(deployment, start(deployment, "client", sys.executable, "-c", "import rq_app; rq_app.main()"), worker)
+    assert_shards_were_crossed(deployment)
+
+
+def test_django_cache(deployment):
+    """set_many, get_many, delete_many and delete_pattern."""
+    assert_succeeds(deployment, start(deployment, "client", sys.executable, HERE / "django_cache.py"))
+    assert_shards_were_crossed(deployment)
+
+
+def test_django_channels(deployment):
+    """A message to a group reaches the channels of several processes, through one script."""
+    assert_succeeds(deployment, start(deployment, "client", sys.executable, HERE / "django_channels.py"))
+    assert_shards_were_crossed(deployment)
+
+
+@pytest.mark.parametrize("part", ["queue", "cache"])
+def test_laravel(deployment, part):
+    """Jobs that are immediate, delayed and released; batches of cache entries, tags and a lock."""
+    assert_succeeds(deployment, start(deployment, "client", "php", HERE / "laravel_app.php", part))
+    assert_shards_were_crossed(deployment)
+
+
+def run_script(deployment, name, **env):
+    script = javascript.start_script(deployment.sandbox, SCRIPTS / name, {"TORC_PORT": str(deployment.proxy.port), "TORC_PROXIED": "1", **env})
+    assert_succeeds(deployment, script)
+
+
+@pytest.mark.usefixtures("npm_packages")
+def test_bee_queue(deployment):
+    """Its scripts declare their keys, so the default prefix works."""
+    run_script(deployment, "bee_queue.js", TORC_UNTAGGED="1")
+    assert_shards_were_crossed(deployment)
+
+
+@pytest.mark.usefixtures("npm_packages")
+def test_bullmq_with_one_pin(deployment):
+    """Its scripts compute the names of keys, so they need a pin."""
+    deployment.order("pin", "bull:*")
+    client = deployment.proxy.client()
+    wait_until(lambda: client.execute_command("CLUSTER KEYSLOT", "bull:a") == client.execute_command("CLUSTER KEYSLOT", "bull:b"),
+               "the proxy knows the pin")
+    run_script(deployment, "bullmq.js", TORC_PINNED="1")
