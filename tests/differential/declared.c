@@ -46,7 +46,9 @@ bool declared_load(struct declared_list *list, const char *path, enum dialect di
         next = strchr(line, '\n');
         if (next) *next++ = '\0';
         number++;
-        if (!*line || *line == '#' || strncmp(line, "proxy\t", 6) == 0) continue; /* tests/proxy/tcl's */
+        if (!*line || *line == '#') continue;
+        if (strncmp(line, "proxy\t", 6) == 0 || strncmp(line, "deployment\t", 11) == 0)
+            continue; /* tests/proxy/tcl's */
         list->items = mem_realloc(list->items, (list->count + 1) * sizeof *list->items);
         struct declared *d = &list->items[list->count++];
         *d = (struct declared){0};

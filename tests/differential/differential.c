@@ -28,6 +28,7 @@ struct options {
     unsigned seconds, failures; /* stops at either */
     unsigned shrink_seconds;
     uint64_t seed;
+    uint16_t proxy_port; /* of a running proxy, which takes the place of the server */
     bool soak;         /* seeds of the moment, until the time is over */
     bool scripts_only; /* nothing else is compared */
     bool print;        /* no servers: the writes of one round go to standard output */
@@ -164,7 +165,7 @@ static bool all_exercised(const struct duel *d, bool same_program) {
     return all;
 }
 
-/* The same for the commands that a newer reference is asked about. */
+/* The same for the commands that a newer reference or a proxy is asked about. */
 static bool pool_exercised(const struct duel *d, const struct generator *g) {
     bool all = true;
     for (size_t i = 0; i < g->pool_count; i++) {
@@ -209,6 +210,8 @@ static bool read_options(struct options *o, int argc, char **argv) {
             o->favour = value;
         else if (strcmp(name, "--server") == 0)
             o->server = value;
+        else if (strcmp(name, "--proxy-port") == 0)
+            o->proxy_port = (uint16_t)strtoul(value, NULL, 10);
         else if (strcmp(name, "--redis") == 0)
             o->redis = value;
         else if (strcmp(name, "--differences") == 0)
@@ -216,7 +219,7 @@ static bool read_options(struct options *o, int argc, char **argv) {
         else
             return false;
     }
-    return o->print || (o->server && o->redis && o->differences);
+    return o->print || (!o->server != !o->proxy_port && o->redis && o->differences);
 }
 
 static bool has_one_of(const struct step *step, const char *words) {
@@ -260,6 +263,7 @@ int main(int argc, char **argv) {
         fprintf(stderr,
                 "differential --server PATH --redis PATH --differences FILE [--commands N] [--seconds N] "
                 "[--seed S] [--failures N] [--shrink-seconds N] [--favour NAME] [--scripts-only] [--soak]\n"
+                "differential --proxy-port PORT --redis PATH --differences FILE [the same options]\n"
                 "differential --print [--commands N] [--seed S] [--without WORDS]\n");
         return 2;
     }
@@ -269,16 +273,19 @@ int main(int argc, char **argv) {
     unsigned passed = 0, failed = 0;
     rules_init();
     if (o.print) return print_writes(&g, &o);
-    if (!duel_init(&d, o.server, o.redis, o.differences)) {
+    struct peer torc = {.name = "torc", .program = o.server, .port = o.proxy_port};
+    if (!duel_init(&d, torc, o.redis, o.differences)) {
         duel_deinit(&d);
         printf("0 passed, 1 failed\n");
         return 1;
     }
     if (d.dialect == DIALECT_REDIS_70) rules_ignore_lag();
-    bool same_program = strcmp(o.server, o.redis) == 0; /* a test of this test: nothing declared can show */
-    for (size_t i = 0; i < d.declared.count && !same_program && !o.scripts_only; i++)
+    /* a test of this test: nothing declared can show */
+    bool same_program = o.server && strcmp(o.server, o.redis) == 0;
+    for (size_t i = 0; i < d.declared.count && !same_program && !o.scripts_only && !o.proxy_port; i++)
         *(probe(&d, &d.declared.items[i]) ? &passed : &failed) += 1;
     enum scope scope = o.scripts_only ? SCOPE_SCRIPTS : dialect_is_newer(d.dialect) ? SCOPE_NEWER : SCOPE_ALL;
+    if (o.proxy_port) scope = SCOPE_PROXY;
     if (scope == SCOPE_ALL) edges_compare(&d, &passed, &failed);
 
     generator_init(&g, &trace, d.reference_arity, o.favour, scope, d.dialect);
@@ -293,7 +300,7 @@ int main(int argc, char **argv) {
     }
     double took = seconds_now() - begin;
     if (scope == SCOPE_ALL) *(all_exercised(&d, same_program) ? &passed : &failed) += 1;
-    if (scope == SCOPE_NEWER) *(pool_exercised(&d, &g) ? &passed : &failed) += 1;
+    if (scope == SCOPE_NEWER || scope == SCOPE_PROXY) *(pool_exercised(&d, &g) ? &passed : &failed) += 1;
     unsigned long tolerated = 0;
     for (size_t i = 0; i < d.declared.count; i++)
         tolerated += d.declared.items[i].seen;

@@ -389,9 +389,9 @@ static bool ask_dialect(struct duel *d) {
     return d->dialect != DIALECT_NONE;
 }
 
-bool duel_init(struct duel *d, const char *torc_path, const char *redis_path, const char *differences_path) {
+bool duel_init(struct duel *d, struct peer torc, const char *redis_path, const char *differences_path) {
     memset(d, 0, sizeof *d);
-    d->torc = (struct peer){.name = "torc", .program = torc_path};
+    d->torc = torc;
     d->redis = (struct peer){.name = "redis", .program = redis_path};
     return load_schemas(d) && duel_reset(d) && ask_dialect(d) &&
            declared_load(&d->declared, differences_path, d->dialect) && ask_what_reference_knows(d);

@@ -36,7 +36,7 @@ struct duel {
     struct buf report;
 };
 
-bool duel_init(struct duel *d, const char *torc_path, const char *redis_path, const char *differences_path);
+bool duel_init(struct duel *d, struct peer torc, const char *redis_path, const char *differences_path);
 void duel_deinit(struct duel *d);
 /* Both empty, with the configuration they started with, all connections new. Restarts a server that is gone.
  */

@@ -12,6 +12,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "tests/differential/lua.h"
 #include "tests/differential/tame.h"
 #include "tests/differential/values.h"
 #include <ctype.h>
@@ -192,6 +193,16 @@ static bool is_favoured(const struct generator *g, const struct command_spec *sp
     return g->favour && strncmp(spec->name, g->favour, strlen(g->favour)) == 0;
 }
 
+/* Across shards, scripts and SORT reach only the keys that the command names. */
+static void name_all_keys(const struct command_spec *spec, struct args *a) {
+    if (strcmp(spec->docs->group, "scripting") == 0 && spec->key_spec_count && a->argc > 2)
+        declare_script_keys(a);
+    for (int i = 2; (spec->id == CMD_SORT || spec->id == CMD_SORT_RO) && i + 1 < a->argc; i++) {
+        if (slice_is(a->argv[i], "BY")) a->argv[i + 1] = SLICE("nosort");
+        if (slice_is(a->argv[i], "GET")) a->argv[i + 1] = SLICE("#");
+    }
+}
+
 void generate_command(struct generator *g, const struct command_spec *spec, struct args *a) {
     g->favoured += is_favoured(g, spec);
     const struct rule *rule = rule_of(spec);
@@ -215,6 +226,7 @@ void generate_command(struct generator *g, const struct command_spec *spec, stru
             mutate(g, a, keep);
             if (chance(&g->rng, 4)) mutate(g, a, keep);
         }
+        if (g->scope == SCOPE_PROXY) name_all_keys(spec, a);
         tame_command(g, a);
     } while (!dialect_shares(g->dialect, spec, a));
 }
@@ -564,8 +576,27 @@ static bool stays_out(const struct generator *g, const struct command_spec *spec
     }
 }
 
+/* What a proxy answers itself or sends to all shards, and so keeps out of transactions. */
+static bool is_for_all_shards(const struct command_spec *spec) {
+    switch (spec->id) {
+    case CMD_SELECT:
+    case CMD_KEYS:
+    case CMD_DBSIZE:
+    case CMD_RANDOMKEY:
+    case CMD_FLUSHDB:
+    case CMD_SWAPDB:
+    case CMD_SCRIPT_LOAD:
+    case CMD_FUNCTION_LOAD: return true;
+    default: return false;
+    }
+}
+
 static void one(struct generator *g, unsigned session, const struct command_spec *spec) {
     if (stays_out(g, spec)) return;
+    if (g->scope == SCOPE_PROXY && is_for_all_shards(spec)) {
+        add_line(g, session, false, "discard");
+        g->multi_left[session] = 0;
+    }
     if (is_subscription(spec)) { /* those have sessions of their own */
         generate_command(g, spec, &g->args);
         trace_add(g->trace, STEP_SYNC, SUBSCRIBERS + (unsigned)rng_below(&g->rng, SESSIONS - SUBSCRIBERS),
@@ -619,6 +650,9 @@ static bool in_scope(const struct generator *g, const struct command_spec *spec)
     case SCOPE_ALL: return true;
     case SCOPE_SCRIPTS: return strcmp(spec->docs->group, "scripting") == 0;
     case SCOPE_NEWER: return !is_solo(g, spec) && dialect_compares(g->dialect, spec);
+    case SCOPE_PROXY:
+        if (is_solo(g, spec) || (spec->flags & (COMMAND_PUBSUB | COMMAND_ADMIN))) return false;
+        return spec->key_spec_count || is_for_all_shards(spec) || strcmp(spec->docs->group, "transactions") == 0;
     case SCOPE_WRITES:
         return spec->id == CMD_SELECT || spec->id == CMD_SWAPDB || spec->id == CMD_PFCOUNT ||
                ((spec->flags & COMMAND_WRITE) && spec->key_spec_count && !(spec->flags & COMMAND_ADMIN) &&
@@ -679,6 +713,7 @@ static void set_stage(struct generator *g) {
     g->keep_entries = chance(&g->rng, 2);
     /* Redis defines the events: Valkey names some differently. */
     g->follow_events = chance(&g->rng, g->dialect == DIALECT_REDIS_8 ? 2 : 3) && g->dialect != DIALECT_VALKEY;
+    if (g->scope == SCOPE_PROXY) g->follow_events = false; /* no reply tells when all have come from the shards */
     g->may_damage = !g->follow_events && chance(&g->rng, 2);
     /* not all letters: 7.0 writes A for them, and loses n when a CONFIG SET fails */
     g->follow_misses = g->follow_events && chance(&g->rng, 2);

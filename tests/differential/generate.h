@@ -17,6 +17,7 @@ enum scope {
     SCOPE_SCRIPTS,
     SCOPE_NEWER,  /* what dialect_compares takes */
     SCOPE_WRITES, /* the commands that change data, for a primary */
+    SCOPE_PROXY,  /* commands with keys, transactions, and scripts that declare their keys */
 };
 
 struct generator {

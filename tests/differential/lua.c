@@ -303,6 +303,11 @@ static void value_library(struct args *a, struct rng *rng) {
     buf_deinit(&out);
 }
 
+void declare_script_keys(struct args *a) {
+    a->argc = 2;
+    args_add_line(a, "7 script0 script1 script2 scriptlist0 scriptlist1 scripthash scriptzset argument");
+}
+
 bool value_of_script(struct args *a, struct rng *rng, const char *name) {
     if (strcmp(name, "script") == 0)
         value_script(a, rng);

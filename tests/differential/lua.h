@@ -9,4 +9,7 @@
  * false for any other argument. */
 bool value_of_script(struct args *a, struct rng *rng, const char *name);
 
+/* Gives a call of a script or function, behind its name, all the keys that generated scripts use. */
+void declare_script_keys(struct args *a);
+
 #endif

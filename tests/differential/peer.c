@@ -1,4 +1,5 @@
-/* Servers listen on a Unix socket in a folder of their own, so no port is needed and none can be taken.
+/* Servers listen on a Unix socket in a folder of their own, so no port is needed and none can be taken. A
+ * proxy is started by the caller, and reached by its port.
  *
  * An exchange drives both connections with one poll: a server that works while the other one answers is what
  * makes a run fast, and no order of sending and receiving can block.
@@ -7,6 +8,8 @@
 #include "common/base/mem.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -19,7 +22,21 @@
 #define START_TRIES 1000 /* of 10 ms */
 #define SILENCE_MS  20000
 
+static int connect_to_port(uint16_t port) {
+    struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
+    if (fd < 0) return -1;
+    if (connect(fd, (struct sockaddr *)&address, sizeof address) < 0) {
+        close(fd);
+        return -1;
+    }
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    return fd;
+}
+
 static int connect_to(const struct peer *peer) {
+    if (peer->port) return connect_to_port(peer->port);
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     snprintf(address.sun_path, sizeof address.sun_path, "%s/socket", peer->folder);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -79,6 +96,7 @@ bool peer_start(struct peer *peer) {
 
 bool peer_running(struct peer *peer) {
     int status;
+    if (peer->port) return true;
     if (!peer->pid) return false;
     if (waitpid(peer->pid, &status, WNOHANG) != peer->pid) return true;
     if (WIFSIGNALED(status))
@@ -90,6 +108,7 @@ bool peer_running(struct peer *peer) {
 }
 
 void peer_stop(struct peer *peer) {
+    if (peer->port) return;
     if (peer->pid) {
         kill(peer->pid, SIGTERM);
         for (int i = 0; i < 500 && waitpid(peer->pid, NULL, WNOHANG) == 0; i++) {

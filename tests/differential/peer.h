@@ -5,6 +5,7 @@
 #include "common/base/buf.h"
 #include "common/resp/resp_reply.h"
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* A connection, with the replies of the exchange under way. */
@@ -22,6 +23,7 @@ struct wire {
 struct peer {
     const char *name;    /* "torc", "redis" */
     const char *program; /* borrowed: path of the binary */
+    uint16_t port;       /* instead of a program: it runs already, on this loopback port */
     pid_t pid;           /* 0: none */
     char folder[64];     /* its working directory, log and socket */
 };
