@@ -141,6 +141,7 @@ TEST_FULL = [
     waits("proxy", "tests/proxy/run", RELEASE, tool=REDIS),
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
+    alone("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
     waits("crash", "tests/crash/run --rounds 33", RELEASE),
     alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),
     alone("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),

@@ -44,6 +44,15 @@ proc worker::enter_folder {} {
     }
 }
 
+proc worker::run_unit {path} {
+    if {!$::untagged} { return [uplevel #0 [list source $path]] }
+    set file [open $path]
+    set text [string map {{{t}} _t_} [read $file]]
+    close $file
+    info script $path
+    uplevel #0 $text
+}
+
 proc worker::main {packed job} {
     settings::unpack $packed
     lassign $job ::current_unit path number
@@ -61,7 +70,7 @@ proc worker::main {packed job} {
     set ::test_server_port [lindex [fconfigure $::test_server -sockname] 2]
     set started [clock milliseconds]
     enter_folder
-    if {[catch { uplevel #0 [list source $path] } result options]} {
+    if {[catch { run_unit $path } result options]} {
         incr testing::failures
         tell test err "unit $::current_unit" 0 "exception: $result\n[testing::stack $options]"
         set ::servers {}
