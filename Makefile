@@ -264,7 +264,7 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 
 .PHONY: test-full
 test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers
-	@deps/install build test
+	@deps/install build test applications
 	@utils/test-all --full $(STEPS)
 
 .PHONY: unit
@@ -367,10 +367,11 @@ bench-encrypted: ## what TLS costs, beside Redis with the same certificates (ARG
 	@tests/bench/encrypted $(ARGS)
 
 .PHONY: bench-proxy
-bench-proxy: ## what the proxy costs, beside nutcracker over the same servers (ARGS for tests/bench/proxy)
+bench-proxy: ## what the proxy costs, beside nutcracker and with transactions (BASELINE=a build to compare with; ARGS for tests/bench/proxy alone)
 	@deps/install build test
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/proxy $(ARGS)
+	@$(if $(ARGS),,tests/bench/transactions $(if $(BASELINE),--baseline $(BASELINE)))
 
 # --- care ----------------------------------------------------------------------------------------------------------
 

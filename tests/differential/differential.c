@@ -29,9 +29,9 @@ struct options {
     unsigned shrink_seconds;
     uint64_t seed;
     uint16_t proxy_port; /* of a running proxy, which takes the place of the server */
-    bool soak;         /* seeds of the moment, until the time is over */
-    bool scripts_only; /* nothing else is compared */
-    bool print;        /* no servers: the writes of one round go to standard output */
+    bool soak;           /* seeds of the moment, until the time is over */
+    bool scripts_only;   /* nothing else is compared */
+    bool print;          /* no servers: the writes of one round go to standard output */
     const char *server, *redis, *differences, *favour;
     const char *without; /* --print leaves out commands with one of these words, which spaces separate */
 };

@@ -652,7 +652,8 @@ static bool in_scope(const struct generator *g, const struct command_spec *spec)
     case SCOPE_NEWER: return !is_solo(g, spec) && dialect_compares(g->dialect, spec);
     case SCOPE_PROXY:
         if (is_solo(g, spec) || (spec->flags & (COMMAND_PUBSUB | COMMAND_ADMIN))) return false;
-        return spec->key_spec_count || is_for_all_shards(spec) || strcmp(spec->docs->group, "transactions") == 0;
+        return spec->key_spec_count || is_for_all_shards(spec) ||
+               strcmp(spec->docs->group, "transactions") == 0;
     case SCOPE_WRITES:
         return spec->id == CMD_SELECT || spec->id == CMD_SWAPDB || spec->id == CMD_PFCOUNT ||
                ((spec->flags & COMMAND_WRITE) && spec->key_spec_count && !(spec->flags & COMMAND_ADMIN) &&
@@ -713,7 +714,8 @@ static void set_stage(struct generator *g) {
     g->keep_entries = chance(&g->rng, 2);
     /* Redis defines the events: Valkey names some differently. */
     g->follow_events = chance(&g->rng, g->dialect == DIALECT_REDIS_8 ? 2 : 3) && g->dialect != DIALECT_VALKEY;
-    if (g->scope == SCOPE_PROXY) g->follow_events = false; /* no reply tells when all have come from the shards */
+    if (g->scope == SCOPE_PROXY)
+        g->follow_events = false; /* no reply tells when all have come from the shards */
     g->may_damage = !g->follow_events && chance(&g->rng, 2);
     /* not all letters: 7.0 writes A for them, and loses n when a CONFIG SET fails */
     g->follow_misses = g->follow_events && chance(&g->rng, 2);
