@@ -105,13 +105,21 @@ static struct entry *draw_expiring(struct keyspace *ks, struct keytable *kt) {
     return NULL;
 }
 
-static struct entry *draw(struct keyspace *ks, const struct database *db, struct keytable *kt) {
-    if (keyspace_slot_is_moving(ks, (size_t)(kt - db->tables))) return NULL;
+static struct entry *draw_candidate(struct keyspace *ks, struct keytable *kt) {
     for (int i = 0; i < DRAWS_MAX; i++) {
         struct entry *e = table_random(&kt->table, &ks->rng);
         if (e == NULL || is_candidate(ks, e)) return e;
     }
     return draw_expiring(ks, kt);
+}
+
+static struct entry *unless_locked(const struct database *db, struct entry *e) {
+    return e && keyspace_key_is_locked(db->keyspace, db->number, entry_key(e)) ? NULL : e;
+}
+
+static struct entry *draw(struct keyspace *ks, const struct database *db, struct keytable *kt) {
+    if (keyspace_slot_is_moving(ks, (size_t)(kt - db->tables))) return NULL;
+    return unless_locked(db, draw_candidate(ks, kt));
 }
 
 /* A table to draw from: with slots, one that has candidates, as far as a few looks find one. The index over
@@ -143,9 +151,25 @@ static bool all_candidates_move(const struct keyspace *ks, const struct database
     return true;
 }
 
+static bool all_candidates_are_locked(const struct keyspace *ks, struct database *db) {
+    size_t count = ks->conf.maxmemory_policy & EVICT_VOLATILE ? database_expiring(db) : database_count(db);
+    if (count > ks->txn.locked_keys.count) return false;
+    size_t cursor = 0;
+    struct slice name;
+    void *locks;
+    while (count && map_next(&ks->txn.locked_keys, &cursor, &name, &locks)) {
+        const struct entry *e = database_find(db, name, hash_slice(&ks->secret, name)).entry;
+        count -= e && is_candidate(ks, e) && keyspace_key_is_locked(ks, db->number, name);
+    }
+    return count == 0;
+}
+
 static bool any_candidates(const struct keyspace *ks) {
-    for (int d = 0; d < ks->conf.databases; d++)
-        if (has_candidates(ks, ks->databases[d]) && !all_candidates_move(ks, ks->databases[d])) return true;
+    for (int d = 0; d < ks->conf.databases; d++) {
+        struct database *db = ks->databases[d];
+        if (has_candidates(ks, db) && !all_candidates_move(ks, db) && !all_candidates_are_locked(ks, db))
+            return true;
+    }
     return false;
 }
 
@@ -240,7 +264,7 @@ static struct entry *look_up(struct keyspace *ks, const struct candidate *c) {
     struct table_pos pos;
     if (keyspace_slot_is_moving(ks, c->table)) return NULL;
     struct entry *e = table_find(&db->tables[c->table].table, c->hash, has_hash, &wanted, &pos);
-    return e && is_candidate(ks, e) && score_of(ks, e) >= c->score ? e : NULL;
+    return e && is_candidate(ks, e) && score_of(ks, e) >= c->score ? unless_locked(db, e) : NULL;
 }
 
 /* --- evicting --- */

@@ -21,6 +21,7 @@
 #define SAMPLE_SIZE   64 /* buckets of a database that are looked at for expired_stale_perc */
 
 struct sifting {
+    const struct database *db;
     struct deadlines *deadlines;
     int64_t now_ms;
     uint32_t bound; /* of what stays */
@@ -59,6 +60,8 @@ static void sift(void *arg, void *item) {
     if (!has_work(s, e)) {
         sift_bound(s, entry_deadline(e));
         sift_bound(s, inner_deadline(e));
+    } else if (keyspace_key_is_locked(s->db->keyspace, s->db->number, entry_key(e))) {
+        sift_bound(s, s->now_ms); /* it comes up again when this unit is over */
     } else if (s->due_count < DUE_STACK) {
         s->due[s->due_count++] = e;
     } else {
@@ -92,7 +95,7 @@ static void work_off(struct keyspace *ks, struct database *db, struct keytable *
 }
 
 static void expire_bucket(struct keyspace *ks, struct database *db, struct keytable *kt, size_t bucket) {
-    struct sifting s = {.deadlines = kt->table.deadlines, .now_ms = ks->now_ms};
+    struct sifting s = {.db = db, .deadlines = kt->table.deadlines, .now_ms = ks->now_ms};
     kt->table.pins++; /* buckets keep their numbers until the bound is set */
     do {
         s.bound = UINT32_MAX;

@@ -141,7 +141,7 @@ static struct entry_at find_alive(struct keyspace *ks, struct database *db, stru
     struct entry_at at = database_find(db, name, hash);
     if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
     bool deletes =
-        !to_read || (keyspace_deletes_expired(ks) && !keyspace_key_is_moving(ks, db->number, name));
+        !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, db->number, name));
     if (entry_due(at.entry, ks->now_ms)) {
         if (deletes) key_expire(ks, db, at, hash);
         return (struct entry_at){NULL, {NULL, 0}};
@@ -181,7 +181,7 @@ bool key_met_due(struct call *call, const struct entry *entry) {
     struct keyspace *ks = call->keyspace;
     if (!entry_due(entry, call->now_ms)) return false;
     if (ks->expire_on_access && keyspace_deletes_expired(ks) &&
-        !keyspace_key_is_moving(ks, call->db->number, entry_key(entry))) {
+        !keyspace_keeps_key(ks, call->db->number, entry_key(entry))) {
         uint64_t hash = hash_slice(&ks->secret, entry_key(entry));
         key_expire(ks, call->db, database_find(call->db, entry_key(entry), hash), hash);
     }

@@ -19,6 +19,7 @@
 #include "common/base/rng.h"
 #include "common/base/slice.h"
 #include "common/slots/pins.h"
+#include "server/keyspace/txn_records.h"
 #include "server/keyspace/unit.h"
 #include <stdint.h>
 
@@ -158,6 +159,7 @@ struct keyspace {
     size_t move_bytes;             /* of the buffers of a slot move, which do not count towards maxmemory */
     struct slot_set slots_leaving; /* see keyspace_set_leaving */
     struct move_mark move_mark;
+    struct txn_records txn;
     bool pins_changing;   /* other shards may have other pins already */
     uint64_t pins_serial; /* grows when the pins are replaced */
     struct pins pins;     /* see data_pins.h */
@@ -205,6 +207,17 @@ static inline bool keyspace_slot_is_moving(const struct keyspace *ks, size_t slo
 static inline bool keyspace_key_is_moving(const struct keyspace *ks, int db, struct slice key) {
     return __builtin_expect(ks->slots_moving != NULL, 0) &&
            slot_set_has(ks->slots_moving, pins_slot(&ks->pins, db, key));
+}
+/* Whether a transaction across shards holds any key, or this one. */
+static inline bool keyspace_has_locks(const struct keyspace *ks) {
+    return __builtin_expect(ks->txn.locked_keys.count != 0, 0);
+}
+static inline bool keyspace_key_is_locked(const struct keyspace *ks, int db, struct slice key) {
+    return keyspace_has_locks(ks) && txn_lock_of(ks, db, key) != NULL;
+}
+/* Whether the key must stay although it is due. */
+static inline bool keyspace_keeps_key(const struct keyspace *ks, int db, struct slice key) {
+    return keyspace_key_is_moving(ks, db, key) || keyspace_key_is_locked(ks, db, key);
 }
 /* Whether the slot is neither hidden nor moving, so that its keys here are the current ones. */
 bool keyspace_serves_slot(const struct keyspace *ks, unsigned slot);

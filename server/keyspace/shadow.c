@@ -17,6 +17,7 @@ struct shadow {
     struct keyspace *keyspace;
     struct move_mark mark;
     struct pins pins;
+    struct buf txn_records; /* the length and the text of each */
     int count;
     struct database *databases[]; /* owned; NULL: not used yet */
 };
@@ -47,6 +48,19 @@ struct pins *shadow_pins(struct shadow *shadow) {
     return &shadow->pins;
 }
 
+void shadow_add_txn_record(struct shadow *shadow, struct slice text) {
+    buf_append(&shadow->txn_records, &text.len, sizeof(text.len));
+    buf_append_slice(&shadow->txn_records, text);
+}
+
+static void serve_txn_records(const struct shadow *shadow) {
+    txn_records_clear(shadow->keyspace);
+    for (size_t at = 0, len; at < shadow->txn_records.len; at += sizeof(len) + len) {
+        memcpy(&len, shadow->txn_records.ptr + at, sizeof(len));
+        txn_records_load(shadow->keyspace, (struct slice){shadow->txn_records.ptr + at + sizeof(len), len});
+    }
+}
+
 size_t shadow_count(const struct shadow *shadow) {
     size_t count = 0;
     for (int i = 0; i < shadow->count; i++)
@@ -61,6 +75,7 @@ void shadow_discard(struct shadow **shadow) {
         database_empty(db);
         database_destroy(&db);
     }
+    buf_deinit(&(*shadow)->txn_records);
     mem_free(*shadow);
     *shadow = NULL;
 }
@@ -79,6 +94,7 @@ void shadow_serve(struct shadow **shadow) {
         database_swap(db, fresh);
     }
     move_mark_set(ks, &(*shadow)->mark);
+    serve_txn_records(*shadow);
     waiting_all_changed(ks);
     shadow_discard(shadow);
 }

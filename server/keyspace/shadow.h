@@ -15,6 +15,8 @@ struct database *shadow_database(struct shadow *shadow, int64_t index);
 struct move_mark *shadow_move_mark(struct shadow *shadow);
 /* The same for its pins, which must be set before its first key. */
 struct pins *shadow_pins(struct shadow *shadow);
+/* Copies the aux field of a lock or a commit record that comes with its data. */
+void shadow_add_txn_record(struct shadow *shadow, struct slice text);
 /* Empties the served databases as FLUSHALL does, and serves the shadow's data instead. Takes the shadow. */
 void shadow_serve(struct shadow **shadow);
 /* Destroys the shadow; the reaper frees its keys in the background. */

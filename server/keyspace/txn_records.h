@@ -14,13 +14,17 @@
 
 #include "common/base/buf.h"
 #include "common/base/list.h"
+#include "common/base/map.h"
 #include "common/base/slice.h"
 #include <stdbool.h>
 #include <stdint.h>
 
 struct keyspace;
+struct slot_set;
 
 #define TXN_RECORDS_AUX "torc-txn"
+#define TXN_STUCK_MS    2000 /* a record of this age belongs to a transaction that makes no progress */
+#define TXN_ANY_DB      (-1) /* for txn_lock_of */
 
 struct txn_key {
     int db;
@@ -41,6 +45,19 @@ struct txn_record {
     struct txn_key keys[];
 };
 
+/* Part of the keyspace. */
+struct txn_records {
+    struct link lists[TXN_RECORD_KINDS];
+    struct map ids[TXN_RECORD_KINDS];
+    struct map locked_keys;
+    uint64_t releases;  /* of locks, so far */
+    bool was_journaled; /* this process has written or replayed a record */
+    /* Borrowed; NULL: none. A slot move waits for the locks in these slots, so no further one is granted. */
+    const struct slot_set *closed_slots;
+};
+void txn_records_init(struct txn_records *t, uint64_t seed);
+void txn_records_deinit(struct keyspace *ks);
+
 /* Locks the keys under a new id. None of them may be locked, so call it in a turn that the lock queue has
  * granted. A key may be named twice. Everything is copied. The caller ends the unit (unit_end). */
 const struct txn_record *txn_lock(struct keyspace *ks, struct slice id, struct slice payload,
@@ -60,7 +77,25 @@ const struct txn_record *txn_record_find(const struct keyspace *ks, enum txn_rec
 const struct txn_record *txn_record_next(const struct keyspace *ks, enum txn_record_kind kind,
                                          const struct txn_record *record);
 const struct txn_record *txn_lock_of(const struct keyspace *ks, int db, struct slice key);
+const struct txn_record *txn_oldest_lock_in(const struct keyspace *ks, const struct slot_set *slots);
+#define TXN_RECORDS_FOR(record, ks, kind) \
+    for (const struct txn_record *record = NULL; (record = txn_record_next(ks, kind, record)) != NULL;)
 
 size_t txn_record_count(const struct keyspace *ks, enum txn_record_kind kind);
+bool txn_record_is_stuck(const struct keyspace *ks, const struct txn_record *record);
+/* The wall clock was set forwards by so much. The records keep their ages. */
+void txn_records_clock_was_set(struct keyspace *ks, int64_t by_ms);
+
+/* --- files and replication. A server without cluster mode ignores records. --- */
+
+/* Calls `put` for each journaled record, with the value of its aux field or the argument of its PING. */
+void txn_records_save(const struct keyspace *ks, bool as_messages, void (*put)(void *owner, struct slice text),
+                      void *owner);
+/* Takes the value of an aux field. Returns false, and changes nothing, if it is no record. */
+bool txn_records_load(struct keyspace *ks, struct slice text);
+/* Takes the argument of a replayed PING. If that is a record, applies and journals it. */
+void txn_records_replay(struct keyspace *ks, struct slice message);
+/* For data that is about to be replaced. Journals nothing. */
+void txn_records_clear(struct keyspace *ks);
 
 #endif

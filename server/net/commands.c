@@ -18,6 +18,7 @@ static void cmd_ping(struct call *call) {
     } else if (call->argc == 2) {
         if (call->flags & CALL_REPLAYED) {
             move_mark_replay(call->keyspace, call->argv[1]);
+            txn_records_replay(call->keyspace, call->argv[1]);
             data_pins_replay(call->keyspace, call->argv[1], call->session->flags & SESSION_PRIMARY);
         }
         resp_bulk_slice(call->reply, call->argv[1]);

@@ -255,6 +255,10 @@ static void rested(struct io_timer *timer) {
     /* Nothing but a turn of the loop was wanted. */
 }
 
+static void put_message(void *file, struct slice message) {
+    aof_put_command(&((struct aof_base_file *)file)->open, (struct slice[]){SLICE("PING"), message}, 2);
+}
+
 struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
                                      void (*done)(void *owner, const char *error), void *owner) {
     struct mem_account *outer = mem_account_enter(conf->account);
@@ -272,15 +276,16 @@ struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
     if (conf->keyspace->pins.count) {
         struct buf message = {0};
         data_pins_print_message(&conf->keyspace->pins, true, &message);
-        aof_put_command(&b->open, (struct slice[]){SLICE("PING"), buf_slice(&message)}, 2);
+        put_message(b, buf_slice(&message));
         buf_deinit(&message);
     }
     if (!move_mark_is_empty(&conf->keyspace->move_mark)) {
         struct buf message = {0};
         move_mark_print_message(&conf->keyspace->move_mark, &message);
-        aof_put_command(&b->open, (struct slice[]){SLICE("PING"), buf_slice(&message)}, 2);
+        put_message(b, buf_slice(&message));
         buf_deinit(&message);
     }
+    txn_records_save(conf->keyspace, true, put_message, b);
     mem_account_enter(outer);
     b->sink = (struct walk_sink){.owner = b,
                                  .pieces = WALK_TABLES,

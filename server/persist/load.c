@@ -224,6 +224,7 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     stream_point_read(&l->result.point, name, value);
     script_store_read(l->conf.scripts, name, value);
     move_mark_read_aux(l->conf.keyspace, name, value);
+    if (slice_is(name, TXN_RECORDS_AUX)) txn_records_load(l->conf.keyspace, value);
     struct pins pins;
     if (data_pins_read_aux(&pins, name, value)) data_pins_set(l->conf.keyspace, &pins);
     if (slice_is(name, "redis-ver") || slice_is(name, "valkey-ver"))

@@ -195,6 +195,7 @@ static void begin_reload(struct persist *p) {
     if (p->reload.flush) {
         key_flush_all(p->keyspace);
         move_mark_set(p->keyspace, NULL);
+        txn_records_clear(p->keyspace);
         data_pins_set(p->keyspace, NULL);
     }
     begin_load(p, p->reload.merge, reloaded);
@@ -611,6 +612,10 @@ void persist_reload(struct persist *p, struct call *call, bool save, struct pers
 }
 
 /* --- for commands.c --- */
+
+bool persist_replaces_data(const struct persist *p) {
+    return p->loading || p->wanted == PERSIST_RELOAD || (p->snapshot && p->task == PERSIST_RELOAD);
+}
 
 bool persist_is_saving(const struct persist *p) {
     return (p->snapshot && p->task != PERSIST_EMPTIED) || p->wanted > PERSIST_EMPTIED;

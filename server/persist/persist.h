@@ -142,6 +142,8 @@ void persist_let_go(struct persist *p);
 char *persist_file_path(const struct persist *p);
 /* Whether somebody else may have the walk now (persist_hold). */
 bool persist_is_idle(const struct persist *p);
+/* Whether data is being loaded, or saved for DEBUG RELOAD. */
+bool persist_replaces_data(const struct persist *p);
 /* Each turn: begins what is wanted, as soon as it can. */
 void persist_turn(struct persist *p);
 /* A slice of loading; whether there is one to do now. */

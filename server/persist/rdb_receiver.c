@@ -87,6 +87,7 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     stream_point_read(&r->point, name, value);
     script_store_read(r->conf.scripts, name, value);
     if (slice_is(name, MOVE_MARK_AUX)) move_mark_parse(shadow_move_mark(r->shadow), value);
+    if (slice_is(name, TXN_RECORDS_AUX)) shadow_add_txn_record(r->shadow, value);
     if (shadow_count(r->shadow) == 0) data_pins_read_aux(shadow_pins(r->shadow), name, value);
 }
 

@@ -524,6 +524,10 @@ static void put_script(void *snapshot, struct slice text, bool loaded) {
     put_aux(snapshot, loaded ? SCRIPT_LOADED_AUX : SCRIPT_EVAL_AUX, text);
 }
 
+static void put_txn_record(void *snapshot, struct slice text) {
+    put_aux(snapshot, TXN_RECORDS_AUX, text);
+}
+
 static void put_header(struct snapshot *s) {
     const struct keyspace *ks = s->conf.keyspace;
     rdb_put_header(&s->main.out.bytes, s->conf.version);
@@ -553,6 +557,7 @@ static void put_header(struct snapshot *s) {
         put_aux(s, MOVE_MARK_AUX, buf_slice(&mark));
         buf_deinit(&mark);
     }
+    txn_records_save(ks, false, put_txn_record, s);
     if (s->conf.scripts && s->conf.scripts->owner)
         s->conf.scripts->each(s->conf.scripts->owner, put_script, s);
     for (size_t i = 0; i < s->conf.function_count; i++) {

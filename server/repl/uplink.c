@@ -822,6 +822,7 @@ static void check_memory(struct uplink *u) {
     u->old_data_dropped = parts->persist->loading = true;
     key_flush_all(parts->keyspace);
     move_mark_set(parts->keyspace, NULL);
+    txn_records_clear(parts->keyspace);
     data_pins_set(parts->keyspace, NULL);
     repl_stream_reset_id(parts->stream);
     replicas_disconnect(parts->replicas);
