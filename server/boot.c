@@ -20,13 +20,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define SAMPLE_US     100000
-#define TLS_SAMPLES   10 /* between two looks at certificates */
-#define LOAD_SLICE_US 2000
-#define LISTEN_US     10000 /* how long the loop sleeps while a script waits for its debugger */
-#define LOAD_STEPS    4     /* per turn, where time stands still */
-#define CHUNKS_FREED  512   /* of abandoned replies, per turn */
-#define CLOCK_SET_MS  500   /* what is less comes from reading two clocks, or adds up */
+#define SAMPLE_US          100000
+#define TLS_SAMPLES        10 /* between two looks at certificates */
+#define TRANSACTION_ROUNDS 4
+#define LOAD_SLICE_US      2000
+#define LISTEN_US          10000 /* how long the loop sleeps while a script waits for its debugger */
+#define LOAD_STEPS         4     /* per turn, where time stands still */
+#define CHUNKS_FREED       512   /* of abandoned replies, per turn */
+#define CLOCK_SET_MS       500   /* what is less comes from reading two clocks, or adds up */
 
 /* --- configuration --- */
 
@@ -371,6 +372,9 @@ static void start_migration(struct server *s) {
                                     .owner = s,
                                     .measured = s->loop.measured};
     migration_start(&s->migration, &parts);
+    if (!s->keyspace.conf.slotted) return;
+    s->lock_queue = lock_queue_create(&s->migration.parts);
+    s->safe_waits = safe_waits_create(&s->migration.parts);
 }
 
 /* Nothing is said of who is no client. */
@@ -589,6 +593,10 @@ bool server_start(struct server *s, const struct server_setup *setup) {
 
 /* --- the loop --- */
 
+static bool transactions_can_advance(const struct server *s) {
+    return s->lock_queue && (lock_queue_has_work(s->lock_queue) || safe_waits_have_work(s->safe_waits));
+}
+
 /* How long the loop may sleep: not at all while something is left to do, otherwise until the next deadline.
  */
 static int64_t patience_us(const struct server *s) {
@@ -600,6 +608,7 @@ static int64_t patience_us(const struct server *s) {
     if (s->pool.dying || net_has_work(s->net) || background_us == 0) return 0;
     if (persist_load_due(&s->persist) || repl_has_work(&s->repl) || tracking_has_work(s->tracking)) return 0;
     if (unlikely(s->migration.busy) && !s->system.saving && migration_has_work(&s->migration)) return 0;
+    if (!s->system.saving && transactions_can_advance(s)) return 0;
     int64_t next_ms = expire_next_ms(&s->keyspace), due_ms = exec_next_due_ms(s->exec);
     if (due_ms < next_ms) next_ms = due_ms;
     if (next_ms == INT64_MAX) return background_us;
@@ -627,10 +636,23 @@ static bool wind_down(struct server *s) {
     return over;
 }
 
+/* The end of one wait often begins the next: a lock is granted, and is safe at once. */
+static void advance_transactions(struct server *s) {
+    for (int round = 0; round < TRANSACTION_ROUNDS && transactions_can_advance(s); round++) {
+        lock_queue_update(s->lock_queue);
+        if (exec_has_yielded(s->exec)) return;
+        safe_waits_update(s->safe_waits);
+        if (!lock_queue_has_work(s->lock_queue)) break;
+    }
+    safe_waits_ask(s->safe_waits);
+}
+
 static void run_requests(struct server *s) {
+    if (s->lock_queue) lock_queue_turn_begin(s->lock_queue);
     exec_run_due(s->exec);
     if (unlikely(repl_has_work(&s->repl))) repl_run(&s->repl, loop_request_slice_us(&s->loop));
     net_run(s->net, loop_request_slice_us(&s->loop));
+    if (s->lock_queue && !exec_has_yielded(s->exec)) advance_transactions(s);
 }
 
 /* Behind the requests, while a script has yielded: others are told so, or may stop it. Nothing else may
@@ -682,6 +704,7 @@ static void tell_time(struct server *s) {
     if (unlikely(by_ms <= -CLOCK_SET_MS || by_ms >= CLOCK_SET_MS)) {
         s->wall_ahead_ms = ahead_ms;
         exec_clock_was_set(s->exec, by_ms);
+        txn_records_clock_was_set(&s->keyspace, by_ms);
     }
     keyspace_set_now(&s->keyspace, io_wall_us(s->io) / 1000);
 }
@@ -776,6 +799,8 @@ void server_destroy(struct server **server) {
         scripts_deinit(&s->scripts);
         aof_deinit(&s->aof);
         exec_destroy(&s->exec);
+        lock_queue_destroy(&s->lock_queue);
+        safe_waits_destroy(&s->safe_waits);
         keyspace_deinit(&s->keyspace);
         system_deinit(&s->system);
         info_registry_deinit(&s->info);

@@ -36,6 +36,8 @@
 #include "server/shared/shared.h"
 #include "server/title.h"
 #include "server/tracking/tracking.h"
+#include "server/transaction/lock_queue.h"
+#include "server/transaction/safe.h"
 #include "server/transfer/transfer.h"
 
 struct server {
@@ -64,6 +66,8 @@ struct server {
     struct repl repl;
     struct guard guard;
     struct migration migration;
+    struct lock_queue *lock_queue; /* these two are NULL without cluster mode */
+    struct safe_waits *safe_waits;
     struct shared shared;
     struct data_transfer transfer;
     struct scripts scripts;

@@ -495,7 +495,11 @@ static bool pass_checks(struct exec *x, struct call *call) {
     if ((s->flags & SESSION_PEER) && call_touches_data(call)) s->flags &= ~(uint32_t)SESSION_PEER;
     struct exec_hold *hold = queued_in_multi(call) ? NULL : hold_of(x, call);
     if (unlikely(hold != NULL)) {
-        hold_session(hold, s);
+        const char *error = hold->enqueue ? hold->enqueue(hold->owner, call) : NULL;
+        if (error)
+            refuse_as(x, call, error, true);
+        else
+            hold_session(hold, s);
         return false;
     }
     return true;

@@ -176,6 +176,11 @@ struct exec_hold {
      * an EXEC, and about a blocked command before that is tried again. */
     bool (*holds_command)(void *owner, const struct database *db, const struct command_spec *spec,
                           const struct slice *argv, int argc);
+    /* If set, it replaces both, and is asked once about a whole request or blocked command. `enqueue` follows
+     * at once for a request. It returns an error to refuse the request, or NULL: then the session is held,
+     * and the owner may resume it before the others (exec_resume_held). */
+    bool (*holds_call)(void *owner, const struct call *call);
+    const char *(*enqueue)(void *owner, const struct call *call);
     /* exec's: */
     bool skipped_blocked; /* a blocked command was not tried again */
     struct link sessions; /* those that are held */
@@ -184,6 +189,12 @@ struct exec_hold {
 void exec_add_hold(struct exec *x, struct exec_hold *hold); /* borrowed until it is removed */
 /* Its sessions resume. */
 void exec_remove_hold(struct exec *x, struct exec_hold *hold);
+/* Does nothing if the session is not held. */
+void exec_resume_held(struct session *s);
+/* For writes that are no client's request: whether a hold stops all access to data, or a write to this key.
+ * Holds with `holds_call` are not asked. */
+bool exec_holds_all(const struct exec *x);
+bool exec_holds_key(const struct exec *x, const struct database *db, struct slice key);
 /* For a gate: whether a hold makes the call wait if all gates let it pass. It meets them again afterwards. */
 bool exec_will_hold(const struct exec *x, const struct call *call);
 

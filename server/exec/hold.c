@@ -80,6 +80,7 @@ static bool holds_commands_of(const struct exec_hold *hold, const struct call *c
 }
 
 static bool applies(const struct exec_hold *hold, const struct call *call) {
+    if (hold->holds_call) return hold->holds_call(hold->owner, call);
     if (hold->holds_command) return holds_commands_of(hold, call);
     if (!call_touches_data(call)) return false;
     return hold->holds == NULL || ((call->command_flags & COMMAND_WRITE) && holds_call(hold, call));
@@ -95,8 +96,27 @@ struct exec_hold *hold_of(const struct exec *x, const struct call *call) {
 
 bool hold_skips_blocked(struct exec *x, const struct call *call) {
     for (struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if (hold->holds_command && hold->active(hold->owner) && holds_commands_of(hold, call))
+        if ((hold->holds_command || hold->holds_call) && hold->active(hold->owner) && applies(hold, call))
             return hold->skipped_blocked = true;
+    return false;
+}
+
+bool exec_holds_all(const struct exec *x) {
+    for (const struct exec_hold *hold = x->holds; hold; hold = hold->next)
+        if (!hold->holds && !hold->holds_command && !hold->holds_call && hold->active(hold->owner))
+            return true;
+    return false;
+}
+
+static bool holds_write(const struct exec_hold *hold, const struct database *db, struct slice key) {
+    if (hold->holds_command == NULL) return hold->holds == NULL || hold->holds(hold->owner, db, key);
+    return hold->holds_command(hold->owner, db, command_by_id(CMD_DEL), (struct slice[]){SLICE("DEL"), key},
+                               2);
+}
+
+bool exec_holds_key(const struct exec *x, const struct database *db, struct slice key) {
+    for (const struct exec_hold *hold = x->holds; hold; hold = hold->next)
+        if (!hold->holds_call && hold->active(hold->owner) && holds_write(hold, db, key)) return true;
     return false;
 }
 
@@ -105,12 +125,16 @@ void hold_session(struct exec_hold *hold, struct session *s) {
     list_append(&hold->sessions, &s->paused);
 }
 
+void exec_resume_held(struct session *s) {
+    if (!(s->flags & SESSION_PAUSED)) return;
+    list_remove(&s->paused);
+    s->flags &= ~(uint32_t)SESSION_PAUSED;
+    if (s->ops && s->ops->resume) s->ops->resume(s);
+}
+
 static void release(struct exec *x, struct exec_hold *hold) {
     LIST_FOR(at, next, &hold->sessions) {
-        struct session *s = LIST_OWNER(at, struct session, paused);
-        list_remove(at);
-        s->flags &= ~(uint32_t)SESSION_PAUSED;
-        if (s->ops && s->ops->resume) s->ops->resume(s);
+        exec_resume_held(LIST_OWNER(at, struct session, paused));
     }
     if (hold->skipped_blocked) waiting_all_changed(x->keyspace);
     hold->skipped_blocked = false;

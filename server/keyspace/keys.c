@@ -140,8 +140,7 @@ static struct entry_at find_alive(struct keyspace *ks, struct database *db, stru
                                   bool to_read) {
     struct entry_at at = database_find(db, name, hash);
     if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
-    bool deletes =
-        !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, db->number, name));
+    bool deletes = !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, db->number, name));
     if (entry_due(at.entry, ks->now_ms)) {
         if (deletes) key_expire(ks, db, at, hash);
         return (struct entry_at){NULL, {NULL, 0}};

@@ -95,7 +95,8 @@ static void index_key(struct keyspace *ks, const struct txn_record *lock, size_t
 
 static void unindex_key(struct txn_records *t, const struct txn_record *lock, size_t i) {
     struct slice name = lock->keys[i].name;
-    struct locked_key *k = &locked_keys_of(lock)[i], *first = map_remove(&t->locked_keys, name), **at = &first;
+    struct locked_key *k = &locked_keys_of(lock)[i], *first = map_remove(&t->locked_keys, name),
+                      **at = &first;
     while (*at != k)
         at = &(*at)->next;
     *at = k->next;
@@ -213,8 +214,8 @@ void txn_record_drop(struct keyspace *ks, const struct txn_record *record) {
     remove_record(ks, record);
 }
 
-void txn_records_save(const struct keyspace *ks, bool as_messages, void (*put)(void *owner, struct slice text),
-                      void *owner) {
+void txn_records_save(const struct keyspace *ks, bool as_messages,
+                      void (*put)(void *owner, struct slice text), void *owner) {
     struct buf text = {0};
     for (enum txn_record_kind kind = 0; kind < TXN_RECORD_KINDS; kind++) {
         TXN_RECORDS_FOR(r, ks, kind) {
@@ -274,7 +275,8 @@ static bool load_record(struct keyspace *ks, enum txn_record_kind kind, struct s
               (kind == TXN_LOCK ? take_keys(text, &keys) : text.len == 0);
     if (ok) {
         remove_id(ks, kind, id);
-        add(ks, kind, id, payload, (const struct txn_key *)(void *)keys.ptr, keys.len / sizeof(struct txn_key));
+        add(ks, kind, id, payload, (const struct txn_key *)(void *)keys.ptr,
+            keys.len / sizeof(struct txn_key));
     }
     buf_deinit(&keys);
     return ok;

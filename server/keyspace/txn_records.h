@@ -78,7 +78,7 @@ const struct txn_record *txn_record_next(const struct keyspace *ks, enum txn_rec
                                          const struct txn_record *record);
 const struct txn_record *txn_lock_of(const struct keyspace *ks, int db, struct slice key);
 const struct txn_record *txn_oldest_lock_in(const struct keyspace *ks, const struct slot_set *slots);
-#define TXN_RECORDS_FOR(record, ks, kind) \
+#define TXN_RECORDS_FOR(record, ks, kind)                                                                    \
     for (const struct txn_record *record = NULL; (record = txn_record_next(ks, kind, record)) != NULL;)
 
 size_t txn_record_count(const struct keyspace *ks, enum txn_record_kind kind);
@@ -89,8 +89,8 @@ void txn_records_clock_was_set(struct keyspace *ks, int64_t by_ms);
 /* --- files and replication. A server without cluster mode ignores records. --- */
 
 /* Calls `put` for each journaled record, with the value of its aux field or the argument of its PING. */
-void txn_records_save(const struct keyspace *ks, bool as_messages, void (*put)(void *owner, struct slice text),
-                      void *owner);
+void txn_records_save(const struct keyspace *ks, bool as_messages,
+                      void (*put)(void *owner, struct slice text), void *owner);
 /* Takes the value of an aux field. Returns false, and changes nothing, if it is no record. */
 bool txn_records_load(struct keyspace *ks, struct slice text);
 /* Takes the argument of a replayed PING. If that is a record, applies and journals it. */

@@ -24,6 +24,12 @@ bool copies_in_journal(const struct migration_parts *parts, struct write_point p
 /* The file that a restart loads: the append-only file, or else the snapshot if there are save points. */
 bool copies_survive_restart(const struct migration_parts *parts, struct write_point point);
 
+/* Whether everything up to `point` is safe for a transaction across shards (server/transaction/safe.h).
+ * `promised` is a bit set of further promises (enum promise_line). The second function asks for what is
+ * missing. */
+bool copies_are_safe(const struct migration_parts *parts, struct write_point point, uint32_t promised);
+void copies_ask_for_safety(const struct migration_parts *parts, struct write_point point, uint32_t promised);
+
 /* A member that copies_survive_failover needs, and that is not linked or does not answer; or NULL. */
 const struct record_member *copies_absent_replica(const struct migration_parts *parts);
 /* These turn the report into PHASE_WAITING with a reason, if the wait may be long. `side` is "source" or

@@ -57,6 +57,7 @@ void repl_set_primary(struct repl *r, const char *host, int port, bool by_operat
     } else if (was_replica) {
         uplink_leave(&r->uplink);
         repl_stream_become_primary(&r->stream);
+        r->replicas.counted_ack_us = io_now_us(r->parts.io);
         repl_promises_changed(r);
         replicas_disconnect(&r->replicas); /* they reconnect and learn the new id */
     }

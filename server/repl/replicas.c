@@ -103,6 +103,7 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
         replica->state = REPLICA_ONLINE;
         log_notice(r->parts.log, "Synchronization with replica %s succeeded", replica_name(r, replica, name));
     }
+    if (replica_counts_in_quorum(r, replica)) r->counted_ack_us = replica->acked_us;
     if (offset > r->parts.stream->applied)
         offset = r->parts.stream->applied; /* do not trust an ACK beyond the stream */
     if (offset > replica->acked) replica->acked = offset;
@@ -185,7 +186,7 @@ unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool du
     return count;
 }
 
-static bool counts(const struct replicas *r, const struct replica *replica) {
+bool replica_counts_in_quorum(const struct replicas *r, const struct replica *replica) {
     if (replica->state != REPLICA_ONLINE) return false;
     return r->counts == NULL || r->counts(r->counts_owner, replica);
 }
@@ -194,7 +195,7 @@ static unsigned count_with(const struct replicas *r, uint64_t offset) {
     unsigned count = 0;
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        count += replica->acked >= offset && counts(r, replica);
+        count += replica->acked >= offset && replica_counts_in_quorum(r, replica);
     }
     return count;
 }
@@ -203,7 +204,8 @@ uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count) {
     uint64_t best = 0;
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (counts(r, replica) && replica->acked > best && count_with(r, replica->acked) >= count)
+        if (replica_counts_in_quorum(r, replica) && replica->acked > best &&
+            count_with(r, replica->acked) >= count)
             best = replica->acked;
     }
     return best;

@@ -57,6 +57,7 @@ struct replicas {
     unsigned count; /* replicas past REPLICA_HANDSHAKE */
     struct exec_observer observer;
     int64_t alone_since_us; /* when the last replica disconnected */
+    int64_t counted_ack_us; /* time of the last ACK that counts towards the quorum, or of the promotion */
     uint64_t getack_offset; /* offset after the latest GETACK */
     uint64_t bytes_out;
     bool silent; /* no GETACK is appended: the stream of a fenced primary is frozen */
@@ -87,6 +88,8 @@ void replicas_disconnect(struct replicas *r);
 
 /* How many online replicas have acknowledged `offset`; if `durable`, as synced to their disks. */
 unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable);
+/* Whether the replica is online, and its acknowledgements count towards the quorum. */
+bool replica_counts_in_quorum(const struct replicas *r, const struct replica *replica);
 /* The highest offset that at least `count` online replicas of the quorum have acknowledged; 0 if there are
  * fewer. */
 uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count);

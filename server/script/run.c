@@ -13,6 +13,7 @@
 #include "common/commands/keys.h"
 #include "common/io/io.h"
 #include "common/slots/slots.h"
+#include "server/exec/lock_needs.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/unit.h"
 #include "server/script/convert.h"
@@ -291,6 +292,9 @@ static const char *rejection_of(struct runner *r, const struct call *call) {
         const char *advice = proxied && elsewhere ? shard_rules_foreign_key(&r->rules, call) : NULL;
         return advice ? advice : translate(gate, error);
     }
+    if (keyspace_has_locks(call->keyspace) && !call->keyspace->follows &&
+        (error = lock_needs_check_script(call)) != NULL)
+        return error;
     if (r->no_memory && !r->wrote && (spec->flags & COMMAND_DENYOOM) &&
         !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
         return "OOM command not allowed when used memory > 'maxmemory'.";

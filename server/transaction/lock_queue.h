@@ -13,7 +13,7 @@
 #include "server/keyspace/txn_records.h"
 
 /* A lock of this age makes its waiters fail with TRYAGAIN. The lock itself never times out. */
-#define LOCK_STUCK_MS 2000
+#define LOCK_STUCK_MS TXN_STUCK_MS
 #define LOCK_STUCK_ERROR                                                                                     \
     "TRYAGAIN A key is locked by a transaction across shards that has not finished. Nothing was executed"
 
@@ -51,6 +51,19 @@ struct lock_request {
 void lock_queue_enter(struct lock_queue *q, struct lock_request *request);
 /* Withdraws a request. Does nothing if it does not wait. */
 void lock_queue_leave(struct lock_queue *q, struct lock_request *request);
+
+/* For a backup: while `held`, coordinators get no turn to execute. */
+void lock_queue_hold_commits(struct lock_queue *q, bool held);
+
+/* For the server, in cluster mode. `parts` is borrowed. Destroy the queue after exec; it accepts NULL. */
+struct migration_parts;
+struct lock_queue *lock_queue_create(const struct migration_parts *parts);
+void lock_queue_destroy(struct lock_queue **q);
+/* Call before the requests of a turn. */
+void lock_queue_turn_begin(struct lock_queue *q);
+/* Call after them. Gives turns and resumes sessions. */
+void lock_queue_update(struct lock_queue *q);
+bool lock_queue_has_work(const struct lock_queue *q);
 
 struct lock_queue_stats {
     uint64_t command_waits, request_waits; /* commands and lock requests that met a lock */

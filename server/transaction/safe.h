@@ -34,4 +34,14 @@ void safe_wait_begin(struct safe_waits *waits, struct safe_wait *wait, const str
 /* Does nothing if it is not waiting. */
 void safe_wait_cancel(struct safe_wait *wait);
 
+/* For the server, in cluster mode. `parts` is borrowed. Destroying accepts NULL. */
+struct migration_parts;
+struct safe_waits *safe_waits_create(const struct migration_parts *parts);
+void safe_waits_destroy(struct safe_waits **waits);
+/* Ends the waits that are over. */
+void safe_waits_update(struct safe_waits *waits);
+/* Call before the turn's writes are sent to the replicas. Asks them and the disk for what the waits need. */
+void safe_waits_ask(struct safe_waits *waits);
+bool safe_waits_have_work(const struct safe_waits *waits);
+
 #endif

@@ -1,0 +1,359 @@
+/* One list holds all waiters in order of arrival. It is scanned when a lock was released or a request has
+ * come:
+ *
+ *      a session   no lock is in its way ─► it resumes, and claims its keys until its input has run
+ *      a request   no lock, hold or (to prepare) claim is in its way ─► its turn
+ *      either      must wait for a lock ─► it claims its keys, so that no later request locks them first
+ *
+ * Claims last for one scan, and are bits by the keys' hashes: a collision only delays. There is no deadlock,
+ * because a waiter waits only for earlier waiters and for holders of locks, and those wait only at later
+ * shards. */
+#include "server/transaction/lock_queue.h"
+#include "common/base/panic.h"
+#include "server/exec/lock_needs.h"
+#include "server/keyspace/database.h"
+#include "server/keyspace/waiting.h"
+#include "server/migration/parts.h"
+
+#define CLAIM_BITS      16384
+#define RECHECK_US      50000 /* locks grow old without an event */
+#define WOKEN_TURNS_MAX 4     /* a client that does not read its replies may never run its input */
+
+struct lock_waiter {
+    struct link link;
+    uint64_t ticket;
+    struct lock_request *request; /* borrowed; NULL for a session */
+    uint64_t epoch;               /* in which the request came */
+    bool counted;
+    struct session *session; /* borrowed */
+    uint64_t woken_turn;     /* in which the session resumed; 0: it is held */
+    struct lock_needs needs; /* a request's keys are borrowed */
+};
+
+struct claims {
+    bool any, all, has_slots;
+    struct slot_set slots;
+    uint64_t keys[CLAIM_BITS / 64];
+};
+
+struct lock_queue {
+    const struct migration_parts *parts;
+    struct keyspace *keyspace;
+    struct link waiters;
+    struct map sessions; /* session's id → waiter */
+    uint64_t tickets, turn;
+    uint64_t epoch;         /* as of the last update; see primary_epoch */
+    uint64_t seen_releases; /* by the last scan */
+    bool scan_wanted;       /* a waiter has come or gone since then */
+    bool polls;             /* a waiter depends on something that sends no event here */
+    bool commits_held;
+    struct claims claims;
+    struct lock_needs needs; /* of the command that is being dispatched */
+    struct exec_hold hold;
+    struct exec_observer observer;
+    struct io_timer recheck;
+    struct lock_queue_stats stats;
+};
+
+/* The epoch plus one, or 0 if this server is not the primary. */
+static uint64_t primary_epoch(const struct lock_queue *q) {
+    return guard_is_primary(q->parts->guard) ? q->parts->guard->epoch + 1 : 0;
+}
+
+/* --- waiters --- */
+
+static struct lock_waiter *add_waiter(struct lock_queue *q) {
+    struct lock_waiter *w = mem_zalloc(sizeof(*w));
+    w->ticket = q->tickets++;
+    list_append(&q->waiters, &w->link);
+    return w;
+}
+
+static struct slice session_key(const struct session *s) {
+    return (struct slice){(const char *)&s->id, sizeof(s->id)};
+}
+
+static void remove_waiter(struct lock_queue *q, struct lock_waiter *w) {
+    if (w->request) {
+        w->request->waiter = NULL;
+    } else {
+        map_remove(&q->sessions, session_key(w->session));
+        lock_needs_deinit(&w->needs);
+    }
+    list_remove(&w->link);
+    mem_free(w);
+}
+
+void lock_queue_enter(struct lock_queue *q, struct lock_request *request) {
+    must(request->waiter == NULL && (request->purpose != LOCK_TO_FINISH || request->key_count == 0));
+    struct lock_waiter *w = request->waiter = add_waiter(q);
+    w->request = request;
+    w->epoch = primary_epoch(q);
+    w->needs = (struct lock_needs){.keys = (struct txn_key *)request->keys, .key_count = request->key_count};
+    q->scan_wanted = true;
+}
+
+void lock_queue_leave(struct lock_queue *q, struct lock_request *request) {
+    if (request->waiter == NULL) return;
+    remove_waiter(q, request->waiter);
+    q->scan_wanted = true;
+}
+
+/* --- clients' commands --- */
+
+static bool has_locks(void *owner) {
+    const struct lock_queue *q = owner;
+    return txn_record_count(q->keyspace, TXN_LOCK) && primary_epoch(q);
+}
+
+static bool holds_call(void *owner, const struct call *call) {
+    struct lock_queue *q = owner;
+    lock_needs_of(&q->needs, call);
+    return lock_needs_blocker(&q->needs, q->keyspace) != NULL;
+}
+
+static void forget_session(void *owner, struct session *s) {
+    struct lock_queue *q = owner;
+    struct lock_waiter *w = map_get(&q->sessions, session_key(s));
+    if (w == NULL) return;
+    remove_waiter(q, w);
+    q->scan_wanted = true;
+}
+
+static void set_recheck(struct lock_queue *q) {
+    struct io *io = q->parts->io;
+    if (!io_timer_is_set(&q->recheck)) io_timer_set(io, &q->recheck, io_now_us(io) + RECHECK_US);
+}
+
+/* Follows holds_call for the same call. */
+static const char *enqueue_session(void *owner, const struct call *call) {
+    struct lock_queue *q = owner;
+    if (txn_record_is_stuck(q->keyspace, lock_needs_blocker(&q->needs, q->keyspace))) {
+        q->stats.stuck++;
+        return LOCK_STUCK_ERROR;
+    }
+    forget_session(q, call->session);
+    struct lock_waiter *w = add_waiter(q);
+    w->session = call->session;
+    w->needs = q->needs;
+    q->needs = (struct lock_needs){0};
+    lock_needs_keep(&w->needs);
+    map_put(&q->sessions, session_key(w->session), w);
+    q->stats.command_waits++;
+    set_recheck(q);
+    return NULL;
+}
+
+/* --- claims --- */
+
+static unsigned claim_bit(const struct lock_queue *q, struct slice name) {
+    return (unsigned)(hash_slice(&q->keyspace->secret, name) % CLAIM_BITS);
+}
+
+static void claim(struct lock_queue *q, const struct lock_needs *needs) {
+    struct claims *c = &q->claims;
+    c->any = true;
+    c->all |= needs->all;
+    c->has_slots |= needs->slots != NULL;
+    for (size_t i = 0; needs->slots && i < SLOTS_COUNT / 64; i++)
+        c->slots.bits[i] |= needs->slots->bits[i];
+    for (size_t i = 0; i < needs->key_count; i++) {
+        unsigned bit = claim_bit(q, needs->keys[i].name);
+        c->keys[bit / 64] |= (uint64_t)1 << bit % 64;
+    }
+}
+
+static unsigned slot_of(const struct lock_queue *q, const struct txn_key *key) {
+    return pins_slot(&q->keyspace->pins, key->db, key->name);
+}
+
+static bool is_claimed(const struct lock_queue *q, const struct lock_request *r) {
+    const struct claims *c = &q->claims;
+    for (size_t i = 0; c->any && i < r->key_count; i++) {
+        unsigned bit = claim_bit(q, r->keys[i].name);
+        if (c->all || (c->keys[bit / 64] >> bit % 64 & 1)) return true;
+        if (c->has_slots && slot_set_has(&c->slots, slot_of(q, &r->keys[i]))) return true;
+    }
+    return false;
+}
+
+/* --- what else makes a request wait --- */
+
+static bool data_stands_still(const struct lock_queue *q) {
+    return q->keyspace->paused || persist_replaces_data(q->parts->persist) || exec_holds_all(q->parts->exec);
+}
+
+/* The source of a move holds its slots until it has dropped their keys. Their requests must learn at once
+ * that the slots have left. */
+static bool has_left(const struct keyspace *ks, unsigned slot) {
+    return slot_set_has(&ks->slots_leaving, slot) && slot_is_hidden(ks->slots_hidden, slot);
+}
+
+static bool key_is_held(const struct lock_queue *q, const struct txn_key *key, enum lock_purpose purpose) {
+    struct keyspace *ks = q->keyspace;
+    const struct database *db = keyspace_database(ks, key->db);
+    if (db == NULL || (ks->slots_moving && has_left(ks, slot_of(q, key)))) return false;
+    if (purpose == LOCK_TO_PREPARE && ks->txn.closed_slots &&
+        slot_set_has(ks->txn.closed_slots, slot_of(q, key)))
+        return true;
+    return exec_holds_key(q->parts->exec, db, key->name);
+}
+
+static bool is_held(const struct lock_queue *q, const struct lock_request *r) {
+    if (data_stands_still(q) || (r->purpose == LOCK_TO_EXECUTE && q->commits_held)) return true;
+    for (size_t i = 0; i < r->key_count; i++)
+        if (key_is_held(q, &r->keys[i], r->purpose)) return true;
+    return false;
+}
+
+void lock_queue_hold_commits(struct lock_queue *q, bool held) {
+    q->commits_held = held;
+    q->scan_wanted = true;
+}
+
+/* --- the scan --- */
+
+static void visit_session(struct lock_queue *q, struct lock_waiter *w) {
+    if (w->woken_turn == 0) {
+        const struct txn_record *lock = q->epoch ? lock_needs_blocker(&w->needs, q->keyspace) : NULL;
+        if (lock == NULL || txn_record_is_stuck(q->keyspace, lock)) {
+            w->woken_turn = q->turn;
+            exec_resume_held(w->session);
+        }
+    } else if (!(w->session->flags & SESSION_HELD) || q->turn - w->woken_turn > WOKEN_TURNS_MAX) {
+        remove_waiter(q, w);
+        return;
+    }
+    q->polls |= w->woken_turn != 0;
+    claim(q, &w->needs);
+}
+
+static void give_turn(struct lock_queue *q, struct lock_waiter *w, enum lock_outcome outcome) {
+    struct lock_request *r = w->request;
+    remove_waiter(q, w);
+    r->turn(r, outcome);
+}
+
+static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
+    const struct lock_request *r = w->request;
+    const struct txn_record *lock = lock_needs_blocker(&w->needs, q->keyspace);
+    if (w->epoch == 0 || w->epoch != primary_epoch(q)) {
+        give_turn(q, w, LOCK_NOT_PRIMARY);
+    } else if (lock && txn_record_is_stuck(q->keyspace, lock)) {
+        q->stats.stuck++;
+        give_turn(q, w, LOCK_STUCK);
+    } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_claimed(q, r))) {
+        q->stats.request_waits += !w->counted;
+        w->counted = true;
+        claim(q, &w->needs);
+    } else if (is_held(q, r)) {
+        q->polls = true;
+    } else {
+        give_turn(q, w, LOCK_GRANTED);
+    }
+}
+
+/* Blocked commands get the elements that a transaction has pushed before the next one locks their keys. */
+static void serve_blocked(struct lock_queue *q) {
+    if (q->hold.skipped_blocked && q->seen_releases != q->keyspace->txn.releases) {
+        q->hold.skipped_blocked = false;
+        waiting_all_changed(q->keyspace);
+    }
+    if (waiting_ready(q->keyspace)) exec_run_due(q->parts->exec);
+}
+
+/* Callbacks may add and remove any waiter, so a cursor in the list keeps the place. */
+static void scan(struct lock_queue *q) {
+    struct link cursor;
+    uint64_t end = q->tickets;
+    serve_blocked(q);
+    q->seen_releases = q->keyspace->txn.releases;
+    q->scan_wanted = q->polls = false;
+    if (q->claims.any) memset(&q->claims, 0, sizeof(q->claims));
+    list_prepend(&q->waiters, &cursor);
+    while (cursor.next != &q->waiters) {
+        struct lock_waiter *w = LIST_OWNER(cursor.next, struct lock_waiter, link);
+        if (w->ticket >= end) break;
+        list_remove(&cursor);
+        list_insert_after(&w->link, &cursor);
+        if (w->request)
+            visit_request(q, w);
+        else
+            visit_session(q, w);
+        if (exec_has_yielded(q->parts->exec)) {
+            q->scan_wanted = true;
+            break;
+        }
+        serve_blocked(q);
+    }
+    list_remove(&cursor);
+    if (!list_empty(&q->waiters)) set_recheck(q);
+}
+
+static void drop_memory_locks(struct lock_queue *q) {
+    const struct txn_record *lock = txn_record_next(q->keyspace, TXN_LOCK, NULL);
+    while (lock) {
+        const struct txn_record *next = txn_record_next(q->keyspace, TXN_LOCK, lock);
+        if (!lock->journaled) txn_record_drop(q->keyspace, lock);
+        lock = next;
+    }
+}
+
+void lock_queue_turn_begin(struct lock_queue *q) {
+    q->turn++;
+    q->scan_wanted |= q->polls;
+    if (q->epoch == primary_epoch(q)) return;
+    q->epoch = primary_epoch(q);
+    q->scan_wanted = true;
+    drop_memory_locks(q);
+}
+
+bool lock_queue_has_work(const struct lock_queue *q) {
+    return q->scan_wanted || q->seen_releases != q->keyspace->txn.releases;
+}
+
+void lock_queue_update(struct lock_queue *q) {
+    if (lock_queue_has_work(q) && !exec_has_yielded(q->parts->exec)) scan(q);
+}
+
+/* --- setup --- */
+
+static void on_recheck(struct io_timer *timer) {
+    LIST_OWNER(timer, struct lock_queue, recheck)->scan_wanted = true;
+}
+
+static bool never(void *owner) {
+    return false;
+}
+
+struct lock_queue *lock_queue_create(const struct migration_parts *parts) {
+    struct lock_queue *q = mem_zalloc(sizeof(*q));
+    q->parts = parts;
+    q->keyspace = parts->keyspace;
+    q->turn = 1;
+    list_init(&q->waiters);
+    map_init(&q->sessions, 0);
+    io_timer_init(&q->recheck, on_recheck);
+    q->hold = (struct exec_hold){
+        .owner = q, .active = has_locks, .holds_call = holds_call, .enqueue = enqueue_session};
+    q->observer = (struct exec_observer){.owner = q, .active = never, .gone = forget_session};
+    exec_add_hold(parts->exec, &q->hold);
+    exec_add_observer(parts->exec, &q->observer);
+    return q;
+}
+
+void lock_queue_destroy(struct lock_queue **queue) {
+    struct lock_queue *q = *queue;
+    if (q == NULL) return;
+    while (!list_empty(&q->waiters))
+        remove_waiter(q, LIST_OWNER(q->waiters.next, struct lock_waiter, link));
+    io_timer_cancel(q->parts->io, &q->recheck);
+    lock_needs_deinit(&q->needs);
+    map_deinit(&q->sessions);
+    mem_free(q);
+    *queue = NULL;
+}
+
+const struct lock_queue_stats *lock_queue_stats(const struct lock_queue *q) {
+    return &q->stats;
+}
