@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
+#include "proxy/commands/across_stats.h"
 #include "proxy/commands/balance.h"
 #include "proxy/commands/heat.h"
 #include "proxy/commands/label.h"
@@ -230,6 +231,7 @@ static void collected(struct metrics_totals *t) {
         write_commands(t, &body);
         write_servers(t, &body);
         heat_write_metrics(c->exporter->servers, t, &body);
+        across_stats_write_metrics(t, &body);
         if (c->exporter->servers->map->is_pool) write_pool(t, &body);
         send_reply(c, "200 OK", &body);
         buf_deinit(&body);

@@ -5,6 +5,7 @@
  *      flush:   each server and each client that has something to get gets one send */
 #include "proxy/worker.h"
 #include "common/base/mem.h"
+#include "proxy/clients/across.h"
 #include "proxy/clients/clients.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
@@ -15,6 +16,7 @@
 #include "proxy/clients/subscriptions.h"
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/transaction.h"
+#include "proxy/clients/waiters.h"
 #include "proxy/commands/client_command.h"
 #include "proxy/commands/config.h"
 #include "proxy/commands/dispatch.h"
@@ -51,6 +53,7 @@ static void on_cron(struct io_timer *timer) {
     pool_tend(&w->servers, now_us);
     clients_tend(&w->clients, now_us);
     subscriptions_tend(w->clients.subscriptions);
+    awaited_keys_tend(w->clients.awaited_keys, now_us);
     tracking_conns_tend(&w->servers, now_us);
     commands_tend(&w->commands, now_us);
     config_tend(&w->commands, now_us);
@@ -114,6 +117,7 @@ void worker_inherit(struct worker *w, struct inheritance *from) {
 /* --- what clients need of the modules above them --- */
 
 static void leaves(struct client *c) {
+    waiters_leave(c);
     if (c->flags & CLIENT_WAITS) private_end_wait(c, true);
     if (!requeue_take_over(c)) private_drop(c);
     transaction_drop(c);
@@ -129,8 +133,13 @@ static void told(struct client *c, const struct request *r) {
         tracking_told(c, r);
 }
 
-static const struct client_hooks hooks = {
-    .comes = access_reset_client, .run = dispatch, .idle = private_idle, .told = told, .leaves = leaves};
+static const struct client_hooks hooks = {.comes = access_reset_client,
+                                          .run = dispatch,
+                                          .idle = private_idle,
+                                          .told = told,
+                                          .leaves = leaves,
+                                          .run_across = across_run,
+                                          .block_across = waiters_block};
 
 /* --- life --- */
 
@@ -151,6 +160,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     w->clients.subscriber_counts = subscriber_counts_create(&w->clients);
     w->clients.monitor = monitor_create(&w->clients);
     w->clients.tracking = tracking_create(&w->clients);
+    w->clients.awaited_keys = awaited_keys_create(&w->clients, waiters_wake);
     access_create(&w->clients, client_command_describe);
     if (index == 0) acl_poller_create(&w->clients);
     commands_init(&w->commands, &w->clients, index == 0 ? config_ctx : NULL);
@@ -177,6 +187,7 @@ void worker_deinit(struct worker *w) {
         exporter_destroy(&w->exporter);
         commands_deinit(&w->commands);
         monitor_destroy(&w->clients.monitor);
+        awaited_keys_destroy(&w->clients.awaited_keys);
         tracking_destroy(&w->clients.tracking);
         subscriptions_destroy(&w->clients.subscriptions);
         subscriber_counts_destroy(&w->clients.subscriber_counts);
@@ -199,6 +210,7 @@ void worker_close(struct worker *w) {
     for (unsigned i = 0; i < w->door_count && !w->retiring; i++)
         io_listener_close(&w->doors[i].listener, on_door_closed);
     clients_close(&w->clients);
+    awaited_keys_close(w->clients.awaited_keys);
     servers_close(&w->servers);
     sentinels_close(w->servers.sentinels);
     retry_end(t);

@@ -8,4 +8,11 @@
  * In an XREAD, `$` is replaced by the id that it meant when the command began to wait. */
 void blocked_resume_text(struct backend *b, const struct request *r, struct buf *out);
 
+/* Returns the words of a command or push, which point into `text`, or NULL if it is malformed. The caller
+ * frees the array. */
+struct slice *blocked_split_words(struct slice text, int *count);
+/* Replaces the command's timeout with the shortest one, and returns the old one in milliseconds; 0: no limit.
+ * An invalid timeout stays, for the server to refuse. */
+int64_t blocked_take_timeout(const struct command_spec *spec, struct slice *words, int count);
+
 #endif

@@ -14,6 +14,7 @@
 #include "common/base/list.h"
 #include "common/connection/client_names.h"
 #include "common/metrics/histogram.h"
+#include "common/metrics/hot_keys.h"
 #include "common/net/outlet.h"
 #include "common/resp/resp_parser.h"
 #include "proxy/core/request.h"
@@ -36,7 +37,7 @@ enum client_flags {
     CLIENT_NO_EVICT = 1 << 13, /* only shown by CLIENT LIST; has no other effect */
     CLIENT_NO_TOUCH = 1 << 14,
     CLIENT_READWRITE = 1 << 15,       /* is served by primaries only */
-    CLIENT_WAITS = 1 << 16,           /* waits in WAIT, WAITAOF or for a shared change */
+    CLIENT_WAITS = 1 << 16,           /* waits in WAIT, WAITAOF, as a waiter, or for a shared change */
     CLIENT_GOT_PUSHES = 1 << 17,      /* has been sent pushes, which the in-flight limits do not bound */
     CLIENT_LOST = 1 << 18,            /* the connection on which it watched keys has broken */
     CLIENT_READS_LARGE_ARG = 1 << 19, /* the newest large argument is still being received */
@@ -50,6 +51,7 @@ enum client_flags {
 };
 
 struct access;
+struct awaited_keys;
 struct subscriber_counts;
 struct backend;
 struct acl_poller;
@@ -62,6 +64,7 @@ struct subscriptions;
 struct tracker;
 struct tracking;
 struct transaction;
+struct waiter;
 
 /* Callbacks into the modules above this one. The worker fills them in. */
 struct client_hooks {
@@ -73,6 +76,9 @@ struct client_hooks {
      * output. */
     void (*told)(struct client *c, const struct request *r);
     void (*leaves)(struct client *c); /* it closes: other modules release their state for it */
+    /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
+    void (*run_across)(struct request *whole, struct slice text);
+    void (*block_across)(struct request *whole, struct slice text);
 };
 
 /* Statistics of one command. */
@@ -103,10 +109,12 @@ struct clients {
     struct subscriber_counts *subscriber_counts;
     struct monitor *monitor;
     struct tracking *tracking;
-    struct access *access;         /* users/access.h */
-    struct acl_poller *acl_poller; /* first thread only, else NULL */
-    bool is_open;                  /* new clients are the default user and need no password */
-    void *above;                   /* the thread's struct commands, for the hooks */
+    struct awaited_keys *awaited_keys;
+    struct access *access;           /* users/access.h */
+    struct acl_poller *acl_poller;   /* first thread only, else NULL */
+    bool is_open;                    /* new clients are the default user and need no password */
+    void *above;                     /* the thread's struct commands, for the hooks */
+    struct hot_keys across_prefixes; /* key prefixes of the requests across shards (across.c) */
 };
 
 struct client {
@@ -144,6 +152,7 @@ struct client {
     struct transaction *transaction; /* owned; NULL outside MULTI when no keys are watched */
     struct subscriber *subscriber;   /* owned by subscriptions.c; NULL: none */
     struct tracker *tracker;         /* owned by tracking.c; NULL: tracking is off */
+    struct waiter *waiter;           /* owned by waiters.c; NULL unless it blocks on several shards */
     unsigned listens;                /* number of subscriptions */
     size_t early_bytes;              /* bytes of messages that wait for the reply to their SUBSCRIBE */
     struct buf pushes;               /* pushes that wait for the end of a partial reply */

@@ -75,6 +75,7 @@ void clients_deinit(struct clients *c) {
     for (unsigned id = 0; c->commands && id < CMD_COUNT; id++)
         histogram_deinit(&c->commands[id].took);
     mem_free(c->commands);
+    hot_keys_deinit(&c->across_prefixes);
 }
 
 void clients_set(struct clients *c) {

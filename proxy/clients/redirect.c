@@ -193,6 +193,30 @@ static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, 
     return false;
 }
 
+/* --- requests whose slots have parted in a move --- */
+
+static bool may_go_across(const struct request *r) {
+    return r->client && r->flags & REQUEST_RUNS_ALONE && begins_with(&r->reply, "-" REDIRECT_PARTED) &&
+           topology_is_deployment(r->client->servers->map);
+}
+
+/* Nothing of its client is behind it, so it can take another route without changing the order. */
+static void go_across(struct backend *b, struct request *r) {
+    struct client *c = r->client;
+    struct buf text = {0};
+    bool blocks = backend_blocks(b, r);
+    read_for_resend(b, r, true, &text);
+    if (r->flags & REQUEST_PROBES) probe_end(c->clients, r->place, r->serial, false);
+    r->flags &= (uint16_t) ~(REQUEST_SENT | REQUEST_PROBES | REQUEST_LEARNS_OWNER);
+    r->flags |= REQUEST_PARTS;
+    buf_clear(&r->reply);
+    if (blocks) private_idle(c);
+    (blocks ? c->clients->hooks->block_across : c->clients->hooks->run_across)(r, buf_slice(&text));
+    buf_deinit(&text);
+}
+
+/* --- redirects --- */
+
 static bool waits_for_primary(struct backend *b, struct request *r);
 
 bool redirect_refused(struct backend *b, struct request *r) {
@@ -207,6 +231,10 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
         return waits_for_primary(b, r); /* the server was just demoted */
     if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
+    if (may_go_across(r)) {
+        go_across(b, r);
+        return true;
+    }
     if (redirect_explain_crossslot(s, &r->reply) || !redirect_read(b, &r->reply, &slot, at)) return false;
     bool moved = begins_with(&r->reply, "-MOVED ");
     struct upstream *to = servers_at(s, at);
@@ -343,4 +371,31 @@ void redirect_find_owner(struct clients *c, struct slice name) {
     r->place = place;
     r->ops = &find_owner_ops;
     backend_send_words(b, r, (struct slice[]){SLICE("EXISTS"), name}, 2);
+}
+
+void redirect_find_key_owner(struct clients *c, int db, struct slice key) {
+    redirect_send(c, request_new(c->thread, NULL, request_ignore, NULL), db, 0,
+                  (struct slice[]){SLICE("EXISTS"), key}, 2);
+}
+
+void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_id, const struct slice *words,
+                   int count) {
+    r->place = router_key_place(&c->servers->router, db, words[1]);
+    r->ops = &find_owner_ops;
+    struct upstream *u = c->thread->closing ? NULL : servers_owner(c->servers, r->place);
+    struct backend *b = u ? backend_for_client(u, db, 2, conns_id, NULL) : NULL;
+    if (b) {
+        backend_send_words(b, r, words, count);
+        return;
+    }
+    struct parked *p = mem_alloc(sizeof(*p));
+    *p = (struct parked){.retry.serial = r->serial,
+                         .request = r,
+                         .slot = (uint16_t)r->place,
+                         .db = db,
+                         .proto = 2,
+                         .conns_id = conns_id};
+    backend_append_words(&p->text, words, count);
+    r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
+    hold(c->thread, p);
 }

@@ -15,6 +15,8 @@ void redirect_probe_done(struct thread *t, struct request *r);
 /* Extracts the slot and address from a MOVED or ASK that `b` sent. Returns false if `reply` is neither. */
 bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *slot,
                    char at[TOPOLOGY_TEXT_MAX + 1]);
+/* A server's error if, by its map, the keys of a request are on several shards that it cannot coordinate. */
+#define REDIRECT_PARTED "CROSSSLOT Keys in request belong to different shards\r"
 /* If `reply` is a server's CROSSSLOT, replaces it with one that says what to do, and returns true. */
 bool redirect_explain_crossslot(const struct servers *s, struct buf *reply);
 /* True if the place's shard is managed by Sentinel and so will get a new primary soon. Requests that could
@@ -30,5 +32,10 @@ void redirect_resume(struct thread *t, struct retry *detained);
 
 /* Sends EXISTS to find the owner of a name's slot, for callers that cannot follow a MOVED themselves. */
 void redirect_find_owner(struct clients *c, struct slice name);
+void redirect_find_key_owner(struct clients *c, int db, struct slice key); /* the same, with pins */
+/* Sends a request of the proxy itself, whose key is words[1], in RESP2. It follows redirects and waits for a
+ * failover. r->done is never called from within this function. */
+void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_id, const struct slice *words,
+                   int count);
 
 #endif

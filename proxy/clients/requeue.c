@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
+#include "proxy/clients/redirect.h"
 #include "proxy/core/retry.h"
 #include "proxy/servers/backend.h"
 
@@ -58,11 +59,11 @@ static void orphan_release(struct orphan *o) {
 /* Builds the command that undoes the pop whose reply starts at `at`. Elements are pushed in reverse, which
  * restores their order. NX lets a member that was added again meanwhile keep its new score. Returns false
  * if nothing was popped. */
-static bool build_requeue(const struct orphan *o, const char *at, const char *end, struct slice *words,
-                          int max, int *count) {
+static bool build_requeue(uint16_t command, bool from_left, const char *at, const char *end,
+                          struct slice *words, int max, int *count) {
     struct resp_token head, key, one, score;
-    bool scored = o->command == CMD_BZPOPMIN || o->command == CMD_BZPOPMAX || o->command == CMD_BZMPOP;
-    bool many = o->command == CMD_BLMPOP || o->command == CMD_BZMPOP;
+    bool scored = command == CMD_BZPOPMIN || command == CMD_BZPOPMAX || command == CMD_BZMPOP;
+    bool many = command == CMD_BLMPOP || command == CMD_BZMPOP;
     int64_t elements = 1;
     if (!resp_token_next(&at, end, &head) || head.type != '*' || head.null || head.count < 2) return false;
     if (!resp_token_next(&at, end, &key)) return false;
@@ -70,7 +71,7 @@ static bool build_requeue(const struct orphan *o, const char *at, const char *en
         if (!resp_token_next(&at, end, &head) || head.type != '*') return false;
         elements = head.count;
     }
-    words[0] = scored ? SLICE("ZADD") : o->from_left ? SLICE("LPUSH") : SLICE("RPUSH");
+    words[0] = scored ? SLICE("ZADD") : from_left ? SLICE("LPUSH") : SLICE("RPUSH");
     words[1] = key.text;
     *count = 2;
     if (scored) words[(*count)++] = SLICE("NX");
@@ -88,24 +89,33 @@ static bool build_requeue(const struct orphan *o, const char *at, const char *en
     return true;
 }
 
-static void on_requeued(struct request *r) {
-    struct orphan *o = r->owner;
+static void count_requeue(struct thread *t, const struct request *r) {
     bool failed = r->reply.len == 0 || r->reply.ptr[0] == '-';
     if (failed)
-        log_warning(o->thread->log, "Failed to requeue elements popped for a disconnected client: %.*s",
+        log_warning(t->log, "Failed to requeue elements popped for a disconnected client: %.*s",
                     (int)(r->reply.len < 200 ? r->reply.len : 200), r->reply.ptr ? r->reply.ptr : "");
-    o->thread->stats.given_back += !failed;
+    t->stats.given_back += !failed;
+}
+
+static int words_max(struct slice reply) {
+    return (int)(reply.len / 4) + 8; /* each word takes at least 4 reply bytes */
+}
+
+static void on_requeued(struct request *r) {
+    struct orphan *o = r->owner;
+    count_requeue(o->thread, r);
     orphan_release(o);
 }
 
 /* The blocking command was answered with elements, a null or an error. */
 static void on_pop_reply(struct request *r) {
     struct orphan *o = r->owner;
-    int capacity = (int)(r->reply.len / 4) + 8, count = 0; /* each word takes at least 4 reply bytes */
+    int capacity = words_max(buf_slice(&r->reply)), count = 0;
     struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
     must(!o->answered); /* or the elements would be put back twice */
     o->answered = true;
-    if (o->backend && build_requeue(o, r->reply.ptr, r->reply.ptr + r->reply.len, words, capacity, &count)) {
+    if (o->backend && build_requeue(o->command, o->from_left, r->reply.ptr, r->reply.ptr + r->reply.len,
+                                    words, capacity, &count)) {
         struct backend *b = o->backend;
         /* The client's user may lack permission to push. */
         if (b->credentials) b = backend_shared(b->upstream, b->db, 2);
@@ -163,19 +173,15 @@ static void unblock(struct thread *t, struct retry *retry) {
 /* --- taking over the connection --- */
 
 /* True if the command pops from the left. The syntax of BLMPOP is: timeout numkeys key … LEFT|RIGHT … */
-static bool pops_left(struct backend *b, const struct request *r) {
-    struct buf text = {0};
+static bool pops_left(const struct command_spec *spec, struct slice text) {
     struct resp_token head, word = {0};
     int64_t keys = 0;
-    if (r->spec->id != CMD_BLMPOP) return r->spec->id == CMD_BLPOP;
-    backend_read_back(b, r, &text);
+    if (spec->id != CMD_BLMPOP) return spec->id == CMD_BLPOP;
     const char *at = text.ptr, *end = at + text.len;
     if (!resp_token_next(&at, end, &head)) head.count = 0;
     for (int64_t i = 0; i < head.count && i <= keys + 3 && resp_token_next(&at, end, &word); i++)
         if (i == 2 && !num_parse_int64(word.text.ptr, word.text.len, &keys)) break;
-    bool left = slice_is(word.text, "left");
-    buf_deinit(&text);
-    return left;
+    return slice_is(word.text, "left");
 }
 
 static bool is_in_flight(const struct backend *b, const struct request *r) {
@@ -195,7 +201,10 @@ bool requeue_take_over(struct client *c) {
     o->thread = c->thread;
     o->backend = b;
     o->command = r->spec->id;
-    o->from_left = pops_left(b, r);
+    struct buf text = {0};
+    backend_read_back(b, r, &text);
+    o->from_left = pops_left(r->spec, buf_slice(&text));
+    buf_deinit(&text);
     o->refs = 2; /* one for the command's reply, one for the call of unblock below */
     list_append(&c->clients->orphans, &o->link);
     c->own = NULL;
@@ -209,4 +218,20 @@ bool requeue_take_over(struct client *c) {
     r->owner = o;
     unblock(c->thread, &o->retry);
     return true;
+}
+
+/* --- pops across shards --- */
+
+static void on_reply_requeued(struct request *r) {
+    count_requeue(r->owner, r);
+}
+
+void requeue_reply(struct clients *c, int db, const struct command_spec *spec, struct slice text,
+                   struct slice reply) {
+    int capacity = words_max(reply), count = 0;
+    struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
+    if (build_requeue(spec->id, pops_left(spec, text), reply.ptr, reply.ptr + reply.len, words, capacity,
+                      &count))
+        redirect_send(c, request_new(c->thread, NULL, on_reply_requeued, c->thread), db, 0, words, count);
+    mem_free(words);
 }

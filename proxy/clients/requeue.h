@@ -17,5 +17,8 @@ bool requeue_applies(const struct command_spec *spec);
 /* Called when a client closes. Returns true if it was blocked in such a command; its connection then
  * belongs to this module. */
 bool requeue_take_over(struct client *c);
+/* Puts back what `reply` has popped, if anything. `text` is the command. */
+void requeue_reply(struct clients *c, int db, const struct command_spec *spec, struct slice text,
+                   struct slice reply);
 
 #endif

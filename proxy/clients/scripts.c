@@ -8,13 +8,14 @@
 struct search {
     struct thread *thread;
     struct retry *parked; /* the EVALSHA to resend afterwards; NULL: its client got NOSCRIPT */
+    void (*resume)(struct thread *t, struct retry *parked);
     uint32_t place;
     unsigned left;   /* replies to SCRIPT SHOW that are outstanding */
     struct buf text; /* the first reply that has the script's body */
 };
 
 static void end_search(struct search *s) {
-    if (s->parked) redirect_resume(s->thread, s->parked);
+    if (s->parked) s->resume(s->thread, s->parked);
     buf_deinit(&s->text);
     mem_free_sized(s, sizeof(*s));
 }
@@ -48,10 +49,9 @@ static void on_script_shown(struct request *r) {
 }
 
 /* The SHA1 digest is the second word of the request. */
-static bool read_digest(struct backend *b, const struct request *r, struct buf *text, struct slice *digest) {
+static bool read_digest(struct slice text, struct slice *digest) {
     struct resp_token head, word;
-    backend_read_back(b, r, text);
-    const char *at = text->ptr, *end = at + text->len;
+    const char *at = text.ptr, *end = at + text.len;
     if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &word) ||
         !resp_token_next(&at, end, &word))
         return false;
@@ -67,6 +67,29 @@ static void ask(struct search *s, struct upstream *u, struct slice digest) {
                        (struct slice[]){SLICE("SCRIPT"), SLICE("SHOW"), digest}, 3);
 }
 
+/* The caller has one count in `left`, which keeps the search alive until it is set up. */
+static struct search *ask_others(struct thread *t, struct slice text, uint32_t place,
+                                 const struct upstream *lacking) {
+    struct servers *servers = t->members[CREW_SERVERS];
+    struct slice digest;
+    struct search *s = mem_alloc(sizeof(*s));
+    *s = (struct search){.thread = t, .place = place, .left = 1};
+    if (!read_digest(text, &digest)) return s;
+    TOPOLOGY_FOR(shard, servers->map) {
+        struct upstream *u = servers_upstream(servers, shard);
+        if (u != lacking) ask(s, u, digest);
+    }
+    return s;
+}
+
+void scripts_fetch(struct thread *t, struct slice text, uint32_t place, struct retry *retry,
+                   void (*run)(struct thread *t, struct retry *retry)) {
+    struct search *s = ask_others(t, text, place, servers_owner(t->members[CREW_SERVERS], place));
+    s->parked = retry;
+    s->resume = run;
+    if (--s->left == 0) load(s);
+}
+
 /* Starts a search if the reply is NOSCRIPT. Returns true if `r` was parked and will be resent. */
 static bool begin_search(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
@@ -78,17 +101,11 @@ static bool begin_search(struct backend *b, struct request *r) {
         t->closing)
         return false;
     struct buf text = {0};
-    struct slice digest;
-    struct search *s = mem_zalloc(sizeof(*s));
-    s->thread = t;
-    s->place = r->place;
-    s->left = 1; /* keeps the search alive until all shards have been asked */
     r->flags |= REQUEST_SCRIPT_SEARCHED;
-    if (read_digest(b, r, &text, &digest)) TOPOLOGY_FOR(shard, servers->map) {
-            struct upstream *u = servers_upstream(servers, shard);
-            if (u != b->upstream) ask(s, u, digest);
-        }
+    backend_read_back(b, r, &text);
+    struct search *s = ask_others(t, buf_slice(&text), r->place, b->upstream);
     buf_deinit(&text);
+    s->resume = redirect_resume;
     if (s->left > 1 && r->next == NULL && r->client) s->parked = redirect_detain(b, r);
     bool waits = s->parked != NULL;
     if (--s->left == 0) load(s);

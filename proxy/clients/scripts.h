@@ -13,6 +13,12 @@ bool scripts_applies(const struct command_spec *spec);
 /* The request_ops of EVALSHA and EVALSHA_RO. */
 extern const struct request_ops scripts_ops;
 
+struct retry;
+/* Loads the script of the EVALSHA in `text` on the owner of `place`, if another shard has it. Then calls
+ * `run`, possibly before it returns. */
+void scripts_fetch(struct thread *t, struct slice text, uint32_t place, struct retry *retry,
+                   void (*run)(struct thread *t, struct retry *retry));
+
 struct client;
 /* The proxy has no debugger and rejects SCRIPT DEBUG, but `redis-cli --ldb` sends its script all the same. So
  * after SCRIPT DEBUG YES or SYNC the client's EVAL commands are rejected too, until SCRIPT DEBUG NO. */

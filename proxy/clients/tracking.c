@@ -377,7 +377,7 @@ void tracking_read(const struct client *c, const struct command_spec *spec, cons
                    int argc) {
     struct tracker *tracker = c->tracker;
     struct tracking *t = c->clients->tracking;
-    bool alone = c->own != NULL;
+    bool alone = c->own != NULL || c->waiter != NULL;
     if (!(spec->flags & COMMAND_READONLY) && !(spec->acl & ACL_SCRIPTING)) return;
     tracker->cache_is_empty = false;
     if (tracker->mode.broadcast || !tracking_mode_counts(&tracker->mode)) return;

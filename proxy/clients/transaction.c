@@ -7,12 +7,14 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "proxy/clients/across.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/probe.h"
 #include "proxy/clients/redirect.h"
 #include "proxy/clients/tracking.h"
+#include "proxy/clients/watches.h"
 #include "proxy/servers/tracking_conns.h"
 
 #define TRIES_MAX 3 /* of a transaction whose slot keeps moving, without a pause between them */
@@ -26,12 +28,14 @@ struct transaction {
     struct clients *clients;
     bool queues, spoiled, watches, writes;
     bool moved;                     /* a queued command was answered with MOVED */
+    bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
     bool has_scripts, needs_only_shard;
     struct places places;  /* of the watched keys and the queued commands */
     int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
     struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
     struct amendments *amendments; /* owned; NULL: none */
+    struct watches *other_watches; /* owned; those that are not on client.own; NULL: none */
     unsigned selects;
     int db;
     uint8_t proto;
@@ -58,6 +62,7 @@ static void transaction_free(struct transaction *t) {
     buf_deinit(&t->queued);
     buf_deinit(&t->crossslot);
     amendments_destroy(&t->amendments);
+    watches_destroy(&t->other_watches);
     credentials_return(&t->as);
     mem_free_sized(t, sizeof(*t));
 }
@@ -89,12 +94,13 @@ void transaction_spoil(struct client *c) {
 
 /* The connection that watched is gone: EXEC answers null, as if a key had changed. */
 static bool is_lost(const struct client *c) {
-    return c->transaction->watches && c->flags & CLIENT_LOST;
+    const struct transaction *t = c->transaction;
+    return t->watches && (c->flags & CLIENT_LOST || (t->other_watches && watches_are_lost(t->other_watches)));
 }
 
 void transaction_check_watch(struct client *c) {
     const struct transaction *t = c->transaction;
-    if (t == NULL || !t->watches || c->own == NULL) return;
+    if (t == NULL || !t->watches || c->own == NULL || t->places.first < 0) return;
     if (servers_owner(c->servers, (uint32_t)t->places.first) == c->own->upstream) return;
     private_drop(c);
     c->flags |= CLIENT_LOST;
@@ -110,12 +116,13 @@ static void reply_ok(struct client *c) {
     client_reply_end(c);
 }
 
-/* Adds a command's places to `all`. Returns false, after replying, if they are not on one shard. */
+/* Adds a command's places to `all`. Returns false, after replying, if they cannot be used together. */
 static bool add_places(struct client *c, struct places *all, struct places more) {
     const struct router *r = &c->servers->router;
     struct places sum = {all->first, all->spans || more.spans};
     if (more.first >= 0) router_add_place(r, &sum, (uint32_t)more.first);
-    if (more.first == PLACE_CROSS || sum.first == PLACE_CROSS) {
+    if (more.first == PLACE_CROSS) sum.first = PLACE_CROSS;
+    if (sum.first == PLACE_CROSS && !across_is_possible(c)) {
         reply_error(c, r->kind->apart);
         return false;
     }
@@ -146,7 +153,8 @@ unsigned transaction_selects(const struct client *c) {
 
 bool transaction_runs_alone(const struct client *c) {
     const struct transaction *t = c->transaction;
-    return t && (t->places.spans || t->amendments || t->needs_only_shard || t->channel_place >= 0);
+    return t && (t->places.spans || t->other_watches || t->amendments || t->needs_only_shard ||
+                 t->channel_place >= 0);
 }
 
 bool transaction_writes(const struct client *c) {
@@ -235,6 +243,7 @@ static bool part_refused(struct backend *b, struct request *r) {
     const struct servers *s = t->clients->servers;
     uint16_t slot;
     if (s->map->is_pool || t->crossslot.len || (t->moved && t->places.spans)) return false;
+    t->parted |= begins_with(&r->reply, "-" REDIRECT_PARTED);
     if (redirect_explain_crossslot(s, &r->reply)) {
         buf_append_slice(&t->crossslot, buf_slice(&r->reply));
     } else if (redirect_read(b, &r->reply, &slot, t->at)) {
@@ -295,6 +304,34 @@ static void lead(struct transaction *t) {
         retry_after(thread, &t->retry, t->tries - TRIES_MAX, send_again);
 }
 
+static void on_across_done(void *owner, struct buf *reply) {
+    finish(owner, buf_slice(reply));
+}
+
+static void send_across(struct transaction *t) {
+    probe_end(t->clients, goes_to(t), t->retry.serial, false);
+    across_start(&(struct across_request){.whole = t->whole,
+                                          .text = buf_slice(&t->texts),
+                                          .is_multi = true,
+                                          .watches = t->other_watches,
+                                          .done = on_across_done,
+                                          .owner = t});
+}
+
+static void finish_as_changed(struct transaction *t) {
+    finish(t, t->proto == 3 ? SLICE("_\r\n") : SLICE("*-1\r\n"));
+}
+
+/* The slots have parted in a move. The refused EXEC has ended the watches, if there were any. */
+static void go_on_parted(struct transaction *t) {
+    if (t->watches)
+        finish_as_changed(t);
+    else if (t->needs_only_shard)
+        finish(t, SLICE("-EXECABORT Transaction discarded because there are several shards now\r\n"));
+    else
+        send_across(t);
+}
+
 /* A queued command, or EXEC itself, met a slot that is somewhere else: the server did nothing. */
 static void exec_done(struct request *r) {
     struct transaction *t = r->owner;
@@ -304,12 +341,14 @@ static void exec_done(struct request *r) {
         t->at[0] = '\0'; /* EXEC was never sent */
         moved = true;
     }
-    if (t->crossslot.len && begins_with(&r->reply, "-EXECABORT"))
+    if (t->parted && t->places.spans && t->whole->client && across_is_possible(t->whole->client))
+        go_on_parted(t);
+    else if (t->crossslot.len && begins_with(&r->reply, "-EXECABORT"))
         finish(t, buf_slice(&t->crossslot));
     else if (!moved)
         finish(t, buf_slice(&r->reply));
-    else if (t->watches) /* as if a key had changed */
-        finish(t, t->proto == 3 ? SLICE("_\r\n") : SLICE("*-1\r\n"));
+    else if (t->watches)
+        finish_as_changed(t);
     else if (probe_is_older(t->clients, goes_to(t), t->retry.serial))
         probe_wait(t->clients, goes_to(t), &t->retry, send_again);
     else
@@ -335,7 +374,7 @@ static void send_all(struct transaction *t, struct backend *b) {
     const struct queued *queued = queued_of(t);
     const char *text = t->texts.ptr;
     t->tries++;
-    t->moved = false;
+    t->moved = t->parted = false;
     buf_clear(&t->crossslot);
     if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
     struct request *first = part_new(t, request_ignore);
@@ -364,36 +403,9 @@ static void show_queued(const struct client *c, const struct transaction *t,
     resp_parser_deinit(&parser);
 }
 
-static void run_exec(struct client *c, const struct command_spec *spec) {
+/* Hands the transaction from the client to the request that answers EXEC. */
+static void begin_exec(struct client *c, const struct command_spec *spec) {
     struct transaction *t = c->transaction;
-    if (t == NULL || !t->queues) {
-        reply_error(c, "ERR EXEC without MULTI");
-        return;
-    }
-    t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
-    if (t->places.first < 0) t->places.first = t->channel_place;
-    if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches)) {
-        struct resp_writer *reply = client_reply_begin(c);
-        if (t->spoiled)
-            resp_error(reply, "EXECABORT Transaction discarded because of previous errors.");
-        else if (is_lost(c))
-            resp_null_array(reply);
-        else
-            resp_array(reply, 0);
-        client_reply_end(c);
-        transaction_drop(c);
-        return;
-    }
-    struct upstream *u = servers_owner(c->servers, goes_to(t));
-    struct backend *b =
-        t->watches ? private_take(c, c->own->upstream)
-        : u        ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c))
-                   : NULL;
-    if (b == NULL && (t->watches || u == NULL || !may_wait(t))) {
-        reply_error(c, "CLUSTERDOWN the shard of the transaction's keys is down");
-        transaction_drop(c);
-        return;
-    }
     bool alone = transaction_runs_alone(c);
     c->transaction = NULL;
     t->db = c->db;
@@ -407,6 +419,45 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
     client_queue(c, t->whole, t->texts.len);
     if (unlikely(monitor_watched(c->clients->monitor))) show_queued(c, t, monitor_show);
     if (unlikely(c->tracker != NULL)) show_queued(c, t, tracking_read);
+}
+
+static void run_exec(struct client *c, const struct command_spec *spec) {
+    struct transaction *t = c->transaction;
+    if (t == NULL || !t->queues) {
+        reply_error(c, "ERR EXEC without MULTI");
+        return;
+    }
+    t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
+    if (t->places.first == PLACE_NONE) t->places.first = t->channel_place;
+    if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches)) {
+        struct resp_writer *reply = client_reply_begin(c);
+        if (t->spoiled)
+            resp_error(reply, "EXECABORT Transaction discarded because of previous errors.");
+        else if (is_lost(c))
+            resp_null_array(reply);
+        else
+            resp_array(reply, 0);
+        client_reply_end(c);
+        transaction_drop(c);
+        return;
+    }
+    if (unlikely(t->places.first == PLACE_CROSS || t->other_watches)) {
+        begin_exec(c, spec);
+        if (t->watches) watches_take_own(&t->other_watches, c);
+        send_across(t);
+        return;
+    }
+    struct upstream *u = servers_owner(c->servers, goes_to(t));
+    struct backend *b =
+        t->watches ? private_take(c, c->own->upstream)
+        : u        ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c))
+                   : NULL;
+    if (b == NULL && (t->watches || u == NULL || !may_wait(t))) {
+        reply_error(c, "CLUSTERDOWN the shard of the transaction's keys is down");
+        transaction_drop(c);
+        return;
+    }
+    begin_exec(c, spec);
     if (b)
         send_all(t, b);
     else
@@ -415,7 +466,7 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
 
 /* --- the others --- */
 
-static void run_watch(struct client *c, const struct command_spec *spec, struct slice text,
+static void run_watch(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                       struct places places) {
     if (transaction_queues(c)) {
         reply_error(c, "ERR WATCH inside MULTI is not allowed");
@@ -423,8 +474,14 @@ static void run_watch(struct client *c, const struct command_spec *spec, struct 
     }
     struct places all = transaction_of(c)->places;
     if (!add_places(c, &all, places)) return;
-    struct upstream *u = servers_owner(c->servers, (uint32_t)places.first);
     if (!c->transaction->watches) c->flags &= ~(uint32_t)CLIENT_LOST;
+    if (all.spans && across_is_possible(c)) {
+        c->transaction->watches = true;
+        c->transaction->places = all;
+        watches_add(&c->transaction->other_watches, c, spec, argv, argc);
+        return;
+    }
+    struct upstream *u = places.first < 0 ? NULL : servers_owner(c->servers, (uint32_t)places.first);
     struct backend *b = u ? private_take(c, u) : NULL;
     if (b == NULL) {
         reply_error(c, "CLUSTERDOWN the shard of the watched keys is down");
@@ -437,8 +494,8 @@ static void run_watch(struct client *c, const struct command_spec *spec, struct 
     struct request *r = client_request(c, spec);
     r->place = (uint32_t)places.first;
     if (places.spans) r->flags |= REQUEST_NEEDS_SHARE;
-    client_queue(c, r, text.len);
-    backend_send(b, r, text.ptr, text.len);
+    client_queue(c, r, 0);
+    backend_send_words(b, r, argv, argc);
 }
 
 static void run_unwatch(struct client *c) {
@@ -446,7 +503,7 @@ static void run_unwatch(struct client *c) {
     reply_ok(c);
 }
 
-void transaction_run(struct client *c, const struct command_spec *spec, struct slice text,
+void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                      struct places places) {
     switch (spec->id) {
     case CMD_MULTI:
@@ -466,7 +523,7 @@ void transaction_run(struct client *c, const struct command_spec *spec, struct s
         reply_ok(c);
         break;
     case CMD_EXEC: run_exec(c, spec); break;
-    case CMD_WATCH: run_watch(c, spec, text, places); break;
+    case CMD_WATCH: run_watch(c, spec, argv, argc, places); break;
     default: run_unwatch(c); break;
     }
 }

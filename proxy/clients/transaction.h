@@ -1,9 +1,11 @@
-/* MULTI, EXEC, DISCARD, WATCH and UNWATCH, for keys of one shard.
+/* MULTI, EXEC, DISCARD, WATCH and UNWATCH, with the keys of any shards.
  *
  * The proxy queues a transaction itself and sends it at EXEC in one piece: MULTI, the commands, EXEC. So a
  * transaction without WATCH needs no connection of its own, and one that met a moved slot, which the server
  * aborted as a whole, can be sent again to the new owner. WATCH takes a connection of its own until EXEC,
- * DISCARD or UNWATCH, since the server remembers the watched keys with it. */
+ * DISCARD or UNWATCH, since the server remembers the watched keys with it.
+ *
+ * A transaction whose keys or watches are on several shards goes to their coordinator (across.h). */
 #ifndef TORC_PROXY_TRANSACTION_H
 #define TORC_PROXY_TRANSACTION_H
 
@@ -22,7 +24,7 @@ void transaction_check_watch(struct client *c);
 /* Commands that are queued; -1: it is not in MULTI. */
 int transaction_length(const struct client *c);
 
-/* Queues a command (its bytes are copied). Refuses it if its keys are on another shard. */
+/* Queues a command (its bytes are copied). Outside a deployment, its keys must be on the same shard. */
 void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
                        struct places places);
 /* The reply of the command that is queued next will come from `handler`. */
@@ -37,7 +39,7 @@ bool transaction_writes(const struct client *c); /* some queued command may */
 void transaction_spoil(struct client *c);
 
 /* The five commands. `places` are those of WATCH's keys. */
-void transaction_run(struct client *c, const struct command_spec *spec, struct slice text,
+void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                      struct places places);
 
 /* Forgets it, with what is watched (RESET, the end of the client). */

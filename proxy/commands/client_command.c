@@ -12,6 +12,7 @@
 #include "proxy/clients/subscriptions.h"
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/transaction.h"
+#include "proxy/clients/waiters.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
 
@@ -322,6 +323,11 @@ static bool unblock_visit(void *member, struct crew_call *call) {
     LIST_FOR(at, next, &clients->all) {
         struct client *c = LIST_OWNER(at, struct client, all);
         if (c->id != ask->id || !client_blocks(c)) continue;
+        if (c->waiter) {
+            waiters_unblock(c, ask->with_error);
+            ask->count = 1;
+            return true;
+        }
         ask->left = 1;
         private_each(c, unblock_on, ask);
         return --ask->left == 0;

@@ -1,6 +1,6 @@
 /* The way of a command:
  *
- *      name, arity, authentication ─► routing word ─┬─ one-slot    ─► the owner's shared connection
+ *      name, arity, authentication ─► routing word ─┬─ one-slot    ─► the owner's shared connection, or across.h
  *                                                   ├─ split       ─► gather_split, when slots differ
  *                                                   ├─ all-shards  ─► gather_all_shards
  *                                                   ├─ local       ─► local_run
@@ -18,6 +18,8 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/commands/describe.h"
+#include "proxy/clients/across.h"
+#include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/probe.h"
@@ -28,6 +30,7 @@
 #include "proxy/clients/subscriptions.h"
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/transaction.h"
+#include "proxy/clients/waiters.h"
 #include "proxy/commands/acl_command.h"
 #include "proxy/commands/all_slots.h"
 #include "proxy/commands/commands.h"
@@ -138,10 +141,23 @@ static bool same_group(const struct way *way, uint32_t place, uint32_t other) {
     return place == other || router_group(r, place) == router_group(r, other);
 }
 
+/* `run` is across_run or waiters_block. */
+static void route_across(const struct way *way, void (*run)(struct request *whole, struct slice text)) {
+    struct buf room = {0};
+    if (!across_is_possible(way->client)) {
+        refuse_apart(way->client);
+        return;
+    }
+    struct request *whole = deferred_create(way->client, way->spec);
+    whole->flags |= REQUEST_RUNS_ALONE;
+    run(whole, multibulk(way, &room));
+    buf_deinit(&room);
+}
+
 static void route_by_keys(const struct way *way) {
     int64_t place = way->places.first;
     if (unlikely(place == PLACE_CROSS)) {
-        refuse_apart(way->client);
+        route_across(way, across_run);
         return;
     }
     if (unlikely(way->spec->route_kind == ROUTE_KIND_CHANNEL) &&
@@ -164,6 +180,10 @@ static bool counted_keys(const struct way *way, struct split_keys *keys) {
 }
 
 static void route_split(const struct way *way) {
+    if (unlikely(way->client->thread->conf->atomic_multikey)) {
+        route_by_keys(way);
+        return;
+    }
     struct split_keys keys = {.first = (unsigned)way->spec->first_key, .step = (unsigned)way->spec->key_step};
     if (likely(way->spec->id != CMD_MSETEX)) {
         keys.count = ((unsigned)way->argc - keys.first) / keys.step;
@@ -272,15 +292,18 @@ static void route_blocking(const struct way *way) {
     struct client *c = way->client;
     int64_t place = way->places.first;
     if (place == PLACE_CROSS) {
-        refuse_apart(c);
+        route_across(way, waiters_block);
         return;
     }
     if (unlikely(c->servers->router.copies > 1) && copies_refuse(c, way->spec, way->argv, way->argc)) return;
     struct upstream *u = servers_owner(c->servers, (uint32_t)(place < 0 ? 0 : place));
     transaction_check_watch(c);
     if (u && c->own && c->own->upstream != u) {
-        reply_error(c, "CROSSSLOT a command cannot block on another shard than that of the watched keys. "
-                       "Send UNWATCH first");
+        if (across_is_possible(c))
+            route_across(way, waiters_block);
+        else
+            reply_error(c, "CROSSSLOT a command cannot block on another shard than that of the watched keys. "
+                           "Send UNWATCH first");
         return;
     }
     struct backend *b = u ? private_take(c, u) : NULL;
@@ -293,13 +316,11 @@ static void route_blocking(const struct way *way) {
 }
 
 static void route_transaction(const struct way *way) {
-    struct buf room = {0};
-    if (way->places.first == PLACE_CROSS)
+    if (way->places.first == PLACE_CROSS && !across_is_possible(way->client))
         refuse_apart(way->client);
     else if (likely(way->client->servers->router.copies == 1) ||
              !copies_refuse(way->client, way->spec, way->argv, way->argc))
-        transaction_run(way->client, way->spec, multibulk(way, &room), way->places);
-    buf_deinit(&room);
+        transaction_run(way->client, way->spec, way->argv, way->argc, way->places);
 }
 
 static bool needs_own(const struct way *way) {
@@ -372,7 +393,9 @@ static bool goes_whole(const struct way *way) {
     switch (way->spec->route) {
     case ROUTE_ONE_SLOT: return true;
     case ROUTE_PRIVATE: return way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION;
-    case ROUTE_SPLIT: return is_queued(way) || (way->spec->id == CMD_MSETEX && !counted_keys(way, &keys));
+    case ROUTE_SPLIT:
+        return is_queued(way) || way->client->thread->conf->atomic_multikey ||
+               (way->spec->id == CMD_MSETEX && !counted_keys(way, &keys));
     default: return false;
     }
 }

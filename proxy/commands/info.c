@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/slots/slots.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/commands/across_stats.h"
 #include "proxy/commands/balance.h"
 #include "proxy/commands/gather.h"
 #include "proxy/commands/heat.h"
@@ -115,6 +116,10 @@ static void write_latencystats(const struct page *p, struct buf *out) {
     }
 }
 
+static void write_across(const struct page *p, struct buf *out) {
+    across_stats_write_info(p->t, p->names_keys, out);
+}
+
 static void write_heat(const struct page *p, struct buf *out) {
     heat_write_info(p->of->servers, p->t, p->names_keys, out);
 }
@@ -139,6 +144,7 @@ static const struct section {
                 {"cluster", "Cluster", true, write_cluster, NULL, false},
                 {"keyspace", "Keyspace", true, NULL, NULL, true},
                 {"shards", "Shards", true, write_shards, NULL, false},
+                {"transactions", "Transactions", true, write_across, NULL, false},
                 {"pool", "Pool", true, write_pool, NULL, false},
                 {"heat", "Heat", false, write_heat, NULL, false}};
 

@@ -99,6 +99,7 @@ static bool visit(void *member, struct crew_call *call) {
         t->commands[id].usec += commands[id].usec;
         histogram_merge(&t->commands[id].took, &commands[id].took);
     }
+    hot_keys_add(&t->across_prefixes, &c->clients->across_prefixes, io_now_us(c->thread->io) / 1000);
     add_pace(c, &t->pace);
     add_clients(c->clients, t);
     add_servers(c->servers, t);
@@ -133,6 +134,7 @@ void metrics_totals_free(struct metrics_totals **totals) {
     mem_free(t->servers);
     mem_free(t->heat);
     hot_keys_deinit(&t->hot_keys);
+    hot_keys_deinit(&t->across_prefixes);
     mem_free_sized(t, sizeof(*t));
 }
 
@@ -147,6 +149,7 @@ void metrics_reset(struct commands *c) {
     rate_reset(&c->rates.bytes_out);
     slot_heat_reset(&c->servers->traffic.heat, io_now_us(c->thread->io));
     hot_keys_deinit(&c->hot_keys);
+    hot_keys_deinit(&c->clients->across_prefixes);
     for (unsigned id = 0; id < CMD_COUNT; id++) {
         histogram_deinit(&c->clients->commands[id].took);
         c->clients->commands[id] = (struct command_stat){0};

@@ -41,6 +41,7 @@ struct metrics_totals {
     unsigned server_count;
     struct slot_heat_rate *heat; /* owned, by slot; NULL: nobody asked for it */
     struct hot_keys hot_keys;
+    struct hot_keys across_prefixes;
 };
 
 /* Asks all threads, `with_heat` also what is used most. `ready` also comes when the process ends meanwhile:

@@ -25,7 +25,7 @@ static void add_pattern(const struct client *c, struct places *p, struct slice p
     else if (topology_shards(c->servers->map) == 1)
         p->spans = true;
     else
-        p->first = PLACE_CROSS;
+        *p = (struct places){PLACE_CROSS, !c->servers->map->is_pool};
 }
 
 static void add_patterns(const struct client *c, struct places *p, const struct slice *argv, int argc) {

@@ -40,6 +40,7 @@ struct proxy_options {
     uint64_t bulk_len_max;
     struct conf_output_limits output_limits;
     bool protected_mode;
+    bool atomic_multikey;                /* MGET, MSET, DEL and the like are never split */
     char *requirepass;                   /* what clients say; NULL: nothing */
     int default_user;                    /* enum default_user */
     char *server_user, *server_password; /* what the proxy says to servers */

@@ -61,9 +61,11 @@ struct thread_stats {
     uint64_t unread; /* clients closed for exceeding the output buffer limit */
     uint64_t forwarded, split, everywhere, local;
     uint64_t moved, timeouts, refused_down;
-    uint64_t copies_missed;       /* writes that failed on a server with a copy */
-    uint64_t given_back;          /* pops that were undone for disconnected clients (requeue.h) */
-    uint64_t bytes_in, bytes_out; /* client traffic */
+    uint64_t across, across_retries; /* requests across shards, and their repeated attempts (across.h) */
+    uint64_t across_waits;           /* blocking commands across shards that had to wait (waiters.h) */
+    uint64_t copies_missed;          /* writes that failed on a server with a copy */
+    uint64_t given_back;             /* pops that were undone for disconnected clients (requeue.h) */
+    uint64_t bytes_in, bytes_out;    /* client traffic */
     uint64_t denied_auth, denied_command, denied_key, denied_channel,
         denied_database; /* ACL denials (access.h) */
 };

@@ -15,6 +15,7 @@
 
 #define MAGIC        0xbac4e4d1u
 #define IDLE_MAX     16   /* idle private connections kept per server */
+#define SPARE_MAX    256  /* the same for coordinating connections, which each transaction takes anew */
 #define GATHERED_MAX 1024 /* fewer request bytes than this may wait for the next turn */
 /* A silent connection is closed after this many request timeouts. Closing it sooner is unsafe: a stalled
  * server still has its requests, and would run them in any order with those of the next connection. */
@@ -23,6 +24,8 @@
 #define DEMOTED_US    300000  /* how long a replaced primary may take to reply */
 #define OTHER_ROLE_US 5000    /* pause before the next connection to a server whose role is about to change */
 #define UNUSED_US     60000000 /* a connection logged in as a user is closed when idle this long */
+#define SPARE_US      10000000 /* and so is a coordinating connection */
+#define ASK_AGAIN_US  1000000  /* pause before a server that cannot coordinate is asked again */
 
 /* --- sending --- */
 
@@ -258,6 +261,7 @@ static void free_backend(struct backend *b) {
     list_remove(&b->all);
     outlet_deinit(&b->out);
     buf_deinit(&b->message);
+    buf_deinit(&b->watch_token);
     credentials_return(&b->credentials);
     b->magic = 0;
     mem_free_sized(b, sizeof(*b));
@@ -273,6 +277,8 @@ static void end(struct backend *b, const char *why, const char *refusal) {
     must(u->idle_count >= b->idle);
     u->idle_count -= b->idle;
     b->idle = false;
+    u->spare_count -= list_linked(&b->spare);
+    list_remove(&b->spare);
     if (b->broken) b->broken(b);
     if (unlikely(b->left != NULL)) b->left(b);
     b->state = BACKEND_CLOSING;
@@ -363,7 +369,14 @@ static const struct io_stream_ops backend_ops = {.on_connected = on_connected,
 
 /* --- the handshake ("greeting"): sent as one batch; requests wait until all of it is accepted --- */
 
-enum greeting { GREETING_AUTH, GREETING_PROTO, GREETING_DB, GREETING_USER, GREETING_IDENTITY };
+enum greeting {
+    GREETING_AUTH,
+    GREETING_PROTO,
+    GREETING_DB,
+    GREETING_USER,
+    GREETING_IDENTITY,
+    GREETING_COORDINATE
+};
 
 /* A rejected proxy password marks the server as down, because all connections use it. Other rejections
  * concern only this connection. */
@@ -416,12 +429,26 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
     return false;
 }
 
+static void refuse_coordination(struct backend *b) {
+    struct upstream *u = b->upstream;
+    struct buf text = {0};
+    u->uncoordinated_until_us = io_now_us(u->thread->io) + ASK_AGAIN_US;
+    upstream_explain_crossslot(u, &text);
+    end(b, "it runs no transactions across shards", buf_cstr(&text));
+    buf_deinit(&text);
+}
+
 static void greeted(struct request *r) {
     struct backend *b = r->owner;
     if (b->state == BACKEND_CLOSING) return;
     bool error = r->reply.len > 3 && r->reply.ptr[0] == '-';
     if (r->part == GREETING_IDENTITY) {
         if (!passes_identity_check(b, buf_slice(&r->reply))) return;
+    } else if (r->part == GREETING_COORDINATE) {
+        if (!slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"))) {
+            refuse_coordination(b);
+            return;
+        }
     } else if (error && !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
         refused(b, r->part, &r->reply);
         return;
@@ -456,7 +483,7 @@ void backend_turn_to(struct backend *b, int db, uint8_t proto) {
     b->proto = proto;
     if (other_proto) greet_proto(b);
     if (other_db) greet_db(b);
-    if (b->greetings) outlet_hold(&b->out);
+    if (other_proto || other_db) outlet_hold(&b->out);
 }
 
 static void send_own(struct backend *b, const struct slice *words, int count,
@@ -468,6 +495,39 @@ static void on_client_id(struct request *r) {
     struct backend *b = r->owner;
     if (r->reply.len > 3 && r->reply.ptr[0] == ':')
         num_parse_int64(r->reply.ptr + 1, r->reply.len - 3, &b->server_id);
+}
+
+static void on_watch_token(struct request *r) {
+    struct backend *b = r->owner;
+    if (r->reply.len > 11 && memcmp(r->reply.ptr, "+watcher:", 9) == 0)
+        buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
+}
+
+static void greet_coordinator(struct backend *b, struct slice tokens) {
+    greet(b, GREETING_COORDINATE,
+          (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-coordinate"), tokens}, 4);
+}
+
+static void greet_user(struct backend *b) {
+    greet(b, GREETING_USER, (struct slice[]){SLICE("AUTH"), b->credentials->user, b->credentials->password},
+          3);
+}
+
+/* A client's user may lack the right to CLIENT CAPA, so the proxy logs in as itself for that command. */
+void backend_name_watches(struct backend *b, struct slice tokens) {
+    const struct proxy_options *conf = b->upstream->thread->conf;
+    must(b->coordinates);
+    if (b->credentials) {
+        struct slice user =
+            slice_of(conf->server_password && conf->server_user ? conf->server_user : "default");
+        greet(b, GREETING_AUTH,
+              (struct slice[]){SLICE("AUTH"), user,
+                               slice_of(conf->server_password ? conf->server_password : "")},
+              3);
+    }
+    greet_coordinator(b, tokens);
+    if (b->credentials) greet_user(b);
+    outlet_hold(&b->out);
 }
 
 /* AUTH with a password alone logs in as the default user, and is the only form before Redis 6.0. */
@@ -490,10 +550,13 @@ static void greet_server(struct backend *b) {
                  4, request_ignore);
     if (b->upstream->primary) send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
-    if (b->credentials) tell_share(b);
-    if (b->credentials) /* comes last, because this user may not be allowed the commands above */
-        greet(b, GREETING_USER,
-              (struct slice[]){SLICE("AUTH"), b->credentials->user, b->credentials->password}, 3);
+    if (b->credentials || b->coordinates) tell_share(b);
+    if (b->coordinates)
+        greet_coordinator(b, SLICE(""));
+    else if (b->holder && topology_is_deployment(*b->upstream->traffic->map))
+        send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-watcher"), SLICE("")}, 4,
+                 on_watch_token);
+    if (b->credentials) greet_user(b); /* comes last: this user may not be allowed the commands above */
     if (b->greetings) outlet_hold(&b->out);
 }
 
@@ -534,8 +597,8 @@ static void found(struct lookup *l) {
     }
 }
 
-static struct backend *create(struct upstream *u, int db, uint8_t proto, struct credentials *as,
-                              struct client *holder, void (*broken)(struct backend *b)) {
+static struct backend *allocate(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                void (*broken)(struct backend *b)) {
     struct thread *t = u->thread;
     struct backend *b = mem_zalloc(sizeof(*b));
     b->magic = MAGIC;
@@ -544,17 +607,32 @@ static struct backend *create(struct upstream *u, int db, uint8_t proto, struct 
     b->proto = proto;
     b->credentials = credentials_hold(as);
     b->is_private = broken != NULL;
-    b->holder = holder;
     b->broken = broken;
     outlet_init(&b->out, &t->pool, true);
     list_init(&b->dirty);
-    list_append(&u->backends, &b->all);
+    list_init(&b->spare);
+    if (b->is_private)
+        list_append(&u->backends, &b->all);
+    else
+        list_prepend(&u->backends, &b->all); /* backend_find need not pass the many private ones */
+    return b;
+}
+
+static struct backend *start(struct backend *b) {
+    struct upstream *u = b->upstream;
     greet_server(b);
     if (!u->is_name)
         connect_to(b);
     else if (!u->lookup.busy)
-        lookup_start(t->io, &u->lookup, found);
+        lookup_start(u->thread->io, &u->lookup, found);
     return b;
+}
+
+static struct backend *create(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                              struct client *holder, void (*broken)(struct backend *b)) {
+    struct backend *b = allocate(u, db, proto, as, broken);
+    b->holder = holder;
+    return start(b);
 }
 
 struct backend *backend_shared(struct upstream *u, int db, uint8_t proto) {
@@ -609,6 +687,22 @@ struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struc
     return upstream_is_down(u) ? NULL : create(u, db, proto, as, holder, broken);
 }
 
+struct backend *backend_coordinating(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                     void (*broken)(struct backend *b)) {
+    LIST_FOR(at, next, &u->spare_coordinating) {
+        struct backend *b = LIST_OWNER(at, struct backend, spare);
+        if (b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
+        list_remove(&b->spare);
+        u->spare_count--;
+        b->broken = broken;
+        return b;
+    }
+    if (upstream_is_down(u)) return NULL;
+    struct backend *b = allocate(u, db, proto, as, broken);
+    b->coordinates = true;
+    return start(b);
+}
+
 struct backend *backend_for_pushes(struct upstream *u,
                                    void (*pushed)(struct backend *b, struct slice message),
                                    void (*broken)(struct backend *b)) {
@@ -627,12 +721,26 @@ static void evict_idle(const struct backend *b) {
     }
 }
 
+static void keep_spare(struct backend *b) {
+    struct upstream *u = b->upstream;
+    b->used_us = io_now_us(u->thread->io);
+    list_prepend(&u->spare_coordinating, &b->spare);
+    if (++u->spare_count > SPARE_MAX)
+        backend_close(LIST_OWNER(u->spare_coordinating.prev, struct backend, spare),
+                      "it is not needed any more");
+}
+
 void backend_give_back(struct backend *b) {
-    must(b->is_private && !b->idle);
+    must(b->is_private && !b->idle && !list_linked(&b->spare));
     b->holder = NULL;
     b->broken = NULL;
-    if (b->upstream->idle_count == IDLE_MAX) evict_idle(b);
-    if (b->state != BACKEND_UP || b->first || b->upstream->idle_count == IDLE_MAX || b->upstream->closing) {
+    bool is_usable = b->state == BACKEND_UP && b->first == NULL && !b->upstream->closing;
+    if (is_usable && b->coordinates) {
+        keep_spare(b);
+        return;
+    }
+    if (is_usable && b->upstream->idle_count == IDLE_MAX) evict_idle(b);
+    if (!is_usable || b->upstream->idle_count == IDLE_MAX) {
         backend_close(b, "it is not needed any more");
         return;
     }
@@ -672,7 +780,8 @@ static void send_to_shared(struct upstream *u, struct slice command) {
 void backends_demote(struct upstream *u) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        b->retired = b->is_private && b->first && b->holder && b->state == BACKEND_UP && b->greetings == 0;
+        b->retired = b->is_private && b->first && (b->holder || b->coordinates) && b->state == BACKEND_UP &&
+                     b->greetings == 0;
         if (b->is_private && !b->retired) backend_close(b, "it is a replica now");
     }
     send_to_shared(u, SLICE("READONLY"));
@@ -705,6 +814,8 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         bool is_held = b->is_private && !b->idle;
         if (unlikely(b->credentials != NULL) && !is_held && now_us - b->used_us > UNUSED_US)
             backend_close(b, "its user's connection was idle for too long");
+        else if (list_linked(&b->spare) && now_us - b->used_us > SPARE_US)
+            backend_close(b, "it is not needed any more");
         return;
     }
     if ((b->state < BACKEND_UP || b->greetings) && is_given_up(u, b->first, now_us)) {

@@ -3,7 +3,8 @@
  *      upstream (one server, as this thread sees it)
  *        ├─ shared backends: pipeline the requests of many clients; one for each combination of database,
  *        │  protocol, user and set of tracking connections (tracking_conns.h) in use
- *        └─ private backends: belong to one client while it blocks or watches keys, or receive pushes
+ *        ├─ private backends: belong to one client while it blocks or watches keys, or receive pushes
+ *        └─ coordinating backends: private ones on which the server accepts keys of other shards
  *
  * Replies come in request order, so a queue is enough to match them. A connection is opened on first use:
  *
@@ -26,7 +27,7 @@ enum backend_state { BACKEND_RESOLVING, BACKEND_CONNECTING, BACKEND_UP, BACKEND_
 struct backend {
     uint32_t magic;
     uint8_t proto, state; /* 2 or 3; enum backend_state */
-    bool is_private;
+    bool is_private, coordinates;
     bool idle;       /* private, without a holder or requests, and free for the next client */
     bool retired;    /* private, and its server was demoted: it closes once its requests are answered */
     bool unasked;    /* the value being scanned is a push */
@@ -41,7 +42,7 @@ struct backend {
     struct link dirty, all;       /* in traffic.dirty; in upstream.backends */
     int db;
     struct credentials *credentials;  /* held; the user that it is logged in as. NULL: the proxy's */
-    int64_t used_us;                  /* time of the last send; kept only with `credentials` */
+    int64_t used_us;                  /* last use; kept only with `credentials` or `coordinates` */
     uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */
     uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
     bool tracks;                      /* CLIENT TRACKING is on */
@@ -54,6 +55,8 @@ struct backend {
     void (*broken)(struct backend *b); /* called when a private connection closes; may be NULL */
     void (*left)(struct backend *b);   /* called when a tracking connection closes; may be NULL */
     void *owner;                       /* context for the three callbacks */
+    struct link spare;                 /* in upstream.spare_coordinating */
+    struct buf watch_token;            /* names a private connection to other servers; empty: it has none */
 };
 
 /* Returns the shared connection, opening it if needed. NULL means that the server is down; see
@@ -72,6 +75,13 @@ struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, 
 struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,
                                 struct client *holder, void (*broken)(struct backend *b));
 void backend_give_back(struct backend *b);
+/* Like backend_private, for one request across shards. If the server cannot coordinate, the request is not
+ * sent and fails with CROSSSLOT. */
+struct backend *backend_coordinating(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                     void (*broken)(struct backend *b));
+/* Makes the next EXEC on a coordinating connection depend on the watches of other connections. `tokens` are
+ * their watch_token, separated by spaces. The next request is sent only if the server accepts them. */
+void backend_name_watches(struct backend *b, struct slice tokens);
 /* Switches a private connection to its client's new database or protocol. */
 void backend_turn_to(struct backend *b, int db, uint8_t proto);
 /* Opens a private RESP3 connection whose pushes go to `pushed`. Returns NULL if the server is down. */

@@ -27,6 +27,7 @@ struct upstream *upstream_create(struct thread *t, struct traffic *traffic, cons
     u->name_hash = upstream_hash(slice_of(u->at));
     list_init(&u->backends);
     list_init(&u->inval_conns);
+    list_init(&u->spare_coordinating);
     if (at[0] == '@')
         snprintf(u->down_why, sizeof(u->down_why), "no sentinel has reported the primary of '%s' yet",
                  at + 1);
@@ -80,6 +81,19 @@ void upstream_note_up(struct upstream *u) {
 
 bool upstream_is_down(const struct upstream *u) {
     return u->ejected || u->at[0] == '@' || u->down_until_us > io_now_us(u->thread->io);
+}
+
+bool upstream_cannot_coordinate(const struct upstream *u) {
+    return u->uncoordinated_until_us > io_now_us(u->thread->io);
+}
+
+void upstream_explain_crossslot(const struct upstream *u, struct buf *out) {
+    buf_printf(
+        out,
+        "CROSSSLOT Keys in request are on different shards, and shard '%s' runs no transactions across "
+        "shards. Give the keys a common {tag}, keep them together with 'torc-ctl pin', or upgrade its "
+        "servers to the proxy's release of Torc, with cluster-enabled yes",
+        u->shard);
 }
 
 bool upstream_is_at(const struct upstream *u, const char *at, const struct io_addr *addr) {

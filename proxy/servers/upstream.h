@@ -51,6 +51,12 @@ struct upstream {
     unsigned failures;         /* consecutive failed connection attempts */
     char down_why[160];
 
+    /* Coordinating connections (backend.h). */
+    struct link spare_coordinating; /* the idle ones, last used first */
+    unsigned spare_count;
+    int64_t
+        uncoordinated_until_us; /* it has refused to coordinate, and is not asked again before this time */
+
     unsigned outstanding;                          /* number of requests in the queues of its backends */
     uint64_t requests, errors, connects, timeouts; /* for INFO */
     uint64_t requests_bytes, replies_bytes;
@@ -109,6 +115,11 @@ const char *upstream_title(const struct upstream *u, char out[UPSTREAM_TITLE_MAX
 void upstream_note_down(struct upstream *u, const char *why);
 void upstream_note_up(struct upstream *u);
 bool upstream_is_down(const struct upstream *u);
+
+/* True if it has just refused to coordinate transactions across shards. */
+bool upstream_cannot_coordinate(const struct upstream *u);
+/* Appends the error for a request across shards that involves such a server. */
+void upstream_explain_crossslot(const struct upstream *u, struct buf *out);
 
 /* True if `u` is the server at `at`, by name or by resolved address: a MOVED may spell it differently. */
 bool upstream_is_at(const struct upstream *u, const char *at, const struct io_addr *addr);

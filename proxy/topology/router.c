@@ -54,12 +54,13 @@ static void make_ring(struct router *r, const struct ring_shape *shape) {
 }
 
 /* A MOVED tells of one slot, but others may have moved with it. Its server is in cluster mode, so it checks
- * the request itself. */
+ * the request itself. A deployment needs no such guess, since its requests may cross shards. */
 bool router_together(const struct router *r, uint32_t place, uint32_t other) {
     if (r->is_pool) return pool_group(r, place) == pool_group(r, other);
     const struct topology *map = r->map;
-    return map->owner[place] == map->owner[other] || slot_set_has(&map->redirected, place) ||
-           slot_set_has(&map->redirected, other);
+    if (map->owner[place] == map->owner[other]) return true;
+    return !topology_is_deployment(map) &&
+           (slot_set_has(&map->redirected, place) || slot_set_has(&map->redirected, other));
 }
 
 /* --- life --- */

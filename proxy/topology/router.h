@@ -8,7 +8,9 @@
 #ifndef TORC_PROXY_ROUTER_H
 #define TORC_PROXY_ROUTER_H
 
+#include "commands/command_ids.h"
 #include "common/base/panic.h"
+#include "common/commands/command.h"
 #include "proxy/hashing/ring.h"
 #include "proxy/topology/topology.h"
 
@@ -54,6 +56,13 @@ static inline uint32_t router_place(const struct router *r, struct slice key) {
 }
 static inline uint32_t router_key_place(const struct router *r, int db, struct slice key) {
     return likely(!r->is_pool) ? pins_slot(&r->map->pins, db, key) : r->kind->place(r, key);
+}
+/* The place of one key or channel of a command. Channels are never pinned. */
+static inline uint32_t router_command_place(const struct router *r, int db, const struct command_spec *spec,
+                                            struct slice key) {
+    bool may_be_pinned =
+        unlikely(r->map->pins.count) && spec->route_kind != ROUTE_KIND_CHANNEL && spec->id != CMD_SPUBLISH;
+    return may_be_pinned ? router_key_place(r, db, key) : router_place(r, key);
 }
 static inline uint32_t router_group(const struct router *r, uint32_t place) {
     return r->kind->group(r, place);

@@ -62,6 +62,11 @@ struct topology *topology_copy(const struct topology *from);
 const struct topology *topology_hold(const struct topology *t); /* returns `t` */
 void topology_return(const struct topology **t);
 
+/* True if the map is from the sentinels' record. Only a deployment runs transactions across shards. */
+static inline bool topology_is_deployment(const struct topology *t) {
+    return t->deployment || t->can_migrate;
+}
+
 /* Returns the first shard from this number on, or shard_count if there is none. */
 static inline uint16_t topology_next(const struct topology *t, unsigned shard) {
     while (shard < t->shard_count && t->shards[shard].name == NULL)

@@ -156,7 +156,7 @@ static void update_client(struct client *c) {
     if (user && c->credentials == NULL) c->credentials = credentials_create(DEFAULT, SLICE(""));
     if (user == NULL) set_unauthenticated(c);
     if (is_default && c->clients->is_open) set_authenticated(c);
-    if (c->flags & CLIENT_RESTRICTED && !was_restricted && c->own) private_forfeit(c);
+    if (c->flags & CLIENT_RESTRICTED && !was_restricted && (c->own || c->waiter)) private_forfeit(c);
     if (c->flags & CLIENT_RESTRICTED && !subscriptions_all(c, may_keep, (void *)(uintptr_t)user))
         disconnect(c);
 }

@@ -65,8 +65,6 @@ def test_servers_in_cluster_mode(sandbox):
     assert_as_one_server(sandbox, deployment.proxy, COMMANDS)
     c, direct = deployment.proxy.connect(), deployment.primary("one").connect()
     assert error_of(direct, "RENAME", A, B).startswith("CROSSSLOT")
-    for command in [("RENAME", A, THERE[0]), ("BLPOP", A, THERE[0], 1), ("WATCH", A, THERE[0]), ("EVAL", "return 1", 2, A, THERE[0])]:
-        assert all(word in error_of(c, *command) for word in ("CROSSSLOT", "{tag}", "torc-ctl pin"))
 
     assert c.run("EVAL", "#!lua\nreturn redis.call('incr', ARGV[1])", 1, A, HERE[5]) == 1
     foreign = next(name for name in ("job:%d" % i for i in range(99)) if slot_of(name) >= 8192)
@@ -107,6 +105,8 @@ def test_servers_without_cluster_mode(sandbox):
     proxy = static_proxy(sandbox, "--pin", "bull:*")
     assert_as_one_server(sandbox, proxy, COMMANDS)
     c = proxy.connect()
+    for command in [("RENAME", A, THERE[0]), ("BLPOP", A, THERE[0], 1), ("WATCH", A, THERE[0]), ("EVAL", "return 1", 2, A, THERE[0])]:
+        assert all(word in error_of(c, *command) for word in ("CROSSSLOT", "{tag}", "torc-ctl pin"))
     incr, publish = "return redis.call('incr', ARGV[1])", "return redis.call('publish', ARGV[1], 1)"
     assert "Pass it in KEYS" in error_of(c, "EVAL", incr, 1, A, THERE[0])
     assert "Pass it in KEYS" in error_of(c, "EVAL", incr, 12, *HERE[:12], THERE[0])
@@ -136,6 +136,10 @@ def test_servers_of_the_last_release_refuse_several_slots_whole(sandbox):
     for commands in ([("MSETNX", A, 1, B, 2)], [("MULTI",), ("SET", A, 1), ("SET", B, 2), ("EXEC",)],
                      [("MULTI",), ("MSET", A, 1, B, 2), ("EXEC",)], [("BLPOP", A, B, 1)]):
         assert all(word in replies(c, commands)[-1] for word in ("CROSSSLOT", "{tag}", "upgrade"))
+    far = THERE[0]
+    for commands in ([("MSETNX", A, 1, far, 2)], [("MULTI",), ("SET", A, 1), ("SET", far, 2), ("EXEC",)], [("BLPOP", A, far, 0)],
+                     [("WATCH", A, far), ("MULTI",), ("SET", A, 1), ("EXEC",)]):
+        assert all(word in replies(c, commands)[-1] for word in ("CROSSSLOT", "{tag}", "torc-ctl pin", "upgrade"))
     assert pipeline(c, [("MGET", A, B), ("MSET", A, 1, B, 2), ("EVAL", "return redis.call('get', KEYS[1])", 1, B)]) == [[None, None], b"OK", b"2"]
 
 

@@ -1,0 +1,37 @@
+/* Requests whose keys are on several shards. The servers run them as one transaction, and the proxy only has
+ * to reach its coordinator: the shard with the greatest name among those of the keys and the watches.
+ *
+ *      RENAME a b ─► shards of a and b ─► coordinating connection ─► coordinator ◄─► other primaries
+ *                          ▲                                              │
+ *                          └──── pause ◄── MOVED, CROSSSLOT, CLUSTERDOWN ─┘ (nothing has run)
+ *
+ * Such a request runs alone in its client's queue. So the client's database, protocol and user stay the same
+ * until it is answered. */
+#ifndef TORC_PROXY_ACROSS_H
+#define TORC_PROXY_ACROSS_H
+
+#include "proxy/clients/client.h"
+
+struct watches;
+
+struct across_request {
+    const struct request *whole;   /* borrowed until `done`; it has a client, and is first in its queue */
+    struct slice text;             /* copied; one command, or the queued commands of a transaction */
+    bool is_multi;                 /* MULTI and EXEC are sent around `text` */
+    bool is_repeat;                /* a blocking command is tried again, and has been counted */
+    const struct watches *watches; /* borrowed until `done`; NULL: none */
+    /* Called once, never from within across_start. It may take the contents of `reply`. */
+    void (*done)(void *owner, struct buf *reply);
+    void *owner;
+};
+
+/* Whether the map is a deployment's. Its servers may still turn out to be too old. */
+static inline bool across_is_possible(const struct client *c) {
+    return topology_is_deployment(c->servers->map);
+}
+
+void across_start(const struct across_request *request);
+/* Runs one command, and answers `whole`, a deferred request (deferred.h), with its reply. */
+void across_run(struct request *whole, struct slice text);
+
+#endif
