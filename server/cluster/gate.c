@@ -185,6 +185,8 @@ const char *cluster_check(void *owner, const struct call *call) {
     if (unlikely(call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA))) return NULL;
     if (unlikely(call->session->flags & SESSION_MULTI) && slots.may_span && call->spec->id != CMD_EXEC)
         return NULL;
+    if (unlikely(call->flags & CALL_IN_SCRIPT) && call->keyspace->borrowed)
+        return NULL; /* the transaction admits only its own keys */
     if (unlikely(c->moving) && (call->flags & CALL_IN_SCRIPT) && (error = check_script(c, call)) != NULL)
         return error;
     int at = command_key_single(call->spec);

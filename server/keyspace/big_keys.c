@@ -125,6 +125,7 @@ static __attribute__((noinline)) void look_closely(struct big_keys *big, int db_
 
 void big_keys_look(struct keyspace *ks, int db_index, struct slice name, uint64_t hash,
                    const struct entry *e) {
+    if (db_index == DATABASE_BORROWED) return;
     bool large = e && entry_encoding(e) == ENC_TREE;
     if (!large || !measured_before(ks->big_keys, hash, e))
         look_closely(ks->big_keys, db_index, name, hash, e);

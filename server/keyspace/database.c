@@ -28,18 +28,27 @@ static void keytable_init(struct keytable *kt, struct keyspace *ks) {
     table_init(&kt->table, entry_hash, &ks->secret);
 }
 
-struct database *database_create(struct keyspace *ks, int index) {
+static struct database *create(struct keyspace *ks, int index, int number, bool slotted) {
     struct database *db = mem_zalloc(sizeof(*db));
-    db->index = db->number = index;
+    db->index = index;
+    db->number = number;
     db->pins = &ks->pins;
     db->keyspace = ks;
     map_init(&db->waited, rng_next(&ks->rng));
-    db->table_count = ks->conf.slotted ? SLOTS_COUNT : 1;
+    db->table_count = slotted ? SLOTS_COUNT : 1;
     db->tables = mem_alloc(db->table_count * sizeof(*db->tables));
     for (uint32_t i = 0; i < db->table_count; i++)
         keytable_init(&db->tables[i], ks);
-    if (ks->conf.slotted) db->slots = slot_index_create(ks->now_ms);
+    if (slotted) db->slots = slot_index_create(ks->now_ms);
     return db;
+}
+
+struct database *database_create(struct keyspace *ks, int index) {
+    return create(ks, index, index, ks->conf.slotted);
+}
+
+struct database *database_create_borrowed(struct keyspace *ks, int number) {
+    return create(ks, DATABASE_BORROWED, number, false);
 }
 
 static void free_entry(void *arg, void *item) {

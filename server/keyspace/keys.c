@@ -8,6 +8,7 @@
 #include "common/slots/slot_set.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
+#include "server/keyspace/borrowed.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/waiting.h"
 #include "server/keyspace/walk.h"
@@ -30,7 +31,12 @@ static void free_detached(struct keyspace *ks, struct entry *e) {
 }
 
 static void before_change(struct keyspace *ks, struct database *db, struct slice name, struct entry_at at) {
-    if (unlikely(ks->walk != NULL)) walk_before_change(ks->walk, database_table(db, name), at);
+    if (unlikely(ks->walk != NULL) && db->index != DATABASE_BORROWED)
+        walk_before_change(ks->walk, database_table(db, name), at);
+}
+
+static struct database *database_of(const struct keyspace *ks, struct database *db, struct slice name) {
+    return likely(ks->borrowed == NULL) ? db : ks->borrowed->database_of(ks->borrowed->owner, db, name);
 }
 
 /* --- expiry --- */
@@ -155,6 +161,7 @@ static struct entry_at find_alive(struct keyspace *ks, struct database *db, stru
 static const struct entry *read_at(struct call *call, struct database *db, struct slice name, uint64_t hash,
                                    unsigned access) {
     struct keyspace *ks = call->keyspace;
+    db = database_of(ks, db, name);
     struct entry *e = find_alive(ks, db, name, hash, true).entry;
     if (e == NULL) {
         if (access & KEY_NO_STATS) return NULL;
@@ -202,6 +209,7 @@ bool key_read_typed(struct call *call, int arg, enum value_type type, const stru
 
 void key_open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
                  struct key_ref *ref) {
+    db = database_of(ks, db, name);
     ref->name = name;
     ref->hash = hash;
     ref->db = db;

@@ -26,6 +26,7 @@
 struct candidates;
 struct database;
 struct big_keys;
+struct borrowed_keys;
 struct call;
 struct io;
 struct latency_sink;
@@ -124,6 +125,7 @@ struct keyspace {
     struct slot_set *slots_moving;
     struct unit unit;
     struct link tasks;                  /* commands that answer in slices: task.h */
+    struct borrowed_keys *borrowed;     /* borrowed.h; NULL unless a transaction across shards is executing */
     struct walk *walk;                  /* the snapshot under way, or NULL */
     const struct latency_sink *latency; /* borrowed; NULL: nobody listens */
     struct candidates *candidates;      /* owned: evict.c's, keys that may go next; NULL before the first */

@@ -10,6 +10,7 @@
 #include "server/keyspace/unit.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/keyspace/borrowed.h"
 #include "server/keyspace/call.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/waiting.h"
@@ -28,7 +29,7 @@ struct unit_change {
 /* --- who listens --- */
 
 void unit_observers_changed(struct keyspace *ks) {
-    ks->unit.wanted = 0;
+    ks->unit.wanted = ks->borrowed ? UINT32_MAX : 0; /* the owners of the keys may want any event */
     for (unsigned i = 0; i < ks->unit.observer_count; i++)
         ks->unit.wanted |= ks->unit.observers[i]->wanted;
 }
@@ -39,28 +40,49 @@ void unit_observe(struct keyspace *ks, struct unit_observer *observer) {
     unit_observers_changed(ks);
 }
 
-static void update_journal(struct unit *u) {
+static void update_journal(struct keyspace *ks) {
+    static const struct journal_sink for_borrowed_keys; /* only makes handlers write their records */
+    struct unit *u = &ks->unit;
     u->journal = u->file ? u->file : u->stream ? u->stream : u->tap;
+    if (u->journal == NULL && ks->borrowed) u->journal = &for_borrowed_keys;
 }
 
 void unit_set_journal(struct keyspace *ks, const struct journal_sink *sink) {
     ks->unit.file = sink;
-    update_journal(&ks->unit);
+    update_journal(ks);
 }
 
 void unit_set_stream(struct keyspace *ks, const struct journal_sink *sink) {
     ks->unit.stream = sink;
-    update_journal(&ks->unit);
+    update_journal(ks);
 }
 
 void unit_set_tap(struct keyspace *ks, const struct journal_sink *sink) {
     ks->unit.tap = sink;
-    update_journal(&ks->unit);
+    update_journal(ks);
+}
+
+void unit_set_borrowed(struct keyspace *ks, struct borrowed_keys *keys) {
+    ks->borrowed = keys;
+    update_journal(ks);
+    unit_observers_changed(ks);
 }
 
 /* --- recording --- */
 
-static void record(struct unit *u, struct database *db, struct slice key, uint32_t class, const char *event) {
+static bool is_of_borrowed_key(struct unit *u, struct change change, bool changed) {
+    const struct borrowed_keys *borrowed = change.db->keyspace->borrowed;
+    if (change.class == NOTIFY_HASH) change.subkeys = buf_slice(&u->subkeys);
+    if (!borrowed->take_change(borrowed->owner, &change, changed)) return false;
+    if (change.subkeys.len) buf_recycle(&u->subkeys);
+    return true;
+}
+
+static void record(struct unit *u, struct database *db, struct slice key, uint32_t class, const char *event,
+                   bool changed) {
+    if (unlikely(db->keyspace->borrowed != NULL) &&
+        is_of_borrowed_key(u, (struct change){.db = db, .key = key, .class = class, .event = event}, changed))
+        return;
     if (keyspace_key_is_moving(db->keyspace, db->number, key)) return;
     if (u->change_count == u->change_cap) {
         u->change_cap = u->change_cap ? u->change_cap * 2 : 16;
@@ -91,7 +113,7 @@ void unit_changed_too(struct keyspace *ks, struct database *db, struct slice key
     struct unit *u = &ks->unit;
     if (unlikely(ks->watched.count)) watch_key_changed(ks, db, key);
     waiting_key_changed(ks, db, key);
-    if (unlikely(u->wanted & (class | NOTIFY_ANY_CHANGE))) record(u, db, key, class, event);
+    if (unlikely(u->wanted & (class | NOTIFY_ANY_CHANGE))) record(u, db, key, class, event, true);
 }
 
 void unit_emptied(struct keyspace *ks) {
@@ -103,7 +125,15 @@ void unit_emptied(struct keyspace *ks) {
 
 void unit_event(struct keyspace *ks, struct database *db, struct slice key, uint32_t class,
                 const char *event) {
-    if (unlikely(ks->unit.wanted & class)) record(&ks->unit, db, key, class, event);
+    if (unlikely(ks->unit.wanted & class)) record(&ks->unit, db, key, class, event, false);
+}
+
+void unit_repeat_change(struct keyspace *ks, const struct change *change, bool changed) {
+    struct unit *u = &ks->unit;
+    if (!(u->wanted & (change->class | (changed ? NOTIFY_ANY_CHANGE : 0)))) return;
+    if (change->class == NOTIFY_HASH && (u->wanted & NOTIFY_SUBKEYS))
+        buf_append_slice(&u->subkeys, change->subkeys);
+    record(u, change->db, change->key, change->class, change->event, changed);
 }
 
 /* --- the journal --- */
@@ -257,6 +287,9 @@ void unit_hold(struct keyspace *ks) {
 
 static void emit(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
     struct unit *u = &ks->unit;
+    if (unlikely(ks->borrowed != NULL) &&
+        ks->borrowed->take_record(ks->borrowed->owner, db_index, argv, argc))
+        return;
     if (unlikely(u->tap != NULL)) u->tap->append(u->tap->owner, db_index, argv, argc);
     if (unlikely(u->not_to_file && u->not_to_stream)) return;
     if (u->in_exec && !u->exec_journaled) {
@@ -283,7 +316,7 @@ static void emit_command(struct keyspace *ks, const struct call *call) {
 }
 
 void unit_journal_before(struct keyspace *ks, struct database *db, const struct slice *argv, int argc) {
-    if (ks->unit.journal) emit(ks, db->index, argv, argc);
+    if (ks->unit.journal) emit(ks, db->number, argv, argc);
 }
 
 /* --- the end of a command --- */

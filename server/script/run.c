@@ -14,6 +14,7 @@
 #include "common/io/io.h"
 #include "common/slots/slots.h"
 #include "server/exec/lock_needs.h"
+#include "server/keyspace/borrowed.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/unit.h"
 #include "server/script/convert.h"
@@ -285,6 +286,8 @@ static const char *rejection_of(struct runner *r, const struct call *call) {
     if (script_is_replayed(r)) return NULL;
     const char *forbidden = exec_refused_right(r->parts.exec, call);
     if (forbidden) return forbidden;
+    const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
+    if (borrowed && (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL) return forbidden;
     const char *gate, *error = exec_ask_gates(r->parts.exec, call, "maxmemory", &gate);
     bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
     if (error && (!r->wrote || applies_after_write(gate))) {
