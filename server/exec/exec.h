@@ -104,6 +104,9 @@ void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const s
 
 /* Enables yielding. The event loop must then call exec_resume_yielded while a request is suspended. */
 void exec_allow_yield(struct exec *x);
+/* Calls `run`, which may run scripts, between two requests and while none is suspended. If a script yields,
+ * this returns false, and `run` goes on in later turns. */
+bool exec_run_yielding(struct exec *x, void (*run)(void *arg), void *arg);
 /* For a slow script: whether it may yield, and the yield itself, which returns when it is resumed. */
 bool exec_may_yield(const struct exec *x);
 void exec_yield(struct exec *x);

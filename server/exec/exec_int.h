@@ -31,12 +31,13 @@ struct pause {
 /* yield.c's. */
 struct fiber;
 struct yield_state {
-    bool allowed;        /* the event loop calls exec_resume_yielded */
-    bool suspended;      /* a request has yielded */
-    struct fiber *fiber; /* owned; made with the first script */
-    struct call call;    /* the request's */
-    struct slice *words; /* owned: its arguments, while it is suspended */
-    bool listens;        /* it waits for the next request of its session, which is: */
+    bool allowed;             /* the event loop calls exec_resume_yielded */
+    bool suspended;           /* a request has yielded */
+    struct fiber *fiber;      /* owned; made with the first script */
+    struct call call;         /* the request's */
+    struct session no_client; /* the session of `call` during exec_run_yielding */
+    struct slice *words;      /* owned: its arguments, while it is suspended */
+    bool listens;             /* it waits for the next request of its session, which is: */
     const struct slice *heard;
     int heard_count;
 };

@@ -9,6 +9,7 @@
 #include "common/base/panic.h"
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
+#include "server/keyspace/waiting.h"
 
 void exec_inner_begin(struct exec_inner *in, struct exec *x, struct call *outer, struct session *session) {
     const struct unit *unit = &x->keyspace->unit;
@@ -43,17 +44,20 @@ static bool is_promised(const struct exec *x) {
     return x->gate.promised || x->durability.active;
 }
 
+void exec_inner_wrote(struct exec_inner *in, struct slice key) {
+    if (!is_promised(in->exec)) return;
+    buf_append(&in->written, &key.len, sizeof(key.len));
+    buf_append_slice(&in->written, key);
+}
+
 /* Collects the keys of a write command. Its position is not known yet, because the unit holds its first
  * record back until it knows whether a second one follows. */
 static void collect_written_keys(struct exec_inner *in, const struct call *call) {
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK)
-        for (int i = 0; i < keys.count; i++) {
-            struct slice key = call->argv[keys.refs[i].pos];
-            buf_append(&in->written, &key.len, sizeof(key.len));
-            buf_append_slice(&in->written, key);
-        }
+        for (int i = 0; i < keys.count; i++)
+            exec_inner_wrote(in, call->argv[keys.refs[i].pos]);
     if (keys.count == 0) in->wrote_any = true;
     key_refs_deinit(&keys);
 }
@@ -85,9 +89,7 @@ static void note_written(struct exec_inner *in) {
     if (x->durability.active) durability_note_all(&x->durability, s, true);
 }
 
-/* Makes the caller's reply wait for everything that the inner session's replies would have waited for. */
-static void transfer_waits(struct exec_inner *in) {
-    struct session *from = in->session, *to = in->outer->session;
+void exec_transfer_waits(struct session *from, struct session *to) {
     if (from->gate_position > to->gate_position) to->gate_position = from->gate_position;
     if (from->durability_wait == NULL) return;
     if (to->durability_wait == NULL) to->durability_wait = mem_zalloc(sizeof(*to->durability_wait));
@@ -121,10 +123,35 @@ void exec_inner_end(struct exec_inner *in) {
     if (in->unit) unit_exec_end(x->keyspace);
     bool wrote = unit->journal_position != in->journal_before || unit->stream_position != in->stream_before;
     if (unlikely(is_promised(x)) && wrote) note_written(in);
-    transfer_waits(in);
+    if (in->session != in->outer->session) exec_transfer_waits(in->session, in->outer->session);
     buf_deinit(&in->written);
     x->nested_cycles += in->cycles;
     x->cycles = in->cycles_began; /* the script's own duration includes its commands */
+}
+
+/* --- without a request --- */
+
+void exec_inner_begin_own(struct exec_inner *in, struct exec *x, struct call *outer, struct session *waits) {
+    exec_look_at_switches(x);
+    exec_begin_call(x, outer, waits, NULL, 0);
+    exec_inner_begin(in, x, outer, waits);
+}
+
+void exec_prepare_queued(struct exec *x, struct call *call, struct session *s,
+                         const struct command_spec *spec, const struct slice *argv, int argc) {
+    exec_begin_call(x, call, s, argv, argc);
+    call->flags = CALL_IN_EXEC;
+    call->hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
+    call->spec = spec;
+    call->command_flags = spec->flags;
+}
+
+void exec_inner_end_own(struct exec_inner *in) {
+    struct exec *x = in->exec;
+    in->cycles = 0; /* no outer command counts them again */
+    exec_inner_end(in);
+    x->cycles = clock_cycles();
+    if (waiting_ready(x->keyspace) && !x->yield.suspended) blocking_serve(x);
 }
 
 /* --- gates --- */

@@ -33,6 +33,19 @@ void exec_inner_run(struct exec_inner *in, struct call *call);
 void exec_inner_refused(struct exec_inner *in, const struct call *call, const char *code);
 void exec_inner_end(struct exec_inner *in);
 
+/* The same for the work of a transaction across shards, which no request is waiting for. `waits` collects the
+ * positions that its replies would wait for. */
+void exec_inner_begin_own(struct exec_inner *in, struct exec *x, struct call *outer, struct session *waits);
+/* For a command that is resolved already. It runs in `s` as a part of an EXEC would. */
+void exec_prepare_queued(struct exec *x, struct call *call, struct session *s,
+                         const struct command_spec *spec, const struct slice *argv, int argc);
+/* Notes a key that was written without a command, or by a script. */
+void exec_inner_wrote(struct exec_inner *in, struct slice key);
+/* Also serves the blocked commands whose keys have become ready. */
+void exec_inner_end_own(struct exec_inner *in);
+/* Makes the replies of `to` wait for everything that those of `from` would have waited for. */
+void exec_transfer_waits(struct session *from, struct session *to);
+
 /* Asks every gate except the one named `except`. Returns the error of the first that rejects the call and
  * sets *name to that gate's name; returns NULL if all accept it. */
 const char *exec_ask_gates(struct exec *x, const struct call *call, const char *except, const char **name);

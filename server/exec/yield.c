@@ -95,6 +95,21 @@ void yield_run(struct exec *x, struct call *call) {
     exec_look_at_switches(x);
 }
 
+bool exec_run_yielding(struct exec *x, void (*work)(void *arg), void *arg) {
+    struct yield_state *y = &x->yield;
+    must(!y->suspended);
+    if (!y->allowed) {
+        work(arg);
+        return true;
+    }
+    if (y->fiber == NULL) y->fiber = fiber_create();
+    y->call = (struct call){.session = &y->no_client};
+    if (likely(fiber_run(y->fiber, work, arg))) return true;
+    y->suspended = true;
+    exec_look_at_switches(x);
+    return false;
+}
+
 /* Runs the suspended request until it ends (true) or yields again (false). */
 static bool resume_fiber(struct exec *x) {
     struct yield_state *y = &x->yield;
