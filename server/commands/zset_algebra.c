@@ -8,13 +8,14 @@
  * bits: so it is what Redis does. A union finds members that it has seen in a table. An intersection goes
  * over the smallest input and asks the others; a difference goes over the first and asks the others, the
  * largest first. */
+#include "server/commands/zset_algebra.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/base/panic.h"
 #include "server/commands/families.h"
 #include "server/commands/zset_common.h"
 #include "server/commands/zset_input.h"
+#include "server/keyspace/borrowed.h"
 #include <math.h>
 #include <stdlib.h>
 
@@ -24,6 +25,7 @@ enum aggregate { SUM, MIN, MAX, COUNT /* a sum in which every score is 1 */ };
 struct request {
     enum operation operation;
     bool stores, counts;
+    bool ahead; /* no key is read yet */
     /* from the arguments */
     size_t count;
     struct zset_input *inputs;
@@ -95,7 +97,9 @@ static bool parse(struct call *call, struct request *r) {
     }
     r->count = (size_t)count;
     r->inputs = mem_alloc(r->count * sizeof(*r->inputs));
-    if (!zset_inputs_read(call, first, r->count, r->inputs)) return false;
+    for (size_t i = 0; r->ahead && i < r->count; i++)
+        r->inputs[i] = (struct zset_input){.arg = first + (int)i, .weight = 1};
+    if (!r->ahead && !zset_inputs_read(call, first, r->count, r->inputs)) return false;
     for (int arg = first + (int)count; arg < call->argc;) {
         int took = parse_option(call, arg, r);
         if (took == 0) return false;
@@ -169,26 +173,88 @@ static int larger_first(const void *a, const void *b) {
     return smaller_first(b, a);
 }
 
+static zset_input_visit *const visits[] = {
+    [UNION] = unite, [INTERSECTION] = intersect, [DIFFERENCE] = subtract};
+
+/* Returns how many inputs, from the first on, are gone over. */
+static size_t order_inputs(struct request *r) {
+    if (r->operation == DIFFERENCE)
+        qsort(r->inputs + 1, r->count - 1, sizeof(*r->inputs), larger_first);
+    else
+        qsort(r->inputs, r->count, sizeof(*r->inputs), smaller_first);
+    return r->operation == UNION ? r->count : 1;
+}
+
 /* Does it; `build` NULL for a count. Returns how many members there are. */
 static size_t run(struct request *r, struct zset_build *build) {
     struct combining c = {r, build, 0};
-    struct zset_input *in = r->inputs;
-    switch (r->operation) {
-    case UNION:
-        qsort(in, r->count, sizeof(*in), smaller_first);
-        for (size_t i = 0; i < r->count; i++)
-            zset_input_each(&in[i], unite, &c);
-        return build->count;
-    case INTERSECTION:
-        qsort(in, r->count, sizeof(*in), smaller_first);
-        zset_input_each(&in[0], intersect, &c);
-        return c.count;
-    case DIFFERENCE:
-        qsort(in + 1, r->count - 1, sizeof(*in), larger_first);
-        zset_input_each(&in[0], subtract, &c);
-        return c.count;
+    size_t visited = order_inputs(r);
+    for (size_t i = 0; i < visited; i++)
+        zset_input_each(&r->inputs[i], visits[r->operation], &c);
+    return build ? build->count : c.count;
+}
+
+/* --- in steps --- */
+
+#define STEP_MEMBERS 128
+
+struct zset_algebra {
+    struct request request;
+    struct slice key; /* of the result */
+    zset_algebra_input *input;
+    void *owner;
+    size_t visited, next; /* inputs to go over, and the one whose turn it is */
+    uint64_t cursor;      /* in that one */
+    struct zset_rules rules;
+    struct zset_build build;
+};
+
+static void find_inputs(struct zset_algebra *a) {
+    for (size_t i = 0; i < a->request.count; i++)
+        a->request.inputs[i].e = a->input(a->owner, a->request.inputs[i].arg);
+}
+
+struct zset_algebra *zset_algebra_begin(struct call *call, zset_algebra_input *input, void *owner) {
+    unsigned id = call->spec->id;
+    enum operation operation = id == CMD_ZUNIONSTORE   ? UNION
+                               : id == CMD_ZINTERSTORE ? INTERSECTION
+                                                       : DIFFERENCE;
+    struct zset_algebra *a = mem_alloc(sizeof(*a));
+    *a = (struct zset_algebra){
+        .request = {.operation = operation, .stores = true, .ahead = true, .limit = SIZE_MAX},
+        .key = call->argv[1],
+        .input = input,
+        .owner = owner,
+        .rules = zset_rules_of(call)};
+    zset_build_init(&a->build, &a->rules, true);
+    if (!parse(call, &a->request)) {
+        zset_algebra_destroy(&a);
+        return NULL;
     }
-    panic("unknown operation %d", (int)r->operation);
+    find_inputs(a);
+    a->visited = order_inputs(&a->request);
+    return a;
+}
+
+bool zset_algebra_step(struct zset_algebra *a, struct entry **result) {
+    struct request *r = &a->request;
+    if (a->next == a->visited) {
+        bool empty = a->build.count == 0;
+        *result = empty ? NULL : zset_build_finish_step(&a->build, a->key, STEP_MEMBERS);
+        return empty || *result != NULL;
+    }
+    struct combining c = {r, &a->build, 0};
+    find_inputs(a);
+    a->cursor = zset_input_some(&r->inputs[a->next], a->cursor, STEP_MEMBERS, visits[r->operation], &c);
+    a->next += a->cursor == 0;
+    return false;
+}
+
+void zset_algebra_destroy(struct zset_algebra **a) {
+    zset_build_deinit(&(*a)->build);
+    mem_free((*a)->request.inputs);
+    mem_free(*a);
+    *a = NULL;
 }
 
 /* --- the commands --- */
@@ -199,7 +265,20 @@ static void answer(struct call *call, const struct request *r, const struct zset
         zset_answer_pair(&out, rank_item_member(build->pairs[i].item), build->pairs[i].item->score);
 }
 
+static const char *const events[] = {"zunionstore", "zinterstore", "zdiffstore"};
+
+static void store_ready_result(struct call *call, const struct request *r, struct borrowed_keys *borrowed) {
+    resp_int(call->reply, borrowed->result ? (int64_t)zset_count(borrowed->result) : 0);
+    key_store_result(call, 1, borrowed->result, NOTIFY_ZSET, events[r->operation], 1);
+    borrowed->has_result = false;
+}
+
 static void operate(struct call *call, struct request *r) {
+    struct borrowed_keys *borrowed = call->keyspace->borrowed;
+    if (borrowed && borrowed->has_result) {
+        store_ready_result(call, r, borrowed);
+        return;
+    }
     if (r->counts) {
         resp_int(call->reply, (int64_t)run(r, NULL));
         return;
@@ -209,7 +288,6 @@ static void operate(struct call *call, struct request *r) {
     zset_build_init(&build, &rules, r->operation == UNION);
     run(r, &build);
     zset_build_sort(&build);
-    static const char *const events[] = {"zunionstore", "zinterstore", "zdiffstore"};
     if (r->stores && r->count_named) zset_journal_result(call, &build);
     if (r->stores)
         zset_store(call, &build, events[r->operation]);

@@ -12,7 +12,7 @@
 bool zset_inputs_read(struct call *call, int first, size_t count, struct zset_input *inputs) {
     for (size_t i = 0; i < count; i++) {
         const struct entry *e = key_read(call, first + (int)i, KEY_TOUCH);
-        inputs[i] = (struct zset_input){.e = e, .weight = 1};
+        inputs[i] = (struct zset_input){.e = e, .arg = first + (int)i, .weight = 1};
         if (e == NULL || entry_type(e) == VALUE_ZSET || entry_type(e) == VALUE_SET) continue;
         resp_error(call->reply, ERR_WRONG_TYPE);
         return false;
@@ -67,4 +67,17 @@ void zset_input_each(const struct zset_input *in, zset_input_visit *visit, void 
     else
         for (size_t start = 0; start < n && !v.enough; start += STRIDE)
             zset_range(in->e, start, STRIDE, false, visit_pair, &v);
+}
+
+static void visit_member(void *arg, struct slice member) {
+    visit_pair(arg, member, 1);
+}
+
+uint64_t zset_input_some(const struct zset_input *in, uint64_t cursor, size_t count, zset_input_visit *visit,
+                         void *arg) {
+    struct visitor v = {in, visit, arg, false};
+    if (in->e == NULL) return 0;
+    if (entry_type(in->e) == VALUE_SET) return set_scan(in->e, cursor, count, visit_member, &v);
+    zset_range(in->e, cursor, count, false, visit_pair, &v);
+    return cursor + count < zset_count(in->e) ? cursor + count : 0;
 }

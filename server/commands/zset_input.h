@@ -7,6 +7,7 @@
 
 struct zset_input {
     const struct entry *e; /* borrowed; NULL: no such key, no members */
+    int arg;               /* the position of its key */
     double weight;
     bool ignores_scores; /* every member counts as having the score 1 */
 };
@@ -21,5 +22,9 @@ bool zset_input_score(const struct zset_input *in, struct slice member, double *
 /* Gets a member with its weighted score; false: no more are wanted. */
 typedef bool zset_input_visit(void *arg, struct slice member, double score);
 void zset_input_each(const struct zset_input *in, zset_input_visit *visit, void *arg);
+/* Visits about `count` members from `cursor` on, which is 0 at first. Returns the next cursor, or 0 at the
+ * end. The input must not change between the calls. */
+uint64_t zset_input_some(const struct zset_input *in, uint64_t cursor, size_t count, zset_input_visit *visit,
+                         void *arg);
 
 #endif

@@ -17,7 +17,7 @@ static void forget(struct zset_build *b) {
     if (b->large) zset_large_abandon(&b->large);
     if (b->cap) mem_free_sized(b->pairs, b->cap * sizeof(*b->pairs));
     b->pairs = NULL;
-    b->count = b->cap = 0;
+    b->count = b->cap = b->placed = 0;
 }
 
 void zset_build_deinit(struct zset_build *b) {
@@ -85,6 +85,20 @@ struct entry *zset_build_finish(struct zset_build *b, struct slice key) {
     }
     for (size_t i = 0; i < b->count; i++)
         rank_tree_append(&z->ranks, b->pairs[i].item);
+    forget(b);
+    return entry_create(VALUE_ZSET, ENC_TREE, key, ENTRY_NO_DEADLINE, &z, sizeof(z));
+}
+
+struct entry *zset_build_finish_step(struct zset_build *b, struct slice key, size_t budget) {
+    if (zset_is_small_enough(b->count, b->member_len_max, b->rules)) {
+        zset_build_sort(b);
+        return finish_small(b, key);
+    }
+    struct zset_large *z = b->large;
+    for (; budget && b->placed < b->count; budget--)
+        rank_tree_insert(&z->ranks, b->pairs[b->placed++].item);
+    if (b->placed < b->count) return NULL;
+    b->large = NULL;
     forget(b);
     return entry_create(VALUE_ZSET, ENC_TREE, key, ENTRY_NO_DEADLINE, &z, sizeof(z));
 }

@@ -15,6 +15,7 @@ struct zset_build {
     const struct zset_rules *rules; /* borrowed */
     struct zset_built *pairs;       /* owned, as are the items */
     size_t count, cap;
+    size_t placed; /* by zset_build_finish_step */
     size_t member_len_max;
     struct zset_large *large; /* owned: finds items by name; NULL unless it was asked for */
 };
@@ -31,5 +32,8 @@ void zset_build_add(struct zset_build *b, struct slice member, double score);
 void zset_build_sort(struct zset_build *b);
 /* Makes the sorted pairs an entry, in the form that suits them, and leaves the builder empty. */
 struct entry *zset_build_finish(struct zset_build *b, struct slice key);
+/* In place of sorting and finishing, for an indexed builder: moves up to `budget` pairs to their places.
+ * Returns the entry once it is complete, otherwise NULL. */
+struct entry *zset_build_finish_step(struct zset_build *b, struct slice key, size_t budget);
 
 #endif
