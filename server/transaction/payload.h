@@ -1,0 +1,36 @@
+/* A value as the payload of DUMP (server/persist/dump.h), written and read in steps. */
+#ifndef TORC_TRANSACTION_PAYLOAD_H
+#define TORC_TRANSACTION_PAYLOAD_H
+
+#include "server/persist/rdb_out.h"
+#include "server/persist/rdb_read.h"
+
+/* Zero-initialised before each value. */
+struct payload_writer {
+    bool begun;
+    uint64_t cursor, crc;
+};
+
+/* Whether one step writes all of it. */
+bool payload_is_small(const struct entry *e);
+/* Appends the next piece, and returns true after the last one. The value must stay the same, but its entry
+ * may move between steps. */
+bool payload_write_step(struct payload_writer *w, const struct entry *e, struct buf *out);
+
+/* Zero-initialised before the first value. It must not move. */
+struct payload_reader {
+    struct rdb_rules rules;
+    struct rdb_value value;
+    struct slice bytes;
+    size_t at, window;
+};
+
+/* `bytes` begin with the payload, and may go on behind it. They and the key are borrowed. */
+void payload_read_begin(struct payload_reader *r, const struct keyspace *ks, struct slice key,
+                        struct slice bytes);
+/* RDB_AGAIN, RDB_BAD, or RDB_DONE: then *out is the caller's and has no deadline, and `at` is the payload's
+ * length. */
+enum rdb_status payload_read_step(struct payload_reader *r, struct entry **out);
+void payload_reader_deinit(struct payload_reader *r);
+
+#endif

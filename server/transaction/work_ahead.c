@@ -1,0 +1,211 @@
+/* What a coordinator does in steps before it executes, while all keys are locked:
+ *
+ *      1. It loads the borrowed values.
+ *      2. It computes large results of ZUNIONSTORE, ZINTERSTORE and ZDIFFSTORE whose inputs no earlier
+ * command changes, and writes their payloads.
+ *      3. It writes the payloads of its own large values that RENAME, COPY or MOVE take to another shard.
+ *
+ * The execution then only hands pointers and ready bytes around. It does anything else at once, as one server
+ * would. */
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "server/commands/zset_algebra.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/reaper.h"
+#include "server/transaction/payload.h"
+#include "server/transaction/work_int.h"
+
+#define ITEMS_PER_STEP 16 /* small values that are loaded, or steps that are looked at */
+
+struct work_ahead {
+    size_t key, step; /* whose turn it is */
+    bool reading;
+    int64_t deadline_ms; /* of the value that is being read */
+    struct payload_reader reader;
+    struct zset_algebra *algebra;
+    bool writing;
+    struct payload_writer writer;
+    struct fields unread[]; /* of each part's values */
+};
+
+void work_add_values(struct work *w, size_t part, struct slice values) {
+    w->value_bytes += values.len;
+    if (w->value_bytes <= w->bytes_max && values.len) buf_append_slice(&w->shards[part].values, values);
+}
+
+const char *work_error(const struct work *w) {
+    return w->error;
+}
+
+/* --- loading --- */
+
+static void begin_key(struct work *w, const struct work_key *key, struct fields *in) {
+    struct work_ahead *a = w->ahead;
+    a->reading = key->borrowed && fields_number(in, 1);
+    if (!a->reading) return;
+    a->deadline_ms = (int64_t)fields_number(in, UINT64_MAX);
+    payload_read_begin(&a->reader, w->context->keyspace, key->id.name, in->rest);
+}
+
+/* Returns true when the key is loaded. */
+static bool load_key(struct work *w, struct work_key *key) {
+    struct work_ahead *a = w->ahead;
+    struct fields *in = &a->unread[key->part];
+    if (!a->reading) begin_key(w, key, in);
+    enum rdb_status status = a->reading ? payload_read_step(&a->reader, &key->entry) : RDB_DONE;
+    if (status == RDB_BAD || in->damaged) w->error = WORK_DAMAGED;
+    if (status != RDB_DONE || !a->reading) return status == RDB_DONE;
+    if (a->deadline_ms != ENTRY_NO_DEADLINE) key->entry = entry_set_deadline(key->entry, a->deadline_ms);
+    access_init_entry(w->context->keyspace, key->entry);
+    if (key->needs.whole) key->payload = (struct slice){in->rest.ptr, a->reader.at};
+    fields_skip(in, a->reader.at);
+    a->reading = false;
+    return true;
+}
+
+/* --- results and payloads --- */
+
+static const struct entry *value_of(const struct work *w, const struct work_key *key) {
+    const struct entry *e = key->part == OWN_PART ? work_peek(w->context->keyspace, key->id) : key->entry;
+    return e && !entry_due(e, w->now_ms ? w->now_ms : w->context->keyspace->now_ms) ? e : NULL;
+}
+
+static bool is_set_or_zset(const struct entry *e) {
+    return entry_type(e) == VALUE_SET || entry_type(e) == VALUE_ZSET;
+}
+
+static const struct entry *input_at(void *owner, int arg) {
+    const struct work *w = owner;
+    const struct words *words = &w->steps[w->ahead->step].words;
+    const struct work_key *key = work_find_key(w, words->db, words->argv[arg]);
+    const struct entry *e = key ? value_of(w, key) : NULL;
+    return e && is_set_or_zset(e) ? e : NULL;
+}
+
+static bool has_large_settled_inputs(const struct work *w, const struct work_step *step) {
+    bool large = false;
+    for (size_t i = 1; i < step->use_count; i++) {
+        const struct work_key *key = work_key_of(w, step, i);
+        const struct entry *e = value_of(w, key);
+        if (key->written || (e && !is_set_or_zset(e))) return false;
+        large |= e && !payload_is_small(e);
+    }
+    return large;
+}
+
+static void begin_result(struct work *w, const struct work_step *step) {
+    struct call call;
+    if (!has_large_settled_inputs(w, step)) return;
+    if (w->now_ms == 0) w->now_ms = w->context->keyspace->now_ms;
+    work_prepare_call(w->context, &call, &step->words);
+    w->ahead->algebra = zset_algebra_begin(&call, input_at, w);
+    resp_writer_deinit(call.reply); /* the execution replies any error again */
+}
+
+static bool sends_large_own_value(const struct work *w, const struct work_step *step) {
+    const struct work_key *source = work_key_of(w, step, 0);
+    const struct entry *e = source->part == OWN_PART && source->encoded.len == 0 ? value_of(w, source) : NULL;
+    return e && !payload_is_small(e);
+}
+
+static void begin_step(struct work *w, const struct work_step *step) {
+    w->ahead->writer = (struct payload_writer){0};
+    if (!step->spans) return;
+    switch (step->words.spec->id) {
+    case CMD_ZUNIONSTORE:
+    case CMD_ZINTERSTORE:
+    case CMD_ZDIFFSTORE: begin_result(w, step); break;
+    case CMD_RENAME:
+    case CMD_RENAMENX:
+    case CMD_COPY:
+    case CMD_MOVE: w->ahead->writing = sends_large_own_value(w, step); break;
+    default: break;
+    }
+}
+
+static void write_payload(struct work *w, struct work_step *step) {
+    struct work_key *source = work_key_of(w, step, 0);
+    const struct entry *e = step->result ? step->result : work_peek(w->context->keyspace, source->id);
+    struct buf *out = step->result ? &step->result_payload : &source->encoded;
+    w->ahead->writing = e && !payload_write_step(&w->ahead->writer, e, out);
+    if (e == NULL) w->error = "TRYAGAIN A shard's data was replaced. Nothing was executed";
+    if (out->len > w->bytes_max) w->error = WORK_TOO_LARGE;
+    if (!w->ahead->writing && !step->result) source->payload = buf_slice(out);
+}
+
+/* Returns true when nothing more is to be done for this step. */
+static bool prepare_step(struct work *w, struct work_step *step) {
+    struct work_ahead *a = w->ahead;
+    if (a->algebra) {
+        step->has_result = zset_algebra_step(a->algebra, &step->result);
+        if (step->has_result) zset_algebra_destroy(&a->algebra);
+        a->writing = step->result != NULL;
+    } else if (a->writing) {
+        write_payload(w, step);
+    } else {
+        begin_step(w, step);
+    }
+    if (a->algebra || a->writing) return false;
+    for (size_t i = 0; i < step->use_count; i++)
+        work_key_of(w, step, i)->written |= w->uses[step->first_use + i].use.writes;
+    return true;
+}
+
+/* --- the steps --- */
+
+static void begin(struct work *w) {
+    w->ahead = mem_zalloc(sizeof(*w->ahead) + w->shard_count * sizeof(struct fields));
+    for (size_t i = 0; i < w->shard_count; i++)
+        w->ahead->unread[i].rest = buf_slice(&w->shards[i].values);
+}
+
+static void end(struct work *w) {
+    if (w->ahead == NULL) return;
+    if (w->ahead->algebra) zset_algebra_destroy(&w->ahead->algebra);
+    payload_reader_deinit(&w->ahead->reader);
+    mem_free(w->ahead);
+    w->ahead = NULL;
+}
+
+enum work_progress work_step(struct work *w) {
+    if (w->ready || !w->borrows) return WORK_DONE;
+    if (w->value_bytes > w->bytes_max) w->error = WORK_TOO_LARGE;
+    if (w->ahead == NULL) begin(w);
+    struct work_ahead *a = w->ahead;
+    for (int i = 0; i < ITEMS_PER_STEP && w->error == NULL; i++) {
+        if (a->key < w->key_count) {
+            if (!load_key(w, &w->keys[a->key])) break;
+            a->key++;
+        } else if (a->step < w->step_count) {
+            if (!prepare_step(w, &w->steps[a->step])) break;
+            a->step++;
+        } else {
+            end(w);
+            w->ready = true;
+            return WORK_DONE;
+        }
+    }
+    return w->error ? WORK_FAILED : WORK_AGAIN;
+}
+
+void work_drop_values(struct work *w) {
+    struct reaper *reaper = w->context->keyspace->reaper;
+    end(w);
+    for (size_t i = 0; i < w->key_count; i++) {
+        struct work_key *key = &w->keys[i];
+        if (key->entry) reaper_dispose(reaper, key->entry);
+        buf_deinit(&key->encoded);
+        key->entry = NULL;
+        key->payload = (struct slice){0};
+        key->written = key->changed = false;
+    }
+    for (size_t i = 0; i < w->step_count; i++) {
+        struct work_step *step = &w->steps[i];
+        if (step->result) reaper_dispose(reaper, step->result);
+        buf_deinit(&step->result_payload);
+        step->result = NULL;
+        step->has_result = false;
+    }
+    for (size_t i = 0; i < w->shard_count; i++)
+        buf_deinit(&w->shards[i].values);
+}

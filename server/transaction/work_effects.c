@@ -1,0 +1,305 @@
+/* Every journal record and event of the coordinator's commands passes through here. A record whose keys are
+ * on one shard goes to that shard as it is. Any other is split, because no server has all its keys:
+ *
+ *      LMOVE a b LEFT RIGHT    ─►  LPOP a              RPUSH b <element>
+ *      SMOVE a b m             ─►  SREM a m            SADD b m
+ *      RENAME a b              ─►  UNLINK a            the new value of b
+ *      SUNIONSTORE c a b       ─►  the new value of c
+ *
+ * Events travel apart from the records, so they keep the names that the original command gave them. */
+#include "commands/command_ids.h"
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "server/keyspace/keys.h"
+#include "server/persist/dump.h"
+#include "server/persist/rdb_format.h"
+#include "server/transaction/work_int.h"
+#include "server/types/list.h"
+#include "server/types/string.h"
+
+#define SHOWN_BYTES_MAX 64
+
+/* --- where keys are --- */
+
+static struct database *borrowed_database(struct work_context *context, int number) {
+    struct database **db = &context->borrowed[number];
+    if (*db == NULL) *db = database_create_borrowed(context->keyspace, number);
+    return *db;
+}
+
+static struct database *home_of(const struct work *w, const struct work_key *key) {
+    return key->part == OWN_PART ? keyspace_database(w->context->keyspace, key->id.db)
+                                 : borrowed_database(w->context, key->id.db);
+}
+
+static struct database *database_of(void *owner, struct database *db, struct slice name) {
+    const struct work *w = ((struct work_effects *)owner)->work;
+    const struct work_key *key = work_find_key(w, db->number, name);
+    return key ? home_of(w, key) : db;
+}
+
+static const struct entry *value_of(const struct work *w, const struct work_key *key) {
+    return database_find(home_of(w, key), key->id.name,
+                         hash_slice(&w->context->keyspace->secret, key->id.name))
+        .entry;
+}
+
+/* --- events --- */
+
+static bool take_change(void *owner, const struct change *change, bool changed) {
+    struct work_effects *fx = owner;
+    struct work_key *key = work_find_key(fx->work, change->db->number, change->key);
+    if (key == NULL) return false;
+    key->changed |= changed;
+    if (key->part == OWN_PART) return false;
+    if (fx->step->rehearsed) return true;
+    struct buf *writes = &fx->work->shards[key->part].part.writes;
+    fields_put_number(writes, WRITE_EVENT);
+    fields_put_number(writes, (uint64_t)key->id.db);
+    fields_put_bytes(writes, key->id.name);
+    fields_put_number(writes, change->class);
+    fields_put_number(writes, changed);
+    fields_put_bytes(writes, (struct slice){change->event, change->event ? strlen(change->event) + 1 : 0});
+    fields_put_bytes(writes, change->subkeys);
+    return true;
+}
+
+/* --- the effect on one key --- */
+
+void work_put_command(struct buf *writes, const struct words *command) {
+    fields_put_number(writes, (uint64_t)command->db);
+    fields_put_bytes(writes, slice_of(command->spec->name));
+    fields_put_number(writes, (uint64_t)command->argc);
+    for (int i = 0; i < command->argc; i++)
+        fields_put_bytes(writes, command->argv[i]);
+}
+
+static void send_record(struct work *w, size_t part, const struct words *record) {
+    struct buf *writes = &w->shards[part].part.writes;
+    fields_put_number(writes, WRITE_REPLAY);
+    work_put_command(writes, record);
+}
+
+static void put_record(struct work *w, const struct work_key *key, const struct slice *argv, int argc) {
+    if (key->part == OWN_PART)
+        unit_journal_before(w->context->keyspace, home_of(w, key), argv, argc);
+    else
+        send_record(w, key->part,
+                    &(struct words){command_lookup(argv[0].ptr, argv[0].len), argv, argc, key->id.db});
+}
+
+static void put_payload(struct work *w, const struct work_key *key, int64_t deadline_ms,
+                        struct slice payload) {
+    if (key->part == OWN_PART) {
+        work_journal_payload(w->context->keyspace, key->id, deadline_ms, payload);
+        return;
+    }
+    struct buf *writes = &w->shards[key->part].part.writes;
+    fields_put_number(writes, WRITE_PUT);
+    fields_put_number(writes, (uint64_t)key->id.db);
+    fields_put_bytes(writes, key->id.name);
+    fields_put_number(writes, (uint64_t)deadline_ms);
+    fields_put_bytes(writes, payload);
+}
+
+static void put_string(struct work *w, const struct work_key *key, const struct entry *e) {
+    char digits[NUM_INT64_CHARS_MAX], scratch[STRING_VIEW_CHARS];
+    struct slice deadline = {digits, num_format_int64(digits, entry_deadline(e))};
+    const struct slice set[] = {SLICE("SET"), key->id.name, string_view(e, scratch), SLICE("PXAT"), deadline};
+    put_record(w, key, set, entry_expires(e) ? 5 : 3);
+}
+
+static void put_value(struct work *w, const struct work_key *key) {
+    const struct entry *e = value_of(w, key);
+    if (e == NULL) {
+        put_record(w, key, (struct slice[]){SLICE("UNLINK"), key->id.name}, 2);
+    } else if (key->payload.len) {
+        put_payload(w, key, entry_deadline(e), key->payload);
+    } else if (entry_type(e) == VALUE_STRING) {
+        put_string(w, key, e);
+    } else {
+        struct buf payload = {0};
+        dump_write(e, RDB_VERSION_SETS, false, &payload);
+        put_payload(w, key, entry_deadline(e), buf_slice(&payload));
+        buf_deinit(&payload);
+    }
+}
+
+/* --- records --- */
+
+/* What the keys of one record have in common. */
+struct record {
+    struct work_effects *effects;
+    struct words words;
+    struct work_key *first, *second;
+    bool spans;
+};
+
+static struct work_key *key_of(const struct record *r, const struct key_use *use) {
+    return work_find_key(r->effects->work, use->db, r->words.argv[use->arg]);
+}
+
+static void note_key(void *owner, const struct key_use *use) {
+    struct record *r = owner;
+    struct work_key *key = key_of(r, use);
+    if (key == NULL) return;
+    if (r->first == NULL)
+        r->first = key;
+    else if (r->second == NULL)
+        r->second = key;
+    r->spans |= key->part != r->first->part;
+}
+
+static void forget_payload(void *owner, const struct key_use *use) {
+    struct work_key *key = key_of(owner, use);
+    if (key && use->writes) key->payload = (struct slice){0};
+}
+
+/* A payload that is known follows its value, so that the value need not be written again. */
+static void update_payloads(struct record *r) {
+    const struct work_effects *fx = r->effects;
+    unsigned id = r->words.spec->id;
+    if (id == CMD_PEXPIREAT || id == CMD_PERSIST) return;
+    struct slice source = r->first->payload;
+    needs_each_key(fx->work->context->keyspace, &r->words, forget_payload, r);
+    if ((id == CMD_RENAME || id == CMD_RENAMENX || id == CMD_COPY || id == CMD_MOVE) && r->second)
+        r->second->payload = source;
+    if (fx->step->has_result && r->words.spec == fx->step->words.spec)
+        r->first->payload = buf_slice(&fx->step->result_payload);
+}
+
+static void put_if_changed(void *owner, const struct key_use *use) {
+    struct record *r = owner;
+    struct work_key *key = key_of(r, use);
+    if (key == NULL || !key->changed) return;
+    key->changed = false;
+    put_value(r->effects->work, key);
+}
+
+static void forget_change(void *owner, const struct key_use *use) {
+    struct work_key *key = key_of(owner, use);
+    if (key) key->changed = false;
+}
+
+static bool copy_element(void *out, struct slice element) {
+    buf_append_slice(out, element);
+    return true;
+}
+
+static void split_list_move(const struct record *r, bool from_left, bool to_left) {
+    struct work *w = r->effects->work;
+    const struct entry *list = value_of(w, r->second);
+    struct buf element = {0};
+    must(list != NULL);
+    list_range(list, to_left ? 0 : list_count(list) - 1, 1, false, copy_element, &element);
+    const struct slice pop[] = {from_left ? SLICE("LPOP") : SLICE("RPOP"), r->first->id.name};
+    const struct slice push[] = {
+        to_left ? SLICE("LPUSH") : SLICE("RPUSH"), r->second->id.name, {buf_cstr(&element), element.len}};
+    put_record(w, r->first, pop, 2);
+    put_record(w, r->second, push, 3);
+    buf_deinit(&element);
+}
+
+static void split(struct record *r) {
+    struct work *w = r->effects->work;
+    const struct slice *argv = r->words.argv;
+    r->effects->splitting = true;
+    switch (r->words.spec->id) {
+    case CMD_LMOVE: split_list_move(r, slice_is(argv[3], "left"), slice_is(argv[4], "left")); break;
+    case CMD_RPOPLPUSH: split_list_move(r, false, true); break;
+    case CMD_SMOVE:
+        put_record(w, r->first, (struct slice[]){SLICE("SREM"), argv[1], argv[3]}, 3);
+        put_record(w, r->second, (struct slice[]){SLICE("SADD"), argv[2], argv[3]}, 3);
+        break;
+    default: needs_each_key(w->context->keyspace, &r->words, put_if_changed, r);
+    }
+    r->effects->splitting = false;
+}
+
+static bool take_record(void *owner, int db_index, const struct slice *argv, int argc) {
+    struct work_effects *fx = owner;
+    const struct keyspace *ks = fx->work->context->keyspace;
+    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
+    if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
+    if (spec == NULL || fx->splitting) return false;
+    struct record r = {.effects = fx, .words = {spec, argv, argc, db_index}};
+    needs_each_key(ks, &r.words, note_key, &r);
+    if (r.first == NULL) return false;
+    update_payloads(&r);
+    if (r.spans)
+        split(&r);
+    else if (r.first->part != OWN_PART && !fx->step->rehearsed)
+        send_record(fx->work, r.first->part, &r.words);
+    needs_each_key(ks, &r.words, forget_change, &r);
+    return r.spans || r.first->part != OWN_PART;
+}
+
+/* --- scripts --- */
+
+struct key_check {
+    struct work_effects *effects;
+    const struct call *call;
+};
+
+/* A key that the transaction names is not enough: the command that names it may run at its participant. */
+static bool is_declared(const struct work_effects *fx, const struct work_key *key) {
+    return key && key->declared_by == fx->step;
+}
+
+static void check_declared(void *owner, const struct key_use *use) {
+    const struct key_check *check = owner;
+    struct work_effects *fx = check->effects;
+    struct slice name = check->call->argv[use->arg];
+    if (fx->refusal.len || is_declared(fx, work_find_key(fx->work, use->db, name))) return;
+    struct pin pin = pin_suggest(use->db, name);
+    buf_append_str(&fx->refusal, "ERR undeclared key ");
+    buf_append_quoted(&fx->refusal, name.ptr, name.len < SHOWN_BYTES_MAX ? name.len : SHOWN_BYTES_MAX);
+    buf_append_str(&fx->refusal,
+                   ": a script across shards may use only the keys in KEYS. Pass it there, give "
+                   "all keys a common {tag}, or run: torc-ctl pin ");
+    pin_print_argument(&pin, &fx->refusal);
+}
+
+static const char *refusal(void *owner, const struct call *call) {
+    struct work_effects *fx = owner;
+    const struct keyspace *ks = call->keyspace;
+    struct words words = {call->spec, call->argv, call->argc, call->db->number};
+    const char *error = needs_refusal(&words);
+    if (error) return error;
+    if (call->spec->id == CMD_SPUBLISH && !keyspace_serves_slot(ks, slots_of_key(call->argv[1])))
+        return "ERR not allowed across shards: a script cannot SPUBLISH to another shard's channel";
+    buf_clear(&fx->refusal);
+    needs_each_key(ks, &words, check_declared, &(struct key_check){fx, call});
+    return fx->refusal.len ? buf_cstr(&fx->refusal) : NULL;
+}
+
+/* --- begin and end --- */
+
+void work_effects_begin(struct work_effects *fx, struct work *w) {
+    struct keyspace *ks = w->context->keyspace;
+    *fx = (struct work_effects){.work = w,
+                                .hooks = {.owner = fx,
+                                          .database_of = database_of,
+                                          .take_record = take_record,
+                                          .take_change = take_change,
+                                          .refusal = refusal}};
+    if (!w->borrows && !w->scripts) return;
+    for (size_t i = 0; i < w->key_count; i++) {
+        struct work_key *key = &w->keys[i];
+        if (key->entry) database_insert(home_of(w, key), hash_slice(&ks->secret, key->id.name), key->entry);
+        key->entry = NULL;
+    }
+    unit_set_borrowed(ks, &fx->hooks);
+}
+
+void work_effects_end(struct work_effects *fx) {
+    struct work *w = fx->work;
+    struct keyspace *ks = w->context->keyspace;
+    if (ks->borrowed == NULL) return;
+    unit_set_borrowed(ks, NULL);
+    for (size_t i = 0; i < w->key_count; i++) {
+        const struct work_key *key = &w->keys[i];
+        if (key->borrowed && value_of(w, key)) key_drop(ks, home_of(w, key), key->id.name);
+    }
+    buf_deinit(&fx->refusal);
+}

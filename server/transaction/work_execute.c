@@ -1,0 +1,123 @@
+/* The coordinator goes through the commands in their order. It checks the user's rights for each, runs the
+ * steps whose place is here, and appends the others to the writes of their participants. */
+#include "common/base/panic.h"
+#include "server/commands/stream_common.h"
+#include "server/keyspace/keys.h"
+#include "server/transaction/work_int.h"
+
+static void send_step(struct work *w, const struct work_step *step) {
+    struct buf *writes = &w->shards[step->part].part.writes;
+    fields_put_number(writes, WRITE_RUN);
+    fields_put_number(writes, w->proto);
+    fields_put_number(writes, w->no_touch);
+    work_put_command(writes, &step->words);
+}
+
+static void run_step(struct work_effects *fx, struct work_step *step) {
+    struct work *w = fx->work;
+    struct buf *replies = &w->shards[OWN_PART].replies;
+    struct call call;
+    for (size_t i = 0; i < step->use_count; i++) {
+        struct work_key *key = work_key_of(w, step, i);
+        key->declared_by = step;
+        if (w->scripts && !w->read_only && key->part == OWN_PART)
+            exec_inner_wrote(&w->context->inner, key->id.name);
+    }
+    fx->hooks.has_result = step->has_result;
+    fx->hooks.result = step->result;
+    work_prepare_call(w->context, &call, &step->words);
+    exec_inner_run(&w->context->inner, &call);
+    if (!fx->hooks.has_result) step->result = NULL; /* the handler has taken it */
+    step->reply_at = replies->len;
+    resp_writer_move(call.reply, replies);
+    step->reply_len = replies->len - step->reply_at;
+}
+
+/* Whether one stream's share of an XREADGROUP is going to fail. Its key and id are the last two words. */
+static bool group_read_fails(struct work *w, const struct work_step *step, struct slice group) {
+    struct call call;
+    struct stream_id id;
+    work_prepare_call(w->context, &call, &step->words);
+    const struct entry *e = key_read(&call, call.argc - 2, KEY_NO_TOUCH | KEY_NO_STATS);
+    struct slice after = stream_id_text(call.argv[call.argc - 1]);
+    return e == NULL || entry_type(e) != VALUE_STREAM || !stream_group_find(stream_of(e), group) ||
+           !(slice_is(after, ">") || stream_id_parse(after, 0, &id));
+}
+
+/* If a share fails, only the first such one runs, for its error. */
+static void check_group_read(struct work_effects *fx, const struct work_command *c) {
+    struct work_step *steps = &fx->work->steps[c->first_step];
+    for (size_t failing = 0; failing < c->step_count; failing++) {
+        fx->step = &steps[failing];
+        if (!group_read_fails(fx->work, fx->step, c->group)) continue;
+        for (size_t i = 0; i < c->step_count; i++)
+            steps[i].skipped = i != failing;
+        break;
+    }
+    unit_end(fx->work->context->keyspace, NULL); /* a key may have expired */
+}
+
+/* The rights may have changed since the command was accepted. */
+static bool is_refused(struct work *w, struct work_command *c) {
+    struct buf *replies = &w->shards[OWN_PART].replies;
+    struct call call;
+    c->refusal_len = 0;
+    if (likely(!(w->context->session.flags & SESSION_RESTRICTED))) return false;
+    work_prepare_call(w->context, &call, &c->words);
+    const char *error = exec_refused_right(w->context->exec, &call);
+    if (error == NULL) return false;
+    resp_error(call.reply, error);
+    exec_inner_refused(&w->context->inner, &call, call.reply->error_code);
+    c->refusal_at = replies->len;
+    resp_writer_move(call.reply, replies);
+    c->refusal_len = replies->len - c->refusal_at;
+    return true;
+}
+
+static void execute_command(struct work_effects *fx, struct work_command *c) {
+    struct work *w = fx->work;
+    struct work_step *steps = &w->steps[c->first_step];
+    bool refused = is_refused(w, c);
+    for (size_t i = 0; i < c->step_count; i++)
+        steps[i].skipped = refused;
+    if (!refused && c->merge == MERGE_STREAMS && c->group.ptr) check_group_read(fx, c);
+    for (size_t i = 0; i < c->step_count; i++) {
+        fx->step = &steps[i];
+        if (steps[i].skipped) continue;
+        if (steps[i].part == OWN_PART || steps[i].rehearsed) run_step(fx, &steps[i]);
+        if (steps[i].part != OWN_PART) send_step(w, &steps[i]);
+    }
+}
+
+/* A participant that has lent keys must see the same ones expire as the coordinator. */
+static void send_time(struct work *w, int64_t now_ms) {
+    for (size_t i = 0; i < w->shard_count; i++) {
+        struct work_part *part = &w->shards[i].part;
+        if (part->request.len == 0) continue;
+        fields_put_number(&part->writes, WRITE_TIME);
+        fields_put_number(&part->writes, (uint64_t)now_ms);
+    }
+}
+
+void work_execute(struct work *w, const struct session *client) {
+    struct keyspace *ks = w->context->keyspace;
+    struct session *s = &w->context->session;
+    struct work_effects effects;
+    must(ks->unit.in_exec && (w->ready || !w->borrows));
+    s->user = client->user;
+    s->flags = SESSION_INTERNAL | (client->flags & SESSION_RESTRICTED) | (w->no_touch ? SESSION_NO_TOUCH : 0);
+    s->reply.proto = w->proto;
+    int64_t now_ms = ks->now_ms;
+    if (w->now_ms) ks->now_ms = w->now_ms; /* the same keys must be due as for the results that are ready */
+    send_time(w, ks->now_ms);
+
+    work_effects_begin(&effects, w);
+    for (size_t i = 0; i < w->command_count; i++)
+        execute_command(&effects, &w->commands[i]);
+    work_effects_end(&effects);
+
+    ks->now_ms = now_ms;
+    s->user = NULL;
+    work_hand_over_waits(s, w->read_only ? &w->waits : NULL); /* a commit waits until all is safe anyway */
+    work_drop_values(w);
+}

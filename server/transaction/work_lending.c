@@ -1,0 +1,101 @@
+/* A participant lends the values that a request names, as excerpts where those will do (needs.h). A key that
+ * is due is lent with its deadline: the coordinator's clock decides for the whole transaction. */
+#include "common/base/mem.h"
+#include "server/keyspace/access.h"
+#include "server/transaction/payload.h"
+#include "server/transaction/work_int.h"
+#include "server/types/string.h"
+
+#define KEYS_PER_STEP       16
+#define MEMORY_SAMPLES      8
+#define MEMORY_PER_BYTE_MAX 16 /* no collection takes that much more memory than its payload has bytes */
+
+struct work_lending {
+    struct keyspace *keyspace;
+    struct buf request;
+    struct fields unread;
+    uint64_t bytes_max, bytes;
+    bool writing; /* the payload of `key` is not complete */
+    struct txn_key key;
+    enum value_type type;
+    struct payload_writer writer;
+};
+
+struct work_lending *work_lending_begin(struct work_context *context, struct slice request) {
+    struct work_lending *l = mem_zalloc(sizeof(*l));
+    l->keyspace = context->keyspace;
+    if (request.len == 0) return l;
+    buf_append_slice(&l->request, request);
+    l->unread.rest = buf_slice(&l->request);
+    l->bytes_max = fields_number(&l->unread, UINT64_MAX);
+    return l;
+}
+
+void work_lending_destroy(struct work_lending **lending) {
+    buf_deinit(&(*lending)->request);
+    mem_free(*lending);
+    *lending = NULL;
+}
+
+/* Spares the work of writing a value up to the limit. */
+static bool is_surely_too_large(const struct entry *e, uint64_t bytes_max) {
+    if (entry_type(e) == VALUE_STRING) return string_len(e) > bytes_max;
+    return !payload_is_small(e) && value_memory(e, MEMORY_SAMPLES) / MEMORY_PER_BYTE_MAX > bytes_max;
+}
+
+static struct needs read_needs(struct fields *in) {
+    struct needs needs = {.whole = fields_number(in, 1)};
+    needs.first = fields_number(in, INT64_MAX);
+    needs.last = fields_number(in, INT64_MAX);
+    buf_append_slice(&needs.names, fields_bytes(in));
+    return needs;
+}
+
+/* Returns NULL, or the error. */
+static const char *begin_key(struct work_lending *l, struct buf *values) {
+    struct keyspace *ks = l->keyspace;
+    l->key.db = (int)fields_number(&l->unread, (uint64_t)ks->conf.databases - 1);
+    l->key.name = fields_bytes(&l->unread);
+    struct needs needs = read_needs(&l->unread);
+    const struct entry *e = l->unread.damaged ? NULL : work_peek(ks, l->key);
+    struct entry *excerpt = e ? needs_excerpt(ks, &needs, e) : NULL;
+    buf_deinit(&needs.names);
+    fields_put_number(values, e != NULL);
+    if (e == NULL) return NULL;
+    access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
+    fields_put_number(values, (uint64_t)entry_deadline(e));
+    l->writer = (struct payload_writer){0};
+    if (excerpt) {
+        while (!payload_write_step(&l->writer, excerpt, values))
+            continue;
+        value_free(excerpt);
+        return NULL;
+    }
+    if (is_surely_too_large(e, l->bytes_max)) return WORK_TOO_LARGE;
+    l->type = entry_type(e);
+    l->writing = !payload_write_step(&l->writer, e, values);
+    return NULL;
+}
+
+static const char *continue_key(struct work_lending *l, struct buf *values) {
+    const struct entry *e = work_peek(l->keyspace, l->key);
+    if (e == NULL || entry_type(e) != l->type)
+        return "TRYAGAIN A shard's data was replaced. Nothing was executed";
+    l->writing = !payload_write_step(&l->writer, e, values);
+    return NULL;
+}
+
+enum work_progress work_lending_step(struct work_lending *l, struct buf *values, const char **error) {
+    size_t before = values->len;
+    const char *failure = l->writing ? continue_key(l, values) : NULL;
+    for (int i = 0; i < KEYS_PER_STEP && !failure && !l->writing && l->unread.rest.len; i++)
+        failure = begin_key(l, values);
+    l->bytes += values->len - before;
+    if (l->bytes > l->bytes_max) failure = WORK_TOO_LARGE;
+    if (l->unread.damaged)
+        failure = "ERR a shard cannot read the request for its values. Do all have the same release and "
+                  "number of databases?";
+    if (failure == NULL) return l->writing || l->unread.rest.len ? WORK_AGAIN : WORK_DONE;
+    *error = failure;
+    return WORK_FAILED;
+}

@@ -1,0 +1,356 @@
+/* Planning: where each command runs, and what the coordinator borrows.
+ *
+ *      commands ─► steps ─► keys, by shard ─► from the last step to the first: its place ─► requests
+ *
+ * MGET, MSET, DEL, XREAD and their kin are split into a step for each key. A step runs at the coordinator if
+ * it is a script, if its keys are on several shards, or if it writes a key that a later step needs there. Any
+ * other step runs on the shard of its keys. A participant gets its steps and the effects of the coordinator's
+ * steps in their order, so each of them finds the keys as it would on one server. */
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "server/transaction/work_int.h"
+
+#define SEARCHED_KEYS_MAX 8 /* more are put into a map */
+
+/* Makes room for one more element. The capacity is the count rounded up to a power of two, at least 4. */
+static void *grow(void *array, size_t count, size_t size) {
+    if (count == 0) return mem_alloc(4 * size);
+    return count >= 4 && (count & (count - 1)) == 0 ? mem_realloc(array, 2 * count * size) : array;
+}
+#define APPEND(array, count) ((array) = grow(array, count, sizeof(*(array))), &(array)[(count)++])
+
+struct planner {
+    struct work *work;
+    const struct work_map *map;
+    const struct words *words; /* whose keys are being added */
+    const char *error;
+};
+
+/* --- keys and parts --- */
+
+static size_t part_of_slot(struct planner *p, unsigned slot) {
+    struct work *w = p->work;
+    int shard = p->map->shard_of(p->map->owner, slot);
+    if (shard < 0) p->error = "CLUSTERDOWN Hash slot not served";
+    for (size_t i = 0; i < w->shard_count; i++)
+        if (w->shards[i].part.shard == shard) return i;
+    *APPEND(w->shards, w->shard_count) = (struct work_shard){.part.shard = shard};
+    return w->shard_count - 1;
+}
+
+struct work_key *work_find_key(const struct work *w, int db, struct slice name) {
+    if (w->key_count <= SEARCHED_KEYS_MAX) {
+        for (size_t i = 0; i < w->key_count; i++)
+            if (w->keys[i].id.db == db && slice_eq(w->keys[i].id.name, name)) return &w->keys[i];
+        return NULL;
+    }
+    for (size_t at = (uintptr_t)map_get(&w->by_name, name); at; at = w->keys[at - 1].same_name)
+        if (w->keys[at - 1].id.db == db) return &w->keys[at - 1];
+    return NULL;
+}
+
+static size_t add_key(struct planner *p, int db, struct slice name) {
+    struct work *w = p->work;
+    const struct work_key *known = work_find_key(w, db, name);
+    if (known) return (size_t)(known - w->keys);
+    size_t part = part_of_slot(p, pins_slot(&w->context->keyspace->pins, db, name));
+    *APPEND(w->keys, w->key_count) = (struct work_key){.id = {db, name}, .part = part};
+    w->shards[part].part.key_count++;
+    if (w->key_count <= SEARCHED_KEYS_MAX) return w->key_count - 1;
+    for (size_t i = w->by_name.count ? w->key_count - 1 : 0; i < w->key_count; i++)
+        w->keys[i].same_name =
+            (uintptr_t)map_put(&w->by_name, w->keys[i].id.name, (void *)(uintptr_t)(i + 1));
+    return w->key_count - 1;
+}
+
+static void add_use(void *owner, const struct key_use *use) {
+    struct planner *p = owner;
+    size_t key = add_key(p, use->db, p->words->argv[use->arg]);
+    *APPEND(p->work->uses, p->work->use_count) = (struct work_use){*use, key};
+}
+
+/* --- steps --- */
+
+static bool is_script(const struct command_spec *spec) {
+    return (spec->acl & ACL_SCRIPTING) && spec->key_spec_count;
+}
+
+static const struct work_step *add_step(struct planner *p, const struct words *words) {
+    struct work *w = p->work;
+    struct work_step step = {.words = *words, .first_use = w->use_count};
+    p->words = words;
+    needs_each_key(w->context->keyspace, words, add_use, p);
+    step.use_count = w->use_count - step.first_use;
+    if (step.use_count) step.part = work_key_of(w, &step, 0)->part;
+    if (words->spec->id == CMD_SPUBLISH) step.part = part_of_slot(p, slots_of_key(words->argv[1]));
+    for (size_t i = 1; i < step.use_count; i++)
+        step.spans |= work_key_of(w, &step, i)->part != step.part;
+    *APPEND(w->steps, w->step_count) = step;
+    return &w->steps[w->step_count - 1];
+}
+
+/* How a command is split. Each step has the first `head` words, then `width` words of its own, which are
+ * `distance` apart in the command. */
+struct split {
+    enum merge merge;
+    int head, width, distance;
+};
+
+static struct split split_of_stream_read(struct work_command *c) {
+    const struct slice *argv = c->words.argv;
+    int argc = c->words.argc, at = 1;
+    while (at < argc && !slice_is(argv[at], "streams")) {
+        bool names_group = slice_is(argv[at], "group");
+        if (names_group && at + 1 < argc && c->words.spec->id == CMD_XREADGROUP) c->group = argv[at + 1];
+        at += names_group ? 3 : slice_is(argv[at], "noack") ? 1 : 2;
+    }
+    int left = argc - at - 1;
+    return (struct split){left > 0 && left % 2 == 0 ? MERGE_STREAMS : MERGE_NONE, at + 1, 2, left / 2};
+}
+
+static struct split split_of(struct work_command *c) {
+    switch (c->words.spec->id) {
+    case CMD_DEL:
+    case CMD_UNLINK:
+    case CMD_EXISTS:
+    case CMD_TOUCH: return (struct split){MERGE_SUM, 1, 1, 1};
+    case CMD_MGET: return (struct split){MERGE_VALUES, 1, 1, 1};
+    case CMD_MSET: return (struct split){c->words.argc % 2 ? MERGE_OK : MERGE_NONE, 1, 2, 1};
+    case CMD_XREAD:
+    case CMD_XREADGROUP: return split_of_stream_read(c);
+    default: return (struct split){.merge = MERGE_NONE};
+    }
+}
+
+static void add_split_steps(struct planner *p, struct work_command *c, struct split split) {
+    int count = (c->words.argc - split.head) / split.width, argc = split.head + split.width;
+    struct slice *argv = c->split_argv = mem_alloc((size_t)count * (size_t)argc * sizeof(*argv));
+    for (int i = 0; i < count; i++, argv += argc) {
+        int first = split.head + (split.merge == MERGE_STREAMS ? i : i * split.width);
+        memcpy(argv, c->words.argv, (size_t)split.head * sizeof(*argv));
+        for (int k = 0; k < split.width; k++)
+            argv[split.head + k] = c->words.argv[first + k * split.distance];
+        add_step(p, &(struct words){c->words.spec, argv, argc, c->words.db});
+    }
+    c->merge = split.merge;
+}
+
+static const struct slice *copy_arguments(const struct slice *argv, int argc) {
+    size_t bytes = (size_t)argc * sizeof(*argv);
+    for (int i = 0; i < argc; i++)
+        bytes += argv[i].len;
+    struct slice *copy = mem_alloc(bytes);
+    char *at = (char *)(copy + argc);
+    for (int i = 0; i < argc; at += argv[i++].len) {
+        if (argv[i].len) memcpy(at, argv[i].ptr, argv[i].len);
+        copy[i] = (struct slice){at, argv[i].len};
+    }
+    return copy;
+}
+
+static void follow_select(struct work *w, struct slice word) {
+    int64_t db;
+    if (num_parse_int64(word.ptr, word.len, &db) && db >= 0 && db < w->context->keyspace->conf.databases)
+        w->last_db = (int)db;
+}
+
+static void add_command(struct planner *p, const struct command_spec *spec, const struct slice *argv,
+                        int argc) {
+    struct work *w = p->work;
+    struct work_command *c = APPEND(w->commands, w->command_count);
+    *c = (struct work_command){.words = {spec, copy_arguments(argv, argc), argc, w->last_db},
+                               .first_step = w->step_count};
+    const char *refusal = needs_refusal(&c->words);
+    if (refusal) p->error = refusal;
+    if (spec->id == CMD_SELECT) follow_select(w, argv[1]);
+    struct split split = add_step(p, &c->words)->spans ? split_of(c) : (struct split){.merge = MERGE_NONE};
+    if (split.merge != MERGE_NONE) {
+        w->use_count = w->steps[--w->step_count].first_use;
+        add_split_steps(p, c, split);
+    }
+    c->step_count = w->step_count - c->first_step;
+}
+
+/* --- places --- */
+
+static bool keeps_stream_groups(const struct command_spec *spec) {
+    return (spec->acl & ACL_STREAM) && spec->parent != CMD_XGROUP;
+}
+
+static bool writes_borrowed_key(const struct work *w, const struct work_step *step) {
+    for (size_t i = 0; i < step->use_count; i++) {
+        const struct work_key *key = work_key_of(w, step, i);
+        if (!w->uses[step->first_use + i].use.writes || !key->borrowed) continue;
+        if (key->used || !keeps_stream_groups(step->words.spec)) return true;
+    }
+    return false;
+}
+
+static void place_step(struct work *w, struct work_step *step) {
+    if (!step->spans && !is_script(step->words.spec) && !writes_borrowed_key(w, step)) return;
+    step->rehearsed = needs_is_push(step->words.spec);
+    if (!step->rehearsed) step->part = OWN_PART;
+    for (size_t i = 0; i < step->use_count; i++) {
+        struct work_key *key = work_key_of(w, step, i);
+        if (key->part == OWN_PART) continue;
+        key->borrowed = key->used = true;
+        needs_add(&key->needs, &step->words, &w->uses[step->first_use + i].use);
+    }
+}
+
+/* XREADGROUP changes no stream unless all of them have the group, so the coordinator asks for that. */
+static void borrow_groups(struct work *w, const struct work_command *c) {
+    for (size_t i = c->first_step; i < c->first_step + c->step_count; i++) {
+        struct work_key *key = w->steps[i].use_count ? work_key_of(w, &w->steps[i], 0) : NULL;
+        if (key == NULL || key->part == OWN_PART) continue;
+        key->borrowed = true;
+        fields_put_bytes(&key->needs.names, c->group);
+    }
+}
+
+static void place_commands(struct work *w) {
+    for (size_t i = w->command_count; i-- > 0;) {
+        const struct work_command *c = &w->commands[i];
+        for (size_t k = c->step_count; k-- > 0;)
+            place_step(w, &w->steps[c->first_step + k]);
+        if (c->merge == MERGE_STREAMS && c->group.ptr) borrow_groups(w, c);
+    }
+}
+
+/* --- what the protocol is told --- */
+
+/* A script is taken to need memory, unless it is the whole request and has declared its flags. */
+static uint64_t flags_of(const struct work_step *step, const struct call *call) {
+    const struct command_spec *spec = step->words.spec;
+    if (!is_script(spec) || (spec->flags & COMMAND_READONLY)) return spec->flags;
+    bool declared = call->spec == spec && call->command_flags != spec->flags;
+    return spec->flags | COMMAND_WRITE | (declared ? call->command_flags : COMMAND_DENYOOM);
+}
+
+static void collect_flags(struct work *w, const struct call *call) {
+    uint64_t all = 0;
+    for (size_t i = 0; i < w->step_count; i++) {
+        const struct work_step *step = &w->steps[i];
+        uint64_t flags = flags_of(step, call);
+        all |= flags;
+        w->scripts |= is_script(step->words.spec);
+        if (step->use_count == 0) w->shards[step->part].part.command_flags |= flags;
+        for (size_t k = 0; k < step->use_count; k++)
+            w->shards[work_key_of(w, step, k)->part].part.command_flags |= flags;
+    }
+    w->read_only = !(all & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
+}
+
+static void request_key(struct work *w, const struct work_key *key) {
+    struct buf *request = &w->shards[key->part].part.request;
+    if (request->len == 0) fields_put_number(request, w->bytes_max);
+    fields_put_number(request, (uint64_t)key->id.db);
+    fields_put_bytes(request, key->id.name);
+    fields_put_number(request, key->needs.whole);
+    fields_put_number(request, key->needs.first);
+    fields_put_number(request, key->needs.last);
+    fields_put_bytes(request, buf_slice(&key->needs.names));
+    w->borrows = true;
+}
+
+static void list_keys(struct work *w) {
+    struct txn_key *next = w->lock_ids = mem_alloc((w->key_count + 1) * sizeof(*next));
+    for (size_t i = 0; i < w->shard_count; i++) {
+        struct work_part *part = &w->shards[i].part;
+        part->keys = next;
+        next += part->key_count;
+        part->key_count = 0;
+    }
+    for (size_t i = 0; i < w->key_count; i++) {
+        struct work_part *part = &w->shards[w->keys[i].part].part;
+        w->lock_ids[(size_t)(part->keys - w->lock_ids) + part->key_count++] = w->keys[i].id;
+        if (w->keys[i].borrowed) request_key(w, &w->keys[i]);
+    }
+}
+
+struct work *work_plan(struct work_context *context, const struct call *call, const struct work_map *map,
+                       uint64_t bytes_max, const char **error) {
+    const struct session *s = call->session;
+    struct work *w = mem_alloc(sizeof(*w));
+    *w = (struct work){.context = context,
+                       .bytes_max = bytes_max,
+                       .is_exec = call->spec->id == CMD_EXEC,
+                       .no_touch = s->flags & SESSION_NO_TOUCH,
+                       .proto = s->reply.proto,
+                       .last_db = s->db_index};
+    map_init(&w->by_name, rng_next(&context->keyspace->rng));
+    *APPEND(w->shards, w->shard_count) = (struct work_shard){.part.shard = map->own_shard};
+    struct planner p = {.work = w, .map = map};
+    if (!w->is_exec) add_command(&p, call->spec, call->argv, call->argc);
+    for (size_t i = 0; w->is_exec && i < session_multi_count(s) && p.error == NULL; i++) {
+        const struct slice *argv;
+        int argc;
+        const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
+        add_command(&p, spec, argv, argc);
+    }
+    if (p.error) {
+        *error = p.error;
+        work_destroy(&w);
+        return NULL;
+    }
+    place_commands(w);
+    collect_flags(w, call);
+    list_keys(w);
+    return w;
+}
+
+void work_restart(struct work *w) {
+    work_drop_values(w);
+    for (size_t i = 0; i < w->shard_count; i++) {
+        buf_deinit(&w->shards[i].part.writes);
+        buf_deinit(&w->shards[i].replies);
+    }
+    work_hand_over_waits(&w->waits, NULL);
+    w->value_bytes = 0;
+    w->now_ms = 0;
+    w->ready = false;
+    w->error = NULL;
+}
+
+void work_destroy(struct work **work) {
+    struct work *w = *work;
+    work_restart(w);
+    for (size_t i = 0; i < w->command_count; i++) {
+        mem_free((void *)w->commands[i].words.argv);
+        mem_free(w->commands[i].split_argv);
+    }
+    for (size_t i = 0; i < w->key_count; i++)
+        buf_deinit(&w->keys[i].needs.names);
+    for (size_t i = 0; i < w->shard_count; i++)
+        buf_deinit(&w->shards[i].part.request);
+    map_deinit(&w->by_name);
+    mem_free(w->commands);
+    mem_free(w->steps);
+    mem_free(w->uses);
+    mem_free(w->keys);
+    mem_free(w->shards);
+    mem_free(w->lock_ids);
+    mem_free(w);
+    *work = NULL;
+}
+
+size_t work_part_count(const struct work *w) {
+    return w->shard_count;
+}
+
+const struct work_part *work_part(const struct work *w, size_t index) {
+    return &w->shards[index].part;
+}
+
+bool work_is_read_only(const struct work *w) {
+    return w->read_only;
+}
+
+bool work_borrows(const struct work *w) {
+    return w->borrows;
+}
+
+bool work_runs_scripts(const struct work *w) {
+    return w->scripts;
+}

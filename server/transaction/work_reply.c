@@ -1,0 +1,92 @@
+/* Puts the replies of all steps together. A participant sends a field for each of its steps, in their order.
+ */
+#include "common/base/num.h"
+#include "server/transaction/work_int.h"
+
+void work_add_replies(struct work *w, size_t part, struct slice replies) {
+    buf_clear(&w->shards[part].replies); /* a repeated confirmation replaces the earlier one */
+    if (replies.len) buf_append_slice(&w->shards[part].replies, replies);
+}
+
+static bool find_replies(struct work *w, size_t part) {
+    const struct buf *replies = &w->shards[part].replies;
+    struct fields in = {buf_slice(replies), false};
+    for (size_t i = 0; i < w->step_count; i++) {
+        struct work_step *step = &w->steps[i];
+        if (step->part != part || step->skipped) continue;
+        struct slice reply = fields_bytes(&in);
+        if (reply.len < 3 || reply.ptr[reply.len - 1] != '\n') return false;
+        step->reply_at = (size_t)(reply.ptr - replies->ptr);
+        step->reply_len = reply.len;
+    }
+    return in.rest.len == 0;
+}
+
+static struct slice reply_of(const struct work *w, const struct work_step *step) {
+    return (struct slice){w->shards[step->part].replies.ptr + step->reply_at, step->reply_len};
+}
+
+/* What follows the first line. */
+static struct slice body_of(struct slice reply) {
+    const char *body = (const char *)memchr(reply.ptr, '\n', reply.len) + 1;
+    return (struct slice){body, reply.len - (size_t)(body - reply.ptr)};
+}
+
+/* An integer, or the length of an array or map; 0 for a null. */
+static int64_t number_of(struct slice reply) {
+    size_t line_len = reply.len - body_of(reply).len;
+    int64_t number;
+    return line_len > 3 && num_parse_int64(reply.ptr + 1, line_len - 3, &number) && number > 0 ? number : 0;
+}
+
+static void write_header(struct resp_writer *out, enum merge merge, int64_t sum) {
+    switch (merge) {
+    case MERGE_SUM: resp_int(out, sum); break;
+    case MERGE_OK: resp_ok(out); break;
+    case MERGE_VALUES: resp_array(out, (size_t)sum); break;
+    case MERGE_STREAMS:
+        if (sum == 0)
+            resp_null_array(out);
+        else if (out->proto == 3)
+            resp_map(out, (size_t)sum);
+        else
+            resp_array(out, (size_t)sum);
+        break;
+    case MERGE_NONE: break;
+    }
+}
+
+static void write_reply(const struct work *w, const struct work_command *c, struct resp_writer *out) {
+    const struct work_step *steps = &w->steps[c->first_step];
+    int64_t sum = 0;
+    if (c->refusal_len) {
+        resp_raw(out, w->shards[OWN_PART].replies.ptr + c->refusal_at, c->refusal_len);
+        return;
+    }
+    for (size_t i = 0; i < c->step_count; i++) {
+        if (steps[i].skipped) continue;
+        struct slice reply = reply_of(w, &steps[i]);
+        if (c->merge == MERGE_NONE || reply.ptr[0] == '-') {
+            resp_raw(out, reply.ptr, reply.len);
+            return;
+        }
+        sum += number_of(reply);
+    }
+    write_header(out, c->merge, sum);
+    for (size_t i = 0; i < c->step_count; i++) {
+        struct slice body = steps[i].skipped ? SLICE("") : body_of(reply_of(w, &steps[i]));
+        if (body.len) resp_raw(out, body.ptr, body.len);
+    }
+}
+
+bool work_reply(struct work *w, struct session *client) {
+    for (size_t part = OWN_PART + 1; part < w->shard_count; part++)
+        if (!find_replies(w, part)) return false;
+    if (w->is_exec) resp_array(&client->reply, w->command_count);
+    for (size_t i = 0; i < w->command_count; i++)
+        write_reply(w, &w->commands[i], &client->reply);
+    client->db = keyspace_database(w->context->keyspace, w->last_db);
+    client->db_index = w->last_db;
+    work_hand_over_waits(&w->waits, client);
+    return true;
+}
