@@ -62,7 +62,7 @@ CFLAGS_ALL := $(COMMON_CFLAGS) $(ARCH_CFLAGS) $(CFLAGS_$(BUILD)) $(CFLAGS)
 LDFLAGS_ALL := $(LDFLAGS_$(BUILD)) $(ARCH_LDFLAGS) $(LDFLAGS)
 AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
 JEMALLOC := $(if $(filter asan fuzz,$(BUILD)),,-l:libjemalloc.a)
-LIBS := -Wl,--as-needed -l:liburing.a -l:libxxhash.a -llzf -lssl -lcrypto -l:libluajit-5.1.a $(JEMALLOC) -lm -lpthread -ldl
+LIBS := -Wl,--as-needed -l:liburing.a -l:libxxhash.a -llzf -l:liblz4.a -l:libzstd.a -lssl -lcrypto -l:libluajit-5.1.a $(JEMALLOC) -lm -lpthread -ldl
 
 # --- what there is -------------------------------------------------------------------------------------------------
 

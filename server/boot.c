@@ -41,6 +41,7 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
     server_options_register(&s->options, &s->log, s->conf);
     title_register_options(&s->title, s->conf);
     keyspace_register_options(&s->keyspace, s->conf);
+    compression_register_options(&s->compression, s->conf);
     exec_register_options(&s->exec_conf, s->conf);
     persist_register_options(&s->persist, s->conf);
     aof_register_options(&s->aof, s->conf);
@@ -294,6 +295,7 @@ static void register_everywhere(struct server *s) {
     slowlog_register_info(&s->observe.slowlog, &s->info);
     net_register_info(s->net, &s->info);
     pubsub_register_info(s->pubsub, &s->info);
+    compression_register_info(&s->compression, &s->info);
     acl_register_info(s->acl, &s->info);
     tracking_register_info(s->tracking, &s->info);
     cluster_register_info(s->cluster, &s->info);
@@ -415,6 +417,20 @@ static void start_tracking(struct server *s) {
     struct tracking_parts parts = {
         .exec = s->exec, .keyspace = &s->keyspace, .net = s->net, .session_by_id = net_session_by_id};
     tracking_start(s->tracking, &parts);
+}
+
+static void start_compression(struct server *s) {
+    struct compression_parts parts = {.io = s->io,
+                                      .log = &s->log,
+                                      .keyspace = &s->keyspace,
+                                      .acl = s->acl,
+                                      .commands = &exec_stats(s->exec)->commands,
+                                      .machine_bytes = s->loop.measured ? (uint64_t)sysconf(_SC_PHYS_PAGES) *
+                                                                              (uint64_t)sysconf(_SC_PAGESIZE)
+                                                                        : INT64_MAX,
+                                      .measured = s->loop.measured};
+    compression_start(&s->compression, &parts);
+    s->system.compression = &s->compression;
 }
 
 static void start_system(struct server *s, const struct server_setup *setup) {
@@ -575,6 +591,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     if (!net_start(s->net, &parts) || !start_acl(s)) return false;
     shared_start(&s->shared, s->exec);
     start_tracking(s);
+    start_compression(s);
     if (!start_cluster(s)) return false; /* its gate is the first */
     start_scripts(s, setup->world == NULL);
     register_everywhere(s);
@@ -600,13 +617,17 @@ static bool transactions_can_advance(const struct server *s) {
 /* How long the loop may sleep: not at all while something is left to do, otherwise until the next deadline.
  */
 static int64_t patience_us(const struct server *s) {
-    if (s->load_more) return 0;
+    bool loads = !compression_delays_loading(&s->compression);
+    if (s->load_more && loads) return 0;
     if (s->closing) return -1;
     if (unlikely(exec_has_yielded(s->exec)))
         return exec_is_listening(s->exec) && !net_has_work(s->net) ? LISTEN_US : 0;
-    int64_t background_us = loop_patience_us(&s->loop);
+    int64_t background_us = loop_patience_us(&s->loop),
+            compress_us = compression_patience_us(&s->compression);
+    if (compress_us >= 0 && (background_us < 0 || compress_us < background_us)) background_us = compress_us;
     if (s->pool.dying || net_has_work(s->net) || background_us == 0) return 0;
-    if (persist_load_due(&s->persist) || repl_has_work(&s->repl) || tracking_has_work(s->tracking)) return 0;
+    if ((loads && persist_load_due(&s->persist)) || repl_has_work(&s->repl) || tracking_has_work(s->tracking))
+        return 0;
     if (unlikely(s->migration.busy) && !s->system.saving && migration_has_work(&s->migration)) return 0;
     if (!s->system.saving && transactions_can_advance(s)) return 0;
     int64_t next_ms = expire_next_ms(&s->keyspace), due_ms = exec_next_due_ms(s->exec);
@@ -667,7 +688,7 @@ static void end_turn_beside_script(struct server *s) {
 }
 
 static void load_slice(struct server *s) {
-    if (!persist_load_due(&s->persist)) return;
+    if (!persist_load_due(&s->persist) || compression_delays_loading(&s->compression)) return;
     int64_t end_us = clock_monotonic_us() + LOAD_SLICE_US;
     do {
         persist_load_step(&s->persist);
@@ -676,6 +697,7 @@ static void load_slice(struct server *s) {
 
 /* The same of the append-only file. */
 static void load_journal(struct server *s) {
+    if (compression_delays_loading(&s->compression)) return;
     int64_t until_us = clock_monotonic_us() + LOAD_SLICE_US;
     int steps = 0;
     do {
@@ -761,6 +783,7 @@ bool server_turn(struct server *s) {
             if (!s->system.saving) exec_run_due(s->exec);
         }
         if (unlikely(s->migration.busy)) move_slots(s);
+        if (!loop_turn_is_over(&s->loop)) compression_run(&s->compression, io_now_us(s->io));
         turn_aof(s);
         tracking_turn_end(s->tracking); /* keys that expired */
         guard_before_replies(&s->guard);
@@ -786,6 +809,7 @@ void server_destroy(struct server **server) {
     struct server *s = *server;
     mem_account_enter(&s->account);
     ahead_deinit(&s->ahead, &s->account);
+    compression_deinit(&s->compression);
     migration_deinit(&s->migration);
     if (s->started) repl_deinit(&s->repl);
     guard_deinit(&s->guard);

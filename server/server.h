@@ -15,6 +15,7 @@
 #include "server/ahead.h"
 #include "server/cluster/cluster.h"
 #include "server/compat_options.h"
+#include "server/compression/compression.h"
 #include "server/config_commands.h"
 #include "server/exec/exec.h"
 #include "server/exec/memory_gate.h"
@@ -57,6 +58,7 @@ struct server {
     struct ahead ahead;
     struct resp_pool pool;
     struct keyspace keyspace;
+    struct compression compression;
     struct exec_conf exec_conf;
     struct exec *exec;
     struct memory_gate memory_gate;

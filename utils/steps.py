@@ -146,6 +146,7 @@ TEST_FULL = [
     alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),
     alone("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),
     tcl("asan", "io_uring", "--seed 1"),
+    waits("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
     waits("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     BUILD_FUZZ,
     simulation("sim-failover", "TORC_SIM_SEEDS=40 TORC_SIM_JOBS=2", "build/debug/tests/sim/failover", DEBUG, 2),

@@ -156,14 +156,16 @@ static bool parse_op(struct slice word, enum bits_op *op) {
     return false;
 }
 
-/* Reads argv[3 …] into `slices`, which may point into `digits` (of STRING_VIEW_CHARS each). False: one is no
+/* Reads argv[3 …] into `slices`, which may point into `digits` (of STRING_INT_CHARS each). False: one is no
  * string, which was replied. Entries stay where they are while others are read, even if a due one goes. */
 static bool read_sources(struct call *call, struct slice *slices, char *digits, size_t *longest) {
     *longest = 0;
     for (int i = 3; i < call->argc; i++) {
         const struct entry *e;
         if (!key_read_typed(call, i, VALUE_STRING, &e)) return false;
-        struct slice value = e ? string_view(e, digits + (size_t)(i - 3) * STRING_VIEW_CHARS) : SLICE("");
+        struct slice value =
+            e ? string_view_plain(key_decompress(call, i, e), digits + (size_t)(i - 3) * STRING_INT_CHARS)
+              : SLICE("");
         slices[i - 3] = value;
         if (value.len > *longest) *longest = value.len;
     }
@@ -203,7 +205,7 @@ static void cmd_bitop(struct call *call) {
         resp_errorf(call->reply, "ERR BITOP %s must be called with at least two source keys.", op_names[op]);
         return;
     }
-    struct slice *sources = mem_alloc(count * (sizeof(*sources) + STRING_VIEW_CHARS));
+    struct slice *sources = mem_alloc(count * (sizeof(*sources) + STRING_INT_CHARS));
     bool ok = read_sources(call, sources, (char *)(sources + count), &len);
     if (ok && !string_has_room(len)) {
         resp_error(call->reply, ERR_NO_ROOM);
@@ -211,7 +213,7 @@ static void cmd_bitop(struct call *call) {
     }
 
     if (ok) store_combined(call, op, sources, count, len);
-    mem_free_sized(sources, count * (sizeof(*sources) + STRING_VIEW_CHARS));
+    mem_free_sized(sources, count * (sizeof(*sources) + STRING_INT_CHARS));
 
     if (ok) resp_int(call->reply, (int64_t)len);
 }

@@ -18,19 +18,19 @@
 /* --- finding --- */
 
 /* The bytes of a string, if they can be a HyperLogLog; false: the error was replied. */
-static bool view(struct call *call, const struct entry *e, struct slice *out) {
-    char digits[STRING_VIEW_CHARS];
-    *out = string_view(e, digits);
+static bool view(struct call *call, const struct entry *e, char scratch[static STRING_VIEW_CHARS],
+                 struct slice *out) {
+    *out = string_view(e, scratch);
     if (entry_encoding(e) != ENC_INT && hll_valid(*out)) return true;
     resp_error(call->reply, ERR_NOT_ONE);
     return false;
 }
 
 /* Reads argv[arg]; an absent one has no bytes. */
-static bool read_one(struct call *call, int arg, struct slice *out) {
+static bool read_one(struct call *call, int arg, char scratch[static STRING_VIEW_CHARS], struct slice *out) {
     const struct entry *e;
     *out = (struct slice){NULL, 0};
-    return key_read_typed(call, arg, VALUE_STRING, &e) && (!e || view(call, e, out));
+    return key_read_typed(call, arg, VALUE_STRING, &e) && (!e || view(call, e, scratch, out));
 }
 
 static bool fail_damaged(struct call *call) {
@@ -60,8 +60,9 @@ static bool open_one(struct call *call, int arg, bool create, struct opened *o, 
     if (!key_open_typed(call, arg, VALUE_STRING, &o->ref)) return false;
     struct entry *e = key_entry(&o->ref);
     if (e) {
+        char scratch[STRING_VIEW_CHARS];
         struct slice bytes;
-        if (!view(call, e, &bytes)) return false;
+        if (!view(call, e, scratch, &bytes)) return false;
         resize(o, bytes.len); /* what was set whole is raw from now on */
         string_before_write(key_entry(&o->ref), 0, bytes.len);
     } else if (create) {
@@ -143,8 +144,9 @@ static bool merge(struct call *call, int first, uint8_t *registers, bool *dense)
     memset(registers, 0, HLL_REGISTERS);
     *dense = false;
     for (int arg = first; arg < call->argc; arg++) {
+        char scratch[STRING_VIEW_CHARS];
         struct slice bytes;
-        if (!read_one(call, arg, &bytes)) return false;
+        if (!read_one(call, arg, scratch, &bytes)) return false;
         if (bytes.ptr == NULL) continue;
         *dense = *dense || hll_is_dense(bytes.ptr);
         if (!hll_merge_into(bytes, registers)) return fail_damaged(call);
@@ -173,9 +175,10 @@ static void cmd_pfmerge(struct call *call) {
 /* --- counting --- */
 
 static void count_one(struct call *call) {
+    char scratch[STRING_VIEW_CHARS];
     struct slice bytes;
     uint64_t count = 0;
-    if (!read_one(call, 1, &bytes)) return;
+    if (!read_one(call, 1, scratch, &bytes)) return;
     if (bytes.ptr && !hll_cached_count(bytes.ptr, &count)) {
         struct opened o;
         bool created;

@@ -16,8 +16,10 @@ static inline void string_reply(struct call *call, const struct entry *e) {
         resp_bulk(call->reply, entry_payload(e), e->size);
     else if (entry_encoding(e) == ENC_INT)
         resp_bulk_int(call->reply, string_stored_int(e));
-    else
+    else if (entry_encoding(e) == ENC_HEAP)
         string_reply_heap(call->reply, string_heap(e), 0, string_heap(e)->len);
+    else
+        string_read(e, resp_bulk_reserve(call->reply, string_len(e)));
 }
 
 /* False: a string of `len` and `more` bytes is too long, and the error was replied. What a journal says was

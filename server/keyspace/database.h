@@ -104,6 +104,13 @@ struct entry_at {
 struct entry_at database_find(const struct database *db, struct slice key, uint64_t hash);
 /* The key must be absent. Takes the entry. */
 struct table_pos database_insert(struct database *db, uint64_t hash, struct entry *entry);
+/* The same for a key of a snapshot. It may be compressed at once, so all pointers to strings become invalid.
+ */
+static inline void database_insert_loaded(struct database *db, uint64_t hash, struct entry *entry) {
+    struct table_pos pos = database_insert(db, hash, entry);
+    const struct keyspace_compressor *compressor = db->keyspace->compressor;
+    if (compressor) compressor->loaded(compressor->owner, db, &pos);
+}
 /* Takes the entry out; the caller owns it now. */
 void database_remove(struct database *db, uint64_t hash, struct entry_at at);
 /* Keeps the index of deadlines right after the entry of this key gained, lost or changed its deadline. */

@@ -15,6 +15,7 @@
 #include "server/keyspace/watch.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/stream.h"
+#include "server/types/string.h"
 #include "server/types/value.h"
 
 #define FIELDS_EFFORT     64 /* buckets of a hash that are looked at when it is accessed */
@@ -22,7 +23,9 @@
 
 static void free_detached(struct keyspace *ks, struct entry *e) {
     enum value_encoding encoding = entry_encoding(e);
-    if (likely(encoding != ENC_TREE && encoding != ENC_HEAP))
+    if (unlikely(encoding == ENC_COMPRESSED))
+        value_free(e);
+    else if (likely(encoding != ENC_TREE && encoding != ENC_HEAP))
         entry_free_shell(e);
     else if (unlikely(ks->walk != NULL) && walk_keeps(ks->walk, e))
         return;
@@ -181,6 +184,14 @@ const struct entry *key_read(struct call *call, int arg, unsigned access) {
 const struct entry *key_read_name(struct call *call, struct database *db, struct slice name,
                                   unsigned access) {
     return read_at(call, db, name, hash_slice(&call->keyspace->secret, name), access);
+}
+
+const struct entry *key_decompress(struct call *call, int arg, const struct entry *entry) {
+    if (entry_encoding(entry) != ENC_COMPRESSED) return entry;
+    struct entry_at at = database_find(call->db, call->argv[arg], call_hash(call, arg));
+    must(at.entry == entry);
+    table_replace(at.pos, string_decompress(at.entry));
+    return table_item(at.pos);
 }
 
 bool key_met_due(struct call *call, const struct entry *entry) {
@@ -343,6 +354,7 @@ void key_store_result(struct call *call, int arg, struct entry *result, uint32_t
 size_t key_flush_database(struct keyspace *ks, struct database *db) {
     if (ks->watched.count) watch_database_replaced(ks, db, NULL);
     if (ks->waiting.key_count) waiting_database_changed(ks, db);
+    if (ks->compressor) ks->compressor->flushed(ks->compressor->owner, db);
     unit_emptied(ks);
     return database_empty(db);
 }

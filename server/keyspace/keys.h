@@ -39,6 +39,10 @@ bool key_read_typed(struct call *call, int arg, enum value_type type, const stru
 /* For keys that are not arguments. */
 const struct entry *key_read_name(struct call *call, struct database *db, struct slice name, unsigned access);
 
+/* Decompresses the entry that was just read for argv[arg], if need be, and returns where it is now. For a
+ * command that needs the bytes of any number of strings at once. */
+const struct entry *key_decompress(struct call *call, int arg, const struct entry *entry);
+
 /* Whether an entry that was met among others is due; it is deleted, if this server is the one to do so. */
 bool key_met_due(struct call *call, const struct entry *entry);
 

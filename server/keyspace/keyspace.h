@@ -31,6 +31,7 @@ struct call;
 struct io;
 struct latency_sink;
 struct reaper;
+struct table_pos;
 struct walk;
 
 /* What goes when memory is short. The bits let a test ask one question instead of naming policies. */
@@ -111,6 +112,14 @@ struct move_mark {
     struct slot_set slots;
 };
 
+/* What server/compression is told. */
+struct keyspace_compressor {
+    void *owner;
+    void (*flushed)(void *owner, const struct database *db);
+    /* A key of a snapshot was inserted. Any string of the database may move during the call. */
+    void (*loaded)(void *owner, struct database *db, const struct table_pos *pos);
+};
+
 struct keyspace {
     struct hash_secret secret;
     struct rng rng;
@@ -158,8 +167,10 @@ struct keyspace {
     bool frozen;      /* a fenced primary: its replication stream has ended, even for messages and scripts */
     bool paused; /* CLIENT PAUSE: nothing is expired or evicted meanwhile; what is due is absent all the same
                   */
-    size_t move_bytes;             /* of the buffers of a slot move, which do not count towards maxmemory */
-    struct slot_set slots_leaving; /* see keyspace_set_leaving */
+    size_t move_bytes;        /* of the buffers of a slot move, which do not count towards maxmemory */
+    size_t compression_bytes; /* of dictionaries, their encoder and samples, which do not count either */
+    const struct keyspace_compressor *compressor; /* borrowed; NULL: none */
+    struct slot_set slots_leaving;                /* see keyspace_set_leaving */
     struct move_mark move_mark;
     struct txn_records txn;
     bool pins_changing;   /* other shards may have other pins already */

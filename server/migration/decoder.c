@@ -58,8 +58,8 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     }
     access_init_entry(ks, key->entry);
     access_set(ks, key->entry, key->idle_s, key->frequency);
-    database_insert(d->db, hash, key->entry);
     if (ks->unit.file || ks->unit.stream) journal_key(d, key->entry);
+    database_insert_loaded(d->db, hash, key->entry);
     ks->dirty++;
     d->keys++;
     return true;

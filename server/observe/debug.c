@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "server/compression/compression.h"
 #include "server/ds/listpack.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/access.h"
@@ -30,6 +31,8 @@ static const char *const help[] = {
     "    Let each group of the append-only file wait that long before it is written.",
     "CONFIG-REWRITE-FORCE-ALL",
     "    Like CONFIG REWRITE, but writes all options, also those with default values.",
+    "COMPRESSION-PERIOD <milliseconds>",
+    "    Set how long a string stays unwritten before it is compressed (10000).",
     "DIGEST",
     "    A digest of the current data: 40 hex digits that do not depend on the order of keys.",
     "DIGEST-VALUE <key> [<key> ...]",
@@ -386,6 +389,14 @@ static void debug_set_active_expire(struct call *call) {
     if (read_switch(call, &call->keyspace->active_expire)) resp_ok(call->reply);
 }
 
+static void debug_compression_period(struct call *call) {
+    struct system *sys = call->module;
+    int64_t period_ms;
+    if (!call_int64_range(call, 2, 1, INT32_MAX, &period_ms, "ERR the period must be 1 ms or more")) return;
+    compression_set_period(sys->compression, period_ms);
+    resp_ok(call->reply);
+}
+
 static void debug_pause_cron(struct call *call) {
     struct system *sys = call->module;
     if (read_switch(call, &sys->cron_paused)) resp_ok(call->reply);
@@ -556,6 +567,7 @@ static void cmd_debug(struct call *call) {
         {"protocol", 3, 3, debug_protocol},
         {"sleep", 3, 3, debug_sleep},
         {"set-active-expire", 3, 3, debug_set_active_expire},
+        {"compression-period", 3, 3, debug_compression_period},
         {"pause-cron", 3, 3, debug_pause_cron},
         {"turn-samples", 3, 3, debug_turn_samples},
         {"set-disable-deny-scripts", 3, 3, debug_set_disable_deny_scripts},

@@ -17,6 +17,7 @@
 #include "server/repl/repl.h"
 
 struct cluster;
+struct compression;
 struct hot_keys;
 struct server_options;
 struct supervisor;
@@ -38,6 +39,7 @@ struct system {
     struct keyspace *keyspace;
     struct persist *persist;
     struct hot_keys *hot_keys;
+    struct compression *compression;
     struct aof *aof;
     const struct repl *repl;
     const struct cluster *cluster;

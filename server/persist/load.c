@@ -163,7 +163,7 @@ static bool insert(struct load *l, const struct rdb_key *key, uint64_t hash, str
     }
     access_init_entry(ks, key->entry);
     access_set(ks, key->entry, key->idle_s, key->frequency);
-    database_insert(db, hash, key->entry);
+    database_insert_loaded(db, hash, key->entry);
     l->result.keys++;
     return true;
 }

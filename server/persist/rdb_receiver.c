@@ -67,7 +67,7 @@ static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) 
     }
     access_init_entry(ks, key->entry);
     access_set(ks, key->entry, key->idle_s, key->frequency);
-    database_insert(db, hash, key->entry);
+    database_insert_loaded(db, hash, key->entry);
     r->keys++;
     return true;
 }

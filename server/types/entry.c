@@ -7,10 +7,16 @@
 #include "server/ds/intset.h"
 #include "server/ds/listpack.h"
 
+/* Whether the header has the size of the payload. */
+static bool is_sized(enum value_encoding encoding) {
+    return encoding == ENC_BYTES || encoding == ENC_COMPRESSED;
+}
+
 size_t entry_payload_size(const struct entry *e) {
     switch (entry_encoding(e)) {
     case ENC_INT: return sizeof(int64_t);
-    case ENC_BYTES: return e->size;
+    case ENC_BYTES:
+    case ENC_COMPRESSED: return e->size;
     case ENC_HEAP:
     case ENC_TREE: return sizeof(void *);
     case ENC_LISTPACK: return listpack_bytes(entry_payload(e));
@@ -36,7 +42,7 @@ struct entry *entry_create(enum value_type type, enum value_encoding encoding, s
     e->flags = (uint8_t)((expires ? ENTRY_EXPIRES : 0) | (long_key ? ENTRY_LONG_KEY : 0));
     memset(e->access, 0, sizeof(e->access));
     e->key_len = long_key ? 0 : (uint8_t)key.len;
-    e->size = encoding == ENC_BYTES ? (uint16_t)payload_size : 0;
+    e->size = is_sized(encoding) ? (uint16_t)payload_size : 0;
     char *at = e->rest;
     if (expires) {
         memcpy(at, &deadline_ms, 8);
@@ -52,11 +58,11 @@ struct entry *entry_create(enum value_type type, enum value_encoding encoding, s
 }
 
 struct entry *entry_reshape(struct entry *e, enum value_encoding encoding, size_t payload_size) {
-    must(encoding != ENC_BYTES || payload_size <= UINT16_MAX);
+    must(!is_sized(encoding) || payload_size <= UINT16_MAX);
     size_t before = entry_size(e), after = shell_size(e) + payload_size;
     if (!mem_serves(before, after)) e = mem_realloc(e, after);
     e->kind = (uint8_t)(entry_type(e) | encoding << 4);
-    e->size = encoding == ENC_BYTES ? (uint16_t)payload_size : 0;
+    e->size = is_sized(encoding) ? (uint16_t)payload_size : 0;
     return e;
 }
 

@@ -25,6 +25,7 @@ enum value_encoding {
     ENC_LISTPACK, /* collection: a listpack inline */
     ENC_INTSET,   /* set: an intset inline */
     ENC_TREE,     /* pointer to the large form of the type: hash table, deque of listpacks, B+ tree, stream */
+    ENC_COMPRESSED, /* string: compressed inline (compressed.h), in `size` bytes */
 };
 
 enum entry_flags {
@@ -36,6 +37,9 @@ enum entry_flags {
     ENTRY_STREAM_IDEMPOTENT = 1 << 4, /* has state of idempotent XADD, whose ids expire (stream_idmp.h) */
     ENTRY_STREAM_RELEASED = 1 << 5,   /* has pending entries that XNACK released */
     ENTRY_STREAM_FLAGS = ENTRY_STREAM_IDEMPOTENT | ENTRY_STREAM_RELEASED,
+    /* What server/compression knows about a string. Setting the value clears these. */
+    ENTRY_UNWRITTEN = 1 << 6,      /* not written since a sweep saw it */
+    ENTRY_INCOMPRESSIBLE = 1 << 7, /* the dictionary did not shrink it */
 };
 
 struct entry {
@@ -43,7 +47,7 @@ struct entry {
     uint8_t flags;
     uint8_t access[3]; /* 24 bits of LRU clock or LFU counter, the eviction policy's business */
     uint8_t key_len;   /* unless ENTRY_LONG_KEY */
-    uint16_t size; /* bytes of an ENC_BYTES payload; of a small hash, fields that are absent (hash_int.h) */
+    uint16_t size;     /* bytes of an inline string; of a small hash, fields that are absent (hash_int.h) */
     char rest[];
 };
 _Static_assert(sizeof(struct entry) == 8, "the header is paid for by every key");

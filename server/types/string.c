@@ -4,6 +4,9 @@
  *      ENC_BYTES   entry │ bytes …                    up to ENTRY_BYTES_MAX, `size` of them
  *      ENC_HEAP    entry │ pointer ──► len │ cap │ holders │ bytes … │ room
  *
+ * In the background, the last two may become ENC_COMPRESSED (compressed.h). Reading decodes such a value and
+ * leaves it as it is; any write gives it one of the three shapes again.
+ *
  * Setting a value of the same shape and size class writes over the old one: no allocation, the entry stays.
  *
  * Growing (APPEND, SETRANGE, SETBIT) goes through string_resize. On the heap it leaves room: as much again up
@@ -17,6 +20,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "server/types/compressed.h"
 #include "server/types/string_walk.h"
 
 #define EMBSTR_MAX        44 /* Redis calls longer ones raw; OBJECT ENCODING shows it */
@@ -24,7 +28,10 @@
 #define GROW_STEP_MAX     ((size_t)1 << 20)
 #define ROOM_ASKED_BYTES  ((size_t)64 << 20) /* shorter strings are taken without asking first */
 #define HEAP_BYTES(cap)   (sizeof(struct heap_string) + (cap))
+#define OLD_VALUE_FLAGS   (ENTRY_GREW | ENTRY_UNWRITTEN | ENTRY_INCOMPRESSIBLE)
 #define SHRINK_WHEN_BELOW 4 /* a heap string gives memory back when less than a quarter of it is used */
+
+_Static_assert(STRING_COMPRESSED_MIN > EMBSTR_MAX, "a compressed string is raw, and never an integer");
 
 /* --- the heap's shape --- */
 
@@ -121,17 +128,34 @@ static struct heap_string *heap_resize(struct heap_string *heap, size_t len) {
 
 /* --- reading --- */
 
-struct slice string_view(const struct entry *e, char *scratch) {
+struct slice string_view_plain(const struct entry *e, char digits[static STRING_INT_CHARS]) {
     switch (entry_encoding(e)) {
     case ENC_BYTES: return (struct slice){entry_payload(e), e->size};
-    case ENC_INT: return (struct slice){scratch, num_format_int64(scratch, string_stored_int(e))};
-    default: return (struct slice){string_heap(e)->bytes, string_heap(e)->len};
+    case ENC_INT: return (struct slice){digits, num_format_int64(digits, string_stored_int(e))};
+    case ENC_HEAP: return (struct slice){string_heap(e)->bytes, string_heap(e)->len};
+    default: panic("string of encoding %d", (int)entry_encoding(e));
     }
 }
 
+struct slice string_view(const struct entry *e, char scratch[static STRING_VIEW_CHARS]) {
+    if (entry_encoding(e) != ENC_COMPRESSED) return string_view_plain(e, scratch);
+    compressed_decode(e, scratch);
+    return (struct slice){scratch, compressed_len(e)};
+}
+
+void string_read(const struct entry *e, char *out) {
+    if (entry_encoding(e) == ENC_COMPRESSED) {
+        compressed_decode(e, out);
+        return;
+    }
+    char digits[STRING_INT_CHARS];
+    struct slice value = string_view_plain(e, digits);
+    memcpy(out, value.ptr, value.len);
+}
+
 size_t string_len(const struct entry *e) {
-    char scratch[STRING_VIEW_CHARS];
-    return string_view(e, scratch).len;
+    char digits[STRING_INT_CHARS];
+    return entry_encoding(e) == ENC_COMPRESSED ? compressed_len(e) : string_view_plain(e, digits).len;
 }
 
 bool string_int64(const struct entry *e, int64_t *out) {
@@ -199,6 +223,7 @@ struct entry *string_create_raw(struct slice key, size_t len, int64_t deadline_m
 
 static inline void become_inline(struct entry *e) {
     if (unlikely(entry_encoding(e) == ENC_HEAP)) heap_leave(string_heap(e));
+    if (unlikely(entry_encoding(e) == ENC_COMPRESSED)) compressed_release(e);
 }
 
 struct entry *string_assign_int(struct entry *e, int64_t value) {
@@ -206,7 +231,7 @@ struct entry *string_assign_int(struct entry *e, int64_t value) {
         become_inline(e);
         e = entry_reshape(e, ENC_INT, sizeof(value));
     }
-    e->flags &= (uint8_t)~ENTRY_GREW;
+    e->flags &= (uint8_t)~OLD_VALUE_FLAGS;
     memcpy(entry_payload(e), &value, sizeof(value));
     return e;
 }
@@ -214,7 +239,7 @@ struct entry *string_assign_int(struct entry *e, int64_t value) {
 /* `heap` is taken. */
 static struct entry *assign_with(struct entry *e, struct heap_string *heap) {
     become_inline(e);
-    e->flags &= (uint8_t)~ENTRY_GREW;
+    e->flags &= (uint8_t)~OLD_VALUE_FLAGS;
     e = entry_reshape(e, ENC_HEAP, sizeof(heap));
     entry_set_pointer(e, heap);
     return e;
@@ -239,13 +264,13 @@ static struct entry *assign_copy(struct entry *e, struct slice value) {
 struct entry *string_assign_bytes(struct entry *e, struct slice value) {
     if (unlikely(entry_encoding(e) != ENC_BYTES || e->size != value.len)) {
         if (unlikely(value.len > ENTRY_BYTES_MAX)) {
-            e->flags &= (uint8_t)~ENTRY_GREW;
+            e->flags &= (uint8_t)~OLD_VALUE_FLAGS;
             return assign_copy(e, value);
         }
         become_inline(e);
         e = entry_reshape(e, ENC_BYTES, value.len);
     }
-    e->flags &= (uint8_t)~ENTRY_GREW;
+    e->flags &= (uint8_t)~OLD_VALUE_FLAGS;
     if (likely(value.len)) memcpy(entry_payload(e), value.ptr, value.len);
     return e;
 }
@@ -254,6 +279,30 @@ struct entry *string_assign(struct entry *e, struct slice value) {
     int64_t number;
     if (reads_as_int(value, &number)) return string_assign_int(e, number);
     return string_assign_bytes(e, value);
+}
+
+/* --- compression --- */
+
+bool string_may_compress(const struct entry *e) {
+    if (entry_type(e) != VALUE_STRING || entry_encoding(e) == ENC_INT || e->flags & ENTRY_GREW) return false;
+    size_t len = string_len(e);
+    return len >= STRING_COMPRESSED_MIN && len <= STRING_COMPRESSED_MAX;
+}
+
+struct entry *string_compress(struct entry *e, struct dictionary *dictionary, struct slice block) {
+    must(string_may_compress(e));
+    size_t len = string_len(e);
+    become_inline(e);
+    e = entry_reshape(e, ENC_COMPRESSED, COMPRESSED_HEADER_BYTES + block.len);
+    e->flags &= (uint8_t)~OLD_VALUE_FLAGS;
+    compressed_fill(e, dictionary, len, block);
+    return e;
+}
+
+__attribute__((noinline)) struct entry *string_decompress(struct entry *e) {
+    must(entry_encoding(e) == ENC_COMPRESSED);
+    char scratch[STRING_VIEW_CHARS];
+    return string_assign_bytes(e, string_view(e, scratch));
 }
 
 /* --- changing in place --- */
@@ -267,10 +316,11 @@ static struct entry *resize_inline(struct entry *e, size_t len, char **bytes) {
 }
 
 struct entry *string_resize(struct entry *e, size_t len, char **bytes) {
+    if (unlikely(entry_encoding(e) == ENC_COMPRESSED)) e = string_decompress(e);
     e->flags |= ENTRY_GREW;
     if (entry_encoding(e) == ENC_INT) {
-        char digits[STRING_VIEW_CHARS];
-        struct slice text = string_view(e, digits);
+        char digits[STRING_INT_CHARS];
+        struct slice text = string_view_plain(e, digits);
         e = entry_reshape(e, ENC_BYTES, text.len);
         memcpy(entry_payload(e), text.ptr, text.len);
     }
@@ -322,6 +372,10 @@ static size_t effort(const struct entry *e) {
 }
 
 static bool release(struct entry *e, size_t *budget) {
+    if (entry_encoding(e) == ENC_COMPRESSED) {
+        compressed_release(e);
+        return true;
+    }
     struct heap_string *heap = string_heap(e);
     size_t cost = heap_effort(heap);
 #ifndef TORC_SANITIZED /* whose realloc copies, which would make the steps quadratic */
@@ -352,6 +406,7 @@ static struct entry *copy(const struct entry *e, struct slice key, int64_t deadl
     else
         twin = entry_create(VALUE_STRING, entry_encoding(e), key, deadline_ms, entry_payload(e),
                             entry_payload_size(e));
+    if (entry_encoding(e) == ENC_COMPRESSED) compressed_hold(twin);
     twin->flags |= e->flags & ENTRY_GREW;
     return twin;
 }

@@ -1,4 +1,5 @@
-/* Strings: an integer in eight bytes, up to 1 KiB inline, or on the heap with room to grow. */
+/* Strings: an integer in eight bytes, up to 1 KiB inline, on the heap with room to grow, or compressed.
+ * No function here hands out compressed bytes. */
 #ifndef TORC_TYPES_STRING_H
 #define TORC_TYPES_STRING_H
 
@@ -15,7 +16,10 @@ struct heap_string {
     uint32_t holders;
     char bytes[];
 };
-#define STRING_VIEW_CHARS 24
+#define STRING_COMPRESSED_MIN 64 /* the lengths of strings that may be compressed */
+#define STRING_COMPRESSED_MAX 4096
+#define STRING_INT_CHARS      24
+#define STRING_VIEW_CHARS     STRING_COMPRESSED_MAX
 
 static inline struct heap_string *string_heap(const struct entry *e) {
     return entry_pointer(e);
@@ -26,8 +30,13 @@ static inline int64_t string_stored_int(const struct entry *e) { /* of ENC_INT *
     return value;
 }
 
-/* The bytes of a string value; `scratch` (STRING_VIEW_CHARS) holds the digits of an integer. Borrowed. */
-struct slice string_view(const struct entry *e, char *scratch);
+/* The bytes of a string value; `scratch` (STRING_VIEW_CHARS) holds the digits of an integer, or a
+ * decompressed value. Borrowed. The compiler refuses an array that is too small. */
+struct slice string_view(const struct entry *e, char scratch[static STRING_VIEW_CHARS]);
+/* The same for a string that is known not to be compressed. */
+struct slice string_view_plain(const struct entry *e, char digits[static STRING_INT_CHARS]);
+/* Writes all string_len bytes of the value to `out`. */
+void string_read(const struct entry *e, char *out);
 size_t string_len(const struct entry *e);
 /* True if the value is an integer as INCR understands it. */
 bool string_int64(const struct entry *e, int64_t *out);
@@ -66,6 +75,15 @@ static inline void string_before_write(const struct entry *e, size_t from, size_
     if (entry_encoding(e) == ENC_HEAP && __builtin_expect(string_heap(e)->walk != NULL, 0))
         string_walk_before_write(string_heap(e)->walk, from, to);
 }
+
+/* Whether the entry is a string that is compressed, or could be. What is changed in place (bitmaps, counters
+ * in bit fields, logs) is read in parts, and is left alone. */
+bool string_may_compress(const struct entry *e);
+/* These take the entry and return it, perhaps moved, with the same value in another form. `block` (copied) is
+ * that value compressed with `dictionary`. */
+struct dictionary;
+struct entry *string_compress(struct entry *e, struct dictionary *dictionary, struct slice block);
+struct entry *string_decompress(struct entry *e);
 
 /* Whether memory for a string of that length can be had; asked before a client's offset makes one. */
 bool string_has_room(size_t len);

@@ -21,7 +21,8 @@ const struct value_ops *value_ops(enum value_type type) {
 }
 
 static bool has_pointer(const struct entry *e) {
-    return entry_encoding(e) == ENC_HEAP || entry_encoding(e) == ENC_TREE;
+    return entry_encoding(e) == ENC_HEAP || entry_encoding(e) == ENC_TREE ||
+           entry_encoding(e) == ENC_COMPRESSED;
 }
 
 size_t value_effort(const struct entry *e) {

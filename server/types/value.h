@@ -20,7 +20,8 @@ struct value_ops {
     /* Roughly how many allocations it takes to free it; 1 for what is inline. */
     size_t (*effort)(const struct entry *e);
     /* Frees what the payload points to, up to `budget` allocations (decreased); true when nothing is left.
-     * Called only for ENC_HEAP and ENC_TREE; needs nothing but the pointer, so a helper thread can do it. */
+     * Called only for ENC_HEAP, ENC_TREE and ENC_COMPRESSED; needs nothing but the entry, so a helper thread
+     * can do it. */
     bool (*release)(struct entry *e, size_t *budget);
     /* Memory beyond the entry itself; with samples > 0 estimated from that many elements, 0: exact. */
     size_t (*memory)(const struct entry *e, size_t samples);

@@ -1,0 +1,352 @@
+/* The work goes in rounds. Most rounds end after the survey, which draws 256 keys.
+ *
+ *      rest ──► survey ──┬─► sample ──► train (helper thread) ──┬─► sweep ──► rest
+ *                        └──────────────────────────────────────┘
+ *
+ * A training is due when there is enough data and no dictionary, when the dictionary does clearly worse than
+ * it did at first, and when it is a day old. Each training that brings nothing doubles the wait for the next
+ * one. A sweep is due when the survey met a string that was not tried yet, or when a retired dictionary still
+ * has values. After a sweep that changed little the rest is longer, so that such sweeps take about 1 % of the
+ * thread.
+ *
+ * Data that fitted in memory must fit again after a restart or a full sync. So when a loader has filled half
+ * of the memory, it drives the same phases itself, key by key, and its strings are compressed at once. */
+#include "server/compression/compression.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/conf/conf.h"
+#include "common/io/io.h"
+#include "server/acl/acl.h"
+
+#define PERIOD_US           10000000
+#define LIFETIME_PERIODS    8640 /* of a dictionary: a day */
+#define BACKOFF_PERIODS_MIN 6
+#define BACKOFF_PERIODS_MAX 360
+#define LOOK_US             100000 /* between two looks at the option and the users, while resting */
+
+#define KEYS_MIN         1000
+#define DATA_BYTES_MIN   ((size_t)4 << 20) /* less does not pay for an encoder */
+#define SURVEY_DRAWS     256
+#define SAMPLE_DRAWS_MAX 100000
+#define RATIO_MAX        0.9  /* of a dictionary that is worth having */
+#define GAIN_MIN         0.9  /* of a new dictionary's ratio over the current one's */
+#define DRIFT            1.25 /* of the surveyed ratio over the expected one */
+
+#define SLICE_US_MIN         50
+#define SLICE_US_MAX         200
+#define BUSY_PAUSES          7 /* slices of pause for one of work, while commands run; otherwise one */
+#define STEPS_UNMEASURED     64
+#define VISITS_PER_CHANGE    20 /* so many are worth it */
+#define REST_US_PER_VISIT    5  /* for each of the others */
+#define LOAD_SURVEY_KEYS     4096
+#define LOAD_KEYS_PER_BUCKET 4 /* so that older keys are compressed as fast as new ones come */
+#define LOAD_DRAWS_PER_KEY   4
+
+static const struct conf_choice modes[] = {
+    {"auto", COMPRESSION_AUTO}, {"yes", COMPRESSION_YES}, {"no", COMPRESSION_NO}, {NULL, 0}};
+
+static const struct conf_option options[] = {
+    CONF_OPT_ENUM("string-compression", struct compression_conf, mode, modes, "auto"),
+};
+
+void compression_register_options(struct compression *c, struct conf *conf) {
+    conf_register(conf, options, CONF_COUNT(options), &c->conf, c);
+}
+
+static int64_t now_us(const struct compression *c) {
+    return io_now_us(c->parts.io);
+}
+
+/* --- memory --- */
+
+static bool memory_is_above(const struct compression *c, unsigned percent) {
+    const struct keyspace *ks = c->parts.keyspace;
+    uint64_t limit = c->parts.machine_bytes;
+    if (ks->conf.maxmemory && ks->conf.maxmemory < limit) limit = ks->conf.maxmemory;
+    return ks->account->used > (int64_t)(limit / 100 * percent);
+}
+
+/* The module's own memory must not cause an eviction or an OOM error. */
+static void count_own_memory(struct compression *c) {
+    c->parts.keyspace->compression_bytes = c->dictionary_count * mem_good_size(sizeof(struct dictionary)) +
+                                           (c->encoder ? value_encoder_memory() : 0) +
+                                           (c->training ? training_memory() : 0);
+}
+
+/* --- dictionaries --- */
+
+static struct dictionary *current_dictionary(const struct compression *c) {
+    return c->encoder ? value_encoder_dictionary(c->encoder) : NULL;
+}
+
+static bool has_retired(const struct compression *c) {
+    return c->dictionary_count > (c->encoder != NULL);
+}
+
+static bool is_too_old(const struct compression *c) {
+    return c->encoder && now_us(c) - c->trained_us >= LIFETIME_PERIODS * c->period_us;
+}
+
+static void drop_unused(struct compression *c) {
+    for (size_t i = c->dictionary_count; i-- > 0;) {
+        struct dictionary *d = c->dictionaries[i];
+        if (d == current_dictionary(c) || dictionary_values(d) > 0) continue;
+        dictionary_release(d);
+        c->dictionaries[i] = c->dictionaries[--c->dictionary_count];
+    }
+    count_own_memory(c);
+}
+
+static void retire(struct compression *c) {
+    value_encoder_destroy(&c->encoder);
+    c->sampled_databases = 0;
+    drop_unused(c);
+}
+
+static void adopt(struct compression *c, struct training_result result) {
+    retire(c);
+    must(c->dictionary_count < COMPRESSION_DICTIONARIES_MAX);
+    c->encoder = result.encoder;
+    dictionary_hold(current_dictionary(c));
+    c->dictionaries[c->dictionary_count++] = current_dictionary(c);
+    c->expected_ratio = result.ratio;
+    c->trained_us = now_us(c);
+    c->sampled_databases = c->survey.databases;
+    c->swept = false;
+    c->load.sweep = (struct sweep){0};
+    log_notice(c->parts.log, "Trained a dictionary that compresses sampled strings to %.0f%% of their size",
+               100 * result.ratio);
+}
+
+/* --- the phases --- */
+
+static void rest(struct compression *c, int64_t for_us) {
+    training_destroy(&c->training);
+    count_own_memory(c);
+    c->phase = COMPRESSION_RESTING;
+    c->rest_until_us = now_us(c) + for_us;
+}
+
+/* Ends the round, and forgets what earlier trainings found. */
+static void start_over(struct compression *c) {
+    c->train_after_us = c->backoff_periods = 0;
+    c->incompressible = false;
+    rest(c, c->period_us / 10);
+}
+
+static void begin_survey(struct compression *c) {
+    c->survey = (struct survey){0};
+    c->phase = COMPRESSION_SURVEYING;
+}
+
+static void sweep_or_rest(struct compression *c) {
+    if (!has_retired(c) && !(c->encoder && (c->survey.untried || !c->swept))) {
+        rest(c, c->period_us);
+        return;
+    }
+    c->sweep = (struct sweep){0};
+    c->phase = COMPRESSION_SWEEPING;
+}
+
+static void on_trained(void *owner, struct training_result result) {
+    struct compression *c = owner;
+    training_destroy(&c->training);
+    c->trainings++;
+    if (is_too_old(c)) retire(c);
+    if (result.ratio <= RATIO_MAX && (c->encoder == NULL || result.ratio <= result.rival_ratio * GAIN_MIN)) {
+        adopt(c, result);
+        c->backoff_periods = 0;
+    } else {
+        value_encoder_destroy(&result.encoder);
+        c->expected_ratio = result.rival_ratio;
+    }
+    c->incompressible = c->encoder == NULL;
+    c->backoff_periods = c->backoff_periods ? 2 * c->backoff_periods : BACKOFF_PERIODS_MIN;
+    if (c->backoff_periods > BACKOFF_PERIODS_MAX) c->backoff_periods = BACKOFF_PERIODS_MAX;
+    c->train_after_us = now_us(c) + c->backoff_periods * c->period_us;
+    c->next_us = 0;
+    count_own_memory(c);
+    sweep_or_rest(c);
+}
+
+static bool training_is_due(const struct compression *c) {
+    if (c->dictionary_count == COMPRESSION_DICTIONARIES_MAX) return false;
+    if (is_too_old(c)) return true;
+    if (now_us(c) < c->train_after_us) return false;
+    return c->encoder == NULL ||
+           (double)c->survey.stored_bytes > (double)c->survey.tried_bytes * c->expected_ratio * DRIFT;
+}
+
+static void end_survey(struct compression *c) {
+    bool enough = survey_total_bytes(&c->survey) >= DATA_BYTES_MIN;
+    if (enough && training_is_due(c)) {
+        c->training = training_create();
+        count_own_memory(c);
+        c->phase = COMPRESSION_SAMPLING;
+        return;
+    }
+    if (is_too_old(c) || (c->encoder && !enough && dictionary_values(current_dictionary(c)) == 0)) retire(c);
+    if (!enough) c->incompressible = false;
+    sweep_or_rest(c);
+}
+
+/* A step of surveying or sampling. `db` is as for survey_draw. */
+static void draw(struct compression *c, struct database *db) {
+    survey_draw(&c->survey, c->parts.keyspace, db, c->training);
+    if (c->phase == COMPRESSION_SURVEYING) {
+        if (c->survey.draws == SURVEY_DRAWS) end_survey(c);
+    } else if (training_is_full(c->training) || c->survey.draws >= SAMPLE_DRAWS_MAX) {
+        c->phase = COMPRESSION_TRAINING;
+        training_start(c->training, c->parts.io, current_dictionary(c), on_trained, c);
+    }
+}
+
+static void sweep(struct compression *c) {
+    struct sweep_rules rules = {
+        .encoder = c->encoder, .retry = !c->swept, .may_grow = !memory_is_above(c, 90)};
+    if (sweep_step(&c->sweep, c->parts.keyspace, &rules)) return;
+
+    drop_unused(c);
+    bool short_of_memory = has_retired(c) && !rules.may_grow;
+    if (short_of_memory && !c->short_of_memory && !c->allowed)
+        log_warning(c->parts.log,
+                    "String compression is off, but some strings stay compressed until they are "
+                    "written or there is more memory. Raise maxmemory to decompress them.");
+    c->short_of_memory = short_of_memory;
+    int64_t in_vain = (int64_t)c->sweep.visited - (int64_t)c->sweep.changed * VISITS_PER_CHANGE;
+    int64_t rest_us =
+        c->encoder && !c->swept ? 0 : in_vain * REST_US_PER_VISIT; /* the first one only marks */
+    c->swept = true;
+    rest(c, rest_us > c->period_us ? rest_us : c->period_us);
+}
+
+static void end_rest(struct compression *c) {
+    if (c->allowed && (c->encoder || keyspace_count(c->parts.keyspace) >= KEYS_MIN))
+        begin_survey(c);
+    else
+        sweep_or_rest(c);
+}
+
+static bool has_steps(const struct compression *c) {
+    return c->phase != COMPRESSION_RESTING && c->phase != COMPRESSION_TRAINING;
+}
+
+static void step(struct compression *c) {
+    if (c->phase == COMPRESSION_SWEEPING)
+        sweep(c);
+    else
+        draw(c, NULL);
+}
+
+/* The size of a compressed value tells what the dictionary holds. So a user who may write some keys could
+ * test guesses about the others, and `auto` compresses only while there is no such user. */
+static void check_allowed(struct compression *c) {
+    bool allowed = c->conf.mode == COMPRESSION_YES ||
+                   (c->conf.mode == COMPRESSION_AUTO && !acl_restricts_keys(c->parts.acl));
+    if (allowed == c->allowed) return;
+    if (c->encoder && c->conf.mode == COMPRESSION_AUTO)
+        log_warning(c->parts.log,
+                    "A user is restricted to certain keys, so string compression stops and memory "
+                    "use will grow. Set string-compression to yes to keep compressing.");
+    c->allowed = allowed;
+    retire(c);
+    start_over(c);
+}
+
+/* --- the loop --- */
+
+static int64_t clamp(int64_t value, int64_t min, int64_t max) {
+    return value < min ? min : value > max ? max : value;
+}
+
+/* Returns how long the steps took. */
+static int64_t run_steps(struct compression *c, int64_t budget_us) {
+    if (!c->parts.measured) {
+        for (int i = 0; i < STEPS_UNMEASURED && has_steps(c); i++)
+            step(c);
+        return budget_us;
+    }
+    int64_t start_us = clock_monotonic_us(), took_us = 0;
+    for (; has_steps(c) && took_us < budget_us; took_us = clock_monotonic_us() - start_us)
+        step(c);
+    return took_us;
+}
+
+void compression_run_slice(struct compression *c) {
+    int64_t now = now_us(c);
+    c->next_us = now + clamp(c->period_us, 1, LOOK_US);
+    check_allowed(c);
+    drop_unused(c);
+    if (now < c->load.until_us || c->phase == COMPRESSION_TRAINING) return;
+    c->load.keys = 0;
+    if (c->phase == COMPRESSION_RESTING && now >= c->rest_until_us) end_rest(c);
+    if (!has_steps(c)) return;
+
+    int64_t pauses = *c->parts.commands == c->ran_commands ? 1 : BUSY_PAUSES;
+    int64_t took_us = run_steps(
+        c, pauses == 1 ? SLICE_US_MAX : clamp((now - c->ran_us) / pauses, SLICE_US_MIN, SLICE_US_MAX));
+    c->ran_us = now + took_us;
+    c->ran_commands = *c->parts.commands;
+    c->next_us = c->ran_us + pauses * (pauses == 1 ? took_us : clamp(took_us, 0, SLICE_US_MIN));
+}
+
+int64_t compression_patience_us(const struct compression *c) {
+    return has_steps(c) ? clamp(c->next_us - now_us(c), 0, LOOK_US) : -1;
+}
+
+/* --- told by the keyspace --- */
+
+static void on_flush(void *owner, const struct database *db) {
+    struct compression *c = owner;
+    uint64_t bit = survey_database_bit(db);
+    if (c->sampled_databases & bit)
+        retire(c);
+    else if (!(c->survey.databases & bit) || (c->encoder && c->training == NULL))
+        return;
+    start_over(c);
+}
+
+static void on_load(void *owner, struct database *db, const struct table_pos *pos) {
+    struct compression *c = owner;
+    if (c->load.keys == 0 && !memory_is_above(c, 50)) return;
+    check_allowed(c);
+    if (!c->allowed) return;
+    c->load.until_us = now_us(c) + LOOK_US;
+    if (c->load.keys++ == 0 || c->load.sweep.db_index != db->index)
+        c->load.sweep = (struct sweep){.db_index = db->index};
+    if (c->encoder) {
+        struct sweep_rules rules = {.encoder = c->encoder, .at_once = true};
+        sweep_entry(*pos, &rules);
+        if (c->load.keys % LOAD_KEYS_PER_BUCKET == 0) sweep_step_database(&c->load.sweep, db, &rules);
+    } else if (c->phase == COMPRESSION_SURVEYING || c->phase == COMPRESSION_SAMPLING) {
+        for (int i = 0; i < LOAD_DRAWS_PER_KEY && has_steps(c) && c->phase != COMPRESSION_SWEEPING; i++)
+            draw(c, db);
+    } else if (c->phase != COMPRESSION_TRAINING && c->load.keys % LOAD_SURVEY_KEYS == 1 &&
+               training_is_due(c)) {
+        begin_survey(c);
+    }
+}
+
+/* --- life --- */
+
+void compression_start(struct compression *c, const struct compression_parts *parts) {
+    c->parts = *parts;
+    c->period_us = PERIOD_US;
+    c->hooks = (struct keyspace_compressor){.owner = c, .flushed = on_flush, .loaded = on_load};
+    parts->keyspace->compressor = &c->hooks;
+}
+
+void compression_deinit(struct compression *c) {
+    if (c->parts.keyspace) c->parts.keyspace->compressor = NULL;
+    training_destroy(&c->training);
+    value_encoder_destroy(&c->encoder);
+    while (c->dictionary_count)
+        dictionary_release(c->dictionaries[--c->dictionary_count]);
+}
+
+void compression_set_period(struct compression *c, int64_t period_ms) {
+    c->period_us = period_ms * 1000;
+    c->next_us = 0;
+    c->rest_until_us = now_us(c) + c->period_us;
+    c->train_after_us = now_us(c) + c->backoff_periods * c->period_us;
+}

@@ -1,0 +1,76 @@
+/* An entry has no room for the time of its last write. A sweep sets ENTRY_UNWRITTEN and every write clears
+ * it, so a string that still has the flag at the next sweep was not written in between.
+ *
+ *      written ──sweep──► ENTRY_UNWRITTEN ──sweep──► compressed, or ENTRY_INCOMPRESSIBLE
+ *
+ * The value stays the same, so a change of form is no write: snapshots, WATCH and the journal are not told.
+ * A table that grows or shrinks meanwhile may show an entry twice or not at all; the next sweep makes up for
+ * it. */
+#include "server/compression/sweep.h"
+#include "server/types/string.h"
+
+/* Returns the entry in its new form, or NULL if it stays as it is. */
+static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {
+    struct dictionary *dictionary = rules->encoder ? value_encoder_dictionary(rules->encoder) : NULL;
+    bool compressed = entry_encoding(e) == ENC_COMPRESSED;
+    if (compressed) {
+        if (compressed_dictionary(e) == dictionary) return NULL;
+    } else if (dictionary == NULL || (e->flags & ENTRY_INCOMPRESSIBLE && !rules->retry)) {
+        return NULL;
+    } else if (!(e->flags & ENTRY_UNWRITTEN) && !rules->at_once) {
+        e->flags |= ENTRY_UNWRITTEN;
+        return NULL;
+    }
+    if (dictionary) {
+        char scratch[STRING_VIEW_CHARS];
+        struct slice block;
+        if (value_encoder_compress(rules->encoder, string_view(e, scratch), &block))
+            return string_compress(e, dictionary, block);
+        e->flags |= ENTRY_UNWRITTEN | ENTRY_INCOMPRESSIBLE;
+    }
+    return compressed && rules->may_grow ? string_decompress(e) : NULL;
+}
+
+bool sweep_entry(struct table_pos pos, const struct sweep_rules *rules) {
+    struct entry *e = table_item(pos);
+    if (!string_may_compress(e) || (e = reform(e, rules)) == NULL) return false;
+    table_replace(pos, e);
+    return true;
+}
+
+static void prefetch_entries(const struct bucket *b) {
+    for (unsigned slots = bucket_occupied(b); slots; slots &= slots - 1)
+        prefetch(bucket_item(b, (unsigned)__builtin_ctz(slots)));
+}
+
+static void visit_bucket(struct sweep *sweep, const struct table *t, const struct sweep_rules *rules) {
+    if (sweep->bucket + 1 < t->buckets.count) prefetch_entries(table_bucket(t, sweep->bucket + 1));
+    for (struct bucket *b = table_bucket(t, sweep->bucket++); b; b = bucket_next(b))
+        for (unsigned slots = bucket_occupied(b); slots; slots &= slots - 1) {
+            sweep->visited++;
+            sweep->changed += sweep_entry((struct table_pos){b, (unsigned)__builtin_ctz(slots)}, rules);
+        }
+}
+
+bool sweep_step_database(struct sweep *sweep, struct database *db, const struct sweep_rules *rules) {
+    if (sweep->table >= db->table_count) return false;
+    const struct table *t = &db->tables[sweep->table].table;
+    if (sweep->bucket < t->buckets.count) {
+        visit_bucket(sweep, t, rules);
+    } else {
+        sweep->table = db->slots ? slot_index_next(db->slots, sweep->table + 1, NULL) : db->table_count;
+        sweep->bucket = 0;
+    }
+    return true;
+}
+
+bool sweep_step(struct sweep *sweep, struct keyspace *ks, const struct sweep_rules *rules) {
+    if (sweep->db_index >= ks->databases_end) return false;
+    struct database *db = ks->databases[sweep->db_index];
+    if (db == NULL || !sweep_step_database(sweep, db, rules)) {
+        sweep->db_index++;
+        sweep->table = 0;
+        sweep->bucket = 0;
+    }
+    return true;
+}
