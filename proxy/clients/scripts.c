@@ -126,6 +126,11 @@ bool scripts_applies(const struct command_spec *spec) {
     return spec->id == CMD_EVALSHA || spec->id == CMD_EVALSHA_RO;
 }
 
+bool scripts_runs(const struct command_spec *spec) {
+    return spec->id == CMD_EVAL || spec->id == CMD_EVAL_RO || scripts_applies(spec) ||
+           spec->id == CMD_FCALL || spec->id == CMD_FCALL_RO;
+}
+
 void scripts_note_debug_mode(struct client *c, struct slice mode) {
     if (slice_is(mode, "yes") || slice_is(mode, "sync")) c->flags |= CLIENT_WANTS_DEBUGGER;
     if (slice_is(mode, "no")) c->flags &= ~(uint32_t)CLIENT_WANTS_DEBUGGER;

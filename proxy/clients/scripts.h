@@ -9,6 +9,7 @@
 
 #include "proxy/servers/backend.h"
 
+bool scripts_runs(const struct command_spec *spec); /* EVAL, EVALSHA, FCALL and their _RO forms */
 bool scripts_applies(const struct command_spec *spec);
 /* The request_ops of EVALSHA and EVALSHA_RO. */
 extern const struct request_ops scripts_ops;

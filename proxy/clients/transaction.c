@@ -13,6 +13,7 @@
 #include "proxy/clients/private.h"
 #include "proxy/clients/probe.h"
 #include "proxy/clients/redirect.h"
+#include "proxy/clients/scripts.h"
 #include "proxy/clients/tracking.h"
 #include "proxy/clients/watches.h"
 #include "proxy/servers/tracking_conns.h"
@@ -380,8 +381,12 @@ static void send_all(struct transaction *t, struct backend *b) {
     struct request *first = part_new(t, request_ignore);
     if (t->places.spans || t->has_scripts) first->flags |= REQUEST_NEEDS_SHARE;
     backend_send(b, first, multi, sizeof(multi) - 1);
-    for (unsigned i = 0; i < t->count; text += queued[i++].len)
-        backend_send(b, part_new(t, request_ignore), text, queued[i].len);
+    for (unsigned i = 0; i < t->count; text += queued[i++].len) {
+        struct request *r = part_new(t, request_ignore);
+        if (unlikely(t->has_scripts) && scripts_runs(queued[i].spec))
+            r->flags |= REQUEST_NEEDS_SHARE | REQUEST_RUNS_SCRIPT;
+        backend_send(b, r, text, queued[i].len);
+    }
     if (t->selects) select_again(t, b);
     backend_send(b, part_new(t, exec_done), exec, sizeof(exec) - 1);
 }

@@ -79,7 +79,7 @@ static struct request *request_for(const struct way *way, uint32_t place) {
     r->place = place;
     if (unlikely(way->places.spans)) r->flags |= REQUEST_RUNS_ALONE | REQUEST_NEEDS_SHARE;
     if (unlikely(way->spec->acl & ACL_SCRIPTING)) {
-        r->flags |= REQUEST_NEEDS_SHARE;
+        r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(way->spec) ? REQUEST_RUNS_SCRIPT : 0);
         if (scripts_applies(way->spec)) r->ops = &scripts_ops;
     }
     client_queue(way->client, r, way->text.len);
@@ -431,17 +431,7 @@ static bool is_unsettled(const struct way *way) {
 /* What of a restricted client a server has to judge as well, so that it goes over connections of the client's
  * user: what the command does shows while it runs, or later, or only the server finds its keys. */
 static bool goes_as_itself(const struct way *way) {
-    switch (way->spec->id) {
-    case CMD_EVAL:
-    case CMD_EVAL_RO:
-    case CMD_EVALSHA:
-    case CMD_EVALSHA_RO:
-    case CMD_FCALL:
-    case CMD_FCALL_RO:
-    case CMD_EXEC:
-    case CMD_WATCH: return true;
-    default: break;
-    }
+    if (scripts_runs(way->spec) || way->spec->id == CMD_EXEC || way->spec->id == CMD_WATCH) return true;
     int keys = command_keys(way->spec, way->argv, way->argc, &commands_of(way->client)->keys);
     return needs_own(way) || keys == KEYS_INVALID || keys == KEYS_ARITY;
 }

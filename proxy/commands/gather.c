@@ -9,6 +9,7 @@
 #include "proxy/clients/private.h"
 #include "proxy/clients/reads.h"
 #include "proxy/clients/redirect.h"
+#include "proxy/clients/scripts.h"
 #include "proxy/servers/tracking_conns.h"
 #include <stdlib.h>
 
@@ -97,7 +98,8 @@ static const struct request_ops part_ops = {redirect_refused, redirect_lost, par
 static struct request *part_new(struct gather *g, unsigned index, uint32_t place) {
     struct request *r = request_new(g->clients->thread, g->whole->spec, part_done, g);
     r->ops = &part_ops;
-    if (unlikely(r->spec->acl & ACL_SCRIPTING) && place != REQUEST_NO_PLACE) r->flags |= REQUEST_NEEDS_SHARE;
+    if (unlikely(r->spec->acl & ACL_SCRIPTING) && place != REQUEST_NO_PLACE)
+        r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(r->spec) ? REQUEST_RUNS_SCRIPT : 0);
     r->part = index;
     r->place = place;
     return r;

@@ -160,6 +160,7 @@ static const struct conf_option table[] = {
                     .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_ENUM("read-policy", FIELD, read_policy, read_policies, "primary"),
     CONF_OPT_BOOL("atomic-multikey", FIELD, atomic_multikey, "no"),
+    CONF_OPT_BOOL("require-script-checks", FIELD, require_script_checks, "no", IMMUTABLE),
     CONF_OPT_INT("health-check-interval", FIELD, health_interval_ms, 0, 3600000, "1000"),
     CONF_OPT_INT("health-check-timeout", FIELD, health_timeout_ms, 1, 3600000, "1000"),
     CONF_OPT_INT("health-check-failures", FIELD, health_failures, 1, 1000, "3"),

@@ -40,9 +40,10 @@ struct proxy_options {
     uint64_t bulk_len_max;
     struct conf_output_limits output_limits;
     bool protected_mode;
-    bool atomic_multikey;                /* MGET, MSET, DEL and the like are never split */
-    char *requirepass;                   /* what clients say; NULL: nothing */
-    int default_user;                    /* enum default_user */
+    bool require_script_checks; /* with several shards, scripts run only on servers that check them */
+    bool atomic_multikey;       /* MGET, MSET, DEL and the like are never split */
+    char *requirepass;          /* what clients say; NULL: nothing */
+    int default_user;           /* enum default_user */
     char *server_user, *server_password; /* what the proxy says to servers */
     struct tls_options tls;              /* of it threads use the context alone, which is held */
     bool server_tls, sentinel_tls;       /* what the proxy says to them is encrypted */

@@ -27,6 +27,12 @@
 #define SPARE_US      10000000 /* and so is a coordinating connection */
 #define ASK_AGAIN_US  1000000  /* pause before a server that cannot coordinate is asked again */
 
+#define UNCHECKED_ERROR                                                                                      \
+    "ERR Nothing was run, because the proxy has require-script-checks yes and this shard's server cannot "   \
+    "check "                                                                                                 \
+    "that a script stays within its shard. Upgrade the server to the proxy's release of Torc, or set the "   \
+    "option to no"
+
 /* --- sending --- */
 
 static void touch(struct backend *b) {
@@ -87,11 +93,31 @@ static void append(struct backend *b, struct request *r, uint64_t text_at) {
     touch(b);
 }
 
+static bool refuses_scripts(const struct backend *b) {
+    return b->ignores_share && b->upstream->thread->conf->require_script_checks &&
+           topology_shards(*b->upstream->traffic->map) > 1;
+}
+
+static void end(struct backend *b, const char *why, const char *refusal);
+
+/* Scripts that were queued during the handshake cannot be taken out of the outlet. Nothing has been sent yet,
+ * so all its requests fail. */
+static void refuse_queued_scripts(struct backend *b) {
+    const struct request *r = b->first;
+    while (r && !(r->flags & REQUEST_RUNS_SCRIPT))
+        r = r->behind;
+    if (r) end(b, "it does not check scripts", UNCHECKED_ERROR);
+}
+
 static void on_share_told(struct request *r) {
-    struct upstream *u = r->owner;
+    struct backend *b = r->owner;
+    struct upstream *u = b->upstream;
     char title[UPSTREAM_TITLE_MAX];
     struct slice reply = buf_slice(&r->reply);
-    if (u->share_warned || (r->flags & REQUEST_FAILED) || slice_eq(reply, SLICE("+UNDERSTOOD\r\n"))) return;
+    if (r->flags & REQUEST_FAILED) return;
+    b->ignores_share = !slice_eq(reply, SLICE("+UNDERSTOOD\r\n"));
+    if (b->greetings && refuses_scripts(b)) refuse_queued_scripts(b);
+    if (u->share_warned || !b->ignores_share) return;
     bool denied = resp_is_error(reply, "NOPERM");
     if (!denied && topology_shards(*u->traffic->map) == 1) return;
     u->share_warned = true;
@@ -101,7 +127,8 @@ static void on_share_told(struct request *r) {
         "shard, without an error. %s",
         upstream_title(u, title),
         denied ? "If it is a Torc server, give 'server-user' the permission +client|capa"
-               : "A Torc server of the proxy's release checks them");
+               : "A Torc server of the proxy's release checks them, and 'require-script-checks yes' refuses "
+                 "them");
 }
 
 /* Tells the server that this is a proxy, its pins, and whether there are other shards (enum key_share in
@@ -120,21 +147,34 @@ static void tell_share(struct backend *b) {
     const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), share, slice_of(buf_cstr(&pins))};
     uint64_t hash = (upstream_hash(share) + 31 * upstream_hash(words[3])) | 1;
     if (hash != b->share_hash)
-        backend_send_words(b, request_new(u->thread, NULL, on_share_told, u), words, 4);
+        backend_send_words(b, request_new(u->thread, NULL, on_share_told, b), words, 4);
     b->share_epoch = map->epoch;
     b->share_hash = hash;
     buf_deinit(&pins);
 }
 
+/* Returns false if `r` is a script that must not run there. It is then replaced with one that only fails, so
+ * that the error keeps its position among the replies, also within a transaction. */
+static bool prepare_share(struct backend *b, struct request *r) {
+    tell_share(b);
+    if (!(r->flags & REQUEST_RUNS_SCRIPT) || likely(!refuses_scripts(b))) return true;
+    r->flags &= (uint16_t)~REQUEST_RUNS_SCRIPT;
+    backend_send_words(
+        b, r,
+        (struct slice[]){SLICE("EVAL"), SLICE("return {err=ARGV[1]}"), SLICE("0"), SLICE(UNCHECKED_ERROR)},
+        4);
+    return false;
+}
+
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len) {
-    if (unlikely(r->flags & REQUEST_NEEDS_SHARE)) tell_share(b);
+    if (unlikely(r->flags & REQUEST_NEEDS_SHARE) && !prepare_share(b, r)) return;
     uint64_t at = outlet_position(&b->out);
     resp_raw(&b->out.writer, text, len);
     append(b, r, at);
 }
 
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count) {
-    if (unlikely(r->flags & REQUEST_NEEDS_SHARE)) tell_share(b);
+    if (unlikely(r->flags & REQUEST_NEEDS_SHARE) && !prepare_share(b, r)) return;
     uint64_t at = outlet_position(&b->out);
     backend_write_words(b, words, count);
     append(b, r, at);
@@ -375,7 +415,8 @@ enum greeting {
     GREETING_DB,
     GREETING_USER,
     GREETING_IDENTITY,
-    GREETING_COORDINATE
+    GREETING_COORDINATE,
+    GREETING_PAUSE, /* only makes requests wait for the replies before it */
 };
 
 /* A rejected proxy password marks the server as down, because all connections use it. Other rejections
@@ -449,7 +490,8 @@ static void greeted(struct request *r) {
             refuse_coordination(b);
             return;
         }
-    } else if (error && !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
+    } else if (error && r->part != GREETING_PAUSE &&
+               !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
         refused(b, r->part, &r->reply);
         return;
     }
@@ -550,7 +592,9 @@ static void greet_server(struct backend *b) {
                  4, request_ignore);
     if (b->upstream->primary) send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
-    if (b->credentials || b->coordinates) tell_share(b);
+    bool asks_for_checks = conf->require_script_checks && !sentinel;
+    if (b->credentials || b->coordinates || asks_for_checks) tell_share(b);
+    if (asks_for_checks) greet(b, GREETING_PAUSE, &SLICE("PING"), 1);
     if (b->coordinates)
         greet_coordinator(b, SLICE(""));
     else if (b->holder && topology_is_deployment(*b->upstream->traffic->map))

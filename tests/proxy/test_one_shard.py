@@ -127,6 +127,25 @@ def test_redis_servers(sandbox, redis8):
     assert "does not check scripts" in proxy.log()
 
 
+def test_the_proxy_can_refuse_scripts_on_servers_that_do_not_check_them(sandbox, redis8):
+    redis, torc = sandbox.server(program=redis8.server), sandbox.server()
+    options = ("--require-script-checks", "yes", "--health-check-interval", 0, "--threads", 1)
+    c = sandbox.proxy("--shard", "redis", redis.address, "0-8191", "--shard", "torc", torc.address, "8192-16383", *options).connect()
+    incr = "return redis.call('incr', KEYS[1])"
+    c.run("SELECT", 1)  # the first script waits for a handshake, and the others find the connection open
+    assert "require-script-checks" in error_of(c, "EVAL", incr, 1, A)
+    sha = c.run("SCRIPT", "LOAD", incr)
+    c.run("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('up', function(k) return redis.call('incr', k[1]) end)")
+    c.run("SET", A, 0)
+    for script in [("EVAL", incr), ("EVALSHA", sha), ("FCALL", "up")]:
+        before, refused, after = replies(c, [("GET", A), (*script, 1, A), ("GET", A)])
+        assert "require-script-checks" in refused and before == after == b"0"
+        assert "require-script-checks" in replies(c, [("MULTI",), (*script, 1, A), ("EXEC",)])[2]
+        assert c.run(*script, 1, THERE[0]) > 0
+    assert c.run("GET", A) == b"0"
+    assert sandbox.proxy("--shard", "only", redis.address, "0-16383", *options).connect().run("EVAL", incr, 1, B) == 1
+
+
 def test_servers_of_the_last_release_refuse_several_slots_whole(sandbox):
     released = (pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released") / "torc-server").resolve()
     if not released.exists():
