@@ -15,7 +15,10 @@
 #include "proxy/core/retry.h"
 #include "proxy/servers/tracking_conns.h"
 
-#define PREFIXES_MAX     8  /* different key prefixes that are counted for one request */
+#define PREFIXES_MAX 8 /* different key prefixes that are counted for one request */
+#define TRYAGAIN_US                                                                                          \
+    1500000                 /* a coordinator's earlier TRYAGAIN is not about a lock that it has waited for   \
+                             */
 #define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
 
 struct across {
@@ -196,10 +199,18 @@ static bool has_error(struct slice reply, const char *start) {
     return reply.len >= at + len && memcmp(reply.ptr + at, start, len) == 0;
 }
 
-/* A script may return any error after it has written, so its CLUSTERDOWN counts only if the proxy made it. */
-static bool awaits_failover(const struct across *a, const struct request *r) {
+/* A script may return any error after it has written. */
+static bool may_be_from_script(const struct across *a, const struct request *r) {
+    static const char assurance[] = "Nothing was executed";
+    return a->is_script && !(r->flags & REQUEST_FAILED) &&
+           !memmem(r->reply.ptr, r->reply.len, assurance, sizeof(assurance) - 1);
+}
+
+/* Nothing has run, and the cause should pass soon: a failover, or a new record that not all servers have. */
+static bool is_passing_error(const struct across *a, const struct request *r) {
     struct slice reply = buf_slice(&r->reply);
-    if (a->is_script && !(r->flags & REQUEST_FAILED)) return false;
+    if (may_be_from_script(a, r)) return false;
+    if (has_error(reply, "TRYAGAIN ")) return io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
     return has_error(reply, "READONLY ") ||
            (has_error(reply, "CLUSTERDOWN ") && !has_error(reply, "CLUSTERDOWN Hash slot not served"));
 }
@@ -214,7 +225,7 @@ static void on_reply(struct request *r) {
     } else if (has_error(buf_slice(&r->reply), REDIRECT_PARTED) ||
                has_error(buf_slice(&r->reply), "MOVED ")) {
         retry_because_moved(a);
-    } else if (awaits_failover(a, r)) {
+    } else if (is_passing_error(a, r)) {
         set_error(a, buf_slice(&r->reply));
         retry_later(a);
     } else if (a->is_script && !a->has_searched_script && has_error(buf_slice(&r->reply), "NOSCRIPT ") &&
