@@ -6,7 +6,7 @@
 #define LZ4_HC_STATIC_LINKING_ONLY /* for LZ4_attach_HC_dictionary; the library is linked statically */
 #include <lz4hc.h>
 
-#define LEVEL           6 /* 32 candidates per match, which bounds the time for the worst value */
+#define LEVEL           4 /* higher ones take twice the time, and gain 1 % */
 #define SAVED_SHARE_MIN 8 /* a value must shrink by one part in so many */
 
 struct value_encoder {
