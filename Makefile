@@ -322,12 +322,20 @@ bench-programs: $(BENCH_PROGRAMS)
 # --- measuring -----------------------------------------------------------------------------------------------------
 
 .PHONY: bench
-bench: ## Torc beside Redis 8.8 and Valkey 9.1, then TLS; results go to tests/bench/results (ARGS: tests/bench/run alone; --short takes 6 min)
+bench: ## Torc beside Redis 8.8 and Valkey 9.1, then workloads and TLS; results go to tests/bench/results (ARGS: tests/bench/run alone; --short takes 6 min)
 	@deps/install build test
 	@-deps/peers redis8 valkey
 	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
 	@tests/bench/run $(ARGS)
+	$(if $(ARGS),,@tests/bench/workloads)
 	$(if $(ARGS),,@tests/bench/encrypted)
+
+.PHONY: bench-workloads
+bench-workloads: ## a session store, a leaderboard and a cache, beside both peers; draws the manual's charts (ARGS for tests/bench/workloads)
+	@deps/install build test
+	@-deps/peers redis8 valkey
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/workloads $(ARGS)
 
 .PHONY: bench-persistence
 bench-persistence: ## what durability costs, beside Redis and the disk's own rate (ARGS for tests/bench/persistence)

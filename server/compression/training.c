@@ -66,10 +66,11 @@ static size_t trained_count(const struct training *t) {
 static struct value_encoder *train(const struct training *t) {
     struct value_encoder *encoder = NULL;
     char *out = mem_alloc(DICTIONARY_BYTES_MAX);
-    /* Fragments of 1 KiB, rated by their sequences of 8 bytes in a table of 2^17 counters. The default searches for
-     * better values, which takes five times as long and 10 MB, and gains 1 %. */
+    /* Fragments of 1 KiB, rated by their sequences of 8 bytes in a table of 2^17 counters. The default
+     * searches for better values, which takes five times as long and 10 MB, and gains 1 %. */
     ZDICT_fastCover_params_t parameters = {.k = 1024, .d = 8, .f = 17};
-    size_t len = ZDICT_trainFromBuffer_fastCover(out, DICTIONARY_BYTES_MAX, t->bytes, t->sizes, (unsigned)trained_count(t), parameters);
+    size_t len = ZDICT_trainFromBuffer_fastCover(out, DICTIONARY_BYTES_MAX, t->bytes, t->sizes,
+                                                 (unsigned)trained_count(t), parameters);
     size_t tables = ZDICT_isError(len) ? len : ZDICT_getDictHeaderSize(out, len);
     if (!ZDICT_isError(tables) && tables < len) {
         struct dictionary *dictionary = dictionary_create((struct slice){out + tables, len - tables});

@@ -284,7 +284,7 @@ def compile_program(name, libraries=()):
 
 
 def load_build():
-    compile_program("load", ["-luring", "-lssl", "-lcrypto"])
+    compile_program("load", ["-luring", "-lssl", "-lcrypto", "-lm"])
 
 
 def load(server, commands, core=None, **options):

@@ -44,7 +44,7 @@ struct options {
     uint64_t requests, keyspace, seed, sequence, handshakes;
     double seconds, warmup_s, probe_s, rate; /* rate: requests a second at most, 0: as many as go */
     enum net_engine engine;
-    bool pairs, sends, tls, hold;
+    bool pairs, sends, tls, hold, scheduled;
     uint16_t port;
     pid_t pid;
 };
@@ -55,6 +55,7 @@ struct lane {
     struct reply_state reply;
     unsigned waiting; /* replies still missing from what was sent last */
     unsigned window;  /* which P slots of the batch go next */
+    uint64_t due_ns;  /* with --scheduled: when the rate called for what was sent last */
     bool held;        /* deliveries lag too far behind: waits with its next send */
 };
 
@@ -118,6 +119,7 @@ static void lane_issue(struct load *l, unsigned conn) {
     uint32_t begin = request_begin(&lane->batch, first), end = lane->batch.ends[first + n - 1];
     net_send(l->net, conn, lane->batch.bytes + begin, end - begin);
     lane->waiting = n;
+    if (l->o.scheduled) lane->due_ns = l->begin_ns + (uint64_t)((double)l->issued / l->o.rate * 1e9);
     lane->window = (lane->window + 1) % (lane->batch.slots / l->o.pipeline);
     l->issued += n;
 }
@@ -163,8 +165,8 @@ static void lane_receive(struct load *l, unsigned conn, const char *bytes, size_
     if (done == 0) return;
     lane->waiting -= (unsigned)done;
     l->completed += (unsigned)done;
-    if (l->measuring)
-        stat_add(&l->latency, net_arrived_ns(l->net) - net_sent_ns(l->net, conn), (unsigned)done);
+    uint64_t since_ns = l->o.scheduled ? lane->due_ns : net_sent_ns(l->net, conn);
+    if (l->measuring) stat_add(&l->latency, net_arrived_ns(l->net) - since_ns, (unsigned)done);
     if (lane->waiting == 0) lane_answered(l, conn);
 }
 
@@ -404,30 +406,32 @@ static void on_cut_short(int signal_number) {
 }
 
 static void usage(FILE *out) {
-    fputs("usage: load --port N --command 'SET key:__rand__ __data:64__' [option value ...]\n"
-          "  --command LINE      may be repeated: requests take turns. Placeholders: __rand__ (12 digits "
-          "below\n"
-          "                      the keyspace), __seq__ (counting), __again__ (the last number of\n"
-          "                      the same connection),\n"
-          "                      __between:A:B__, __data:BYTES__\n"
-          "  --host H --port N   the server (127.0.0.1)\n"
-          "  --tls 1             through TLS\n"
-          "  --login LINE        what each connection sends first, such as 'AUTH user password'\n"
-          "  --pid N             the server's process: its CPU time is reported\n"
-          "  --connections N     (50)      --pipeline N   requests under way on each (1)\n"
-          "  --requests N        at most; --seconds S  at most; --warmup S  before it counts\n"
-          "  --rate N            requests a second at most, of all connections together\n"
-          "  --keyspace N        (1000000) --sequence N   where __seq__ begins (0)   --seed N\n"
-          "  --sends 1           commands take turns by what is sent at once, not by request\n"
-          "  --pairs 1           every second connection sends the second command, once the first was sent\n"
-          "  --subscribers N     connections that read --channel NAME (bench)\n"
-          "  --engine E          auto, io_uring or epoll    --name TEXT  for the report\n"
-          "  --timeout S         give up after so long without progress (30)\n"
-          "  --idle-probe S      instead of a load: how late this machine wakes a 1 kHz timer\n"
-          "  --handshakes N      instead of a load: so many full TLS handshakes, --connections at once\n"
-          "  --hold 1            stop when the first of them are prepared, until SIGCONT\n"
-          "SIGUSR1 ends a load early, with its report.\n",
-          out);
+    fputs(
+        "usage: load --port N --command 'SET key:__rand__ __data:64__' [option value ...]\n"
+        "  --command LINE      may be repeated: requests take turns. Placeholders: __rand__ (12 digits "
+        "below\n"
+        "                      the keyspace), __seq__ (counting), __again__ (the last number of\n"
+        "                      the same connection),\n"
+        "                      __between:A:B__, __data:BYTES__, __zipf__ (skewed), __noise:BYTES__\n"
+        "  --host H --port N   the server (127.0.0.1)\n"
+        "  --tls 1             through TLS\n"
+        "  --login LINE        what each connection sends first, such as 'AUTH user password'\n"
+        "  --pid N             the server's process: its CPU time is reported\n"
+        "  --connections N     (50)      --pipeline N   requests under way on each (1)\n"
+        "  --requests N        at most; --seconds S  at most; --warmup S  before it counts\n"
+        "  --rate N            requests a second at most, of all connections together\n"
+        "  --scheduled 1       latency counts from when --rate called for a request, even if it had to wait\n"
+        "  --keyspace N        (1000000) --sequence N   where __seq__ begins (0)   --seed N\n"
+        "  --sends 1           commands take turns by what is sent at once, not by request\n"
+        "  --pairs 1           every second connection sends the second command, once the first was sent\n"
+        "  --subscribers N     connections that read --channel NAME (bench)\n"
+        "  --engine E          auto, io_uring or epoll    --name TEXT  for the report\n"
+        "  --timeout S         give up after so long without progress (30)\n"
+        "  --idle-probe S      instead of a load: how late this machine wakes a 1 kHz timer\n"
+        "  --handshakes N      instead of a load: so many full TLS handshakes, --connections at once\n"
+        "  --hold 1            stop when the first of them are prepared, until SIGCONT\n"
+        "SIGUSR1 ends a load early, with its report.\n",
+        out);
 }
 
 static double number_arg(const char *name, const char *text, double low, double high) {
@@ -450,15 +454,20 @@ static enum net_engine engine_arg(const char *text) {
 
 static void options_parse(struct options *o, int argc, char **argv) {
     static const struct option known[] = {
-        {"command", 1, 0, 'c'},     {"host", 1, 0, 'H'},        {"port", 1, 0, 'p'},
-        {"pid", 1, 0, 'P'},         {"connections", 1, 0, 'n'}, {"pipeline", 1, 0, 'd'},
-        {"requests", 1, 0, 'r'},    {"seconds", 1, 0, 's'},     {"warmup", 1, 0, 'w'},
-        {"keyspace", 1, 0, 'k'},    {"sequence", 1, 0, 'q'},    {"seed", 1, 0, 'S'},
-        {"subscribers", 1, 0, 'u'}, {"channel", 1, 0, 'C'},     {"engine", 1, 0, 'e'},
-        {"name", 1, 0, 'N'},        {"timeout", 1, 0, 't'},     {"idle-probe", 1, 0, 'i'},
-        {"pairs", 1, 0, 'b'},       {"rate", 1, 0, 'R'},        {"sends", 1, 0, 'o'},
-        {"tls", 1, 0, 'T'},         {"login", 1, 0, 'l'},       {"handshakes", 1, 0, 'a'},
-        {"hold", 1, 0, 'O'},        {"help", 0, 0, 'h'},        {0},
+        {"command", 1, 0, 'c'},     {"host", 1, 0, 'H'},
+        {"port", 1, 0, 'p'},        {"pid", 1, 0, 'P'},
+        {"connections", 1, 0, 'n'}, {"pipeline", 1, 0, 'd'},
+        {"requests", 1, 0, 'r'},    {"seconds", 1, 0, 's'},
+        {"warmup", 1, 0, 'w'},      {"keyspace", 1, 0, 'k'},
+        {"sequence", 1, 0, 'q'},    {"seed", 1, 0, 'S'},
+        {"subscribers", 1, 0, 'u'}, {"channel", 1, 0, 'C'},
+        {"engine", 1, 0, 'e'},      {"name", 1, 0, 'N'},
+        {"timeout", 1, 0, 't'},     {"idle-probe", 1, 0, 'i'},
+        {"pairs", 1, 0, 'b'},       {"rate", 1, 0, 'R'},
+        {"sends", 1, 0, 'o'},       {"tls", 1, 0, 'T'},
+        {"login", 1, 0, 'l'},       {"handshakes", 1, 0, 'a'},
+        {"hold", 1, 0, 'O'},        {"scheduled", 1, 0, 'D'},
+        {"help", 0, 0, 'h'},        {0},
     };
     *o = (struct options){.host = "127.0.0.1",
                           .channel = "bench",
@@ -498,6 +507,7 @@ static void options_parse(struct options *o, int argc, char **argv) {
         case 'l': o->login = optarg; break;
         case 'a': o->handshakes = (uint64_t)number_arg(name, optarg, 1, 1e9); break;
         case 'O': o->hold = number_arg(name, optarg, 0, 1) > 0; break;
+        case 'D': o->scheduled = number_arg(name, optarg, 0, 1) > 0; break;
         case 'h': usage(stdout); exit(0);
         default: usage(stderr); exit(2);
         }
@@ -507,7 +517,8 @@ static void options_parse(struct options *o, int argc, char **argv) {
         fprintf(stderr, "load: --pairs wants two commands and an even number of connections\n");
         exit(2);
     }
-    if (optind != argc || !o->port || !o->commands_len || (!o->requests && o->seconds <= 0)) {
+    if (optind != argc || !o->port || !o->commands_len || (!o->requests && o->seconds <= 0) ||
+        (o->scheduled && o->rate <= 0)) {
         usage(stderr);
         exit(2);
     }

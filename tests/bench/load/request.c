@@ -7,10 +7,14 @@
 #include "request.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define ZIPF_EXPONENT 0.99
+#define SCATTER_PRIME 2305843009213693951 /* 2^61 - 1: greater than any keyspace */
 
 static _Noreturn void bad_template(const char *line, const char *why) {
     fprintf(stderr, "load: %s in command: %s\n", why, line);
@@ -86,6 +90,16 @@ static size_t placeholder_render(struct text *t, const char *p, const char *line
         text_patch(t, (struct request_patch){.digits = 12});
         return 8;
     }
+    if (strncmp(p, "__zipf__", 8) == 0) {
+        text_patch(t, (struct request_patch){.digits = 12, .draw = REQUEST_ZIPF});
+        return 8;
+    }
+    if (sscanf(p, "__noise:%" SCNu64 "__%n", &low, &used) == 1 && used) {
+        if (low == 0 || low % 8 || low > (1u << 26)) bad_template(line, "noise that is not 8, 16, ... bytes");
+        text_note(t, (struct request_patch){.draw = REQUEST_NOISE, .span = low});
+        text_data(t, low);
+        return (size_t)used;
+    }
     if (strncmp(p, "__seq__", 7) == 0) {
         text_patch(t, (struct request_patch){.digits = 12, .draw = REQUEST_SEQUENCE});
         return 7;
@@ -113,7 +127,9 @@ static const char *word_render(struct text *t, const char *p, const char *line) 
     bool quoted = false;
     for (; *p && (quoted || *p != ' '); p++) {
         size_t used;
-        if (*p == '"') {
+        if (*p == '\\' && p[1] == '"') {
+            text_put(t, ++p, 1);
+        } else if (*p == '"') {
             quoted = !quoted;
         } else if (*p == '_' && (used = placeholder_render(t, p, line)) > 0) {
             p += used - 1;
@@ -186,6 +202,22 @@ static uint64_t random_next(struct request_source *s) {
     return x;
 }
 
+/* Inverts the continuous form of the distribution. The ranks are then scattered over the keyspace, so that
+ * popular keys were not stored one after the other. */
+static uint64_t zipf_next(struct request_source *s) {
+    if (s->zipf_range == 0) s->zipf_range = pow((double)s->keyspace + 1, 1 - ZIPF_EXPONENT) - 1;
+    double uniform = (double)(random_next(s) >> 11) * 0x1p-53;
+    uint64_t rank = (uint64_t)pow(1 + uniform * s->zipf_range, 1 / (1 - ZIPF_EXPONENT));
+    return (uint64_t)((__uint128_t)rank * SCATTER_PRIME % s->keyspace);
+}
+
+static void noise_store(char *p, uint64_t bytes, struct request_source *s) {
+    for (uint64_t at = 0; at < bytes; at += 8) {
+        uint64_t x = random_next(s);
+        memcpy(p + at, &x, 8);
+    }
+}
+
 static void digits_store(char *p, unsigned digits, uint64_t v) {
     while (digits > 0) {
         p[--digits] = (char)('0' + v % 10);
@@ -203,6 +235,8 @@ void request_refresh(struct request_batch *b, struct request_source *s, unsigned
             v = s->sequence++;
             if (v >= span) v %= span;
             break;
+        case REQUEST_ZIPF: v = zipf_next(s); break;
+        case REQUEST_NOISE: noise_store(b->bytes + patch->offset, span, s); continue;
         case REQUEST_AGAIN: v = b->last; break;
         default:
             /* The upper half of a 128-bit product: uniform without a division. */

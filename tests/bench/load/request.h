@@ -9,10 +9,11 @@
 struct request_source {
     uint64_t random_state; /* must not be 0 */
     uint64_t sequence;     /* next value of __seq__ */
+    double zipf_range;     /* derived from the keyspace at the first __zipf__; 0 until then */
     uint64_t keyspace;     /* __rand__ is uniform below this, __seq__ wraps there */
 };
 
-enum request_draw { REQUEST_RANDOM, REQUEST_SEQUENCE, REQUEST_AGAIN };
+enum request_draw { REQUEST_RANDOM, REQUEST_SEQUENCE, REQUEST_AGAIN, REQUEST_ZIPF, REQUEST_NOISE };
 
 /* A number inside a request: `digits` decimal digits at `offset`. */
 struct request_patch {
@@ -20,7 +21,7 @@ struct request_patch {
     uint8_t digits;
     uint8_t draw; /* enum request_draw */
     uint64_t low;
-    uint64_t span; /* 0: the source's keyspace */
+    uint64_t span; /* 0: the source's keyspace. Of REQUEST_NOISE: its bytes */
 };
 
 /* Several requests behind one another, `slots` of them. `ends[i]` and `patch_ends[i]` are where slot i
@@ -35,12 +36,14 @@ struct request_batch {
 };
 
 /* Renders `slots` requests, taking turns among the `n` command lines (borrowed), each for `turn` requests.
- * Words are split at spaces, double quotes keep spaces together. Placeholders:
+ * Words are split at spaces, double quotes keep spaces together, and \" is a quote. Placeholders:
  *   __rand__           12 digits, uniform below the keyspace
+ *   __zipf__           12 digits below the keyspace, by Zipf's law with exponent 0.99
  *   __seq__            12 digits, counting up
  *   __again__          12 digits, the number drawn just before for the same connection
  *   __between:A:B__    as many digits as B has, uniform from A to B
  *   __data:N__         N printable bytes, always the same ones
+ *   __noise:N__        N random bytes, new ones each time; N is a multiple of 8
  * Ends the program with a message when a line is no template. */
 void request_batch_init(struct request_batch *b, const char *const *lines, unsigned n, unsigned slots,
                         unsigned turn);

@@ -1,0 +1,233 @@
+"""The workloads of tests/bench/workloads: how each fills its servers, what it sends, and what it measures."""
+
+import contextlib
+import os
+import random
+import statistics
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+
+import benchlib as b
+
+sys.path.append(os.path.join(b.REPO_DIR, "tests", "lib"))  # not as a package, which needs the redis library
+from sessions import session  # pylint: disable=wrong-import-position,wrong-import-order
+
+SESSIONS, PLAYERS, CACHE_MB = 500_000, 10_000_000, 256
+SESSION_KEY = "sess:%s-Vb7qLx0TzR4mKd9wHc2"  # as long as an id of express-session
+SESSION_TTL_S = 1800
+CACHE_VALUE_BYTES = 256
+SCORE_BANDS, PAIRS_PER_ZADD = 100, 10
+SERVER_CORE, LOAD_CORE = (0, 1) if len(os.sched_getaffinity(0)) > 1 else (None, None)
+PLAIN = "Torc, uncompressed"
+
+Servers = dict[str, b.Server]  # by title
+Figures = dict[str, float]
+
+
+@dataclass
+class Settings:
+    variants: dict[str, tuple[str, tuple[str, ...]]]  # by title: the kind of server, and its options
+    scale: float
+    rounds: int
+    seconds: float
+    rate: int
+
+
+@dataclass
+class Result:
+    name: str
+    title: str
+    summary: str  # a line for the chart
+    description: str
+    figures: dict[str, Figures] = field(default_factory=dict)  # by what was measured, then by server
+    notes: list[str] = field(default_factory=list)
+    bytes_per_key: Figures = field(default_factory=dict)  # of Torc, by kind of key, for the sizing guide
+
+
+def say(message: str) -> None:
+    print(message, file=sys.stderr, flush=True)
+
+
+def start_servers(stack: contextlib.ExitStack, settings: Settings, *options: str) -> Servers:
+    return {title: stack.enter_context(b.Server(kind, options=(*own, *options))) for title, (kind, own) in settings.variants.items()}
+
+
+def info(server: b.Server) -> dict[str, str]:
+    with contextlib.closing(server.client()) as client:
+        return client.info("default")
+
+
+def resident(servers: Servers) -> Figures:
+    return {title: server.rss_bytes() for title, server in servers.items()}
+
+
+def in_rounds(servers: Servers, settings: Settings, commands: list[str], **options: object) -> dict[str, list[dict]]:
+    """The generator's reports by server. The servers take turns, in an order that rotates."""
+    titles = list(servers)
+    reports: dict[str, list[dict]] = {title: [] for title in titles}
+    for server in servers.values():
+        if SERVER_CORE is not None:
+            server.pin_main_thread(SERVER_CORE)
+    for i in range(settings.rounds):
+        seed = random.randrange(1, 1 << 30)
+        for title in titles[i % len(titles):] + titles[:i % len(titles)]:
+            reports[title].append(b.load(servers[title], commands, LOAD_CORE, seconds=settings.seconds, warmup=settings.seconds / 5,
+                                         seed=seed, **options))
+    return reports
+
+
+def medians(reports: dict[str, list[dict]], name: str, unit: float = 1) -> Figures:
+    return {title: statistics.median(report[name] for report in rounds) / unit for title, rounds in reports.items()}
+
+
+def measure(result: Result, servers: Servers, settings: Settings, commands: list[str], keyspace: int) -> dict[str, list[dict]]:
+    """Adds throughput, CPU and latencies. Returns the reports of the runs at full speed."""
+    say(f"{result.name}: measuring")
+    fast = in_rounds(servers, settings, commands, keyspace=keyspace, pipeline=16)
+    paced = in_rounds(servers, settings, commands, keyspace=keyspace, rate=settings.rate, scheduled=1)
+    result.figures |= {"throughput": medians(fast, "requests_per_second", 1000), "cpu": medians(fast, "server_cpu_ns_per_request"),
+                       **{name: medians(paced, name + "_us") for name in ("p50", "p99", "p999")}}
+    idle = [f"{title} {busy:.0%}" for title, busy in medians(fast, "server_busy").items() if busy < 0.9]
+    if idle:
+        result.notes.append(f"The load generator limited the throughput of servers that did not fill a core ({'; '.join(idle)}).")
+    return fast
+
+
+def assert_all_found(reports: dict[str, list[dict]]) -> None:
+    for title, rounds in reports.items():
+        if any(report["nulls"] for report in rounds):
+            raise b.BenchError(f"{title} did not find a key that was stored")
+
+
+# --- a session store ---
+
+def store_sessions(servers: Servers, count: int) -> list[bytes]:
+    """Returns the last thousand."""
+    rng, values = random.Random(1), []
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(server.client())) for server in servers.values()]
+        for first in range(0, count, 1000):
+            values = [session(rng) for _ in range(1000)]
+            requests = b"".join(b.encode(("SET", SESSION_KEY % f"{first + i:012}", value, "EX", SESSION_TTL_S))
+                                for i, value in enumerate(values))
+            for client in clients:
+                client.socket.sendall(requests)
+            if any(client.reader.read(5000) != b"+OK\r\n" * 1000 for client in clients):
+                raise b.BenchError("a session was not stored")
+    return values
+
+
+def wait_for_compression(server: b.Server, count: int) -> None:
+    """And until the memory that it freed is returned, for at most 15 s."""
+    give_up = time.monotonic() + 120
+    while int(info(server)["compression_strings"]) < count:
+        if time.monotonic() > give_up:
+            raise b.BenchError("Torc did not compress the sessions; its state is " + info(server)["compression_state"])
+        time.sleep(0.2)
+    give_up = time.monotonic() + 15
+    while server.rss_bytes() > 1.05 * server.used_memory() + (10 << 20) and time.monotonic() < give_up:
+        time.sleep(0.2)
+
+
+def compare_reads(result: Result, servers: Servers, settings: Settings, count: int) -> None:
+    """Uniform keys, because a popular one would be decoded from the processor's cache."""
+    reports = in_rounds(servers, settings, ["GET " + SESSION_KEY % "__rand__"], keyspace=count, pipeline=16)
+    assert_all_found(reports)
+    cpu, memory = medians(reports, "server_cpu_ns_per_request"), result.figures["memory"]
+    result.notes.append(f"Compression saves {1 - memory['Torc'] / memory[PLAIN]:.0%} of Torc's resident memory (target: 60%). A "
+                        f"pipelined GET of a random session takes {cpu['Torc']:,.0f} ns of CPU compressed and {cpu[PLAIN]:,.0f} ns "
+                        f"uncompressed: {cpu['Torc'] / cpu[PLAIN] - 1:+.0%} (target: at most +10%).")
+
+
+def session_store(settings: Settings) -> Result:
+    count = max(int(SESSIONS * settings.scale) // 1000, 10) * 1000
+    with contextlib.ExitStack() as stack:
+        servers = start_servers(stack, settings)
+        plain = stack.enter_context(b.Server("torc", options=("--string-compression", "no")))
+        servers = {"Torc": servers["Torc"], PLAIN: plain, **servers}
+        empty = resident(servers)
+        say(f"sessions: storing {count:,}")
+        values = store_sessions(servers, count)
+        say("sessions: waiting for compression")
+        wait_for_compression(servers["Torc"], count)
+        mean_bytes = int(info(servers["Torc"])["compression_original_bytes"]) // count
+        result = Result("sessions", "Session store", f"{count:,} JSON sessions of {mean_bytes} bytes, sliding TTL, 90% reads, skewed",
+                        f"{count:,} generated JSON sessions of {mean_bytes} bytes on average. Nine requests in ten are `GETEX`, which "
+                        "renews the TTL, and one is `SET`. Memory is that of the sessions at rest, before the load.")
+        full = resident(servers)
+        result.figures["memory"] = {title: size / 1e6 for title, size in full.items()}
+        result.bytes_per_key = {f"JSON sessions of {mean_bytes} bytes with a TTL": (full["Torc"] - empty["Torc"]) / count,
+                                "the same without compression": (full[PLAIN] - empty[PLAIN]) / count}
+        compare_reads(result, {"Torc": servers["Torc"], PLAIN: plain}, settings, count)
+        key, typical = SESSION_KEY % "__zipf__", sorted(values, key=len)[len(values) // 2].decode().replace('"', '\\"')
+        commands = 9 * [f"GETEX {key} EX {SESSION_TTL_S}"] + [f'SET {key} "{typical}" EX {SESSION_TTL_S}']
+        assert_all_found(measure(result, servers, settings, commands, count))
+    return result
+
+
+# --- a leaderboard ---
+
+def add_players(server: b.Server, count: int) -> None:
+    """In bands of scores, each in random order. That takes a fraction of the time of one random order."""
+    band_players = count // SCORE_BANDS
+    for band in range(SCORE_BANDS):
+        pair = f" __between:{band * 10**6}:{(band + 1) * 10**6 - 1}__ player:__seq__"
+        b.load(server, "ZADD board" + pair * PAIRS_PER_ZADD, connections=4, pipeline=16, requests=band_players // PAIRS_PER_ZADD,
+               keyspace=count, sequence=band * band_players, seed=band + 1)
+    with contextlib.closing(server.client()) as client:
+        if client.call("ZCARD", "board") != count:
+            raise b.BenchError(f"{server.title} lacks players")
+
+
+def leaderboard(settings: Settings) -> Result:
+    count = max(int(PLAYERS * settings.scale) // 1000, 1) * 1000
+    result = Result("leaderboard", "Leaderboard", f"{count:,} players in one sorted set; scores rise, ranks and the top ten are read",
+                    f"One sorted set of {count:,} players. Of ten requests, five raise a player's score (`ZINCRBY`), three ask for a "
+                    "rank (`ZREVRANK`), one for a score, and one for the top ten. Every player is equally likely.")
+    with contextlib.ExitStack() as stack:
+        servers = start_servers(stack, settings)
+        empty = resident(servers)
+        say(f"leaderboard: adding {count:,} players")
+        with ThreadPoolExecutor(len(servers)) as pool:
+            list(pool.map(lambda server: add_players(server, count), servers.values()))
+        full = resident(servers)
+        result.figures["memory"] = {title: size / 1e6 for title, size in full.items()}
+        result.bytes_per_key = {"players of a leaderboard, with ids of 19 bytes": (full["Torc"] - empty["Torc"]) / count}
+        score, rank = "ZINCRBY board __between:1000:9999__ player:__rand__", "ZREVRANK board player:__rand__"
+        commands = 3 * [score, rank] + [score, "ZSCORE board player:__rand__", score, "ZRANGE board 0 9 REV WITHSCORES"]
+        assert_all_found(measure(result, servers, settings, commands, count))
+    return result
+
+
+# --- a cache under eviction ---
+
+def cache(settings: Settings) -> Result:
+    limit_mb = max(int(CACHE_MB * settings.scale), 16)
+    fitting = (limit_mb << 20) // CACHE_VALUE_BYTES  # more than any server holds
+    keyspace = 10 * fitting
+    result = Result("cache", "Cache under eviction", f"maxmemory {limit_mb}mb, allkeys-lru, 80% reads, skewed over {keyspace:,} keys",
+                    f"A full cache with `maxmemory {limit_mb}mb` and `allkeys-lru`, which holds less than a tenth of {keyspace:,} "
+                    f"keys. Four requests in five are `GET`, and one is `SET` of {CACHE_VALUE_BYTES} bytes that do not compress.")
+    value = f"__noise:{CACHE_VALUE_BYTES}__"
+    with contextlib.ExitStack() as stack:
+        servers = start_servers(stack, settings, "--maxmemory", f"{limit_mb}mb", "--maxmemory-policy", "allkeys-lru")
+        empty = resident(servers)
+        say("cache: filling")
+        for server in servers.values():
+            b.load(server, f"SET cache:__rand__ {value}", pipeline=16, requests=fitting, keyspace=keyspace)
+            b.load(server, f"SET cache:__zipf__ {value}", pipeline=16, requests=fitting, keyspace=keyspace)
+            if not int(info(server)["evicted_keys"]):
+                raise b.BenchError(f"{server.title} evicted nothing")
+        measure(result, servers, settings, 4 * ["GET cache:__zipf__"] + [f"SET cache:__zipf__ {value}"], keyspace)
+        full = resident(servers)
+        keys = {title: int(info(server)["db0"].split(",")[0].removeprefix("keys=")) for title, server in servers.items()}
+        result.figures |= {"memory": {title: size / 1e6 for title, size in full.items()},
+                           "keys": {title: count / 1000 for title, count in keys.items()}}
+        result.bytes_per_key = {f"cached values of {CACHE_VALUE_BYTES} bytes that do not compress":
+                                (full["Torc"] - empty["Torc"]) / keys["Torc"]}
+    return result
+
+
+WORKLOADS = {"sessions": session_store, "leaderboard": leaderboard, "cache": cache}
