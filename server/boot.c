@@ -47,6 +47,7 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
     aof_register_options(&s->aof, s->conf);
     repl_register_options(&s->repl, s->conf);
     guard_register_options(&s->guard, s->conf);
+    transactions_register_options(&s->transactions, s->conf);
     scripts_register_options(&s->scripts, s->conf);
     s->pubsub = pubsub_create(s->conf);
     s->acl = acl_create(s->conf);
@@ -106,6 +107,7 @@ static void bind_commands(struct server *s) {
     exec_bind(s->exec, failover_bindings, &s->repl.failover);
     exec_bind(s->exec, guard_bindings, &s->guard);
     exec_bind(s->exec, migration_bindings, &s->migration);
+    exec_bind(s->exec, transaction_bindings, &s->transactions);
     exec_bind(s->exec, guard_plan_bindings, &s->guard);
     exec_bind(s->exec, shared_bindings, &s->shared);
     exec_bind(s->exec, dump_bindings, &s->persist);
@@ -300,6 +302,7 @@ static void register_everywhere(struct server *s) {
     tracking_register_info(s->tracking, &s->info);
     cluster_register_info(s->cluster, &s->info);
     migration_register_info(&s->migration, &s->info);
+    transactions_register_info(&s->transactions, &s->info);
     config_commands_init(&s->config, s->conf, &s->files, &s->exec_conf);
     s->config.loading = &s->persist.loading;
     persist_register_info(&s->persist, &s->info);
@@ -311,6 +314,7 @@ static void register_everywhere(struct server *s) {
     config_on_resetstat(&s->config, system_reset_stats, &s->system);
     config_on_resetstat(&s->config, key_sampler_reset, &s->observe.key_sampler);
     config_on_resetstat(&s->config, slowlog_reset_stats, &s->observe.slowlog);
+    config_on_resetstat(&s->config, transactions_reset_stats, &s->transactions);
     start_aof(s);
     repl_register_info(&s->repl, &s->info);
     guard_register_info(&s->guard, &s->info);
@@ -377,6 +381,26 @@ static void start_migration(struct server *s) {
     if (!s->keyspace.conf.slotted) return;
     s->lock_queue = lock_queue_create(&s->migration.parts);
     s->safe_waits = safe_waits_create(&s->migration.parts);
+}
+
+static void start_transactions(struct server *s) {
+    struct transaction_parts parts = {.io = s->io,
+                                      .log = &s->log,
+                                      .keyspace = &s->keyspace,
+                                      .exec = s->exec,
+                                      .repl = &s->repl,
+                                      .cluster = s->cluster,
+                                      .guard = &s->guard,
+                                      .lock_queue = s->lock_queue,
+                                      .safe_waits = s->safe_waits,
+                                      .pool = &s->pool,
+                                      .tls = &s->tls,
+                                      .credentials = credentials,
+                                      .owner = s,
+                                      .net = s->net,
+                                      .session_by_id = net_session_by_id,
+                                      .measured = s->loop.measured};
+    transactions_start(&s->transactions, &parts);
 }
 
 /* Nothing is said of who is no client. */
@@ -575,6 +599,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
                               .moved_owner = s,
                               .role = role_of,
                               .role_owner = &s->repl,
+                              .take_capability = transactions_take_capability,
+                              .capability_owner = &s->transactions,
                               .uplink = {&s->repl, uplink_ends, drop_uplink},
                               .replica_count = &s->repl.replicas.count,
                               .ack_timeout_ms = &s->exec_conf.replicas_ack_timeout_ms,
@@ -605,6 +631,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     log_notice(&s->log, "Server initialized");
     start_replication(s);
     start_migration(s);
+    start_transactions(s);
     return start_guard(s) && start_promises(s) && start_persistence(s);
 }
 
@@ -629,7 +656,7 @@ static int64_t patience_us(const struct server *s) {
     if ((loads && persist_load_due(&s->persist)) || repl_has_work(&s->repl) || tracking_has_work(s->tracking))
         return 0;
     if (unlikely(s->migration.busy) && !s->system.saving && migration_has_work(&s->migration)) return 0;
-    if (!s->system.saving && transactions_can_advance(s)) return 0;
+    if (!s->system.saving && (transactions_can_advance(s) || transactions_have_work(&s->transactions))) return 0;
     int64_t next_ms = expire_next_ms(&s->keyspace), due_ms = exec_next_due_ms(s->exec);
     if (due_ms < next_ms) next_ms = due_ms;
     if (next_ms == INT64_MAX) return background_us;
@@ -649,6 +676,7 @@ static bool wind_down(struct server *s) {
         s->closing = true;
         io_timer_cancel(s->io, &s->sampling);
     }
+    if (!transactions_stop(&s->transactions)) return false;
     if (!shared_stop(&s->shared) || !migration_stop(&s->migration)) return false;
     if (!repl_stop(&s->repl) || !guard_stop(&s->guard) || !cluster_stop(s->cluster)) return false;
     bool kept = aof_stop(&s->aof), persisted = persist_close(&s->persist);
@@ -659,6 +687,7 @@ static bool wind_down(struct server *s) {
 
 /* The end of one wait often begins the next: a lock is granted, and is safe at once. */
 static void advance_transactions(struct server *s) {
+    transactions_receive(&s->transactions);
     for (int round = 0; round < TRANSACTION_ROUNDS && transactions_can_advance(s); round++) {
         lock_queue_update(s->lock_queue);
         if (exec_has_yielded(s->exec)) return;
@@ -666,10 +695,14 @@ static void advance_transactions(struct server *s) {
         if (!lock_queue_has_work(s->lock_queue)) break;
     }
     safe_waits_ask(s->safe_waits);
+    transactions_flush(&s->transactions);
 }
 
 static void run_requests(struct server *s) {
-    if (s->lock_queue) lock_queue_turn_begin(s->lock_queue);
+    if (s->lock_queue) {
+        transactions_follow_role(&s->transactions);
+        lock_queue_turn_begin(s->lock_queue);
+    }
     exec_run_due(s->exec);
     if (unlikely(repl_has_work(&s->repl))) repl_run(&s->repl, loop_request_slice_us(&s->loop));
     net_run(s->net, loop_request_slice_us(&s->loop));
@@ -810,6 +843,7 @@ void server_destroy(struct server **server) {
     mem_account_enter(&s->account);
     ahead_deinit(&s->ahead, &s->account);
     compression_deinit(&s->compression);
+    transactions_deinit(&s->transactions);
     migration_deinit(&s->migration);
     if (s->started) repl_deinit(&s->repl);
     guard_deinit(&s->guard);

@@ -23,6 +23,7 @@
 #include "server/keyspace/keyspace.h"
 #include "server/loop.h"
 #include "server/migration/migration.h"
+#include "server/transaction/transaction.h"
 #include "server/net/net.h"
 #include "server/observe/observe.h"
 #include "server/observe/oom.h"
@@ -68,6 +69,7 @@ struct server {
     struct repl repl;
     struct guard guard;
     struct migration migration;
+    struct transactions transactions;
     struct lock_queue *lock_queue; /* these two are NULL without cluster mode */
     struct safe_waits *safe_waits;
     struct shared shared;

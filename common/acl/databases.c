@@ -117,6 +117,7 @@ bool databases_allow(const struct databases *d, const struct command_spec *spec,
     case CMD_COPY: return has(d, selected) && has_copy_targets(d, argv, argc, at);
     case CMD_FLUSHALL:
     case CMD_CLUSTER_FETCHSLOTS:
+    case CMD_CLUSTER_TRANSACTION:
     case CMD_CLUSTER_FLUSHSLOT:
     case CMD_CLUSTER_MIGRATESLOTS:
     case CMD_CLUSTER_CANCELSLOTMIGRATIONS:

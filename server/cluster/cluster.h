@@ -83,6 +83,14 @@ bool cluster_pins_apply(const struct command_spec *spec);
 /* Call between units when the data's pins have changed. Keys whose slot has changed count as lost. */
 void cluster_pins_changed(struct cluster *c, const struct pins *before);
 
+/* Tells a proxy that nothing ran, and that it should route the request again. */
+#define CLUSTER_PARTED_ERROR "CROSSSLOT Keys in request belong to different shards"
+/* Whether the latest request of a SESSION_COORDINATES session that met the gate has keys of other shards. */
+bool cluster_passed_crossing(const struct cluster *c);
+/* Borrowed until the next record. *own_shard may be SLOT_MAP_NONE. */
+struct slot_map;
+const struct slot_map *cluster_map(const struct cluster *c, uint16_t *own_shard);
+
 /* The section of INFO. */
 void cluster_register_info(struct cluster *c, struct info_registry *registry);
 /* The links that carry published messages to other servers: how many are up, and their memory. */

@@ -11,7 +11,8 @@
  * one slot. The order of the checks is Redis's.
  *
  * A proxy's request may have several slots if one shard owns them all. One of them then stands for the rest.
- * Its transactions are checked only at EXEC, so that they get one answer under one map. */
+ * Its transactions are checked only at EXEC, so that they get one answer under one map. On a connection that
+ * asks this server to coordinate, keys of other shards pass too, and server/transaction takes the request. */
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
 #include "common/commands/keys.h"
@@ -20,7 +21,7 @@
 #include <stdio.h>
 
 static const char crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
-static const char parted[] = "CROSSSLOT Keys in request belong to different shards";
+static const char parted[] = CLUSTER_PARTED_ERROR;
 static const char not_served[] = "CLUSTERDOWN Hash slot not served";
 
 bool cluster_is_up(const struct cluster *c) {
@@ -176,6 +177,24 @@ static bool is_early_subscription(const struct cluster *c, const struct call *ca
            (call->spec->id == CMD_SSUBSCRIBE && slot_set_has(&c->incoming_slots, (unsigned)slot));
 }
 
+/* --- transactions across shards --- */
+
+/* An EXEC without keys here may still watch some. */
+static bool crosses_shards(const struct cluster *c, const struct call *call, const char *error, int slot) {
+    if (c->replica || (call->flags & CALL_IN_SCRIPT) || !cluster_pins_apply(call->spec)) return false;
+    if (error) return error == parted && call->spec->id != CMD_WATCH;
+    return call->spec->id == CMD_EXEC && slot != CLUSTER_NO_SLOT && shard_of(c, slot) != c->shard;
+}
+
+bool cluster_passed_crossing(const struct cluster *c) {
+    return c->crossing;
+}
+
+const struct slot_map *cluster_map(const struct cluster *c, uint16_t *own_shard) {
+    *own_shard = c->shard;
+    return &c->map;
+}
+
 /* --- the gate --- */
 
 const char *cluster_check(void *owner, const struct call *call) {
@@ -197,6 +216,10 @@ const char *cluster_check(void *owner, const struct call *call) {
         error = take_transaction(c, call->session, &slots);
     else
         error = take_command(c, call->db, call->spec, call->argv, call->argc, &slots);
+    if (unlikely(call->session->flags & SESSION_COORDINATES)) {
+        c->crossing = crosses_shards(c, call, error, slots.slot);
+        if (c->crossing) return check_state(c, call);
+    }
     if (unlikely(error != NULL)) return error;
     int slot = slots.slot;
     if (slot == CLUSTER_NO_SLOT) return NULL;

@@ -532,6 +532,11 @@ void exec_set_script_flags(struct exec *x, uint64_t (*flags)(void *owner, const 
     x->script_flags_owner = owner;
 }
 
+void exec_set_takeover(struct exec *x, bool (*take)(void *owner, struct call *call), void *owner) {
+    x->take_over = take;
+    x->take_over_owner = owner;
+}
+
 /* Whether a script writes, or needs memory, it says itself. */
 static void ask_for_flags(const struct exec *x, struct call *call) {
     if (x->script_flags && command_arity_ok(call->spec, call->argc))
@@ -576,6 +581,8 @@ static void dispatch(struct exec *x, struct call *call) {
             resp_simple(call->reply, "QUEUED");
             return;
         }
+        if (unlikely(call->session->flags & SESSION_COORDINATES) && x->take_over(x->take_over_owner, call))
+            return;
         if (unlikely(call->session->flags & SESSION_IMPORTS)) {
             run_for_import(x, call);
             return;

@@ -201,6 +201,12 @@ bool exec_holds_key(const struct exec *x, const struct database *db, struct slic
 /* For a gate: whether a hold makes the call wait if all gates let it pass. It meets them again afterwards. */
 bool exec_will_hold(const struct exec *x, const struct call *call);
 
+/* --- takeover: requests that are answered elsewhere, and perhaps later --- */
+
+/* Asked about each command of a session with SESSION_COORDINATES that has passed all checks and is not queued.
+ * If it returns true, it has replied or blocked the session, and the handler does not run. */
+void exec_set_takeover(struct exec *x, bool (*take)(void *owner, struct call *call), void *owner);
+
 /* --- observers of executed commands: slowlog, monitor, latency --- */
 struct exec_observer {
     void *owner;

@@ -59,6 +59,8 @@ struct exec {
     struct durability durability;
     uint64_t (*script_flags)(void *owner, const struct call *call); /* NULL: there are no scripts */
     void *script_flags_owner;
+    bool (*take_over)(void *owner, struct call *call);
+    void *take_over_owner;
 
     const struct exec_rights *rights; /* borrowed; NULL: everybody may do everything */
     const struct exec_gate *gates[EXEC_GATES_MAX];

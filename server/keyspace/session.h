@@ -50,6 +50,8 @@ enum session_flags {
     SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
     SESSION_IMPORTS = 1u << 30, /* sent CLIENT IMPORT-SOURCE ON: in import mode, no key is expired for it */
 };
+/* Sent CLIENT CAPA torc-coordinate: its requests may have keys of other shards. Too large for an enum. */
+#define SESSION_COORDINATES (1u << 31)
 #define SESSION_ATTENTION                                                                                    \
     (SESSION_NEEDS_AUTH | SESSION_MULTI | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_CLOSE_AFTER_REPLY | \
      SESSION_CLOSE_NOW | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_REPLY_SKIP |                  \

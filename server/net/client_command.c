@@ -66,6 +66,8 @@ static bool take_key_share(struct call *call) {
 
 /* Valkey replies OK to capabilities that it ignores, so the proxy gets another word. */
 void cmd_client_capa(struct call *call) {
+    const struct net_parts *parts = &((const struct net *)call->module)->parts;
+    if (parts->take_capability && parts->take_capability(parts->capability_owner, call)) return;
     if (take_key_share(call))
         resp_simple(call->reply, "UNDERSTOOD");
     else

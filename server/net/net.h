@@ -45,6 +45,9 @@ struct net_parts {
     void *role_owner;
     void (*moved)(void *owner); /* CONFIG SET port or bind: it listens elsewhere now; NULL: nobody cares */
     void *moved_owner;
+    /* Returns true if it has answered a CLIENT CAPA that another module understands; may be NULL. */
+    bool (*take_capability)(void *owner, struct call *call);
+    void *capability_owner;
     struct net_uplink uplink;
     const unsigned *replica_count; /* of the connections; replicas are no clients */
     const int *ack_timeout_ms;     /* how long replies wait for replicas */

@@ -96,6 +96,7 @@ static const struct exception exceptions[] = {
     {"guard|share", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|sync", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"cluster|fetchslots", 0, -1, GENERATE_NEVER, NULL, "tests/migration sends it"},
+    {"cluster|transaction", 0, -1, GENERATE_NEVER, NULL, "tests/transactions sends it"},
     {"guard|promise", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|report", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|backup", 0, -1, GENERATE_NEVER, NULL, "sentinels send it to a guarded server"},

@@ -149,6 +149,20 @@ CLUSTER FETCHSLOTS -3
       backlog integer
   reply       [int >=0, int >=0, int >=0] | [bulk, int >=0] | [bulk, int >=0, int >=0, int >=0]
 
+CLUSTER TRANSACTION 5
+  status      built
+  summary     Deliver another primary's messages about transactions across shards
+  since       7.2.0
+  flags       admin noscript no_multi allow_busy skip_slowlog internal
+  complexity  O(N) where N is the size of the messages
+  syscmd
+  route       refused
+  args
+    deployment string
+    group string
+    messages string
+  reply       simple "OK"
+
 CLUSTER FLUSHSLOT -3
   status      built
   summary     Delete all keys of a slot

@@ -1,0 +1,39 @@
+/* What a shard checks before it takes part in a transaction, as a participant or as the coordinator: that it
+ * owns the keys, that it accepts writes, and that no watched key has changed.
+ *
+ * A proxy watches keys on one connection and sends EXEC on another, often to another server. It names each
+ * watching connection by a token, "watcher:<client id>:<run>:<group>". */
+#ifndef TORC_TRANSACTION_ADMISSION_H
+#define TORC_TRANSACTION_ADMISSION_H
+
+#include "server/keyspace/txn_records.h"
+#include "server/transaction/parts.h"
+
+/* Keys with names of their own. Zero-initialised is empty. */
+struct key_list {
+    struct buf fields;    /* the database and the name of each key (fields.h); append to it freely */
+    struct txn_key *keys; /* as of the last key_list_index; they point into `fields` */
+    size_t count;
+};
+
+void key_fields_put(struct buf *fields, const struct txn_key *keys, size_t count);
+/* Fills `keys` from `fields`. Returns false if these are malformed, or name a database that does not exist. */
+bool key_list_index(struct key_list *list, const struct keyspace *ks);
+void key_list_deinit(struct key_list *list);
+
+#define ADMISSION_MOVING_ERROR "TRYAGAIN Slots of the transaction are being moved. Nothing was executed"
+bool admission_owns_keys(struct keyspace *ks, const struct key_list *list);
+/* The error that a write would get now (OOM, MISCONF, NOREPLICAS), or NULL. It may evict keys. */
+const char *admission_refuses_writes(const struct transaction_parts *parts, bool needs_memory);
+
+void watcher_token_put(struct buf *out, const struct guard *g, const struct session *s);
+/* Takes the first token off a list that is separated by spaces. Returns false at its end. */
+bool watcher_next(struct slice *tokens, struct slice *token);
+/* Empty if the token is invalid. */
+struct slice watcher_group(struct slice token);
+/* These two consider only the tokens that name this server's group. A connection that is gone, or that watches
+ * nothing, counts as a change. */
+void watchers_put_keys(const struct transaction_parts *parts, struct slice tokens, struct buf *fields);
+bool watchers_saw_change(const struct transaction_parts *parts, struct slice tokens);
+
+#endif

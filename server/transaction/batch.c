@@ -1,0 +1,163 @@
+/* Every shard runs its share of the requests in the order of the batch, so the batch is equivalent to running
+ * them one after another.
+ *
+ * A commit record holds, for each participant, its group, the epoch of its vote and the body of its COMMIT. */
+#include "server/transaction/batch.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+
+static struct batch *allocate(const struct transaction_parts *parts, size_t shard_count) {
+    struct batch *b = mem_zalloc(sizeof(*b) + shard_count * sizeof(struct batch_shard));
+    b->parts = parts;
+    b->shard_count = shard_count;
+    list_init(&b->link);
+    list_init(&b->requests);
+    return b;
+}
+
+struct batch *batch_create(const struct txn_request *r) {
+    struct batch *b = allocate(r->parts, r->shard_count);
+    b->read_only = work_is_read_only(r->work);
+    b->open = !r->alone;
+    for (size_t i = 0; i < r->shard_count; i++)
+        b->shards[i].link = r->shards[i].link;
+    return b;
+}
+
+void batch_destroy(struct batch *b) {
+    must(list_empty(&b->requests));
+    lock_queue_leave(b->parts->lock_queue, &b->turn);
+    safe_wait_cancel(&b->safe);
+    list_remove(&b->link);
+    for (size_t i = 0; i < b->shard_count; i++)
+        buf_deinit(&b->shards[i].writes);
+    key_list_deinit(&b->own_keys);
+    buf_deinit(&b->id);
+    mem_free(b);
+}
+
+bool batch_suits(const struct batch *b, const struct txn_request *r) {
+    if (b->shard_count != r->shard_count || b->read_only != work_is_read_only(r->work)) return false;
+    for (size_t i = 0; i < b->shard_count; i++)
+        if (b->shards[i].link != r->shards[i].link) return false;
+    return true;
+}
+
+/* --- messages --- */
+
+/* NULL if the request only watches keys there. */
+static const struct work_part *part_at(const struct txn_request *r, size_t shard) {
+    return r->shards[shard].part ? work_part(r->work, r->shards[shard].part) : NULL;
+}
+
+void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
+    struct buf keys = {0};
+    uint64_t flags = b->read_only ? 0 : PREPARE_WRITES, number = 0;
+    BATCH_FOR_REQUESTS(r, b) {
+        const struct work_part *part = part_at(r, shard);
+        if (part == NULL) continue;
+        key_fields_put(&keys, part->keys, part->key_count);
+        if (part->command_flags & COMMAND_DENYOOM) flags |= PREPARE_NEEDS_MEMORY;
+    }
+    fields_put_number(body, flags);
+    fields_put_bytes(body, buf_slice(&batch_request_after(b, NULL)->watchers));
+    fields_put_bytes(body, buf_slice(&keys));
+    buf_deinit(&keys);
+    BATCH_FOR_REQUESTS(r, b) {
+        const struct work_part *part = part_at(r, shard);
+        if (part && part->request.len) {
+            fields_put_number(body, number);
+            fields_put_bytes(body, buf_slice(&part->request));
+        }
+        number++;
+    }
+}
+
+/* The numbers never decrease within a message. */
+void batch_take_values(struct batch *b, size_t shard, struct slice body) {
+    struct txn_request *r = batch_request_after(b, NULL);
+    uint64_t at = 0;
+    for (struct fields in = {.rest = body}; in.rest.len;) {
+        for (uint64_t number = fields_number(&in, UINT64_MAX); r && at < number; at++)
+            r = batch_request_after(b, r);
+        struct slice values = fields_bytes(&in);
+        if (r && part_at(r, shard)) work_add_values(r->work, r->shards[shard].part, values);
+    }
+}
+
+void batch_take_replies(struct batch *b, size_t shard, struct slice body) {
+    struct fields in = {.rest = body};
+    BATCH_FOR_REQUESTS(r, b) {
+        struct slice replies = fields_bytes(&in);
+        if (!r->skipped && !in.damaged && part_at(r, shard))
+            work_add_replies(r->work, r->shards[shard].part, replies);
+    }
+}
+
+/* --- commit records --- */
+
+static void write_record(const struct batch *b) {
+    struct buf payload = {0};
+    fields_put_number(&payload, b->shard_count);
+    for (size_t i = 0; i < b->shard_count; i++) {
+        fields_put_bytes(&payload, slice_of(b->shards[i].link->group));
+        fields_put_number(&payload, b->shards[i].vote_epoch);
+        fields_put_bytes(&payload, buf_slice(&b->shards[i].writes));
+    }
+    txn_commit(b->parts->keyspace, buf_slice(&b->id), buf_slice(&payload));
+    buf_deinit(&payload);
+}
+
+struct batch *batch_of_record(const struct transaction_parts *parts, struct links *links,
+                              const struct txn_record *record) {
+    struct fields in = {.rest = record->payload};
+    uint64_t count = fields_number(&in, UINT64_MAX);
+    if (in.damaged || count > SLOT_MAP_SHARDS_MAX) return NULL;
+    struct batch *b = allocate(parts, count);
+    buf_append_slice(&b->id, record->id);
+    for (size_t i = 0; i < count && !in.damaged; i++) {
+        struct slice group = fields_bytes(&in);
+        b->shards[i].vote_epoch = fields_number(&in, UINT64_MAX);
+        buf_append_slice(&b->shards[i].writes, fields_bytes(&in));
+        in.damaged |= !record_is_name(group);
+        if (!in.damaged) b->shards[i].link = links_to(links, group);
+    }
+    if (!in.damaged) return b;
+    batch_destroy(b);
+    return NULL;
+}
+
+/* --- execution --- */
+
+void batch_collect_own_keys(struct batch *b) {
+    BATCH_FOR_REQUESTS(r, b) {
+        const struct work_part *part = work_part(r->work, 0);
+        key_fields_put(&b->own_keys.fields, part->keys, part->key_count);
+        watchers_put_keys(b->parts, buf_slice(&r->watchers), &b->own_keys.fields);
+    }
+    bool valid = key_list_index(&b->own_keys, b->parts->keyspace);
+    must(valid);
+}
+
+/* In a batch of several, each request must see what the one before has written, so none is loaded ahead. */
+static void execute_request(const struct batch *b, struct txn_request *r) {
+    enum work_progress progress = b->loaded ? WORK_DONE : WORK_AGAIN;
+    while (r->session && progress == WORK_AGAIN)
+        progress = work_step(r->work);
+    if (progress == WORK_FAILED) request_fail(r, slice_of(work_error(r->work)));
+    r->skipped = r->session == NULL;
+    if (!r->skipped) work_execute(r->work, r->session);
+}
+
+void batch_execute(struct batch *b) {
+    work_unit_begin(b->parts->work);
+    BATCH_FOR_REQUESTS(r, b) {
+        execute_request(b, r);
+        for (size_t i = 0; i < b->shard_count; i++) {
+            const struct work_part *part = r->skipped ? NULL : part_at(r, i);
+            fields_put_bytes(&b->shards[i].writes, part ? buf_slice(&part->writes) : SLICE(""));
+        }
+    }
+    if (!b->read_only && b->shard_count) write_record(b);
+    work_unit_end(b->parts->work);
+}

@@ -1,0 +1,77 @@
+/* A batch is one two-phase commit, with one id, for one or more requests that have the same participants.
+ * This module holds its state and executes it; coordinator.c decides what happens when. */
+#ifndef TORC_TRANSACTION_BATCH_H
+#define TORC_TRANSACTION_BATCH_H
+
+#include "server/transaction/admission.h"
+#include "server/transaction/lock_queue.h"
+#include "server/transaction/request.h"
+#include "server/transaction/safe.h"
+
+/* Up to BATCH_LOADING, a batch may still be aborted. */
+enum batch_stage {
+    BATCH_FORMING,
+    BATCH_PREPARING,  /* awaits the vote of shards[voted] */
+    BATCH_QUEUED,     /* awaits the coordinator's own keys */
+    BATCH_LOADING,    /* loads borrowed values, with its own keys locked */
+    BATCH_EXECUTING,  /* lasts beyond a turn only if a script yields */
+    BATCH_SECURING,   /* waits until the commit record is safe */
+    BATCH_COMMITTING, /* awaits the confirmations */
+    BATCH_FORGETTING, /* awaits a turn to drop the commit record */
+};
+
+struct batch_shard {
+    struct shard_link *link;
+    uint64_t vote_epoch;
+    struct buf writes; /* the body of its COMMIT */
+    bool confirmed;
+};
+
+struct batch {
+    struct link link;
+    struct coordinator *coordinator;
+    const struct transaction_parts *parts;
+    enum batch_stage stage;
+    int64_t since_us; /* when it began, and later when it was executed */
+    struct buf id;
+    struct link requests; /* owned; none once they are answered, or if the batch was recovered */
+    size_t request_count;
+    bool read_only, open; /* open: further requests may join while it is forming */
+    bool slicing, loaded; /* work_step is under way, or done, for its only request */
+    struct key_list own_keys;
+    struct lock_request turn;
+    struct safe_wait safe;
+    size_t voted, shard_count;
+    struct batch_shard shards[];
+};
+
+#define BATCH_FOR_REQUESTS(r, batch)                                                                         \
+    for (struct txn_request *r = batch_request_after(batch, NULL); r; r = batch_request_after(batch, r))
+
+static inline struct txn_request *batch_request_after(const struct batch *b, const struct txn_request *r) {
+    struct link *next = r ? r->link.next : b->requests.next;
+    return next == &b->requests ? NULL : LIST_OWNER(next, struct txn_request, link);
+}
+
+/* An empty batch for the request's participants. */
+struct batch *batch_create(const struct txn_request *r);
+/* The batch of a commit record, with its id and writes. NULL if the record is damaged. */
+struct batch *batch_of_record(const struct transaction_parts *parts, struct links *links,
+                              const struct txn_record *record);
+/* It must have no requests. */
+void batch_destroy(struct batch *b);
+
+/* Whether the request goes to the same participants, with the same kind of lock. */
+bool batch_suits(const struct batch *b, const struct txn_request *r);
+
+void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body);
+/* These take the bodies of VALUES or VOTE, and of APPLIED. */
+void batch_take_values(struct batch *b, size_t shard, struct slice body);
+void batch_take_replies(struct batch *b, size_t shard, struct slice body);
+
+/* Fills `own_keys`, with the keys that are watched here. */
+void batch_collect_own_keys(struct batch *b);
+/* Runs all requests and writes the commit record, as one unit of the journal. */
+void batch_execute(struct batch *b);
+
+#endif

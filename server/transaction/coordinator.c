@@ -1,0 +1,526 @@
+/* The life of a batch (batch.h):
+ *
+ *      FORMING ─► PREPARING, one participant after another ─► QUEUED ─► LOADING ─► EXECUTING
+ *                     └──────── ABORT; each request fails, or is tried again ◄─┘        │ the commit point
+ *                                                                                       ▼
+ *      a successor, for each commit record ───────────► SECURING ─► COMMITTING ─► replies ─► FORGETTING
+ *
+ * PREPARE is never sent twice: another attempt is another batch, with another id. COMMIT is sent again whenever
+ * a link is lost. A read-only batch writes no record, so it can be aborted at any time, and it counts only if
+ * every participant still held its lock when the COMMIT came.
+ *
+ * While a batch is being prepared, requests for the same participants collect in the next one. Its PREPARE then
+ * leaves together with the COMMIT, so a hot key serves one whole batch per round trip. */
+#include "server/transaction/coordinator.h"
+#include "common/base/budget.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "server/transaction/batch.h"
+
+#define BATCH_REQUESTS_MAX 128
+#define FORMING_US         10000   /* a batch does not wait for one that has been running for longer */
+#define SPLIT_US           250000  /* then one key may be holding up many requests, so each goes alone */
+#define LENDING_US         1000000 /* a request gets this much more time with each piece of its values */
+#define CONFIRM_US         5000000
+
+#define TIMEOUT_ERROR "TRYAGAIN The transaction could not get its locks in time. Nothing was executed"
+#define LOST_ERROR    "TRYAGAIN A shard gave up its lock before the keys were read"
+#define DEPOSED_ERROR "CLUSTERDOWN This server is no longer the primary. Nothing was executed"
+#define UNCONFIRMED_ERROR                                                                                    \
+    "UNCONFIRMED Not all shards have confirmed the transaction. It may still take effect"
+
+static int64_t now_us(const struct coordinator *c) {
+    return io_now_us(c->parts->io);
+}
+
+static struct batch *batch_at(struct link *at) {
+    return LIST_OWNER(at, struct batch, link);
+}
+
+static struct txn_request *first_request(const struct batch *b) {
+    return batch_request_after(b, NULL);
+}
+
+static void send_to(const struct batch *b, size_t shard, enum message_type type, struct slice body) {
+    const struct batch_shard *to = &b->shards[shard];
+    shard_link_send(to->link, &(struct message){type, to->vote_epoch, buf_slice(&b->id), body});
+}
+
+/* --- ending a batch --- */
+
+static void set_slicing(struct batch *b, bool slicing) {
+    b->coordinator->slicing += (unsigned)slicing - (unsigned)b->slicing;
+    b->slicing = slicing;
+}
+
+/* The lock is in memory only, so dropping it needs no turn. */
+static void unlock_own_keys(struct batch *b) {
+    struct keyspace *ks = b->parts->keyspace;
+    if (b->stage != BATCH_LOADING) return;
+    const struct txn_record *lock = txn_record_find(ks, TXN_LOCK, buf_slice(&b->id));
+    if (lock) txn_record_drop(ks, lock);
+}
+
+static void drop_requests(struct batch *b) {
+    for (struct txn_request *r; (r = first_request(b)) != NULL;)
+        request_destroy(r);
+    b->request_count = 0;
+}
+
+static void end(struct batch *b) {
+    set_slicing(b, false);
+    unlock_own_keys(b);
+    drop_requests(b);
+    if (b->id.len) map_remove(&b->coordinator->by_id, buf_slice(&b->id));
+    batch_destroy(b);
+}
+
+static bool may_abort(const struct batch *b) {
+    return b->stage <= BATCH_LOADING || (b->read_only && b->stage != BATCH_EXECUTING);
+}
+
+static void abort_batch(struct batch *b) {
+    must(may_abort(b));
+    for (size_t i = 0; b->stage != BATCH_FORMING && i < b->shard_count && i <= b->voted; i++)
+        if (!b->shards[i].confirmed) send_to(b, i, MESSAGE_ABORT, SLICE(""));
+    end(b);
+}
+
+/* `error` is the reply if the time runs out. */
+static void abort_and_retry(struct batch *b, struct slice error) {
+    for (struct txn_request *r; (r = first_request(b)) != NULL;) {
+        buf_clear(&r->error);
+        buf_append_slice(&r->error, error);
+        list_remove(&r->link);
+        list_append(&b->coordinator->retries, &r->link);
+    }
+    abort_batch(b);
+}
+
+/* The reason may concern only one request of several, so these are tried again, each alone. */
+static void abort_and_fail(struct batch *b, struct slice error) {
+    if (b->request_count == 1) {
+        request_fail(first_request(b), error);
+        abort_batch(b);
+        return;
+    }
+    BATCH_FOR_REQUESTS(r, b) r->alone = true;
+    abort_and_retry(b, error);
+}
+
+/* --- the second phase --- */
+
+static void on_forget_turn(struct lock_request *request, enum lock_outcome outcome) {
+    struct batch *b = LIST_OWNER(request, struct batch, turn);
+    struct keyspace *ks = b->parts->keyspace;
+    const struct txn_record *record = txn_record_find(ks, TXN_COMMIT, buf_slice(&b->id));
+    if (outcome == LOCK_GRANTED && record) {
+        txn_record_drop(ks, record);
+        unit_end(ks, NULL);
+    }
+    end(b);
+}
+
+static void finish_if_confirmed(struct batch *b) {
+    for (size_t i = 0; i < b->shard_count; i++)
+        if (!b->shards[i].confirmed) return;
+    BATCH_FOR_REQUESTS(r, b) request_succeed(r);
+    if (b->read_only) {
+        end(b);
+        return;
+    }
+    b->stage = BATCH_FORGETTING;
+    b->turn = (struct lock_request){.purpose = LOCK_TO_FINISH, .turn = on_forget_turn};
+    lock_queue_enter(b->parts->lock_queue, &b->turn);
+}
+
+/* Without its lock, a participant of a writing batch has applied it before. */
+static void take_confirmation(struct batch *b, size_t shard, bool held_lock) {
+    b->shards[shard].confirmed = true;
+    if (b->read_only && !held_lock)
+        abort_and_retry(b, SLICE(LOST_ERROR));
+    else
+        finish_if_confirmed(b);
+}
+
+static void send_commit(const struct batch *b, size_t shard) {
+    send_to(b, shard, MESSAGE_COMMIT, buf_slice(&b->shards[shard].writes));
+}
+
+/* If the journal is not safe, the role has changed, and coordinator_abandon follows. */
+static void on_record_safe(struct safe_wait *wait, bool safe) {
+    struct batch *b = LIST_OWNER(wait, struct batch, safe);
+    if (!safe) return;
+    b->stage = BATCH_COMMITTING;
+    for (size_t i = 0; i < b->shard_count; i++)
+        send_commit(b, i);
+    finish_if_confirmed(b);
+}
+
+static void commit_when_safe(struct batch *b) {
+    b->stage = BATCH_SECURING;
+    b->since_us = now_us(b->coordinator);
+    b->safe.done = on_record_safe;
+    safe_wait_begin(b->parts->safe_waits, &b->safe, b->own_keys.keys, b->own_keys.count);
+}
+
+/* --- execution --- */
+
+static void execute(void *batch) {
+    batch_execute(batch);
+    commit_when_safe(batch);
+}
+
+/* Returns false if the batch has ended. A group without slots is missing from the records of the others, so
+ * their inquiries could not reach it. */
+static bool admit(struct batch *b) {
+    const struct transaction_parts *parts = b->parts;
+    const char *error = b->read_only ? NULL : admission_refuses_writes(parts, false);
+    if (error)
+        abort_and_fail(b, slice_of(error));
+    else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
+        abort_and_fail(b, SLICE(""));
+    else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys))
+        abort_and_retry(b, SLICE(ADMISSION_MOVING_ERROR));
+    else
+        return true;
+    return false;
+}
+
+static enum work_progress load(struct batch *b, struct budget *budget) {
+    struct work *work = first_request(b)->work;
+    enum work_progress progress;
+    do {
+        progress = work_step(work);
+    } while (progress == WORK_AGAIN && budget_allows(budget));
+    b->loaded = progress == WORK_DONE;
+    set_slicing(b, progress == WORK_AGAIN);
+    if (progress == WORK_FAILED) abort_and_fail(b, slice_of(work_error(work)));
+    return progress;
+}
+
+/* Returns false if the batch has ended, or goes on loading. */
+static bool load_at_once(struct batch *b) {
+    struct budget budget = budget_for(b->parts->measured, TRANSACTION_WORK_US);
+    enum work_progress progress = load(b, &budget);
+    if (progress == WORK_AGAIN) {
+        txn_lock(b->parts->keyspace, buf_slice(&b->id), SLICE(""), b->own_keys.keys, b->own_keys.count, false);
+        b->stage = BATCH_LOADING;
+    }
+    return progress == WORK_DONE;
+}
+
+static void on_execute_turn(struct lock_request *request, enum lock_outcome outcome) {
+    struct batch *b = LIST_OWNER(request, struct batch, turn);
+    if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
+    if (outcome != LOCK_GRANTED || !admit(b)) return;
+    if (b->request_count == 1 && !b->loaded && !load_at_once(b)) return;
+    unlock_own_keys(b);
+    b->stage = BATCH_EXECUTING;
+    if (work_runs_scripts(first_request(b)->work))
+        exec_run_yielding(b->parts->exec, execute, b);
+    else
+        execute(b);
+}
+
+static void await_execution(struct batch *b, size_t key_count) {
+    b->turn = (struct lock_request){
+        .purpose = LOCK_TO_EXECUTE, .keys = b->own_keys.keys, .key_count = key_count, .turn = on_execute_turn};
+    lock_queue_enter(b->parts->lock_queue, &b->turn);
+}
+
+void coordinator_work(struct coordinator *c) {
+    struct budget budget = budget_for(c->parts->measured, TRANSACTION_WORK_US);
+    LIST_FOR(at, next, &c->running) {
+        struct batch *b = batch_at(at);
+        if (b->slicing && load(b, &budget) == WORK_DONE) await_execution(b, 0); /* it has its keys locked */
+    }
+}
+
+/* --- the first phase --- */
+
+static void prepare_next(struct batch *b) {
+    if (b->voted == b->shard_count) {
+        b->stage = BATCH_QUEUED;
+        batch_collect_own_keys(b);
+        await_execution(b, b->own_keys.count);
+        return;
+    }
+    struct buf body = {0};
+    batch_put_prepare(b, b->voted, &body);
+    send_to(b, b->voted, MESSAGE_PREPARE, buf_slice(&body));
+    buf_deinit(&body);
+}
+
+static void take_vote(struct batch *b, const struct message *m) {
+    switch (m->type) {
+    case MESSAGE_VALUES:
+        batch_take_values(b, b->voted, m->body);
+        if (first_request(b)->deadline_us < now_us(b->coordinator) + LENDING_US)
+            first_request(b)->deadline_us = now_us(b->coordinator) + LENDING_US;
+        break;
+    case MESSAGE_VOTE:
+        batch_take_values(b, b->voted, m->body);
+        b->shards[b->voted++].vote_epoch = m->epoch;
+        prepare_next(b);
+        break;
+    case MESSAGE_RETRY: abort_and_retry(b, m->body); break;
+    case MESSAGE_CHANGED: abort_and_fail(b, SLICE("")); break;
+    case MESSAGE_REFUSED: abort_and_fail(b, m->body); break;
+    default: break;
+    }
+}
+
+static void add_running(struct coordinator *c, struct batch *b) {
+    b->coordinator = c;
+    list_remove(&b->link);
+    list_append(&c->running, &b->link);
+    map_put(&c->by_id, buf_slice(&b->id), b);
+}
+
+static void begin(struct coordinator *c, struct batch *b) {
+    const struct guard *g = c->parts->guard;
+    transaction_id_put(&b->id, g->group->name, g->epoch, g->parts.run_id, ++c->counter);
+    add_running(c, b);
+    c->parts->stats->batches++;
+    b->since_us = now_us(c);
+    b->stage = BATCH_PREPARING;
+    prepare_next(b);
+}
+
+/* --- forming batches --- */
+
+static struct batch *find_forming(const struct coordinator *c, const struct txn_request *r) {
+    LIST_FOR(at, next, &c->forming) {
+        struct batch *b = batch_at(at);
+        if (b->open && batch_suits(b, r)) return b;
+    }
+    return NULL;
+}
+
+void coordinator_add(struct coordinator *c, struct txn_request *r) {
+    struct batch *b = r->alone ? NULL : find_forming(c, r);
+    if (b == NULL) {
+        b = batch_create(r);
+        b->coordinator = c;
+        list_append(&c->forming, &b->link);
+    }
+    list_append(&b->requests, &r->link);
+    if (++b->request_count == BATCH_REQUESTS_MAX) b->open = false;
+}
+
+static bool waits_for_predecessor(const struct coordinator *c, const struct batch *b) {
+    if (!b->open) return false;
+    for (struct link *at = c->running.prev; at != &c->running; at = at->prev) {
+        const struct batch *other = batch_at(at);
+        if (other->stage > BATCH_LOADING) continue;
+        if (now_us(c) - other->since_us > FORMING_US) break;
+        if (other->open && batch_suits(other, first_request(b))) return true;
+    }
+    return false;
+}
+
+void coordinator_flush(struct coordinator *c) {
+    LIST_FOR(at, next, &c->forming) {
+        if (!waits_for_predecessor(c, batch_at(at))) begin(c, batch_at(at));
+    }
+}
+
+/* --- links --- */
+
+/* The participant whose confirmation is awaited on this link, or shard_count. */
+static size_t find_unconfirmed(const struct batch *b, const struct shard_link *link) {
+    for (size_t i = 0; b->stage == BATCH_COMMITTING && i < b->shard_count; i++)
+        if (b->shards[i].link == link && !b->shards[i].confirmed) return i;
+    return b->shard_count;
+}
+
+static bool awaits_vote(const struct batch *b, const struct shard_link *link) {
+    return b->stage == BATCH_PREPARING && b->shards[b->voted].link == link;
+}
+
+void coordinator_take_answer(struct coordinator *c, const struct shard_link *link, const struct message *m) {
+    struct batch *b = map_get(&c->by_id, m->id);
+    if (b == NULL) return;
+    size_t shard = find_unconfirmed(b, link);
+    if (awaits_vote(b, link)) {
+        take_vote(b, m);
+    } else if (shard < b->shard_count && (m->type == MESSAGE_APPLIED || m->type == MESSAGE_UNKNOWN)) {
+        batch_take_replies(b, shard, m->body);
+        take_confirmation(b, shard, m->type == MESSAGE_APPLIED);
+    }
+}
+
+/* Slots leave a group only after its locks, so a group without slots has applied its writes, or was removed by
+ * force. */
+void coordinator_lost_link(struct coordinator *c, const struct shard_link *link) {
+    bool has_left = record_group(&c->parts->guard->record, slice_of(link->group)) == NULL;
+    LIST_FOR(at, next, &c->running) {
+        struct batch *b = batch_at(at);
+        size_t shard = find_unconfirmed(b, link);
+        if (awaits_vote(b, link) && link->rejected)
+            abort_and_fail(b, slice_of(link->error));
+        else if (awaits_vote(b, link))
+            abort_and_retry(b, slice_of(link->error));
+        else if (shard < b->shard_count && has_left)
+            take_confirmation(b, shard, false);
+        else if (shard < b->shard_count)
+            send_commit(b, shard);
+    }
+}
+
+/* --- time --- */
+
+static void retry(struct coordinator *c, struct txn_request *r) {
+    list_remove(&r->link);
+    if (!request_plan_holds(r)) request_fail(r, SLICE(CLUSTER_PARTED_ERROR));
+    if (now_us(c) >= r->deadline_us) request_fail(r, buf_slice(&r->error));
+    if (r->session == NULL) {
+        request_destroy(r);
+        return;
+    }
+    c->parts->stats->retries++;
+    work_restart(r->work);
+    coordinator_add(c, r);
+}
+
+static void check_time(struct coordinator *c, struct batch *b) {
+    const struct txn_request *first = first_request(b);
+    int64_t age_us = now_us(c) - b->since_us;
+    if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
+        const char *error = b->stage == BATCH_PREPARING ? b->shards[b->voted].link->error : "";
+        bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;
+        if (b->request_count == 1 ? is_over : age_us >= SPLIT_US)
+            abort_and_fail(b, slice_of(*error ? error : TIMEOUT_ERROR));
+    } else if (b->stage >= BATCH_SECURING && age_us >= CONFIRM_US && b->read_only) {
+        abort_and_retry(b, SLICE(TIMEOUT_ERROR));
+    } else if (b->stage >= BATCH_SECURING && age_us >= CONFIRM_US) {
+        BATCH_FOR_REQUESTS(r, b) request_unconfirmed(r, UNCONFIRMED_ERROR);
+        drop_requests(b);
+    }
+}
+
+void coordinator_tick(struct coordinator *c) {
+    LIST_FOR(at, next, &c->running) {
+        check_time(c, batch_at(at));
+    }
+    LIST_FOR(at, next, &c->retries) {
+        retry(c, LIST_OWNER(at, struct txn_request, link));
+    }
+}
+
+/* --- inquiries --- */
+
+struct denial {
+    struct link link;
+    struct peer *peer;
+    struct buf id;
+    struct safe_wait safe;
+};
+
+static void denial_destroy(struct denial *d) {
+    safe_wait_cancel(&d->safe);
+    list_remove(&d->link);
+    buf_deinit(&d->id);
+    mem_free_sized(d, sizeof(*d));
+}
+
+static void on_denial_safe(struct safe_wait *wait, bool safe) {
+    struct denial *d = LIST_OWNER(wait, struct denial, safe);
+    if (safe) peer_send(d->peer, &(struct message){.type = MESSAGE_ABORT, .id = buf_slice(&d->id)});
+    denial_destroy(d);
+}
+
+/* A primary that was replaced without knowing it cannot tell what its successors have committed. */
+static bool may_answer_inquiry(const struct coordinator *c, struct slice id) {
+    const struct guard *g = c->parts->guard;
+    struct slice group;
+    uint64_t epoch;
+    return transaction_id_parse(id, &group, &epoch) && slice_eq(group, slice_of(g->group->name)) &&
+           g->epoch >= epoch;
+}
+
+static bool is_running_or_recorded(const struct coordinator *c, struct slice id) {
+    return map_get(&c->by_id, id) || txn_record_find(c->parts->keyspace, TXN_COMMIT, id);
+}
+
+/* The answer waits for the journal: until then, a server that has the commit record might still take over. */
+void coordinator_take_inquiry(struct coordinator *c, struct peer *peer, struct slice id) {
+    if (!may_answer_inquiry(c, id) || is_running_or_recorded(c, id)) return;
+    LIST_FOR(at, next, &c->denials) {
+        const struct denial *d = LIST_OWNER(at, struct denial, link);
+        if (d->peer == peer && slice_eq(buf_slice(&d->id), id)) return;
+    }
+    struct denial *d = mem_zalloc(sizeof(*d));
+    d->peer = peer;
+    buf_append_slice(&d->id, id);
+    list_append(&c->denials, &d->link);
+    d->safe.done = on_denial_safe;
+    safe_wait_begin(c->parts->safe_waits, &d->safe, NULL, 0);
+}
+
+void coordinator_lost_peer(struct coordinator *c, const struct peer *peer) {
+    LIST_FOR(at, next, &c->denials) {
+        struct denial *d = LIST_OWNER(at, struct denial, link);
+        if (d->peer == peer) denial_destroy(d);
+    }
+}
+
+/* --- changes of role --- */
+
+void coordinator_recover(struct coordinator *c) {
+    const struct keyspace *ks = c->parts->keyspace;
+    for (const struct txn_record *record = NULL; (record = txn_record_next(ks, TXN_COMMIT, record)) != NULL;) {
+        struct batch *b = batch_of_record(c->parts, c->links, record);
+        if (b == NULL) {
+            log_warning(c->parts->log,
+                        "The commit record of transaction '%.*s' is damaged, or comes from a newer release. Its "
+                        "keys on other shards stay locked",
+                        (int)record->id.len, record->id.ptr);
+            continue;
+        }
+        c->parts->stats->recovered++;
+        add_running(c, b);
+        commit_when_safe(b);
+    }
+}
+
+static void abandon_batches(struct link *batches) {
+    LIST_FOR(at, next, batches) {
+        struct batch *b = batch_at(at);
+        BATCH_FOR_REQUESTS(r, b) {
+            if (may_abort(b))
+                request_fail(r, SLICE(DEPOSED_ERROR));
+            else
+                request_unconfirmed(r, UNCONFIRMED_ERROR);
+        }
+        end(b);
+    }
+}
+
+void coordinator_abandon(struct coordinator *c) {
+    abandon_batches(&c->forming);
+    abandon_batches(&c->running);
+    LIST_FOR(at, next, &c->retries) {
+        struct txn_request *r = LIST_OWNER(at, struct txn_request, link);
+        request_fail(r, SLICE(DEPOSED_ERROR));
+        request_destroy(r);
+    }
+    LIST_FOR(at, next, &c->denials) {
+        denial_destroy(LIST_OWNER(at, struct denial, link));
+    }
+}
+
+void coordinator_init(struct coordinator *c, const struct transaction_parts *parts, struct links *links) {
+    *c = (struct coordinator){.parts = parts, .links = links};
+    list_init(&c->forming);
+    list_init(&c->running);
+    list_init(&c->retries);
+    list_init(&c->denials);
+    map_init(&c->by_id, 0);
+}
+
+void coordinator_deinit(struct coordinator *c) {
+    coordinator_abandon(c);
+    map_deinit(&c->by_id);
+}

@@ -1,0 +1,228 @@
+/* A link logs in and uses TLS as replication does. Its input is only buffered when it arrives, because a script
+ * may be running then. It is lost when the connection fails or stays silent, when the other server replies
+ * with an error, and when the record names another primary or epoch. */
+#include "server/transaction/links.h"
+#include "common/base/mem.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+#define RETRY_US   20000
+#define CONNECT_US 1000000
+#define SILENCE_US 5000000
+
+static int64_t now_us(const struct shard_link *link) {
+    return io_now_us(link->links->parts->io);
+}
+
+static const struct record_group *group_of(const struct shard_link *link) {
+    return record_group(&link->links->parts->guard->record, slice_of(link->group));
+}
+
+/* --- losing the connection --- */
+
+static void reset(struct shard_link *link) {
+    resp_client_close(&link->client);
+    buf_deinit(&link->outbox);
+    buf_deinit(&link->input);
+    link->scanned = link->unanswered = 0;
+    link->scan = (struct resp_scan){0};
+    link->logging_in = link->lost = false;
+}
+
+static void lose(struct shard_link *link, struct slice why) {
+    if (link->lost) return;
+    link->lost = link->links->has_input = true;
+    link->rejected = false;
+    snprintf(link->error, sizeof(link->error), "CLUSTERDOWN Shard %s cannot be reached: %.*s", link->group,
+             (int)why.len, why.ptr);
+}
+
+static void lose_by_error(struct shard_link *link, struct slice reply) {
+    lose(link, (struct slice){reply.ptr + 1, reply.len - 3});
+    if (resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM"))
+        snprintf(link->error, sizeof(link->error),
+                 "NOPERM Shard %s rejects transactions of other shards: check masteruser and masterauth, and "
+                 "give that user +cluster|transaction",
+                 link->group);
+    else if (resp_is_error(reply, "ERR unknown"))
+        snprintf(link->error, sizeof(link->error),
+                 "CROSSSLOT Keys in request belong to different shards, and shard %s does not support "
+                 "transactions across shards. Upgrade its servers",
+                 link->group);
+    else
+        return;
+    link->rejected = true;
+}
+
+/* --- the connection --- */
+
+static void on_up(void *owner) {
+    struct shard_link *link = owner;
+    const struct transaction_parts *parts = link->links->parts;
+    const char *user = NULL;
+    struct slice password = {0}, words[3] = {SLICE("AUTH")};
+    unsigned count = 1;
+    resp_client_expect_bytes(&link->client);
+    parts->credentials(parts->owner, &user, &password);
+    if (user) words[count++] = slice_of(user);
+    words[count++] = password;
+    link->logging_in = password.len != 0;
+    if (link->logging_in) resp_client_send_argv(&link->client, words, count, NULL, NULL);
+}
+
+static void on_down(void *owner, const char *why, int error) {
+    lose(owner, slice_of(why));
+}
+
+static void on_bytes(void *owner, struct slice bytes) {
+    struct shard_link *link = owner;
+    buf_append_slice(&link->input, bytes);
+    link->links->has_input = true;
+}
+
+struct shard_link *links_to(struct links *links, struct slice group) {
+    static const struct resp_client_ops ops = {.up = on_up, .down = on_down, .push = on_bytes};
+    LIST_FOR(at, next, &links->all) {
+        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+        if (slice_eq(slice_of(link->group), group)) return link;
+    }
+    struct shard_link *link = mem_zalloc(sizeof(*link));
+    link->links = links;
+    snprintf(link->group, sizeof(link->group), "%.*s", (int)group.len, group.ptr);
+    resp_client_init(&link->client, links->parts->io, links->parts->pool, &ops, link);
+    list_append(&links->all, &link->in_links);
+    return link;
+}
+
+/* --- receiving --- */
+
+/* A failed login shows as NOAUTH on the next command. Returns false if the link is of no more use. */
+static bool take_reply(struct shard_link *link, struct slice reply) {
+    const char *at = reply.ptr;
+    struct resp_token token;
+    struct message m;
+    if (link->logging_in) {
+        link->logging_in = false;
+    } else if (reply.ptr[0] == '+' && link->unanswered) {
+        link->unanswered--;
+        if (!link->lost) link->error[0] = 0;
+    } else if (reply.ptr[0] == '$' && resp_token_next(&at, reply.ptr + reply.len, &token)) {
+        for (struct fields r = {.rest = token.text}; message_next(&r, &m);)
+            link->links->on_message(link->links->owner, link, &m);
+    } else {
+        lose_by_error(link, reply);
+        return false;
+    }
+    return true;
+}
+
+static void read_input(struct shard_link *link) {
+    struct buf *in = &link->input;
+    size_t begin = 0, used;
+    while (link->scanned < in->len) {
+        enum resp_result result =
+            resp_scan(&link->scan, in->ptr + link->scanned, in->len - link->scanned, &used);
+        link->scanned += used;
+        if (result == RESP_ERR) lose(link, slice_of(link->scan.error));
+        if (result != RESP_OK || !take_reply(link, (struct slice){in->ptr + begin, link->scanned - begin}))
+            break;
+        begin = link->scanned;
+    }
+    if (begin == 0) return;
+    memmove(in->ptr, in->ptr + begin, in->len - begin);
+    in->len -= begin;
+    link->scanned -= begin;
+    if (in->len == 0) buf_recycle(in);
+}
+
+static void check_connection(struct shard_link *link) {
+    const struct resp_client *c = &link->client;
+    const struct record_group *group = group_of(link);
+    bool is_open = !resp_client_is_idle(c) && c->state != RESP_CLIENT_CLOSING;
+    int64_t quiet_since_us = c->heard_us > link->asked_us ? c->heard_us : link->asked_us;
+    if (group == NULL && (is_open || (link->outbox.len && now_us(link) >= link->retry_us)))
+        lose(link, SLICE("it has no slots"));
+    else if (is_open && group->epoch != link->epoch)
+        lose(link, SLICE("it has failed over"));
+    else if (is_open && !resp_client_is_up(c) && now_us(link) - c->began_us > CONNECT_US)
+        lose(link, SLICE("connecting takes too long"));
+    else if (link->unanswered && now_us(link) - quiet_since_us > SILENCE_US)
+        lose(link, SLICE("it does not reply"));
+}
+
+void links_receive(struct links *links) {
+    LIST_FOR(at, next, &links->all) {
+        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+        read_input(link);
+        check_connection(link);
+        if (likely(!link->lost)) continue;
+        reset(link);
+        link->retry_us = now_us(link) + RETRY_US;
+        links->on_loss(links->owner, link);
+    }
+    links->has_input = false;
+}
+
+/* --- sending --- */
+
+void shard_link_send(struct shard_link *link, const struct message *m) {
+    message_put(&link->outbox, m);
+}
+
+static void send_outbox(struct shard_link *link) {
+    char deployment[RECORD_DEPLOYMENT_LEN + 1];
+    snprintf(deployment, sizeof(deployment), "%016" PRIx64, link->links->parts->guard->record.deployment);
+    const struct slice words[] = {SLICE("CLUSTER"), SLICE("TRANSACTION"), slice_of(deployment),
+                                  slice_of(link->group), buf_slice(&link->outbox)};
+    resp_client_send_argv(&link->client, words, 5, NULL, NULL);
+    buf_recycle(&link->outbox);
+    if (link->unanswered++ == 0) link->asked_us = now_us(link);
+}
+
+static void connect_to_primary(struct shard_link *link) {
+    const struct transaction_parts *parts = link->links->parts;
+    const struct record_group *group = group_of(link);
+    if (group == NULL || !resp_client_is_idle(&link->client) || now_us(link) < link->retry_us) return;
+    const struct record_member *primary = record_primary(group);
+    link->epoch = group->epoch;
+    resp_client_open(&link->client, primary->host, primary->port, true, NULL,
+                     parts->repl->conf.encrypted ? parts->tls : NULL);
+}
+
+bool links_flush(struct links *links) {
+    bool waits = false;
+    LIST_FOR(at, next, &links->all) {
+        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+        if (link->outbox.len && !link->lost) {
+            if (resp_client_is_up(&link->client))
+                send_outbox(link);
+            else
+                connect_to_primary(link);
+        }
+        waits |= link->outbox.len || link->unanswered || link->lost;
+    }
+    return waits;
+}
+
+/* --- ending --- */
+
+bool links_close(struct links *links) {
+    bool drained = true;
+    LIST_FOR(at, next, &links->all) {
+        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+        reset(link);
+        drained &= resp_client_is_drained(&link->client);
+    }
+    return drained;
+}
+
+void links_deinit(struct links *links) {
+    while (!links_close(links))
+        io_turn(links->parts->io, -1);
+    LIST_FOR(at, next, &links->all) {
+        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+        list_remove(at);
+        resp_client_deinit(&link->client);
+        mem_free(link);
+    }
+}

@@ -1,0 +1,48 @@
+/* The messages between a coordinator and its participants.
+ *
+ *      coordinator                     participant
+ *      PREPARE ──────────────────────► VALUES … VOTE, or RETRY, CHANGED, REFUSED
+ *      COMMIT ───────────────────────► APPLIED, or UNKNOWN
+ *      ABORT ────────────────────────►
+ *      ABORT, or no answer ◄────────── INQUIRE
+ *
+ * A message is four fields (fields.h): its type, an epoch, the transaction's id and a body. */
+#ifndef TORC_TRANSACTION_MESSAGE_H
+#define TORC_TRANSACTION_MESSAGE_H
+
+#include "server/transaction/fields.h"
+
+enum message_type {
+    /* Body: the flags, the watchers' tokens, the keys; then for each request of the batch that borrows, its
+     * number and what it asks for. */
+    MESSAGE_PREPARE = 'P',
+    MESSAGE_VALUES = 'L',  /* body: pairs of a request's number and a piece of the values for it */
+    MESSAGE_VOTE = 'V',    /* epoch: the participant's; body: the last such pairs */
+    MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
+    MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
+    MESSAGE_REFUSED = 'E', /* nothing is locked; body: an error reply */
+    MESSAGE_COMMIT = 'C',  /* epoch: the vote's; body: the writes of each request */
+    MESSAGE_APPLIED = 'D', /* body: the replies for each request */
+    MESSAGE_UNKNOWN = 'U', /* the participant does not hold the lock, or no longer */
+    MESSAGE_ABORT = 'A',
+    MESSAGE_INQUIRE = 'Q',
+};
+
+/* The bits of the first field of a PREPARE. */
+enum prepare_flags { PREPARE_WRITES = 1, PREPARE_NEEDS_MEMORY = 2 };
+
+struct message {
+    enum message_type type;
+    uint64_t epoch;
+    struct slice id, body;
+};
+
+void message_put(struct buf *out, const struct message *m);
+/* Returns false at the end, and after a malformed message. */
+bool message_next(struct fields *r, struct message *m);
+
+/* An id is the text "<group> <epoch> <run> <counter>". It names the primary that made it. */
+void transaction_id_put(struct buf *out, const char *group, uint64_t epoch, const char *run, uint64_t counter);
+bool transaction_id_parse(struct slice id, struct slice *group, uint64_t *epoch);
+
+#endif

@@ -1,0 +1,404 @@
+/* Each message of a coordinator starts a job, which ends with its answer:
+ *
+ *      PREPARE ─► QUEUED ─► lock ─► LENDING ─► VOTING (until safe) ─────────────────► VOTE
+ *      COMMIT ──► BUILDING ─► APPLYING (awaits a turn) ─► CONFIRMING (until safe) ──► APPLIED
+ *                    └ there is no lock ─────────────────► CONFIRMING ──────────────► UNKNOWN
+ *      ABORT ───► UNLOCKING (awaits a turn)
+ *
+ * Between the vote and the decision there is no job, only the lock, which is part of the data. So a successor
+ * is in the same state as the primary that voted, and needs no recovery of its own. */
+#include "server/transaction/participant.h"
+#include "common/base/budget.h"
+#include "common/base/mem.h"
+#include "server/transaction/admission.h"
+#include "server/transaction/lock_queue.h"
+#include "server/transaction/safe.h"
+#include "server/transaction/work.h"
+
+#define INQUIRE_MS     100
+#define READ_LOCK_MS   1500 /* a read-only transaction's lock is dropped before its waiters would fail */
+#define INVALID_ERROR  "ERR A shard cannot read its part of the transaction, or lacks one of its databases"
+#define OUTDATED_ERROR "TRYAGAIN The shards have different records of the deployment. Nothing was executed"
+
+enum job_stage { QUEUED, LENDING, VOTING, BUILDING, APPLYING, CONFIRMING, UNLOCKING, DAMAGED };
+
+struct job {
+    struct link link;
+    struct participant *participant;
+    enum job_stage stage;
+    struct peer *peer; /* gets the answer; NULL: its connection is gone */
+    struct buf message;
+    struct slice id;          /* in `message` */
+    struct fields body; /* what is left of it */
+    struct key_list keys;
+    struct lock_request turn;
+    struct safe_wait safe;
+    enum message_type answer;
+    struct buf answer_body;
+
+    /* PREPARE */
+    uint64_t flags; /* enum prepare_flags */
+    struct slice watchers;
+    struct work_lending *lending;
+    uint64_t borrower; /* the request of the batch that `lending` is for */
+
+    /* COMMIT: one for each request of the batch that has been read so far; NULL: it has no writes here */
+    struct work_writes **writes;
+    size_t write_count;
+    bool building_last;
+};
+
+static const struct txn_record *lock_of(const struct participant *p, struct slice id) {
+    return txn_record_find(p->parts->keyspace, TXN_LOCK, id);
+}
+
+/* --- jobs --- */
+
+static bool is_sliced(enum job_stage stage) {
+    return stage == LENDING || stage == BUILDING;
+}
+
+static void set_stage(struct job *job, enum job_stage stage) {
+    job->participant->slicing += (unsigned)is_sliced(stage) - (unsigned)is_sliced(job->stage);
+    job->stage = stage;
+}
+
+static struct job *job_create(struct participant *p, struct peer *peer, struct slice id, struct slice body) {
+    struct job *job = mem_zalloc(sizeof(*job));
+    job->participant = p;
+    job->peer = peer;
+    buf_reserve(&job->message, id.len + body.len);
+    buf_append_slice(&job->message, id);
+    buf_append_slice(&job->message, body);
+    job->id = (struct slice){job->message.ptr, id.len};
+    job->body.rest = (struct slice){job->message.ptr + id.len, body.len};
+    list_append(&p->jobs, &job->link);
+    map_put(&p->by_id, id, job);
+    return job;
+}
+
+static void job_destroy(struct job *job) {
+    struct participant *p = job->participant;
+    set_stage(job, QUEUED);
+    lock_queue_leave(p->parts->lock_queue, &job->turn);
+    safe_wait_cancel(&job->safe);
+    map_remove(&p->by_id, job->id);
+    list_remove(&job->link);
+    if (job->lending) work_lending_destroy(&job->lending);
+    for (size_t i = 0; i < job->write_count; i++)
+        if (job->writes[i]) work_writes_destroy(&job->writes[i]);
+    mem_free(job->writes);
+    key_list_deinit(&job->keys);
+    buf_deinit(&job->message);
+    buf_deinit(&job->answer_body);
+    mem_free_sized(job, sizeof(*job));
+}
+
+static void tell(const struct job *job, enum message_type type, struct slice body) {
+    uint64_t epoch = job->participant->parts->guard->epoch;
+    if (job->peer) peer_send(job->peer, &(struct message){type, epoch, job->id, body});
+}
+
+static void answer_now(struct job *job, enum message_type type, const char *error) {
+    tell(job, type, slice_of(error));
+    job_destroy(job);
+}
+
+static void on_safe(struct safe_wait *wait, bool safe) {
+    struct job *job = LIST_OWNER(wait, struct job, safe);
+    if (safe) tell(job, job->answer, buf_slice(&job->answer_body));
+    job_destroy(job);
+}
+
+static void answer_when_safe(struct job *job, enum message_type type) {
+    set_stage(job, type == MESSAGE_VOTE ? VOTING : CONFIRMING);
+    job->answer = type;
+    job->safe.done = on_safe;
+    safe_wait_begin(job->participant->parts->safe_waits, &job->safe, job->keys.keys, job->keys.count);
+}
+
+static void await_turn(struct job *job, enum job_stage stage,
+                       void (*turn)(struct lock_request *request, enum lock_outcome outcome)) {
+    set_stage(job, stage);
+    job->turn = (struct lock_request){.purpose = LOCK_TO_FINISH, .turn = turn};
+    if (stage == QUEUED) {
+        job->turn.purpose = LOCK_TO_PREPARE;
+        job->turn.keys = job->keys.keys;
+        job->turn.key_count = job->keys.count;
+    }
+    lock_queue_enter(job->participant->parts->lock_queue, &job->turn);
+}
+
+/* --- ABORT --- */
+
+static void on_unlock_turn(struct lock_request *request, enum lock_outcome outcome) {
+    struct job *job = LIST_OWNER(request, struct job, turn);
+    struct keyspace *ks = job->participant->parts->keyspace;
+    const struct txn_record *lock = lock_of(job->participant, job->id);
+    if (outcome == LOCK_GRANTED && lock) {
+        txn_record_drop(ks, lock);
+        unit_end(ks, NULL);
+    }
+    job_destroy(job);
+}
+
+static bool is_preparing(const struct job *job) {
+    return job->stage == QUEUED || job->stage == LENDING || job->stage == VOTING;
+}
+
+/* Gives up a PREPARE that has not voted. */
+static void withdraw(struct job *job) {
+    safe_wait_cancel(&job->safe);
+    job->peer = NULL;
+    if (job->stage == QUEUED)
+        job_destroy(job);
+    else
+        await_turn(job, UNLOCKING, on_unlock_turn);
+}
+
+void participant_abort(struct participant *p, struct slice id) {
+    struct job *job = map_get(&p->by_id, id);
+    if (job && is_preparing(job))
+        withdraw(job);
+    else if (job == NULL && lock_of(p, id))
+        await_turn(job_create(p, NULL, id, SLICE("")), UNLOCKING, on_unlock_turn);
+}
+
+/* --- PREPARE --- */
+
+/* Appends a piece of the values, for the request that borrows them. */
+static enum work_progress lend_piece(struct job *job, const char **error) {
+    struct buf piece = {0};
+    if (job->lending == NULL) {
+        job->borrower = fields_number(&job->body, UINT64_MAX);
+        job->lending = work_lending_begin(job->participant->parts->work, fields_bytes(&job->body));
+    }
+    enum work_progress progress = work_lending_step(job->lending, &piece, error);
+    fields_put_number(&job->answer_body, job->borrower);
+    fields_put_bytes(&job->answer_body, buf_slice(&piece));
+    buf_deinit(&piece);
+    if (progress == WORK_DONE) work_lending_destroy(&job->lending);
+    return progress;
+}
+
+static void lend(struct job *job, struct budget *budget) {
+    const char *error;
+    for (bool first = true; job->lending || job->body.rest.len; first = false) {
+        if (!first && !budget_allows(budget)) {
+            tell(job, MESSAGE_VALUES, buf_slice(&job->answer_body));
+            buf_clear(&job->answer_body);
+            return;
+        }
+        if (lend_piece(job, &error) == WORK_FAILED) {
+            tell(job, MESSAGE_REFUSED, slice_of(error));
+            withdraw(job);
+            return;
+        }
+    }
+    answer_when_safe(job, MESSAGE_VOTE);
+}
+
+static void lock_and_lend(struct job *job) {
+    const struct transaction_parts *parts = job->participant->parts;
+    txn_lock(parts->keyspace, job->id, SLICE(""), job->keys.keys, job->keys.count, job->flags & PREPARE_WRITES);
+    unit_end(parts->keyspace, NULL);
+    parts->stats->prepared++;
+    set_stage(job, LENDING);
+    struct budget budget = budget_for(parts->measured, TRANSACTION_WORK_US);
+    lend(job, &budget);
+}
+
+/* Watches are checked after the gates, which may evict a watched key. */
+static void on_prepare_turn(struct lock_request *request, enum lock_outcome outcome) {
+    struct job *job = LIST_OWNER(request, struct job, turn);
+    const struct transaction_parts *parts = job->participant->parts;
+    const char *error = outcome == LOCK_STUCK ? LOCK_STUCK_ERROR : NULL;
+    if (outcome == LOCK_GRANTED && (job->flags & PREPARE_WRITES))
+        error = admission_refuses_writes(parts, job->flags & PREPARE_NEEDS_MEMORY);
+    if (outcome == LOCK_NOT_PRIMARY)
+        job_destroy(job);
+    else if (error)
+        answer_now(job, MESSAGE_REFUSED, error);
+    else if (watchers_saw_change(parts, job->watchers))
+        answer_now(job, MESSAGE_CHANGED, "");
+    else if (!admission_owns_keys(parts->keyspace, &job->keys))
+        answer_now(job, MESSAGE_RETRY, ADMISSION_MOVING_ERROR);
+    else
+        lock_and_lend(job);
+}
+
+/* The coordinator's group, unless the record has none that can know the transaction. */
+static const struct record_group *coordinator_of(const struct participant *p, struct slice id) {
+    struct slice name;
+    uint64_t epoch;
+    if (!transaction_id_parse(id, &name, &epoch)) return NULL;
+    const struct record_group *group = record_group(&p->parts->guard->record, name);
+    return group && group->epoch >= epoch ? group : NULL;
+}
+
+/* A lock is taken only while the record has its coordinator. If a later record lacks it, it has left. */
+void participant_prepare(struct participant *p, struct peer *peer, const struct message *m) {
+    if (map_get(&p->by_id, m->id) || lock_of(p, m->id)) return;
+    struct job *job = job_create(p, peer, m->id, m->body);
+    job->flags = fields_number(&job->body, UINT64_MAX);
+    job->watchers = fields_bytes(&job->body);
+    buf_append_slice(&job->keys.fields, fields_bytes(&job->body));
+    watchers_put_keys(p->parts, job->watchers, &job->keys.fields);
+    if (job->body.damaged || !key_list_index(&job->keys, p->parts->keyspace))
+        answer_now(job, MESSAGE_REFUSED, INVALID_ERROR);
+    else if (coordinator_of(p, job->id) == NULL)
+        answer_now(job, MESSAGE_RETRY, OUTDATED_ERROR);
+    else
+        await_turn(job, QUEUED, on_prepare_turn);
+}
+
+/* --- COMMIT --- */
+
+static void apply(struct job *job, const struct txn_record *lock) {
+    const struct transaction_parts *parts = job->participant->parts;
+    struct buf replies = {0};
+    key_fields_put(&job->keys.fields, lock->keys, lock->key_count);
+    key_list_index(&job->keys, parts->keyspace);
+    work_unit_begin(parts->work);
+    txn_record_drop(parts->keyspace, lock);
+    for (size_t i = 0; i < job->write_count; i++) {
+        buf_clear(&replies);
+        if (job->writes[i]) work_writes_apply(job->writes[i], NULL, &replies);
+        fields_put_bytes(&job->answer_body, buf_slice(&replies));
+    }
+    work_unit_end(parts->work);
+    buf_deinit(&replies);
+}
+
+static void on_apply_turn(struct lock_request *request, enum lock_outcome outcome) {
+    struct job *job = LIST_OWNER(request, struct job, turn);
+    const struct txn_record *lock = lock_of(job->participant, job->id);
+    if (outcome != LOCK_GRANTED) {
+        job_destroy(job);
+        return;
+    }
+    if (lock) apply(job, lock);
+    answer_when_safe(job, lock ? MESSAGE_APPLIED : MESSAGE_UNKNOWN);
+}
+
+static enum work_progress build_step(struct job *job) {
+    if (!job->building_last) {
+        struct slice bytes = fields_bytes(&job->body);
+        size_t count = job->write_count++;
+        if ((count & (count - 1)) == 0)
+            job->writes = mem_realloc(job->writes, (count ? 2 * count : 1) * sizeof(struct work_writes *));
+        job->writes[count] = bytes.len ? work_writes_open(job->participant->parts->work, bytes) : NULL;
+        if (bytes.len == 0) return job->body.damaged ? WORK_FAILED : WORK_DONE;
+    }
+    enum work_progress progress = work_writes_step(job->writes[job->write_count - 1]);
+    job->building_last = progress == WORK_AGAIN;
+    return progress;
+}
+
+static void build(struct job *job, struct budget *budget) {
+    for (bool first = true; job->building_last || job->body.rest.len; first = false) {
+        if (!first && !budget_allows(budget)) return;
+        if (build_step(job) != WORK_FAILED) continue;
+        log_warning(job->participant->parts->log,
+                    "The writes of transaction '%.*s' are damaged, or come from a newer release. Its keys stay "
+                    "locked until a primary that can read them takes over",
+                    (int)job->id.len, job->id.ptr);
+        set_stage(job, DAMAGED);
+        return;
+    }
+    await_turn(job, APPLYING, on_apply_turn);
+}
+
+/* A primary that was replaced without knowing it lacks the locks of its successor, and must not confirm. */
+static bool may_answer_commit(const struct participant *p, uint64_t vote_epoch) {
+    return p->parts->guard->epoch >= vote_epoch;
+}
+
+void participant_commit(struct participant *p, struct peer *peer, const struct message *m) {
+    if (!may_answer_commit(p, m->epoch)) {
+        peer_close(peer);
+        return;
+    }
+    struct job *job = map_get(&p->by_id, m->id);
+    if (job && job->stage == UNLOCKING) { /* a read-only transaction's lock was about to be dropped */
+        job_destroy(job);
+    } else if (job) { /* sent again, on a new connection */
+        job->peer = peer;
+        return;
+    }
+    bool locked = lock_of(p, m->id) != NULL;
+    job = job_create(p, peer, m->id, locked ? m->body : SLICE(""));
+    if (!locked) {
+        answer_when_safe(job, MESSAGE_UNKNOWN);
+        return;
+    }
+    set_stage(job, BUILDING);
+    struct budget budget = budget_for(p->parts->measured, TRANSACTION_WORK_US);
+    build(job, &budget);
+}
+
+/* --- inquiries --- */
+
+static void inquire(struct participant *p, const struct txn_record *lock, int64_t age_ms) {
+    const struct record_group *coordinator = coordinator_of(p, lock->id);
+    const struct job *job = map_get(&p->by_id, lock->id);
+    if (coordinator == p->parts->guard->group) return; /* this server's own, while it loads values */
+    if (job && !is_preparing(job)) return;             /* it is decided */
+    if (coordinator == NULL || (!lock->journaled && job == NULL && age_ms >= READ_LOCK_MS)) {
+        participant_abort(p, lock->id);
+        return;
+    }
+    p->parts->stats->inquiries++;
+    shard_link_send(links_to(p->links, slice_of(coordinator->name)),
+                    &(struct message){.type = MESSAGE_INQUIRE, .id = lock->id});
+}
+
+void participant_tick(struct participant *p) {
+    const struct keyspace *ks = p->parts->keyspace;
+    int64_t now_us = io_now_us(p->parts->io);
+    if (now_us - p->inquired_us < INQUIRE_MS * 1000 / 2) return;
+    p->inquired_us = now_us;
+    for (const struct txn_record *lock = NULL; (lock = txn_record_next(ks, TXN_LOCK, lock)) != NULL;) {
+        int64_t age_ms = ks->now_ms - lock->since_ms;
+        if (age_ms >= INQUIRE_MS || age_ms < 0) inquire(p, lock, age_ms); /* the clock may have been set */
+    }
+}
+
+/* --- the participant --- */
+
+void participant_work(struct participant *p) {
+    struct budget budget = budget_for(p->parts->measured, TRANSACTION_WORK_US);
+    LIST_FOR(at, next, &p->jobs) {
+        struct job *job = LIST_OWNER(at, struct job, link);
+        if (job->stage == LENDING)
+            lend(job, &budget);
+        else if (job->stage == BUILDING)
+            build(job, &budget);
+    }
+}
+
+void participant_lost_peer(struct participant *p, const struct peer *peer) {
+    LIST_FOR(at, next, &p->jobs) {
+        struct job *job = LIST_OWNER(at, struct job, link);
+        if (job->peer != peer) continue;
+        job->peer = NULL;
+        if (is_preparing(job)) withdraw(job);
+    }
+}
+
+void participant_abandon(struct participant *p) {
+    LIST_FOR(at, next, &p->jobs) {
+        job_destroy(LIST_OWNER(at, struct job, link));
+    }
+}
+
+void participant_init(struct participant *p, const struct transaction_parts *parts, struct links *links) {
+    *p = (struct participant){.parts = parts, .links = links};
+    list_init(&p->jobs);
+    map_init(&p->by_id, 0);
+}
+
+void participant_deinit(struct participant *p) {
+    participant_abandon(p);
+    map_deinit(&p->by_id);
+}

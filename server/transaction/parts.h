@@ -1,0 +1,47 @@
+/* What the commit protocol uses of the rest of the server, and what it counts. */
+#ifndef TORC_TRANSACTION_PARTS_H
+#define TORC_TRANSACTION_PARTS_H
+
+#include "server/guard/guard.h"
+
+struct net;
+
+#define TRANSACTION_WORK_US 500 /* of a turn, for lending, loading or building large values */
+
+struct transaction_stats {
+    uint64_t committed;   /* requests that this server coordinated and answered */
+    uint64_t batches;     /* two-phase commits that it began for them */
+    uint64_t retries;     /* further attempts of requests */
+    uint64_t failed;      /* requests that got an error or nil, and had no effect */
+    uint64_t unconfirmed; /* requests that were executed, but got UNCONFIRMED */
+    uint64_t recovered;   /* commit records that it took over from an earlier primary */
+    uint64_t prepared;    /* locks that it took as a participant */
+    uint64_t inquiries;   /* that it sent about such locks */
+};
+
+/* All borrowed. */
+struct transaction_parts {
+    struct io *io;
+    struct logger *log;
+    struct keyspace *keyspace;
+    struct exec *exec;
+    struct repl *repl;
+    struct cluster *cluster;
+    struct guard *guard;
+    struct lock_queue *lock_queue; /* NULL without cluster mode */
+    struct safe_waits *safe_waits;
+    struct resp_pool *pool;
+    struct tls_options *tls;
+    /* The user and password with which this server logs in to others; either may be empty. */
+    void (*credentials)(void *owner, const char **user, struct slice *password);
+    void *owner;
+    struct session *(*session_by_id)(const struct net *net, uint64_t id);
+    const struct net *net;
+    bool measured; /* false in a simulation, where no time passes within a turn */
+
+    /* Filled in by transactions_start. */
+    struct work_context *work;
+    struct transaction_stats *stats;
+};
+
+#endif

@@ -1,0 +1,93 @@
+/* See peers.h. There is at most one peer for each other shard, apart from connections that are ending, so a
+ * list is enough. */
+#include "server/transaction/peers.h"
+#include "common/base/mem.h"
+
+static struct peer *find(const struct peers *peers, const struct session *s) {
+    LIST_FOR(at, next, &peers->all) {
+        struct peer *peer = LIST_OWNER(at, struct peer, in_peers);
+        if (peer->session == s) return peer;
+    }
+    return NULL;
+}
+
+/* An address may have passed to a server of another group or deployment. */
+static const char *check_addressee(const struct guard *g, const struct call *call) {
+    if (!call->keyspace->conf.slotted || g->group == NULL)
+        return "ERR Transactions across shards need a server in cluster mode that sentinels manage";
+    if (record_parse_deployment(call->argv[2]) != g->record.deployment ||
+        !slice_eq(call->argv[3], slice_of(g->group->name)))
+        return "ERR This server belongs to another group or deployment";
+    return guard_is_primary(g) ? NULL : "TRYAGAIN This server is not the primary of its group";
+}
+
+void peers_take_command(struct peers *peers, struct call *call) {
+    const char *error = check_addressee(peers->parts->guard, call);
+    struct fields r = {.rest = call->argv[4]};
+    for (struct message m; message_next(&r, &m);)
+        continue;
+    if (error == NULL && r.damaged) error = "ERR Invalid transaction message";
+    if (error) {
+        resp_error(call->reply, error);
+        return;
+    }
+    struct peer *peer = find(peers, call->session);
+    if (peer == NULL) {
+        peer = mem_zalloc(sizeof(*peer));
+        peer->session = call->session;
+        list_append(&peers->all, &peer->in_peers);
+    }
+    call->session->flags |= SESSION_PEER;
+    buf_append_slice(&peer->inbox, call->argv[4]);
+    resp_ok(call->reply);
+}
+
+void peers_session_gone(struct peers *peers, const struct session *s) {
+    struct peer *peer = find(peers, s);
+    if (peer == NULL) return;
+    peers->on_loss(peers->owner, peer);
+    list_remove(&peer->in_peers);
+    buf_deinit(&peer->inbox);
+    buf_deinit(&peer->outbox);
+    mem_free(peer);
+}
+
+void peer_send(struct peer *peer, const struct message *m) {
+    message_put(&peer->outbox, m);
+}
+
+void peer_close(struct peer *peer) {
+    session_close(peer->session, false);
+}
+
+static bool is_closing(const struct peer *peer) {
+    return peer->session->flags & SESSION_CLOSE_NOW;
+}
+
+void peers_receive(struct peers *peers) {
+    LIST_FOR(at, next, &peers->all) {
+        struct peer *peer = LIST_OWNER(at, struct peer, in_peers);
+        struct fields r = {.rest = buf_slice(&peer->inbox)};
+        for (struct message m; !is_closing(peer) && message_next(&r, &m);)
+            peers->on_message(peers->owner, peer, &m);
+        buf_recycle(&peer->inbox);
+    }
+}
+
+/* `resume` sends in this turn. session_output_pending would let the answers wait as published messages do. */
+void peers_flush(struct peers *peers) {
+    LIST_FOR(at, next, &peers->all) {
+        struct peer *peer = LIST_OWNER(at, struct peer, in_peers);
+        struct session *s = peer->session;
+        if (peer->outbox.len == 0 || is_closing(peer)) continue;
+        resp_bulk_slice(&s->reply, buf_slice(&peer->outbox));
+        buf_recycle(&peer->outbox);
+        if (s->ops && s->ops->resume) s->ops->resume(s);
+    }
+}
+
+void peers_close(struct peers *peers) {
+    LIST_FOR(at, next, &peers->all) {
+        peer_close(LIST_OWNER(at, struct peer, in_peers));
+    }
+}

@@ -1,0 +1,37 @@
+/* The other end of links.h: connections on which other primaries send CLUSTER TRANSACTION.
+ *
+ * The command only stores its messages and replies OK, so a link never waits for a lock or a script. The
+ * messages are handled after the requests of the turn, and answered whenever their answers are ready. */
+#ifndef TORC_TRANSACTION_PEERS_H
+#define TORC_TRANSACTION_PEERS_H
+
+#include "server/transaction/message.h"
+#include "server/transaction/parts.h"
+
+struct peer {
+    struct link in_peers;
+    struct session *session; /* borrowed */
+    struct buf inbox, outbox;
+};
+
+struct peers {
+    const struct transaction_parts *parts;
+    struct link all;
+    void (*on_message)(void *owner, struct peer *peer, const struct message *m);
+    void (*on_loss)(void *owner, struct peer *peer); /* it is about to be freed */
+    void *owner;
+};
+
+/* The body of CLUSTER TRANSACTION. */
+void peers_take_command(struct peers *peers, struct call *call);
+void peers_session_gone(struct peers *peers, const struct session *s);
+
+void peer_send(struct peer *peer, const struct message *m);
+/* Closes the connection, so that the other primary sends again what matters. */
+void peer_close(struct peer *peer);
+
+void peers_receive(struct peers *peers);
+void peers_flush(struct peers *peers);
+void peers_close(struct peers *peers);
+
+#endif

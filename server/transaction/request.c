@@ -1,0 +1,169 @@
+/* Shards are ordered by the names of their groups, and the last one of a request coordinates it. Every
+ * transaction thus waits for its locks in the same order, and none can deadlock. */
+#include "server/transaction/request.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "server/keyspace/database.h"
+#include "server/transaction/admission.h"
+
+#define EXECUTE_US 2000000
+
+/* --- replies --- */
+
+void request_forget_session(struct txn_request *r) {
+    if (r->handle) *r->handle = NULL;
+    r->handle = NULL;
+    r->session = NULL;
+}
+
+static void write_error(const struct transaction_parts *parts, struct session *s, struct slice error) {
+    if (error.len == 0) {
+        resp_null_array(&s->reply);
+        return;
+    }
+    resp_error_slice(&s->reply, error);
+    exec_count_error(parts->exec, s->reply.error_code);
+}
+
+static void resume_session(struct txn_request *r, struct resp_mark before) {
+    struct session *s = r->session;
+    if (r->is_exec) exec_session_discard(r->parts->exec, s);
+    s->wait_position = r->parts->keyspace->unit.journal_position;
+    s->stream_position = r->parts->keyspace->unit.stream_position;
+    request_forget_session(r);
+    session_answered(s, before);
+}
+
+static void answer_error(struct txn_request *r, struct slice error, uint64_t *counter) {
+    if (r->session == NULL) return;
+    struct resp_mark before = resp_mark(&r->session->reply);
+    write_error(r->parts, r->session, error);
+    ++*counter;
+    resume_session(r, before);
+}
+
+void request_fail(struct txn_request *r, struct slice error) {
+    answer_error(r, error, &r->parts->stats->failed);
+}
+
+void request_unconfirmed(struct txn_request *r, const char *error) {
+    answer_error(r, slice_of(error), &r->parts->stats->unconfirmed);
+}
+
+void request_succeed(struct txn_request *r) {
+    if (r->session == NULL) return;
+    struct resp_mark before = resp_mark(&r->session->reply);
+    if (!work_reply(r->work, r->session)) {
+        request_unconfirmed(r, "UNCONFIRMED The transaction was executed, but a shard's replies were lost");
+        return;
+    }
+    r->parts->stats->committed++;
+    resume_session(r, before);
+}
+
+/* --- shards --- */
+
+static int shard_of_slot(const void *map, unsigned slot) {
+    uint16_t owner = ((const struct slot_map *)map)->owner[slot];
+    return owner == SLOT_MAP_NONE ? -1 : owner;
+}
+
+static void add_shard(struct txn_request *r, struct shard_link *link, size_t part) {
+    size_t at = 0;
+    while (at < r->shard_count && strcmp(r->shards[at].link->group, link->group) < 0)
+        at++;
+    if (at < r->shard_count && r->shards[at].link == link) return;
+    r->shards = mem_realloc(r->shards, (r->shard_count + 1) * sizeof(*r->shards));
+    memmove(r->shards + at + 1, r->shards + at, (r->shard_count++ - at) * sizeof(*r->shards));
+    r->shards[at] = (struct request_shard){link, part};
+}
+
+/* Returns false if a watch is lost, because its group is gone. */
+static bool add_watching_shards(struct txn_request *r, struct links *links) {
+    const struct guard *g = r->parts->guard;
+    for (struct slice tokens = buf_slice(&r->watchers), token; watcher_next(&tokens, &token);) {
+        const struct record_group *group = record_group(&g->record, watcher_group(token));
+        if (group == NULL) return false;
+        if (group != g->group) add_shard(r, links_to(links, slice_of(group->name)), 0);
+    }
+    return true;
+}
+
+static bool comes_last(const struct txn_request *r, const char *own_group) {
+    return r->shard_count == 0 || strcmp(r->shards[r->shard_count - 1].link->group, own_group) < 0;
+}
+
+static bool keys_belong_to(const struct txn_request *r, size_t part_index, const char *group) {
+    uint16_t own_shard;
+    const struct slot_map *map = cluster_map(r->parts->cluster, &own_shard);
+    const struct work_part *part = work_part(r->work, part_index);
+    for (size_t i = 0; i < part->key_count; i++) {
+        const struct database *db = keyspace_database(r->parts->keyspace, part->keys[i].db);
+        int shard = shard_of_slot(map, database_slot(db, part->keys[i].name));
+        if (shard < 0 || strcmp(map->shards[shard].name, group) != 0) return false;
+    }
+    return true;
+}
+
+bool request_plan_holds(const struct txn_request *r) {
+    const struct record_group *own = r->parts->guard->group;
+    for (size_t i = 0; i < r->shard_count; i++)
+        if (r->shards[i].part && !keys_belong_to(r, r->shards[i].part, r->shards[i].link->group)) return false;
+    return own->slots && keys_belong_to(r, 0, own->name);
+}
+
+/* --- life --- */
+
+/* Returns NULL, an error, or "" for nil. */
+static const char *plan(struct txn_request *r, struct links *links, const struct call *call,
+                        uint64_t bytes_max) {
+    const struct guard *g = r->parts->guard;
+    uint16_t own_shard;
+    const struct slot_map *map = cluster_map(r->parts->cluster, &own_shard);
+    const char *error;
+    if (!guard_is_primary(g) || own_shard == SLOT_MAP_NONE) return CLUSTER_PARTED_ERROR;
+    r->work = work_plan(r->parts->work, call, &(struct work_map){map, shard_of_slot, own_shard}, bytes_max,
+                        &error);
+    if (r->work == NULL) return error;
+    for (size_t i = 1; i < work_part_count(r->work); i++)
+        add_shard(r, links_to(links, slice_of(map->shards[work_part(r->work, i)->shard].name)), i);
+    if (r->is_exec && !list_empty(&call->session->watches)) {
+        buf_append_char(&r->watchers, ' ');
+        watcher_token_put(&r->watchers, g, call->session);
+    }
+    if (!add_watching_shards(r, links)) return "";
+    r->alone = r->watchers.len || work_borrows(r->work) || work_runs_scripts(r->work);
+    return comes_last(r, g->group->name) ? NULL : CLUSTER_PARTED_ERROR;
+}
+
+struct txn_request *request_create(const struct transaction_parts *parts, struct links *links,
+                                   struct call *call, struct slice watchers, uint64_t bytes_max) {
+    struct txn_request *r = mem_zalloc(sizeof(*r));
+    list_init(&r->link);
+    r->parts = parts;
+    r->is_exec = call->spec->id == CMD_EXEC;
+    r->deadline_us = io_now_us(parts->io) + EXECUTE_US;
+    if (watchers.len) buf_append_slice(&r->watchers, watchers);
+    const char *error = plan(r, links, call, bytes_max);
+    if (error) {
+        write_error(parts, call->session, slice_of(error));
+        if (r->is_exec) exec_session_discard(parts->exec, call->session);
+        parts->stats->failed++;
+        request_destroy(r);
+        return NULL;
+    }
+    r->session = call->session;
+    r->session->flags |= SESSION_BLOCKED;
+    return r;
+}
+
+void request_destroy(struct txn_request *r) {
+    must(r->session == NULL);
+    list_remove(&r->link);
+    if (r->work) work_destroy(&r->work);
+    buf_deinit(&r->watchers);
+    buf_deinit(&r->error);
+    mem_free(r->shards);
+    mem_free_sized(r, sizeof(*r));
+}

@@ -1,0 +1,46 @@
+/* A client's request that this server coordinates: from its takeover in dispatch to its reply. The session is
+ * blocked meanwhile, and keeps its MULTI state. */
+#ifndef TORC_TRANSACTION_REQUEST_H
+#define TORC_TRANSACTION_REQUEST_H
+
+#include "server/transaction/links.h"
+#include "server/transaction/work.h"
+
+struct request_shard {
+    struct shard_link *link;
+    size_t part; /* of the work; 0: the shard only has watched keys */
+};
+
+struct txn_request {
+    struct link link; /* in its batch, or among those that wait for another attempt */
+    const struct transaction_parts *parts;
+    struct session *session;      /* borrowed; NULL: it has been answered, or is gone */
+    struct txn_request **handle;  /* points to the request until then */
+    struct work *work;
+    bool is_exec;
+    bool alone;          /* it may not share a batch */
+    bool skipped;        /* its batch was executed without it */
+    struct buf watchers; /* tokens (admission.h) */
+    int64_t deadline_us; /* for its execution */
+    struct buf error;    /* why the last attempt failed */
+    struct request_shard *shards; /* the participants, in their order */
+    size_t shard_count;
+};
+
+/* Plans the call, and blocks its session. Returns NULL after replying if this server cannot coordinate it.
+ * `watchers` is copied. */
+struct txn_request *request_create(const struct transaction_parts *parts, struct links *links,
+                                   struct call *call, struct slice watchers, uint64_t bytes_max);
+/* It must have been answered, or its session must be gone. */
+void request_destroy(struct txn_request *r);
+void request_forget_session(struct txn_request *r);
+
+/* Whether each key still belongs to the shard that the plan has for it. */
+bool request_plan_holds(const struct txn_request *r);
+
+/* The three ways to answer. They do nothing if there is no session. */
+void request_succeed(struct txn_request *r);
+void request_fail(struct txn_request *r, struct slice error); /* nothing has happened; empty: nil, for WATCH */
+void request_unconfirmed(struct txn_request *r, const char *error);
+
+#endif

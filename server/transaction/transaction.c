@@ -1,0 +1,272 @@
+/* Connects the coordinator and the participant to the loop, to dispatch and to each other's messages.
+ *
+ * Both act for one primary in one epoch, and forget everything when that ends: what must outlast it is in the
+ * locks and commit records. While the lease is expired, no message is handled or sent.
+ *
+ * A proxy sends two capabilities, which servers of older releases answer with OK:
+ *
+ *      CLIENT CAPA torc-coordinate "<token> …"   UNDERSTOOD. The connection's requests may have keys of other
+ *                                                shards. The tokens name the watches of its next MULTI.
+ *      CLIENT CAPA torc-watcher ""               the token of this connection */
+#include "server/transaction/transaction.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "server/transaction/admission.h"
+
+#define TICK_US 5000
+
+/* --- connections of proxies --- */
+
+struct connection {
+    struct buf watchers;
+    bool watchers_used;          /* a MULTI has followed them */
+    struct txn_request *request; /* the one that blocks it, or NULL */
+};
+
+static struct slice key_of(const struct session *s) {
+    return (struct slice){(const char *)&s->id, sizeof(s->id)};
+}
+
+static void begin_coordinating(struct transactions *t, struct session *s, struct slice watchers) {
+    struct connection *c = map_get(&t->connections, key_of(s));
+    if (c == NULL) map_put(&t->connections, key_of(s), c = mem_zalloc(sizeof(*c)));
+    s->flags |= SESSION_COORDINATES;
+    buf_recycle(&c->watchers);
+    if (watchers.len) buf_append_slice(&c->watchers, watchers);
+    c->watchers_used = false;
+}
+
+static void connection_destroy(struct connection *c) {
+    if (c->request) request_forget_session(c->request);
+    buf_deinit(&c->watchers);
+    mem_free_sized(c, sizeof(*c));
+}
+
+bool transactions_take_capability(void *transactions, struct call *call) {
+    struct transactions *t = transactions;
+    if (call->argc != 4 || (call->flags & CALL_IN_EXEC) || !t->enabled || t->parts.guard->group == NULL) return false;
+    if (slice_is(call->argv[2], "torc-coordinate")) {
+        begin_coordinating(t, call->session, call->argv[3]);
+        resp_simple(call->reply, "UNDERSTOOD");
+        return true;
+    }
+    if (!slice_is(call->argv[2], "torc-watcher")) return false;
+    struct buf token = {0};
+    watcher_token_put(&token, t->parts.guard, call->session);
+    resp_simple(call->reply, buf_cstr(&token));
+    buf_deinit(&token);
+    return true;
+}
+
+/* EXEC's own handler answers if the transaction is spoilt already. */
+static bool needs_coordinator(const struct transactions *t, const struct connection *c,
+                              const struct call *call) {
+    uint32_t state = call->session->flags & (SESSION_MULTI | SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS);
+    bool crosses = cluster_passed_crossing(t->parts.cluster);
+    if (call->spec->id == CMD_EXEC) return state == SESSION_MULTI && (crosses || c->watchers.len);
+    return crosses && !(state & SESSION_MULTI);
+}
+
+static bool take_over(void *owner, struct call *call) {
+    struct transactions *t = owner;
+    struct connection *c = map_get(&t->connections, key_of(call->session));
+    if (c == NULL) return false;
+    if (call->spec->id == CMD_MULTI && !(call->session->flags & SESSION_MULTI)) {
+        if (c->watchers_used) buf_clear(&c->watchers);
+        c->watchers_used = true;
+    }
+    if (!needs_coordinator(t, c, call)) return false;
+    struct slice watchers = call->spec->id == CMD_EXEC ? buf_slice(&c->watchers) : SLICE("");
+    c->request = request_create(&t->parts, &t->links, call, watchers, t->bytes_max);
+    if (c->request == NULL) return true;
+    c->request->handle = &c->request;
+    coordinator_add(&t->coordinator, c->request);
+    return true;
+}
+
+static void session_gone(void *owner, struct session *s) {
+    struct transactions *t = owner;
+    struct connection *c = map_remove(&t->connections, key_of(s));
+    if (c) connection_destroy(c);
+    peers_session_gone(&t->peers, s);
+}
+
+/* --- messages --- */
+
+static void cmd_cluster_transaction(struct call *call) {
+    peers_take_command(&((struct transactions *)call->module)->peers, call);
+}
+
+const struct command_binding transaction_bindings[] = {
+    {CMD_CLUSTER_TRANSACTION, cmd_cluster_transaction},
+    COMMAND_BINDINGS_END,
+};
+
+static void on_peer_message(void *owner, struct peer *peer, const struct message *m) {
+    struct transactions *t = owner;
+    switch (m->type) {
+    case MESSAGE_PREPARE: participant_prepare(&t->participant, peer, m); break;
+    case MESSAGE_COMMIT: participant_commit(&t->participant, peer, m); break;
+    case MESSAGE_ABORT: participant_abort(&t->participant, m->id); break;
+    case MESSAGE_INQUIRE: coordinator_take_inquiry(&t->coordinator, peer, m->id); break;
+    default: peer_close(peer); break;
+    }
+}
+
+static void on_peer_loss(void *owner, struct peer *peer) {
+    struct transactions *t = owner;
+    participant_lost_peer(&t->participant, peer);
+    coordinator_lost_peer(&t->coordinator, peer);
+}
+
+static void on_link_message(void *owner, struct shard_link *link, const struct message *m) {
+    struct transactions *t = owner;
+    if (m->type == MESSAGE_ABORT)
+        participant_abort(&t->participant, m->id);
+    else
+        coordinator_take_answer(&t->coordinator, link, m);
+}
+
+static void on_link_loss(void *owner, struct shard_link *link) {
+    coordinator_lost_link(&((struct transactions *)owner)->coordinator, link);
+}
+
+/* --- turns --- */
+
+static void abandon(struct transactions *t) {
+    coordinator_abandon(&t->coordinator);
+    participant_abandon(&t->participant);
+    peers_close(&t->peers);
+    links_close(&t->links);
+    t->leads = false;
+}
+
+void transactions_follow_role(struct transactions *t) {
+    const struct guard *g = t->parts.guard;
+    bool leads = guard_is_primary(g);
+    if (likely(leads == t->leads && (!leads || g->epoch == t->epoch))) return;
+    if (t->leads) abandon(t);
+    t->leads = leads;
+    t->epoch = g->epoch;
+    if (leads) coordinator_recover(&t->coordinator);
+}
+
+static bool has_lease(const struct transactions *t) {
+    return t->leads && t->parts.guard->state == GUARD_PRIMARY;
+}
+
+static void on_tick(struct io_timer *timer) {
+    LIST_OWNER(timer, struct transactions, tick)->tick_due = true;
+}
+
+void transactions_receive(struct transactions *t) {
+    transactions_follow_role(t);
+    if (!has_lease(t)) return;
+    peers_receive(&t->peers);
+    links_receive(&t->links);
+    if (t->participant.slicing) participant_work(&t->participant);
+    if (t->coordinator.slicing) coordinator_work(&t->coordinator);
+    if (!t->tick_due) return;
+    t->tick_due = false;
+    coordinator_tick(&t->coordinator);
+    participant_tick(&t->participant);
+}
+
+void transactions_flush(struct transactions *t) {
+    if (!has_lease(t)) return;
+    coordinator_flush(&t->coordinator);
+    peers_flush(&t->peers);
+    bool waits = links_flush(&t->links) || coordinator_is_busy(&t->coordinator) ||
+                 txn_record_count(t->parts.keyspace, TXN_LOCK);
+    if (waits && !io_timer_is_set(&t->tick))
+        io_timer_set(t->parts.io, &t->tick, io_now_us(t->parts.io) + TICK_US);
+}
+
+bool transactions_have_work(const struct transactions *t) {
+    return has_lease(t) && (t->links.has_input || t->tick_due || t->participant.slicing || t->coordinator.slicing);
+}
+
+/* --- start and stop --- */
+
+void transactions_register_options(struct transactions *t, struct conf *conf) {
+    static const struct conf_option options[] = {
+        CONF_OPT_MEMORY("transaction-max-bytes", struct transactions, bytes_max, 1024, 256 << 20, "64mb"),
+    };
+    conf_register(conf, options, CONF_COUNT(options), t, t);
+}
+
+static bool never(void *owner) {
+    return false;
+}
+
+void transactions_start(struct transactions *t, const struct transaction_parts *parts) {
+    t->parts = *parts;
+    t->parts.stats = &t->stats;
+    t->peers = (struct peers){&t->parts, .on_message = on_peer_message, .on_loss = on_peer_loss, .owner = t};
+    list_init(&t->peers.all);
+    t->enabled = parts->keyspace->conf.slotted;
+    if (!t->enabled) return;
+    t->parts.work = work_context_create(parts->keyspace, parts->exec, parts->pool);
+    t->links = (struct links){&t->parts, .on_message = on_link_message, .on_loss = on_link_loss, .owner = t};
+    list_init(&t->links.all);
+    coordinator_init(&t->coordinator, &t->parts, &t->links);
+    participant_init(&t->participant, &t->parts, &t->links);
+    map_init(&t->connections, 0);
+    io_timer_init(&t->tick, on_tick);
+    t->observer = (struct exec_observer){.owner = t, .active = never, .gone = session_gone};
+    exec_add_observer(parts->exec, &t->observer);
+    exec_set_takeover(parts->exec, take_over, t);
+}
+
+bool transactions_stop(struct transactions *t) {
+    if (t->parts.work == NULL) return true;
+    if (t->leads) abandon(t);
+    t->enabled = false;
+    io_timer_cancel(t->parts.io, &t->tick);
+    return links_close(&t->links);
+}
+
+void transactions_deinit(struct transactions *t) {
+    if (t->parts.work == NULL) return;
+    struct slice key;
+    void *c;
+    for (size_t cursor = 0; map_next(&t->connections, &cursor, &key, &c);)
+        connection_destroy(c);
+    map_deinit(&t->connections);
+    while (!list_empty(&t->peers.all))
+        peers_session_gone(&t->peers, LIST_OWNER(t->peers.all.next, struct peer, in_peers)->session);
+    coordinator_deinit(&t->coordinator);
+    participant_deinit(&t->participant);
+    links_deinit(&t->links);
+    io_timer_cancel(t->parts.io, &t->tick);
+    work_context_destroy(&t->parts.work);
+}
+
+/* --- INFO --- */
+
+#define COUNTER(name, member) INFO_FIELD(name, INFO_U64, struct transaction_stats, member, .resets = true)
+static const struct info_field fields[] = {
+    COUNTER("transactions_committed", committed),
+    COUNTER("transactions_failed", failed),
+    COUNTER("transactions_unconfirmed", unconfirmed),
+    COUNTER("transaction_retries", retries),
+    COUNTER("transaction_batches", batches),
+    COUNTER("transaction_batches_recovered", recovered),
+    COUNTER("transaction_prepares", prepared),
+    COUNTER("transaction_inquiries", inquiries),
+};
+
+static void write_info(struct buf *out, void *module) {
+    struct transactions *t = module;
+    if (t->enabled) info_write_fields(out, fields, INFO_COUNT(fields), &t->stats);
+}
+
+void transactions_register_info(struct transactions *t, struct info_registry *registry) {
+    static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 2,
+                                                write_info};
+    info_register(registry, &section, t);
+}
+
+void transactions_reset_stats(void *transactions) {
+    info_reset_fields(fields, INFO_COUNT(fields), &((struct transactions *)transactions)->stats);
+}
