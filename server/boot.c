@@ -656,7 +656,8 @@ static int64_t patience_us(const struct server *s) {
     if ((loads && persist_load_due(&s->persist)) || repl_has_work(&s->repl) || tracking_has_work(s->tracking))
         return 0;
     if (unlikely(s->migration.busy) && !s->system.saving && migration_has_work(&s->migration)) return 0;
-    if (!s->system.saving && (transactions_can_advance(s) || transactions_have_work(&s->transactions))) return 0;
+    if (!s->system.saving && (transactions_can_advance(s) || transactions_have_work(&s->transactions)))
+        return 0;
     int64_t next_ms = expire_next_ms(&s->keyspace), due_ms = exec_next_due_ms(s->exec);
     if (due_ms < next_ms) next_ms = due_ms;
     if (next_ms == INT64_MAX) return background_us;

@@ -23,7 +23,6 @@
 #include "server/keyspace/keyspace.h"
 #include "server/loop.h"
 #include "server/migration/migration.h"
-#include "server/transaction/transaction.h"
 #include "server/net/net.h"
 #include "server/observe/observe.h"
 #include "server/observe/oom.h"
@@ -40,6 +39,7 @@
 #include "server/tracking/tracking.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
+#include "server/transaction/transaction.h"
 #include "server/transfer/transfer.h"
 
 struct server {

@@ -35,7 +35,7 @@ struct cluster {
     uint64_t shown_digest;          /* of the slots that are not hidden (common/slots/slot_digest.h) */
     struct bus bus;
     struct exec_gate gate;
-    bool crossing; /* see cluster_passed_crossing */
+    bool crossing;                      /* see cluster_passed_crossing */
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */
 };
 

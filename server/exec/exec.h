@@ -203,8 +203,8 @@ bool exec_will_hold(const struct exec *x, const struct call *call);
 
 /* --- takeover: requests that are answered elsewhere, and perhaps later --- */
 
-/* Asked about each command of a session with SESSION_COORDINATES that has passed all checks and is not queued.
- * If it returns true, it has replied or blocked the session, and the handler does not run. */
+/* Asked about each command of a session with SESSION_COORDINATES that has passed all checks and is not
+ * queued. If it returns true, it has replied or blocked the session, and the handler does not run. */
 void exec_set_takeover(struct exec *x, bool (*take)(void *owner, struct call *call), void *owner);
 
 /* --- observers of executed commands: slowlog, monitor, latency --- */

@@ -17,7 +17,8 @@ struct key_list {
 };
 
 void key_fields_put(struct buf *fields, const struct txn_key *keys, size_t count);
-/* Fills `keys` from `fields`. Returns false if these are malformed, or name a database that does not exist. */
+/* Fills `keys` from `fields`. Returns false if these are malformed, or name a database that does not exist.
+ */
 bool key_list_index(struct key_list *list, const struct keyspace *ks);
 void key_list_deinit(struct key_list *list);
 
@@ -31,8 +32,8 @@ void watcher_token_put(struct buf *out, const struct guard *g, const struct sess
 bool watcher_next(struct slice *tokens, struct slice *token);
 /* Empty if the token is invalid. */
 struct slice watcher_group(struct slice token);
-/* These two consider only the tokens that name this server's group. A connection that is gone, or that watches
- * nothing, counts as a change. */
+/* These two consider only the tokens that name this server's group. A connection that is gone, or that
+ * watches nothing, counts as a change. */
 void watchers_put_keys(const struct transaction_parts *parts, struct slice tokens, struct buf *fields);
 bool watchers_saw_change(const struct transaction_parts *parts, struct slice tokens);
 

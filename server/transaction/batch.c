@@ -1,7 +1,8 @@
 /* Every shard runs its share of the requests in the order of the batch, so the batch is equivalent to running
  * them one after another.
  *
- * A commit record holds, for each participant, its group, the epoch of its vote and the body of its COMMIT. */
+ * A commit record holds, for each participant, its group, the epoch of its vote and the body of its COMMIT.
+ */
 #include "server/transaction/batch.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"

@@ -5,12 +5,12 @@
  *                                                                                       ▼
  *      a successor, for each commit record ───────────► SECURING ─► COMMITTING ─► replies ─► FORGETTING
  *
- * PREPARE is never sent twice: another attempt is another batch, with another id. COMMIT is sent again whenever
- * a link is lost. A read-only batch writes no record, so it can be aborted at any time, and it counts only if
- * every participant still held its lock when the COMMIT came.
+ * PREPARE is never sent twice: another attempt is another batch, with another id. COMMIT is sent again
+ * whenever a link is lost. A read-only batch writes no record, so it can be aborted at any time, and it
+ * counts only if every participant still held its lock when the COMMIT came.
  *
- * While a batch is being prepared, requests for the same participants collect in the next one. Its PREPARE then
- * leaves together with the COMMIT, so a hot key serves one whole batch per round trip. */
+ * While a batch is being prepared, requests for the same participants collect in the next one. Its PREPARE
+ * then leaves together with the COMMIT, so a hot key serves one whole batch per round trip. */
 #include "server/transaction/coordinator.h"
 #include "common/base/budget.h"
 #include "common/base/mem.h"
@@ -204,7 +204,8 @@ static bool load_at_once(struct batch *b) {
     struct budget budget = budget_for(b->parts->measured, TRANSACTION_WORK_US);
     enum work_progress progress = load(b, &budget);
     if (progress == WORK_AGAIN) {
-        txn_lock(b->parts->keyspace, buf_slice(&b->id), SLICE(""), b->own_keys.keys, b->own_keys.count, false);
+        txn_lock(b->parts->keyspace, buf_slice(&b->id), SLICE(""), b->own_keys.keys, b->own_keys.count,
+                 false);
         b->stage = BATCH_LOADING;
     }
     return progress == WORK_DONE;
@@ -224,8 +225,10 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
 }
 
 static void await_execution(struct batch *b, size_t key_count) {
-    b->turn = (struct lock_request){
-        .purpose = LOCK_TO_EXECUTE, .keys = b->own_keys.keys, .key_count = key_count, .turn = on_execute_turn};
+    b->turn = (struct lock_request){.purpose = LOCK_TO_EXECUTE,
+                                    .keys = b->own_keys.keys,
+                                    .key_count = key_count,
+                                    .turn = on_execute_turn};
     lock_queue_enter(b->parts->lock_queue, &b->turn);
 }
 
@@ -351,8 +354,8 @@ void coordinator_take_answer(struct coordinator *c, const struct shard_link *lin
     }
 }
 
-/* Slots leave a group only after its locks, so a group without slots has applied its writes, or was removed by
- * force. */
+/* Slots leave a group only after its locks, so a group without slots has applied its writes, or was removed
+ * by force. */
 void coordinator_lost_link(struct coordinator *c, const struct shard_link *link) {
     bool has_left = record_group(&c->parts->guard->record, slice_of(link->group)) == NULL;
     LIST_FOR(at, next, &c->running) {
@@ -470,13 +473,15 @@ void coordinator_lost_peer(struct coordinator *c, const struct peer *peer) {
 
 void coordinator_recover(struct coordinator *c) {
     const struct keyspace *ks = c->parts->keyspace;
-    for (const struct txn_record *record = NULL; (record = txn_record_next(ks, TXN_COMMIT, record)) != NULL;) {
+    for (const struct txn_record *record = NULL;
+         (record = txn_record_next(ks, TXN_COMMIT, record)) != NULL;) {
         struct batch *b = batch_of_record(c->parts, c->links, record);
         if (b == NULL) {
-            log_warning(c->parts->log,
-                        "The commit record of transaction '%.*s' is damaged, or comes from a newer release. Its "
-                        "keys on other shards stay locked",
-                        (int)record->id.len, record->id.ptr);
+            log_warning(
+                c->parts->log,
+                "The commit record of transaction '%.*s' is damaged, or comes from a newer release. Its "
+                "keys on other shards stay locked",
+                (int)record->id.len, record->id.ptr);
             continue;
         }
         c->parts->stats->recovered++;

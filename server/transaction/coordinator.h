@@ -40,7 +40,8 @@ static inline bool coordinator_is_busy(const struct coordinator *c) {
 
 /* The server has become the primary: it completes the transactions of its commit records. */
 void coordinator_recover(struct coordinator *c);
-/* It is no longer the primary of that epoch: it answers all clients, and leaves the records to its successor. */
+/* It is no longer the primary of that epoch: it answers all clients, and leaves the records to its successor.
+ */
 void coordinator_abandon(struct coordinator *c);
 
 #endif

@@ -1,6 +1,6 @@
-/* A link logs in and uses TLS as replication does. Its input is only buffered when it arrives, because a script
- * may be running then. It is lost when the connection fails or stays silent, when the other server replies
- * with an error, and when the record names another primary or epoch. */
+/* A link logs in and uses TLS as replication does. Its input is only buffered when it arrives, because a
+ * script may be running then. It is lost when the connection fails or stays silent, when the other server
+ * replies with an error, and when the record names another primary or epoch. */
 #include "server/transaction/links.h"
 #include "common/base/mem.h"
 #include <inttypes.h>

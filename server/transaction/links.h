@@ -3,8 +3,9 @@
  *      shard_link_send ─► outbox ── links_flush ─► CLUSTER TRANSACTION <deployment> <group> <messages>
  *      on_message ◄── links_receive ◄── input ◄─── +OK at once; answers later, as bulk strings (peers.h)
  *
- * All messages of a turn leave in one command. A link delivers its messages in order until it is lost, and its
- * owner hears of each loss. So a sender needs no timer of its own: it waits for the answer or the loss. */
+ * All messages of a turn leave in one command. A link delivers its messages in order until it is lost, and
+ * its owner hears of each loss. So a sender needs no timer of its own: it waits for the answer or the loss.
+ */
 #ifndef TORC_TRANSACTION_LINKS_H
 #define TORC_TRANSACTION_LINKS_H
 
@@ -23,13 +24,13 @@ struct shard_link {
     struct buf outbox, input;
     size_t scanned; /* bytes of `input` that `scan` has consumed */
     struct resp_scan scan;
-    bool logging_in;      /* the next reply is that of AUTH */
-    unsigned unanswered;  /* commands without their +OK */
-    int64_t asked_us;     /* since when there have been some */
-    int64_t retry_us;     /* no connection is opened before this time */
-    bool lost;            /* the owner has not been told yet */
-    bool rejected;        /* the last loss was a refusal that trying again will not change */
-    char error[256];      /* the last loss, as an error reply; empty once the link works again */
+    bool logging_in;     /* the next reply is that of AUTH */
+    unsigned unanswered; /* commands without their +OK */
+    int64_t asked_us;    /* since when there have been some */
+    int64_t retry_us;    /* no connection is opened before this time */
+    bool lost;           /* the owner has not been told yet */
+    bool rejected;       /* the last loss was a refusal that trying again will not change */
+    char error[256];     /* the last loss, as an error reply; empty once the link works again */
 };
 
 struct links {
@@ -50,7 +51,8 @@ void shard_link_send(struct shard_link *link, const struct message *m);
 void links_receive(struct links *links);
 /* Connects and sends. Returns true if a link waits for something, so that time must be watched. */
 bool links_flush(struct links *links);
-/* Closes all connections and forgets their messages, without calling the owner. True once they have drained. */
+/* Closes all connections and forgets their messages, without calling the owner. True once they have drained.
+ */
 bool links_close(struct links *links);
 void links_deinit(struct links *links);
 

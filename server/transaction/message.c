@@ -19,7 +19,8 @@ bool message_next(struct fields *r, struct message *m) {
     return !r->damaged;
 }
 
-void transaction_id_put(struct buf *out, const char *group, uint64_t epoch, const char *run, uint64_t counter) {
+void transaction_id_put(struct buf *out, const char *group, uint64_t epoch, const char *run,
+                        uint64_t counter) {
     buf_printf(out, "%s %" PRIu64 " %.8s %" PRIu64, group, epoch, run, counter);
 }
 

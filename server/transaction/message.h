@@ -42,7 +42,8 @@ void message_put(struct buf *out, const struct message *m);
 bool message_next(struct fields *r, struct message *m);
 
 /* An id is the text "<group> <epoch> <run> <counter>". It names the primary that made it. */
-void transaction_id_put(struct buf *out, const char *group, uint64_t epoch, const char *run, uint64_t counter);
+void transaction_id_put(struct buf *out, const char *group, uint64_t epoch, const char *run,
+                        uint64_t counter);
 bool transaction_id_parse(struct slice id, struct slice *group, uint64_t *epoch);
 
 #endif

@@ -28,7 +28,7 @@ struct job {
     enum job_stage stage;
     struct peer *peer; /* gets the answer; NULL: its connection is gone */
     struct buf message;
-    struct slice id;          /* in `message` */
+    struct slice id;    /* in `message` */
     struct fields body; /* what is left of it */
     struct key_list keys;
     struct lock_request turn;
@@ -200,7 +200,8 @@ static void lend(struct job *job, struct budget *budget) {
 
 static void lock_and_lend(struct job *job) {
     const struct transaction_parts *parts = job->participant->parts;
-    txn_lock(parts->keyspace, job->id, SLICE(""), job->keys.keys, job->keys.count, job->flags & PREPARE_WRITES);
+    txn_lock(parts->keyspace, job->id, SLICE(""), job->keys.keys, job->keys.count,
+             job->flags & PREPARE_WRITES);
     unit_end(parts->keyspace, NULL);
     parts->stats->prepared++;
     set_stage(job, LENDING);
@@ -299,10 +300,11 @@ static void build(struct job *job, struct budget *budget) {
     for (bool first = true; job->building_last || job->body.rest.len; first = false) {
         if (!first && !budget_allows(budget)) return;
         if (build_step(job) != WORK_FAILED) continue;
-        log_warning(job->participant->parts->log,
-                    "The writes of transaction '%.*s' are damaged, or come from a newer release. Its keys stay "
-                    "locked until a primary that can read them takes over",
-                    (int)job->id.len, job->id.ptr);
+        log_warning(
+            job->participant->parts->log,
+            "The writes of transaction '%.*s' are damaged, or come from a newer release. Its keys stay "
+            "locked until a primary that can read them takes over",
+            (int)job->id.len, job->id.ptr);
         set_stage(job, DAMAGED);
         return;
     }

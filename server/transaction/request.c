@@ -109,7 +109,8 @@ static bool keys_belong_to(const struct txn_request *r, size_t part_index, const
 bool request_plan_holds(const struct txn_request *r) {
     const struct record_group *own = r->parts->guard->group;
     for (size_t i = 0; i < r->shard_count; i++)
-        if (r->shards[i].part && !keys_belong_to(r, r->shards[i].part, r->shards[i].link->group)) return false;
+        if (r->shards[i].part && !keys_belong_to(r, r->shards[i].part, r->shards[i].link->group))
+            return false;
     return own->slots && keys_belong_to(r, 0, own->name);
 }
 
@@ -123,8 +124,8 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
     const struct slot_map *map = cluster_map(r->parts->cluster, &own_shard);
     const char *error;
     if (!guard_is_primary(g) || own_shard == SLOT_MAP_NONE) return CLUSTER_PARTED_ERROR;
-    r->work = work_plan(r->parts->work, call, &(struct work_map){map, shard_of_slot, own_shard}, bytes_max,
-                        &error);
+    r->work =
+        work_plan(r->parts->work, call, &(struct work_map){map, shard_of_slot, own_shard}, bytes_max, &error);
     if (r->work == NULL) return error;
     for (size_t i = 1; i < work_part_count(r->work); i++)
         add_shard(r, links_to(links, slice_of(map->shards[work_part(r->work, i)->shard].name)), i);

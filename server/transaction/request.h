@@ -14,15 +14,15 @@ struct request_shard {
 struct txn_request {
     struct link link; /* in its batch, or among those that wait for another attempt */
     const struct transaction_parts *parts;
-    struct session *session;      /* borrowed; NULL: it has been answered, or is gone */
-    struct txn_request **handle;  /* points to the request until then */
+    struct session *session;     /* borrowed; NULL: it has been answered, or is gone */
+    struct txn_request **handle; /* points to the request until then */
     struct work *work;
     bool is_exec;
-    bool alone;          /* it may not share a batch */
-    bool skipped;        /* its batch was executed without it */
-    struct buf watchers; /* tokens (admission.h) */
-    int64_t deadline_us; /* for its execution */
-    struct buf error;    /* why the last attempt failed */
+    bool alone;                   /* it may not share a batch */
+    bool skipped;                 /* its batch was executed without it */
+    struct buf watchers;          /* tokens (admission.h) */
+    int64_t deadline_us;          /* for its execution */
+    struct buf error;             /* why the last attempt failed */
     struct request_shard *shards; /* the participants, in their order */
     size_t shard_count;
 };
@@ -40,7 +40,8 @@ bool request_plan_holds(const struct txn_request *r);
 
 /* The three ways to answer. They do nothing if there is no session. */
 void request_succeed(struct txn_request *r);
-void request_fail(struct txn_request *r, struct slice error); /* nothing has happened; empty: nil, for WATCH */
+void request_fail(struct txn_request *r,
+                  struct slice error); /* nothing has happened; empty: nil, for WATCH */
 void request_unconfirmed(struct txn_request *r, const char *error);
 
 #endif

@@ -44,7 +44,8 @@ static void connection_destroy(struct connection *c) {
 
 bool transactions_take_capability(void *transactions, struct call *call) {
     struct transactions *t = transactions;
-    if (call->argc != 4 || (call->flags & CALL_IN_EXEC) || !t->enabled || t->parts.guard->group == NULL) return false;
+    if (call->argc != 4 || (call->flags & CALL_IN_EXEC) || !t->enabled || t->parts.guard->group == NULL)
+        return false;
     if (slice_is(call->argv[2], "torc-coordinate")) {
         begin_coordinating(t, call->session, call->argv[3]);
         resp_simple(call->reply, "UNDERSTOOD");
@@ -183,7 +184,8 @@ void transactions_flush(struct transactions *t) {
 }
 
 bool transactions_have_work(const struct transactions *t) {
-    return has_lease(t) && (t->links.has_input || t->tick_due || t->participant.slicing || t->coordinator.slicing);
+    return has_lease(t) &&
+           (t->links.has_input || t->tick_due || t->participant.slicing || t->coordinator.slicing);
 }
 
 /* --- start and stop --- */
@@ -246,14 +248,10 @@ void transactions_deinit(struct transactions *t) {
 
 #define COUNTER(name, member) INFO_FIELD(name, INFO_U64, struct transaction_stats, member, .resets = true)
 static const struct info_field fields[] = {
-    COUNTER("transactions_committed", committed),
-    COUNTER("transactions_failed", failed),
-    COUNTER("transactions_unconfirmed", unconfirmed),
-    COUNTER("transaction_retries", retries),
-    COUNTER("transaction_batches", batches),
-    COUNTER("transaction_batches_recovered", recovered),
-    COUNTER("transaction_prepares", prepared),
-    COUNTER("transaction_inquiries", inquiries),
+    COUNTER("transactions_committed", committed),     COUNTER("transactions_failed", failed),
+    COUNTER("transactions_unconfirmed", unconfirmed), COUNTER("transaction_retries", retries),
+    COUNTER("transaction_batches", batches),          COUNTER("transaction_batches_recovered", recovered),
+    COUNTER("transaction_prepares", prepared),        COUNTER("transaction_inquiries", inquiries),
 };
 
 static void write_info(struct buf *out, void *module) {

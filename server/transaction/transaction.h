@@ -1,4 +1,5 @@
-/* Transactions across shards, as the server's loop sees them. docs/internals/transactions.md has the protocol.
+/* Transactions across shards, as the server's loop sees them. docs/internals/transactions.md has the
+ * protocol.
  *
  *      proxy ─► dispatch ─► takeover ─► coordinator ─► links ─────► peers ─► participant      (another server)
  *                                            └─► lock queue, work, safe waits ◄──┘
@@ -34,8 +35,8 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
 bool transactions_stop(struct transactions *t);
 void transactions_deinit(struct transactions *t);
 
-/* The hooks of a turn, if `enabled`, and never while a script has yielded. The first comes before the requests,
- * the second after them, and the third after the lock queue and the safe waits have called back. */
+/* The hooks of a turn, if `enabled`, and never while a script has yielded. The first comes before the
+ * requests, the second after them, and the third after the lock queue and the safe waits have called back. */
 void transactions_follow_role(struct transactions *t);
 void transactions_receive(struct transactions *t);
 void transactions_flush(struct transactions *t);

@@ -1,0 +1,178 @@
+"""Single steps of the two-phase commit, with real processes. A transaction over the shards a, b and c is coordinated by c, which
+asks a first. CLIENT PAUSE stops a participant from locking or applying, and so holds the transaction at a chosen step."""
+import pytest
+from lib import Deployment, ReplyError, wait_until
+from lib.scaling import CLUSTER_MODE
+from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
+
+GROUPS = ("a", "b", "c")
+
+
+class Shards:
+    def __init__(self, sandbox, members=1, options=(), **settings):
+        self.deployment = Deployment(sandbox, dict.fromkeys(GROUPS, members), use_ctl=True, tolerant=True,
+                                     server_options=[*CLUSTER_MODE, *options], **settings).start(replicate=False)
+        self.keys = [key_on(self.deployment, group) for group in GROUPS]
+        self.a, self.b, self.c = (self.deployment.primary(group) for group in GROUPS)
+        self.increments = [["INCR", key] for key in self.keys]
+
+    def coordinator(self):
+        """A connection as a proxy makes it. Unlike a proxy, the test sees each reply of the coordinator."""
+        connection = self.deployment.primary("c").connect()
+        assert connection.run("CLIENT", "CAPA", "torc-shard-by-tag", "") == b"UNDERSTOOD"
+        assert connection.run("CLIENT", "CAPA", "torc-coordinate", "") == b"UNDERSTOOD"
+        return connection
+
+    def hold_before_commit(self):
+        """Returns the connection of a transaction for which only a has voted."""
+        connection = self.coordinator()
+        self.b.run("CLIENT", "PAUSE", 60000, "WRITE")
+        send_multi(connection, self.increments)
+        wait_until(lambda: count(self.a, "transaction_locks"), "a has locked its key")
+        return connection
+
+    def hold_after_commit(self):
+        """Returns the connection of a committed transaction that a has not applied."""
+        connection = self.hold_before_commit()
+        self.a.run("CLIENT", "PAUSE", 60000, "WRITE")
+        self.b.run("CLIENT", "UNPAUSE")
+        wait_until(lambda: self.b.client().get(self.keys[1]), "b has applied its part")
+        return connection
+
+    def settled_values(self):
+        wait_until_settled(self.deployment)
+        return [int(value or 0) for value in self.deployment.proxy.client().mget(self.keys)]
+
+
+@pytest.mark.quick
+def test_plain_path_and_refusals(sandbox):
+    shards = Shards(sandbox, server_password="secret")
+    connection = shards.coordinator()
+    assert multi(connection, *shards.increments) == [1, 1, 1]
+    assert connection.run("RENAME", shards.keys[0], shards.keys[2]) == b"OK"
+    assert multi(connection, ["MGET", *shards.keys]) == [[None, b"1", b"1"]]
+    assert count(shards.c, "transactions_committed") == 3
+
+    with pytest.raises(ReplyError, match="^CROSSSLOT"):  # a direct client
+        shards.c.connect().run("RENAME", shards.keys[1], shards.keys[2])
+    not_last = shards.b.connect()
+    not_last.run("CLIENT", "CAPA", "torc-shard-by-tag", "")
+    not_last.run("CLIENT", "CAPA", "torc-coordinate", "")
+    with pytest.raises(ReplyError, match="^CROSSSLOT Keys in request belong to different shards"):
+        multi(not_last, *shards.increments)
+
+    shards.b.run("CONFIG", "SET", "maxmemory", 1)
+    with pytest.raises(ReplyError, match="^OOM"):
+        multi(connection, *shards.increments)
+    shards.b.run("CONFIG", "SET", "maxmemory", 0, "min-replicas-to-write", 1)
+    with pytest.raises(ReplyError, match="^NOREPLICAS"):
+        multi(connection, *shards.increments)
+    assert multi(connection, ["MGET", *shards.keys]) == [[None, b"1", b"1"]]
+    assert shards.settled_values() == [0, 1, 1]
+
+
+def test_messages_are_checked(sandbox):
+    shards = Shards(sandbox)
+    connection = shards.a.connect()
+    deployment_id = connection.info("guard_deployment")
+    for words, error in ((["0" * 16, "a", ""], "another group"), ([deployment_id, "b", ""], "another group"),
+                         ([deployment_id, "a", b"P\x01\x7fshort"], "Invalid transaction message")):
+        with pytest.raises(ReplyError, match=error):
+            connection.run("CLUSTER", "TRANSACTION", *words)
+    with pytest.raises(ReplyError, match="need a server in cluster mode"):
+        sandbox.server().connect().run("CLUSTER", "TRANSACTION", deployment_id, "a", "")
+
+    shards.a.run("ACL", "SETUSER", "default", "-cluster|transaction")
+    with pytest.raises(ReplyError, match=r"^NOPERM Shard a .* \+cluster\|transaction"):
+        multi(shards.coordinator(), *shards.increments)
+    assert shards.settled_values() == [0, 0, 0]
+
+
+def test_watches_on_other_connections(sandbox):
+    shards = Shards(sandbox)
+    connection = shards.coordinator()
+
+    def exec_after(server, key, event):
+        watcher = server.connect()
+        token = watcher.run("CLIENT", "CAPA", "torc-watcher", "")
+        watcher.run("WATCH", key)
+        event(watcher)
+        connection.run("CLIENT", "CAPA", "torc-coordinate", token)
+        return multi(connection, ["INCR", shards.keys[1]])
+
+    for server, group in ((shards.a, "a"), (shards.c, "c")):
+        key = key_on(shards.deployment, group, "watched")
+        assert exec_after(server, key, lambda _: None)
+        assert exec_after(server, key, lambda _, s=server, k=key: s.client().set(k, 1)) is None
+        assert exec_after(server, key, lambda watcher, s=server: s.run("CLIENT", "KILL", "ID", watcher.run("CLIENT", "ID"))) is None
+    assert multi(connection, *shards.increments) == [1, 3, 1]  # tokens count for one MULTI
+
+
+def test_requests_on_a_hot_key_share_a_batch(sandbox):
+    shards = Shards(sandbox)
+    connections = [shards.coordinator() for _ in range(20)]
+    for connection in connections:
+        connection.run("MULTI")
+        for words in shards.increments:
+            connection.run(*words)
+    with shards.c.paused():
+        for connection in connections:
+            connection.send("EXEC")
+    assert sorted(connection.read() for connection in connections) == [[n, n, n] for n in range(1, 21)]
+    assert count(shards.c, "transaction_batches") < 10
+
+
+def test_a_participant_that_does_not_vote(sandbox):
+    """The coordinator gives up after two seconds, and a late PREPARE leaves no lock."""
+    shards = Shards(sandbox)
+    with pytest.raises(ReplyError, match="^TRYAGAIN"):
+        shards.hold_before_commit().read()
+    shards.b.run("CLIENT", "UNPAUSE")
+    assert shards.settled_values() == [0, 0, 0]
+    shards.b.kill()
+    with pytest.raises(ReplyError, match="^CLUSTERDOWN Shard b cannot be reached"):
+        multi(shards.coordinator(), *shards.increments)
+    wait_until_settled(shards.deployment)
+
+
+def test_the_coordinator_dies_before_the_commit(sandbox):
+    """Its successor has no record, so the participant's inquiry is answered with ABORT."""
+    shards = Shards(sandbox)
+    shards.hold_before_commit()
+    shards.c.kill()
+    shards.b.run("CLIENT", "UNPAUSE")
+    shards.c.start()
+    shards.deployment.wait_until_healthy()
+    assert shards.settled_values() == [0, 0, 0]
+    assert count(shards.a, "transaction_inquiries")
+
+
+@pytest.mark.parametrize("members, options", [(2, ()), (1, ("--appendonly", "yes", "--appendfsync", "always"))], ids=["replica", "restart"])
+def test_both_sides_die_after_the_commit(sandbox, members, options):
+    """One successor finds the commit record, and the other the lock."""
+    shards = Shards(sandbox, members, options)
+    shards.hold_after_commit()
+    for group, server in (("c", shards.c), ("a", shards.a)):
+        server.kill()
+        if members > 1:
+            shards.deployment.set_down_after(300, group)
+            wait_until(lambda g=group, old=server: shards.deployment.primary(g) is not old, "the replica is promoted")
+    shards.deployment.recover()
+    assert shards.settled_values() == [1, 1, 1]
+    assert count(shards.deployment.primary("c"), "transaction_batches_recovered") == 1
+
+
+def test_a_read_is_repeated_if_its_lock_was_lost(sandbox):
+    """Otherwise it would return the second write without the first."""
+    shards = Shards(sandbox)
+    connection = shards.coordinator()
+    shards.b.run("CLIENT", "PAUSE", 60000, "WRITE")
+    connection.send("SUNION", *shards.keys)
+    wait_until(lambda: count(shards.a, "transaction_locks"), "a has locked its key")
+    shards.a.client().sadd(shards.keys[0], "first")  # waits until a drops the lock, which it may
+    shards.c.client().sadd(shards.keys[2], "second")
+    shards.b.run("CLIENT", "UNPAUSE")
+    try:
+        assert sorted(connection.read()) == [b"first", b"second"]
+    except ReplyError as error:  # on a busy machine, the two seconds are over first
+        assert str(error).startswith("TRYAGAIN")
