@@ -95,7 +95,8 @@ static uint64_t wanted_cycles(const struct exec *x, const struct exec_observer *
 }
 
 void exec_look_at_switches(struct exec *x) {
-    x->gates_closed = x->pause.active || hold_active(x);
+    x->holding = hold_active(x);
+    x->active_gates = 0;
     x->observed_before = false;
     x->observed_cycles = UINT64_MAX;
     if (x->size_observer) {
@@ -103,7 +104,8 @@ void exec_look_at_switches(struct exec *x) {
         x->reply_limit = (uint64_t)*x->size_observer->reply_limit;
     }
     for (unsigned i = 0; i < x->gate_count; i++)
-        x->gates_closed |= x->gates[i]->active(x->gates[i]->owner);
+        x->active_gates |= (uint32_t)x->gates[i]->active(x->gates[i]->owner) << i;
+    x->gates_closed = x->pause.active || x->holding || x->active_gates;
     for (unsigned i = 0; i < x->observer_count; i++) {
         const struct exec_observer *o = x->observers[i];
         if (!o->active(o->owner)) continue;
@@ -419,10 +421,11 @@ static const char *protected_from(const struct exec *x, const struct call *call)
 /* The first gate that refuses the call, NULL: none does. */
 static const struct exec_gate *closed_gate(const struct exec *x, const struct call *call,
                                            const char **error) {
-    for (unsigned i = 0; i < x->gate_count; i++) {
-        if (!x->gates[i]->active(x->gates[i]->owner)) continue;
-        *error = x->gates[i]->check(x->gates[i]->owner, call);
-        if (*error) return x->gates[i];
+    for (uint32_t gates = x->active_gates; gates;) {
+        const struct exec_gate *gate = exec_next_gate(x, &gates);
+        if (!gate->active(gate->owner)) continue;
+        *error = gate->check(gate->owner, call);
+        if (*error) return gate;
     }
     return NULL;
 }
@@ -488,12 +491,12 @@ static bool pass_checks(struct exec *x, struct call *call) {
         refuse(x, call, text);
         return false;
     }
-    if (unlikely(pause_holds(x, call))) {
+    if (unlikely(x->pause.active) && pause_holds(x, call)) {
         pause_hold(x, call);
         return false;
     }
     if ((s->flags & SESSION_PEER) && call_touches_data(call)) s->flags &= ~(uint32_t)SESSION_PEER;
-    struct exec_hold *hold = queued_in_multi(call) ? NULL : hold_of(x, call);
+    struct exec_hold *hold = likely(!x->holding) || queued_in_multi(call) ? NULL : hold_of(x, call);
     if (unlikely(hold != NULL)) {
         const char *error = hold->enqueue ? hold->enqueue(hold->owner, call) : NULL;
         if (error)
@@ -506,7 +509,7 @@ static bool pass_checks(struct exec *x, struct call *call) {
 }
 
 bool exec_will_hold(const struct exec *x, const struct call *call) {
-    return !(call->flags & CALL_IN_SCRIPT) && !queued_in_multi(call) && hold_of(x, call) != NULL;
+    return x->holding && !(call->flags & CALL_IN_SCRIPT) && !queued_in_multi(call) && hold_of(x, call) != NULL;
 }
 
 /* A container's name becomes its subcommand. False: refused. */

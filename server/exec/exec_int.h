@@ -71,6 +71,8 @@ struct exec {
     struct exec_hold *holds; /* a list; borrowed */
     struct yield_state yield;
     bool gates_closed; /* some gate is active: looked up once per batch and after commands that configure */
+    bool holding;      /* of those: some hold is */
+    uint32_t active_gates; /* and which gates are, a bit each */
     bool observed_before;               /* some observer wants to hear before commands run */
     const struct exec_sampler *sampler; /* borrowed; NULL: none */
     uint32_t sample_in;                 /* commands until the next one that is sampled */
@@ -103,6 +105,13 @@ void exec_note_written_any(struct exec *x, struct call *call); /* to keys that n
 void exec_count(struct exec *x, struct call *call, uint64_t took, bool failed);
 /* Looks up which gates and observers are active. */
 void exec_look_at_switches(struct exec *x);
+
+/* Takes the first gate out of a copy of `active_gates` that is not empty. It may have opened meanwhile. */
+static inline const struct exec_gate *exec_next_gate(const struct exec *x, uint32_t *gates) {
+    const struct exec_gate *gate = x->gates[__builtin_ctz(*gates)];
+    *gates &= *gates - 1;
+    return gate;
+}
 
 /* --- blocking.c --- */
 /* Runs again what waits for keys that became ready. */

@@ -21,6 +21,9 @@ void exec_add_hold(struct exec *x, struct exec_hold *hold) {
     list_init(&hold->sessions);
     hold->next = x->holds;
     x->holds = hold;
+    /* Its owner may still be setting up, so nothing is asked yet: everything counts as active meanwhile. */
+    x->holding = x->gates_closed = true;
+    x->active_gates = (1u << x->gate_count) - 1;
 }
 
 bool hold_active(const struct exec *x) {

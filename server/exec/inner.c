@@ -157,9 +157,8 @@ void exec_inner_end_own(struct exec_inner *in) {
 /* --- gates --- */
 
 const char *exec_ask_gates(struct exec *x, const struct call *call, const char *except, const char **name) {
-    if (likely(!x->gates_closed)) return NULL;
-    for (unsigned i = 0; i < x->gate_count; i++) {
-        const struct exec_gate *gate = x->gates[i];
+    for (uint32_t gates = x->active_gates; gates;) {
+        const struct exec_gate *gate = exec_next_gate(x, &gates);
         if (strcmp(gate->name, except) == 0 || !gate->active(gate->owner)) continue;
         const char *error = gate->check(gate->owner, call);
         if (error == NULL) continue;
@@ -170,9 +169,8 @@ const char *exec_ask_gates(struct exec *x, const struct call *call, const char *
 }
 
 const char *exec_ask_gate(struct exec *x, const struct call *call, const char *name) {
-    if (likely(!x->gates_closed)) return NULL;
-    for (unsigned i = 0; i < x->gate_count; i++) {
-        const struct exec_gate *gate = x->gates[i];
+    for (uint32_t gates = x->active_gates; gates;) {
+        const struct exec_gate *gate = exec_next_gate(x, &gates);
         if (strcmp(gate->name, name) == 0)
             return gate->active(gate->owner) ? gate->check(gate->owner, call) : NULL;
     }

@@ -116,6 +116,7 @@ static bool resume_fiber(struct exec *x) {
     struct session *s = y->call.session;
     must(y->suspended && !fiber_inside(y->fiber));
     s->flags &= ~(uint32_t)SESSION_BLOCKED;
+    exec_look_at_switches(x);
     bool done = fiber_resume(y->fiber);
     if (!done) {
         if (!y->listens) s->flags |= SESSION_BLOCKED;
