@@ -133,12 +133,13 @@ static bool item_before(const struct rank_item *item, const struct bound *b) {
     return b->member ? member_before(item, b) : b->after;
 }
 
-/* How many of `n` ascending numbers are below `value`. */
+/* How many of `n` ascending numbers are below `value`. With a mask, because gcc turns `?:` into a branch
+ * here, which is mispredicted half of the time. */
 static inline size_t numbers_below(const uint64_t *numbers, size_t n, uint64_t value) {
     const uint64_t *at = numbers;
     if (n == 0) return 0;
     for (; n > 1; n -= n / 2)
-        at += at[n / 2 - 1] < value ? n / 2 : 0;
+        at += n / 2 & -(size_t)(at[n / 2 - 1] < value);
     return (size_t)(at - numbers) + (*at < value);
 }
 
@@ -227,6 +228,25 @@ void rank_tree_prefetch(const struct rank_tree *t, double score) {
         node = inner->child[inner_search(inner, &b)];
     }
     fetch_node(node);
+}
+
+size_t rank_descents_step(struct rank_descent *descents, size_t count) {
+    size_t left = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct rank_descent d = descents[i];
+        if (d.height == 0) continue;
+        const struct rank_inner *inner = d.node;
+        d.child = (unsigned)numbers_below(inner->order + 1, inner->count - 1, d.order + 1);
+        prefetch(&inner->child[d.child]);
+        prefetch(&inner->below[d.child]);
+        descents[left++] = d;
+    }
+    for (struct rank_descent *d = descents; d < descents + left; d++) {
+        d->node = ((const struct rank_inner *)d->node)->child[d->child];
+        d->height--;
+        fetch_node(d->node);
+    }
+    return left;
 }
 
 /* The way to an item: path[0] is the root, the last of `levels` is the leaf. Pointers in the leaf are

@@ -60,6 +60,19 @@ size_t rank_tree_count_before(const struct rank_tree *t, struct slice member, bo
 /* Fetches the leaf where a new item of that score will go. Advice. */
 void rank_tree_prefetch(const struct rank_tree *t, double score);
 
+/* The same for many scores, one level at a time, so that their cache misses overlap. No tree may change until
+ * its descents have ended or are given up. */
+struct rank_descent {
+    const void *node;
+    uint64_t order;
+    unsigned height, child;
+};
+static inline struct rank_descent rank_descent_to(const struct rank_tree *t, double score) {
+    return (struct rank_descent){t->root, rank_score_order(score), t->levels ? t->levels - 1 : 0, 0};
+}
+/* Drops those that are at a leaf, and leads the others one level down. Returns how many are left. */
+size_t rank_descents_step(struct rank_descent *descents, size_t count);
+
 struct rank_step {
     const void *node;
     unsigned at;

@@ -161,6 +161,11 @@ static void check_one(struct world *w) {
     assert_int_equal(rank_tree_count_below(&w->tree, score, false), below);
     assert_int_equal(rank_tree_count_below(&w->tree, score, true), including);
     rank_tree_prefetch(&w->tree, score);
+    struct rank_descent descent = rank_descent_to(&w->tree, score);
+    unsigned steps = 0;
+    while (rank_descents_step(&descent, 1))
+        steps++;
+    assert_int_equal(steps, w->tree.levels - 1);
 
     size_t before = rank_tree_count_before(&w->tree, rank_item_member(item), false);
     assert_true(before <= w->count);
