@@ -135,6 +135,9 @@ void cluster_adopt(struct cluster *c, struct slot_map *map, int self) {
     c->self = self;
     c->shard = self == CLUSTER_NOBODY ? SLOT_MAP_NONE : c->map.members[self].shard;
     c->replica = self != CLUSTER_NOBODY && c->map.members[self].replica;
+    c->served = (struct slot_set){0};
+    for (unsigned slot = 0; slot < SLOTS_COUNT && c->shard != SLOT_MAP_NONE; slot++)
+        if (c->map.owner[slot] == c->shard) slot_set_add(&c->served, slot);
     hide_others(c);
     lose_keys(c, &loss);
     pubsub_drop_sharded(c->parts.pubsub, is_channel_lost, c);

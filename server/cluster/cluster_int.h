@@ -29,6 +29,7 @@ struct cluster {
     uint16_t shard;                    /* its shard, or SLOT_MAP_NONE */
     bool replica;                      /* of that shard */
     bool unavailable;                  /* see cluster_set_unavailable */
+    struct slot_set served; /* that shard's slots; unlike map.owner, small enough to stay in the cache */
     enum cluster_moving moving;
     struct slot_set moving_slots;
     struct slot_set incoming_slots; /* those that the record's move is copying to this group */
@@ -82,7 +83,7 @@ const char *cluster_check(void *owner, const struct call *call);
 bool cluster_is_up(const struct cluster *c);
 /* Whether this server serves the slot, be it as a replica. */
 static inline bool cluster_serves(const struct cluster *c, unsigned slot) {
-    return c->shard != SLOT_MAP_NONE && c->map.owner[slot] == c->shard;
+    return slot_set_has(&c->served, slot);
 }
 
 /* --- describe.c --- */

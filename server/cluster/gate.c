@@ -56,7 +56,7 @@ static const char *take_slot(const struct cluster *c, unsigned its, struct reque
     if (slots->slot != CLUSTER_NO_SLOT)
         return slots->slot == (int)its ? NULL : take_further_slot(c, (int)its, slots);
     slots->slot = (int)its;
-    return c->map.owner[its] == SLOT_MAP_NONE ? not_served : NULL;
+    return likely(cluster_serves(c, its)) || c->map.owner[its] != SLOT_MAP_NONE ? NULL : not_served;
 }
 
 static bool is_about_channels(unsigned id) {
