@@ -52,6 +52,10 @@ static void add(struct key_refs *out, int pos, unsigned flags) {
 /* The number at the head of an argument, however it goes on: the handler is who complains. false: none that
  * fits. */
 static bool leading_count(struct slice s, int *count) {
+    if (s.len == 1) { /* as nearly all are */
+        *count = s.ptr[0] - '0';
+        return *count >= 1 && *count <= 9;
+    }
     char text[16];
     size_t len = s.len < sizeof(text) - 1 ? s.len : sizeof(text) - 1;
     memcpy(text, s.ptr, len);

@@ -117,8 +117,9 @@ static void on_alarm(void *owner) {
     set_alarm(r, left_us);
 }
 
-static void interrupt_after(struct runner *r, int64_t us) {
-    r->due = clock_cycles() + cycles_of_us(us);
+/* `now` is in cycles. */
+static void interrupt_after(struct runner *r, uint64_t now, int64_t us) {
+    r->due = now + cycles_of_us(us);
     if (r->alarm.made && !(r->alarm_set && r->rings_at <= r->due)) set_alarm(r, us);
 }
 
@@ -153,7 +154,7 @@ static void on_interrupt(void *owner, lua_State *L) {
             r->due = UINT64_MAX;
             exec_yield(r->parts.exec);
         }
-        interrupt_after(r, SLICE_US);
+        interrupt_after(r, clock_cycles(), SLICE_US);
     }
     if (!r->killed) return;
     /* Interrupt every instruction, so that no pcall can swallow the kill. */
@@ -578,7 +579,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         (call->session->flags & (SESSION_PRIMARY | SESSION_READONLY | SESSION_NO_TOUCH | SESSION_RESTRICTED));
     exec_inner_begin(&r->inner, r->parts.exec, call, s);
     int64_t timeout_us = busy_threshold_us(r);
-    if (timeout_us) interrupt_after(r, timeout_us);
+    if (timeout_us) interrupt_after(r, r->began, timeout_us);
 
     lua_State *L = r->vm->L;
     r->mark = resp_mark(call->reply);
@@ -606,7 +607,7 @@ bool run_library(struct runner *r, struct vm *vm, struct call *call) {
     bool replayed = call == NULL || (call->flags & CALL_REPLAYED);
     begin(r, vm, call);
     r->loading = true;
-    if (!replayed) interrupt_after(r, LIBRARY_US);
+    if (!replayed) interrupt_after(r, r->began, LIBRARY_US);
     int status = lua_pcall(L, 0, 0, 0);
     end(r);
     r->loading = false;
