@@ -119,6 +119,10 @@ static bool parse_options(struct call *call, struct add_request *r, bool adds) {
     for (; i < call->argc; i++) {
         struct slice word = call->argv[i];
         bool more = i + 1 < call->argc;
+        if (adds && slice_eq(word, SLICE("*"))) { /* the usual id, before it is compared with every option */
+            if (!parse_new_id(call, r, i)) return false;
+            break;
+        }
         if (more && (slice_is(word, "maxlen") || slice_is(word, "minid"))) {
             if (!parse_strategy(call, r, slice_is(word, "maxlen"), &i)) return false;
         } else if (more && slice_is(word, "limit")) {
