@@ -256,12 +256,16 @@ void exec_count(struct exec *x, struct call *call, uint64_t took, bool failed) {
     count(x, call, took, failed);
 }
 
-/* An upper bound of call_request_bytes that costs one addition per argument. */
-static inline size_t request_bytes_at_most(const struct call *call) {
-    size_t bytes = 16 * ((size_t)call->argc + 1);
-    for (int i = 0; i < call->argc; i++)
-        bytes += call->argv[i].len;
-    return bytes;
+/* Judges by an upper bound of call_request_bytes. The early return also keeps the compiler from vectorising
+ * the loop, whose setup costs more than the few arguments of most requests. */
+static inline bool request_may_exceed(const struct call *call, uint64_t limit) {
+    size_t bytes = 16;
+    const struct slice *arg = call->argv, *end = arg + call->argc;
+    do {
+        bytes += 16 + arg->len;
+        if (unlikely(bytes > limit)) return true;
+    } while (++arg < end);
+    return false;
 }
 
 static inline __attribute__((always_inline)) void run(struct exec *x, struct call *call) {
@@ -306,7 +310,7 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
     size_t output = resp_writer_bytes(call->reply); /* less than before if some was sent while it yielded */
     call->reply_bytes = output > output_before ? output - output_before : 0;
     count(x, call, took, failed);
-    if (unlikely(call->reply_bytes >= x->reply_limit || request_bytes_at_most(call) > x->request_limit))
+    if (unlikely(call->reply_bytes >= x->reply_limit || request_may_exceed(call, x->request_limit)))
         x->size_observer->large(x->size_observer->owner, call);
 }
 
@@ -509,7 +513,8 @@ static bool pass_checks(struct exec *x, struct call *call) {
 }
 
 bool exec_will_hold(const struct exec *x, const struct call *call) {
-    return x->holding && !(call->flags & CALL_IN_SCRIPT) && !queued_in_multi(call) && hold_of(x, call) != NULL;
+    return x->holding && !(call->flags & CALL_IN_SCRIPT) && !queued_in_multi(call) &&
+           hold_of(x, call) != NULL;
 }
 
 /* A container's name becomes its subcommand. False: refused. */
