@@ -270,6 +270,15 @@ bool table_drain(struct table *t, size_t *bucket_cursor, size_t budget, table_vi
 
 /* --- prefetch --- */
 
+static bool any_item(const void *item, const void *key) {
+    return true;
+}
+
+const void *table_guess(const struct table *t, uint64_t hash) {
+    struct table_pos pos;
+    return table_find(t, hash, any_item, NULL, &pos);
+}
+
 /* Close together, so that the core has several translations of pages under way at once. */
 void table_prefetch_steps(const struct table_step *steps, const uint64_t *hashes, size_t count) {
     for (size_t i = 0; i < count; i++) {

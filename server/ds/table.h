@@ -147,6 +147,11 @@ static inline __attribute__((always_inline)) void *table_find(const struct table
     return table_find_from(table_home(t, hash), hash, eq, key, pos);
 }
 
+/* Prefetches what table_home reads of a table of up to some hundred items. */
+static inline void table_prefetch_head(const struct table *t) {
+    prefetch(t);
+    prefetch((const char *)t + 64);
+}
 /* Prefetch in three stages, for lookups that come in batches: first all buckets, then the items whose tag
  * matches, then what lies behind those buckets where none did (one key in eight, between two doublings of the
  * table). Advice only: nothing found here may be kept. */
@@ -156,20 +161,22 @@ static inline void table_prefetch_bucket(const struct table *t, uint64_t hash) {
 }
 /* What a search that came to a bucket touches next. */
 struct table_step {
-    const char *to;     /* good to prefetch in any case */
+    const char *to;     /* good to prefetch in any case, and to read if items are */
     bool item, chained; /* the first item whose tag matches; the next bucket of the chain; neither: none */
 };
 /* Made without branches, which could only be guessed. */
 static inline struct table_step table_next_step(const struct bucket *at, uint64_t hash) {
     unsigned hits = bucket_match(at, table_tag(hash));
     uintptr_t next = at->slots[__builtin_ctz(hits | 1u << (BUCKET_SLOTS - 1))] & ITEM_MASK;
-    const char *to = (const char *)(next ? next : (uintptr_t)at);
+    const char *to = (const char *)((hits != 0) | bucket_chained(at) ? next : (uintptr_t)at);
     return (struct table_step){to, hits != 0, (hits == 0) & bucket_chained(at)};
 }
 static inline struct table_step table_first_step(const struct table *t, uint64_t hash) {
     const struct bucket *home = table_home(t, hash);
     return home ? table_next_step(home, hash) : (struct table_step){.to = (const char *)t};
 }
+/* The first item whose tag matches, or NULL: nearly always the one that a search would find. */
+const void *table_guess(const struct table *t, uint64_t hash);
 /* Prefetches where `count` searches come to next, and where a chain goes on, what lies behind its bucket. */
 void table_prefetch_steps(const struct table_step *steps, const uint64_t *hashes, size_t count);
 /* Items and chains for all of these, whose buckets were prefetched. */

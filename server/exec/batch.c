@@ -1,11 +1,14 @@
 /* The requests of a turn, taken in groups of 32.
  *
- *      names looked up, keys hashed ─► their buckets ─► entries ─► members of large values ─► commands run
- *                                      └──────────── prefetched, for the whole group ────┘
+ *      third group:   names looked up, keys hashed ─► tables of their slots ─► buckets
+ *      second group:  entries
+ *      first group:   members of large values ─► commands run
  *
- * So one core has some dozens of cache misses under way instead of one. Only hashes survive from the first
- * passes to the last: an earlier command may move anything. */
+ * Each step prefetches for a whole group what the next step reads, so one core has some dozens of cache
+ * misses under way instead of one. Only hashes and slots survive from the first step to the last: an earlier
+ * command may move anything. */
 #include "common/base/clock.h"
+#include "common/commands/keys.h"
 #include "common/slots/slots.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/database.h"
@@ -47,14 +50,23 @@ static inline void prepare_key(const struct exec *x, struct group *g, const stru
         latest->key = key;
         latest->db = r->session->db;
         latest->hash = hash_slice(&x->keyspace->secret, key);
-        if (unlikely(x->keyspace->conf.slotted)) {
-            latest->slot = database_slot(latest->db, key);
-            database_prefetch_table(latest->db, latest->slot);
-        }
+        if (x->keyspace->conf.slotted) latest->slot = database_slot(latest->db, key);
         searches_add(&g->searches, &latest->db->tables[latest->slot].table, latest->hash);
     }
     g->slots[g->key_count] = latest->slot;
     g->hashes[g->key_count++] = latest->hash;
+}
+
+/* For commands whose arguments tell where the keys are, such as EVALSHA. These keys are only prefetched. */
+static __attribute__((noinline)) void prepare_movable_keys(const struct exec *x, struct group *g,
+                                                           const struct exec_request *r,
+                                                           struct latest *latest) {
+    struct key_refs keys;
+    key_refs_init(&keys);
+    command_keys(latest->spec, r->argv, r->argc, &keys);
+    for (int i = 0; i < keys.count && g->key_count < GROUP_KEYS; i++)
+        prepare_key(x, g, r, keys.refs[i].pos, latest);
+    key_refs_deinit(&keys);
 }
 
 /* Looks up the command of the next request and hashes its keys at fixed places, as far as there is room (at
@@ -63,12 +75,16 @@ static void prepare(const struct exec *x, struct group *g, const struct exec_req
                     struct latest *latest) {
     struct prepared *p = &g->prepared[g->count++];
     unsigned begin = g->key_count;
-    p->hashes =
-        (struct key_hashes){g->hashes + begin, 0, 1, 0, x->keyspace->conf.slotted ? g->slots + begin : NULL};
+    bool slots_hold = x->keyspace->conf.slotted && x->keyspace->pins.count == 0;
+    p->hashes = (struct key_hashes){g->hashes + begin, 0, 1, 0, slots_hold ? g->slots + begin : NULL};
     p->spec = NULL;
     if (unlikely(r->session == NULL)) return;
     const struct command_spec *spec = p->spec = look_up(x, r, latest);
-    if (spec == NULL || spec->first_key <= 0) return;
+    if (unlikely(spec == NULL)) return;
+    if (unlikely(spec->first_key <= 0)) {
+        if (spec->key_spec_count) prepare_movable_keys(x, g, r, latest);
+        return;
+    }
     int first = spec->first_key, last = spec->last_key < 0 ? r->argc + spec->last_key : spec->last_key;
     if (last >= r->argc) last = r->argc - 1;
     if (unlikely(first > last)) return;
@@ -81,7 +97,7 @@ static void prepare(const struct exec *x, struct group *g, const struct exec_req
     p->hashes.count = (uint16_t)(g->key_count - begin);
 }
 
-/* Takes the next requests, at most `count`, and sends for their buckets: a group ends early when its keys are
+/* Takes the next requests, at most `count`, and sends for their tables: a group ends early when its keys are
  * many. */
 static void group_look_up(const struct exec *x, struct group *g, const struct exec_request *requests,
                           size_t count) {
@@ -89,7 +105,7 @@ static void group_look_up(const struct exec *x, struct group *g, const struct ex
     g->count = g->key_count = g->searches.count = 0;
     while (g->count < count && g->count < GROUP && g->key_count < GROUP_FULL)
         prepare(x, g, &requests[g->count], &latest);
-    searches_prefetch_buckets(&g->searches);
+    if (x->keyspace->conf.slotted) searches_prefetch_tables(&g->searches);
 }
 
 /* Runs them until that moment, and one in any case; returns how many. */
@@ -111,25 +127,30 @@ static bool put_off(struct exec *x, uint64_t since, uint64_t until) {
     return x->put_off;
 }
 
-/* While a group runs, the buckets of the next one are on their way. */
 size_t exec_batch(struct exec *x, struct exec_request *requests, size_t count, uint64_t until) {
-    struct group groups[2], *now = &groups[0], *next = &groups[1];
+    struct group groups[3], *first = &groups[0], *second = &groups[1], *third = &groups[2];
     exec_look_at_switches(x);
     size_t at = 0;
     x->cycles = clock_cycles();
-    group_look_up(x, now, requests, count);
-    while (now->count) {
+    group_look_up(x, first, requests, count);
+    searches_prefetch_buckets(&first->searches);
+    group_look_up(x, second, requests + first->count, count - first->count);
+    searches_fetch_entries(&first->searches, until);
+    searches_prefetch_buckets(&second->searches);
+    while (first->count) {
         uint64_t since = x->cycles;
-        size_t behind = at + now->count;
-        group_look_up(x, next, requests + behind, count - behind);
-        searches_prefetch_items(&now->searches, until);
-        members_prefetch(x, requests + at, now->prepared, now->count, until);
+        size_t behind = at + first->count + second->count;
+        group_look_up(x, third, requests + behind, count - behind);
+        members_prefetch(x, requests + at, first->prepared, first->count, until);
+        searches_fetch_entries(&second->searches, until);
+        searches_prefetch_buckets(&third->searches);
         if (put_off(x, since, until)) break;
-        at += group_run(x, now, requests + at, until);
+        at += group_run(x, first, requests + at, until);
         if (x->cycles > until) break;
-        struct group *done = now;
-        now = next;
-        next = done;
+        struct group *done = first;
+        first = second;
+        second = third;
+        third = done;
     }
     return at;
 }

@@ -137,7 +137,7 @@ const struct command_spec *session_multi_at(const struct session *s, size_t at, 
 /* --- gates: reasons not to run a command --- */
 
 /* Asked before a command runs or is queued, in the order of registration. `active` is asked once per batch
- * and after commands that configure; while no gate is, none is asked. `check` returns NULL to let it pass, or
+ * and after commands that configure; the others are not asked. `check` returns NULL to let it pass, or
  * the error ("OOM command not allowed …"), borrowed until the next call. */
 struct exec_gate {
     const char *name;

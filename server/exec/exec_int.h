@@ -72,7 +72,7 @@ struct exec {
     struct yield_state yield;
     bool gates_closed; /* some gate is active: looked up once per batch and after commands that configure */
     bool holding;      /* of those: some hold is */
-    uint32_t active_gates; /* and which gates are, a bit each */
+    uint32_t active_gates;              /* and which gates are, a bit each */
     bool observed_before;               /* some observer wants to hear before commands run */
     const struct exec_sampler *sampler; /* borrowed; NULL: none */
     uint32_t sample_in;                 /* commands until the next one that is sampled */
@@ -178,10 +178,14 @@ static inline void searches_add(struct searches *s, const struct table *table, u
     s->table[s->count] = table;
     s->hash[s->count++] = hash;
 }
+/* Where the tables are too many to stay in the cache, they come before all else. */
+void searches_prefetch_tables(const struct searches *s);
 /* First the buckets where looking begins; a little later the items, and what lies behind those buckets. The
  * second gives up beyond `until`, in cycles. */
 void searches_prefetch_buckets(const struct searches *s);
 void searches_prefetch_items(const struct searches *s, uint64_t until);
+/* The same for tables of entries. It reads them, which not all items allow: a short member is no pointer. */
+void searches_fetch_entries(const struct searches *s, uint64_t until);
 /* True if a pass over a group should stop before its element `i`: looked up before every fourth. */
 static inline bool prefetch_is_late(size_t i, uint64_t until) {
     return unlikely(i % 4 == 0) && unlikely(clock_cycles() > until);

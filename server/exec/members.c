@@ -3,10 +3,14 @@
  *      entry (prefetched before) ─► its table ─► bucket of the member ─► item whose tag matches
  *                                                                   └─► next bucket of its chain ─► item
  *
- * Three more passes over the group, each of which leaves its misses under way while it goes on. Where a
- * command names its member is found in its declaration. All of it is advice: a member that is not where the
+ * In a sorted set the item then leads to its leaf in the tree of ranks, as the new score of a ZADD does.
+ *
+ * These are further passes over the group, each of which leaves its misses under way while it goes on. Where
+ * a command names its member is found in its declaration. All of it is advice: a member that is not where the
  * declaration puts it (an option came before it) costs a useless hash and no more. */
+#include "common/base/num.h"
 #include "common/commands/command.h"
+#include "server/ds/rank_tree.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/database.h"
 #include "server/types/value.h"
@@ -40,12 +44,43 @@ void members_init(struct exec *x) {
 
 /* The large value that a request is about, or NULL. `last` is that of the request before: often it is the
  * same. */
-static const struct entry *large_value(const struct exec_request *r, uint64_t hash, const struct database *db,
-                                       const struct entry *last) {
+static const struct entry *large_value(const struct exec_request *r, const struct key_hashes *hashes,
+                                       const struct database *db, const struct entry *last) {
     struct slice key = r->argv[1];
     if (last && db == r->session->db && slice_eq_short(entry_key(last), key)) return last;
-    const struct entry *e = database_find(r->session->db, key, hash).entry;
+    db = r->session->db;
+    const struct keytable *kt = hashes->slot ? &db->tables[hashes->slot[0]] : database_table(db, key);
+    const struct entry *e = keytable_find(kt, key, hashes->hash[0]).entry;
     return e && entry_encoding(e) == ENC_TREE ? e : NULL;
+}
+
+/* Whether the command goes on from a member to its place in the order. */
+static bool needs_place(const struct command_spec *spec) {
+    return (spec->flags & COMMAND_WRITE) || spec->id == CMD_ZRANK || spec->id == CMD_ZREVRANK;
+}
+
+/* A search whose member has a place that will be needed. */
+struct place {
+    const struct rank_tree *ranks;
+    size_t search;             /* its index */
+    const struct slice *score; /* the one that the member gets; NULL: not known */
+};
+
+static void prefetch_places(const struct searches *s, const struct place *places, size_t count,
+                            uint64_t until) {
+    struct rank_descent descents[2 * GROUP];
+    size_t n = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (prefetch_is_late(i, until)) return;
+        const struct place *p = &places[i];
+        const struct rank_item *item = table_guess(s->table[p->search], s->hash[p->search]);
+        double score;
+        if (item) descents[n++] = rank_descent_to(p->ranks, item->score);
+        if (p->score && num_parse_double(p->score->ptr, p->score->len, &score))
+            descents[n++] = rank_descent_to(p->ranks, score);
+    }
+    while (n > 0 && clock_cycles() <= until)
+        n = rank_descents_step(descents, n);
 }
 
 void members_prefetch(const struct exec *x, const struct exec_request *requests,
@@ -54,23 +89,29 @@ void members_prefetch(const struct exec *x, const struct exec_request *requests,
     struct searches searches;
     const struct database *db = NULL;
     const struct entry *last = NULL;
+    struct place places[GROUP];
+    size_t looked_up = 0, place_count = 0;
     searches.count = 0;
     for (size_t i = 0; i < count; i++) {
         const struct exec_request *r = &requests[i];
         const struct prepared *p = &prepared[i];
-        if (prefetch_is_late(i, until)) return;
         unsigned at = p->spec ? x->member_at[p->spec->id] : 0;
         if (at == 0 || (int)at >= r->argc || p->hashes.count == 0) continue;
-        const struct entry *e = large_value(r, p->hashes.hash[0], db, last);
+        if (prefetch_is_late(looked_up++, until)) return;
+        const struct entry *e = large_value(r, &p->hashes, db, last);
         if (e == NULL) continue;
         db = r->session->db;
         last = e;
         const struct value_ops *ops = value_ops(entry_type(e));
         if (ops->members == NULL) continue;
         const struct table *members = ops->members(e);
+        if (ops->ranks && needs_place(p->spec))
+            places[place_count++] = (struct place){ops->ranks(e), searches.count,
+                                                   p->spec->id == CMD_ZADD ? &r->argv[at - 1] : NULL};
         searches_add(&searches, members, hash_slice(members->owner, r->argv[at]));
     }
     if (searches.count == 0) return;
     searches_prefetch_buckets(&searches);
     searches_prefetch_items(&searches, until);
+    prefetch_places(&searches, places, place_count, until);
 }

@@ -10,16 +10,37 @@
 #include "server/ds/table.h"
 #include "server/exec/exec_int.h"
 
+void searches_prefetch_tables(const struct searches *s) {
+    for (size_t i = 0; i < s->count; i++)
+        table_prefetch_head(s->table[i]);
+}
+
 void searches_prefetch_buckets(const struct searches *s) {
     for (size_t i = 0; i < s->count; i++)
         table_prefetch_bucket(s->table[i], s->hash[i]);
 }
 
+/* False: the time is over. */
+static inline bool take_first_steps(const struct searches *s, struct table_step *steps, uint64_t until) {
+    for (size_t i = 0; i < s->count; i++) {
+        if (prefetch_is_late(i, until)) return false;
+        steps[i] = table_first_step(s->table[i], s->hash[i]);
+    }
+    return true;
+}
+
 void searches_prefetch_items(const struct searches *s, uint64_t until) {
     struct table_step steps[GROUP_KEYS];
-    for (size_t i = 0; i < s->count; i++) {
+    if (take_first_steps(s, steps, until)) table_prefetch_steps(steps, s->hash, s->count);
+}
+
+/* A processor may drop prefetches while many are under way (one entry in ten came late), but never a read. */
+void searches_fetch_entries(const struct searches *s, uint64_t until) {
+    struct table_step steps[GROUP_KEYS];
+    if (s->count == 0 || !take_first_steps(s, steps, until)) return;
+    for (size_t i = 0; i < s->count && s->count > 1; i++) {
         if (prefetch_is_late(i, until)) return;
-        steps[i] = table_first_step(s->table[i], s->hash[i]);
+        (void)*(const volatile char *)steps[i].to;
     }
     table_prefetch_steps(steps, s->hash, s->count);
 }

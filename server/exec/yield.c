@@ -98,6 +98,7 @@ void yield_run(struct exec *x, struct call *call) {
 bool exec_run_yielding(struct exec *x, void (*work)(void *arg), void *arg) {
     struct yield_state *y = &x->yield;
     must(!y->suspended);
+    exec_look_at_switches(x);
     if (!y->allowed) {
         work(arg);
         return true;

@@ -17,7 +17,7 @@
 struct key_hashes {
     const uint64_t *hash; /* borrowed */
     uint16_t first, step, count;
-    const uint16_t *slot; /* of the same keys; borrowed; NULL: not known, or there are no slots */
+    const uint16_t *slot; /* of the same keys; borrowed; NULL: not known, no slots, or pins applied */
 };
 
 enum call_flags {
@@ -58,13 +58,24 @@ struct command_binding {
 #define COMMAND_BINDINGS_END                                                                                 \
     { 0, NULL }
 
+/* Which of the keys argv[arg] is; `count` or more if it is none of them. */
+static inline unsigned key_hashes_index(const struct key_hashes *hashes, int arg) {
+    unsigned at = (unsigned)arg - hashes->first;
+    if (__builtin_expect(hashes->step == 1, 1)) return at;
+    return hashes->count && at % hashes->step == 0 ? at / hashes->step : hashes->count;
+}
+
 static inline uint64_t call_hash(const struct call *call, int arg) {
-    unsigned at = (unsigned)arg - call->hashes.first;
-    if (call->hashes.step == 1 ? at < call->hashes.count
-                               : call->hashes.count && at % call->hashes.step == 0 &&
-                                     at / call->hashes.step < call->hashes.count)
-        return call->hashes.hash[call->hashes.step == 1 ? at : at / call->hashes.step];
+    unsigned at = key_hashes_index(&call->hashes, arg);
+    if (__builtin_expect(at < call->hashes.count, 1)) return call->hashes.hash[at];
     return hash_slice(&call->keyspace->secret, call->argv[arg]);
+}
+
+/* The slot that argv[arg] has without pins, if that was computed for the prefetch. */
+#define SLOT_UNKNOWN (-1)
+static inline int call_slot(const struct call *call, int arg) {
+    unsigned at = key_hashes_index(&call->hashes, arg);
+    return call->hashes.slot && at < call->hashes.count ? call->hashes.slot[at] : SLOT_UNKNOWN;
 }
 
 /* The size of the request as a RESP array. */

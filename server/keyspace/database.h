@@ -87,11 +87,6 @@ struct entry *database_random(struct database *db);
 struct keytable *database_draw_table(struct database *db);
 
 /* --- prefetch, for batches --- */
-/* With slots, the table of a key comes first. */
-static inline void database_prefetch_table(const struct database *db, unsigned slot) {
-    prefetch(&db->tables[slot]);
-    prefetch((const char *)&db->tables[slot] + 64); /* together the head of a table of few keys */
-}
 static inline void database_prefetch_bucket(const struct database *db, uint64_t hash) {
     if (db->table_count == 1) table_prefetch_bucket(&db->tables->table, hash);
 }
@@ -102,6 +97,8 @@ struct entry_at {
     struct table_pos pos;
 };
 struct entry_at database_find(const struct database *db, struct slice key, uint64_t hash);
+/* The same where the key's table is known. */
+struct entry_at keytable_find(const struct keytable *kt, struct slice key, uint64_t hash);
 /* The key must be absent. Takes the entry. */
 struct table_pos database_insert(struct database *db, uint64_t hash, struct entry *entry);
 /* The same for a key of a snapshot. It may be compressed at once, so all pointers to strings become invalid.

@@ -143,12 +143,10 @@ void key_expire_stream_ids(struct keyspace *ks, struct database *db, struct entr
     stream_idmp_expire(stream_of(at.entry)->idmp, ks->now_ms, effort);
 }
 
-/* Finds an entry that is alive; a due one is deleted on the way where this server is the one to do so. Who
- * only reads leaves it where it is while everything is paused. */
-static struct entry_at find_alive(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
-                                  bool to_read) {
-    struct entry_at at = database_find(db, name, hash);
-    if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
+/* What is left of an entry with deadlines; a due one is deleted on the way where this server is the one to do
+ * so. A read leaves it where it is while everything is paused. */
+static struct entry_at expire_if_due(struct keyspace *ks, struct database *db, struct slice name,
+                                     uint64_t hash, struct entry_at at, bool to_read) {
     bool deletes = !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, db->number, name));
     if (entry_due(at.entry, ks->now_ms)) {
         if (deletes) key_expire(ks, db, at, hash);
@@ -159,13 +157,22 @@ static struct entry_at find_alive(struct keyspace *ks, struct database *db, stru
     return at;
 }
 
+/* `slot` is the key's as call_slot tells it. */
+static inline struct entry_at find_alive(struct keyspace *ks, struct database *db, struct slice name,
+                                         uint64_t hash, int slot, bool to_read) {
+    bool known = slot != SLOT_UNKNOWN && db->table_count > 1 && db->pins->count == 0;
+    struct entry_at at = keytable_find(known ? &db->tables[slot] : database_table(db, name), name, hash);
+    if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
+    return expire_if_due(ks, db, name, hash, at, to_read);
+}
+
 /* --- reading --- */
 
-static const struct entry *read_at(struct call *call, struct database *db, struct slice name, uint64_t hash,
-                                   unsigned access) {
+static inline const struct entry *read_at(struct call *call, struct database *db, struct slice name,
+                                          uint64_t hash, int slot, unsigned access) {
     struct keyspace *ks = call->keyspace;
     db = database_of(ks, db, name);
-    struct entry *e = find_alive(ks, db, name, hash, true).entry;
+    struct entry *e = find_alive(ks, db, name, hash, slot, true).entry;
     if (e == NULL) {
         if (access & KEY_NO_STATS) return NULL;
         ks->stats.misses++;
@@ -178,12 +185,12 @@ static const struct entry *read_at(struct call *call, struct database *db, struc
 }
 
 const struct entry *key_read(struct call *call, int arg, unsigned access) {
-    return read_at(call, call->db, call->argv[arg], call_hash(call, arg), access);
+    return read_at(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), access);
 }
 
 const struct entry *key_read_name(struct call *call, struct database *db, struct slice name,
                                   unsigned access) {
-    return read_at(call, db, name, hash_slice(&call->keyspace->secret, name), access);
+    return read_at(call, db, name, hash_slice(&call->keyspace->secret, name), SLOT_UNKNOWN, access);
 }
 
 const struct entry *key_decompress(struct call *call, int arg, const struct entry *entry) {
@@ -218,25 +225,30 @@ bool key_read_typed(struct call *call, int arg, enum value_type type, const stru
 
 /* --- opening --- */
 
-void key_open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
-                 struct key_ref *ref) {
+static inline void open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
+                           int slot, struct key_ref *ref) {
     db = database_of(ks, db, name);
     ref->name = name;
     ref->hash = hash;
     ref->db = db;
-    ref->at = find_alive(ks, db, name, hash, false);
+    ref->at = find_alive(ks, db, name, hash, slot, false);
     if (ref->at.entry) before_change(ks, db, name, ref->at);
 }
 
-static void open_and_touch(struct call *call, struct database *db, struct slice name, uint64_t hash,
-                           struct key_ref *ref) {
-    key_open_at(call->keyspace, db, name, hash, ref);
+void key_open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
+                 struct key_ref *ref) {
+    open_at(ks, db, name, hash, SLOT_UNKNOWN, ref);
+}
+
+static inline void open_and_touch(struct call *call, struct database *db, struct slice name, uint64_t hash,
+                                  int slot, struct key_ref *ref) {
+    open_at(call->keyspace, db, name, hash, slot, ref);
     if (ref->at.entry && likely(!(call->session->flags & SESSION_NO_TOUCH)))
         access_touch(call->keyspace, ref->at.entry);
 }
 
 void key_open(struct call *call, int arg, struct key_ref *ref) {
-    open_and_touch(call, call->db, call->argv[arg], call_hash(call, arg), ref);
+    open_and_touch(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), ref);
 }
 
 bool key_open_typed(struct call *call, int arg, enum value_type type, struct key_ref *ref) {
@@ -245,7 +257,7 @@ bool key_open_typed(struct call *call, int arg, enum value_type type, struct key
 }
 
 void key_open_name(struct call *call, struct database *db, struct slice name, struct key_ref *ref) {
-    open_and_touch(call, db, name, hash_slice(&call->keyspace->secret, name), ref);
+    open_and_touch(call, db, name, hash_slice(&call->keyspace->secret, name), SLOT_UNKNOWN, ref);
 }
 
 /* --- changing --- */

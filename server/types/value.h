@@ -30,6 +30,9 @@ struct value_ops {
     /* Of an ENC_TREE value: the table by which a member (or field) is found, under the hash of its name.
      * NULL: the type has no such thing. */
     const struct table *(*members)(const struct entry *e);
+    /* Of an ENC_TREE value: the tree in which the items of that table are ordered. NULL: they have no order.
+     */
+    const struct rank_tree *(*ranks)(const struct entry *e);
 };
 
 const struct value_ops *value_ops(enum value_type type);

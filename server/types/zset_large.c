@@ -170,6 +170,10 @@ static const struct table *zset_members(const struct entry *e) {
     return zset_table_of(zset_large_of(e));
 }
 
+static const struct rank_tree *zset_ranks(const struct entry *e) {
+    return &zset_large_of(e)->ranks;
+}
+
 const struct value_ops zset_ops = {
     .name = "zset",
     .encoding_name = zset_encoding_name,
@@ -178,4 +182,5 @@ const struct value_ops zset_ops = {
     .memory = zset_memory,
     .copy = zset_copy,
     .members = zset_members,
+    .ranks = zset_ranks,
 };

@@ -52,19 +52,22 @@ static int split(char *line, struct slice *words) {
     return count;
 }
 
-/* A line about large and small values of both types, keys that come and go, words that are missing. */
+/* A line about large and small values of three types, keys that come and go, words that are missing. */
 static void draw_line(struct rng *rng, char *line) {
-    static const char *const commands[] = {"SADD", "SREM", "SISMEMBER", "SMOVE", "HSET",
-                                           "HGET", "HDEL", "HEXISTS",   "DEL",   "SISMEMBER"};
-    const char *command = commands[rng_below(rng, 10)];
+    static const char *const commands[] = {"SADD",    "SREM", "SISMEMBER", "SMOVE", "HSET", "HGET",  "HDEL",
+                                           "HEXISTS", "DEL",  "SISMEMBER", "ZADD",  "ZADD", "ZRANK", "ZREM"};
+    const char *command = commands[rng_below(rng, sizeof(commands) / sizeof(commands[0]))];
     int key = (int)rng_below(rng, 6), member = (int)rng_below(rng, 300);
-    char type = command[0] == 'H' ? 'h' : 's';
+    char type = command[0] == 'H' ? 'h' : command[0] == 'Z' ? 'z' : 's';
     if (rng_below(rng, 50) == 0)
         sprintf(line, "%s", command);
     else if (rng_below(rng, 50) == 0)
         sprintf(line, "%s %c%d", command, type, key);
     else if (strcmp(command, "DEL") == 0)
         sprintf(line, rng_below(rng, 8) ? "EXISTS s%d" : "DEL s%d", key);
+    else if (strcmp(command, "ZADD") == 0)
+        sprintf(line, rng_below(rng, 20) ? "ZADD z%d %d m%d" : "ZADD z%d XX %d m%d", key,
+                (int)rng_below(rng, 100), member);
     else if (strcmp(command, "SMOVE") == 0)
         sprintf(line, "SMOVE s%d s%d m%d", key, (int)rng_below(rng, 6), member);
     else
@@ -85,6 +88,7 @@ static void batches_answer_as_single_commands_do(void **state) {
     engine_init(&single);
     e->keyspace.conf.set_max_listpack_entries = single.keyspace.conf.set_max_listpack_entries = 20;
     e->keyspace.conf.hash_max_listpack_entries = single.keyspace.conf.hash_max_listpack_entries = 20;
+    e->keyspace.conf.zset_max_listpack_entries = single.keyspace.conf.zset_max_listpack_entries = 20;
     struct buf one_by_one = {0}, in_batches = {0};
     for (int round = 0; round < 20; round++) {
         struct exec_request requests[REQUESTS];
