@@ -5,7 +5,19 @@
 #include "server/keyspace/keys.h"
 #include "server/transaction/work_int.h"
 
+/* A borrowed key that is due must expire once: here, before a command at its participant meets it. */
+static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
+    for (size_t i = 0; i < step->use_count; i++) {
+        const struct work_key *key = work_key_of(w, step, i);
+        if (!key->borrowed) continue;
+        struct call call;
+        work_prepare_call(w->context, &call, &step->words);
+        key_read_name(&call, keyspace_database(call.keyspace, key->id.db), key->id.name, KEY_NO_TOUCH | KEY_NO_STATS);
+    }
+}
+
 static void send_step(struct work *w, const struct work_step *step) {
+    expire_borrowed_keys(w, step);
     struct buf *writes = &w->shards[step->part].part.writes;
     fields_put_number(writes, WRITE_RUN);
     fields_put_number(writes, w->proto);
