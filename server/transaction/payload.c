@@ -109,7 +109,8 @@ enum rdb_status payload_read_step(struct payload_reader *r, struct entry **out) 
     enum rdb_status status =
         rdb_value_step(&r->value, &in, r->value.type == RDB_LIST_QUICKLIST_2 ? STEP_NODES : STEP_ELEMENTS);
     r->at += window - rdb_in_left(&in);
-    bool stuck = status == RDB_SHORT && rdb_in_left(&in) == window; /* one element is larger than the window */
+    bool stuck =
+        status == RDB_SHORT && rdb_in_left(&in) == window; /* one element is larger than the window */
     r->window = stuck ? 2 * window : STEP_BYTES;
     if (status == RDB_AGAIN || (status == RDB_SHORT && window < left)) return RDB_AGAIN;
     if (status != RDB_DONE) return RDB_BAD;

@@ -12,7 +12,8 @@ static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
         if (!key->borrowed) continue;
         struct call call;
         work_prepare_call(w->context, &call, &step->words);
-        key_read_name(&call, keyspace_database(call.keyspace, key->id.db), key->id.name, KEY_NO_TOUCH | KEY_NO_STATS);
+        key_read_name(&call, keyspace_database(call.keyspace, key->id.db), key->id.name,
+                      KEY_NO_TOUCH | KEY_NO_STATS);
     }
 }
 
