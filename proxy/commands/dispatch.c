@@ -179,18 +179,7 @@ static bool counted_keys(const struct way *way, struct split_keys *keys) {
     return true;
 }
 
-static void route_split(const struct way *way) {
-    if (unlikely(way->client->thread->conf->atomic_multikey)) {
-        route_by_keys(way);
-        return;
-    }
-    struct split_keys keys = {.first = (unsigned)way->spec->first_key, .step = (unsigned)way->spec->key_step};
-    if (likely(way->spec->id != CMD_MSETEX)) {
-        keys.count = ((unsigned)way->argc - keys.first) / keys.step;
-    } else if (!counted_keys(way, &keys)) {
-        route_by_keys(way);
-        return;
-    }
+static void split(const struct way *way, struct split_keys keys) {
     unsigned count = keys.count;
     uint32_t few[64], *places = count <= 64 ? few : mem_alloc(count * sizeof(*places));
     bool same = true;
@@ -204,6 +193,21 @@ static void route_split(const struct way *way) {
     else
         gather_split(way->client, way->spec, way->argv, way->argc, places, keys, way->text.len);
     if (places != few) mem_free(places);
+}
+
+static void route_split(const struct way *way) {
+    if (unlikely(way->client->thread->conf->atomic_multikey)) {
+        route_by_keys(way);
+        return;
+    }
+    struct split_keys keys = {.first = (unsigned)way->spec->first_key, .step = (unsigned)way->spec->key_step};
+    if (likely(way->spec->id != CMD_MSETEX)) {
+        keys.count = ((unsigned)way->argc - keys.first) / keys.step;
+    } else if (!counted_keys(way, &keys)) {
+        route_by_keys(way);
+        return;
+    }
+    split(way, keys);
 }
 
 /* What DEBUG asks of one key is the business of the key's owner. False: it goes to all. */
@@ -224,14 +228,10 @@ static bool route_debug(const struct way *way) {
     }
     for (size_t i = 0; i < sizeof(of_keys) / sizeof(of_keys[0]); i++) {
         if (way->argc < 3 || !slice_is(way->argv[1], of_keys[i])) continue;
-        uint32_t place = place_of_key(way, way->argv[2]);
-        for (int k = 3; k < way->argc; k++)
-            if (slice_is(way->argv[1], "digest-value") &&
-                !router_together(&way->client->servers->router, place, place_of_key(way, way->argv[k]))) {
-                refuse_apart(way->client);
-                return true;
-            }
-        send_to(way, place);
+        if (slice_is(way->argv[1], "digest-value"))
+            split(way, (struct split_keys){.first = 2, .step = 1, .count = (unsigned)way->argc - 2});
+        else
+            send_to(way, place_of_key(way, way->argv[2]));
         return true;
     }
     return false;

@@ -191,7 +191,7 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
     struct gather *g = gather_new(c, spec, part_count, cost);
     g->positions = mem_alloc(key_count * sizeof(*g->positions));
     struct slice *words = mem_alloc((size_t)argc * sizeof(*words));
-    words[0] = argv[0];
+    memcpy(words, argv, keys.first * sizeof(*words));
     for (unsigned at = 0, part = 0; at < key_count; part++) {
         uint64_t group = order[at] >> 32;
         uint32_t place = places[(uint32_t)order[at]];

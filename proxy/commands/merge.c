@@ -1,6 +1,7 @@
 /* An error among the parts is the answer, except where one good reply is enough. A write that was done in
  * part says so, since it is no transaction. */
 #include "proxy/commands/merge.h"
+#include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
 
@@ -225,7 +226,7 @@ static bool is_no_error(const struct buf *reply) {
 void merge_replies(const struct merge *m, struct buf *out) {
     unsigned errors;
     const struct buf *error = first_error(m, &errors);
-    uint8_t kind = m->spec->route_kind;
+    uint8_t kind = m->spec->id == CMD_DEBUG && m->positions ? ROUTE_KIND_GATHER : m->spec->route_kind;
     if (kind == ROUTE_KIND_ONE_OK || kind == ROUTE_KIND_ANY) {
         take_one(m, m->begin, kind == ROUTE_KIND_ANY ? is_value : is_no_error, out);
         return;

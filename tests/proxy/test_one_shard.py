@@ -121,6 +121,13 @@ def test_servers_without_cluster_mode(sandbox):
     assert replies(c, [("MULTI",), ("SET", A, 1), ("PUBLISH", THERE[0], 1), ("EXEC",)])[2].startswith("CROSSSLOT")
 
 
+def test_digests_of_keys_on_several_shards(sandbox):
+    debug = ("--enable-debug-command", "yes")
+    shards = [("--shard", "s%d" % i, sandbox.server(*debug).address, slots) for i, slots in enumerate(["0-8191", "8192-16383"])]
+    commands = [("MSET", A, 1, THERE[0], 2, B, 3), ("DEBUG", "DIGEST-VALUE", A, THERE[0], "missing", B)]
+    assert pipeline(sandbox.proxy(*itertools.chain(*shards)).connect(), commands) == pipeline(sandbox.server(*debug).connect(), commands)
+
+
 def test_redis_servers(sandbox, redis8):
     proxy = static_proxy(sandbox, program=redis8.server)
     assert_as_one_server(sandbox, proxy, COMMANDS)
