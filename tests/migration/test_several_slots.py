@@ -1,14 +1,12 @@
 """Requests through the proxy whose keys are in several slots of one shard, while some or all of those slots move."""
 import itertools
 
-import pytest
-
 from lib import wait_until
 from lib.datasets import contents
 from lib.late_moves import BANDWIDTH, LATE, add_ballast, late, wait_until_blocked
 from lib.moves import slot_of, start_move, wait_for_copy, wait_for_plan
 from lib.proxy_clients import SLOTS, TAGS, key, pipeline, running
-from lib.resp import ReplyError
+from lib.shards import transactions_across
 
 STAYING = ["{%s}" % tag for tag in map(str, range(40)) if 256 <= slot_of(tag) < 8192][:4]
 
@@ -35,10 +33,11 @@ def test_the_copy_gets_the_effects_of_commands_on_moving_and_staying_slots(shard
     add_ballast(deployment)
     start_move(deployment, "two", SLOTS, BANDWIDTH // 3)
     wait_for_copy(target)
-    with pytest.raises(ReplyError, match="CROSSSLOT"):  # the slots have parted, and the model must not run that command
-        for n in itertools.count(1):
-            for command in round_of_writes(rng, n):
-                assert c.run(*command) == m.run(*command)
+    for n in itertools.count(1):
+        for command in round_of_writes(rng, n):
+            assert c.run(*command) == m.run(*command)
+        if transactions_across(deployment) > 20:  # the slots have parted
+            break
     assert n > 1
     assert wait_for_plan(deployment)["retries"] == 0
     for db in (0, 1):
@@ -47,13 +46,13 @@ def test_the_copy_gets_the_effects_of_commands_on_moving_and_staying_slots(shard
         assert all((moved[name][1] > 0) == (expected[name][1] > 0) for name in moved)
 
 
-def test_a_request_waits_for_a_frozen_slot_and_is_refused_whole_once_it_has_left(shards):
+def test_a_request_waits_for_a_frozen_slot_and_runs_across_shards_once_it_has_left(shards):
     deployment = shards()
     add_ballast(deployment)
     source = deployment.primary("one")
     stays, moves = STAYING[0], key("a")
     c, renamer, writer, watcher, popper = (deployment.proxy.connect() for _ in range(5))
-    c.run("SET", stays, 1)
+    c.run("MSET", stays, 1, stays + "old", 1)
     watcher.run("WATCH", moves)
     popper.send("BLPOP", stays + "list", key("list"), 0)
     wait_until_blocked(source, 1)
@@ -63,16 +62,16 @@ def test_a_request_waits_for_a_frozen_slot_and_is_refused_whole_once_it_has_left
         watcher.send("EXEC")
         pipeline(writer, [("MULTI",), ("SET", stays, 2), ("SET", moves, 2)])
         writer.send("EXEC")
-        renamer.send("RENAME", stays, moves)
+        renamer.send("RENAME", stays + "old", moves + "new")
         wait_until(lambda: b"cmd=exec" in source.connect().run("CLIENT", "LIST"), "an EXEC has arrived")
 
     with late(deployment, "proxy", in_freeze=send_in_freeze):
         pass
     assert watcher.read() is None
-    for client in (renamer, writer, popper):
-        with pytest.raises(ReplyError, match="CROSSSLOT.*torc-ctl pin"):
-            client.read()
-    assert c.run("MGET", stays, moves) == [b"1", None]
+    assert (renamer.read(), writer.read()) == (b"OK", [b"OK", b"OK"])
+    assert c.run("MGET", stays, moves, stays + "old", moves + "new") == [b"2", b"2", None, b"1"]
+    c.run("RPUSH", key("list"), "job")
+    assert popper.read() == [key("list").encode(), b"job"]
 
 
 def relay(c):
