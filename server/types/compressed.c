@@ -2,8 +2,10 @@
 #include "server/types/compressed.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/base/prefetch.h"
 #include <lz4.h>
 
+#define CACHE_LINE_BYTES ((size_t)64)
 #define ADDRESS_BITS 48
 #define ADDRESS_MASK (((uint64_t)1 << ADDRESS_BITS) - 1)
 
@@ -50,6 +52,10 @@ size_t compressed_len(const struct entry *e) {
 }
 
 void compressed_decode(const struct entry *e, char *out) {
+    /* A batch prefetches only the start of an entry, and the decoder would wait for each further line in turn. */
+    for (size_t at = CACHE_LINE_BYTES; at < e->size; at += CACHE_LINE_BYTES)
+        prefetch(entry_payload(e) + at);
+    prefetch(entry_payload(e) + e->size - 1);
     const struct dictionary *d = compressed_dictionary(e);
     int len = (int)compressed_len(e);
     int decoded =
