@@ -209,6 +209,17 @@ def test_data_that_fits_only_compressed_survives_a_restart(sandbox, sessions, pe
     assert digest(server) == expected
 
 
+def test_a_replica_that_is_short_of_memory_compresses_while_it_syncs(sandbox, sessions):
+    """Its own sweeps never come, and the delay leaves time for the training."""
+    primary = sandbox.server(*OFF)
+    for prefix in "ab":
+        store(primary, sessions, prefix=prefix)
+    replica = start(sandbox, "--maxmemory", "12mb", "--key-load-delay", 100, period_ms=10**8)
+    replica.follow(primary)
+    assert figure(replica, "strings") > COUNT / 2
+    assert digest(replica) == digest(primary)
+
+
 def test_data_that_does_not_compress_is_left_alone(sandbox, sessions, rng):
     server = start(sandbox)
     store(server, sessions[:2000], prefix="few")
