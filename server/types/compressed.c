@@ -6,8 +6,8 @@
 #include <lz4.h>
 
 #define CACHE_LINE_BYTES ((size_t)64)
-#define ADDRESS_BITS 48
-#define ADDRESS_MASK (((uint64_t)1 << ADDRESS_BITS) - 1)
+#define ADDRESS_BITS     48
+#define ADDRESS_MASK     (((uint64_t)1 << ADDRESS_BITS) - 1)
 
 struct dictionary *dictionary_create(struct slice bytes) {
     must(bytes.len <= DICTIONARY_BYTES_MAX);
@@ -52,7 +52,8 @@ size_t compressed_len(const struct entry *e) {
 }
 
 void compressed_decode(const struct entry *e, char *out) {
-    /* A batch prefetches only the start of an entry, and the decoder would wait for each further line in turn. */
+    /* A batch prefetches only the start of an entry, and the decoder would wait for each further line in
+     * turn. */
     for (size_t at = CACHE_LINE_BYTES; at < e->size; at += CACHE_LINE_BYTES)
         prefetch(entry_payload(e) + at);
     prefetch(entry_payload(e) + e->size - 1);
