@@ -54,6 +54,7 @@ struct txn_records {
     bool was_journaled; /* this process has written or replayed a record */
     /* Borrowed; NULL: none. A slot move waits for the locks in these slots, so no further one is granted. */
     const struct slot_set *closed_slots;
+    bool commits_closed; /* the group is giving away its last slots, so it coordinates nothing further */
 };
 void txn_records_init(struct txn_records *t, uint64_t seed);
 void txn_records_deinit(struct keyspace *ks);

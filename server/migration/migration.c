@@ -163,18 +163,24 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
      */
     bool dropped = move->state == MOVE_DROP && !has_keys && is_own_group(m, move->source);
     bool saved = dropped && copies_survive_restart(&m->parts, m->marked);
+    bool awaits_freeze = m->export && move->state == MOVE_COPY && m->frozen_id != move->id;
+    bool may_freeze =
+        closing_update(&m->closing, &m->parts, awaits_freeze, awaits_freeze && export_is_caught_up(m->export));
     struct move_source_input in = {.stored_version = stored_version,
                                    .frozen_id = m->frozen_id,
                                    .sending = m->export != NULL,
-                                   .caught_up = m->export && export_is_caught_up(m->export),
+                                   .caught_up = may_freeze,
                                    .has_keys = has_keys,
                                    .replicated =
                                        dropped && copies_on_linked_replicas(&m->parts, m->marked) && saved};
     struct move_source_step step = move_source_step(&g->record, g->group, &in);
     m->may_send = step.may_send;
+    if (step.frozen_id != m->frozen_id) m->closing.frozen_at = copies_present_point(&m->parts);
     m->frozen_id = step.frozen_id;
+    bool frozen = step.phase == PHASE_FROZEN;
+    closing_apply(&m->closing, &m->parts, frozen);
     if (m->export && !step.may_send) export_destroy(&m->export);
-    if (m->export && (step.frozen_id == move->id || step.keep)) export_finish(m->export);
+    if (m->export && (step.keep || (frozen && closing_is_safe(&m->closing, &m->parts)))) export_finish(m->export);
 
     bool came_back = move->state == MOVE_DONE && is_own_group(m, move->source) && has_keys;
     if (came_back && m->dropping == DROP_NOTHING) drop_returned_keys(m);
@@ -183,6 +189,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
     if (step.phase != PHASE_NONE) {
         m->report.phase = step.phase;
         if (m->export) export_report(m->export, &m->report);
+        closing_report(&m->closing, &m->report);
         if (dropped && !saved) copies_report_files(&m->parts, "source", &m->report);
         if (step.drop) {
             m->report.keys_done = m->drop.dropped;
@@ -299,6 +306,8 @@ static void update_bystander(struct migration *m) {
     m->dropping = DROP_NOTHING;
     m->may_send = false;
     m->epoch = 0;
+    m->closing.move_id = 0;
+    closing_apply(&m->closing, &m->parts, false);
     bool may_lead_again =
         guard_is_primary(m->parts.guard) || guard_state_is_fenced_primary(m->parts.guard->state);
     if (may_lead_again) return; /* so frozen slots stay frozen */

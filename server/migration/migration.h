@@ -8,6 +8,7 @@
 #ifndef TORC_MIGRATION_MIGRATION_H
 #define TORC_MIGRATION_MIGRATION_H
 
+#include "server/migration/closing.h"
 #include "server/migration/copies.h"
 #include "server/migration/export.h"
 #include "server/migration/import.h"
@@ -27,6 +28,7 @@ struct migration {
     struct export *export; /* owned; NULL: the target is not fetching */
     bool may_send;
     uint64_t frozen_id; /* the move for which slots are frozen; 0: none */
+    struct closing closing;
 
     struct import import;
     uint64_t failed_id; /* the move whose import failed last; `failure` says how */

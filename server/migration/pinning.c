@@ -143,6 +143,27 @@ void pinning_work(struct pinning *p) {
     p->reported_us = 0;
 }
 
+/* The oldest lock on a key whose slot would change, or NULL. The hold lets no further one be granted. */
+static const struct txn_record *lock_in_the_way(const struct pinning *p) {
+    const struct keyspace *ks = p->parts->keyspace;
+    TXN_RECORDS_FOR(lock, ks, TXN_LOCK) {
+        for (const struct txn_key *key = lock->keys; key < lock->keys + lock->key_count; key++)
+            if (pins_slot(&ks->pins, key->db, key->name) != pins_slot(&p->wanted, key->db, key->name)) return lock;
+    }
+    return NULL;
+}
+
+/* A change that is only proposed gives up behind a stuck transaction. */
+static void check_locks(struct pinning *p, bool may_refuse) {
+    const struct txn_record *lock = p->changing && p->report.verdict == PIN_SEARCHING ? lock_in_the_way(p) : NULL;
+    p->awaits_locks = lock != NULL;
+    if (lock == NULL || !may_refuse || !txn_record_is_stuck(p->parts->keyspace, lock)) return;
+    p->report.verdict = PIN_REFUSED;
+    copy_reason(p->report.reason, sizeof(p->report.reason),
+                SLICE("has keys that would change their slot, and are locked by an unfinished transaction across "
+                      "shards. Run 'torc-ctl check'"));
+}
+
 /* --- following the record --- */
 
 /* Misplaced keys exist here only if the data is older than the record's pins, or was written without them. */
@@ -181,6 +202,7 @@ static bool settle(struct pinning *p, const struct record *r) {
     struct keyspace *ks = p->parts->keyspace;
     if (pins_equal(&ks->pins, &r->pins)) return true;
     aim_at(p, &r->pins);
+    check_locks(p, false);
     if (p->report.verdict == PIN_SEARCHING || ks->paused) return false;
     write_pins(p);
     show_pins(p);
@@ -194,6 +216,7 @@ static void check_change(struct pinning *p, const struct record *r) {
     if (p->change_id != r->pin_change.id) stop(p);
     p->change_id = r->pin_change.id;
     if (!p->changing && pin_change_apply(&r->pin_change, &wanted, &why)) begin(p, &wanted);
+    check_locks(p, true);
     buf_deinit(&why);
 }
 

@@ -16,6 +16,7 @@ struct pinning {
     bool changing;      /* commands are held; the fields below describe why */
     struct pins wanted; /* by the record, or else by its pending change */
     uint64_t change_id; /* that of the last search */
+    bool awaits_locks;  /* a transaction across shards may still create such a key, so the search waits */
     struct pins_search search;
     struct pin_report report;
     int64_t reported_us;
@@ -31,7 +32,7 @@ void pinning_start(struct pinning *p, const struct migration_parts *parts);
  * be called in every turn. */
 bool pinning_update(struct pinning *p, bool is_primary);
 static inline bool pinning_has_work(const struct pinning *p) {
-    return p->changing && p->report.verdict == PIN_SEARCHING;
+    return p->changing && p->report.verdict == PIN_SEARCHING && !p->awaits_locks;
 }
 /* Searches for about a millisecond. */
 void pinning_work(struct pinning *p);
