@@ -381,6 +381,8 @@ static void start_migration(struct server *s) {
     if (!s->keyspace.conf.slotted) return;
     s->lock_queue = lock_queue_create(&s->migration.parts);
     s->safe_waits = safe_waits_create(&s->migration.parts);
+    lock_queue_set_commit_hold(s->lock_queue, data_transfer_holds_commits, &s->transfer);
+    lock_queue_register_info(s->lock_queue, &s->info);
 }
 
 static void start_transactions(struct server *s) {

@@ -1,8 +1,9 @@
 /* `torc-ctl backup`: fetches a snapshot of each primary, all of the same point in time.
  *
- *      TRANSFER HOLD on all ─► all have replied ─► PSYNC on all ─► each begins its snapshot, and serves again
+ *      TRANSFER DRAIN on all, until all reply 0 ─► TRANSFER HOLD on all ─► all have replied
+ *                                  ─► PSYNC on all ─► each begins its snapshot, and serves again
  *
- * When the last reply to HOLD arrives, no shard runs commands, and each snapshot shows its shard as of that
+ * After DRAIN, each transaction across shards is applied on all of its shards or on none. When the last reply to HOLD arrives, no shard runs commands, and each snapshot shows its shard as of that
  * moment. A server closes the connection if its hold runs out before its snapshot begins. That, a failover
  * and a slot move make the attempt start over. */
 #include "common/base/mem.h"
@@ -28,7 +29,8 @@ struct attempt {
     struct shards shards;
     struct sync_link *links;
     int hold_ms;
-    unsigned unanswered; /* requests to hold */
+    unsigned unanswered; /* requests to drain or hold */
+    bool has_commits;    /* a primary has replied that it has unfinished transactions */
     uint64_t created_s;
 };
 
@@ -69,14 +71,21 @@ static void on_held(void *owner, struct slice reply) {
         ctl_error(a->ctl, "a primary cannot hold its clients: %.*s", slice_shown(reply) - 3, reply.ptr + 1);
 }
 
-static bool hold_all(struct attempt *a) {
+/* A primary that does not know DRAIN has no transactions across shards. */
+static void on_drained(void *owner, struct slice reply) {
+    struct attempt *a = owner;
+    a->has_commits |= reply.ptr && reply.ptr[0] == ':' && !slice_eq(reply, SLICE(":0\r\n"));
+    on_held(a, reply.ptr && resp_is_error(reply, "ERR unknown") ? SLICE(":0\r\n") : reply);
+}
+
+static bool ask_all(struct attempt *a, const char *subcommand, void (*on_reply)(void *owner, struct slice reply)) {
     struct io *io = a->ctl->link.io;
     char limit[16];
     snprintf(limit, sizeof(limit), "%d", a->hold_ms);
     for (unsigned i = 0; i < a->shards.count; i++) {
         a->unanswered++;
         if (a->links[i].link.up)
-            resp_client_send(&a->links[i].link.conn, on_held, a, "TRANSFER", "HOLD", limit, NULL);
+            resp_client_send(&a->links[i].link.conn, on_reply, a, "TRANSFER", subcommand, limit, NULL);
         else
             on_held(a, (struct slice){0});
     }
@@ -89,9 +98,23 @@ static bool hold_all(struct attempt *a) {
     return a->ctl->error[0] == '\0';
 }
 
+/* A primary whose transactions do not finish within the limit closes the connection. */
+static bool drain_all(struct attempt *a) {
+    for (bool first = true; first || a->has_commits; first = false) {
+        if (!first) ctl_sleep(&a->ctl->link, 1);
+        bool had_commits = a->has_commits;
+        a->has_commits = false;
+        if (ask_all(a, "DRAIN", on_drained)) continue;
+        if (!had_commits || !a->shards.transient) return false;
+        a->ctl->error[0] = '\0';
+        return ctl_error(a->ctl, "a transaction across shards does not finish; 'torc-ctl check' says why");
+    }
+    return true;
+}
+
 static bool begin_snapshots(struct attempt *a) {
     unsigned count = a->shards.count;
-    if (count > 1 && !(await_idle(a) && hold_all(a))) return false;
+    if (count > 1 && !(await_idle(a) && drain_all(a) && ask_all(a, "HOLD", on_held))) return false;
     sync_links_request(a->links, count);
     while (!sync_links_reached(a->links, count, SYNC_BEGUN)) {
         io_turn(a->ctl->link.io, IDLE_US);

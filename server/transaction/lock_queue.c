@@ -14,6 +14,7 @@
 #include "server/keyspace/database.h"
 #include "server/keyspace/waiting.h"
 #include "server/migration/parts.h"
+#include <inttypes.h>
 
 #define CLAIM_BITS      16384
 #define RECHECK_US      50000 /* locks grow old without an event */
@@ -46,7 +47,8 @@ struct lock_queue {
     uint64_t seen_releases; /* by the last scan */
     bool scan_wanted;       /* a waiter has come or gone since then */
     bool polls;             /* a waiter depends on something that sends no event here */
-    bool commits_held;
+    bool (*holds_commits)(void *owner);
+    void *commits_owner;
     struct claims claims;
     struct lock_needs needs; /* of the command that is being dispatched */
     struct exec_hold hold;
@@ -199,16 +201,20 @@ static bool key_is_held(const struct lock_queue *q, const struct txn_key *key, e
     return exec_holds_key(q->parts->exec, db, key->name);
 }
 
+static bool commits_are_held(const struct lock_queue *q) {
+    return q->keyspace->txn.commits_closed || (q->holds_commits && q->holds_commits(q->commits_owner));
+}
+
 static bool is_held(const struct lock_queue *q, const struct lock_request *r) {
-    if (data_stands_still(q) || (r->purpose == LOCK_TO_EXECUTE && q->commits_held)) return true;
+    if (data_stands_still(q) || (r->purpose == LOCK_TO_EXECUTE && commits_are_held(q))) return true;
     for (size_t i = 0; i < r->key_count; i++)
         if (key_is_held(q, &r->keys[i], r->purpose)) return true;
     return false;
 }
 
-void lock_queue_hold_commits(struct lock_queue *q, bool held) {
-    q->commits_held = held;
-    q->scan_wanted = true;
+void lock_queue_set_commit_hold(struct lock_queue *q, bool (*active)(void *owner), void *owner) {
+    q->holds_commits = active;
+    q->commits_owner = owner;
 }
 
 /* --- the scan --- */
@@ -356,4 +362,27 @@ void lock_queue_destroy(struct lock_queue **queue) {
 
 const struct lock_queue_stats *lock_queue_stats(const struct lock_queue *q) {
     return &q->stats;
+}
+
+/* --- INFO --- */
+
+static int64_t age_of_oldest(const struct keyspace *ks, enum txn_record_kind kind) {
+    const struct txn_record *oldest = txn_record_next(ks, kind, NULL);
+    return oldest && oldest->since_ms < ks->now_ms ? ks->now_ms - oldest->since_ms : 0;
+}
+
+static void write_info(struct buf *out, void *module) {
+    const struct lock_queue *q = module;
+    const struct keyspace *ks = q->keyspace;
+    buf_printf(out, "transaction_locks:%zu\r\ntransaction_oldest_lock_ms:%" PRId64 "\r\n",
+               txn_record_count(ks, TXN_LOCK), age_of_oldest(ks, TXN_LOCK));
+    buf_printf(out, "transaction_commit_records:%zu\r\ntransaction_oldest_commit_record_ms:%" PRId64 "\r\n",
+               txn_record_count(ks, TXN_COMMIT), age_of_oldest(ks, TXN_COMMIT));
+    buf_printf(out, "transaction_lock_waits:%" PRIu64 "\r\ntransaction_lock_timeouts:%" PRIu64 "\r\n",
+               q->stats.command_waits + q->stats.request_waits, q->stats.stuck);
+}
+
+void lock_queue_register_info(struct lock_queue *q, struct info_registry *registry) {
+    static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 2, write_info};
+    info_register(registry, &section, q);
 }

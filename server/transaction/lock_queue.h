@@ -52,13 +52,15 @@ void lock_queue_enter(struct lock_queue *q, struct lock_request *request);
 /* Withdraws a request. Does nothing if it does not wait. */
 void lock_queue_leave(struct lock_queue *q, struct lock_request *request);
 
-/* For a backup: while `held`, coordinators get no turn to execute. */
-void lock_queue_hold_commits(struct lock_queue *q, bool held);
+/* For backups: while `active` says so, coordinators get no turn to execute. */
+void lock_queue_set_commit_hold(struct lock_queue *q, bool (*active)(void *owner), void *owner);
 
 /* For the server, in cluster mode. `parts` is borrowed. Destroy the queue after exec; it accepts NULL. */
+struct info_registry;
 struct migration_parts;
 struct lock_queue *lock_queue_create(const struct migration_parts *parts);
 void lock_queue_destroy(struct lock_queue **q);
+void lock_queue_register_info(struct lock_queue *q, struct info_registry *registry);
 /* Call before the requests of a turn. */
 void lock_queue_turn_begin(struct lock_queue *q);
 /* Call after them. Gives turns and resumes sessions. */

@@ -1,4 +1,9 @@
-/* TRANSFER HOLD <ms>
+/* TRANSFER DRAIN <ms>
+ *      This server commits no further transaction across shards until the snapshot begins, with the same limit as
+ * for HOLD. Replies with the number of those that it has committed and that a participant may not have applied
+ * yet. It can be repeated to read that number, which does not extend the limit.
+ *
+ * TRANSFER HOLD <ms>
  *      Commands that touch data wait until the snapshot begins that this connection asks for next, with
  * PSYNC. If that takes longer than the limit, they go on and the connection is closed. So a snapshot that
  * arrives always shows the data as of the hold. CLIENT PAUSE would not do: CLIENT UNPAUSE also ends the
@@ -20,31 +25,46 @@
 
 #define HOLD_MAX_MS 1000
 
-/* --- HOLD --- */
+/* --- DRAIN and HOLD --- */
+
+bool data_transfer_holds_commits(void *transfer) {
+    const struct session *s = ((const struct data_transfer *)transfer)->holder;
+    return s && !(s->replica && s->replica->state >= REPLICA_SYNCING);
+}
 
 static bool is_holding(void *owner) {
-    const struct session *s = ((const struct data_transfer *)owner)->holder;
-    return s && !(s->replica && s->replica->state >= REPLICA_SYNCING);
+    return ((const struct data_transfer *)owner)->holds_data && data_transfer_holds_commits(owner);
 }
 
 static void on_hold_limit(struct io_timer *timer) {
     struct data_transfer *t = LIST_OWNER(timer, struct data_transfer, hold_limit);
-    struct session *late = is_holding(t) ? t->holder : NULL;
+    struct session *late = data_transfer_holds_commits(t) ? t->holder : NULL;
     t->holder = NULL;
     if (late) session_close(late, false);
 }
 
-static void cmd_transfer_hold(struct call *call) {
+/* Returns false if it has replied with an error. */
+static bool begin_hold(struct call *call, bool holds_data) {
     struct data_transfer *t = call->module;
     int64_t limit_ms;
-    if (!call_int64_range(call, 2, 1, HOLD_MAX_MS, &limit_ms, NULL)) return;
-    if (is_holding(t) || !persist_is_idle(t->parts.persist)) {
+    if (!call_int64_range(call, 2, 1, HOLD_MAX_MS, &limit_ms, NULL)) return false;
+    bool is_taken = data_transfer_holds_commits(t), has_drained = t->holder == call->session && !t->holds_data;
+    if ((is_taken && !has_drained) || !persist_is_idle(t->parts.persist)) {
         resp_error(call->reply, "TRYAGAIN Another backup, a snapshot or a rewrite is under way");
-        return;
+        return false;
     }
+    if (holds_data || !is_taken) io_timer_set(t->parts.io, &t->hold_limit, io_now_us(t->parts.io) + limit_ms * 1000);
     t->holder = call->session;
-    io_timer_set(t->parts.io, &t->hold_limit, io_now_us(t->parts.io) + limit_ms * 1000);
-    resp_ok(call->reply);
+    t->holds_data = holds_data;
+    return true;
+}
+
+static void cmd_transfer_drain(struct call *call) {
+    if (begin_hold(call, false)) resp_int(call->reply, (int64_t)txn_record_count(call->keyspace, TXN_COMMIT));
+}
+
+static void cmd_transfer_hold(struct call *call) {
+    if (begin_hold(call, true)) resp_ok(call->reply);
 }
 
 /* --- IMPORT --- */
@@ -100,6 +120,7 @@ static bool observes_no_commands(void *owner) {
 
 void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts) {
     static const struct command_binding bindings[] = {
+        {CMD_TRANSFER_DRAIN, cmd_transfer_drain},
         {CMD_TRANSFER_HELP, cmd_transfer_help},
         {CMD_TRANSFER_HOLD, cmd_transfer_hold},
         {CMD_TRANSFER_IMPORT, cmd_transfer_import},

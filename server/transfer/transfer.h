@@ -18,7 +18,8 @@ struct data_transfer_parts {
 
 struct data_transfer {
     struct data_transfer_parts parts; /* all borrowed */
-    struct session *holder;           /* the session of TRANSFER HOLD, or NULL */
+    struct session *holder;           /* the session of TRANSFER DRAIN or HOLD, or NULL */
+    bool holds_data; /* it has sent HOLD */
     struct session *importer;         /* the session of TRANSFER IMPORT, or NULL */
     struct io_timer hold_limit;
     struct exec_hold hold;
@@ -28,5 +29,7 @@ struct data_transfer {
 /* Also binds the command. */
 void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts);
 void data_transfer_deinit(struct data_transfer *t);
+/* Whether a backup keeps this server from committing transactions across shards. */
+bool data_transfer_holds_commits(void *transfer);
 
 #endif

@@ -101,6 +101,7 @@ static const struct exception exceptions[] = {
     {"guard|report", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|backup", 0, -1, GENERATE_NEVER, NULL, "sentinels send it to a guarded server"},
     {"guard|watch", 0, -1, GENERATE_NEVER, NULL, "tests/guard sends it"},
+    {"transfer|drain", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|hold", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|import", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     /* users: 7.2 describes them by more words than 7.0, and keeps their rules in another order */

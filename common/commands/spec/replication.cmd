@@ -295,6 +295,17 @@ TRANSFER HELP 2
   route       refused
   reply       array of simple
 
+TRANSFER DRAIN 3
+  status      built
+  summary     Stop transactions across shards until this connection's snapshot; count unfinished ones
+  since       7.2.0
+  flags       admin noscript no_multi internal
+  complexity  O(1)
+  route       refused
+  args
+    milliseconds integer
+  reply       int
+
 TRANSFER HOLD 3
   status      built
   summary     Hold commands on data until this connection's snapshot begins
