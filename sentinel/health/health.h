@@ -61,7 +61,7 @@ health_group_check check_shared;
 
 /* --- slots.c --- */
 health_deployment_check check_slot_owners, check_plan;
-health_group_check check_group_slots;
+health_group_check check_group_slots, check_transactions;
 
 /* --- elections.c --- */
 health_group_check check_elections;

@@ -1,6 +1,9 @@
 /* Checks that every slot has one owner, that no primary holds keys in the slots of others, and that slot
- * moves make progress. */
+ * moves and transactions across shards make progress. */
+#include "common/base/num.h"
 #include "sentinel/health/health.h"
+
+#define STUCK_MS 2000 /* from then on, servers refuse commands that need the lock */
 
 void check_slot_owners(const struct health *h, struct findings *out) {
     const struct record *r = h->record;
@@ -78,4 +81,31 @@ void check_group_slots(const struct health *h, const struct record_group *g, str
                      "keys, and their owner has none in them, undo that with 'torc-ctl slots'.",
                      s->host, s->port);
     }
+}
+
+/* The age in an INFO field, in seconds, if it is that of a stuck transaction; otherwise 0. */
+static long long stuck_seconds(const struct server *s, const char *field) {
+    struct slice text = server_info_field(&s->info, field);
+    int64_t ms;
+    return text.len && num_parse_int64(text.ptr, text.len, &ms) && ms >= STUCK_MS ? ms / 1000 : 0;
+}
+
+void check_transactions(const struct health *h, const struct record_group *g, struct findings *out) {
+    const struct server *s = monitored_find(h->monitored, g->primary);
+    if (s == NULL || !server_is_up(s)) return;
+    long long lock_s = stuck_seconds(s, "transaction_oldest_lock_ms"),
+              commit_s = stuck_seconds(s, "transaction_oldest_commit_record_ms");
+    if (lock_s)
+        findings_add(out, FINDING_NOT_SERVING, g->name,
+                     "A transaction across shards has locked keys of %s for %lld seconds, so their commands fail "
+                     "with TRYAGAIN.", g->name, lock_s);
+    else if (commit_s)
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     "%s committed a transaction across shards %lld seconds ago, and another shard has not "
+                     "confirmed it.", g->name, commit_s);
+    else
+        return;
+    findings_fix(out, "It finishes by itself once the primaries of its shards can write and reach each other: fix the "
+                      "other problems first. If a group is gone for good, give its slots to another with "
+                      "'torc-ctl slots', and run 'torc-ctl remove GROUP'.");
 }
