@@ -3,9 +3,10 @@
  *      TRANSFER DRAIN on all, until all reply 0 ─► TRANSFER HOLD on all ─► all have replied
  *                                  ─► PSYNC on all ─► each begins its snapshot, and serves again
  *
- * After DRAIN, each transaction across shards is applied on all of its shards or on none. When the last reply to HOLD arrives, no shard runs commands, and each snapshot shows its shard as of that
- * moment. A server closes the connection if its hold runs out before its snapshot begins. That, a failover
- * and a slot move make the attempt start over. */
+ * After DRAIN, each transaction across shards is applied on all of its shards or on none. When the last reply
+ * to HOLD arrives, no shard runs commands, and each snapshot shows its shard as of that moment. A server
+ * closes the connection if its hold runs out before its snapshot begins. That, a failover and a slot move
+ * make the attempt start over. */
 #include "common/base/mem.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/progress.h"
@@ -78,7 +79,8 @@ static void on_drained(void *owner, struct slice reply) {
     on_held(a, reply.ptr && resp_is_error(reply, "ERR unknown") ? SLICE(":0\r\n") : reply);
 }
 
-static bool ask_all(struct attempt *a, const char *subcommand, void (*on_reply)(void *owner, struct slice reply)) {
+static bool ask_all(struct attempt *a, const char *subcommand,
+                    void (*on_reply)(void *owner, struct slice reply)) {
     struct io *io = a->ctl->link.io;
     char limit[16];
     snprintf(limit, sizeof(limit), "%d", a->hold_ms);

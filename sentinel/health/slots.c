@@ -96,16 +96,20 @@ void check_transactions(const struct health *h, const struct record_group *g, st
     long long lock_s = stuck_seconds(s, "transaction_oldest_lock_ms"),
               commit_s = stuck_seconds(s, "transaction_oldest_commit_record_ms");
     if (lock_s)
-        findings_add(out, FINDING_NOT_SERVING, g->name,
-                     "A transaction across shards has locked keys of %s for %lld seconds, so their commands fail "
-                     "with TRYAGAIN.", g->name, lock_s);
+        findings_add(
+            out, FINDING_NOT_SERVING, g->name,
+            "A transaction across shards has locked keys of %s for %lld seconds, so their commands fail "
+            "with TRYAGAIN.",
+            g->name, lock_s);
     else if (commit_s)
         findings_add(out, FINDING_PROBLEM, g->name,
                      "%s committed a transaction across shards %lld seconds ago, and another shard has not "
-                     "confirmed it.", g->name, commit_s);
+                     "confirmed it.",
+                     g->name, commit_s);
     else
         return;
-    findings_fix(out, "It finishes by itself once the primaries of its shards can write and reach each other: fix the "
-                      "other problems first. If a group is gone for good, give its slots to another with "
-                      "'torc-ctl slots', and run 'torc-ctl remove GROUP'.");
+    findings_fix(
+        out, "It finishes by itself once the primaries of its shards can write and reach each other: fix the "
+             "other problems first. If a group is gone for good, give its slots to another with "
+             "'torc-ctl slots', and run 'torc-ctl remove GROUP'.");
 }

@@ -11,12 +11,13 @@ static bool moves_last_slots(const struct migration_parts *parts) {
 static const struct txn_record *record_in_the_way(const struct migration_parts *parts) {
     const struct keyspace *ks = parts->keyspace;
     if (!moves_last_slots(parts)) return txn_oldest_lock_in(ks, &parts->guard->record.move.slots);
-    const struct txn_record *lock = txn_record_next(ks, TXN_LOCK, NULL), *commit = txn_record_next(ks, TXN_COMMIT, NULL);
+    const struct txn_record *lock = txn_record_next(ks, TXN_LOCK, NULL),
+                            *commit = txn_record_next(ks, TXN_COMMIT, NULL);
     return lock && (commit == NULL || lock->since_ms < commit->since_ms) ? lock : commit;
 }
 
-/* The slots stay closed if the lag grows again. Behind a stuck transaction they are opened, so that it does not
- * stop all others. */
+/* The slots stay closed if the lag grows again. Behind a stuck transaction they are opened, so that it does
+ * not stop all others. */
 bool closing_update(struct closing *c, const struct migration_parts *parts, bool sending, bool caught_up) {
     const struct move *move = &parts->guard->record.move;
     bool wanted = sending && (caught_up || c->move_id == move->id);

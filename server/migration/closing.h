@@ -1,5 +1,5 @@
-/* How the source of a move ends the transactions across shards that use its slots. The move queues like a lock
- * on all of them:
+/* How the source of a move ends the transactions across shards that use its slots. The move queues like a
+ * lock on all of them:
  *
  *      caught up ─► no further lock is granted ─► the last one is released ─► freeze ─► the journal is safe
  *                                                                                       ─► the copy ends
@@ -20,8 +20,8 @@ struct closing {
     struct write_point frozen_at; /* set by the caller */
 };
 
-/* Call at each update of the source. `sending`: the target fetches the slots, which are not frozen yet. Returns
- * whether they may be frozen now. */
+/* Call at each update of the source. `sending`: the target fetches the slots, which are not frozen yet.
+ * Returns whether they may be frozen now. */
 bool closing_update(struct closing *c, const struct migration_parts *parts, bool sending, bool caught_up);
 /* Call next, or alone in a server that is not the primary. `frozen`: the slots are frozen for a move that is
  * not decided yet. */

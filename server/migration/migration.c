@@ -164,8 +164,8 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
     bool dropped = move->state == MOVE_DROP && !has_keys && is_own_group(m, move->source);
     bool saved = dropped && copies_survive_restart(&m->parts, m->marked);
     bool awaits_freeze = m->export && move->state == MOVE_COPY && m->frozen_id != move->id;
-    bool may_freeze =
-        closing_update(&m->closing, &m->parts, awaits_freeze, awaits_freeze && export_is_caught_up(m->export));
+    bool may_freeze = closing_update(&m->closing, &m->parts, awaits_freeze,
+                                     awaits_freeze && export_is_caught_up(m->export));
     struct move_source_input in = {.stored_version = stored_version,
                                    .frozen_id = m->frozen_id,
                                    .sending = m->export != NULL,
@@ -180,7 +180,8 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
     bool frozen = step.phase == PHASE_FROZEN;
     closing_apply(&m->closing, &m->parts, frozen);
     if (m->export && !step.may_send) export_destroy(&m->export);
-    if (m->export && (step.keep || (frozen && closing_is_safe(&m->closing, &m->parts)))) export_finish(m->export);
+    if (m->export && (step.keep || (frozen && closing_is_safe(&m->closing, &m->parts))))
+        export_finish(m->export);
 
     bool came_back = move->state == MOVE_DONE && is_own_group(m, move->source) && has_keys;
     if (came_back && m->dropping == DROP_NOTHING) drop_returned_keys(m);

@@ -148,20 +148,23 @@ static const struct txn_record *lock_in_the_way(const struct pinning *p) {
     const struct keyspace *ks = p->parts->keyspace;
     TXN_RECORDS_FOR(lock, ks, TXN_LOCK) {
         for (const struct txn_key *key = lock->keys; key < lock->keys + lock->key_count; key++)
-            if (pins_slot(&ks->pins, key->db, key->name) != pins_slot(&p->wanted, key->db, key->name)) return lock;
+            if (pins_slot(&ks->pins, key->db, key->name) != pins_slot(&p->wanted, key->db, key->name))
+                return lock;
     }
     return NULL;
 }
 
 /* A change that is only proposed gives up behind a stuck transaction. */
 static void check_locks(struct pinning *p, bool may_refuse) {
-    const struct txn_record *lock = p->changing && p->report.verdict == PIN_SEARCHING ? lock_in_the_way(p) : NULL;
+    const struct txn_record *lock =
+        p->changing && p->report.verdict == PIN_SEARCHING ? lock_in_the_way(p) : NULL;
     p->awaits_locks = lock != NULL;
     if (lock == NULL || !may_refuse || !txn_record_is_stuck(p->parts->keyspace, lock)) return;
     p->report.verdict = PIN_REFUSED;
-    copy_reason(p->report.reason, sizeof(p->report.reason),
-                SLICE("has keys that would change their slot, and are locked by an unfinished transaction across "
-                      "shards. Run 'torc-ctl check'"));
+    copy_reason(
+        p->report.reason, sizeof(p->report.reason),
+        SLICE("has keys that would change their slot, and are locked by an unfinished transaction across "
+              "shards. Run 'torc-ctl check'"));
 }
 
 /* --- following the record --- */

@@ -383,6 +383,7 @@ static void write_info(struct buf *out, void *module) {
 }
 
 void lock_queue_register_info(struct lock_queue *q, struct info_registry *registry) {
-    static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 2, write_info};
+    static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 2,
+                                                write_info};
     info_register(registry, &section, q);
 }

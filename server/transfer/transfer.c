@@ -1,7 +1,7 @@
 /* TRANSFER DRAIN <ms>
- *      This server commits no further transaction across shards until the snapshot begins, with the same limit as
- * for HOLD. Replies with the number of those that it has committed and that a participant may not have applied
- * yet. It can be repeated to read that number, which does not extend the limit.
+ *      This server commits no further transaction across shards until the snapshot begins, with the same
+ * limit as for HOLD. Replies with the number of those that it has committed and that a participant may not
+ * have applied yet. It can be repeated to read that number, which does not extend the limit.
  *
  * TRANSFER HOLD <ms>
  *      Commands that touch data wait until the snapshot begins that this connection asks for next, with
@@ -48,12 +48,14 @@ static bool begin_hold(struct call *call, bool holds_data) {
     struct data_transfer *t = call->module;
     int64_t limit_ms;
     if (!call_int64_range(call, 2, 1, HOLD_MAX_MS, &limit_ms, NULL)) return false;
-    bool is_taken = data_transfer_holds_commits(t), has_drained = t->holder == call->session && !t->holds_data;
+    bool is_taken = data_transfer_holds_commits(t),
+         has_drained = t->holder == call->session && !t->holds_data;
     if ((is_taken && !has_drained) || !persist_is_idle(t->parts.persist)) {
         resp_error(call->reply, "TRYAGAIN Another backup, a snapshot or a rewrite is under way");
         return false;
     }
-    if (holds_data || !is_taken) io_timer_set(t->parts.io, &t->hold_limit, io_now_us(t->parts.io) + limit_ms * 1000);
+    if (holds_data || !is_taken)
+        io_timer_set(t->parts.io, &t->hold_limit, io_now_us(t->parts.io) + limit_ms * 1000);
     t->holder = call->session;
     t->holds_data = holds_data;
     return true;
@@ -120,12 +122,9 @@ static bool observes_no_commands(void *owner) {
 
 void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts) {
     static const struct command_binding bindings[] = {
-        {CMD_TRANSFER_DRAIN, cmd_transfer_drain},
-        {CMD_TRANSFER_HELP, cmd_transfer_help},
-        {CMD_TRANSFER_HOLD, cmd_transfer_hold},
-        {CMD_TRANSFER_IMPORT, cmd_transfer_import},
-        {CMD_TRANSFER_OPTIONS, cmd_transfer_options},
-        COMMAND_BINDINGS_END,
+        {CMD_TRANSFER_DRAIN, cmd_transfer_drain},     {CMD_TRANSFER_HELP, cmd_transfer_help},
+        {CMD_TRANSFER_HOLD, cmd_transfer_hold},       {CMD_TRANSFER_IMPORT, cmd_transfer_import},
+        {CMD_TRANSFER_OPTIONS, cmd_transfer_options}, COMMAND_BINDINGS_END,
     };
     *t = (struct data_transfer){
         .parts = *parts,

@@ -19,7 +19,7 @@ struct data_transfer_parts {
 struct data_transfer {
     struct data_transfer_parts parts; /* all borrowed */
     struct session *holder;           /* the session of TRANSFER DRAIN or HOLD, or NULL */
-    bool holds_data; /* it has sent HOLD */
+    bool holds_data;                  /* it has sent HOLD */
     struct session *importer;         /* the session of TRANSFER IMPORT, or NULL */
     struct io_timer hold_limit;
     struct exec_hold hold;
