@@ -264,7 +264,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
     txn_record_drop(parts->keyspace, lock);
     for (size_t i = 0; i < job->write_count; i++) {
         buf_clear(&replies);
-        if (job->writes[i]) work_writes_apply(job->writes[i], NULL, &replies);
+        if (job->writes[i]) work_writes_apply(job->writes[i], &replies);
         fields_put_bytes(&job->answer_body, buf_slice(&replies));
     }
     work_unit_end(parts->work);

@@ -15,6 +15,14 @@
 
 /* --- writing --- */
 
+enum payload_form payload_form_of(const struct entry *e) {
+    int64_t number;
+    if (entry_type(e) == VALUE_LIST)
+        return strcmp(value_encoding_name(e), "quicklist") ? PAYLOAD_USUAL : PAYLOAD_GROWN;
+    if (entry_encoding(e) == ENC_TREE || (e->flags & ENTRY_GREW)) return PAYLOAD_GROWN;
+    return entry_encoding(e) == ENC_BYTES && string_int64(e, &number) ? PAYLOAD_DIGITS : PAYLOAD_USUAL;
+}
+
 bool payload_is_small(const struct entry *e) {
     return entry_type(e) == VALUE_STRING ? string_len(e) <= STEP_BYTES : value_effort(e) <= SMALL_EFFORT;
 }
@@ -93,12 +101,26 @@ bool payload_write_step(struct payload_writer *w, const struct entry *e, struct 
 /* --- reading --- */
 
 void payload_read_begin(struct payload_reader *r, const struct keyspace *ks, struct slice key,
-                        struct slice bytes) {
+                        struct slice bytes, enum payload_form form) {
     r->rules = rdb_rules_of(ks);
+    r->form = form;
+    if (form == PAYLOAD_GROWN) {
+        r->rules.hash.listpack_entries_max = r->rules.zset.listpack_entries_max = 0;
+        r->rules.set.listpack_entries_max = r->rules.set.intset_entries_max = 0;
+        r->rules.list.listpack_bytes_max = 0;
+    }
     r->bytes = bytes;
     r->at = 1;
     r->window = STEP_BYTES;
     if (bytes.len) rdb_value_begin(&r->value, &r->rules, (uint8_t)bytes.ptr[0], key);
+}
+
+static struct entry *in_form(struct entry *e, enum payload_form form) {
+    char scratch[STRING_VIEW_CHARS];
+    if (form == PAYLOAD_USUAL || entry_type(e) != VALUE_STRING) return e;
+    if (entry_encoding(e) == ENC_INT) e = string_assign_bytes(e, string_view(e, scratch));
+    if (form == PAYLOAD_GROWN) e->flags |= ENTRY_GREW;
+    return e;
 }
 
 enum rdb_status payload_read_step(struct payload_reader *r, struct entry **out) {
@@ -115,7 +137,7 @@ enum rdb_status payload_read_step(struct payload_reader *r, struct entry **out) 
     if (status == RDB_AGAIN || (status == RDB_SHORT && window < left)) return RDB_AGAIN;
     if (status != RDB_DONE) return RDB_BAD;
     r->at += RDB_FOOTER_LEN;
-    *out = rdb_value_take(&r->value);
+    *out = in_form(rdb_value_take(&r->value), r->form);
     return RDB_DONE;
 }
 

@@ -5,6 +5,14 @@
 #include "server/persist/rdb_out.h"
 #include "server/persist/rdb_read.h"
 
+/* What a payload does not say, and OBJECT ENCODING shows. Commit records store these numbers. */
+enum payload_form {
+    PAYLOAD_USUAL = 0,
+    PAYLOAD_GROWN = 1,  /* a collection in its large form, or a string that was changed in place */
+    PAYLOAD_DIGITS = 2, /* an integer that is stored as text */
+};
+enum payload_form payload_form_of(const struct entry *e);
+
 /* Zero-initialised before each value. */
 struct payload_writer {
     bool begun;
@@ -23,11 +31,12 @@ struct payload_reader {
     struct rdb_value value;
     struct slice bytes;
     size_t at, window;
+    enum payload_form form;
 };
 
 /* `bytes` begin with the payload, and may go on behind it. They and the key are borrowed. */
 void payload_read_begin(struct payload_reader *r, const struct keyspace *ks, struct slice key,
-                        struct slice bytes);
+                        struct slice bytes, enum payload_form form);
 /* RDB_AGAIN, RDB_BAD, or RDB_DONE: then *out is the caller's and has no deadline, and `at` is the payload's
  * length. */
 enum rdb_status payload_read_step(struct payload_reader *r, struct entry **out);

@@ -118,9 +118,8 @@ struct work_writes *work_writes_open(struct work_context *context, struct slice 
  * a newer release. */
 enum work_progress work_writes_step(struct work_writes *writes);
 /* After WORK_DONE: applies them inside work_unit_begin and _end, after the lock was dropped. Neither memory
- * limits nor rights apply. Appends the replies for work_add_replies. `link` (may be NULL) is the session that
- * will carry them: its replies then wait in the commit gates for what the commands have read. */
-void work_writes_apply(struct work_writes *writes, struct session *link, struct buf *replies);
+ * limits nor rights apply. Appends the replies for work_add_replies. */
+void work_writes_apply(struct work_writes *writes, struct buf *replies);
 void work_writes_destroy(struct work_writes **writes);
 
 #endif

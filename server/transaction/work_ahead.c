@@ -44,7 +44,8 @@ static void begin_key(struct work *w, const struct work_key *key, struct fields 
     a->reading = key->borrowed && fields_number(in, 1);
     if (!a->reading) return;
     a->deadline_ms = (int64_t)fields_number(in, UINT64_MAX);
-    payload_read_begin(&a->reader, w->context->keyspace, key->id.name, in->rest);
+    enum payload_form form = (enum payload_form)fields_number(in, PAYLOAD_DIGITS);
+    payload_read_begin(&a->reader, w->context->keyspace, key->id.name, in->rest, form);
 }
 
 /* Returns true when the key is loaded. */

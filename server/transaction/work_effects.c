@@ -13,6 +13,7 @@
 #include "server/keyspace/keys.h"
 #include "server/persist/dump.h"
 #include "server/persist/rdb_format.h"
+#include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
 #include "server/types/list.h"
 #include "server/types/string.h"
@@ -88,17 +89,18 @@ static void put_record(struct work *w, const struct work_key *key, const struct 
                     &(struct words){command_lookup(argv[0].ptr, argv[0].len), argv, argc, key->id.db});
 }
 
-static void put_payload(struct work *w, const struct work_key *key, int64_t deadline_ms,
+static void put_payload(struct work *w, const struct work_key *key, const struct entry *e,
                         struct slice payload) {
     if (key->part == OWN_PART) {
-        work_journal_payload(w->context->keyspace, key->id, deadline_ms, payload);
+        work_journal_payload(w->context->keyspace, key->id, entry_deadline(e), payload);
         return;
     }
     struct buf *writes = &w->shards[key->part].part.writes;
     fields_put_number(writes, WRITE_PUT);
     fields_put_number(writes, (uint64_t)key->id.db);
     fields_put_bytes(writes, key->id.name);
-    fields_put_number(writes, (uint64_t)deadline_ms);
+    fields_put_number(writes, (uint64_t)entry_deadline(e));
+    fields_put_number(writes, payload_form_of(e));
     fields_put_bytes(writes, payload);
 }
 
@@ -114,13 +116,13 @@ static void put_value(struct work *w, const struct work_key *key) {
     if (e == NULL) {
         put_record(w, key, (struct slice[]){SLICE("UNLINK"), key->id.name}, 2);
     } else if (key->payload.len) {
-        put_payload(w, key, entry_deadline(e), key->payload);
-    } else if (entry_type(e) == VALUE_STRING) {
+        put_payload(w, key, e, key->payload);
+    } else if (entry_type(e) == VALUE_STRING && payload_form_of(e) == PAYLOAD_USUAL) {
         put_string(w, key, e);
     } else {
         struct buf payload = {0};
         dump_write(e, RDB_VERSION_SETS, false, &payload);
-        put_payload(w, key, entry_deadline(e), buf_slice(&payload));
+        put_payload(w, key, e, buf_slice(&payload));
         buf_deinit(&payload);
     }
 }

@@ -64,6 +64,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
     if (e == NULL) return NULL;
     access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
     fields_put_number(values, (uint64_t)entry_deadline(e));
+    fields_put_number(values, payload_form_of(excerpt ? excerpt : e));
     l->writer = (struct payload_writer){0};
     if (excerpt) {
         while (!payload_write_step(&l->writer, excerpt, values))

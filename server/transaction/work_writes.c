@@ -31,6 +31,7 @@ struct op {
     bool no_touch, changed;
     struct words command;
     struct txn_key key;
+    enum payload_form form;
     struct slice payload, event, subkeys;
     uint32_t class;
 };
@@ -98,6 +99,7 @@ static void read_op(struct work_writes *ws, struct fields *in, struct op *op) {
     case WRITE_PUT:
         read_key(ws, in, &op->key);
         op->time_ms = (int64_t)fields_number(in, UINT64_MAX);
+        op->form = (enum payload_form)fields_number(in, PAYLOAD_DIGITS);
         op->payload = fields_bytes(in);
         return;
     case WRITE_EVENT:
@@ -116,7 +118,7 @@ static void read_op(struct work_writes *ws, struct fields *in, struct op *op) {
 
 static void begin_value(struct work_writes *ws, const struct op *op) {
     if (ws->reader == NULL) ws->reader = mem_zalloc(sizeof(*ws->reader));
-    payload_read_begin(ws->reader, ws->context->keyspace, op->key.name, op->payload);
+    payload_read_begin(ws->reader, ws->context->keyspace, op->key.name, op->payload, op->form);
     ws->reading = true;
 }
 
@@ -200,10 +202,9 @@ static void repeat_event(struct keyspace *ks, const struct op *op) {
     unit_end(ks, NULL);
 }
 
-void work_writes_apply(struct work_writes *ws, struct session *link, struct buf *replies) {
+void work_writes_apply(struct work_writes *ws, struct buf *replies) {
     struct keyspace *ks = ws->context->keyspace;
     int64_t now_ms = ks->now_ms;
-    uint64_t dirty = ks->dirty;
     must(ks->unit.in_exec && !ws->reading && ws->unchecked.rest.len == 0 && !ws->unchecked.damaged);
     for (struct fields in = {ws->bytes, false}; in.rest.len;) {
         struct op op;
@@ -217,6 +218,4 @@ void work_writes_apply(struct work_writes *ws, struct session *link, struct buf 
         }
     }
     ks->now_ms = now_ms;
-    /* After a write, the confirmation waits until all is safe anyway. */
-    work_hand_over_waits(&ws->context->session, ks->dirty == dirty ? link : NULL);
 }

@@ -140,7 +140,7 @@ static void apply(struct fixture *f, struct work *w, size_t part) {
         continue;
     assert_int_equal(progress, WORK_DONE);
     work_unit_begin(context);
-    work_writes_apply(writes, NULL, &replies);
+    work_writes_apply(writes, &replies);
     work_unit_end(context);
     work_add_replies(w, part, buf_slice(&replies));
     f->written_bytes += work_part(w, part)->writes.len;
@@ -386,6 +386,7 @@ static const char *const any_type[] = {"DEL K K",
                                        "PERSIST K",
                                        "PTTL K",
                                        "TYPE K",
+                                       "OBJECT ENCODING K",
                                        "HSET K M N M N",
                                        "HPEXPIRE K N0 FIELDS 1 M",
                                        "SELECT 1",
@@ -511,6 +512,28 @@ static void large_values_of_each_type_travel_in_steps(void **state) {
     assert_true(f->steps > 1);
 }
 
+static void values_keep_their_encoding(void **state) {
+    static const char *const requests[] = {"INCRBYFLOAT b 7",
+                                           "SET b 1;APPEND b 2",
+                                           "SET b x;APPEND b y",
+                                           "SADD b 1 x;SREM b x",
+                                           "SADD b 1 long;SREM b long",
+                                           "HSET b f long;HSET b f 1",
+                                           "ZADD b 1 long 2 m;ZREM b long",
+                                           "RPUSH b 1 2 3 4 5;RPOP b"};
+    struct fixture *f = *state;
+    for (int i = -1; i < SHARDS; i++) {
+        struct keyspace_conf *conf = &(i < 0 ? &f->one : &f->shards[i])->engine.keyspace.conf;
+        conf->list_max_listpack_size = 4;
+        conf->set_max_listpack_value = conf->hash_max_listpack_value = conf->zset_max_listpack_value = 1;
+    }
+    for (size_t i = 0; i < sizeof(requests) / sizeof(*requests); i++) {
+        check(f, 2, requests[i]);
+        check(f, 2, "RENAME b c;OBJECT ENCODING c");
+        check(f, 2, "RENAME c a;OBJECT ENCODING a;DEL a");
+    }
+}
+
 static void sorted_sets_are_combined_in_steps(void **state) {
     static const char *const requests[] = {"ZUNIONSTORE f 3 a b c WEIGHTS 0.1 0.7 0.3",
                                            "ZUNIONSTORE d 3 a b c AGGREGATE MAX;PEXPIRE d 99;RENAME d g",
@@ -593,6 +616,7 @@ int main(void) {
         cmocka_unit_test_setup_teardown(random_requests_act_as_on_one_server, up, down),
         cmocka_unit_test_setup_teardown(pops_and_moves_copy_no_large_value, up, down),
         cmocka_unit_test_setup_teardown(large_values_of_each_type_travel_in_steps, up, down),
+        cmocka_unit_test_setup_teardown(values_keep_their_encoding, up, down),
         cmocka_unit_test_setup_teardown(sorted_sets_are_combined_in_steps, up, down),
         cmocka_unit_test_setup_teardown(a_work_can_be_given_up_after_any_step, up, down),
         cmocka_unit_test_setup_teardown(values_beyond_the_limit_are_refused, up, down),
