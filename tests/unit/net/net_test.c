@@ -372,7 +372,7 @@ static void what_had_no_time_goes_on_in_order(void **state) {
     for (int round = 0, next = 0; round < 4; round++) {
         int count = round % 2 ? 3000 : 30; /* beyond NET_LENT_BYTES, and below */
         for (int i = 0; i < 3; i++) {
-            struct peer *p = &w->peers[i];
+            struct world_peer *p = &w->peers[i];
             if (round) buf_append_str(&p->out, "O end\r\n");
             for (int k = next; k < next + count; k++) {
                 buf_printf(&p->out, "ECHO %d-%05d\r\n", i, k);

@@ -7,8 +7,8 @@
 
 /* --- a client --- */
 
-static struct peer *peer_of(struct io_stream *s) {
-    return LIST_OWNER(s, struct peer, stream);
+static struct world_peer *peer_of(struct io_stream *s) {
+    return LIST_OWNER(s, struct world_peer, stream);
 }
 static void on_connected(struct io_stream *s, int error) {
     assert_int_equal(error, 0);
@@ -52,17 +52,17 @@ void world_settle(struct world *w) {
 }
 
 void world_connect_peer(struct world *w, int i) {
-    struct peer *p = &w->peers[i];
+    struct world_peer *p = &w->peers[i];
     struct io_addr addr;
     must(io_addr_parse(&addr, "127.0.0.1", 7000));
-    *p = (struct peer){.io = w->io, .open = true};
+    *p = (struct world_peer){.io = w->io, .open = true};
     io_stream_connect(w->io, &p->stream, &peer_ops, &addr, NULL);
     world_settle(w);
     assert_true(p->connected);
 }
 
 void world_say(struct world *w, int i, const char *text) {
-    struct peer *p = &w->peers[i];
+    struct world_peer *p = &w->peers[i];
     buf_append_str(&p->out, text);
     struct iovec part = {p->out.ptr, p->out.len};
     io_stream_send(&p->stream, &part, 1);

@@ -17,7 +17,7 @@ struct world {
     struct buf log;
     uint64_t position; /* of a journal that a test throws away */
     struct journal_sink sink;
-    struct peer {
+    struct world_peer {
         struct io_stream stream;
         struct io *io;
         struct buf out, in;
