@@ -7,6 +7,11 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 
+/* The requests whose work is executed. */
+#define FOR_WORKS(r, batch)                                                                                  \
+    for (struct txn_request *r = batch_request_after(batch, NULL); r;                                        \
+         r = (batch)->pops ? NULL : batch_request_after(batch, r))
+
 static struct batch *allocate(const struct transaction_parts *parts, size_t shard_count) {
     struct batch *b = mem_zalloc(sizeof(*b) + shard_count * sizeof(struct batch_shard));
     b->parts = parts;
@@ -20,6 +25,7 @@ struct batch *batch_create(const struct txn_request *r) {
     struct batch *b = allocate(r->parts, r->shard_count);
     b->read_only = work_is_read_only(r->work);
     b->open = !r->alone;
+    b->pops = r->is_pop;
     for (size_t i = 0; i < r->shard_count; i++)
         b->shards[i].link = r->shards[i].link;
     return b;
@@ -41,7 +47,13 @@ bool batch_suits(const struct batch *b, const struct txn_request *r) {
     if (b->shard_count != r->shard_count || b->read_only != work_is_read_only(r->work)) return false;
     for (size_t i = 0; i < b->shard_count; i++)
         if (b->shards[i].link != r->shards[i].link) return false;
-    return true;
+    if (!b->pops || !r->is_pop) return b->pops == r->is_pop;
+    const struct txn_request *first = batch_request_after(b, NULL);
+    return first->user == r->user && work_is_same_pop(first->work, r->work);
+}
+
+void batch_seal(struct batch *b) {
+    if (b->pops) work_repeat(batch_request_after(b, NULL)->work, b->request_count);
 }
 
 /* --- messages --- */
@@ -54,7 +66,7 @@ static const struct work_part *part_at(const struct txn_request *r, size_t shard
 void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
     struct buf keys = {0};
     uint64_t flags = b->read_only ? 0 : PREPARE_WRITES, number = 0;
-    BATCH_FOR_REQUESTS(r, b) {
+    FOR_WORKS(r, b) {
         const struct work_part *part = part_at(r, shard);
         if (part == NULL) continue;
         key_fields_put(&keys, part->keys, part->key_count);
@@ -64,7 +76,7 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
     fields_put_bytes(body, buf_slice(&batch_request_after(b, NULL)->watchers));
     fields_put_bytes(body, buf_slice(&keys));
     buf_deinit(&keys);
-    BATCH_FOR_REQUESTS(r, b) {
+    FOR_WORKS(r, b) {
         const struct work_part *part = part_at(r, shard);
         if (part && part->request.len) {
             fields_put_number(body, number);
@@ -88,7 +100,7 @@ void batch_take_values(struct batch *b, size_t shard, struct slice body) {
 
 void batch_take_replies(struct batch *b, size_t shard, struct slice body) {
     struct fields in = {.rest = body};
-    BATCH_FOR_REQUESTS(r, b) {
+    FOR_WORKS(r, b) {
         struct slice replies = fields_bytes(&in);
         if (!r->skipped && !in.damaged && part_at(r, shard))
             work_add_replies(r->work, r->shards[shard].part, replies);
@@ -131,7 +143,7 @@ struct batch *batch_of_record(const struct transaction_parts *parts, struct link
 /* --- execution --- */
 
 void batch_collect_own_keys(struct batch *b) {
-    BATCH_FOR_REQUESTS(r, b) {
+    FOR_WORKS(r, b) {
         const struct work_part *part = work_part(r->work, 0);
         key_fields_put(&b->own_keys.fields, part->keys, part->key_count);
         watchers_put_keys(b->parts, buf_slice(&r->watchers), &b->own_keys.fields);
@@ -150,10 +162,28 @@ static void execute_request(const struct batch *b, struct txn_request *r) {
     if (!r->skipped) work_execute(r->work, r->session);
 }
 
+/* No element is taken for a client that is gone. */
+static void execute_pops(const struct batch *b, struct txn_request *first) {
+    const struct session *any = NULL;
+    size_t repetition = 0;
+    BATCH_FOR_REQUESTS(r, b) {
+        if (r->session)
+            any = r->session;
+        else
+            work_cancel_repetition(first->work, repetition);
+        repetition++;
+    }
+    first->skipped = any == NULL;
+    if (any) work_execute(first->work, any);
+}
+
 void batch_execute(struct batch *b) {
     work_unit_begin(b->parts->work);
-    BATCH_FOR_REQUESTS(r, b) {
-        execute_request(b, r);
+    FOR_WORKS(r, b) {
+        if (b->pops)
+            execute_pops(b, r);
+        else
+            execute_request(b, r);
         for (size_t i = 0; i < b->shard_count; i++) {
             const struct work_part *part = r->skipped ? NULL : part_at(r, i);
             fields_put_bytes(&b->shards[i].writes, part ? buf_slice(&part->writes) : SLICE(""));
@@ -161,4 +191,14 @@ void batch_execute(struct batch *b) {
     }
     if (!b->read_only && b->shard_count) write_record(b);
     work_unit_end(b->parts->work);
+}
+
+void batch_reply(struct batch *b) {
+    size_t repetition = 0;
+    BATCH_FOR_REQUESTS(r, b) {
+        if (b->pops)
+            request_succeed(r, batch_request_after(b, NULL)->work, repetition++);
+        else
+            request_succeed(r, r->work, 0);
+    }
 }

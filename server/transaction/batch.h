@@ -37,7 +37,8 @@ struct batch {
     struct link requests; /* owned; none once they are answered, or if the batch was recovered */
     size_t request_count;
     bool read_only, open; /* open: further requests may join while it is forming */
-    bool slicing, loaded; /* work_step is under way, or done, for its only request */
+    bool pops;            /* its requests are equal pops, and the work of the first one stands for all */
+    bool slicing, loaded; /* work_step is under way, or done, for its only work */
     struct key_list own_keys;
     struct lock_request turn;
     struct safe_wait safe;
@@ -61,8 +62,10 @@ struct batch *batch_of_record(const struct transaction_parts *parts, struct link
 /* It must have no requests. */
 void batch_destroy(struct batch *b);
 
-/* Whether the request goes to the same participants, with the same kind of lock. */
+/* Whether the request goes to the same participants, with the same kind of lock and the same pop, if any. */
 bool batch_suits(const struct batch *b, const struct txn_request *r);
+/* Call when no more requests will join. */
+void batch_seal(struct batch *b);
 
 void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body);
 /* These take the bodies of VALUES or VOTE, and of APPLIED. */
@@ -73,5 +76,7 @@ void batch_take_replies(struct batch *b, size_t shard, struct slice body);
 void batch_collect_own_keys(struct batch *b);
 /* Runs all requests and writes the commit record, as one unit of the journal. */
 void batch_execute(struct batch *b);
+/* Answers all requests, once every participant has confirmed. */
+void batch_reply(struct batch *b);
 
 #endif

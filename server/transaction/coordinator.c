@@ -18,6 +18,7 @@
 #include "server/transaction/batch.h"
 
 #define BATCH_REQUESTS_MAX 128
+#define SEARCHED_MAX       256     /* of the latest batches, for one with the same participants */
 #define FORMING_US         10000   /* a batch does not wait for one that has been running for longer */
 #define SPLIT_US           250000  /* then one key may be holding up many requests, so each goes alone */
 #define LENDING_US         1000000 /* a request gets this much more time with each piece of its values */
@@ -124,7 +125,7 @@ static void on_forget_turn(struct lock_request *request, enum lock_outcome outco
 static void finish_if_confirmed(struct batch *b) {
     for (size_t i = 0; i < b->shard_count; i++)
         if (!b->shards[i].confirmed) return;
-    BATCH_FOR_REQUESTS(r, b) request_succeed(r);
+    batch_reply(b);
     if (b->read_only) {
         end(b);
         return;
@@ -215,7 +216,7 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     struct batch *b = LIST_OWNER(request, struct batch, turn);
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
     if (outcome != LOCK_GRANTED || !admit(b)) return;
-    if (b->request_count == 1 && !b->loaded && !load_at_once(b)) return;
+    if ((b->request_count == 1 || b->pops) && !b->loaded && !load_at_once(b)) return;
     unlock_own_keys(b);
     b->stage = BATCH_EXECUTING;
     if (work_runs_scripts(first_request(b)->work))
@@ -284,6 +285,7 @@ static void add_running(struct coordinator *c, struct batch *b) {
 static void begin(struct coordinator *c, struct batch *b) {
     const struct guard *g = c->parts->guard;
     transaction_id_put(&b->id, g->group->name, g->epoch, g->parts.run_id, ++c->counter);
+    batch_seal(b);
     add_running(c, b);
     c->parts->stats->batches++;
     b->since_us = now_us(c);
@@ -294,7 +296,8 @@ static void begin(struct coordinator *c, struct batch *b) {
 /* --- forming batches --- */
 
 static struct batch *find_forming(const struct coordinator *c, const struct txn_request *r) {
-    LIST_FOR(at, next, &c->forming) {
+    unsigned left = SEARCHED_MAX;
+    for (struct link *at = c->forming.prev; at != &c->forming && left--; at = at->prev) {
         struct batch *b = batch_at(at);
         if (b->open && batch_suits(b, r)) return b;
     }
@@ -314,7 +317,8 @@ void coordinator_add(struct coordinator *c, struct txn_request *r) {
 
 static bool waits_for_predecessor(const struct coordinator *c, const struct batch *b) {
     if (!b->open) return false;
-    for (struct link *at = c->running.prev; at != &c->running; at = at->prev) {
+    unsigned left = SEARCHED_MAX;
+    for (struct link *at = c->running.prev; at != &c->running && left--; at = at->prev) {
         const struct batch *other = batch_at(at);
         if (other->stage > BATCH_LOADING) continue;
         if (now_us(c) - other->since_us > FORMING_US) break;

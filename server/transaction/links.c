@@ -33,6 +33,9 @@ static void lose(struct shard_link *link, struct slice why) {
     if (link->lost) return;
     link->lost = link->links->has_input = true;
     link->rejected = false;
+    if (link->error[0] == 0 && (link->unanswered || link->outbox.len))
+        log_notice(link->links->parts->log, "Transactions cannot reach shard %s: %.*s", link->group,
+                   (int)why.len, why.ptr);
     snprintf(link->error, sizeof(link->error), "CLUSTERDOWN Shard %s cannot be reached: %.*s", link->group,
              (int)why.len, why.ptr);
 }

@@ -51,10 +51,10 @@ void request_unconfirmed(struct txn_request *r, const char *error) {
     answer_error(r, slice_of(error), &r->parts->stats->unconfirmed);
 }
 
-void request_succeed(struct txn_request *r) {
+void request_succeed(struct txn_request *r, struct work *work, size_t repetition) {
     if (r->session == NULL) return;
     struct resp_mark before = resp_mark(&r->session->reply);
-    if (!work_reply(r->work, r->session)) {
+    if (!work_reply_repetition(work, repetition, r->session)) {
         request_unconfirmed(r, "UNCONFIRMED The transaction was executed, but a shard's replies were lost");
         return;
     }
@@ -134,7 +134,9 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
         watcher_token_put(&r->watchers, g, call->session);
     }
     if (!add_watching_shards(r, links)) return "";
-    r->alone = r->watchers.len || work_borrows(r->work) || work_runs_scripts(r->work);
+    r->is_pop = work_is_pop(r->work);
+    r->user = call->session->user;
+    r->alone = r->watchers.len || (work_borrows(r->work) && !r->is_pop) || work_runs_scripts(r->work);
     return comes_last(r, g->group->name) ? NULL : CLUSTER_PARTED_ERROR;
 }
 

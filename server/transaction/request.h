@@ -17,7 +17,8 @@ struct txn_request {
     struct session *session;     /* borrowed; NULL: it has been answered, or is gone */
     struct txn_request **handle; /* points to the request until then */
     struct work *work;
-    bool is_exec;
+    const struct acl_user *user; /* only compared */
+    bool is_exec, is_pop;
     bool alone;                   /* it may not share a batch */
     bool skipped;                 /* its batch was executed without it */
     struct buf watchers;          /* tokens (admission.h) */
@@ -39,7 +40,7 @@ void request_forget_session(struct txn_request *r);
 bool request_plan_holds(const struct txn_request *r);
 
 /* The three ways to answer. They do nothing if there is no session. */
-void request_succeed(struct txn_request *r);
+void request_succeed(struct txn_request *r, struct work *work, size_t repetition);
 void request_fail(struct txn_request *r,
                   struct slice error); /* nothing has happened; empty: nil, for WATCH */
 void request_unconfirmed(struct txn_request *r, const char *error);

@@ -74,6 +74,14 @@ bool work_borrows(const struct work *w);
 /* work_execute may then take long, so call it through exec_run_yielding. */
 bool work_runs_scripts(const struct work *w);
 
+/* Equal pops or moves of several clients run as one work that repeats its command, so that each borrows an
+ * element of its own. Call work_repeat before anything is borrowed; `times` may be 1 again for a retry. */
+bool work_is_pop(const struct work *w);
+bool work_is_same_pop(const struct work *a, const struct work *b); /* both are pops */
+void work_repeat(struct work *w, size_t times);
+/* Before work_execute: the client of this repetition is gone. */
+void work_cancel_repetition(struct work *w, size_t repetition);
+
 /* Forgets values, writes and replies, so that the work can be tried again. Not after a writing work has been
  * executed. */
 void work_restart(struct work *w);
@@ -98,6 +106,7 @@ void work_add_replies(struct work *w, size_t part, struct slice replies);
  * The reply waits in the commit gates for what the coordinator has read. Returns false, and writes nothing,
  * if replies are missing or damaged. */
 bool work_reply(struct work *w, struct session *client);
+bool work_reply_repetition(struct work *w, size_t repetition, struct session *client);
 
 /* --- a participant --- */
 

@@ -90,7 +90,7 @@ static bool is_refused(struct work *w, struct work_command *c) {
 static void execute_command(struct work_effects *fx, struct work_command *c) {
     struct work *w = fx->work;
     struct work_step *steps = &w->steps[c->first_step];
-    bool refused = is_refused(w, c);
+    bool refused = c->cancelled || is_refused(w, c);
     for (size_t i = 0; i < c->step_count; i++)
         steps[i].skipped = refused;
     if (!refused && c->merge == MERGE_STREAMS && c->group.ptr) check_group_read(fx, c);

@@ -82,7 +82,8 @@ struct work_command {
     enum merge merge;
     struct slice *split_argv; /* owned: that of all its steps */
     size_t first_step, step_count;
-    struct slice group;             /* of an XREADGROUP that is split */
+    struct slice group; /* of an XREADGROUP that is split */
+    bool cancelled;
     size_t refusal_at, refusal_len; /* its reply in the coordinator's replies, if the user may not run it */
 };
 

@@ -9,6 +9,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/panic.h"
 #include "server/transaction/work_int.h"
 
 #define SEARCHED_KEYS_MAX 8 /* more are put into a map */
@@ -299,6 +300,53 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
     list_keys(w);
     return w;
 }
+
+/* --- equal pops --- */
+
+bool work_is_pop(const struct work *w) {
+    if (w->is_exec) return false;
+    const struct command_spec *spec = w->commands[0].words.spec;
+    if (spec->flags & COMMAND_BLOCKING) return !(spec->acl & ACL_STREAM);
+    return spec->id == CMD_LMOVE || spec->id == CMD_RPOPLPUSH || spec->id == CMD_LMPOP ||
+           spec->id == CMD_ZMPOP;
+}
+
+bool work_is_same_pop(const struct work *a, const struct work *b) {
+    const struct words *x = &a->commands[0].words, *y = &b->commands[0].words;
+    if (x->spec != y->spec || x->argc != y->argc || x->db != y->db) return false;
+    for (int i = 1; i < x->argc; i++)
+        if (!slice_eq(x->argv[i], y->argv[i])) return false;
+    return a->proto == b->proto && a->no_touch == b->no_touch;
+}
+
+/* A pop is one step, and its repetitions add no key, so no map is needed. */
+void work_repeat(struct work *w, size_t times) {
+    struct words pop = w->commands[0].words;
+    if (times == 1 && w->command_count == 1) return;
+    must(work_is_pop(w) && w->commands[0].step_count == 1);
+    while (w->command_count > 1)
+        mem_free((void *)w->commands[--w->command_count].words.argv);
+    w->commands[0].cancelled = false;
+    w->step_count = 1;
+    w->use_count = w->steps[0].use_count;
+    while (w->command_count < times)
+        add_command(&(struct planner){.work = w}, pop.spec, pop.argv, pop.argc);
+    for (size_t i = 0; i < w->key_count; i++) {
+        buf_deinit(&w->keys[i].needs.names);
+        w->keys[i].needs = (struct needs){0};
+    }
+    place_commands(w);
+    for (size_t i = 0; i < w->shard_count; i++)
+        buf_clear(&w->shards[i].part.request);
+    for (size_t i = 0; i < w->key_count; i++)
+        if (w->keys[i].borrowed) request_key(w, &w->keys[i]);
+}
+
+void work_cancel_repetition(struct work *w, size_t repetition) {
+    w->commands[repetition].cancelled = true;
+}
+
+/* --- ending --- */
 
 void work_restart(struct work *w) {
     work_drop_values(w);

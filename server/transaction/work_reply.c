@@ -80,10 +80,14 @@ static void write_reply(const struct work *w, const struct work_command *c, stru
 }
 
 bool work_reply(struct work *w, struct session *client) {
+    return work_reply_repetition(w, 0, client);
+}
+
+bool work_reply_repetition(struct work *w, size_t repetition, struct session *client) {
     for (size_t part = OWN_PART + 1; part < w->shard_count; part++)
         if (!find_replies(w, part)) return false;
     if (w->is_exec) resp_array(&client->reply, w->command_count);
-    for (size_t i = 0; i < w->command_count; i++)
+    for (size_t i = repetition; i < (w->is_exec ? w->command_count : repetition + 1); i++)
         write_reply(w, &w->commands[i], &client->reply);
     client->db = keyspace_database(w->context->keyspace, w->last_db);
     client->db_index = w->last_db;

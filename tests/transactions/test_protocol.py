@@ -1,7 +1,10 @@
 """Single steps of the two-phase commit, with real processes. A transaction over the shards a, b and c is coordinated by c, which
 asks a first. CLIENT PAUSE stops a participant from locking or applying, and so holds the transaction at a chosen step."""
+import os
+import pathlib
+
 import pytest
-from lib import Deployment, ReplyError, wait_until
+from lib import ROOT, Deployment, ReplyError, wait_until
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
@@ -120,6 +123,37 @@ def test_requests_on_a_hot_key_share_a_batch(sandbox):
             connection.send("EXEC")
     assert sorted(connection.read() for connection in connections) == [[n, n, n] for n in range(1, 21)]
     assert count(shards.c, "transaction_batches") < 10
+
+
+def test_equal_pops_share_a_batch(sandbox):
+    """Each client gets an element of its own, in the order of the keys, and none is taken for a client that has left."""
+    shards = Shards(sandbox)
+    elements = [b"%d" % i for i in range(8)]
+    shards.a.client().rpush(shards.keys[0], *elements[:5])
+    shards.c.client().rpush(shards.keys[2], *elements[5:])
+    leaving, *staying = [shards.coordinator() for _ in range(8)]
+    leaving_id = leaving.run("CLIENT", "ID")
+    shards.a.run("CLIENT", "PAUSE", 60000, "WRITE")
+    with shards.c.paused():
+        for connection in [leaving, *staying]:
+            connection.send("LMPOP", 2, shards.keys[0], shards.keys[2], "LEFT")
+    wait_until(lambda: count(shards.c, "transaction_batches"), "the pops have begun")
+    shards.c.run("CLIENT", "KILL", "ID", leaving_id)
+    shards.a.run("CLIENT", "UNPAUSE")
+    assert sorted(connection.read()[1][0] for connection in staying) == elements[:7]
+    assert shards.c.client().lrange(shards.keys[2], 0, -1) == elements[7:]
+    assert count(shards.c, "transaction_batches") - count(shards.c, "transaction_retries") < 4
+
+
+def test_a_participant_of_the_last_release(sandbox):
+    released = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve() / "torc-server"
+    if not released.exists():
+        pytest.skip("the last release is not in build/released: utils/build-released builds it")
+    deployment = Deployment(sandbox, {"a": 1, "b": 1}, use_ctl=True, tolerant=True, server_options=["--cluster-enabled", "yes"])
+    deployment.groups["a"][0].program = str(released)
+    deployment.start(replicate=False)
+    with pytest.raises(ReplyError, match="^CROSSSLOT .* shard a does not support transactions across shards. Upgrade"):
+        deployment.proxy.connect().run("MSETNX", key_on(deployment, "a"), 1, key_on(deployment, "b"), 1)
 
 
 def test_a_participant_that_does_not_vote(sandbox):
