@@ -82,10 +82,10 @@ static void on_hangup(void *owner, int signo) {
 }
 
 static pid_t start_again(struct proxy *p) {
-    const struct io_listener **listeners = mem_alloc(p->count * PROXY_LISTENERS_MAX * sizeof(*listeners));
+    const struct io_listener **listeners = NULL;
     unsigned count = 0;
     for (unsigned i = 0; i < p->count; i++)
-        count += service_listeners(&p->services[i], listeners + count);
+        service_listeners(&p->services[i], &listeners, &count);
     pid_t child = handover_start(p->io, &p->log, p->program, p->argv, listeners, count);
     mem_free(listeners);
     return child;

@@ -5,7 +5,6 @@
 #include "common/base/mem.h"
 #include "common/base/rng.h"
 #include "common/base/version.h"
-#include <errno.h>
 #include <string.h>
 
 /* --- signalling all threads --- */
@@ -111,24 +110,13 @@ static void limit_clients(struct service *s) {
                     (long long)wanted, (long long)s->options.maxclients);
 }
 
-static bool is_taken(const struct service *s, const char *word, int port) {
-    struct io_addr addr;
-    if (worker_address(&addr, word, port) || io_listen_check(&addr) != EADDRINUSE) return false;
-    log_warning(s->log, "Could not listen on %s:%d: %s", word + (word[0] == '-'), port, strerror(EADDRINUSE));
-    return true;
-}
-
 /* With several threads the listeners use SO_REUSEPORT, so they would silently share the port with another
  * proxy. The same holds for the metrics port, which a restarted process opens before the old one exits. */
 static bool ports_are_free(const struct service *s) {
     const struct proxy_options *o = &s->options;
     if (s->inherited->count) return true;
-    if (o->metrics_port && is_taken(s, o->metrics_bind, o->metrics_port)) return false;
-    for (int i = 0; o->threads > 1 && i < o->bind.count; i++)
-        if ((o->port && is_taken(s, o->bind.item[i], o->port)) ||
-            (o->tls_port && is_taken(s, o->bind.item[i], o->tls_port)))
-            return false;
-    return true;
+    if (!listeners_port_is_free(s->log, &(struct conf_words){(char *[]){o->metrics_bind}, 1}, o->metrics_port)) return false;
+    return o->threads == 1 || (listeners_port_is_free(s->log, &o->bind, o->port) && listeners_port_is_free(s->log, &o->bind, o->tls_port));
 }
 
 static void log_summary(const struct service *s) {
@@ -213,10 +201,11 @@ bool service_join(struct service *s) {
     return !failed;
 }
 
-unsigned service_listeners(const struct service *s, const struct io_listener **out) {
-    unsigned count = 0;
-    for (int i = 0; i < s->options.threads; i++)
-        for (unsigned d = 0; d < s->service_threads[i].worker.door_count; d++)
-            out[count++] = &s->service_threads[i].worker.doors[d].listener;
-    return count;
+void service_listeners(const struct service *s, const struct io_listener ***all, unsigned *count) {
+    for (int i = 0; i < s->options.threads; i++) {
+        LISTENERS_FOR(l, &s->service_threads[i].worker.listeners) {
+            *all = mem_realloc(*all, (*count + 1) * sizeof(**all));
+            (*all)[(*count)++] = &l->socket;
+        }
+    }
 }

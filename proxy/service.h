@@ -63,8 +63,7 @@ void service_stop(struct service *s);   /* closes all clients at once */
 void service_retire(struct service *s); /* stops accepting, and ends with the last client */
 void service_reload(struct service *s); /* reloads the configuration */
 
-unsigned service_listeners(const struct service *s,
-                           const struct io_listener **out); /* `out` has PROXY_LISTENERS_MAX entries */
-#define PROXY_LISTENERS_MAX (PROXY_THREADS_MAX * PROXY_BINDS_MAX)
+/* Appends its listening sockets to the array, which the caller frees. */
+void service_listeners(const struct service *s, const struct io_listener ***all, unsigned *count);
 
 #endif

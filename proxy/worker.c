@@ -31,8 +31,6 @@
 #include "proxy/servers/tracking_conns.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
-#include <errno.h>
-#include <string.h>
 
 #define CRON_US      50000
 #define LATE_US      100000 /* a tick that comes so late says that the thread had no time */
@@ -63,51 +61,25 @@ static void on_cron(struct io_timer *timer) {
 
 /* --- listening --- */
 
-static void on_accept(struct io_listener *l, int socket) {
-    const struct door *door = LIST_OWNER(l, struct door, listener);
-    client_open(&door->worker->clients, socket, door->encrypted);
+static void on_accept(void *owner, const struct listener *l, int socket) {
+    client_open(&((struct worker *)owner)->clients, socket, l->is_tls);
 }
 
-static void on_door_closed(struct io_listener *l) {
-    LIST_OWNER(l, struct door, listener)->worker->doors_closing--;
-}
-
-int worker_address(struct io_addr *addr, const char *word, int port) {
-    const char *host = word + (word[0] == '-');
-    return io_addr_parse(addr, host, (uint16_t)port) ? 0 : io_addr_resolve(addr, host, (uint16_t)port);
-}
-
-/* As redis.conf has it: an address that begins with - need not be there. */
-static bool open_door(struct worker *w, const char *host, int port, bool encrypted) {
-    const struct proxy_options *conf = w->thread.conf;
-    struct io_listen_options options = {.backlog = conf->tcp_backlog,
-                                        .reuse_port = conf->threads > 1,
-                                        .keepalive_s = (unsigned)conf->tcp_keepalive_s};
-    struct door *door = &w->doors[w->door_count];
-    bool optional = host[0] == '-';
-    door->worker = w;
-    door->encrypted = encrypted;
-    int failed = EADDRNOTAVAIL, unknown = worker_address(&options.addr, host, port);
-    if (!unknown) {
-        options.fd = w->inherits ? handover_claim(w->inherits, &options.addr) : -1;
-        options.adopt = options.fd >= 0;
-        failed = io_listen(w->thread.io, &door->listener, &options, on_accept);
-    }
-    if (failed == 0) w->door_count++;
-    if (failed == 0 || (optional && failed != EADDRINUSE)) return true;
-    log_warning(w->thread.log, "Could not listen on %s:%d: %s", host + optional, port,
-                unknown ? io_addr_resolve_error(unknown) : strerror(failed));
-    return false;
+static int inherit(void *owner, const struct io_addr *addr) {
+    return handover_claim(((struct worker *)owner)->inherits, addr);
 }
 
 static bool listen_everywhere(struct worker *w) {
     const struct proxy_options *conf = w->thread.conf;
-    for (int i = 0; i < conf->bind.count && w->door_count + 2 <= PROXY_DOORS_MAX; i++) {
-        if (conf->port && !open_door(w, conf->bind.item[i], conf->port, false)) return false;
-        if (conf->tls_port && !open_door(w, conf->bind.item[i], conf->tls_port, true)) return false;
-    }
-    if (w->door_count == 0) log_warning(w->thread.log, "There is no address to listen on (option bind)");
-    return w->door_count > 0;
+    struct io_listen_options options = {.backlog = conf->tcp_backlog,
+                                        .reuse_port = conf->threads > 1,
+                                        .keepalive_s = (unsigned)conf->tcp_keepalive_s};
+    if (w->inherits) w->listeners.inherit = inherit;
+    if (!listeners_open(&w->listeners, &conf->bind, conf->port, false, &options) ||
+        !listeners_open(&w->listeners, &conf->bind, conf->tls_port, true, &options))
+        return false;
+    if (!listeners_any(&w->listeners)) log_warning(w->thread.log, "There is no address to listen on (option bind)");
+    return listeners_any(&w->listeners);
 }
 
 void worker_inherit(struct worker *w, struct inheritance *from) {
@@ -147,6 +119,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
                  struct logger *log, struct config_context *config_ctx, struct sim_world *world) {
     struct thread *t = &w->thread;
     if (!thread_init(t, index, crew, settings, log, world)) return false;
+    listeners_init(&w->listeners, t->io, log, on_accept, w);
     retry_init(t);
     servers_init(&w->servers, t);
     if (index == 0) {
@@ -206,9 +179,7 @@ void worker_close(struct worker *w) {
     t->closing = true;
     io_timer_cancel(t->io, &w->cron);
     exporter_close(w->exporter);
-    if (!w->retiring) w->doors_closing = w->door_count;
-    for (unsigned i = 0; i < w->door_count && !w->retiring; i++)
-        io_listener_close(&w->doors[i].listener, on_door_closed);
+    listeners_close(&w->listeners, LISTENERS_CLOSE);
     clients_close(&w->clients);
     awaited_keys_close(w->clients.awaited_keys);
     servers_close(&w->servers);
@@ -220,16 +191,14 @@ void worker_retire(struct worker *w) {
     if (w->retiring || w->thread.closing) return;
     w->retiring = true;
     exporter_close(w->exporter);
-    w->doors_closing = w->door_count;
-    for (unsigned i = 0; i < w->door_count; i++)
-        io_listener_leave(&w->doors[i].listener, on_door_closed);
+    listeners_close(&w->listeners, LISTENERS_HAND_OVER);
 }
 
 /* No client is left, and none can come. Threads end together: until then each answers what others ask. */
 static bool is_deserted(struct worker *w) {
     const struct crew *crew = w->thread.crew;
     unsigned *occupied = &w->thread.crew->occupied;
-    if (w->doors_closing || !list_empty(&w->clients.all)) return false;
+    if (!listeners_drained(&w->listeners) || !list_empty(&w->clients.all)) return false;
     if (w->vacated) return __atomic_load_n(occupied, __ATOMIC_SEQ_CST) == 0;
     w->vacated = true;
     if (__atomic_sub_fetch(occupied, 1, __ATOMIC_SEQ_CST)) return false;
@@ -239,7 +208,7 @@ static bool is_deserted(struct worker *w) {
 }
 
 static bool drained(const struct worker *w) {
-    return exporter_drained(w->exporter) && w->doors_closing == 0 && list_empty(&w->clients.all) &&
+    return exporter_drained(w->exporter) && listeners_drained(&w->listeners) && list_empty(&w->clients.all) &&
            servers_drained(&w->servers) && sentinels_drained(w->servers.sentinels);
 }
 

@@ -1,10 +1,10 @@
 /* One thread of the proxy, put together: the only place, with main.c, that knows all of it.
  *
- *      doors ─► clients ─► commands ─► servers        each has its own struct, and the thread's */
+ *      listeners ─► clients ─► commands ─► servers    each has its own struct, and the thread's */
 #ifndef TORC_PROXY_WORKER_H
 #define TORC_PROXY_WORKER_H
 
-#include "common/io/io_stream.h"
+#include "common/net/listeners.h"
 #include "proxy/clients/client.h"
 #include "proxy/commands/commands.h"
 #include "proxy/core/thread.h"
@@ -13,19 +13,12 @@
 struct exporter;
 struct inheritance;
 
-struct door {
-    struct io_listener listener;
-    struct worker *worker;
-    bool encrypted;
-};
-
 struct worker {
     struct thread thread;
     struct servers servers;
     struct clients clients;
     struct commands commands;
-    struct door doors[PROXY_DOORS_MAX];
-    unsigned door_count, doors_closing;
+    struct listeners listeners;
     struct inheritance *inherits;        /* borrowed; NULL: nothing */
     struct exporter *exporter;           /* of the first thread; NULL: there is none */
     struct function_sync *function_sync; /* the same */
@@ -38,8 +31,6 @@ struct worker {
  * simulation, else NULL. False: the log says why, and worker_deinit is the only call left. */
 bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct proxy_settings *settings,
                  struct logger *log, struct config_context *config_ctx, struct sim_world *world);
-/* What a word of `bind` means, be it an address or a name. 0 or an EAI_ code. Blocks: for the start only. */
-int worker_address(struct io_addr *addr, const char *word, int port);
 /* Before worker_init. Borrowed. */
 void worker_inherit(struct worker *w, struct inheritance *from);
 void worker_deinit(struct worker *w); /* the first thread's first */

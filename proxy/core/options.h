@@ -9,8 +9,6 @@
 #include "proxy/hashing/ring.h"
 #include "proxy/topology/topology.h"
 
-#define PROXY_BINDS_MAX   16
-#define PROXY_DOORS_MAX   32 /* each address may have a port in clear text and an encrypted one */
 #define PROXY_THREADS_MAX 64
 
 /* Who answers reads where a shard has replicas. */

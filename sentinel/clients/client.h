@@ -13,6 +13,7 @@
 #include "common/base/log.h"
 #include "common/conf/conf.h"
 #include "common/connection/client_filter.h"
+#include "common/net/listeners.h"
 #include "common/net/outlet.h"
 #include "common/net/tls.h"
 #include "common/resp/resp_parser.h"
@@ -57,14 +58,6 @@ struct call {
     void *owner; /* clients->owner */
 };
 
-struct listener_slot {
-    struct io_listener listener;
-    struct clients *clients;
-    bool encrypted;
-    bool remote; /* its address is not a loopback address */
-};
-#define LISTENERS_MAX 32
-
 struct clients_conf {
     int port, tls_port; /* 0: do not listen */
     struct conf_words bind;
@@ -86,8 +79,7 @@ struct clients {
     struct resp_pool pool;
     struct resp_arena arena;
     struct link all, dirty;
-    struct listener_slot listeners[LISTENERS_MAX];
-    unsigned listener_count, listeners_open; /* listeners_open <= listener_count <= LISTENERS_MAX */
+    struct listeners listeners;
     unsigned count; /* length of `all`, which includes closed clients until their stream is released */
     uint64_t next_id;
     uint64_t connections, refused, commands, bytes_in, bytes_out; /* totals for INFO */

@@ -6,12 +6,13 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "sentinel/clients/client.h"
-#include <errno.h>
 
 #define PROTECTED_TEXT                                                                                       \
     "-DENIED This sentinel is in protected mode: without a password it serves this machine only. Set "       \
     "'requirepass', or 'protected-mode no' if only trusted hosts can reach its port.\r\n"
 #define FULL_TEXT "-ERR max number of clients reached\r\n"
+
+static void on_accept(void *owner, const struct listener *l, int socket);
 
 void clients_init(struct clients *cs, struct io *io, struct logger *log, const struct clients_conf *conf,
                   struct tls_options *tls, struct acl_registry *users, void (*run)(struct call *call),
@@ -20,6 +21,7 @@ void clients_init(struct clients *cs, struct io *io, struct logger *log, const s
         .io = io, .log = log, .conf = conf, .tls = tls, .users = users, .run = run, .owner = owner};
     resp_pool_init(&cs->pool);
     resp_arena_init(&cs->arena);
+    listeners_init(&cs->listeners, io, log, on_accept, cs);
     list_init(&cs->all);
     list_init(&cs->dirty);
 }
@@ -40,56 +42,17 @@ static const char *why_refused(const struct clients *cs, int socket) {
     return io_socket_peer(cs->io, socket, &peer) && io_addr_is_loopback(&peer) ? NULL : PROTECTED_TEXT;
 }
 
-static void on_accept(struct io_listener *l, int socket) {
-    const struct listener_slot *slot = LIST_OWNER(l, struct listener_slot, listener);
-    struct clients *cs = slot->clients;
+static void on_accept(void *owner, const struct listener *l, int socket) {
+    struct clients *cs = owner;
     const char *why = why_refused(cs, socket);
     struct conf_error err;
-    struct io_tls_context *tls = slot->encrypted ? tls_to_accept(cs->tls, &err) : NULL;
-    if (why == NULL && (tls || !slot->encrypted)) {
+    struct io_tls_context *tls = l->is_tls ? tls_to_accept(cs->tls, &err) : NULL;
+    if (why == NULL && (tls || !l->is_tls)) {
         client_reset_user(client_open(cs, socket, tls));
         return;
     }
     cs->refused++;
-    io_socket_refuse(cs->io, socket, why, slot->encrypted ? 0 : strlen(why));
-}
-
-static void on_listener_closed(struct io_listener *l) {
-    struct clients *cs = LIST_OWNER(l, struct listener_slot, listener)->clients;
-    must(cs->closing && cs->listeners_open > 0);
-    cs->listeners_open--;
-}
-
-/* Listens on one address of `bind`. A leading "-" marks an address that may be unavailable. */
-static bool open_listener(struct clients *cs, const char *word, int at_port, bool encrypted) {
-    must(cs->listener_count < LISTENERS_MAX);
-    struct listener_slot *slot = &cs->listeners[cs->listener_count];
-    bool optional = word[0] == '-';
-    struct io_listen_options options = {.backlog = cs->conf->tcp_backlog,
-                                        .keepalive_s = (unsigned)cs->conf->tcp_keepalive_s};
-    uint16_t port = (uint16_t)at_port;
-    int unknown = io_addr_parse(&options.addr, word + optional, port)
-                      ? 0
-                      : io_addr_resolve(&options.addr, word + optional, port);
-    slot->clients = cs;
-    slot->encrypted = encrypted;
-    int error = unknown ? 0 : io_listen(cs->io, &slot->listener, &options, on_accept);
-    if (unknown == 0 && error == 0) {
-        slot->remote = !io_addr_is_loopback(&options.addr);
-        cs->listener_count++;
-        cs->listeners_open++;
-        return true;
-    }
-    if (optional && error != EADDRINUSE) return true;
-    log_warning(cs->log, "Could not listen on %s:%d: %s", word + optional, port,
-                unknown ? io_addr_resolve_error(unknown) : strerror(error));
-    return false;
-}
-
-static bool open_listeners(struct clients *cs, int port, bool encrypted) {
-    for (int i = 0; port && i < cs->conf->bind.count && cs->listener_count < LISTENERS_MAX; i++)
-        if (!open_listener(cs, cs->conf->bind.item[i], port, encrypted)) return false;
-    return true;
+    io_socket_refuse(cs->io, socket, why, l->is_tls ? 0 : strlen(why));
 }
 
 /* A client certificate counts as a password. */
@@ -97,8 +60,8 @@ static void warn_if_open(const struct clients *cs) {
     const struct tls_conf *tls = &cs->tls->conf;
     bool asks_certificate = tls->clients == IO_TLS_CLIENT_CERT_REQUIRED && !tls->allows_plaintext;
     if (cs->conf->protected_mode || !acl_registry_is_open(cs->users)) return;
-    for (unsigned i = 0; i < cs->listener_count; i++) {
-        if (!cs->listeners[i].remote || (cs->listeners[i].encrypted && asks_certificate)) continue;
+    LISTENERS_FOR(l, &cs->listeners) {
+        if (l->is_loopback || (l->is_tls && asks_certificate)) continue;
         log_warning(cs->log, "Other hosts can reach this sentinel without a password, and so can fail over, "
                              "reconfigure or remove its groups. Set 'requirepass', or restrict 'bind'");
         return;
@@ -112,25 +75,25 @@ bool clients_listen(struct clients *cs) {
         log_warning(cs->log, "Cannot listen on tls-port: %s", err.text);
         return false;
     }
-    if (!open_listeners(cs, cs->conf->port, false) || !open_listeners(cs, cs->conf->tls_port, true))
+    struct io_listen_options options = {.backlog = cs->conf->tcp_backlog, .keepalive_s = (unsigned)cs->conf->tcp_keepalive_s};
+    if (!listeners_open(&cs->listeners, &cs->conf->bind, cs->conf->port, false, &options) || !listeners_open(&cs->listeners, &cs->conf->bind, cs->conf->tls_port, true, &options))
         return false;
     warn_if_open(cs);
-    if (cs->listener_count == 0)
+    if (!listeners_any(&cs->listeners))
         log_warning(cs->log, "Cannot listen: none of the 'bind' addresses is available");
-    return cs->listener_count > 0;
+    return listeners_any(&cs->listeners);
 }
 
 void clients_close(struct clients *cs) {
     if (cs->closing) return;
     cs->closing = true;
-    for (unsigned i = 0; i < cs->listener_count; i++)
-        io_listener_close(&cs->listeners[i].listener, on_listener_closed);
+    listeners_close(&cs->listeners, LISTENERS_CLOSE);
     LIST_FOR(at, next, &cs->all)
     client_close(LIST_OWNER(at, struct client, all), true);
 }
 
 bool clients_drained(const struct clients *cs) {
-    return cs->listeners_open == 0 && cs->count == 0;
+    return listeners_drained(&cs->listeners) && cs->count == 0;
 }
 
 struct client *clients_find(const struct clients *cs, uint64_t id) {

@@ -1,13 +1,11 @@
 /* Listeners, and who may come in.
  *
- * The words of `bind` are tried in order; one with a '-' before it may fail where the machine does not have
- * that address or that family. All TCP listeners belong to one port. CONFIG SET port and bind close them and
+ * All TCP listeners belong to one port. CONFIG SET port and bind close them and
  * open others; when that fails, those before come back.
  *
  * A connection is refused before it costs anything: when there are too many, and in protected mode (no
  * password) from outside this machine. */
 #include "common/base/mem.h"
-#include "common/base/panic.h"
 #include "server/net/net_int.h"
 #include <errno.h>
 #include <grp.h>
@@ -36,9 +34,9 @@ static const char is_protected[] =
     "to start accepting connections from the outside.\r\n";
 
 /* Who speaks TLS would not understand the text before both have agreed. */
-static void refuse(const struct net_listener *l, int socket, const char *text, size_t len) {
-    l->net->stats.rejected++;
-    io_socket_refuse(l->net->io, socket, text, l->is_tls ? 0 : len);
+static void refuse(struct net *net, const struct listener *l, int socket, const char *text, size_t len) {
+    net->stats.rejected++;
+    io_socket_refuse(net->io, socket, text, l->is_tls ? 0 : len);
 }
 
 static void log_accepted(struct net *net, bool is_unix, const struct io_addr *peer) {
@@ -50,11 +48,10 @@ static void log_accepted(struct net *net, bool is_unix, const struct io_addr *pe
         log_verbose(net->log, "Accepted %s", io_addr_text(peer, text));
 }
 
-static void on_accept(struct io_listener *listener, int socket) {
-    struct net_listener *l = LIST_OWNER(listener, struct net_listener, listener);
-    struct net *net = l->net;
+void net_accept(void *owner, const struct listener *l, int socket) {
+    struct net *net = owner;
     if (net->live_count >= (size_t)net->conf.maxclients) {
-        refuse(l, socket, too_many, sizeof(too_many) - 1);
+        refuse(net, l, socket, too_many, sizeof(too_many) - 1);
         return;
     }
     struct io_addr peer;
@@ -67,13 +64,13 @@ static void on_accept(struct io_listener *listener, int socket) {
     bool stranger =
         net->conf.protected_mode && acl_needs_no_password(net->parts.acl) && !(flags & SESSION_LOCAL);
     if (stranger && !l->is_tls) {
-        refuse(l, socket, is_protected, sizeof(is_protected) - 1);
+        refuse(net, l, socket, is_protected, sizeof(is_protected) - 1);
         return;
     }
     struct conf_error ignored;
     struct io_tls_context *tls = l->is_tls ? tls_to_accept(net->parts.tls, &ignored) : NULL;
     if (l->is_tls && tls == NULL) {
-        refuse(l, socket, "", 0);
+        refuse(net, l, socket, "", 0);
         return;
     }
     net->stats.connections++;
@@ -86,99 +83,29 @@ static void on_accept(struct io_listener *listener, int socket) {
 
 /* --- opening and closing --- */
 
-static void on_listener_closed(struct io_listener *listener) {
-    struct net_listener *l = LIST_OWNER(listener, struct net_listener, listener);
-    l->net->listeners_closing--;
-    mem_free_sized(l, sizeof(*l));
-}
-
-static void close_listener(struct net *net, unsigned at) {
-    struct net_listener *l = net->listeners[at];
-    net->listeners[at] = NULL;
-    net->listeners_closing++;
-    io_listener_close(&l->listener, on_listener_closed);
-}
-
-static void close_tcp(struct net *net) {
-    for (unsigned i = 0; i < NET_LISTENERS_MAX; i++)
-        if (net->listeners[i] && !net->listeners[i]->is_unix) close_listener(net, i);
-}
-
 void net_let_go(struct net *net) {
-    for (unsigned i = 0; i < NET_LISTENERS_MAX; i++)
-        if (net->listeners[i] && net->listeners[i]->is_unix) unlink(net->conf.unixsocket);
+    LISTENERS_FOR(l, &net->listeners) {
+        if (l->is_unix) unlink(net->conf.unixsocket);
+    }
     io_lockfile_release(&net->unix_lock);
 }
 
 void net_stop_listening(struct net *net) {
     net_let_go(net);
-    for (unsigned i = 0; i < NET_LISTENERS_MAX; i++) {
-        struct net_listener *l = net->listeners[i];
-        if (l == NULL) continue;
-        close_listener(net, i);
-        io_listener_refuse(&l->listener);
-    }
+    listeners_close(&net->listeners, LISTENERS_REFUSE);
 }
 
-static int open_listener(struct net *net, const struct io_listen_options *options, bool is_unix,
-                         bool is_tls) {
-    unsigned at = 0;
-    while (at < NET_LISTENERS_MAX && net->listeners[at])
-        at++;
-    must(at < NET_LISTENERS_MAX);
-    struct net_listener *l = mem_zalloc(sizeof(*l));
-    l->net = net;
-    l->is_unix = is_unix;
-    l->is_tls = is_tls;
-    int error = io_listen(net->io, &l->listener, options, on_accept);
-    if (error)
-        mem_free_sized(l, sizeof(*l));
-    else
-        net->listeners[at] = l;
-    return error;
-}
-
-static bool may_be_absent(int error, bool optional) {
-    switch (error) {
-    case EADDRNOTAVAIL: return optional;
-    case ENOPROTOOPT:
-    case EPROTONOSUPPORT:
-    case ESOCKTNOSUPPORT:
-    case EPFNOSUPPORT:
-    case EAFNOSUPPORT: return true;
-    default: return false;
-    }
-}
-
-static bool open_address(struct net *net, const char *word, int port, bool is_tls, bool at_once) {
-    bool optional = word[0] == '-';
-    const char *host = word + optional;
+/* All addresses or none. `at_once`: clients are being served. */
+static bool open_tcp(struct net *net, const struct conf_words *bind, int port, int tls_port, bool at_once) {
     struct io_listen_options options = {.backlog = net->conf.tcp_backlog,
                                         .keepalive_s = (unsigned)net->conf.tcp_keepalive_s,
                                         .mark = (uint32_t)net->conf.socket_mark,
                                         .at_once = at_once};
-    int error = EADDRNOTAVAIL, unknown = 0;
-    if (!io_addr_parse(&options.addr, host, (uint16_t)port))
-        unknown = io_addr_resolve(&options.addr, host, (uint16_t)port);
-    if (!unknown) error = open_listener(net, &options, false, is_tls);
-    if (error == 0) return true;
-    log_warning(net->log, "Warning: Could not create server TCP listening socket %s:%d: %s%s", host, port,
-                unknown ? "" : "bind: ", unknown ? io_addr_resolve_error(unknown) : strerror(error));
-    return may_be_absent(error, optional);
-}
-
-/* All addresses or none. `at_once`: clients are being served. */
-static bool open_port(struct net *net, const struct conf_words *bind, int port, bool is_tls, bool at_once) {
-    for (int i = 0; port && i < bind->count; i++) {
-        if (open_address(net, bind->item[i], port, is_tls, at_once)) continue;
-        close_tcp(net);
-        return false;
-    }
-    return true;
-}
-
-static bool open_tcp(struct net *net, const struct conf_words *bind, int port, int tls_port, bool at_once) {
-    return open_port(net, bind, port, false, at_once) && open_port(net, bind, tls_port, true, at_once);
+    if (listeners_open(&net->listeners, bind, port, false, &options) &&
+        listeners_open(&net->listeners, bind, tls_port, true, &options))
+        return true;
+    listeners_close(&net->listeners, LISTENERS_CLOSE_TCP);
+    return false;
 }
 
 /* A socket belongs to the server that listens on it, one of ours (the lock file) or any other; that of a dead
@@ -234,7 +161,7 @@ static bool open_unix(struct net *net) {
     }
     bool known = io_addr_parse(&options.addr, name, 0);
     if (known && !take_path(net, name, &options.addr)) return false;
-    int error = known ? open_listener(net, &options, true, false) : ENAMETOOLONG;
+    int error = known ? listeners_open_unix(&net->listeners, &options) : ENAMETOOLONG;
     if (error) log_warning(net->log, "Failed opening Unix socket: bind: %s", strerror(error));
     return error == 0 && (net->conf.unixsocketgroup == NULL || give_to_group(net, name));
 }
@@ -277,8 +204,7 @@ bool net_listen(struct net *net) {
         return false;
     }
     remember_bound(net);
-    for (unsigned i = 0; i < NET_LISTENERS_MAX; i++)
-        if (net->listeners[i]) return true;
+    if (listeners_any(&net->listeners)) return true;
     log_warning(net->log, "Configured to not listen anywhere, exiting.");
     return false;
 }
@@ -291,8 +217,9 @@ static bool swap_protocols(struct net *net) {
         return false;
     for (int i = 0; i < bind->count; i++)
         if (strcmp(bind->item[i], net->bound.item[i]) != 0) return false;
-    for (unsigned i = 0; i < NET_LISTENERS_MAX; i++)
-        if (net->listeners[i] && !net->listeners[i]->is_unix) net->listeners[i]->is_tls ^= true;
+    LISTENERS_FOR(l, &net->listeners) {
+        if (!l->is_unix) l->is_tls ^= true;
+    }
     remember_bound(net);
     return true;
 }
@@ -302,7 +229,7 @@ bool net_relisten(struct net *net, struct conf_error *err) {
     if (!certificates_fit(net))
         return conf_fail(err, "Unable to update TLS configuration. Check server logs.");
     if (swap_protocols(net)) return true;
-    close_tcp(net);
+    listeners_close(&net->listeners, LISTENERS_CLOSE_TCP);
     if (open_tcp(net, &net->conf.bind, net->conf.port, net->conf.tls_port, true)) {
         net->listen_keepalive_s = net->conf.tcp_keepalive_s;
         remember_bound(net);

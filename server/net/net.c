@@ -21,6 +21,8 @@ struct net *net_create(struct conf *conf, struct logger *log) {
     list_init(&net->pushes);
     list_init(&net->gated);
     list_init(&net->dying);
+    listeners_init(&net->listeners, NULL, log, net_accept, net);
+    net->listeners.logs_as_redis = true;
     net_memory_init(net);
     net_register_options(net, conf);
     return net;
@@ -28,7 +30,7 @@ struct net *net_create(struct conf *conf, struct logger *log) {
 
 bool net_start(struct net *net, const struct net_parts *parts) {
     net->parts = *parts;
-    net->io = parts->io;
+    net->io = net->listeners.io = parts->io;
     net->exec = parts->exec;
     net->keyspace = parts->keyspace;
     net->gate = exec_commit_gate(parts->exec);
@@ -66,13 +68,13 @@ bool net_close(struct net *net) {
         client_close_soon(LIST_OWNER(it, struct client, all), NULL);
     }
     clients_bury(net);
-    return net->client_count == 0 && net->listeners_closing == 0;
+    return net->client_count == 0 && listeners_drained(&net->listeners);
 }
 
 void net_destroy(struct net **netp) {
     struct net *net = *netp;
     if (net->started) {
-        must(net->client_count == 0 && net->listeners_closing == 0);
+        must(net->client_count == 0 && listeners_drained(&net->listeners));
         resp_parser_deinit(&net->parser);
         resp_arena_deinit(&net->arena);
         mem_free(net->requests);

@@ -10,6 +10,7 @@
 #ifndef TORC_NET_NET_INT_H
 #define TORC_NET_NET_INT_H
 
+#include "common/net/listeners.h"
 #include "common/conf/conf_types.h"
 #include "common/connection/client_filter.h"
 #include "common/io/io_lockfile.h"
@@ -20,7 +21,7 @@
 
 #define NET_BATCH_MAX     1024          /* requests of one exec_batch */
 #define NET_RUN_MAX       256           /* of them, of one client: a flood must leave room for others */
-#define NET_LISTENERS_MAX 34            /* addresses of `bind`, and the Unix socket */
+#define NET_BINDS_MAX 16 /* addresses of `bind` */
 #define NET_LENT_BYTES    (16 * 1024)   /* so much of a client may stay in receive buffers over turns */
 #define NET_BLOCKED_BYTES (64 * 1024)   /* a blocked client may send ahead that much, then it is paused */
 #define NET_AHEAD_BYTES   (1024 * 1024) /* any client: beyond it nothing more is read before some was run */
@@ -152,12 +153,6 @@ struct net_run {
     bool from_query;
 };
 
-struct net_listener {
-    struct io_listener listener;
-    struct net *net;
-    bool is_unix, is_tls;
-};
-
 struct net {
     struct net_parts parts;
     struct io *io;
@@ -171,8 +166,7 @@ struct net {
     bool started, closing;
     enum net_withheld withheld;
 
-    struct net_listener *listeners[NET_LISTENERS_MAX]; /* owned; NULL: free place */
-    unsigned listeners_closing;
+    struct listeners listeners;
     struct io_lockfile unix_lock; /* of the Unix socket's path */
     struct conf_words bound;      /* what is listened on now: copies, to come back to when new ones fail */
     int bound_port, bound_tls_port;
@@ -216,6 +210,7 @@ static inline int64_t net_now_ms(const struct net *net) {
 }
 
 /* --- listen.c --- */
+void net_accept(void *net, const struct listener *l, int socket); /* the listeners' callback */
 /* Closes and opens listeners after port or bind changed; on failure the old ones are back. */
 bool net_relisten(struct net *net, struct conf_error *err);
 

@@ -84,7 +84,7 @@ static bool apply_listen(void *owner, struct conf_error *err) {
 
 static bool few_addresses(void *owner, const void *value, struct conf_error *err) {
     const struct conf_words *words = value;
-    return 2 * words->count < NET_LISTENERS_MAX || conf_fail(err, "Too many bind addresses specified.");
+    return words->count <= NET_BINDS_MAX || conf_fail(err, "Too many bind addresses specified.");
 }
 
 static bool apply_password(void *owner, struct conf_error *err) {
