@@ -64,6 +64,12 @@ AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
 JEMALLOC := $(if $(filter asan fuzz,$(BUILD)),,-l:libjemalloc.a)
 LIBS := -Wl,--as-needed -l:liburing.a -l:libxxhash.a -llzf -l:liblz4.a -l:libzstd.a -lssl -lcrypto -l:libluajit-5.1.a $(JEMALLOC) -lm -lpthread -ldl
 
+# Debian 12 has llhttp as source only. Without that source, the system's library is linked.
+LLHTTP_SRC := $(wildcard /usr/share/llhttp/*.c)
+LLHTTP_CFLAGS := $(if $(LLHTTP_SRC),-isystem /usr/share/include/llhttp)
+LLHTTP_OBJ := $(patsubst /usr/share/%.c,$(OUT)/obj/%.o,$(LLHTTP_SRC))
+LIBS += $(if $(LLHTTP_SRC),,-lllhttp)
+
 # --- what there is -------------------------------------------------------------------------------------------------
 
 find = $(if $(wildcard $(1)),$(shell find $(1) -name '$(2)' -type f | LC_ALL=C sort))
@@ -85,7 +91,7 @@ obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 COMMON_LIB := $(OUT)/libtorc-common.a
 SERVER_LIB := $(if $(SERVER_SRC),$(OUT)/libtorc-server.a)
 PROXY_LIB := $(if $(PROXY_SRC),$(OUT)/libtorc-proxy.a)
-PROXY_LIBS := -l:libhttp_parser.a -lyaml # what it stands on
+PROXY_LIBS := -lyaml # what it stands on
 SENTINEL_LIB := $(if $(SENTINEL_SRC),$(OUT)/libtorc-sentinel.a)
 
 PROGRAMS := $(if $(wildcard server/main.c),torc-server) $(if $(wildcard proxy/main.c),torc-proxy) \
@@ -134,6 +140,12 @@ $(OUT)/obj/gen/%.o: $(GEN)/%.c $(FLAGS_FILE)
 	@echo "  CC    $<"
 	@$(CC) $(CFLAGS_ALL) -c $< -o $@
 
+$(OUT)/obj/common/http/parser.o: CFLAGS_ALL += $(LLHTTP_CFLAGS)
+$(OUT)/obj/llhttp/%.o: /usr/share/llhttp/%.c $(FLAGS_FILE)
+	@mkdir -p $(@D)
+	@echo "  CC    $<"
+	@$(CC) $(CFLAGS_ALL) $(LLHTTP_CFLAGS) -w -fno-lto -c $< -o $@
+
 ifneq ($(SPEC),)
 $(GENERATED) &: $(SPEC_DEPS) | $(DEPS_CHECKED)
 	@echo "  GEN   $(GEN)/commands"
@@ -158,7 +170,7 @@ define link
 	@mv -f $@.part $@
 endef
 
-$(COMMON_LIB): $(call obj,$(COMMON_SRC)) $(GENERATED_OBJ)
+$(COMMON_LIB): $(call obj,$(COMMON_SRC)) $(GENERATED_OBJ) $(LLHTTP_OBJ)
 	$(archive)
 $(OUT)/libtorc-server.a: $(call obj,$(SERVER_SRC))
 	$(archive)
@@ -391,7 +403,7 @@ check: ## format, floors, generated files, docs, file sizes; under 40 s
 format: ## lay out all C files by .clang-format
 	@utils/c-files | xargs -P2 -n8 clang-format -i
 
-TIDY_CFLAGS := $(CSTD) $(INCLUDE) -D_GNU_SOURCE -DTORC_DEBUG
+TIDY_CFLAGS := $(CSTD) $(INCLUDE) $(LLHTTP_CFLAGS) -D_GNU_SOURCE -DTORC_DEBUG
 
 .PHONY: lint
 lint: $(GENERATED) ## clang-tidy over all C files

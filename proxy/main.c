@@ -210,7 +210,7 @@ static bool log_can_be_written(const struct logger *log) {
 
 /* Each pool has a page for metrics: the words for the one that is loaded next. NULL: there are no pages. */
 static char **next_metrics_port(struct proxy *p, int argc, char **argv) {
-    int first = p->services[0].options.metrics_port;
+    int first = p->services[0].options.monitoring.port;
     if (first == 0) return NULL;
     size_t room = ((size_t)argc + 2) * sizeof(char *);
     char **words = mem_alloc(room + 16), *port = (char *)words + room;

@@ -115,8 +115,9 @@ static void limit_clients(struct service *s) {
 static bool ports_are_free(const struct service *s) {
     const struct proxy_options *o = &s->options;
     if (s->inherited->count) return true;
-    if (!listeners_port_is_free(s->log, &(struct conf_words){(char *[]){o->metrics_bind}, 1}, o->metrics_port)) return false;
-    return o->threads == 1 || (listeners_port_is_free(s->log, &o->bind, o->port) && listeners_port_is_free(s->log, &o->bind, o->tls_port));
+    if (!listeners_port_is_free(s->log, &o->monitoring.bind, o->monitoring.port)) return false;
+    return o->threads == 1 || (listeners_port_is_free(s->log, &o->bind, o->port) &&
+                               listeners_port_is_free(s->log, &o->bind, o->tls_port));
 }
 
 static void log_summary(const struct service *s) {

@@ -21,7 +21,6 @@
 #include "proxy/commands/config.h"
 #include "proxy/commands/dispatch.h"
 #include "proxy/core/retry.h"
-#include "proxy/exporter.h"
 #include "proxy/handover.h"
 #include "proxy/servers/function_sync.h"
 #include "proxy/servers/health.h"
@@ -46,7 +45,6 @@ static void on_cron(struct io_timer *timer) {
     if (late_us == 0) servers_tend(&w->servers, now_us); /* else what came meanwhile is read first */
     sentinels_tend(w->servers.sentinels, now_us);
     function_sync_tend(w->function_sync);
-    exporter_expire(w->exporter, now_us);
     health_check(&w->servers, now_us, late_us);
     pool_tend(&w->servers, now_us);
     clients_tend(&w->clients, now_us);
@@ -78,7 +76,8 @@ static bool listen_everywhere(struct worker *w) {
     if (!listeners_open(&w->listeners, &conf->bind, conf->port, false, &options) ||
         !listeners_open(&w->listeners, &conf->bind, conf->tls_port, true, &options))
         return false;
-    if (!listeners_any(&w->listeners)) log_warning(w->thread.log, "There is no address to listen on (option bind)");
+    if (!listeners_any(&w->listeners))
+        log_warning(w->thread.log, "There is no address to listen on (option bind)");
     return listeners_any(&w->listeners);
 }
 
@@ -144,9 +143,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     crew_open(t);
     sentinels_tend(w->servers.sentinels, w->ticked_us);
     acl_poller_tend(&w->clients, w->ticked_us);
-    bool ok = true;
-    if (index == 0) w->exporter = exporter_create(&w->commands, &ok);
-    return ok && listen_everywhere(w);
+    return (index != 0 || exporter_start(&w->exporter, &w->commands)) && listen_everywhere(w);
 }
 
 /* The publisher's proposals end with it, and may belong to any thread. */
@@ -157,7 +154,7 @@ void worker_deinit(struct worker *w) {
         sentinels_destroy(&w->servers.sentinels);
         function_sync_destroy(&w->function_sync);
         acl_poller_destroy(&w->clients);
-        exporter_destroy(&w->exporter);
+        http_server_destroy(&w->exporter.monitoring.http);
         commands_deinit(&w->commands);
         monitor_destroy(&w->clients.monitor);
         awaited_keys_destroy(&w->clients.awaited_keys);
@@ -178,7 +175,7 @@ void worker_close(struct worker *w) {
     struct thread *t = &w->thread;
     t->closing = true;
     io_timer_cancel(t->io, &w->cron);
-    exporter_close(w->exporter);
+    http_server_close(w->exporter.monitoring.http);
     listeners_close(&w->listeners, LISTENERS_CLOSE);
     clients_close(&w->clients);
     awaited_keys_close(w->clients.awaited_keys);
@@ -190,7 +187,7 @@ void worker_close(struct worker *w) {
 void worker_retire(struct worker *w) {
     if (w->retiring || w->thread.closing) return;
     w->retiring = true;
-    exporter_close(w->exporter);
+    http_server_close(w->exporter.monitoring.http);
     listeners_close(&w->listeners, LISTENERS_HAND_OVER);
 }
 
@@ -208,8 +205,9 @@ static bool is_deserted(struct worker *w) {
 }
 
 static bool drained(const struct worker *w) {
-    return exporter_drained(w->exporter) && listeners_drained(&w->listeners) && list_empty(&w->clients.all) &&
-           servers_drained(&w->servers) && sentinels_drained(w->servers.sentinels);
+    return http_server_drained(w->exporter.monitoring.http) && listeners_drained(&w->listeners) &&
+           list_empty(&w->clients.all) && servers_drained(&w->servers) &&
+           sentinels_drained(w->servers.sentinels);
 }
 
 bool worker_turn(struct worker *w) {

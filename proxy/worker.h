@@ -8,9 +8,9 @@
 #include "proxy/clients/client.h"
 #include "proxy/commands/commands.h"
 #include "proxy/core/thread.h"
+#include "proxy/exporter.h"
 #include "proxy/servers/servers.h"
 
-struct exporter;
 struct inheritance;
 
 struct worker {
@@ -20,8 +20,8 @@ struct worker {
     struct commands commands;
     struct listeners listeners;
     struct inheritance *inherits;        /* borrowed; NULL: nothing */
-    struct exporter *exporter;           /* of the first thread; NULL: there is none */
-    struct function_sync *function_sync; /* the same */
+    struct exporter exporter;            /* used by the first thread only */
+    struct function_sync *function_sync; /* of the first thread; NULL: there is none */
     struct io_timer cron;
     int64_t ticked_us;
     bool retiring, vacated, complete; /* complete: worker_init got to its end */

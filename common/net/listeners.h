@@ -1,7 +1,7 @@
 /* The listening sockets of one owner: the addresses of `bind` on one or two ports, and perhaps a Unix socket.
  *
- * A word of `bind` is an IP address, "*", "::*" or a host name. With a leading "-" it is optional: the machine
- * need not have that address. A port that is in use is always an error. */
+ * A word of `bind` is an IP address, "*", "::*" or a host name. With a leading "-" it is optional: the
+ * machine need not have that address. A port that is in use is always an error. */
 #ifndef TORC_NET_LISTENERS_H
 #define TORC_NET_LISTENERS_H
 
@@ -26,7 +26,7 @@ struct listeners {
     int (*inherit)(void *owner, const struct io_addr *addr);
     void *owner;
     bool logs_as_redis; /* a failure is logged in the words of redis-server */
-    struct link open; /* of struct listener */
+    struct link open;   /* of struct listener */
     unsigned closing;
 };
 

@@ -1,7 +1,7 @@
 /* clients/across.c counts each request under the prefixes of its keys, spelled as `torc-ctl pin` takes them.
  * "*" stands for the keys without a prefix, which only a pin of their database keeps together. */
 #include "proxy/commands/across_stats.h"
-#include "proxy/commands/label.h"
+#include "common/metrics/prometheus.h"
 
 #define PREFIXES_SHOWN 10
 
@@ -41,15 +41,15 @@ void across_stats_write_info(const struct metrics_totals *t, bool names_keys, st
 void across_stats_write_metrics(const struct metrics_totals *t, struct buf *out) {
     struct hot_key_found found[PREFIXES_SHOWN];
     for (size_t i = 0; i < sizeof(counters) / sizeof(counters[0]); i++) {
-        label_head(out, counters[i].metric, "counter", counters[i].help);
+        prometheus_head(out, counters[i].metric, "counter", counters[i].help);
         buf_printf(out, "%s %llu\n", counters[i].metric, value_of(t, &counters[i]));
     }
     size_t count = hot_keys_top(&t->across_prefixes, 1, found, PREFIXES_SHOWN);
-    label_head(out, "torc_proxy_crossing_prefix_transactions", "gauge",
-               "Transactions across shards of the key prefixes that cross most, halved every minute.");
+    prometheus_head(out, "torc_proxy_crossing_prefix_transactions", "gauge",
+                    "Transactions across shards of the key prefixes that cross most, halved every minute.");
     for (size_t i = 0; i < count; i++) {
         buf_append_str(out, "torc_proxy_crossing_prefix_transactions{prefix=\"");
-        label_value(out, found[i].name);
+        prometheus_label(out, found[i].name);
         buf_printf(out, "\",db=\"%d\"} %llu\n", found[i].db_index, (unsigned long long)found[i].uses);
     }
 }

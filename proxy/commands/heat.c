@@ -3,8 +3,8 @@
 #include "proxy/commands/heat.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/prometheus.h"
 #include "proxy/clients/deferred.h"
-#include "proxy/commands/label.h"
 
 #define NAME_SHOWN    128 /* bytes of a key in INFO and Prometheus */
 #define COUNT_DEFAULT 10
@@ -100,19 +100,19 @@ void heat_write_metrics(const struct servers *s, struct metrics_totals *t, struc
     struct hot_key_found found[HEAT_TOP];
     size_t count = hottest(s, t, order);
     for (unsigned metric = 0; metric < SLOT_HEAT_METRICS && !s->map->is_pool; metric++) {
-        label_head(out, rows[metric].name, "gauge", rows[metric].help);
+        prometheus_head(out, rows[metric].name, "gauge", rows[metric].help);
         for (size_t i = 0; i < count; i++) {
             buf_printf(out, "%s{slot=\"%u\",shard=\"", rows[metric].name, order[i]);
-            label_value(out, slice_of(shard_of(s, order[i])));
+            prometheus_label(out, slice_of(shard_of(s, order[i])));
             buf_printf(out, "\"} %.2f\n", slot_heat_value(&t->heat[order[i]], metric));
         }
     }
     count = hot_keys(s->thread, t, found, HEAT_TOP);
-    label_head(out, "torc_proxy_hot_key_hits", "gauge",
-               "Uses of the keys that are used most, halved every minute.");
+    prometheus_head(out, "torc_proxy_hot_key_hits", "gauge",
+                    "Uses of the keys that are used most, halved every minute.");
     for (size_t i = 0; i < count; i++) {
         buf_append_str(out, "torc_proxy_hot_key_hits{key=\"");
-        label_value(out, found[i].name);
+        prometheus_label(out, found[i].name);
         buf_printf(out, "\",db=\"%d\"} %llu\n", found[i].db_index, (unsigned long long)found[i].uses);
     }
 }

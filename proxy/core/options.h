@@ -6,6 +6,7 @@
 #include "common/conf/conf_types.h"
 #include "common/io/io.h"
 #include "common/net/tls.h"
+#include "common/service/monitoring.h"
 #include "proxy/hashing/ring.h"
 #include "proxy/topology/topology.h"
 
@@ -28,8 +29,7 @@ enum default_user { DEFAULT_USER_PROXY, DEFAULT_USER_SERVERS };
 struct proxy_options {
     int port, tls_port, threads, tcp_backlog, tcp_keepalive_s, databases, timeout_s;
     int request_timeout_ms;
-    int metrics_port;
-    char *metrics_bind;
+    struct monitoring_options monitoring;
     int read_policy; /* enum read_policy */
     int health_interval_ms, health_timeout_ms, health_failures, health_successes;
     struct conf_words bind;

@@ -12,6 +12,7 @@
 static void failed(struct upstream *u, const char *why) {
     const struct proxy_options *conf = u->thread->conf;
     u->checks_passed = 0;
+    u->sent_pong = false;
     u->latency_us = 0;
     if (u->in_pool) {
         u->checks_failed++;
@@ -59,6 +60,7 @@ static void checked(struct request *r) {
     int64_t took_us = io_now_us(u->thread->io) - r->sent_us;
     char why[64];
     u->checking = false;
+    u->sent_pong = r->reply.len && r->reply.ptr[0] == '+';
     u->serves_nothing = is_error(r, "-LOADING ") || is_error(r, "-MASTERDOWN ") || is_error(r, "-BUSY ");
     if (is_answer(u, r)) {
         /* A moving average over about eight checks. 0 is reserved for "unknown". */
@@ -151,6 +153,19 @@ static bool serves_any_slot(const struct servers *s) {
     return false;
 }
 
+/* One primary is enough: otherwise a failed shard would take every proxy out of service. */
+const char *health_why_not_ready(const struct servers *s) {
+    if (s->thread->conf->health_interval_ms == 0)
+        return "No server is checked, because health-check-interval is 0.";
+    if (topology_shards(s->map) == 0) return "The sentinels have not named any shard yet.";
+    TOPOLOGY_FOR(i, s->map) {
+        const struct upstream *u = i < s->count ? s->of[i] : NULL;
+        if (u && u->sent_pong && !u->ejected && (s->map->is_pool || topology_slots_of(s->map, i)))
+            return NULL;
+    }
+    return "No primary that serves keys has answered its last health check with PONG.";
+}
+
 static void update_availability(struct servers *s, int64_t now_us) {
     if (s->thread->conf->sentinels == NULL || s->map->is_pool || serves_any_slot(s))
         s->unserved_since_us = 0;
@@ -162,7 +177,8 @@ static void update_availability(struct servers *s, int64_t now_us) {
 void health_check(struct servers *s, int64_t now_us, int64_t stalled_us) {
     update_availability(s, now_us);
     if (s->thread->conf->health_interval_ms == 0) return;
-    if (s->thread->conf->sentinels) { /* PING and INFO need the health of shards that no client has used */
+    /* PING, INFO and the readiness probe need the health of shards that no client has used. */
+    if (s->thread->conf->sentinels || (s->thread->index == 0 && s->thread->conf->monitoring.port)) {
         TOPOLOGY_FOR(i, s->map)
         servers_upstream(s, i);
     }

@@ -80,6 +80,7 @@ struct upstream {
 
     /* Health checks (health.c). */
     bool ejected, checking;
+    bool sent_pong;      /* it answered the last check without an error */
     bool serves_nothing; /* it answered the last check with an error that data commands get too */
     enum upstream_resp3 {
         RESP3_UNKNOWN,

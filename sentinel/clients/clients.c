@@ -75,8 +75,10 @@ bool clients_listen(struct clients *cs) {
         log_warning(cs->log, "Cannot listen on tls-port: %s", err.text);
         return false;
     }
-    struct io_listen_options options = {.backlog = cs->conf->tcp_backlog, .keepalive_s = (unsigned)cs->conf->tcp_keepalive_s};
-    if (!listeners_open(&cs->listeners, &cs->conf->bind, cs->conf->port, false, &options) || !listeners_open(&cs->listeners, &cs->conf->bind, cs->conf->tls_port, true, &options))
+    struct io_listen_options options = {.backlog = cs->conf->tcp_backlog,
+                                        .keepalive_s = (unsigned)cs->conf->tcp_keepalive_s};
+    if (!listeners_open(&cs->listeners, &cs->conf->bind, cs->conf->port, false, &options) ||
+        !listeners_open(&cs->listeners, &cs->conf->bind, cs->conf->tls_port, true, &options))
         return false;
     warn_if_open(cs);
     if (!listeners_any(&cs->listeners))

@@ -10,18 +10,18 @@
 #ifndef TORC_NET_NET_INT_H
 #define TORC_NET_NET_INT_H
 
-#include "common/net/listeners.h"
 #include "common/conf/conf_types.h"
 #include "common/connection/client_filter.h"
 #include "common/io/io_lockfile.h"
 #include "common/io/io_stream.h"
 #include "common/metrics/rate.h"
+#include "common/net/listeners.h"
 #include "common/resp/resp_parser.h"
 #include "server/net/net.h"
 
 #define NET_BATCH_MAX     1024          /* requests of one exec_batch */
 #define NET_RUN_MAX       256           /* of them, of one client: a flood must leave room for others */
-#define NET_BINDS_MAX 16 /* addresses of `bind` */
+#define NET_BINDS_MAX     16            /* addresses of `bind` */
 #define NET_LENT_BYTES    (16 * 1024)   /* so much of a client may stay in receive buffers over turns */
 #define NET_BLOCKED_BYTES (64 * 1024)   /* a blocked client may send ahead that much, then it is paused */
 #define NET_AHEAD_BYTES   (1024 * 1024) /* any client: beyond it nothing more is read before some was run */

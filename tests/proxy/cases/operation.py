@@ -312,14 +312,11 @@ def prometheus_reads_the_numbers(world):
             equal(fetch("/nowhere")[0], 404)
             equal(fetch("/metrics", "POST")[0], 405)
             equal(fetch("/metrics", "HEAD"), (200, ""))
-            for nonsense in (b"nonsense\r\n\r\n", b"GET " + b"x" * 100000 + b" HTTP/1.1\r\n\r\n"):
+            for nonsense, status in ((b"nonsense\r\n\r\n", b"400"), (b"GET /" + b"x" * 100000 + b" HTTP/1.1\r\n\r\n", b"431")):
                 s = socket.create_connection(("127.0.0.1", metrics))
                 s.settimeout(PATIENCE_S)
-                try:
-                    s.sendall(nonsense)
-                    equal(s.recv(1000), b"")
-                except ConnectionError:
-                    pass
+                s.sendall(nonsense)
+                equal(s.recv(1000)[:12], b"HTTP/1.1 " + status)
                 s.close()
             equal(fetch("/metrics")[0], 200)
         finally:

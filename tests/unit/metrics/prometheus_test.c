@@ -1,10 +1,10 @@
 /* Prometheus labels are valid and distinct for any names. */
-#include "proxy/commands/label.h"
+#include "common/metrics/prometheus.h"
 #include "tests/unit/support/test.h"
 
 static void expect(struct slice name, const char *wanted) {
     struct buf out = {0};
-    label_value(&out, name);
+    prometheus_label(&out, name);
     assert_string_equal(buf_cstr(&out), wanted);
     buf_deinit(&out);
 }
@@ -22,9 +22,9 @@ static void test_long_names_differ(void **state) {
     struct buf a = {0}, b = {0};
     char name[300];
     memset(name, 'x', sizeof(name));
-    label_value(&a, (struct slice){name, sizeof(name)});
+    prometheus_label(&a, (struct slice){name, sizeof(name)});
     name[250] = 'y';
-    label_value(&b, (struct slice){name, sizeof(name)});
+    prometheus_label(&b, (struct slice){name, sizeof(name)});
     assert_true(a.len < 160 && b.len < 160);
     assert_string_not_equal(buf_cstr(&a), buf_cstr(&b));
     buf_deinit(&a);

@@ -1,14 +1,19 @@
 /* A metrics page must be UTF-8, so names are escaped in two steps. First, invalid bytes and control
  * characters become \xHH and a backslash is doubled, which keeps distinct names distinct. Then
  * Prometheus's own escaping puts a backslash before each backslash and quote. */
-#include "proxy/commands/label.h"
+#include "common/metrics/prometheus.h"
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #define SHOWN_MAX 128 /* longer names are truncated */
 
-void label_head(struct buf *out, const char *name, const char *type, const char *help) {
+void prometheus_head(struct buf *out, const char *name, const char *type, const char *help) {
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
+}
+
+void prometheus_single(struct buf *out, const char *name, const char *type, const char *help, double value) {
+    prometheus_head(out, name, type, help);
+    buf_printf(out, "%s %.17g\n", name, value);
 }
 
 /* Returns the length of the UTF-8 character at `at`, or 0 if it is invalid, overlong or a surrogate. */
@@ -29,7 +34,7 @@ static size_t character(const unsigned char *at, size_t len) {
     return want;
 }
 
-void label_value(struct buf *out, struct slice name) {
+void prometheus_label(struct buf *out, struct slice name) {
     size_t len = name.len <= SHOWN_MAX ? name.len : SHOWN_MAX - 20;
     for (size_t i = 0; i < len;) {
         const unsigned char *at = (const unsigned char *)name.ptr + i;
