@@ -218,6 +218,16 @@ static void split(struct record *r) {
     r->effects->splitting = false;
 }
 
+/* Some commands journal their result as a SET, which would give it another encoding. */
+static void forward(const struct record *r) {
+    struct work *w = r->effects->work;
+    const struct entry *e = r->words.spec->id == CMD_SET ? value_of(w, r->first) : NULL;
+    if (e && payload_form_of(e) != PAYLOAD_USUAL)
+        put_value(w, r->first);
+    else
+        send_record(w, r->first->part, &r->words);
+}
+
 static bool take_record(void *owner, int db_index, const struct slice *argv, int argc) {
     struct work_effects *fx = owner;
     const struct keyspace *ks = fx->work->context->keyspace;
@@ -231,7 +241,7 @@ static bool take_record(void *owner, int db_index, const struct slice *argv, int
     if (r.spans)
         split(&r);
     else if (r.first->part != OWN_PART && !fx->step->rehearsed)
-        send_record(fx->work, r.first->part, &r.words);
+        forward(&r);
     needs_each_key(ks, &r.words, forget_change, &r);
     return r.spans || r.first->part != OWN_PART;
 }
