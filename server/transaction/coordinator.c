@@ -179,6 +179,8 @@ static bool admit(struct batch *b) {
     const char *error = b->read_only ? NULL : admission_refuses_writes(parts, false);
     if (error)
         abort_and_fail(b, slice_of(error));
+    else if (parts->service != SERVICE_NORMAL)
+        abort_and_retry(b, SLICE(HANDOVER_ERROR));
     else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
         abort_and_fail(b, SLICE(""));
     else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys))
@@ -328,6 +330,7 @@ static bool waits_for_predecessor(const struct coordinator *c, const struct batc
 }
 
 void coordinator_flush(struct coordinator *c) {
+    if (c->parts->service != SERVICE_NORMAL) return;
     LIST_FOR(at, next, &c->forming) {
         if (!waits_for_predecessor(c, batch_at(at))) begin(c, batch_at(at));
     }
@@ -474,6 +477,14 @@ void coordinator_lost_peer(struct coordinator *c, const struct peer *peer) {
 }
 
 /* --- changes of role --- */
+
+bool coordinator_owes_replies(const struct coordinator *c) {
+    LIST_FOR(at, next, &c->running) {
+        const struct batch *b = batch_at(at);
+        if (!may_abort(b) && b->request_count && b->stage != BATCH_FORGETTING) return true;
+    }
+    return false;
+}
 
 void coordinator_recover(struct coordinator *c) {
     const struct keyspace *ks = c->parts->keyspace;

@@ -38,6 +38,9 @@ static inline bool coordinator_is_busy(const struct coordinator *c) {
     return !list_empty(&c->forming) || !list_empty(&c->running) || !list_empty(&c->retries);
 }
 
+/* Whether a client waits for a transaction that has been executed. */
+bool coordinator_owes_replies(const struct coordinator *c);
+
 /* The server has become the primary: it completes the transactions of its commit records. */
 void coordinator_recover(struct coordinator *c);
 /* It is no longer the primary of that epoch: it answers all clients, and leaves the records to its successor.

@@ -220,6 +220,8 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
         job_destroy(job);
     else if (error)
         answer_now(job, MESSAGE_REFUSED, error);
+    else if (parts->service != SERVICE_NORMAL)
+        answer_now(job, MESSAGE_RETRY, HANDOVER_ERROR);
     else if (watchers_saw_change(parts, job->watchers))
         answer_now(job, MESSAGE_CHANGED, "");
     else if (!admission_owns_keys(parts->keyspace, &job->keys))
@@ -317,7 +319,7 @@ static bool may_answer_commit(const struct participant *p, uint64_t vote_epoch) 
 }
 
 void participant_commit(struct participant *p, struct peer *peer, const struct message *m) {
-    if (!may_answer_commit(p, m->epoch)) {
+    if (!may_answer_commit(p, m->epoch) || p->parts->service == SERVICE_FENCING) {
         peer_close(peer);
         return;
     }
@@ -386,6 +388,14 @@ void participant_lost_peer(struct participant *p, const struct peer *peer) {
         job->peer = NULL;
         if (is_preparing(job)) withdraw(job);
     }
+}
+
+bool participant_owes_replies(const struct participant *p) {
+    LIST_FOR(at, next, &p->jobs) {
+        enum job_stage stage = LIST_OWNER(at, struct job, link)->stage;
+        if (stage == BUILDING || stage == APPLYING || stage == CONFIRMING) return true;
+    }
+    return false;
 }
 
 void participant_abandon(struct participant *p) {

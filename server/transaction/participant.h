@@ -27,6 +27,8 @@ void participant_lost_peer(struct participant *p, const struct peer *peer);
 void participant_work(struct participant *p);
 /* Asks coordinators about old locks. Call it regularly while there are locks. */
 void participant_tick(struct participant *p);
+/* Whether it has taken a COMMIT that it has not confirmed yet. */
+bool participant_owes_replies(const struct participant *p);
 /* The server is no longer the primary of its epoch. Journaled locks stay, for its successor. */
 void participant_abandon(struct participant *p);
 

@@ -19,6 +19,14 @@ struct transaction_stats {
     uint64_t inquiries;   /* that it sent about such locks */
 };
 
+/* How far the primary has come in giving up its role (handover.h). */
+enum transaction_service {
+    SERVICE_NORMAL,
+    SERVICE_DRAINING, /* it locks and executes nothing further */
+    SERVICE_FENCING,  /* it also leaves each COMMIT to its successor */
+};
+#define HANDOVER_ERROR "CLUSTERDOWN A primary is handing over its role. Nothing was executed"
+
 /* All borrowed. */
 struct transaction_parts {
     struct io *io;
@@ -42,6 +50,7 @@ struct transaction_parts {
     /* Filled in by transactions_start. */
     struct work_context *work;
     struct transaction_stats *stats;
+    enum transaction_service service;
 };
 
 #endif

@@ -139,6 +139,7 @@ static void abandon(struct transactions *t) {
     participant_abandon(&t->participant);
     peers_close(&t->peers);
     links_close(&t->links);
+    handover_reset(&t->handover);
     t->leads = false;
 }
 
@@ -163,6 +164,7 @@ static void on_tick(struct io_timer *timer) {
 void transactions_receive(struct transactions *t) {
     transactions_follow_role(t);
     if (!has_lease(t)) return;
+    handover_update(&t->handover);
     peers_receive(&t->peers);
     links_receive(&t->links);
     if (t->participant.slicing) participant_work(&t->participant);
@@ -177,8 +179,10 @@ void transactions_flush(struct transactions *t) {
     if (!has_lease(t)) return;
     coordinator_flush(&t->coordinator);
     peers_flush(&t->peers);
-    bool waits = links_flush(&t->links) || coordinator_is_busy(&t->coordinator) ||
-                 txn_record_count(t->parts.keyspace, TXN_LOCK);
+    t->handover.owes_replies =
+        coordinator_owes_replies(&t->coordinator) || participant_owes_replies(&t->participant);
+    bool waits = links_flush(&t->links) || t->parts.service != SERVICE_NORMAL ||
+                 coordinator_is_busy(&t->coordinator) || txn_record_count(t->parts.keyspace, TXN_LOCK);
     if (waits && !io_timer_is_set(&t->tick))
         io_timer_set(t->parts.io, &t->tick, io_now_us(t->parts.io) + TICK_US);
 }
@@ -213,6 +217,7 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
     list_init(&t->links.all);
     coordinator_init(&t->coordinator, &t->parts, &t->links);
     participant_init(&t->participant, &t->parts, &t->links);
+    handover_start(&t->handover, &t->parts);
     map_init(&t->connections, 0);
     io_timer_init(&t->tick, on_tick);
     t->observer = (struct exec_observer){.owner = t, .active = never, .gone = session_gone};

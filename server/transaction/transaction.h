@@ -9,6 +9,7 @@
 #define TORC_TRANSACTION_TRANSACTION_H
 
 #include "server/transaction/coordinator.h"
+#include "server/transaction/handover.h"
 #include "server/transaction/participant.h"
 
 struct transactions {
@@ -21,6 +22,7 @@ struct transactions {
     struct peers peers;
     struct coordinator coordinator;
     struct participant participant;
+    struct handover handover;
     struct map connections; /* session id → the state of a proxy's coordinating connection */
     struct exec_observer observer;
     struct io_timer tick;

@@ -195,6 +195,16 @@ def test_replaced_primaries_wake_up(sandbox, rng):
     bank.close()
 
 
+def test_planned_handovers(sandbox, rng):
+    """No outcome is unknown."""
+    bank = Bank(sandbox, rng, tolerant=True)
+    for group in GROUPS * 2 * ROUNDS:
+        bank.deployment.hand_over(group)
+        bank.wait_for_progress()
+        bank.deployment.wait_until_healthy()
+    assert [error for error in bank.close() if not error.startswith("TRYAGAIN")] == []
+
+
 def test_slots_move(sandbox, rng):
     """No outcome is unknown."""
     bank = Bank(sandbox, rng, tolerant=True)

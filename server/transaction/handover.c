@@ -1,0 +1,51 @@
+/* See handover.h. */
+#include "server/transaction/handover.h"
+#include "commands/command_ids.h"
+#include "common/base/num.h"
+
+#define HOLD_US  200000 /* a forced failover gives the primary half a second */
+#define DRAIN_US 400000 /* if no fence has followed by then, the sentinel has gone */
+
+static int64_t age_us(const struct handover *h) {
+    return h->began_us ? io_now_us(h->parts->io) - h->began_us : 0;
+}
+
+/* Without a lease, no reply could leave. */
+static bool is_active(void *owner) {
+    const struct handover *h = owner;
+    return h->owes_replies && h->parts->guard->state == GUARD_PRIMARY && age_us(h) < HOLD_US;
+}
+
+static bool is_fence(void *owner, const struct call *call) {
+    const struct handover *h = owner;
+    int64_t epoch;
+    return call->spec->id == CMD_GUARD_REFUSE &&
+           num_parse_int64(call->argv[3].ptr, call->argv[3].len, &epoch) &&
+           epoch > (int64_t)h->parts->guard->epoch;
+}
+
+static const char *begin_draining(void *owner, const struct call *call) {
+    struct handover *h = owner;
+    if (h->began_us == 0) h->began_us = io_now_us(h->parts->io);
+    return NULL;
+}
+
+void handover_start(struct handover *h, struct transaction_parts *parts) {
+    h->parts = parts;
+    h->hold = (struct exec_hold){
+        .owner = h, .active = is_active, .holds_call = is_fence, .enqueue = begin_draining};
+    exec_add_hold(parts->exec, &h->hold);
+}
+
+void handover_update(struct handover *h) {
+    const struct guard *g = h->parts->guard;
+    if (age_us(h) >= DRAIN_US) h->began_us = 0;
+    h->parts->service = g->store.next.fence_epoch > g->epoch ? SERVICE_FENCING
+                        : h->began_us                        ? SERVICE_DRAINING
+                                                             : SERVICE_NORMAL;
+}
+
+void handover_reset(struct handover *h) {
+    h->owes_replies = false;
+    h->began_us = 0;
+}
