@@ -339,8 +339,16 @@ bench: ## Torc beside Redis 8.8 and Valkey 9.1, then workloads and TLS; results 
 	@-deps/peers redis8 valkey
 	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
 	@tests/bench/run $(ARGS)
+	$(if $(ARGS),,@tests/bench/floor)
 	$(if $(ARGS),,@tests/bench/workloads)
 	$(if $(ARGS),,@tests/bench/encrypted)
+
+.PHONY: bench-floor
+bench-floor: ## CPU above ok_server's as a share of the better peer's, and the cost of hash slots (ARGS for tests/bench/floor)
+	@deps/install build test
+	@-deps/peers redis8 valkey
+	@$(SUBMAKE) -s -j2 BUILD=release programs build/release/ok_server
+	@tests/bench/floor $(ARGS)
 
 .PHONY: bench-workloads
 bench-workloads: ## a session store, a leaderboard and a cache, beside both peers; draws the manual's charts (ARGS for tests/bench/workloads)
