@@ -188,7 +188,9 @@ static void split(const struct way *way, struct split_keys keys) {
         same = same && same_group(way, places[i], places[0]);
     }
     bool odd = !keys.counted && ((unsigned)way->argc - keys.first) % keys.step;
-    if (same || odd) /* an odd MSET: the server says what is wrong with it */
+    if (unlikely(odd)) /* a server would complain about the slots first */
+        reply_error(way->client, "ERR wrong number of arguments for 'mset' command");
+    else if (same)
         send_to(way, places[0]);
     else
         gather_split(way->client, way->spec, way->argv, way->argc, places, keys, way->text.len);
