@@ -91,6 +91,20 @@ def test_messages_of_a_transaction_arrive_and_monitor_shows_it(deployment):
     assert (seen.count(b'"INCR"'), seen.count(b'"RENAME"')) == (6, 1)
 
 
+def test_large_and_unusual_requests(sandbox, deployment):
+    many = ["key%d" % i for i in range(20_000)]
+    commands = [("MSETNX", A, "x" * 2_000_000, C, "y" * 300_000), ("MULTI",), ("APPEND", A, "z" * 300_000), ("STRLEN", C), ("EXEC",),
+                ("WATCH", *many[:500]), ("MULTI",), ("DEL", *many, A, C), ("UNWATCH",), ("SPUBLISH", B, 1), ("EXEC",),
+                ("RPUSH", A, 2, 1), ("SORT", A, "STORE", C), ("SORT", A, "BY", A + b"*"), ("MSET", A, 1, C, 2, B),
+                ("MULTI",), ("PFMERGE", B), ("GET", LOW), ("EXEC",)]
+    c = deployment.proxy.connect()
+    assert replies(c, commands) == replies(sandbox.server().connect(), commands)
+    c.socket.sendall(b"BLPOP %s %s 1\r\n" % (URGENT, C))
+    assert c.read() == [C, b"1"]
+    for pattern in ("w*", C + b"*"):
+        assert replies(c, [("SORT", A, "BY", pattern)])[0].startswith("ERR")
+
+
 def test_evalsha_and_fcall(deployment):
     c = deployment.proxy.connect()
     body = "return redis.call('incr', KEYS[1]) + redis.call('incr', KEYS[2])"
@@ -275,6 +289,19 @@ def test_workers_go_on_through_moves_and_failovers(sandbox):
         assert worker.read() == [URGENT, group.encode()]
     proxy.run("RPUSH", A, "late")
     assert sleeper.read() == [A, b"late"]
+
+
+def test_xread_keeps_the_meaning_of_the_dollar_when_its_slots_part(deployment):
+    proxy, reader = deployment.proxy, deployment.proxy.connect()
+    stays = next(name for name in ("s%d" % i for i in range(99)) if slot_of(name) < 400)
+    proxy.run("XADD", A, 1, "f", "old")
+    reader.send("XREAD", "BLOCK", 0, "STREAMS", stays, A, "$", "$")
+    wait_until(lambda: deployment.primary("shard0").info("clients")["blocked_clients"] == 1, "it waits")
+    with proxy.paused():
+        start_move(deployment, "shard2", str(slot_of(TAGS[0])))
+        wait_for_plan(deployment)
+        deployment.primary("shard2").run("XADD", A, 2, "f", "new")
+    assert reader.read() == [[A, [[b"2-0", [b"f", b"new"]]]]]
 
 
 def test_a_request_waits_for_the_failover_of_its_shards(sandbox):
