@@ -1,7 +1,8 @@
-/* Tables announce the next huge page, the heap says that it wants some; a helper touches them.
+/* Tables announce the next huge page, the heap and the slabs say that they want some; a helper touches them.
  *
  *      table_insert ─► segvec_push ─► mem_expect ─► ahead: job ─► helper: mem_populate
  *      each turn:            heap_wants_pages ────► ahead: job ─► helper: heap_prepare_pages
+ *                      slab_pool_wants_chunks ────► ahead: job ─► helper: mem_make_huge
  *
  * A table of millions of keys takes a huge page each 160,000 insertions, its keys and values one each 30,000.
  * Where the hypervisor has to find the memory first, the touch takes 4 to 6 ms: on the data thread that would
@@ -47,8 +48,28 @@ void ahead_feed_heap(struct ahead *ahead) {
     io_job_submit(ahead->io, &ahead->heap_job, IO_LANE_CPU, heap_work, heap_done);
 }
 
+static void slabs_work(struct io_job *job) {
+    const struct ahead *ahead = LIST_OWNER(job, struct ahead, slab_job);
+    for (unsigned i = 0; i < ahead->chunk_count; i++)
+        mem_make_huge(ahead->chunks[i]);
+}
+
+static void slabs_done(struct io_job *job) {
+    struct ahead *ahead = LIST_OWNER(job, struct ahead, slab_job);
+    while (ahead->chunk_count)
+        slab_pool_prepare_end(ahead->slabs, ahead->chunks[--ahead->chunk_count]);
+}
+
+void ahead_feed_slabs(struct ahead *ahead) {
+    if (ahead->io == NULL || ahead->chunk_count) return;
+    void *chunk;
+    while (ahead->chunk_count < AHEAD_CHUNKS && (chunk = slab_pool_prepare_begin(ahead->slabs)))
+        ahead->chunks[ahead->chunk_count++] = chunk;
+    if (ahead->chunk_count) io_job_submit(ahead->io, &ahead->slab_job, IO_LANE_CPU, slabs_work, slabs_done);
+}
+
 bool ahead_init(struct ahead *ahead, struct mem_account *account, struct io *io) {
-    *ahead = (struct ahead){.hook = {populate}, .io = io};
+    *ahead = (struct ahead){.hook = {populate}, .io = io, .slabs = account->slabs};
     account->ahead = &ahead->hook;
     return heap_grow_ahead();
 }

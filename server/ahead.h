@@ -5,26 +5,35 @@
 
 #include "common/base/heap.h"
 #include "common/base/mem.h"
+#include "common/base/slab_pool.h"
 #include "common/io/io_job.h"
+
+#define AHEAD_CHUNKS 2 /* of one job */
 
 struct ahead {
     struct mem_ahead hook;
     struct io *io; /* borrowed; NULL: off */
     struct io_job heap_job;
     bool heap_busy;
+    struct slab_pool *slabs; /* borrowed; NULL: off */
+    struct io_job slab_job;
+    void *chunks[AHEAD_CHUNKS]; /* that the job prepares */
+    unsigned chunk_count;
 };
 
 /* From now on what `account` (borrowed) is told to expect is populated by jobs on `io` (borrowed), and so is
- * what the heap of the calling thread grows into. False: not the latter, since the allocator was told
+ * what its slabs and the heap of the calling thread grow into. False: not the latter, since the allocator was told
  * otherwise. */
 bool ahead_init(struct ahead *ahead, struct mem_account *account, struct io *io);
 /* A job under way needs `ahead` until it is done. */
 void ahead_deinit(struct ahead *ahead, struct mem_account *account);
 
 void ahead_feed_heap(struct ahead *ahead);
+void ahead_feed_slabs(struct ahead *ahead);
 /* For each turn. */
 static inline void ahead_turn(struct ahead *ahead) {
     if (heap_wants_pages()) ahead_feed_heap(ahead);
+    if (ahead->slabs && slab_pool_wants_chunks(ahead->slabs)) ahead_feed_slabs(ahead);
 }
 
 #endif

@@ -568,6 +568,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
         return false;
     }
     if (setup->disk_of) sim_disk_swap(setup->disk_of, s->io);
+    s->account.slabs = slab_pool_create();
     if (setup->world == NULL) {
         if (!ahead_init(&s->ahead, &s->account, s->io))
             log_notice(&s->log,
@@ -876,6 +877,7 @@ void server_destroy(struct server **server) {
     tls_deinit(&s->tls);
     if (s->started) resp_pool_deinit(&s->pool);
     if (s->io) io_destroy(&s->io);
+    if (s->account.slabs) slab_pool_destroy(&s->account.slabs);
     mem_account_enter(s->account_outside);
     mem_free_sized(s, sizeof(*s));
     *server = NULL;

@@ -30,7 +30,6 @@ size_t heap_ready_taken(void) {
 #include <jemalloc/jemalloc.h>
 #include <sched.h>
 #include <stdio.h>
-#include <sys/mman.h>
 
 #define REGION      ((size_t)256 << 20)
 #define AHEAD_SHARE 8
@@ -121,19 +120,12 @@ bool heap_grow_ahead(void) {
     return true;
 }
 
-static void make_present(char *page) {
-    /* Advice: where the kernel has no huge pages, small ones do. */
-    (void)madvise(page, MEM_HUGE_PAGE, MADV_HUGEPAGE);
-    mem_populate(page, MEM_HUGE_PAGE);
-    (void)madvise(page, MEM_HUGE_PAGE, MADV_NOHUGEPAGE);
-}
-
 /* NULL where address space is short: then the heap grows as it always did. */
 static char *region_create(void) {
     char *region = mem_try_reserve(REGION);
     if (region == NULL) return NULL;
     mem_populate(region, MEM_HUGE_PAGE); /* the first fault: see above */
-    (void)madvise(region, REGION, MADV_NOHUGEPAGE);
+    mem_allow_huge(region, REGION, false);
     return region;
 }
 
@@ -148,7 +140,7 @@ void heap_prepare_pages(void) {
         if (used_up)
             page = region_create();
         else
-            make_present(page);
+            mem_make_huge(page);
         lock();
         more = page != NULL;
         if (more && used_up) {

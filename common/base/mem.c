@@ -146,17 +146,6 @@ char *mem_strdup(const char *text) {
     return mem_strndup(text, strlen(text));
 }
 
-void *mem_open_gap(void *ptr, size_t size, size_t at, size_t count) {
-    if (!mem_serves(size, size + count)) ptr = mem_realloc(ptr, size + count);
-    memmove((char *)ptr + at + count, (char *)ptr + at, size - at);
-    return ptr;
-}
-
-void *mem_close_gap(void *ptr, size_t size, size_t at, size_t count) {
-    memmove((char *)ptr + at, (char *)ptr + at + count, size - at - count);
-    return mem_serves(size, size - count) ? ptr : mem_realloc(ptr, size - count);
-}
-
 /* --- allocations that may fail --- */
 
 static int try_fails(void) {
@@ -207,21 +196,43 @@ void mem_populate(void *ptr, size_t size) {
     }
 }
 
-/* Huge pages only form where 2 MiB are aligned, so that much more is mapped and the ends are given back. */
+/* Advice: where the kernel has no huge pages, small ones do. */
+void mem_allow_huge(void *ptr, size_t size, bool allowed) {
+    (void)madvise(ptr, size, allowed ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
+}
+
+void mem_make_huge(void *page) {
+    mem_allow_huge(page, MEM_HUGE_PAGE, true);
+    mem_populate(page, MEM_HUGE_PAGE);
+    mem_allow_huge(page, MEM_HUGE_PAGE, false);
+}
+
+/* Maps `alignment` bytes more, and gives the ends back. 0: any page will do. */
+static void *try_map(size_t size, size_t alignment) {
+    int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
+    char *base = mmap(NULL, size + alignment, PROT_READ | PROT_WRITE, flags, -1, 0);
+    if (base == MAP_FAILED) return NULL;
+    if (alignment == 0) return base;
+    size_t head = -(uintptr_t)base & (alignment - 1);
+    if (head) mem_release(base, head);
+    mem_release(base + head + size, alignment - head);
+    return base + head;
+}
+
+/* Huge pages only form where 2 MiB are aligned. */
 void *mem_try_reserve(size_t size) {
     size = page_round(size);
-    size_t slack = size >= MEM_HUGE_PAGE ? MEM_HUGE_PAGE : 0;
-    int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
-    char *base = mmap(NULL, size + slack, PROT_READ | PROT_WRITE, flags, -1, 0);
-    if (base == MAP_FAILED) return NULL;
-    if (slack == 0) return base;
+    if (size < MEM_HUGE_PAGE) return try_map(size, 0);
+    void *ptr = try_map(size, MEM_HUGE_PAGE);
+    if (ptr) mem_allow_huge(ptr, size, true);
+    return ptr;
+}
 
-    size_t head = -(uintptr_t)base & (MEM_HUGE_PAGE - 1);
-    if (head) mem_release(base, head);
-    if (slack - head) mem_release(base + head + size, slack - head);
-    /* Advice: where the kernel has no huge pages, small ones do. */
-    (void)madvise(base + head, size, MADV_HUGEPAGE);
-    return base + head;
+void *mem_reserve_aligned(size_t size) {
+    void *ptr = try_map(size, size);
+    if (unlikely(ptr == NULL)) mem_out_of_memory(size);
+    mem_allow_huge(ptr, size, false);
+    return ptr;
 }
 
 void *mem_reserve(size_t size) {

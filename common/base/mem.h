@@ -12,6 +12,7 @@
 #define TORC_BASE_MEM_H
 
 #include "common/base/panic.h"
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -21,10 +22,13 @@ struct mem_ahead {
     void (*populate)(struct mem_ahead *ahead, void *ptr, size_t size);
 };
 
+struct slab_pool;
+
 struct mem_account {
     int64_t used;            /* bytes; negative in a helper that frees what another thread allocated */
     int64_t peak;            /* greatest `used` that mem_account_note_peak saw */
     struct mem_ahead *ahead; /* borrowed; NULL: nobody */
+    struct slab_pool *slabs; /* borrowed; serves slab_alloc (slab.h); NULL: the shared pool does */
 };
 
 /* Makes `account` (borrowed, never NULL) the one that this thread charges; returns the one before it. A
@@ -62,15 +66,6 @@ static inline size_t mem_good_size(size_t size) {
     if (size <= 128) return (size + 15) & ~(size_t)15;
     size_t step = (size_t)1 << (61 - __builtin_clzl(size - 1));
     return (size + step - 1) & ~(step - 1);
-}
-
-/* True if an allocation of `before` bytes serves as one of `after` without asking the allocator. Sanitized
- * builds guard every byte beyond the request, so there only shrinking does. */
-static inline int mem_serves(size_t before, size_t after) {
-#ifdef TORC_SANITIZED
-    if (after > before) return 0;
-#endif
-    return mem_good_size(before) == mem_good_size(after);
 }
 
 void mem_out_of_memory(size_t size) __attribute__((noreturn, cold));
@@ -117,11 +112,6 @@ static inline void mem_free_sized(void *ptr, size_t size) {
     mem_give_back(ptr, size);
 }
 
-/* Takes `ptr` of `size` bytes and returns it, perhaps elsewhere, with `count` bytes more (for the caller to
- * fill) or less at offset `at`; what stands behind moves along. */
-void *mem_open_gap(void *ptr, size_t size, size_t at, size_t count);
-void *mem_close_gap(void *ptr, size_t size, size_t at, size_t count);
-
 /* The bytes an allocation really has (at least what was asked for). */
 size_t mem_usable(const void *ptr);
 
@@ -136,7 +126,11 @@ void mem_unmap(void *ptr, size_t size);
  * Given back like mem_map's memory, in one piece or several. Never NULL. */
 void *mem_reserve(size_t size);
 void *mem_try_reserve(size_t size); /* NULL when there is no such piece of address space */
+/* The same in small pages, aligned to `size`, which is a power of two. */
+void *mem_reserve_aligned(size_t size);
 void mem_release(void *ptr, size_t size);
+/* Advises the kernel whether to use huge pages for these reserved bytes. */
+void mem_allow_huge(void *ptr, size_t size, bool allowed);
 /* Makes reserved pages zero again and gives their memory back; the address space stays. */
 void mem_forget(void *ptr, size_t size);
 
@@ -149,6 +143,8 @@ static inline void mem_expect(void *ptr, size_t size) {
 }
 /* Makes the pages present, without changing them; any thread may, even if they were given back meanwhile. */
 void mem_populate(void *ptr, size_t size);
+/* Makes one huge page present, where huge pages are otherwise not allowed. Takes milliseconds. */
+void mem_make_huge(void *page);
 
 /* Figures of the allocator for INFO and MEMORY; all zero in builds without jemalloc. */
 struct mem_allocator_stats {

@@ -14,6 +14,7 @@
  * and abandon() leaves one that goes to the walk. */
 #include "server/ds/deque.h"
 #include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 
 /* A list with so many packs inside is likely to fill another one: that gets all its room at once. */
@@ -492,7 +493,7 @@ size_t deque_memory(const struct deque *d, size_t samples) {
     size_t packs = deque_packs(d), seen = 0, bytes = 0;
     struct spot s;
     for (bool there = seek(readable(d), 0, &s); there && (samples == 0 || seen < samples); there = next(&s)) {
-        bytes += mem_good_size(pack_memory(s.pack));
+        bytes += slab_good_size(pack_memory(s.pack));
         seen++;
     }
     if (seen < packs && seen) bytes = (size_t)((double)bytes / (double)seen * (double)packs);

@@ -14,7 +14,7 @@
  * three quarters of one; so two neighbours together are never less than that for long, and ids that go at one
  * end take whole leaves with them. */
 #include "server/ds/id_tree.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/ds/tree_end.h"
 #include <string.h>
@@ -54,14 +54,14 @@ static inline char *leaf_value(const struct id_tree *t, const struct id_leaf *le
 
 static void *node_alloc(struct id_tree *t, size_t size) {
     t->nodes++;
-    t->bytes += mem_good_size(size);
-    return mem_alloc(size);
+    t->bytes += slab_good_size(size);
+    return slab_alloc(size);
 }
 
 static void node_free(struct id_tree *t, void *node, size_t size) {
     t->nodes--;
-    t->bytes -= mem_good_size(size);
-    mem_free_sized(node, size);
+    t->bytes -= slab_good_size(size);
+    slab_free(node, size);
 }
 
 static struct id_leaf *leaf_create(struct id_tree *t, unsigned cap) {

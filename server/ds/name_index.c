@@ -6,7 +6,7 @@
  * of one run; a full run is split, or, where the name is greater than all, followed by an empty one. With a
  * hundred thousand names that is some kilobytes moved now and then, and no node above. */
 #include "server/ds/name_index.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 
 #define RUN_ITEMS       84
 #define RUN_ITEMS_FIRST 2
@@ -31,20 +31,20 @@ static size_t run_bytes(uint32_t cap) {
 
 void name_index_deinit(struct name_index *x) {
     for (uint32_t i = 0; i < x->run_count; i++)
-        mem_free_sized(x->runs[i], run_bytes(x->runs[i]->cap));
-    mem_free(x->runs);
+        slab_free(x->runs[i], run_bytes(x->runs[i]->cap));
+    if (x->runs) slab_free(x->runs, x->run_cap * sizeof(*x->runs));
     name_index_init(x);
 }
 
 size_t name_index_bytes(const struct name_index *x) {
-    size_t bytes = x->run_cap ? mem_good_size(x->run_cap * sizeof(*x->runs)) : 0;
+    size_t bytes = x->run_cap ? slab_good_size(x->run_cap * sizeof(*x->runs)) : 0;
     for (uint32_t i = 0; i < x->run_count; i++)
-        bytes += mem_good_size(run_bytes(x->runs[i]->cap));
+        bytes += slab_good_size(run_bytes(x->runs[i]->cap));
     return bytes;
 }
 
 static struct name_run *run_create(uint32_t cap) {
-    struct name_run *run = mem_alloc(run_bytes(cap));
+    struct name_run *run = slab_alloc(run_bytes(cap));
     run->count = 0;
     run->cap = cap;
     return run;
@@ -96,8 +96,9 @@ void *name_index_find(const struct name_index *x, struct slice name) {
 
 static void insert_run(struct name_index *x, uint32_t at, struct name_run *run) {
     if (x->run_count == x->run_cap) {
+        size_t bytes = x->run_cap * sizeof(*x->runs);
+        x->runs = bytes ? slab_realloc(x->runs, bytes, 2 * bytes) : slab_alloc(sizeof(*x->runs));
         x->run_cap = x->run_cap ? x->run_cap * 2 : 1;
-        x->runs = mem_realloc(x->runs, x->run_cap * sizeof(*x->runs));
     }
     memmove(x->runs + at + 1, x->runs + at, (x->run_count - at) * sizeof(*x->runs));
     x->runs[at] = run;
@@ -110,7 +111,7 @@ static struct name_run *make_room(struct name_index *x, uint32_t r, uint32_t *at
     if (run->count < run->cap) return run;
     if (run->cap < RUN_ITEMS) {
         uint32_t cap = run->cap * 2 < RUN_ITEMS ? run->cap * 2 : RUN_ITEMS;
-        run = x->runs[r] = mem_realloc(run, run_bytes(cap));
+        run = x->runs[r] = slab_realloc(run, run_bytes(run->cap), run_bytes(cap));
         run->cap = cap;
         return run;
     }
@@ -146,7 +147,7 @@ static void *remove_at(struct name_index *x, uint32_t r, uint32_t at) {
     memmove(run->item + at, run->item + at + 1, (run->count - at) * sizeof(*run->item));
     x->count--;
     if (run->count == 0) {
-        mem_free_sized(run, run_bytes(run->cap));
+        slab_free(run, run_bytes(run->cap));
         x->run_count--;
         memmove(x->runs + r, x->runs + r + 1, (x->run_count - r) * sizeof(*x->runs));
     }

@@ -13,6 +13,7 @@
  * that a queue (push here, pop there) near the limit does not slide all the time. */
 #include "server/ds/pack.h"
 #include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include <liblzf/lzf.h>
 
@@ -22,8 +23,8 @@
 #define SQUEEZE_GAIN 8   /* nor is what saves less */
 
 static struct pack *allocate(size_t room, enum pack_kind kind) {
-    size_t whole = mem_good_size(sizeof(struct pack) + room); /* room that is paid for anyway */
-    struct pack *p = mem_alloc(kind == PACK_OPEN ? whole : sizeof(*p) + room);
+    size_t whole = slab_good_size(sizeof(struct pack) + room); /* room that is paid for anyway */
+    struct pack *p = slab_alloc(kind == PACK_OPEN ? whole : sizeof(*p) + room);
     p->room = kind == PACK_OPEN ? whole - sizeof(*p) : room;
     p->start = 0;
     p->count = 0;
@@ -33,7 +34,7 @@ static struct pack *allocate(size_t room, enum pack_kind kind) {
 }
 
 static void release(struct pack *p) {
-    mem_free_sized(p, pack_memory(p));
+    slab_free(p, pack_memory(p));
 }
 
 struct pack *pack_create(struct slice value, const struct pack_limits *limits) {
@@ -79,7 +80,7 @@ void pack_destroy(struct pack **p) {
 }
 
 struct pack *pack_copy(const struct pack *p) {
-    struct pack *copy = mem_alloc(pack_memory(p));
+    struct pack *copy = slab_alloc(pack_memory(p));
     memcpy(copy, p, pack_memory(p));
     return copy;
 }
@@ -114,7 +115,7 @@ static struct pack *make_room(struct pack *p, size_t more, bool front) {
     size_t other = slack_of(p, !front), grown = bytes + bytes / 4;
     size_t room = bytes + more > ROOM_STEADY ? grown : 2 * bytes;
     if (room < bytes + other + more) room = bytes + other + more;
-    room = mem_good_size(sizeof(*p) + room) - sizeof(*p);
+    room = slab_good_size(sizeof(*p) + room) - sizeof(*p);
     return move_to(p, room, front ? room - bytes - other : other);
 }
 
@@ -128,7 +129,7 @@ static struct pack *spare_room(struct pack *p) {
 struct pack *pack_fit(struct pack *p) {
     if (p->kind != PACK_OPEN) return p;
     size_t bytes = pack_bytes(p);
-    if (mem_good_size(sizeof(*p) + bytes) == mem_good_size(pack_memory(p))) return p;
+    if (slab_good_size(sizeof(*p) + bytes) == slab_good_size(pack_memory(p))) return p;
     return move_to(p, bytes, 0);
 }
 

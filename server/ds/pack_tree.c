@@ -6,7 +6,7 @@
  * of one, since lists mostly grow there: then branches stay full. One that has become small joins a neighbour
  * if both fit with room to spare; nothing else is balanced. */
 #include "server/ds/pack_tree.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 
 #define CHILDREN   63
@@ -21,11 +21,11 @@ struct branch {
 _Static_assert(sizeof(struct branch) <= 1024, "a branch fits its size class");
 
 size_t pack_tree_memory(const struct pack_tree *t) {
-    return t->branches * mem_good_size(sizeof(struct branch));
+    return t->branches * slab_good_size(sizeof(struct branch));
 }
 
 static struct branch *branch_create(struct pack_tree *t) {
-    struct branch *b = mem_alloc(sizeof(*b));
+    struct branch *b = slab_alloc(sizeof(*b));
     b->used = 0;
     t->branches++;
     return b;
@@ -33,7 +33,7 @@ static struct branch *branch_create(struct pack_tree *t) {
 
 static void branch_free(struct pack_tree *t, struct branch *b) {
     t->branches--;
-    mem_free_sized(b, sizeof(*b));
+    slab_free(b, sizeof(*b));
 }
 
 static uint64_t branch_weight(const struct branch *b) {

@@ -7,7 +7,7 @@
  *
  * so that items which come later at its ends are told apart as well. */
 #include "server/ds/rank_node.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
 
@@ -22,7 +22,7 @@ static size_t item_size(size_t len) {
 }
 
 struct rank_item *rank_item_create(struct slice member, double score) {
-    struct rank_item *item = mem_alloc(item_size(member.len));
+    struct rank_item *item = slab_alloc(item_size(member.len));
     item->score = score;
     char *at = item->rest;
     if (likely(member.len < RANK_ITEM_LONG)) {
@@ -37,12 +37,12 @@ struct rank_item *rank_item_create(struct slice member, double score) {
 }
 
 void rank_item_destroy(struct rank_item **item) {
-    mem_free_sized(*item, item_size(rank_item_member(*item).len));
+    slab_free(*item, item_size(rank_item_member(*item).len));
     *item = NULL;
 }
 
 size_t rank_item_memory(const struct rank_item *item) {
-    return mem_good_size(item_size(rank_item_member(item).len));
+    return slab_good_size(item_size(rank_item_member(item).len));
 }
 
 /* --- leaves --- */

@@ -16,7 +16,7 @@
  *
  * Everything that takes an item out, or changes its score, calls item_changes first: that is where a walk
  * under way takes it as it was. */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
 #include "server/ds/rank_node.h"
@@ -33,14 +33,14 @@ void rank_tree_init(struct rank_tree *t) {
 }
 
 size_t rank_tree_bytes(const struct rank_tree *t) {
-    return t->leaves * mem_good_size(sizeof(struct rank_leaf)) +
-           t->inners * mem_good_size(sizeof(struct rank_inner));
+    return t->leaves * slab_good_size(sizeof(struct rank_leaf)) +
+           t->inners * slab_good_size(sizeof(struct rank_inner));
 }
 
 /* --- nodes --- */
 
 static struct rank_leaf *leaf_create(struct rank_tree *t) {
-    struct rank_leaf *leaf = mem_alloc(sizeof(*leaf));
+    struct rank_leaf *leaf = slab_alloc(sizeof(*leaf));
     leaf->base = 0;
     leaf->count = 0;
     leaf->shift = FIRST_SHIFT;
@@ -49,19 +49,19 @@ static struct rank_leaf *leaf_create(struct rank_tree *t) {
 }
 
 static struct rank_inner *inner_create(struct rank_tree *t) {
-    struct rank_inner *inner = mem_alloc(sizeof(*inner));
+    struct rank_inner *inner = slab_alloc(sizeof(*inner));
     inner->count = 0;
     t->inners++;
     return inner;
 }
 
 static void leaf_free(struct rank_tree *t, struct rank_leaf *leaf) {
-    mem_free_sized(leaf, sizeof(*leaf));
+    slab_free(leaf, sizeof(*leaf));
     t->leaves--;
 }
 
 static void inner_free(struct rank_tree *t, struct rank_inner *inner) {
-    mem_free_sized(inner, sizeof(*inner));
+    slab_free(inner, sizeof(*inner));
     t->inners--;
 }
 

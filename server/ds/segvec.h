@@ -1,11 +1,11 @@
-/* A vector of small elements that grows by segments and never moves one.
+/* A vector of small elements that grows without ever copying much.
  *
- *      segment 0: elements [0, 4)     1: [4, 8)     2: [8, 16)     k: [2^(k+1), 2^(k+2))
+ *      │ block: up to 64 KiB │ segment: 64 KiB │ 128 KiB │ 256 KiB │ …
  *
- * Segments of 64 KiB and more are reserved as address space and paid for in steps as the vector grows into
- * them, so a vector of any length is nearly full; those of 2 MiB and more sit in huge pages. Elements are
- * zero when they join. Addresses are stored biased by the segment's first index, so an access is one shift,
- * one load, one add. */
+ * A short vector is one block, hardly longer than its elements, which may move with each push or pop. Beyond
+ * it come segments, each as long as all before it. They are reserved as address space and paid for in steps,
+ * so a vector of any length is nearly full; those of 2 MiB and more are in huge pages. Elements are zero when
+ * they join. */
 #ifndef TORC_DS_SEGVEC_H
 #define TORC_DS_SEGVEC_H
 
@@ -13,13 +13,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define SEGVEC_SEGMENTS 31
+#define SEGVEC_SEGMENTS    31
+#define SEGVEC_BLOCK_BYTES ((size_t)64 << 10)
+
+/* Segment k holds the elements [2^(k+1), 2^(k+2)). The first ones lie in the block. */
+struct segvec_segments {
+    /* Addresses are biased by the segment's first index, so an access is one shift, one load, one add. */
+    uintptr_t biased[SEGVEC_SEGMENTS];
+    size_t charged;    /* bytes paid for in the newest segment */
+    size_t seen_count; /* the vector's count at the last segvec_trim */
+    bool trimmed;
+};
 
 struct segvec {
-    size_t count;                      /* elements in use */
-    uint8_t shift;                     /* log2 of the element size */
-    size_t charged;                    /* bytes paid for in the newest segment, when it is a reserved one */
-    uintptr_t biased[SEGVEC_SEGMENTS]; /* last, so that a short vector is in one cache line */
+    size_t count;                     /* elements in use */
+    char *block;                      /* owned; NULL while it is empty */
+    struct segvec_segments *segments; /* owned; NULL while all elements are in the block */
+    uint32_t block_bytes;
+    uint8_t shift; /* log2 of the element size */
 };
 
 void segvec_init(struct segvec *v, unsigned element_shift);
@@ -30,15 +41,22 @@ bool segvec_deinit_step(struct segvec *v, size_t bytes);
 
 /* Adds one zeroed element at the end. */
 void segvec_push(struct segvec *v);
-/* Drops the last element, and its segment's memory when that is worth it. */
+/* Drops the last element, and gives memory back when that is worth it. */
 void segvec_pop(struct segvec *v);
 
 static inline void *segvec_at(const struct segvec *v, size_t index) {
+    if (v->segments == NULL) return v->block + (index << v->shift);
     unsigned high = 63 - (unsigned)__builtin_clzl(index | 3);
-    return (void *)(v->biased[high - 1] + (index << v->shift));
+    return (void *)(v->segments->biased[high - 1] + (index << v->shift));
 }
 
 /* Bytes of memory that the vector pays for. */
 size_t segvec_bytes(const struct segvec *v);
+
+/* Moves the block out of a slab that is being evacuated. */
+void segvec_compact(struct segvec *v);
+/* To be called now and then. If the vector has not grown since the last call, this releases the unused part
+ * of its huge pages, where that is a noticeable share of it. */
+void segvec_trim(struct segvec *v);
 
 #endif

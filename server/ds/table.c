@@ -11,6 +11,7 @@
  */
 #include "server/ds/table.h"
 #include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include <string.h>
 
@@ -38,7 +39,7 @@ void table_init(struct table *t, table_hash_fn hash_of, const void *owner) {
 static void chain_free(struct table *t, struct bucket *b) {
     while (b) {
         struct bucket *next = bucket_next(b);
-        mem_free_sized(b, sizeof(*b));
+        slab_free(b, sizeof(*b));
         t->chained--;
         b = next;
     }
@@ -71,7 +72,7 @@ static unsigned bucket_mark(const struct bucket *b, unsigned slot) {
 
 /* Makes slot 6 of a full bucket the pointer to a new overflow bucket, into which the item of slot 6 moves. */
 static struct bucket *chain_extend(struct table *t, struct bucket *b) {
-    struct bucket *more = mem_alloc(sizeof(*more));
+    struct bucket *more = slab_alloc(sizeof(*more));
     memset(more, 0, sizeof(*more)); /* a write first, as in table_split */
     unsigned last = BUCKET_SLOTS - 1;
     bucket_put(more, 0, b->tags[last], bucket_mark(b, last), b->slots[last]);
@@ -215,7 +216,7 @@ static void chain_close_hole(struct table *t, struct bucket *first, struct table
     pos.bucket->tags[pos.slot] = 0;
     if (before && bucket_occupied(last) == 0) {
         before->tags[BUCKET_SLOTS - 1] = 0;
-        mem_free_sized(last, sizeof(*last));
+        slab_free(last, sizeof(*last));
         t->chained--;
     }
 }

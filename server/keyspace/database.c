@@ -7,6 +7,7 @@
  * asked of a whole database looks at each of its tables. */
 #include "server/keyspace/database.h"
 #include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/big_keys.h"
@@ -58,7 +59,7 @@ static void free_entry(void *arg, void *item) {
 void keytable_deinit_deadlines(struct keytable *kt) {
     if (kt->table.deadlines == NULL) return;
     deadlines_deinit(kt->table.deadlines);
-    mem_free_sized(kt->table.deadlines, sizeof(*kt->table.deadlines));
+    slab_free(kt->table.deadlines, sizeof(*kt->table.deadlines));
     kt->table.deadlines = NULL;
 }
 
@@ -191,7 +192,7 @@ struct entry_at database_find(const struct database *db, struct slice key, uint6
 /* The table's buckets get bounds from the first deadline on. */
 static void deadlines_attach(struct keytable *kt, int64_t now_ms) {
     if (likely(kt->table.deadlines != NULL)) return;
-    kt->table.deadlines = mem_alloc(sizeof(*kt->table.deadlines));
+    kt->table.deadlines = slab_alloc(sizeof(*kt->table.deadlines));
     deadlines_init(kt->table.deadlines, deadlines_epoch(now_ms));
     deadlines_resize(kt->table.deadlines, kt->table.buckets.count);
 }

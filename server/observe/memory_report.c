@@ -1,6 +1,7 @@
 /* used_memory = startup + buffers + scripts + tables (the overhead) + data. What is not known to be overhead
  * counts as data: so the share of data is an upper bound, as in Redis. */
 #include "server/observe/memory_report.h"
+#include "common/base/slab_pool.h"
 #include "server/cluster/cluster.h"
 #include "server/keyspace/database.h"
 #include "server/script/scripts.h"
@@ -27,6 +28,14 @@ size_t memory_deadlines_bytes(const struct database *db) {
 
 static double ratio(uint64_t a, uint64_t b) {
     return b ? (double)a / (double)b : 1;
+}
+
+static void add_slabs(const struct slab_pool *pool, struct mem_allocator_stats *heap) {
+    struct slab_usage slabs;
+    slab_pool_usage(pool, &slabs);
+    heap->allocated += slabs.allocated;
+    heap->active += slabs.active;
+    heap->resident += slabs.active + slabs.idle;
 }
 
 static void compare_heap(struct memory_report *r) {
@@ -76,6 +85,7 @@ void memory_report(struct system *sys, struct memory_report *r) {
     r->dataset_percent = (double)r->dataset * 100 / (double)net;
     r->peak_percent = ratio(r->used, r->peak) * 100;
     mem_allocator_stats(&r->heap);
+    add_slabs(ks->account->slabs, &r->heap);
     compare_heap(r);
 }
 

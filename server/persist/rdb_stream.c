@@ -3,7 +3,7 @@
  * agree: early versions of Redis 5 miscounted, and later ones keep and save what they were given. So are
  * groups in files: what is pending is so once, with one consumer of the group, or with nobody. */
 #include "server/persist/rdb_stream.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/ds/listpack.h"
 #include "server/persist/rdb_format.h"
@@ -222,13 +222,14 @@ static bool ascends(const struct rdb_stream *r, struct stream_id id) {
 static void *copy_node(struct rdb_stream *r, struct slice lp, int64_t live, int64_t deleted) {
     bool right =
         stream_node_live(lp.ptr) == (uint64_t)live && stream_node_deleted(lp.ptr) == (uint64_t)deleted;
-    void *copy = mem_try_alloc(lp.len + (right ? 0 : 2 * STREAM_NODE_MARK_ROOM));
+    size_t room = lp.len + (right ? 0 : 2 * STREAM_NODE_MARK_ROOM);
+    void *copy = slab_try_alloc(room);
     if (copy == NULL) return NULL;
     memcpy(copy, lp.ptr, lp.len);
     if (right) return copy;
     r->mended = MISCOUNTED;
     stream_node_set_counts(copy, live, deleted);
-    return mem_realloc(copy, listpack_bytes(copy));
+    return slab_realloc(copy, room, listpack_bytes(copy));
 }
 
 static bool get_node(struct rdb_stream *r, struct rdb_in *in, struct rdb_text *text) {
@@ -247,7 +248,7 @@ static bool get_node(struct rdb_stream *r, struct rdb_in *in, struct rdb_text *t
     void *lp = copy_node(r, text->s, live, deleted);
     if (lp == NULL) return rdb_refuse(in, RDB_UNREADABLE, "no memory for %zu bytes", text->s.len);
     memcpy(id_tree_insert(&s->nodes, id), &lp, sizeof(lp));
-    s->node_bytes += mem_good_size(listpack_bytes(lp));
+    s->node_bytes += slab_good_size(listpack_bytes(lp));
     s->tail_room = listpack_bytes(lp);
     r->entries += stream_node_live(lp);
     return true;
@@ -392,7 +393,7 @@ static void forget_group(struct stream *s, struct slice name) {
     struct stream_group *g = name_index_pop(&gone->groups);
     must(stream_group_free_step(g, &budget));
     name_index_deinit(&gone->groups);
-    mem_free_sized(gone, sizeof(*gone));
+    slab_free(gone, sizeof(*gone));
 }
 
 static bool get_group(struct rdb_stream *r, uint8_t type, struct rdb_in *in, struct rdb_text *text) {

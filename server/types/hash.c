@@ -14,6 +14,7 @@
  * order is kept). In a large one the same walk serves when an eighth or more is wanted; below, draws are
  * repeated until they differ. */
 #include "server/types/hash.h"
+#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/types/hash_deadlines.h"
@@ -466,7 +467,7 @@ static bool hash_release(struct entry *e, size_t *budget) {
 static size_t hash_memory(const struct entry *e, size_t samples) {
     if (hash_is_small(e)) return 0;
     const struct field_deadlines *d = field_deadlines_of(&hash_large(e)->table);
-    size_t beside = d ? mem_good_size(sizeof(*d)) + deadlines_bytes(&d->index) : 0;
+    size_t beside = d ? slab_good_size(sizeof(*d)) + deadlines_bytes(&d->index) : 0;
     return items_memory(hash_large(e), &field_items, samples) + beside;
 }
 

@@ -12,6 +12,7 @@
  * of an item that has one. Like all that changes items, deleting them here is what a snapshot must hear of.
  */
 #include "server/types/hash_deadlines.h"
+#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/types/hash_int.h"
@@ -131,7 +132,7 @@ static struct entry *small_hide(struct entry *e, int64_t now_ms) {
 /* --- large --- */
 
 void field_deadlines_attach(struct table *t, int64_t epoch_ms) {
-    struct field_deadlines *d = mem_alloc(sizeof(*d));
+    struct field_deadlines *d = slab_alloc(sizeof(*d));
     deadlines_init(&d->index, epoch_ms);
     deadlines_resize(&d->index, t->buckets.count);
     d->count = 0;
@@ -142,7 +143,7 @@ void field_deadlines_attach(struct table *t, int64_t epoch_ms) {
 
 void field_deadlines_destroy(struct field_deadlines **d) {
     deadlines_deinit(&(*d)->index);
-    mem_free_sized(*d, sizeof(**d));
+    slab_free(*d, sizeof(**d));
     *d = NULL;
 }
 

@@ -1,6 +1,6 @@
 /* See hash_item.h for the layout. Sizes follow from the header, so freeing asks the allocator nothing. */
 #include "server/types/hash_item.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "server/types/value.h"
 
 static size_t shell_size(const struct hash_item *item) {
@@ -12,7 +12,7 @@ static size_t item_size(const struct hash_item *item) {
 }
 
 static struct far_value *far_create(struct slice value) {
-    struct far_value *far = mem_alloc(sizeof(*far) + value.len);
+    struct far_value *far = slab_alloc(sizeof(*far) + value.len);
     far->len = value.len;
     memcpy(far->bytes, value.ptr, value.len);
     return far;
@@ -32,7 +32,7 @@ static void put_value(struct hash_item *item, struct slice value) {
 
 struct hash_item *item_create(struct slice field, struct slice value) {
     bool long_field = field.len > ITEM_SHORT_FIELD_MAX, far = value.len > ITEM_VALUE_MAX;
-    struct hash_item *item = mem_alloc(sizeof(*item) + (long_field ? sizeof(size_t) : 0) + field.len +
+    struct hash_item *item = slab_alloc(sizeof(*item) + (long_field ? sizeof(size_t) : 0) + field.len +
                                        (far ? sizeof(struct far_value *) : value.len));
     item->flags = (uint8_t)((long_field ? ITEM_LONG_FIELD : 0) | (far ? ITEM_FAR_VALUE : 0));
     item->field_len = long_field ? 0 : (uint8_t)field.len;
@@ -44,14 +44,14 @@ struct hash_item *item_create(struct slice field, struct slice value) {
 
 struct hash_item *item_copy(const struct hash_item *item) {
     size_t size = item_size(item);
-    struct hash_item *copy = mem_alloc(size);
+    struct hash_item *copy = slab_alloc(size);
     memcpy(copy, item, size);
     if (item->flags & ITEM_FAR_VALUE) put_value(copy, item_value(item));
     return copy;
 }
 
 static void far_free(struct far_value *far) {
-    mem_free_sized(far, sizeof(*far) + far->len);
+    slab_free(far, sizeof(*far) + far->len);
 }
 
 struct hash_item *item_assign(struct hash_item *item, struct slice value) {
@@ -59,7 +59,7 @@ struct hash_item *item_assign(struct hash_item *item, struct slice value) {
     bool far = value.len > ITEM_VALUE_MAX;
     if (item->flags & ITEM_FAR_VALUE) {
         struct far_value *old = item_far_value(item);
-        if (far && mem_serves(sizeof(*old) + old->len, sizeof(*old) + value.len)) {
+        if (far && slab_serves(sizeof(*old) + old->len, sizeof(*old) + value.len)) {
             old->len = value.len;
             memcpy(old->bytes, value.ptr, value.len);
             return item;
@@ -67,7 +67,7 @@ struct hash_item *item_assign(struct hash_item *item, struct slice value) {
         far_free(old);
     }
     size_t after = shell_size(item) + (far ? sizeof(struct far_value *) : value.len);
-    if (!mem_serves(before, after)) item = mem_realloc(item, after);
+    item = slab_resize(item, before, after);
     item->flags = (uint8_t)((item->flags & ~ITEM_FAR_VALUE) | (far ? ITEM_FAR_VALUE : 0));
     put_value(item, value);
     return item;
@@ -77,7 +77,7 @@ struct hash_item *item_set_deadline(struct hash_item *item, int64_t deadline_ms)
     bool expires = deadline_ms != ENTRY_NO_DEADLINE;
     if (expires != !!(item->flags & ITEM_EXPIRES)) {
         size_t size = item_size(item), at = sizeof(*item);
-        item = expires ? mem_open_gap(item, size, at, 8) : mem_close_gap(item, size, at, 8);
+        item = expires ? slab_open_gap(item, size, at, 8) : slab_close_gap(item, size, at, 8);
         item->flags ^= ITEM_EXPIRES;
     }
     if (expires) memcpy(item->rest, &deadline_ms, 8);
@@ -90,13 +90,13 @@ size_t item_free(struct hash_item *item) {
         effort += 1 + item_far_value(item)->len / VALUE_EFFORT_BYTES;
         far_free(item_far_value(item));
     }
-    mem_free_sized(item, item_size(item));
+    slab_free(item, item_size(item));
     return effort;
 }
 
 size_t item_memory(const struct hash_item *item) {
-    size_t bytes = mem_good_size(item_size(item));
+    size_t bytes = slab_good_size(item_size(item));
     if (item->flags & ITEM_FAR_VALUE)
-        bytes += mem_good_size(sizeof(struct far_value) + item_far_value(item)->len);
+        bytes += slab_good_size(sizeof(struct far_value) + item_far_value(item)->len);
     return bytes;
 }

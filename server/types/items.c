@@ -6,12 +6,13 @@
  * freed bucket by bucket. */
 #include "server/types/items.h"
 #include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/prefetch.h"
 
 #define BUCKETS_PER_EFFORT 8 /* walked over in the time of freeing one allocation */
 
 struct items *items_create(const struct items_kind *kind, const struct hash_secret *secret) {
-    struct items *items = mem_alloc(sizeof(*items));
+    struct items *items = slab_alloc(sizeof(*items));
     table_init(&items->table, kind->hash, secret);
     items->drained = 0;
     items->walk = NULL;
@@ -45,7 +46,7 @@ bool items_release(struct items *items, const struct items_kind *kind, size_t *b
         *budget = 0;
         return false;
     }
-    mem_free_sized(items, sizeof(*items));
+    slab_free(items, sizeof(*items));
     return true;
 }
 
@@ -75,7 +76,7 @@ size_t items_memory(const struct items *items, const struct items_kind *kind, si
     for (size_t i = 0; i < t->buckets.count && (samples == 0 || m.items < samples); i++)
         table_each_in_bucket(t, i, measure_item, &m);
     size_t estimate = m.items ? (size_t)((double)m.bytes / (double)m.items * (double)t->count) : 0;
-    return mem_good_size(sizeof(*items)) + table_bytes(t) + (m.items == t->count ? m.bytes : estimate);
+    return slab_good_size(sizeof(*items)) + table_bytes(t) + (m.items == t->count ? m.bytes : estimate);
 }
 
 struct copy {

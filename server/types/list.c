@@ -8,7 +8,7 @@
  * a quicklist before it is added; a quicklist that came down to one node of half the limit becomes a listpack
  * when elements were removed or replaced. */
 #include "server/types/list.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 
 #define INLINE_MAX     1024 /* bytes of a listpack beside its key; more would be moved with every growth */
@@ -86,7 +86,7 @@ static size_t listpack_size(const struct entry *e) {
 static const struct deque_rules one_pack = {{UINT32_MAX, UINT32_MAX, SIZE_MAX}, 0};
 
 static struct entry *make_large(struct entry *e, bool named) {
-    struct list_large *large = mem_alloc(sizeof(*large));
+    struct list_large *large = slab_alloc(sizeof(*large));
     deque_init(&large->deque);
     large->named_listpack = named;
     large->heavy = false;
@@ -105,7 +105,7 @@ static struct entry *make_inline(struct entry *e) {
     memcpy(inline_of(e), pack_listpack(p), bytes);
     size_t plenty = SIZE_MAX;
     must(deque_deinit_step(&large->deque, &plenty));
-    mem_free_sized(large, sizeof(*large));
+    slab_free(large, sizeof(*large));
     return e;
 }
 
@@ -291,18 +291,18 @@ static size_t list_effort(const struct entry *e) {
 static bool list_release(struct entry *e, size_t *budget) {
     struct list_large *large = large_of(e);
     if (!deque_deinit_step(&large->deque, budget)) return false;
-    mem_free_sized(large, sizeof(*large));
+    slab_free(large, sizeof(*large));
     return true;
 }
 
 static size_t list_memory(const struct entry *e, size_t samples) {
-    return mem_good_size(sizeof(struct list_large)) + deque_memory(deque_of(e), samples);
+    return slab_good_size(sizeof(struct list_large)) + deque_memory(deque_of(e), samples);
 }
 
 static struct entry *list_copy(const struct entry *e, struct slice key, int64_t deadline_ms) {
     if (is_inline(e))
         return entry_create(VALUE_LIST, ENC_LISTPACK, key, deadline_ms, inline_of(e), entry_payload_size(e));
-    struct list_large *copy = mem_alloc(sizeof(*copy));
+    struct list_large *copy = slab_alloc(sizeof(*copy));
     deque_init_copy(&copy->deque, deque_of(e));
     copy->named_listpack = named_listpack(e);
     copy->heavy = large_of(e)->heavy;

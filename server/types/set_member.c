@@ -1,14 +1,14 @@
 /* See set_member.h for the layout. The size of an allocation follows from the word, or from the length that
  * it begins with. */
 #include "server/types/set_member.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/types/value.h"
 
 _Static_assert(MEMBER_SCRATCH >= sizeof(uint64_t), "inline bytes are copied as a whole word");
 
 static void *allocate(size_t size, uintptr_t alignment) {
-    void *at = mem_alloc(size);
+    void *at = slab_alloc(size);
     must(((uintptr_t)at & (alignment - 1)) == 0);
     return at;
 }
@@ -20,10 +20,15 @@ static void *create_inline(struct slice bytes) {
     return (void *)(uintptr_t)(word << 8 | bytes.len << 4 | MEMBER_CODE_INLINE);
 }
 
+/* A multiple of 16 is aligned to 16. */
+static size_t long_size(size_t bytes) {
+    return (bytes + 15) & ~(size_t)15;
+}
+
 static void *create_long(struct slice bytes) {
     bool far = bytes.len > MEMBER_SHORT_MAX;
     size_t head = far ? 1 + sizeof(bytes.len) : 1;
-    char *at = allocate(head + bytes.len, 16);
+    char *at = allocate(long_size(head + bytes.len), 16);
     at[0] = far ? (char)MEMBER_LONG_MARK : (char)bytes.len;
     if (far) memcpy(at + 1, &bytes.len, sizeof(bytes.len));
     memcpy(at + head, bytes.ptr, bytes.len);
@@ -53,18 +58,18 @@ static size_t allocation(const void *member, void **at) {
     if (code) return MEMBER_SIXTEEN_MAX;
     char scratch[MEMBER_SCRATCH];
     struct slice bytes = member_bytes(member, scratch);
-    return (size_t)(bytes.ptr - (const char *)*at) + bytes.len;
+    return long_size((size_t)(bytes.ptr - (const char *)*at) + bytes.len);
 }
 
 size_t member_free(void *member) {
     void *at;
     size_t size = allocation(member, &at);
-    if (size) mem_free_sized(at, size);
+    if (size) slab_free(at, size);
     return 1 + size / VALUE_EFFORT_BYTES;
 }
 
 size_t member_memory(const void *member) {
     void *at;
     size_t size = allocation(member, &at);
-    return size ? mem_good_size(size) : 0;
+    return size ? slab_good_size(size) : 0;
 }

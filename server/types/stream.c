@@ -8,7 +8,7 @@
  * Every change of a node's bytes passes open_node or seal_tail, every removal drop_node: that is where a walk
  * under way (stream_walk.h) takes a node as it was. */
 #include "server/types/stream.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/ds/listpack.h"
 #include "server/types/stream_group.h"
@@ -17,7 +17,7 @@
 #define NODE_BYTES_MAX  ((uint64_t)1 << 30)
 
 struct stream *stream_alloc(void) {
-    struct stream *s = mem_zalloc(sizeof(*s));
+    struct stream *s = slab_zalloc(sizeof(*s));
     id_tree_init(&s->nodes, sizeof(void *));
     name_index_init(&s->groups);
     return s;
@@ -69,10 +69,10 @@ static bool is_tail(const struct stream *s, const void *value) {
 /* Gives the node `value` points to `to` bytes of room where it has `from`. */
 static void *resize_node(struct stream *s, void *value, size_t from, size_t to) {
     void *lp = node_of(value);
-    if (!mem_serves(from, to)) {
-        lp = mem_realloc(lp, to);
+    if (!slab_serves(from, to)) {
+        lp = slab_realloc(lp, from, to);
         memcpy(value, &lp, sizeof(lp));
-        s->node_bytes += mem_good_size(to) - mem_good_size(from);
+        s->node_bytes += slab_good_size(to) - slab_good_size(from);
     }
     return lp;
 }
@@ -112,9 +112,9 @@ static void drop_node(struct stream *s, struct stream_id master, void *value) {
     bool tail = is_tail(s, value);
     void *lp = node_of(value);
     size_t room = tail ? s->tail_room : listpack_bytes(lp);
-    s->node_bytes -= mem_good_size(room);
+    s->node_bytes -= slab_good_size(room);
     if (likely(s->walk == NULL) || !stream_walk_keeps_node(s->walk, master, (uint32_t)room))
-        mem_free_sized(lp, room);
+        slab_free(lp, room);
     id_tree_remove(&s->nodes, master);
     if (!tail) return;
     void *last = id_tree_last(&s->nodes, NULL);
@@ -144,10 +144,10 @@ static bool has_room(const void *lp, uint64_t more, const struct stream_rules *r
 static void *begin_node(struct stream *s, struct stream_id id, const struct slice *pairs, size_t count) {
     size_t need = stream_node_first_room(pairs, count);
     size_t room = need < TAIL_ROOM_FIRST ? TAIL_ROOM_FIRST : need;
-    void *lp = mem_alloc(room);
+    void *lp = slab_alloc(room);
     stream_node_init(lp, pairs, count);
     memcpy(id_tree_insert(&s->nodes, id), &lp, sizeof(lp));
-    s->node_bytes += mem_good_size(room);
+    s->node_bytes += slab_good_size(room);
     s->tail_room = (uint32_t)room;
     return lp;
 }

@@ -5,12 +5,12 @@
  *
  * Deliveries happen at the present time, so nearly every insertion is at the end of `order`. */
 #include "server/types/stream_claims.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 
 #define RELEASED_MS 0
 
 struct stream_claims *stream_claims_create(void) {
-    struct stream_claims *claims = mem_zalloc(sizeof(*claims));
+    struct stream_claims *claims = slab_zalloc(sizeof(*claims));
     id_tree_init(&claims->order, sizeof(struct stream_id));
     id_tree_init(&claims->positions, sizeof(struct stream_id));
     return claims;
@@ -20,13 +20,13 @@ bool stream_claims_free_step(struct stream_claims **claims, size_t *budget) {
     if (!id_tree_deinit_step(&(*claims)->order, budget) ||
         !id_tree_deinit_step(&(*claims)->positions, budget))
         return false;
-    mem_free_sized(*claims, sizeof(**claims));
+    slab_free(*claims, sizeof(**claims));
     *claims = NULL;
     return true;
 }
 
 size_t stream_claims_memory(const struct stream_claims *claims) {
-    return mem_good_size(sizeof(*claims)) + claims->order.bytes + claims->positions.bytes;
+    return slab_good_size(sizeof(*claims)) + claims->order.bytes + claims->positions.bytes;
 }
 
 void stream_claims_drop(struct stream_claims *claims, struct stream_id id) {

@@ -3,7 +3,7 @@
  * ahead of the group; otherwise it is looked for anew, which succeeds at the ends of the stream: there the
  * number of entries added, and the length, tell it. */
 #include "server/types/stream_group.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 
 /* --- how far --- */
@@ -62,7 +62,7 @@ bool stream_group_lag(const struct stream *s, const struct stream_group *g, int6
 struct stream_group *stream_group_create(struct stream *s, struct slice name, struct stream_id last_id,
                                          int64_t entries_read) {
     if (stream_group_find(s, name)) return NULL;
-    struct stream_group *g = mem_alloc(sizeof(*g) + name.len);
+    struct stream_group *g = slab_alloc(sizeof(*g) + name.len);
     g->last_id = last_id;
     g->entries_read = entries_read;
     id_tree_init(&g->pending, sizeof(struct stream_nack));
@@ -95,7 +95,7 @@ struct stream *stream_group_detach(struct stream *s, struct slice name) {
 
 static bool consumer_free_step(struct stream_consumer *c, size_t *budget) {
     if (!id_tree_deinit_step(&c->pending, budget)) return false;
-    mem_free_sized(c, sizeof(*c) + c->name_len);
+    slab_free(c, sizeof(*c) + c->name_len);
     if (*budget) --*budget;
     return true;
 }
@@ -116,7 +116,7 @@ static bool consumers_free_step(struct stream_group *g, size_t *budget) {
 bool stream_group_free_step(struct stream_group *g, size_t *budget) {
     if (g->claims && !stream_claims_free_step(&g->claims, budget)) return false;
     if (!id_tree_deinit_step(&g->pending, budget) || !consumers_free_step(g, budget)) return false;
-    mem_free_sized(g, sizeof(*g) + g->name_len);
+    slab_free(g, sizeof(*g) + g->name_len);
     if (*budget) --*budget;
     return true;
 }
@@ -128,14 +128,14 @@ size_t stream_group_effort(const struct stream_group *g) {
 
 size_t stream_group_memory(const struct stream_group *g, size_t samples) {
     size_t bytes =
-        mem_good_size(sizeof(*g) + g->name_len) + g->pending.bytes + name_index_bytes(&g->consumers);
+        slab_good_size(sizeof(*g) + g->name_len) + g->pending.bytes + name_index_bytes(&g->consumers);
     if (g->claims) bytes += stream_claims_memory(g->claims);
     size_t seen = 0, of_seen = 0;
     struct name_cursor consumers;
     name_cursor_begin(&consumers, &g->consumers);
     const struct stream_consumer *c;
     while ((samples == 0 || seen < samples) && (c = name_cursor_next(&consumers))) {
-        of_seen += mem_good_size(sizeof(*c) + c->name_len) + c->pending.bytes;
+        of_seen += slab_good_size(sizeof(*c) + c->name_len) + c->pending.bytes;
         seen++;
     }
     return bytes + (seen ? of_seen * g->consumers.count / seen : 0);
@@ -170,7 +170,7 @@ void stream_group_copy(const struct stream_group *g, struct stream *to) {
 
 struct stream_consumer *stream_consumer_create(struct stream_group *g, struct slice name, int64_t now_ms) {
     if (stream_consumer_find(g, name)) return NULL;
-    struct stream_consumer *c = mem_alloc(sizeof(*c) + name.len);
+    struct stream_consumer *c = slab_alloc(sizeof(*c) + name.len);
     c->seen_ms = now_ms;
     c->active_ms = -1;
     id_tree_init(&c->pending, 0);

@@ -7,13 +7,13 @@
  * Every change of a producer passes before_change, where a snapshot's walk gets a copy of it. A producer has
  * at most STREAM_IDMP_SIZE_MAX ids, which bounds the time of that copy. */
 #include "server/types/stream_idmp.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 
 /* --- producers and their lists --- */
 
 static struct stream_producer *producer_create(struct slice name) {
-    struct stream_producer *p = mem_zalloc(sizeof(*p) + name.len);
+    struct stream_producer *p = slab_zalloc(sizeof(*p) + name.len);
     list_init(&p->oldest_first);
     name_index_init(&p->by_name);
     p->name_len = name.len;
@@ -22,12 +22,12 @@ static struct stream_producer *producer_create(struct slice name) {
 }
 
 static struct stream_iid *iid_append(struct stream_producer *p, struct slice name, struct stream_id entry) {
-    struct stream_iid *iid = mem_alloc(sizeof(*iid) + name.len);
+    struct stream_iid *iid = slab_alloc(sizeof(*iid) + name.len);
     *iid = (struct stream_iid){.producer = p, .entry = entry, .name_len = name.len};
     if (name.len) memcpy(iid->name, name.ptr, name.len);
     list_append(&p->oldest_first, &iid->link);
     p->count++;
-    p->bytes += mem_good_size(sizeof(*iid) + name.len);
+    p->bytes += slab_good_size(sizeof(*iid) + name.len);
     return iid;
 }
 
@@ -35,8 +35,8 @@ static void iid_free(struct stream_iid *iid) {
     size_t size = sizeof(*iid) + iid->name_len;
     list_remove(&iid->link);
     iid->producer->count--;
-    iid->producer->bytes -= mem_good_size(size);
-    mem_free_sized(iid, size);
+    iid->producer->bytes -= slab_good_size(size);
+    slab_free(iid, size);
 }
 
 static struct stream_iid *oldest(const struct stream_producer *p) {
@@ -47,7 +47,7 @@ static void producer_free(struct stream_producer *p) {
     while (p->count)
         iid_free(oldest(p));
     name_index_deinit(&p->by_name);
-    mem_free_sized(p, sizeof(*p) + p->name_len);
+    slab_free(p, sizeof(*p) + p->name_len);
 }
 
 /* --- walks --- */
@@ -166,7 +166,7 @@ bool stream_idmp_next_deadline(const struct stream_idmp *idmp, int64_t *deadline
 /* --- the whole --- */
 
 struct stream_idmp *stream_idmp_create(struct stream_idmp_summary summary) {
-    struct stream_idmp *idmp = mem_zalloc(sizeof(*idmp));
+    struct stream_idmp *idmp = slab_zalloc(sizeof(*idmp));
     idmp->summary = summary;
     name_index_init(&idmp->producers);
     id_tree_init(&idmp->deadlines, sizeof(struct stream_iid *));
@@ -197,19 +197,19 @@ bool stream_idmp_free_step(struct stream_idmp **idmp, size_t *budget) {
     }
     if (!id_tree_deinit_step(&(*idmp)->deadlines, budget)) return false;
     name_index_deinit(&(*idmp)->producers);
-    mem_free_sized(*idmp, sizeof(**idmp));
+    slab_free(*idmp, sizeof(**idmp));
     *idmp = NULL;
     return true;
 }
 
 size_t stream_idmp_memory(const struct stream_idmp *idmp, size_t samples) {
-    size_t bytes = mem_good_size(sizeof(*idmp)) + name_index_bytes(&idmp->producers) + idmp->deadlines.bytes;
+    size_t bytes = slab_good_size(sizeof(*idmp)) + name_index_bytes(&idmp->producers) + idmp->deadlines.bytes;
     size_t seen = 0, of_seen = 0;
     struct name_cursor producers;
     const struct stream_producer *p;
     name_cursor_begin(&producers, &idmp->producers);
     while ((samples == 0 || seen < samples) && (p = name_cursor_next(&producers))) {
-        of_seen += mem_good_size(sizeof(*p) + p->name_len) + p->bytes + name_index_bytes(&p->by_name);
+        of_seen += slab_good_size(sizeof(*p) + p->name_len) + p->bytes + name_index_bytes(&p->by_name);
         seen++;
     }
     return bytes + (seen ? of_seen * idmp->producers.count / seen : 0);

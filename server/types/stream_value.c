@@ -1,6 +1,6 @@
 /* What is done with a stream without knowing that it is one (stream_ops): freeing in steps, measuring,
  * copying. */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/ds/listpack.h"
 #include "server/types/stream_group.h"
@@ -29,7 +29,7 @@ static bool release_nodes(struct stream *s, size_t *budget) {
         if (*budget == 0) return false;
         void *lp;
         memcpy(&lp, value, sizeof(lp));
-        mem_free_sized(lp, s->tail_room ? s->tail_room : listpack_bytes(lp));
+        slab_free(lp, s->tail_room ? s->tail_room : listpack_bytes(lp));
         s->tail_room = 0; /* of all but the last */
         id_tree_remove(&s->nodes, id);
         --*budget;
@@ -53,13 +53,13 @@ static bool stream_release(struct entry *e, size_t *budget) {
     struct stream *s = stream_of(e);
     if (!release_nodes(s, budget) || !release_groups(s, budget)) return false;
     if (s->idmp && !stream_idmp_free_step(&s->idmp, budget)) return false;
-    mem_free_sized(s, sizeof(*s));
+    slab_free(s, sizeof(*s));
     return true;
 }
 
 static size_t stream_memory(const struct entry *e, size_t samples) {
     const struct stream *s = stream_of(e);
-    size_t bytes = mem_good_size(sizeof(*s)) + s->node_bytes + s->nodes.bytes + name_index_bytes(&s->groups);
+    size_t bytes = slab_good_size(sizeof(*s)) + s->node_bytes + s->nodes.bytes + name_index_bytes(&s->groups);
     if (s->idmp) bytes += stream_idmp_memory(s->idmp, samples);
     size_t seen = 0, of_seen = 0;
     struct name_cursor groups;
@@ -74,10 +74,10 @@ static size_t stream_memory(const struct entry *e, size_t samples) {
 
 static void copy_node(struct stream *to, struct stream_id master, const void *lp) {
     size_t bytes = listpack_bytes(lp);
-    void *copy = mem_alloc(bytes);
+    void *copy = slab_alloc(bytes);
     memcpy(copy, lp, bytes);
     memcpy(id_tree_insert(&to->nodes, master), &copy, sizeof(copy));
-    to->node_bytes += mem_good_size(bytes);
+    to->node_bytes += slab_good_size(bytes);
     to->tail_room = (uint32_t)bytes;
 }
 

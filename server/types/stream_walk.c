@@ -2,6 +2,7 @@
  * what is born later is not among them. An id that comes again after its node went finds it kept already. */
 #include "server/types/stream_walk.h"
 #include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/ds/listpack.h"
 
@@ -71,7 +72,7 @@ bool stream_walk_keeps_node(struct stream_walk *w, struct stream_id id, uint32_t
 void stream_walk_copy_node(struct stream_walk *w, struct stream_id id, void *value, uint32_t room) {
     if (!stream_walk_keeps_node(w, id, room)) return;
     const void *lp = node_of(value);
-    void *copy = mem_alloc(room);
+    void *copy = slab_alloc(room);
     memcpy(copy, lp, listpack_bytes(lp));
     memcpy(value, &copy, sizeof(copy));
     w->copied_bytes += room;
@@ -91,7 +92,7 @@ static void step_node(struct stream_walk *w) {
     struct stream_walk_node *node = &w->nodes[w->at++];
     struct slice bytes = {node->listpack, listpack_bytes(node->listpack)};
     if (w->node) w->node(w->arg, node->id, bytes);
-    if (node->kept) mem_free_sized(node->listpack, node->room);
+    if (node->kept) slab_free(node->listpack, node->room);
 }
 
 static bool step_idmp(struct stream_walk *w, size_t *effort) {

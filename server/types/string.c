@@ -18,6 +18,7 @@
  * `release` gives back from the end in steps. */
 #include "server/types/string.h"
 #include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/types/compressed.h"
@@ -37,12 +38,12 @@ _Static_assert(STRING_COMPRESSED_MIN > EMBSTR_MAX, "a compressed string is raw, 
 
 /* Uses the whole size class: the room is paid for anyway. */
 static size_t heap_cap(size_t wanted) {
-    return mem_good_size(HEAP_BYTES(wanted)) - sizeof(struct heap_string);
+    return slab_good_size(HEAP_BYTES(wanted)) - sizeof(struct heap_string);
 }
 
 static struct heap_string *heap_create(size_t len, size_t wanted_cap, bool zeroed) {
     size_t cap = heap_cap(wanted_cap);
-    struct heap_string *heap = zeroed ? mem_zalloc(HEAP_BYTES(cap)) : mem_alloc(HEAP_BYTES(cap));
+    struct heap_string *heap = zeroed ? slab_zalloc(HEAP_BYTES(cap)) : slab_alloc(HEAP_BYTES(cap));
     heap->len = len;
     heap->cap = cap;
     heap->walk = NULL;
@@ -52,7 +53,7 @@ static struct heap_string *heap_create(size_t len, size_t wanted_cap, bool zeroe
 
 struct heap_string *string_heap_try(size_t len) {
     size_t cap = heap_cap(len);
-    struct heap_string *heap = mem_try_alloc(HEAP_BYTES(cap));
+    struct heap_string *heap = slab_try_alloc(HEAP_BYTES(cap));
     if (heap) *heap = (struct heap_string){.len = len, .cap = cap, .holders = 1};
     return heap;
 }
@@ -68,11 +69,11 @@ void string_heap_hold(struct heap_string *heap) {
 
 void string_heap_release(struct heap_string *heap) {
     if (!is_shared(heap) || __atomic_sub_fetch(&heap->holders, 1, __ATOMIC_ACQ_REL) == 0)
-        mem_free_sized(heap, HEAP_BYTES(heap->cap));
+        slab_free(heap, HEAP_BYTES(heap->cap));
 }
 
 size_t string_heap_memory(const struct heap_string *heap) {
-    return mem_good_size(HEAP_BYTES(heap->cap));
+    return slab_good_size(HEAP_BYTES(heap->cap));
 }
 
 /* The value goes on without it. */
@@ -114,7 +115,7 @@ static struct heap_string *heap_resize(struct heap_string *heap, size_t len) {
     else if (len < cap / SHRINK_WHEN_BELOW && !heap->walk)
         cap = heap_cap(len);
     if (cap != heap->cap) {
-        heap = mem_realloc(heap, HEAP_BYTES(cap));
+        heap = slab_realloc(heap, HEAP_BYTES(heap->cap), HEAP_BYTES(cap));
         heap->cap = cap;
         if (unlikely(heap->walk != NULL)) heap->walk->heap = heap;
     }
@@ -383,7 +384,7 @@ static bool release(struct entry *e, size_t *budget) {
         size_t cap = heap_cap(heap->cap - *budget * VALUE_EFFORT_BYTES);
         if (cap >= heap->cap) cap = heap_cap(heap->cap / 4 * 3); /* at least one size class down */
         *budget = 0;
-        heap = mem_realloc(heap, HEAP_BYTES(cap));
+        heap = slab_realloc(heap, HEAP_BYTES(heap->cap), HEAP_BYTES(cap));
         heap->cap = cap;
         entry_set_pointer(e, heap);
         return false;

@@ -1,7 +1,7 @@
 /* The types side by side. Inline payloads go with their entry; only what a payload points to is the type's
  * own business. */
 #include "server/types/value.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/types/hash.h"
 #include "server/types/list.h"
@@ -44,7 +44,7 @@ void value_free(struct entry *e) {
 
 size_t value_memory(const struct entry *e, size_t samples) {
     size_t beyond = has_pointer(e) ? value_ops(entry_type(e))->memory(e, samples) : 0;
-    return mem_good_size(entry_size(e)) + beyond;
+    return slab_good_size(entry_size(e)) + beyond;
 }
 
 struct entry *value_copy(const struct entry *e, struct slice key, int64_t deadline_ms) {

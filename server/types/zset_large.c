@@ -11,7 +11,7 @@
  *
  * A snapshot goes by the tree: every change of an item passes it, and it hands out what is about to change
  * (rank_tree_walk_begin). */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
 #include "server/ds/listpack.h"
@@ -47,7 +47,7 @@ static void *copy_item(const void *item) {
 static const struct items_kind kind = {item_hash, free_item, item_memory, copy_item};
 
 struct zset_large *zset_large_create(const struct hash_secret *secret) {
-    struct zset_large *z = mem_alloc(sizeof(*z));
+    struct zset_large *z = slab_alloc(sizeof(*z));
     z->members = items_create(&kind, secret);
     rank_tree_init(&z->ranks);
     return z;
@@ -55,9 +55,9 @@ struct zset_large *zset_large_create(const struct hash_secret *secret) {
 
 void zset_large_abandon(struct zset_large **z) {
     table_deinit(zset_table_of(*z));
-    mem_free_sized((*z)->members, sizeof(*(*z)->members));
+    slab_free((*z)->members, sizeof(*(*z)->members));
     rank_tree_deinit(&(*z)->ranks);
-    mem_free_sized(*z, sizeof(**z));
+    slab_free(*z, sizeof(**z));
     *z = NULL;
 }
 
@@ -143,14 +143,14 @@ static bool zset_release(struct entry *e, size_t *budget) {
     if (z->members && !items_release(z->members, &kind, budget)) return false;
     z->members = NULL;
     if (!rank_tree_deinit_step(&z->ranks, budget)) return false;
-    mem_free_sized(z, sizeof(*z));
+    slab_free(z, sizeof(*z));
     return true;
 }
 
 static size_t zset_memory(const struct entry *e, size_t samples) {
     if (zset_is_small(e)) return 0;
     const struct zset_large *z = zset_large_of(e);
-    return mem_good_size(sizeof(*z)) + items_memory(z->members, &kind, samples) + rank_tree_bytes(&z->ranks);
+    return slab_good_size(sizeof(*z)) + items_memory(z->members, &kind, samples) + rank_tree_bytes(&z->ranks);
 }
 
 static void copy_pair(void *arg, struct slice member, double score) {

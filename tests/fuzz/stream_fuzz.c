@@ -9,7 +9,7 @@
  * be false, and integers that may be wider than they need be. What is refused leaves nothing behind; what is
  * taken is changed like any other stream. */
 #include "common/base/buf.h"
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/ds/listpack.h"
 #include "server/persist/dump.h"
@@ -250,7 +250,7 @@ static void check_nodes(const struct stream *s) {
         must(stream_node_valid(lp, listpack_bytes(lp), at.id));
         live += stream_node_live(lp);
         bool tail = at.value == id_tree_last(&s->nodes, NULL);
-        bytes += mem_good_size(tail ? s->tail_room : listpack_bytes(lp));
+        bytes += slab_good_size(tail ? s->tail_room : listpack_bytes(lp));
     }
     must(live == s->length && bytes == s->node_bytes);
 }

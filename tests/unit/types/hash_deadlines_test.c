@@ -1,6 +1,6 @@
 /* Fields with deadlines against an array of them and a clock that is moved by hand: in both forms, across the
  * change from one to the other, with due fields taken out in pieces of any size or not at all. */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/hash_item.h"
@@ -228,7 +228,7 @@ static void check(struct world *w) {
     assert_int_equal(next == NONE, soonest == INT64_MAX);
     if (next != NONE) assert_true(next >= 0 && next <= soonest);
     if (entry_encoding(w->hash) == ENC_LISTPACK && entry_fields_expire(w->hash)) check_order(w->hash);
-    assert_int_equal(mem_good_size(entry_size(w->hash)) + hash_ops.memory(w->hash, 0), w->account.used);
+    assert_int_equal(slab_good_size(entry_size(w->hash)) + hash_ops.memory(w->hash, 0), w->account.used);
     check_drawing(w, living);
 }
 

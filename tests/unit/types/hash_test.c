@@ -1,5 +1,5 @@
 /* Hashes against an array of fields, in both forms and across the change from one to the other. */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "server/types/hash.h"
 #include "server/types/hash_item.h"
@@ -129,7 +129,7 @@ static void compare(struct world *w, const struct entry *e) {
         assert_true(listpack_valid(entry_payload(e), listpack_bytes(entry_payload(e)), true));
         assert_true(w->present <= w->rules.listpack_entries_max);
     }
-    assert_int_equal(mem_good_size(entry_size(e)) + hash_ops.memory(e, 0), w->account.used);
+    assert_int_equal(slab_good_size(entry_size(e)) + hash_ops.memory(e, 0), w->account.used);
 }
 
 static struct entry *world_set(struct world *w, struct entry *e, size_t count, bool small_only) {
@@ -324,7 +324,7 @@ static void test_repeated_fields_count_once(void **state) {
     free_hash(e);
     e = hash_create(SLICE("k"), pairs + 500, 50, &w.rules);
     assert_int_equal(hash_count(e), 2);
-    assert_int_equal(mem_good_size(entry_size(e)), w.account.used);
+    assert_int_equal(slab_good_size(entry_size(e)), w.account.used);
     free_hash(e);
     world_close(&w);
 }
@@ -333,7 +333,7 @@ static void test_items_in_one_allocation(void **state) {
     struct world w;
     world_open(&w, 1, 8);
     struct hash_item *item = item_create(SLICE("abcdefghij"), SLICE("0123456789"));
-    assert_int_equal(w.account.used, 32);
+    assert_int_equal(w.account.used, 24);
     item = item_assign(item, SLICE("01234567890123456"));
     assert_int_equal(w.account.used, 32);
     assert_true(slice_eq(item_value(item), SLICE("01234567890123456")));
@@ -494,7 +494,7 @@ static void test_release_in_steps(void **state) {
         before = w.account.used;
         steps++;
     }
-    assert_true(steps >= 50);
+    assert_true(steps >= 45);
     world_close(&w);
 }
 

@@ -1,5 +1,5 @@
 /* Sets against an array of members, in all three forms and across the changes from one to another. */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "server/ds/intset.h"
 #include "server/types/set.h"
@@ -128,7 +128,7 @@ static void expect_valid(struct world *w, const struct entry *e) {
         break;
     default: break;
     }
-    assert_int_equal(mem_good_size(entry_size(e)) + set_ops.memory(e, 0), w->account.used);
+    assert_int_equal(slab_good_size(entry_size(e)) + set_ops.memory(e, 0), w->account.used);
 }
 
 static void compare(struct world *w, const struct entry *e) {
@@ -258,7 +258,7 @@ static void test_always_large(void **state) {
 
 static void test_words(void **state) {
     static const size_t beside[][2] = {{0, 0},   {5, 0},   {6, 8},   {8, 8},     {9, 16},    {16, 16},
-                                       {17, 32}, {31, 32}, {32, 48}, {254, 256}, {255, 320}, {256, 320}};
+                                       {17, 32}, {31, 32}, {32, 48}, {254, 256}, {255, 272}, {256, 272}};
     struct mem_account account = {0}, *outer = mem_account_enter(&account);
     char bytes[600], scratch[MEMBER_SCRATCH];
     for (size_t len = 0; len < sizeof(bytes); len++)
@@ -419,7 +419,7 @@ static void test_to_intset(void **state) {
         expect_form(e, "intset");
         assert_int_equal(set_count(e), 100);
         assert_true(set_has(e, SLICE("-50")) && set_has(e, SLICE("49")) && !set_has(e, SLICE("50")));
-        assert_int_equal(w.account.used, mem_good_size(entry_size(e)));
+        assert_int_equal(w.account.used, slab_good_size(entry_size(e)));
         free_set(e);
     }
     struct entry *e = set_create(KEY, ENC_TREE, &w.rules);

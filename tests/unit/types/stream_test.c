@@ -1,7 +1,7 @@
 /* Streams against an array of entries, groups against arrays of what is pending: nodes of all sizes,
  * deletions, trimming, ranges in both directions, copies, frees in steps; and the layout of a node, byte by
  * byte. */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/types/stream_group.h"
 #include "tests/unit/support/test.h"
@@ -343,11 +343,11 @@ static void test_node_without_entries(void **state) {
     struct slice pair[2] = {SLICE("f"), SLICE("v")};
     stream_append(s, (struct stream_id){5, 1}, pair, 1, &rules);
     stream_append(s, (struct stream_id){9, 1}, pair, 1, &rules);
-    void *lp = mem_alloc(64);
+    void *lp = slab_alloc(64);
     stream_node_init(lp, pair, 0);
-    lp = mem_realloc(lp, listpack_bytes(lp));
+    lp = slab_realloc(lp, 64, listpack_bytes(lp));
     memcpy(id_tree_insert(&s->nodes, (struct stream_id){7, 1}), &lp, sizeof(lp));
-    s->node_bytes += mem_good_size(listpack_bytes(lp));
+    s->node_bytes += slab_good_size(listpack_bytes(lp));
     for (int reverse = 0; reverse < 2; reverse++) {
         struct stream_range r;
         stream_range_begin(&r, s, STREAM_ID_MIN, STREAM_ID_MAX, reverse);
@@ -429,7 +429,7 @@ static void test_order_within_nodes(void **state) {
     size_t len = make_node(lp, 2, 1, back, false);
     stream_append(s, master, pair, 1, &rules);
     stream_delete(s, master);
-    void *node = mem_alloc(len);
+    void *node = slab_alloc(len);
     memcpy(node, lp, len);
     memcpy(id_tree_insert(&s->nodes, master), &node, sizeof(node));
     s->length = 2;

@@ -1,5 +1,5 @@
 /* String entries against a model: a byte buffer and what OBJECT ENCODING would say. */
-#include "common/base/mem.h"
+#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "server/types/string.h"
 #include "tests/unit/support/test.h"
@@ -60,8 +60,8 @@ static void check(const struct world *w) {
     assert_string_equal(value_encoding_name(e), name);
 
     size_t beyond =
-        entry_encoding(e) == ENC_HEAP ? mem_good_size(sizeof(struct heap_string) + string_heap(e)->cap) : 0;
-    assert_int_equal(value_memory(e, 0), mem_good_size(entry_size(e)) + beyond);
+        entry_encoding(e) == ENC_HEAP ? slab_good_size(sizeof(struct heap_string) + string_heap(e)->cap) : 0;
+    assert_int_equal(value_memory(e, 0), slab_good_size(entry_size(e)) + beyond);
     assert_int_equal(w->account.used, value_memory(e, 0));
 }
 
@@ -223,10 +223,10 @@ static void test_overwriting_stays_in_place(void **state) {
     memset(first, 'a', sizeof(first));
     memset(second, 'b', sizeof(second));
     struct entry *e = string_create(SLICE("key"), (struct slice){first, 77}, 1234);
-    for (size_t len = 77; len >= 62; len--) {
+    for (size_t len = 77; len >= 70; len--) {
         struct entry *after = string_assign(e, (struct slice){second, len});
 #ifndef TORC_SANITIZED
-        assert_ptr_equal(after, e); /* 81 to 96 bytes with header, deadline and key: one size class */
+        assert_ptr_equal(after, e); /* 89 to 96 bytes with header, deadline and key: one size class */
 #endif
         e = after;
         assert_int_equal(string_len(e), len);

@@ -1,0 +1,325 @@
+/* Objects in slabs. slab_int.h has the layout.
+ *
+ *      new ──► current ──► full ──► partial ──► evacuating ──► empty: its units are free again
+ *                 ▲                    │ ▲           │
+ *                 └────────────────────┘ └───────────┘
+ *
+ * A class allocates from its current slab until that is full, then from the slab that became partial last.
+ * That one is nearly full and still in the cache, and sparse slabs get time to drain.
+ *
+ * Only the pool's thread changes slabs. Another thread that frees an object (the reaper's helper, above all)
+ * chains it to the slab's `remote` word with one compare-and-swap. The pool's thread later takes the whole
+ * chain at once, so its work grows with the number of slabs, not of objects. Until then the objects count as
+ * used, which keeps the slab alive.
+ *
+ * With ASan every byte that was not asked for is poisoned, each object is followed by a redzone, and freed
+ * objects wait in a quarantine. */
+#include "common/base/slab_int.h"
+#include <sched.h>
+#include <string.h>
+
+#define FINE_CLASSES         (SLAB_FINE_MAX / 8)
+#define CLASSES_PER_DOUBLING 64
+#define COLLECT_SLABS        16  /* before a new slab is made */
+#define SHARED_POOL_ID       1
+
+/* --- size classes --- */
+
+static inline unsigned class_of(size_t size) {
+    if (likely(size <= SLAB_FINE_MAX)) return size ? (unsigned)(size - 1) / 8 : 0;
+    unsigned high = 63 - (unsigned)__builtin_clzl(size - 1);
+    return (high - 9) * CLASSES_PER_DOUBLING + (unsigned)((size - 1) >> (high - 6));
+}
+_Static_assert(FINE_CLASSES + 4 * CLASSES_PER_DOUBLING == SLAB_CLASSES && SLAB_FINE_MAX << 4 == SLAB_MAX,
+               "the classes reach SLAB_MAX");
+
+/* The shortest slab whose tail is at most that share of it, or else the best. */
+static uint8_t units_for(size_t stride, size_t tail_share) {
+    size_t best = SLAB_UNITS_MAX;
+    for (size_t units = 1; units <= SLAB_UNITS_MAX; units++) {
+        size_t tail = units * SLAB_UNIT % stride;
+        if (tail * tail_share <= units * SLAB_UNIT) return (uint8_t)units;
+        if (tail * best < best * SLAB_UNIT % stride * units) best = units;
+    }
+    return (uint8_t)best;
+}
+
+void slab_classes_init(struct slab_pool *pool) {
+    static uint32_t last_id = SHARED_POOL_ID;
+    pool->id = __atomic_add_fetch(&last_id, 1, __ATOMIC_RELAXED);
+    size_t size = 0;
+    for (unsigned i = 0; i < SLAB_CLASSES; i++) {
+        struct slab_class *c = &pool->classes[i];
+        size = slab_good_size(size + 1);
+        must(class_of(size) == i);
+        *c = (struct slab_class){.current = &pool->no_slab, .size = (uint32_t)size};
+        c->units_short = units_for(slab_stride(c), SLAB_SHORT_TAIL_SHARE);
+        c->units_long = units_for(slab_stride(c), SLAB_LONG_TAIL_SHARE);
+        list_init(&c->partial);
+    }
+}
+
+/* --- chains of free objects --- */
+
+static inline uint16_t position_of(const struct slab *slab, const void *object) {
+    return (uint16_t)(((const char *)object - slab_start(slab)) / 8 + 1);
+}
+
+static inline void *object_at(char *start, uint16_t position) {
+    return start + (size_t)(position - 1) * 8;
+}
+
+typedef uint16_t __attribute__((may_alias)) chain_link;
+
+__attribute__((no_sanitize("address"))) static inline uint16_t next_of(const void *object) {
+    return *(const chain_link *)object;
+}
+
+__attribute__((no_sanitize("address"))) static inline void set_next(void *object, uint16_t position) {
+    *(chain_link *)object = position;
+}
+
+/* --- the pool's own thread --- */
+
+static void destroy_slab(struct slab_pool *pool, struct slab *slab) {
+    pool->classes[slab->size_class].capacity -= slab->capacity;
+    pool->evacuation.emptied += slab->state == SLAB_EVACUATING;
+    slab->state = SLAB_NONE;
+    slab_space_return(pool, slab);
+}
+
+/* After objects of the slab were freed. */
+static inline void reclassify(struct slab_pool *pool, struct slab *slab) {
+    if (slab->state == SLAB_CURRENT) return;
+    if (unlikely(slab->used == 0)) {
+        if (slab->state != SLAB_FULL) list_remove(&slab->link);
+        destroy_slab(pool, slab);
+    } else if (slab->state == SLAB_FULL) {
+        slab->state = SLAB_PARTIAL;
+        list_prepend(&pool->classes[slab->size_class].partial, &slab->link);
+    }
+}
+
+static inline void put_back(struct slab_pool *pool, struct slab *slab, void *object) {
+    must(slab->used > 0);
+    set_next(object, slab->first_free);
+    slab->first_free = position_of(slab, object);
+    slab->used--;
+    pool->classes[slab->size_class].used--;
+    reclassify(pool, slab);
+}
+
+#ifdef TORC_SANITIZED
+
+/* `object` NULL only ends the wait of the oldest. */
+static void free_locally(struct slab_pool *pool, struct slab *slab, void *object) {
+    void **place = &pool->quarantine[pool->quarantine_next++ % SLAB_QUARANTINE];
+    if (*place) put_back(pool, slab_of(*place), *place);
+    *place = object;
+}
+
+static void end_quarantine(struct slab_pool *pool) {
+    for (unsigned i = 0; i < SLAB_QUARANTINE; i++)
+        free_locally(pool, NULL, NULL);
+}
+
+#else
+
+static inline void free_locally(struct slab_pool *pool, struct slab *slab, void *object) {
+    put_back(pool, slab, object);
+}
+
+static void end_quarantine(struct slab_pool *pool) {}
+
+#endif
+
+bool slab_collect(struct slab_pool *pool, size_t budget) {
+    if (pool->collecting == NULL && __atomic_load_n(&pool->remote, __ATOMIC_RELAXED))
+        pool->collecting = __atomic_exchange_n(&pool->remote, NULL, __ATOMIC_ACQUIRE);
+    bool any = pool->collecting != NULL;
+    for (; pool->collecting && budget; budget--) {
+        struct slab *slab = pool->collecting;
+        pool->collecting = slab->next_remote; /* first: once `remote` is 0, a helper may overwrite it */
+        uint64_t chain = __atomic_exchange_n(&slab->remote, 0, __ATOMIC_ACQ_REL);
+        uint16_t first = (uint16_t)chain, last = (uint16_t)(chain >> 16), count = (uint16_t)(chain >> 32);
+        must(count > 0 && count <= slab->used);
+        set_next(object_at(slab_start(slab), last), slab->first_free);
+        slab->first_free = first;
+        slab->used -= count;
+        pool->classes[slab->size_class].used -= count;
+        reclassify(pool, slab);
+    }
+    return any;
+}
+
+void slab_flush(struct slab_pool *pool) {
+    end_quarantine(pool);
+    for (unsigned i = 0; i < SLAB_CLASSES; i++) {
+        struct slab_class *c = &pool->classes[i];
+        if (c->current == &pool->no_slab || c->current->used > 0) continue;
+        destroy_slab(pool, c->current);
+        c->current = &pool->no_slab;
+    }
+}
+
+static struct slab *create_slab(struct slab_pool *pool, struct slab_class *c) {
+    struct slab *slab = slab_space_take(pool, c);
+    slab->pool_id = pool->id;
+    slab->size_class = (uint16_t)(c - pool->classes);
+    slab->first_free = slab->used = slab->carved = 0;
+    slab->capacity = (uint16_t)(slab->units * SLAB_UNIT / slab_stride(c));
+    c->capacity += slab->capacity;
+    SLAB_POISON(slab_start(slab), slab->units * SLAB_UNIT);
+    return slab;
+}
+
+__attribute__((noinline)) static struct slab *replace_current(struct slab_pool *pool, struct slab_class *c) {
+    c->current->state = SLAB_FULL;
+    if (list_empty(&c->partial)) slab_collect(pool, COLLECT_SLABS);
+    if (list_empty(&c->partial)) {
+        c->current = create_slab(pool, c);
+    } else {
+        c->current = LIST_OWNER(c->partial.next, struct slab, link);
+        list_remove(&c->current->link);
+    }
+    c->current->state = SLAB_CURRENT;
+    c->current_start = slab_start(c->current);
+    return c->current;
+}
+
+static inline void *take(struct slab_pool *pool, unsigned size_class) {
+    struct slab_class *c = &pool->classes[size_class];
+    struct slab *slab = c->current;
+    if (unlikely(slab->used == slab->capacity)) slab = replace_current(pool, c);
+    slab->used++;
+    c->used++;
+    if (slab->first_free == 0) return c->current_start + slab->carved++ * slab_stride(c);
+    void *object = object_at(c->current_start, slab->first_free);
+    slab->first_free = next_of(object);
+    return object;
+}
+
+/* --- other threads --- */
+
+static struct {
+    bool locked;
+    struct slab_pool *pool; /* created on first use, and never destroyed */
+} shared;
+
+static struct slab_pool *lock_shared(void) {
+    while (__atomic_test_and_set(&shared.locked, __ATOMIC_ACQUIRE))
+        sched_yield();
+    if (shared.pool == NULL) {
+        shared.pool = slab_pool_create();
+        shared.pool->id = SHARED_POOL_ID;
+    }
+    return shared.pool;
+}
+
+static void unlock_shared(void) {
+    __atomic_clear(&shared.locked, __ATOMIC_RELEASE);
+}
+
+__attribute__((noinline)) static void *take_shared(unsigned size_class) {
+    void *object = take(lock_shared(), size_class);
+    unlock_shared();
+    return object;
+}
+
+__attribute__((noinline)) static void free_remotely(struct slab *slab, void *object) {
+    if (slab->pool_id == SHARED_POOL_ID) {
+        free_locally(lock_shared(), slab, object);
+        unlock_shared();
+        return;
+    }
+    uint64_t position = position_of(slab, object);
+    uint64_t before = __atomic_load_n(&slab->remote, __ATOMIC_RELAXED), after;
+    do {
+        set_next(object, (uint16_t)before);
+        after = ((before ? before & ~(uint64_t)UINT16_MAX : position << 16) | position) + ((uint64_t)1 << 32);
+    } while (!__atomic_compare_exchange_n(&slab->remote, &before, after, true, __ATOMIC_ACQ_REL,
+                                          __ATOMIC_RELAXED));
+    if (before) return; /* the slab is on the stack already */
+    struct slab_pool *pool = slab_region_of(slab)->pool;
+    slab->next_remote = __atomic_load_n(&pool->remote, __ATOMIC_RELAXED);
+    while (!__atomic_compare_exchange_n(&pool->remote, &slab->next_remote, slab, true, __ATOMIC_RELEASE,
+                                        __ATOMIC_RELAXED)) {
+    }
+}
+
+/* --- objects --- */
+
+void *slab_alloc(size_t size) {
+    if (unlikely(size > SLAB_MAX)) return mem_alloc(size);
+    struct mem_account *account = mem_account_current();
+    account->used += (int64_t)slab_good_size(size);
+    void *object = likely(account->slabs) ? take(account->slabs, class_of(size)) : take_shared(class_of(size));
+    SLAB_EXPOSE(object, size ? size : 1);
+    return object;
+}
+
+void *slab_zalloc(size_t size) {
+    return size > SLAB_MAX ? mem_zalloc(size) : memset(slab_alloc(size), 0, size);
+}
+
+void *slab_try_alloc(size_t size) {
+    return size > SLAB_MAX ? mem_try_alloc(size) : slab_alloc(size);
+}
+
+void slab_free(void *ptr, size_t size) {
+    if (unlikely(size > SLAB_MAX)) {
+        mem_free_sized(ptr, size);
+        return;
+    }
+#ifdef TORC_SANITIZED
+    (void)*(volatile char *)ptr; /* so that ASan reports a double free */
+#endif
+    struct slab *slab = slab_of(ptr);
+    must(slab->size_class == class_of(size));
+    SLAB_POISON(ptr, slab_good_size(size));
+    struct mem_account *account = mem_account_current();
+    account->used -= (int64_t)slab_good_size(size);
+    if (likely(account->slabs && account->slabs->id == slab->pool_id))
+        free_locally(account->slabs, slab, ptr);
+    else
+        free_remotely(slab, ptr);
+}
+
+static void *relocate(void *ptr, size_t before, size_t after) {
+    void *moved = memcpy(slab_alloc(after), ptr, before < after ? before : after);
+    slab_free(ptr, before);
+    return moved;
+}
+
+void *slab_realloc(void *ptr, size_t before, size_t after) {
+    if (slab_serves(before, after)) return ptr;
+    return before > SLAB_MAX && after > SLAB_MAX ? mem_realloc(ptr, after) : relocate(ptr, before, after);
+}
+
+void *slab_open_gap(void *ptr, size_t size, size_t at, size_t count) {
+    ptr = slab_resize(ptr, size, size + count);
+    memmove((char *)ptr + at + count, (char *)ptr + at, size - at);
+    return ptr;
+}
+
+void *slab_close_gap(void *ptr, size_t size, size_t at, size_t count) {
+    memmove((char *)ptr + at, (char *)ptr + at + count, size - at - count);
+    return slab_resize(ptr, size, size - count);
+}
+
+bool slab_would_move(const void *ptr, size_t size) {
+    const struct slab_pool *pool = mem_account_current()->slabs;
+    if (size > SLAB_MAX || pool == NULL) return false;
+    const struct slab *slab = slab_of(ptr);
+    return slab->pool_id == pool->id && slab->state == SLAB_EVACUATING;
+}
+
+void *slab_move(void *ptr, size_t size) {
+    struct slab_pool *pool = mem_account_current()->slabs;
+    if (!slab_would_move(ptr, size)) {
+        if (pool) pool->evacuation.misses++;
+        return ptr;
+    }
+    pool->evacuation.hits++;
+    return relocate(ptr, size, size);
+}
