@@ -42,6 +42,7 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
     title_register_options(&s->title, s->conf);
     keyspace_register_options(&s->keyspace, s->conf);
     compression_register_options(&s->compression, s->conf);
+    compactor_register_options(&s->compactor, s->conf);
     exec_register_options(&s->exec_conf, s->conf);
     persist_register_options(&s->persist, s->conf);
     aof_register_options(&s->aof, s->conf);
@@ -87,6 +88,7 @@ static void on_sample(struct io_timer *timer) {
         persist_cron(&s->persist);
         s->keyspace.told_bytes = 0;
         trim_if_idle(s);
+        compactor_tick(&s->compactor);
         loop_sample(&s->loop, now_us);
         if (++s->samples % TLS_SAMPLES == 0) tls_look_at_files(&s->tls);
     }
@@ -308,6 +310,7 @@ static void register_everywhere(struct server *s) {
     persist_register_info(&s->persist, &s->info);
     config_on_resetstat(&s->config, reset_exec, s->exec);
     config_on_resetstat(&s->config, reset_loop, &s->loop);
+    config_on_resetstat(&s->config, compactor_reset_stats, &s->compactor);
     config_on_resetstat(&s->config, reset_net, s->net);
     config_on_resetstat(&s->config, reset_acl, s->acl);
     config_on_resetstat(&s->config, persist_reset_stats, &s->persist);
@@ -470,6 +473,7 @@ static void start_system(struct server *s, const struct server_setup *setup) {
     s->system.io = s->io;
     s->system.exec = s->exec;
     s->system.keyspace = &s->keyspace;
+    s->system.compactor = &s->compactor;
     s->system.persist = &s->persist;
     s->system.aof = &s->aof;
     s->system.repl = &s->repl;
@@ -585,6 +589,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     if (s->keyspace.conf.slotted && s->keyspace.conf.cluster_databases)
         s->keyspace.conf.databases = s->keyspace.conf.cluster_databases;
     keyspace_init(&s->keyspace, &s->keyspace.conf, &s->account, s->io, now_ms, setup->seed);
+    compactor_start(&s->compactor, &s->keyspace);
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
     s->keyspace.stream_bytes = &s->repl.stream.memory;
     s->keyspace.backlog_bytes = &s->repl.stream.backlog.size;
@@ -613,6 +618,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->leave_memory = setup->leave_memory;
     start_system(s, setup);
     loop_init(&s->loop, &s->keyspace, s->exec, &s->system.turn_samples, setup->world == NULL);
+    s->loop.compactor = &s->compactor;
     pubsub_start(s->pubsub, &s->keyspace, s->exec);
     observe_start(&s->observe, s->conf, s->io, s->exec);
     s->keyspace.latency = observe_latency_sink(&s->observe);
@@ -787,6 +793,7 @@ bool server_turn(struct server *s) {
         return true;
     }
     ahead_turn(&s->ahead);
+    compactor_turn(&s->compactor);
     if (unlikely(exec_listener_is_orphaned(s->exec)) && !s->closing) exec_resume_yielded(s->exec);
     if (unlikely(exec_has_yielded(s->exec)) && !s->closing) {
         guard_turn_begin(&s->guard);
@@ -863,6 +870,7 @@ void server_destroy(struct server **server) {
         exec_destroy(&s->exec);
         lock_queue_destroy(&s->lock_queue);
         safe_waits_destroy(&s->safe_waits);
+        compactor_deinit(&s->compactor);
         keyspace_deinit(&s->keyspace);
         system_deinit(&s->system);
         info_registry_deinit(&s->info);

@@ -35,7 +35,6 @@
 #define PURGING       "memory always goes back to the system in the background"
 #define GROWING       "tables are laid out anew while they grow, a little with each insertion"
 #define NO_TICKS      "the server wakes up when something is due, not so many times a second"
-#define NO_DEFRAG     "values stay where they are; what that costs is allocator_frag_bytes of INFO"
 #define NODE_SIZES    "list-max-listpack-size has taken its place, as in Redis"
 #define FOR_TESTS     "it serves tests of Redis's own internals"
 #define NO_COLLATE    "SORT with ALPHA orders by bytes, the same on every machine"
@@ -108,7 +107,7 @@ static void clamp_hz(void *owner, void *value) {
     if (*hz > 500) *hz = 500;
 }
 
-/* --- dir, activedefrag --- */
+/* --- dir --- */
 
 static bool dir_exists(void *owner, const void *value, struct conf_error *err) {
     const struct compat_options *options = owner;
@@ -134,18 +133,9 @@ static bool apply_dir(void *owner, struct conf_error *err) {
     return options->dir_changed == NULL || options->dir_changed(options->dir_owner, err);
 }
 
-/* A file may ask for it, since Redis's files do; a client is told the truth. */
-static bool apply_activedefrag(void *owner, struct conf_error *err) {
-    if (!((struct compat_options *)owner)->activedefrag) return true;
-    return conf_fail(err, "Active defragmentation cannot be enabled: it requires an allocator that can be "
-                          "asked where memory is fragmented");
-}
-
 static const struct conf_option with_field[] = {
     CONF_OPT_STRING("dir", struct compat_options, dir, ".", .flags = CONF_PROTECTED | CONF_DENY_LOADING,
                     .validate = dir_exists, .adjust = dir_make_absolute, .apply = apply_dir),
-    CONF_OPT_BOOL("activedefrag", struct compat_options, activedefrag, "no", .apply = apply_activedefrag,
-                  .no_effect = NO_DEFRAG),
 };
 
 /* --- the table, in the order of the manual's groups --- */
@@ -270,17 +260,10 @@ static const struct conf_option kept[] = {
     LINE("list-max-ziplist-entries", 1, 1, NODE_SIZES),
     LINE("list-max-ziplist-value", 1, 1, NODE_SIZES),
 
-    /* the clock of the house, and defragmenting */
+    /* the clock of the house */
     BOOL("activerehashing", 0, "yes", GROWING),
     INT("hz", 0, 0, INT_MAX, "10", NO_TICKS, .adjust = clamp_hz),
     BOOL("dynamic-hz", 0, "yes", NO_TICKS),
-    MEMORY("active-defrag-ignore-bytes", 0, 1, INT64_MAX, "100mb", NO_DEFRAG),
-    INT("active-defrag-threshold-lower", 0, 0, 1000, "10", NO_DEFRAG),
-    INT("active-defrag-threshold-upper", 0, 0, 1000, "100", NO_DEFRAG),
-    INT("active-defrag-cycle-min", 0, 1, 99, "1", NO_DEFRAG),
-    INT("active-defrag-cycle-max", 0, 1, 99, "25", NO_DEFRAG),
-    INT("active-defrag-cycle-us", 0, 0, 100000, "500", NO_DEFRAG),
-    INT64("active-defrag-max-scan-fields", 0, 1, INT64_MAX, "1000", NO_DEFRAG),
 };
 
 void compat_options_register(struct compat_options *options, struct conf *conf,

@@ -9,7 +9,6 @@ struct compat_options {
     struct conf *conf;              /* borrowed */
     const struct conf_files *files; /* borrowed; checks `dir` */
     char *dir;                      /* absolute; the conf's */
-    bool activedefrag;
     bool (*dir_changed)(void *owner, struct conf_error *err); /* CONFIG SET dir; NULL: nobody cares */
     void *dir_owner;
 };

@@ -21,7 +21,9 @@
  * over many turns (`walk_credit_us`), since a turn of fifty clients is often done in 200 µs; and half of the
  * gaps between requests, in pieces that are short against the time since the last one: a client that comes
  * every 100 µs waits for 25 at most. The other half the thread sleeps, since the clients may need the
- * processor, and the helper that writes does. Without clients nobody does, and the walk goes on. */
+ * processor, and the helper that writes does. Without clients nobody does, and the walk goes on.
+ *
+ * Compaction gets the share of the time that it asks for, busy or idle: a pause follows each of its slices. */
 #include "server/loop.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
@@ -34,6 +36,7 @@
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/task.h"
 #include "server/keyspace/walk.h"
+#include "server/keyspace/compactor.h"
 
 #define LONG_TURN_US           5000
 #define CPU_GRAIN_US           500
@@ -194,15 +197,30 @@ static bool walk_sleeps(const struct loop *loop, int64_t now_us) {
     return loop->measured && now_us < loop->walk_next_us;
 }
 
-int64_t loop_patience_us(const struct loop *loop) {
-    if (loop->over || is_urgent(loop->keyspace)) return 0;
+/* Until compaction's next slice; -1: it has no work. */
+static int64_t compaction_wait_us(const struct loop *loop) {
+    if (likely(!compactor_has_work(loop->compactor))) return -1;
+    int64_t wait_us = loop->measured ? loop->compact_next_us - clock_monotonic_us() : 0;
+    return wait_us > 0 ? wait_us : 0;
+}
+
+static int64_t walk_wait_us(const struct loop *loop) {
     if (!walk_due(loop->keyspace)) return -1;
     int64_t now_us = clock_monotonic_us();
     return walk_sleeps(loop, now_us) ? loop->walk_next_us - now_us : 0;
 }
 
+static int64_t sooner(int64_t a_us, int64_t b_us) {
+    return a_us < 0 || (b_us >= 0 && b_us < a_us) ? b_us : a_us;
+}
+
+int64_t loop_patience_us(const struct loop *loop) {
+    if (loop->over || is_urgent(loop->keyspace)) return 0;
+    return sooner(walk_wait_us(loop), compaction_wait_us(loop));
+}
+
 bool loop_background_due(const struct loop *loop) {
-    return is_urgent(loop->keyspace) || walk_due(loop->keyspace);
+    return is_urgent(loop->keyspace) || walk_due(loop->keyspace) || compaction_wait_us(loop) == 0;
 }
 
 int64_t loop_request_slice_us(const struct loop *loop) {
@@ -257,11 +275,24 @@ static void run_walk(struct loop *loop, int64_t start_us, int64_t *now_us) {
     loop->walk_next_us = gap && !alone ? 2 * *now_us - begun_us : *now_us;
 }
 
+static void run_compaction(struct loop *loop, int64_t *now_us) {
+    if (compaction_wait_us(loop) != 0 || !loop_enters(loop, LOOP_COMPACT)) return;
+    int64_t begun_us = *now_us, slice_us = compactor_slice_us(loop->compactor, loop->requests_took_us);
+    int percent = compactor_share(loop->compactor);
+    for (int steps = 1; compactor_step(loop->compactor); steps++)
+        if (loop->measured ? clock_monotonic_us() - begun_us >= slice_us : steps == SLICES_UNMEASURED) break;
+    /* Time that the thread lost to others within the slice does not lengthen the pause without bound. */
+    int64_t took_us = at_most(note_slice(loop, "compact", now_us), slice_us + BACKGROUND_US_MIN);
+    loop->compact_next_us = *now_us + took_us * (100 - percent) / percent;
+    latency_note(loop->keyspace->latency, "active-defrag-cycle", *now_us - begun_us);
+}
+
 void loop_background(struct loop *loop) {
     int64_t start_us = clock_monotonic_us(), now_us = start_us;
     loop->turn_expire_us = loop->turn_evict_us = 0;
     run_urgent(loop, &now_us);
     run_walk(loop, start_us, &now_us);
+    run_compaction(loop, &now_us);
     if (!loop->over) {
         loop->walked_us = now_us;
         loop->walked_commands = exec_stats(loop->exec)->commands;

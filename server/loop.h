@@ -6,6 +6,7 @@
 #include "common/metrics/rate.h"
 #include <stdint.h>
 
+struct compactor;
 struct exec;
 struct keyspace;
 struct run_samples;
@@ -22,12 +23,14 @@ struct loop_stats {
 };
 
 /* What a turn does after io, in this order. */
-enum loop_stage { LOOP_REQUESTS, LOOP_REPLIES, LOOP_URGENT, LOOP_WALK };
+enum loop_stage { LOOP_REQUESTS, LOOP_REPLIES, LOOP_URGENT, LOOP_WALK, LOOP_COMPACT };
 
 struct loop {
     struct loop_stats stats;
     struct keyspace *keyspace; /* borrowed, as is exec */
     struct exec *exec;
+    struct compactor *compactor; /* borrowed; set by boot */
+    int64_t compact_next_us;     /* its next slice is due then */
     struct run_samples *samples; /* borrowed: of this thread, when somebody asked for them */
     int64_t cpu_us, cpu_read_us; /* the thread's CPU time when it was last read, and when that was */
     int64_t ended_us, began_us;  /* the turn before this one, and this one */

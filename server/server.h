@@ -41,6 +41,7 @@
 #include "server/transaction/safe.h"
 #include "server/transaction/transaction.h"
 #include "server/transfer/transfer.h"
+#include "server/keyspace/compactor.h"
 
 struct server {
     struct mem_account account;          /* used_memory */
@@ -59,6 +60,7 @@ struct server {
     struct ahead ahead;
     struct resp_pool pool;
     struct keyspace keyspace;
+    struct compactor compactor;
     struct compression compression;
     struct exec_conf exec_conf;
     struct exec *exec;

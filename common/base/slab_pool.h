@@ -24,6 +24,7 @@ struct slab_usage {
     size_t reclaimable; /* of the slabs: what moving their objects together would free */
 };
 void slab_pool_usage(const struct slab_pool *pool, struct slab_usage *out);
+size_t slab_pool_active_bytes(const struct slab_pool *pool); /* cheap enough for each turn */
 
 /* --- returning memory to the system --- */
 

@@ -141,6 +141,10 @@ void slab_pool_usage(const struct slab_pool *pool, struct slab_usage *out) {
     }
 }
 
+size_t slab_pool_active_bytes(const struct slab_pool *pool) {
+    return pool->active_units * SLAB_UNIT;
+}
+
 /* --- fresh memory --- */
 
 static size_t units_wanted_ahead(const struct slab_pool *pool) {
@@ -251,15 +255,20 @@ static void forget_pages(char *start, size_t bytes) {
     SLAB_POISON(start, bytes);
 }
 
-/* One run, of the chunk that has the longest. */
+/* One run, of the chunk that has the longest. A huge page is neither split nor released for a few units. */
 static void release_run(struct slab_pool *pool) {
     struct slab_chunk *chunk = NULL;
-    for (unsigned run = SLAB_WHOLE_CHUNK; chunk == NULL && run > 0; run--)
+    unsigned run = pool->due_units >= SLAB_CHUNK_UNITS / 2 ? SLAB_WHOLE_CHUNK : SLAB_UNITS_MAX;
+    for (; chunk == NULL && run > 0; run--)
         chunk = first_chunk(pool, SLAB_RESIDENT, run);
-    must(chunk != NULL);
+    if (chunk == NULL) {
+        pool->due_units = 0;
+        return;
+    }
     slab_unit_set idle = chunk->free[SLAB_RESIDENT];
-    unsigned first = lowest_unit(idle);
-    unsigned units = idle == ALL_UNITS ? SLAB_CHUNK_UNITS : lowest_unit(~(idle >> first));
+    unsigned first = lowest_unit(idle), units = SLAB_CHUNK_UNITS;
+    if (idle != ALL_UNITS) units = lowest_unit(~(idle >> first));
+    if (idle != ALL_UNITS && units > pool->due_units) units = (unsigned)pool->due_units;
     forget_pages(chunk_start(chunk) + first * SLAB_UNIT, units * SLAB_UNIT);
     set_free(pool, chunk, SLAB_RESIDENT, idle & ~run_of(first, units));
     set_free(pool, chunk, SLAB_ABSENT, chunk->free[SLAB_ABSENT] | run_of(first, units));

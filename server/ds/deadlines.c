@@ -134,3 +134,8 @@ size_t deadlines_bytes(const struct deadlines *d) {
         bytes += segvec_bytes(&d->levels[l]);
     return bytes;
 }
+
+void deadlines_compact(struct deadlines *d) {
+    for (unsigned l = 0; l < DEADLINE_LEVELS_MAX; l++)
+        segvec_compact(&d->levels[l]);
+}

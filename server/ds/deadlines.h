@@ -63,4 +63,7 @@ uint32_t deadlines_min(const struct deadlines *d);
 /* Memory beyond the struct itself. */
 size_t deadlines_bytes(const struct deadlines *d);
 
+/* Moves that memory out of slabs that are being evacuated. */
+void deadlines_compact(struct deadlines *d);
+
 #endif

@@ -16,9 +16,12 @@
 #include "common/base/mem.h"
 #include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "server/ds/budget.h"
 
 /* A list with so many packs inside is likely to fill another one: that gets all its room at once. */
 #define LONG_PACKS 4
+/* Copying a pack takes as long as moving so many small allocations. */
+#define PACK_COMPACT_COST 8
 
 enum part { FRONT, MIDDLE, BACK };
 
@@ -445,6 +448,31 @@ void deque_each_pack(const struct deque *d, void (*visit)(void *, const struct p
     struct spot s;
     for (bool there = seek(readable(d), 0, &s); there; there = next(&s))
         visit(arg, s.pack);
+}
+
+/* --- compaction --- */
+
+static struct pack *compact_pack(const struct deque *d, struct pack *p, size_t *budget) {
+    if (p == NULL) return NULL;
+    budget_spend(budget, PACK_COMPACT_COST);
+    return is_shared(d, p) ? p : slab_move(p, pack_memory(p));
+}
+
+/* The cursor is the index of an element of the middle. */
+bool deque_compact(struct deque *d, size_t *cursor, size_t *budget) {
+    while (*budget > 0) {
+        struct pack_cursor c;
+        uint64_t first;
+        struct pack *p = pack_cursor_compact(&c, &d->middle, *cursor, &first);
+        if (p == NULL) {
+            d->front = compact_pack(d, d->front, budget);
+            d->back = compact_pack(d, d->back, budget);
+            return true;
+        }
+        *cursor = first + p->count;
+        pack_cursor_set(&c, compact_pack(d, p, budget));
+    }
+    return false;
 }
 
 /* --- walks --- */

@@ -51,6 +51,10 @@ void deque_remove(struct deque *d, uint64_t index, uint64_t count, const struct 
 uint64_t deque_remove_equal(struct deque *d, struct slice value, uint64_t limit, bool reverse,
                             const struct deque_rules *rules);
 
+/* Compaction (common/base/slab.h): goes on from *cursor (at first 0) until the budget is spent; true when it
+ * is through. Packs that a walk has still to see stay where they are. */
+bool deque_compact(struct deque *d, size_t *cursor, size_t *budget);
+
 /* --- reading --- */
 /* Visits `count` elements from index on (in reverse: downward), or as many as there are. */
 void deque_range(const struct deque *d, uint64_t index, uint64_t count, bool reverse, pack_visit *visit,

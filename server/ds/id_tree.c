@@ -17,6 +17,7 @@
 #include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "server/ds/tree_end.h"
+#include "server/ds/budget.h"
 #include <string.h>
 
 #define NODE_ITEMS     63
@@ -479,4 +480,40 @@ void id_tree_verify(const struct id_tree *t) {
     if (t->levels) verify_node(&v, t->root, t->levels, STREAM_ID_MIN);
     must(v.count == t->count && v.nodes == t->nodes);
     must(t->tail == NULL || t->tail == edge_leaf(t, true));
+}
+
+/* --- compaction --- */
+
+/* Moves the nodes on the way to *from, which becomes the bound of the next leaf, or STREAM_ID_MIN. */
+static struct id_leaf *compact_path(struct id_tree *t, struct stream_id *from) {
+    struct stream_id next = STREAM_ID_MIN;
+    void **node = &t->root;
+    for (unsigned depth = 1; depth < t->levels; depth++) {
+        struct id_inner *inner = *node = slab_move(*node, sizeof(*inner));
+        size_t at = child_for(inner, *from);
+        if (at + 1 < inner->count) next = inner->first[at + 1];
+        node = &inner->child[at];
+    }
+    struct id_leaf *leaf = *node;
+    bool is_tail = t->tail == leaf;
+    leaf = *node = slab_move(leaf, leaf_size(t, leaf->cap));
+    if (is_tail) t->tail = leaf;
+    *from = next;
+    return leaf;
+}
+
+bool id_tree_compact(struct id_tree *t, struct stream_id *from, size_t *budget,
+                     void (*visit)(void *arg, void *value), void *arg) {
+    if (t->levels == 0) {
+        *from = STREAM_ID_MIN;
+        return true;
+    }
+    while (*budget > 0) {
+        const struct id_leaf *leaf = compact_path(t, from);
+        for (size_t i = 0; visit && i < leaf->count; i++)
+            visit(arg, leaf_value(t, leaf, i));
+        budget_spend(budget, visit ? 1u + leaf->count : 1u);
+        if (stream_id_eq(*from, STREAM_ID_MIN)) return true;
+    }
+    return false;
 }

@@ -58,6 +58,12 @@ bool id_cursor_prev(struct id_cursor *c);
 void *id_tree_first(const struct id_tree *t, struct stream_id *id);
 void *id_tree_last(const struct id_tree *t, struct stream_id *id);
 
+/* Compaction (common/base/slab.h): moves nodes, and shows each value to `visit` (unless NULL). Goes on from
+ * *from (at first STREAM_ID_MIN, as it is again afterwards) until the budget is spent; true when it is
+ * through. */
+bool id_tree_compact(struct id_tree *t, struct stream_id *from, size_t *budget,
+                     void (*visit)(void *arg, void *value), void *arg);
+
 /* Checks all that must hold of the nodes; panics if it does not. For tests. */
 void id_tree_verify(const struct id_tree *t);
 

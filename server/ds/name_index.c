@@ -181,3 +181,19 @@ void *name_cursor_next(struct name_cursor *c) {
     }
     return NULL;
 }
+
+void *name_index_compact(struct name_index *x, struct name_position *pos) {
+    if (x->runs && pos->run == 0 && pos->at == 0) x->runs = slab_move(x->runs, x->run_cap * sizeof(*x->runs));
+    for (; pos->run < x->run_count; pos->run++, pos->at = 0) {
+        struct name_run *run = x->runs[pos->run];
+        if (pos->at == 0) run = x->runs[pos->run] = slab_move(run, run_bytes(run->cap));
+        if (pos->at < run->count) return run->item[pos->at].thing;
+    }
+    return NULL;
+}
+
+void name_index_moved(struct name_index *x, struct name_position pos, void *thing) {
+    struct named *item = &x->runs[pos.run]->item[pos.at];
+    item->name = (const char *)thing + ((uintptr_t)item->name - (uintptr_t)item->thing);
+    item->thing = thing;
+}

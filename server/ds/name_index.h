@@ -35,4 +35,14 @@ struct name_cursor {
 void name_cursor_begin(struct name_cursor *c, const struct name_index *x);
 void *name_cursor_next(struct name_cursor *c); /* NULL at the end; the index must not change meanwhile */
 
+/* --- compaction (common/base/slab.h) --- */
+/* Starts as zero, and is advanced by incrementing `at`. It may be kept while the index changes. */
+struct name_position {
+    uint32_t run, at;
+};
+/* Returns the thing at that position, or NULL at the end, and moves the memory that leads to it. */
+void *name_index_compact(struct name_index *x, struct name_position *pos);
+/* The thing that name_index_compact has just returned is now at this address, and its name with it. */
+void name_index_moved(struct name_index *x, struct name_position pos, void *thing);
+
 #endif

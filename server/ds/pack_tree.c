@@ -276,6 +276,18 @@ void pack_cursor_set(struct pack_cursor *c, struct pack *p) {
     add_above(c, lowest, difference);
 }
 
+struct pack *pack_cursor_compact(struct pack_cursor *c, struct pack_tree *t, uint64_t index, uint64_t *first) {
+    struct pack *p = pack_cursor_seek(c, t, index, first);
+    for (unsigned level = 0; p && level < t->levels; level++) {
+        struct branch *b = c->path[level].branch = slab_move(c->path[level].branch, sizeof(*b));
+        if (level == 0)
+            t->root = b;
+        else
+            c->path[level - 1].branch->child[c->path[level - 1].at] = b;
+    }
+    return p;
+}
+
 /* --- checking --- */
 
 struct seen {

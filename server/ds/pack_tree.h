@@ -48,6 +48,9 @@ void pack_cursor_set(struct pack_cursor *c, struct pack *p);
 struct pack *pack_cursor_remove(struct pack_cursor *c);
 void pack_cursor_insert(struct pack_cursor *c, struct pack *p, bool before);
 
+/* Like pack_cursor_seek, and moves the branches on the way out of slabs that are being evacuated. */
+struct pack *pack_cursor_compact(struct pack_cursor *c, struct pack_tree *t, uint64_t index, uint64_t *first);
+
 void pack_tree_verify(const struct pack_tree *t); /* panics unless all is well; for tests */
 
 #endif

@@ -31,8 +31,9 @@ static inline struct slice rank_item_member(const struct rank_item *item) {
 /* The member's bytes are copied. */
 struct rank_item *rank_item_create(struct slice member, double score);
 void rank_item_destroy(struct rank_item **item);
-/* What it takes of memory. */
+/* What it takes of memory, and its exact size. */
 size_t rank_item_memory(const struct rank_item *item);
+size_t rank_item_size(const struct rank_item *item);
 
 /* A number that orders as scores do: -0 and 0 are one. */
 static inline uint64_t rank_score_order(double score) {

@@ -37,12 +37,16 @@ struct rank_item *rank_item_create(struct slice member, double score) {
 }
 
 void rank_item_destroy(struct rank_item **item) {
-    slab_free(*item, item_size(rank_item_member(*item).len));
+    slab_free(*item, rank_item_size(*item));
     *item = NULL;
 }
 
+size_t rank_item_size(const struct rank_item *item) {
+    return item_size(rank_item_member(item).len);
+}
+
 size_t rank_item_memory(const struct rank_item *item) {
-    return slab_good_size(item_size(rank_item_member(item).len));
+    return slab_good_size(rank_item_size(item));
 }
 
 /* --- leaves --- */

@@ -21,6 +21,7 @@
 #include "common/base/prefetch.h"
 #include "server/ds/rank_node.h"
 #include "server/ds/tree_end.h"
+#include "server/ds/budget.h"
 
 #define LEAF_MIN    (LEAF_ITEMS / 4)
 #define LEAF_JOIN   (LEAF_ITEMS * 7 / 8)
@@ -501,6 +502,40 @@ void rank_tree_rescore(struct rank_tree *t, struct rank_item *item, double score
     remove_path(t, path);
     item->score = score;
     rank_tree_insert(t, item);
+}
+
+/* --- compaction --- */
+
+/* Moves the nodes on the way to that rank. Returns the leaf, and the rank of its first item. */
+static struct rank_leaf *compact_path(struct rank_tree *t, size_t rank, struct rank_step *path, size_t *first) {
+    void **node = &t->root;
+    *first = 0;
+    for (unsigned depth = 0; depth + 1 < t->levels; depth++) {
+        struct rank_inner *inner = *node = slab_move(*node, sizeof(*inner));
+        unsigned at = 0;
+        while (rank - *first >= inner->below[at])
+            *first += inner->below[at++];
+        path[depth] = (struct rank_step){inner, at};
+        node = &inner->child[at];
+    }
+    return *node = slab_move(*node, sizeof(struct rank_leaf));
+}
+
+bool rank_tree_compact(struct rank_tree *t, size_t *rank, size_t *budget,
+                       struct rank_item *(*move)(void *arg, struct rank_item *item), void *arg) {
+    while (*rank < t->count && *budget > 0) {
+        struct rank_step path[RANK_LEVELS_MAX];
+        size_t first;
+        struct rank_leaf *leaf = compact_path(t, *rank, path, &first);
+        for (size_t i = 0; i < leaf->count; i++)
+            prefetch(leaf_item(leaf, i));
+        for (size_t i = 0; i < leaf->count; i++)
+            leaf->words[i] = (leaf->words[i] & ~WORD_ITEM_MASK) | (uintptr_t)move(arg, leaf_item(leaf, i));
+        if (t->levels > 1) first_changed(path, t->levels - 2, leaf_item(leaf, 0));
+        *rank = first + leaf->count;
+        budget_spend(budget, leaf->count);
+    }
+    return *rank >= t->count;
 }
 
 /* --- the end --- */

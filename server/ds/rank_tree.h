@@ -49,6 +49,12 @@ struct rank_item *rank_tree_remove_at(struct rank_tree *t, size_t rank);
 /* Gives an item, which must be there, another score, and moves it to where it belongs. */
 void rank_tree_rescore(struct rank_tree *t, struct rank_item *item, double score);
 
+/* Compaction (common/base/slab.h): moves nodes, and items by way of `move`, which returns an item's new
+ * address or the old one. Goes on from *rank (at first 0) until the budget is spent; true when it is through.
+ * A walk under way does not notice. */
+bool rank_tree_compact(struct rank_tree *t, size_t *rank, size_t *budget,
+                       struct rank_item *(*move)(void *arg, struct rank_item *item), void *arg);
+
 /* --- reading --- */
 /* How many items stand before one that is there. */
 size_t rank_tree_rank(const struct rank_tree *t, const struct rank_item *item);

@@ -217,6 +217,16 @@ bool table_drain(struct table *t, size_t *bucket_cursor, size_t budget, table_vi
 
 size_t table_bytes(const struct table *t);
 
+/* --- compaction (common/base/slab.h) --- */
+/* Returns the item's new address, or the old one. */
+typedef void *(*table_move_fn)(void *arg, void *item);
+/* Moves buckets, the memory of the index of deadlines, and items (unless `move` is NULL) until the budget is
+ * spent; true when it is through. The cursor starts as 0. The table may change between calls; only items that
+ * a split moves meanwhile can be missed. */
+bool table_compact(struct table *t, size_t *cursor, size_t *budget, table_move_fn move, void *arg);
+/* See segvec_trim. */
+void table_release_slack(struct table *t);
+
 /* --- walks --- */
 /* Begins a walk: every item now in the table is to be visited. The one before must have ended. */
 void table_walk_begin(struct table *t);

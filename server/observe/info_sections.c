@@ -1,5 +1,5 @@
 /* INFO's sections of the process as a whole. A field is constant only if what it counts does not exist here:
- * forks, modules, I/O threads, defragmentation, resized reply buffers. */
+ * forks, modules, I/O threads, resized reply buffers. */
 #include "server/observe/info_sections.h"
 #include "common/base/clock.h"
 #include "common/base/num.h"
@@ -15,6 +15,7 @@
 #include "server/observe/memory_report.h"
 #include "server/observe/process_options.h"
 #include "server/script/scripts.h"
+#include "server/keyspace/compactor.h"
 #include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -161,7 +162,7 @@ static void write_memory(struct buf *out, void *module) {
     put_u64(out, "mem_replicas_repl_buffer", r.sync_buffer);
     LINE(out, "mem_allocator:%s\r\n", mem_allocator_name());
     LINE(out, "mem_overhead_db_hashtable_rehashing:0\r\n"); /* a table grows in place */
-    LINE(out, "active_defrag_running:0\r\n");
+    put_u64(out, "active_defrag_running", (uint64_t)sys->compactor->effort);
     put_u64(out, "lazyfree_pending_objects", reaper_pending(ks->reaper));
     put_u64(out, "lazyfreed_objects", reaper_freed(ks->reaper) - sys->freed_at_reset);
 }
@@ -180,6 +181,16 @@ static void write_stats(struct buf *out, void *module) {
     const struct exec_stats *exec = exec_stats(sys->exec);
     put_u64(out, "total_commands_processed", exec->commands);
     put_u64(out, "instantaneous_ops_per_sec", rate_per_s(&sys->ops_rate));
+}
+
+static void write_compaction(struct buf *out, const struct compactor *compactor) {
+    struct compactor_stats st = compactor_stats(compactor);
+    put_u64(out, "active_defrag_hits", st.hits);
+    put_u64(out, "active_defrag_misses", st.misses);
+    put_u64(out, "active_defrag_key_hits", st.key_hits);
+    put_u64(out, "active_defrag_key_misses", st.key_misses);
+    put_u64(out, "total_active_defrag_time", st.total_ms);
+    put_u64(out, "current_active_defrag_time", st.current_ms);
 }
 
 static void write_stats_data(struct buf *out, void *module) {
@@ -209,8 +220,7 @@ static void write_stats_data(struct buf *out, void *module) {
     put_u64(out, "keyspace_misses", st->misses);
     LINE(out, "latest_fork_usec:0\r\ntotal_forks:0\r\n");
     put_u64(out, "slave_expires_tracked_keys", sys->repl->local_keys.keys.count);
-    LINE(out, "active_defrag_hits:0\r\nactive_defrag_misses:0\r\nactive_defrag_key_hits:0\r\n");
-    LINE(out, "active_defrag_key_misses:0\r\ntotal_active_defrag_time:0\r\ncurrent_active_defrag_time:0\r\n");
+    write_compaction(out, sys->compactor);
     put_u64(out, "unexpected_error_replies", sys->repl->apply.errors - sys->repl_errors_at_reset);
     put_u64(out, "total_error_replies", exec->error_replies);
     LINE(out, "reply_buffer_shrinks:0\r\nreply_buffer_expands:0\r\n");

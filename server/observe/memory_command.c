@@ -8,6 +8,7 @@
 #include "server/observe/memory_report.h"
 #include "server/script/scripts.h"
 #include "server/types/value.h"
+#include "server/keyspace/compactor.h"
 #include <stdio.h>
 
 #define SAMPLES_DEFAULT 5
@@ -140,6 +141,8 @@ static void cmd_memory_malloc_stats(struct call *call) {
 }
 
 static void cmd_memory_purge(struct call *call) {
+    const struct system *sys = call->module;
+    compactor_purge(sys->compactor);
     mem_purge();
     resp_ok(call->reply);
 }

@@ -120,8 +120,8 @@ static const struct finding findings[] = {
      "The peak (used_memory_peak) is more than half above what is used now. Memory that was used once goes "
      "back to the system within seconds; MEMORY PURGE does it at once."},
     {pages_are_torn,
-     "Many pages are only partly used (allocator_frag_ratio): values of other sizes took the places of "
-     "those that went. It levels out as values of the old sizes come back; a restart packs anew."},
+     "Many pages are only partly used (allocator_frag_ratio). Compaction gives them back: check that "
+     "activedefrag is yes, and that active-defrag-ignore-bytes and active-defrag-threshold-lower let it begin."},
     {pages_are_kept,
      "The allocator holds pages that nobody uses (allocator_rss_ratio). It gives them back after ten "
      "idle seconds, MEMORY PURGE at once."},

@@ -37,6 +37,7 @@ struct system {
     struct io *io;
     struct exec *exec;
     struct keyspace *keyspace;
+    struct compactor *compactor;
     struct persist *persist;
     struct hot_keys *hot_keys;
     struct compression *compression;

@@ -19,6 +19,7 @@
 #include "common/base/panic.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/hash_int.h"
+#include "server/types/value_cursor.h"
 
 /* A listpack larger than this is not extended, whatever the rules say. */
 #define LISTPACK_BYTES_MAX ((size_t)1 << 30)
@@ -464,6 +465,17 @@ static bool hash_release(struct entry *e, size_t *budget) {
     return true;
 }
 
+static void *move_item(void *arg, void *item) {
+    return item_move(item);
+}
+
+static bool hash_compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
+    entry_set_pointer(e, items_move(hash_large(e)));
+    struct table *t = &hash_large(e)->table;
+    if (t->deadlines) t->deadlines = slab_move(t->deadlines, sizeof(struct field_deadlines));
+    return table_compact(t, &cursor->bucket, budget, move_item, NULL);
+}
+
 static size_t hash_memory(const struct entry *e, size_t samples) {
     if (hash_is_small(e)) return 0;
     const struct field_deadlines *d = field_deadlines_of(&hash_large(e)->table);
@@ -493,6 +505,7 @@ const struct value_ops hash_ops = {
     .encoding_name = hash_encoding_name,
     .effort = hash_effort,
     .release = hash_release,
+    .compact = hash_compact,
     .memory = hash_memory,
     .copy = hash_copy,
     .members = hash_fields,

@@ -84,6 +84,15 @@ struct hash_item *item_set_deadline(struct hash_item *item, int64_t deadline_ms)
     return item;
 }
 
+struct hash_item *item_move(struct hash_item *item) {
+    if (item->flags & ITEM_FAR_VALUE) {
+        struct far_value *far = item_far_value(item);
+        far = slab_move(far, sizeof(*far) + far->len);
+        memcpy(item_payload(item), &far, sizeof(far));
+    }
+    return slab_move(item, item_size(item));
+}
+
 size_t item_free(struct hash_item *item) {
     size_t effort = 1;
     if (item->flags & ITEM_FAR_VALUE) {

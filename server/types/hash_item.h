@@ -78,6 +78,8 @@ struct hash_item *item_copy(const struct hash_item *item);
 struct hash_item *item_assign(struct hash_item *item, struct slice value);
 /* Takes the item and returns it, perhaps elsewhere, with this deadline (ENTRY_NO_DEADLINE: none). */
 struct hash_item *item_set_deadline(struct hash_item *item, int64_t deadline_ms);
+/* For compaction: takes the item and returns it, perhaps elsewhere. */
+struct hash_item *item_move(struct hash_item *item);
 /* Frees it; returns the effort, as struct items_kind has it. */
 size_t item_free(struct hash_item *item);
 /* What it takes of memory. */

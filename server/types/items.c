@@ -50,6 +50,10 @@ bool items_release(struct items *items, const struct items_kind *kind, size_t *b
     return true;
 }
 
+struct items *items_move(struct items *items) {
+    return items->walk ? items : slab_move(items, sizeof(*items));
+}
+
 struct measure {
     const struct items_kind *kind;
     size_t items, bytes;

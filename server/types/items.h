@@ -43,6 +43,8 @@ static inline void items_note_size(struct table *table, size_t bytes) {
 struct items *items_create(const struct items_kind *kind, const struct hash_secret *secret); /* borrowed */
 /* Frees up to `budget` allocations (decreased); true when nothing is left, `items` itself included. */
 bool items_release(struct items *items, const struct items_kind *kind, size_t *budget);
+/* For compaction: returns the struct's new address. It stays while a walk points to it. */
+struct items *items_move(struct items *items);
 /* Roughly what items_release will take of a budget. */
 size_t items_effort(const struct items *items, const struct items_kind *kind);
 /* Bytes of all of it; with samples > 0 estimated from that many items. */

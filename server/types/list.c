@@ -10,6 +10,7 @@
 #include "server/types/list.h"
 #include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "server/types/value_cursor.h"
 
 #define INLINE_MAX     1024 /* bytes of a listpack beside its key; more would be moved with every growth */
 #define INLINE_AGAIN   512  /* to which it must come down to be there again */
@@ -295,6 +296,11 @@ static bool list_release(struct entry *e, size_t *budget) {
     return true;
 }
 
+static bool list_compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
+    if (deque_of(e)->walk == NULL) entry_set_pointer(e, slab_move(large_of(e), sizeof(struct list_large)));
+    return deque_compact(deque_of(e), &cursor->index, budget);
+}
+
 static size_t list_memory(const struct entry *e, size_t samples) {
     return slab_good_size(sizeof(struct list_large)) + deque_memory(deque_of(e), samples);
 }
@@ -314,6 +320,7 @@ const struct value_ops list_ops = {
     .encoding_name = list_encoding_name,
     .effort = list_effort,
     .release = list_release,
+    .compact = list_compact,
     .memory = list_memory,
     .copy = list_copy,
 };

@@ -20,6 +20,7 @@
 #include "server/ds/intset.h"
 #include "server/types/set_int.h"
 #include "server/types/set_member.h"
+#include "server/types/value_cursor.h"
 
 /* A listpack larger than this is not extended, whatever the rules say; nor is an intset of more integers. */
 #define LISTPACK_BYTES_MAX ((size_t)1 << 30)
@@ -396,6 +397,15 @@ static bool set_release(struct entry *e, size_t *budget) {
     return items_release(set_large(e), &set_items, budget);
 }
 
+static void *move_member(void *arg, void *member) {
+    return member_move(member);
+}
+
+static bool set_compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
+    entry_set_pointer(e, items_move(set_large(e)));
+    return table_compact(&set_large(e)->table, &cursor->bucket, budget, move_member, NULL);
+}
+
 static size_t set_memory(const struct entry *e, size_t samples) {
     return set_is_large(e) ? items_memory(set_large(e), &set_items, samples) : 0;
 }
@@ -417,6 +427,7 @@ const struct value_ops set_ops = {
     .encoding_name = set_encoding_name,
     .effort = set_effort,
     .release = set_release,
+    .compact = set_compact,
     .memory = set_memory,
     .copy = set_copy,
     .members = set_members,

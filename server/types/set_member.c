@@ -61,6 +61,14 @@ static size_t allocation(const void *member, void **at) {
     return long_size((size_t)(bytes.ptr - (const char *)*at) + bytes.len);
 }
 
+void *member_move(void *member) {
+    void *at;
+    size_t size = allocation(member, &at);
+    if (size == 0) return member;
+    uintptr_t code = member_word(member) - (uintptr_t)at;
+    return (char *)slab_move(at, size) + code;
+}
+
 size_t member_free(void *member) {
     void *at;
     size_t size = allocation(member, &at);

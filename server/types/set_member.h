@@ -57,6 +57,8 @@ static inline bool member_equals(const void *member, struct slice bytes) {
 
 /* The bytes are copied. */
 void *member_create(struct slice bytes);
+/* For compaction: takes the member and returns it, perhaps as another word. */
+void *member_move(void *member);
 /* Frees it; returns the effort, as struct items_kind has it. */
 size_t member_free(void *member);
 /* What it takes of memory. */

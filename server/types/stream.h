@@ -87,6 +87,9 @@ uint64_t stream_trim(struct stream *s, const struct stream_trim *trim);
 void stream_walk_copy_node(struct stream_walk *w, struct stream_id id, void *value, uint32_t room);
 bool stream_walk_keeps_node(struct stream_walk *w, struct stream_id id, uint32_t room);
 
+/* See value_ops.compact. */
+bool stream_compact(struct entry *e, struct value_cursor *cursor, size_t *budget);
+
 /* --- reading --- */
 
 /* A walk over the entries from one id to another, both included. Valid until the stream changes. */

@@ -109,6 +109,7 @@ const struct value_ops stream_ops = {
     .encoding_name = stream_encoding_name,
     .effort = stream_effort,
     .release = stream_release,
+    .compact = stream_compact,
     .memory = stream_memory,
     .copy = stream_copy,
 };

@@ -395,6 +395,13 @@ static bool release(struct entry *e, size_t *budget) {
     return true;
 }
 
+static bool compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
+    if (entry_encoding(e) != ENC_HEAP) return true;
+    struct heap_string *heap = string_heap(e);
+    if (heap->walk == NULL && !is_shared(heap)) entry_set_pointer(e, slab_move(heap, HEAP_BYTES(heap->cap)));
+    return true;
+}
+
 static size_t memory(const struct entry *e, size_t samples) {
     return entry_encoding(e) == ENC_HEAP ? string_heap_memory(string_heap(e)) : 0;
 }
@@ -417,6 +424,7 @@ const struct value_ops string_ops = {
     .encoding_name = encoding_name,
     .effort = effort,
     .release = release,
+    .compact = compact,
     .memory = memory,
     .copy = copy,
 };

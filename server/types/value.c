@@ -42,6 +42,10 @@ void value_free(struct entry *e) {
     must(gone);
 }
 
+bool value_compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
+    return !has_pointer(e) || value_ops(entry_type(e))->compact(e, cursor, budget);
+}
+
 size_t value_memory(const struct entry *e, size_t samples) {
     size_t beyond = has_pointer(e) ? value_ops(entry_type(e))->memory(e, samples) : 0;
     return slab_good_size(entry_size(e)) + beyond;

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 
 struct bucket;
+struct value_cursor;
 
 /* Giving back so many bytes takes as long as freeing one more allocation. What has elements of that size
  * looks at each of them to tell its effort, as long as that comes to less than VALUE_EFFORT_CLOSELY
@@ -23,6 +24,9 @@ struct value_ops {
      * Called only for ENC_HEAP, ENC_TREE and ENC_COMPRESSED; needs nothing but the entry, so a helper thread
      * can do it. */
     bool (*release)(struct entry *e, size_t *budget);
+    /* Moves what the payload points to out of slabs that are being evacuated (common/base/slab.h), until the
+     * budget is spent; true when it is through. Called for the same encodings as `release`. */
+    bool (*compact)(struct entry *e, struct value_cursor *cursor, size_t *budget);
     /* Memory beyond the entry itself; with samples > 0 estimated from that many elements, 0: exact. */
     size_t (*memory)(const struct entry *e, size_t samples);
     /* A copy of the entry under another key with this deadline. */
@@ -48,6 +52,8 @@ size_t value_effort(const struct entry *e);
 void value_free(struct entry *e);
 /* Frees some of it; true when the entry itself is gone too. */
 bool value_free_step(struct entry *e, size_t *budget);
+/* See value_ops.compact. The value and its encoding stay the same; the entry itself is not moved. */
+bool value_compact(struct entry *e, struct value_cursor *cursor, size_t *budget);
 size_t value_memory(const struct entry *e, size_t samples);
 struct entry *value_copy(const struct entry *e, struct slice key, int64_t deadline_ms);
 

@@ -16,6 +16,7 @@
 #include "common/base/prefetch.h"
 #include "server/ds/listpack.h"
 #include "server/types/zset_int.h"
+#include "server/types/value_cursor.h"
 
 static uint64_t item_hash(const void *secret, const void *item) {
     return hash_slice(secret, rank_item_member(item));
@@ -147,6 +148,27 @@ static bool zset_release(struct entry *e, size_t *budget) {
     return true;
 }
 
+/* The tree leads to the item; its slot in the table is looked up only if it moves. */
+static struct rank_item *move_item(void *members, struct rank_item *item) {
+    struct table_pos pos = {NULL, 0};
+    if (slab_would_move(item, rank_item_size(item)))
+        must(table_find(members, zset_member_hash(members, rank_item_member(item)), item_is, item, &pos));
+    item = slab_move(item, rank_item_size(item));
+    if (pos.bucket) table_replace(pos, item);
+    return item;
+}
+
+static bool zset_compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
+    struct zset_large *z = zset_large_of(e);
+    if (z->ranks.walk == NULL) {
+        z = slab_move(z, sizeof(*z));
+        entry_set_pointer(e, z);
+        z->members = items_move(z->members);
+    }
+    return rank_tree_compact(&z->ranks, &cursor->index, budget, move_item, zset_table_of(z)) &&
+           table_compact(zset_table_of(z), &cursor->bucket, budget, NULL, NULL);
+}
+
 static size_t zset_memory(const struct entry *e, size_t samples) {
     if (zset_is_small(e)) return 0;
     const struct zset_large *z = zset_large_of(e);
@@ -179,6 +201,7 @@ const struct value_ops zset_ops = {
     .encoding_name = zset_encoding_name,
     .effort = zset_effort,
     .release = zset_release,
+    .compact = zset_compact,
     .memory = zset_memory,
     .copy = zset_copy,
     .members = zset_members,

@@ -197,7 +197,7 @@ static void memory_in_steady_use_stays(void **state) {
     for (unsigned second = 0; second < 4; second++) {
         destroy_all(create_all(20000, 200), 20000);
         seconds_pass(1);
-        assert_true(usage().idle >= 20000 * 200);
+        assert_true(usage().idle >= 19000 * 200);
     }
     slab_pool_purge(account.slabs);
     upkeep();

@@ -73,11 +73,17 @@ static bool load(const char *text) {
     return conf_load_text(f.conf, &conf_posix_files, "x", slice_of(text), &f.message);
 }
 
+/* Compaction is on by default, and begins earlier than in Redis. */
+static bool has_own_default(const char *name) {
+    return strcmp(name, "activedefrag") == 0 || strcmp(name, "active-defrag-ignore-bytes") == 0 ||
+           strcmp(name, "active-defrag-threshold-lower") == 0 || strcmp(name, "active-defrag-cycle-max") == 0;
+}
+
 static void every_option_of_redis_is_known(void **state) {
     for (size_t i = 0; i < CONF_COUNT(redis_defaults); i++) {
         const char *ours = value(redis_defaults[i][0]);
         if (!ours) fail_msg("%s is not known", redis_defaults[i][0]);
-        if (strcmp(ours, redis_defaults[i][1]) != 0)
+        if (strcmp(ours, redis_defaults[i][1]) != 0 && !has_own_default(redis_defaults[i][0]))
             fail_msg("%s is %s, in Redis %s", redis_defaults[i][0], ours, redis_defaults[i][1]);
     }
 }
@@ -121,10 +127,8 @@ static void values_are_checked_as_in_redis(void **state) {
     check_refused("cluster-announce-hostname", "a b",
                   "Hostnames may only contain alphanumeric characters, hyphens or dots");
     check_refused("dbfilename", "a/b", "dbfilename can't be a path, just a filename");
-    check_refused("activedefrag", "yes", "Active defragmentation cannot be enabled");
     check_refused("dir", "/no/where", "No such file or directory");
     check_refused("user", "x", "Unknown option");
-    assert_string_equal(value("activedefrag"), "no");
 }
 
 static void values_become_what_counts(void **state) {
@@ -156,7 +160,7 @@ static void what_has_no_effect_is_said_once(void **state) {
     const char *log = buf_cstr(&f.log);
     assert_non_null(
         strstr(log, "option 'io-threads' is accepted but has no effect (yet): one thread serves all"));
-    assert_non_null(strstr(log, "option 'activedefrag'"));
+    assert_null(strstr(log, "option 'activedefrag'"));
     assert_non_null(strstr(log, "option 'list-max-ziplist-entries'"));
     assert_null(strstr(log, "'appendonly'")); /* set to what it is anyway */
     assert_null(strstr(log, "'save'"));       /* set to what happens anyway */
