@@ -53,7 +53,7 @@ struct entry {
 _Static_assert(sizeof(struct entry) == 8, "the header is paid for by every key");
 
 #define ENTRY_NO_DEADLINE   INT64_MIN
-#define ENTRY_BYTES_MAX     1024 /* longer strings are on the heap: appending copies no key then */
+#define ENTRY_BYTES_MAX     4096 /* longer strings are on the heap */
 #define ENTRY_SHORT_KEY_MAX 255
 
 static inline enum value_type entry_type(const struct entry *e) {

@@ -26,6 +26,7 @@
 
 #define EMBSTR_MAX        44 /* Redis calls longer ones raw; OBJECT ENCODING shows it */
 #define INT_CHARS_MAX     NUM_INT64_CHARS_MAX
+#define GROWN_INLINE_MAX  1024 /* a string that grows beyond this moves to the heap, where it has room */
 #define GROW_STEP_MAX     ((size_t)1 << 20)
 #define ROOM_ASKED_BYTES  ((size_t)64 << 20) /* shorter strings are taken without asking first */
 #define HEAP_BYTES(cap)   (sizeof(struct heap_string) + (cap))
@@ -207,7 +208,7 @@ struct entry *string_create(struct slice key, struct slice value, int64_t deadli
 
 struct entry *string_create_raw(struct slice key, size_t len, int64_t deadline_ms, char **bytes) {
     struct entry *e;
-    if (len <= ENTRY_BYTES_MAX) {
+    if (len <= GROWN_INLINE_MAX) {
         e = entry_create(VALUE_STRING, ENC_BYTES, key, deadline_ms, NULL, len);
         *bytes = entry_payload(e);
         memset(*bytes, 0, len);
@@ -326,14 +327,14 @@ struct entry *string_resize(struct entry *e, size_t len, char **bytes) {
         memcpy(entry_payload(e), text.ptr, text.len);
     }
     if (entry_encoding(e) == ENC_BYTES) {
-        if (len <= ENTRY_BYTES_MAX) return resize_inline(e, len, bytes);
+        if (len <= GROWN_INLINE_MAX || len <= e->size) return resize_inline(e, len, bytes);
         bool far = len - e->size >= GROW_STEP_MAX;
         struct heap_string *heap = heap_create(len, far ? len : grown_cap(len), far);
         memcpy(heap->bytes, entry_payload(e), e->size);
         if (!far) memset(heap->bytes + e->size, 0, len - e->size);
         e = entry_reshape(e, ENC_HEAP, sizeof(heap));
         entry_set_pointer(e, heap);
-    } else if (len <= ENTRY_BYTES_MAX && len < string_heap(e)->len) {
+    } else if (len <= GROWN_INLINE_MAX && len < string_heap(e)->len) {
         struct heap_string *heap = string_heap(e);
         e = entry_reshape(e, ENC_BYTES, len);
         if (len) memcpy(entry_payload(e), heap->bytes, len);

@@ -1,4 +1,4 @@
-/* Strings: an integer in eight bytes, up to 1 KiB inline, on the heap with room to grow, or compressed.
+/* Strings: an integer in eight bytes, up to 4 KiB inline, on the heap with room to grow, or compressed.
  * No function here hands out compressed bytes. */
 #ifndef TORC_TYPES_STRING_H
 #define TORC_TYPES_STRING_H
