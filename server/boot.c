@@ -454,9 +454,7 @@ static void start_compression(struct server *s) {
                                       .keyspace = &s->keyspace,
                                       .acl = s->acl,
                                       .commands = &exec_stats(s->exec)->commands,
-                                      .machine_bytes = s->loop.measured ? (uint64_t)sysconf(_SC_PHYS_PAGES) *
-                                                                              (uint64_t)sysconf(_SC_PAGESIZE)
-                                                                        : INT64_MAX,
+                                      .machine_bytes = s->loop.measured ? s->system.memory_watch.limit_bytes : INT64_MAX,
                                       .measured = s->loop.measured};
     compression_start(&s->compression, &parts);
     s->system.compression = &s->compression;
@@ -483,6 +481,8 @@ static void start_system(struct server *s, const struct server_setup *setup) {
     s->system.client_count = client_count;
     s->system.client_owner = s->net;
     system_init(&s->system, setup->program, &s->keyspace.rng);
+    if (setup->world == NULL)
+        memory_watch_start(&s->system.memory_watch, s->io, &s->log, &s->keyspace, s->system.rss_bytes);
 }
 
 static void log_greeting(struct server *s) {

@@ -266,6 +266,10 @@ const char *mem_allocator_name(void) {
     return "libc";
 }
 
+size_t mem_idle_bytes(void) {
+    return 0;
+}
+
 void mem_purge(void) {}
 void mem_purge_in_background(void) {}
 
@@ -293,9 +297,13 @@ static size_t figure(const char *name) {
     return mallctl(name, &value, &len, NULL, 0) == 0 ? value : 0;
 }
 
-void mem_allocator_stats(struct mem_allocator_stats *out) {
-    uint64_t epoch = 1; /* writing it refreshes the figures */
+static void refresh_figures(void) {
+    uint64_t epoch = 1;
     mallctl("epoch", NULL, NULL, &epoch, sizeof(epoch));
+}
+
+void mem_allocator_stats(struct mem_allocator_stats *out) {
+    refresh_figures();
     out->allocated = figure("stats.allocated");
     out->active = figure("stats.active");
     out->resident = figure("stats.resident");
@@ -309,6 +317,11 @@ void mem_allocator_report(void (*write)(void *arg, const char *text), void *arg)
 
 const char *mem_allocator_name(void) {
     return VERSION_TEXT(JEMALLOC_VERSION_MAJOR, JEMALLOC_VERSION_MINOR, JEMALLOC_VERSION_BUGFIX);
+}
+
+size_t mem_idle_bytes(void) {
+    refresh_figures();
+    return figure("stats.arenas." ALL_ARENAS ".pdirty") * (size_t)sysconf(_SC_PAGESIZE);
 }
 
 void mem_purge(void) {

@@ -146,6 +146,8 @@ static void write_memory(struct buf *out, void *module) {
     write_scripts(out, sys->scripts);
     put_human(out, "maxmemory", ks->conf.maxmemory);
     put_option(out, sys, "maxmemory_policy", "maxmemory-policy");
+    put_u64(out, "maxmemory_fits", memory_watch_fits(&sys->memory_watch));
+    put_human(out, "container_memory_limit", memory_watch_container_bytes(&sys->memory_watch));
     LINE(out, "allocator_frag_ratio:%.2f\r\nallocator_frag_bytes:%lld\r\n", r.frag_ratio,
          (long long)r.frag_bytes);
     LINE(out, "allocator_rss_ratio:%.2f\r\nallocator_rss_bytes:%lld\r\n", r.rss_ratio,

@@ -140,11 +140,16 @@ static const struct finding findings[] = {
 void memory_doctor(struct system *sys, struct buf *out) {
     struct memory_report r;
     memory_report(sys, &r);
+    unsigned found = 0;
+    if (!memory_watch_fits(&sys->memory_watch)) {
+        buf_printf(out, "%u. ", ++found);
+        memory_watch_advise(&sys->memory_watch, out);
+        buf_append_str(out, "\n");
+    }
     if (r.used < 5 * MIB) {
         buf_append_str(out, "There are less than 5 MiB in use: too little to tell anything from.\n");
         return;
     }
-    unsigned found = 0;
     size_t clients = sys->client_count ? sys->client_count(sys->client_owner) : 0;
     for (size_t i = 0; i < sizeof(findings) / sizeof(findings[0]); i++)
         if (findings[i].applies(&r, clients)) buf_printf(out, "%u. %s\n", ++found, findings[i].text);

@@ -59,6 +59,7 @@ void system_sample(struct system *sys) {
         fclose(statm);
     }
     sys->rss_bytes = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
+    memory_watch_tick(&sys->memory_watch, sys->rss_bytes);
 }
 
 /* --- statistics --- */

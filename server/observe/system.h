@@ -15,6 +15,7 @@
 #include "server/persist/aof.h"
 #include "server/persist/persist.h"
 #include "server/repl/repl.h"
+#include "server/observe/memory_watch.h"
 
 struct cluster;
 struct compression;
@@ -57,6 +58,7 @@ struct system {
     const char *asked_by;            /* the signal that asks for it while the timers are paused; NULL: none */
     unsigned asked_actions;
     struct shutdown_drain drain; /* to replicas */
+    struct memory_watch memory_watch;
     struct rate ops_rate, repl_input_rate, repl_output_rate;
     int64_t peak_bytes, peak_time_s; /* the peak of used_memory, and when it was first seen */
     uint64_t rss_bytes;              /* sampled by system_sample */

@@ -4,7 +4,8 @@
 
 #include "common/io/io.h"
 
-/* Reads two small files of the kernel, synchronously. */
+/* Reads a few small files of the kernel, synchronously. */
 uint64_t memory_limit_bytes(struct io *io);
+uint64_t memory_of_machine_bytes(void);
 
 #endif
