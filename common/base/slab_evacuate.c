@@ -66,8 +66,8 @@ bool slab_pool_end_step(struct slab_pool *pool) {
     for (unsigned i = 0; i < END_SLABS && !list_empty(&pool->evacuating); i++) {
         struct slab *slab = LIST_OWNER(pool->evacuating.next, struct slab, link);
         list_remove(&slab->link);
-        slab->state = SLAB_PARTIAL;
-        list_append(&pool->classes[slab->size_class].partial, &slab->link);
+        slab->state = slab->used < slab->capacity ? SLAB_PARTIAL : SLAB_FULL;
+        if (slab->state == SLAB_PARTIAL) list_append(&pool->classes[slab->size_class].partial, &slab->link);
     }
     return !list_empty(&pool->evacuating);
 }

@@ -1,6 +1,6 @@
 /* The snapshot walk, proven with a throw-away sink: whatever commands run during a walk, the sink gets
  * everything that existed at the epoch, once, with the value it had then; and a planted missing pre-image is
- * noticed, in an entry and in every kind of node. */
+ * noticed, in an entry and in every kind of node. Compaction is proven here too, with the same commands. */
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "server/keyspace/evict.h"
@@ -16,6 +16,8 @@
 #include "server/types/zset.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
+#include "server/keyspace/compact_scan.h"
+#include "tests/unit/support/evacuate.h"
 #include <stdio.h>
 
 #define DATABASES 3
@@ -516,7 +518,29 @@ static void late_asks(struct engine *e, unsigned key) {
     exec_one(e->exec, &late.session, argv, 2, 0);
 }
 
+/* Forms that only compaction treats in a way of their own. */
+static void rare_form_command(struct engine *e, struct rng *rng) {
+    unsigned key = (unsigned)rng_below(rng, LARGE), m = (unsigned)rng_below(rng, MEMBERS);
+    switch (rng_below(rng, 6)) {
+    case 0: engine_runf(e, "HPEXPIRE h%u 100000000 FIELDS 2 f%u f%u", key, m, m + 7); break;
+    case 1: engine_runf(e, "HSET h%u f%u %0*u", key, m, 1000 + (int)m, m); break;
+    case 2: engine_runf(e, "SADD s%u %0*u", key, (int)m % 300, m); break;
+    case 3: engine_runf(e, "SETRANGE k%u %u grown", m % KEYS, 10 * m); break;
+    default: change_stream_as_redis8(e, key, m, (unsigned)rng_below(rng, 1000000));
+    }
+}
+
+static struct compact_scan *compaction; /* while it runs between the commands */
+
+static void compact_a_little(struct engine *e, struct rng *rng) {
+    if (rng_below(rng, 4) == 0) rare_form_command(e, rng);
+    if (compact_scan_step(compaction, 1 + rng_below(rng, 30), 1 + rng_below(rng, 10))) return;
+    compact_scan_rewind(compaction);
+    evacuate_all(e->account.slabs);
+}
+
 static void random_command(struct engine *e, struct rng *rng) {
+    if (compaction) compact_a_little(e, rng);
     reaper_step(e->keyspace.reaper, 100);
     if (rng_below(rng, 8) == 0) late_asks(e, (unsigned)rng_below(rng, LARGE));
     switch (rng_below(rng, 4)) {
@@ -654,6 +678,76 @@ static void walks_see_the_epoch(void **state) {
     engine_close(&e);
 }
 
+static void compacting_engine_open(struct engine *e, struct compact_scan *scan) {
+    engine_open(e);
+    e->account.slabs = slab_pool_create();
+    compact_scan_init(scan, &e->keyspace);
+    compaction = scan;
+}
+
+static void compacting_engine_close(struct engine *e) {
+    compact_scan_rewind(compaction);
+    compaction = NULL;
+    engine_close(e);
+    slab_pool_destroy(&e->account.slabs);
+}
+
+static void walks_see_the_epoch_under_compaction(void **state) {
+    struct engine e;
+    struct compact_scan scan;
+    struct rng rng = test_rng();
+    compacting_engine_open(&e, &scan);
+    for (int round = 0; round < test_rounds(30); round++) {
+        fill(&e, &rng, 300);
+        assert_true(walk_once(&e, &rng, NULL));
+    }
+    assert_true(slab_pool_evacuation(e.account.slabs)->hits > 10000);
+    compacting_engine_close(&e);
+}
+
+/* Values that need several levels of nodes. */
+static void add_deep_values(struct engine *e) {
+    engine_run(e, "XGROUP CREATE deep:x g 0 MKSTREAM");
+    for (unsigned i = 0; i < 6000; i++) {
+        engine_runf(e, "ZADD deep:z %u member%u", i * 7919 % 5000, i);
+        engine_runf(e, "RPUSH deep:l element%u", i);
+        engine_runf(e, "XADD deep:x * f %u", i);
+        if (i % 2) engine_runf(e, "XREADGROUP GROUP g c%u COUNT 1 STREAMS deep:x >", i % 400);
+    }
+}
+
+static void compaction_moves_everything_and_changes_nothing(void **state) {
+    struct engine e;
+    struct compact_scan scan;
+    struct rng rng = test_rng();
+    compacting_engine_open(&e, &scan);
+    for (int round = 0; round < test_rounds(20); round++) {
+        fill(&e, &rng, 1000);
+        if (round == 1) add_deep_values(&e);
+        late_reads();
+        reaper_step(e.keyspace.reaper, SIZE_MAX);
+        struct copy before, after;
+        copy_init(&before);
+        copy_init(&after);
+        copy_keyspace(&before, &e.keyspace);
+        compact_scan_rewind(&scan);
+        evacuate_all(e.account.slabs);
+        int64_t used = e.account.used;
+        while (compact_scan_step(&scan, 1 + rng_below(&rng, 100), 1 + rng_below(&rng, 100))) {
+        }
+        while (slab_pool_end_step(e.account.slabs)) {
+        }
+        const struct slab_evacuation *done = slab_pool_evacuation(e.account.slabs);
+        assert_int_equal(done->emptied, done->planned);
+        assert_int_equal(e.account.used, used);
+        copy_keyspace(&after, &e.keyspace);
+        assert_true(same(&before, &after));
+        copy_deinit(&before);
+        copy_deinit(&after);
+    }
+    compacting_engine_close(&e);
+}
+
 static void walks_under_eviction(void **state) {
     struct engine e;
     struct rng rng = test_rng();
@@ -786,6 +880,8 @@ static void a_walk_ends_with_the_keyspace(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(walks_see_the_epoch),
+        cmocka_unit_test(walks_see_the_epoch_under_compaction),
+        cmocka_unit_test(compaction_moves_everything_and_changes_nothing),
         cmocka_unit_test(walks_under_eviction),
         cmocka_unit_test(a_missing_pre_image_is_noticed),
         cmocka_unit_test(an_aborted_walk_leaves_no_marks),

@@ -1,0 +1,152 @@
+"""Memory comes back to the system, as the options say, and the server knows its container's limit."""
+import shutil
+import subprocess
+
+import pytest
+
+from lib import wait_until
+
+MB = 1 << 20
+BATCH = 20  # keys of one script, which is then as short as a turn
+KINDS = {
+    "strings": "redis.call('set', 'key:' .. i, value)",
+    "expiring": "redis.call('set', 'key:' .. i, value, 'ex', 100000)",
+    "members": "redis.call('hset', 'hash', i, value) redis.call('zadd', 'zset', i, value .. i) redis.call('sadd', 'set', value .. i)",
+}
+REMOVALS = {
+    "strings": "redis.call('del', 'key:' .. i)",
+    "expiring": "redis.call('pexpire', 'key:' .. i, 1)",
+    "members": "redis.call('hdel', 'hash', i) redis.call('zrem', 'zset', value .. i) redis.call('srem', 'set', value .. i)",
+}
+
+
+class Measured:
+    """A server, and its resident memory beyond that of its start."""
+
+    def __init__(self, sandbox, *options):
+        self.server = sandbox.server("--string-compression", "no", *options)
+        self.client = self.server.client()
+        if self.client.info("memory")["mem_allocator"] == "libc":
+            pytest.skip("resident memory means nothing with a sanitizer")
+        self.each(1000, "redis.call('exists', i)")
+        self.empty = self.rss()
+
+    def each(self, count, action, size=0, first=0):
+        script = "local value = string.rep('v', ARGV[3]) for i = tonumber(ARGV[1]), tonumber(ARGV[2]) do %s end" % action
+        sha, pipeline = self.client.script_load(script), self.client.pipeline(transaction=False)
+        for start in range(first, first + count, BATCH):
+            pipeline.evalsha(sha, 0, start, min(start + BATCH, first + count) - 1, size)
+        pipeline.execute()
+
+    def fragment(self, kind="strings", count=100000, size=400):
+        self.each(count, KINDS[kind], size)
+        self.each(count, "if i %% 5 > 0 then %s end" % REMOVALS[kind], size)
+
+    def field(self, name):
+        return self.client.info("everything")[name]
+
+    def rss(self):
+        with open("/proc/%d/status" % self.field("process_id"), encoding="ascii") as status:
+            return next(int(line.split()[1]) for line in status if line.startswith("RssAnon:")) * 1024
+
+    def wait_until_tight(self):
+        wait_until(lambda: self.rss() <= 1.15 * (self.field("used_memory") + self.empty), "resident memory is near the used", 60, 0.1)
+
+
+@pytest.mark.parametrize("kind", [pytest.param("strings", marks=pytest.mark.quick), "expiring", "members"])
+def test_memory_returns_after_most_data_is_gone(sandbox, kind):
+    m = Measured(sandbox)
+    m.fragment(kind, 50000 if kind == "members" else 100000)
+    wait_until(lambda: m.field("used_memory") < 20 * MB, "the data is gone")
+    m.wait_until_tight()
+    assert m.field("active_defrag_hits") > 10000
+
+
+def test_memory_returns_after_values_shrank(sandbox):
+    m = Measured(sandbox)
+    m.each(50000, KINDS["strings"], 1000)
+    m.each(50000, "if i %% 10 > 0 then %s end" % KINDS["strings"], 200)
+    m.wait_until_tight()
+
+
+def test_a_flush_returns_memory_without_compaction(sandbox):
+    m = Measured(sandbox, "--activedefrag", "no")
+    m.each(100000, KINDS["strings"], 400)
+    m.client.flushall(asynchronous=True)
+    wait_until(lambda: m.rss() < m.empty + 5 * MB, "the memory is back")
+
+
+def test_resident_memory_stays_near_maxmemory_while_sizes_shift(sandbox):
+    m = Measured(sandbox, "--maxmemory", 64 * MB, "--maxmemory-policy", "allkeys-random")
+    written = peak = 0
+    for size in (500, 1500, 20000, 900):
+        batch = 2 * MB // size
+        for _ in range(40):
+            m.each(batch, KINDS["strings"], size, written)
+            written += batch
+            peak = max(peak, m.rss())
+    assert m.field("evicted_keys") > written / 3
+    assert peak <= 1.15 * (64 * MB + m.empty)
+
+
+@pytest.mark.parametrize("option, blocking, allowing", [
+    ("activedefrag", "no", "yes"), ("active-defrag-ignore-bytes", "100mb", "5mb"), ("active-defrag-threshold-lower", 1000, 100)])
+def test_options_decide_when_compaction_begins(sandbox, option, blocking, allowing):
+    m = Measured(sandbox, "--" + option, blocking, "--active-defrag-cycle-min", 7, "--active-defrag-cycle-max", 7)
+    m.fragment(count=40000)
+    uptime = m.field("uptime_in_seconds")
+    wait_until(lambda: m.field("uptime_in_seconds") > uptime + 1, "the server has had time to begin", pause_s=0.1)
+    assert (m.field("active_defrag_running"), m.field("active_defrag_hits"), m.field("active_defrag_misses")) == (0, 0, 0)
+    assert m.field("allocator_frag_bytes") > 12 * MB
+
+    m.client.config_set(option, allowing)
+    efforts = set()
+
+    def is_compact():
+        info = m.client.info("everything")
+        efforts.add(info["active_defrag_running"])
+        return info["active_defrag_running"] == 0 and info["allocator_frag_bytes"] < 4 * MB
+
+    wait_until(is_compact, "the pass is complete")
+    assert efforts <= {0, 7}
+    stats = m.client.info("stats")
+    assert stats["active_defrag_key_hits"] > 5000 and stats["active_defrag_key_misses"] > 500
+    assert stats["active_defrag_hits"] >= stats["active_defrag_key_hits"]
+    assert stats["total_active_defrag_time"] > 0 and stats["current_active_defrag_time"] == 0
+    m.client.config_resetstat()
+    assert not any(value for name, value in m.client.info("stats").items() if "active_defrag" in name)
+
+
+class FakeContainer:
+    """A mount namespace in which a folder of the test takes the place of /sys/fs/cgroup."""
+
+    address = "127.0.0.1"
+
+    def __init__(self, folder):
+        self.folder = folder
+        folder.mkdir()
+
+    def prefix(self):
+        return ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /sys/fs/cgroup && exec "$@"', str(self.folder)]
+
+
+def test_the_server_warns_when_maxmemory_does_not_fit_its_container(sandbox):
+    container = FakeContainer(sandbox.folder / "cgroup")
+    if not shutil.which("unshare") or subprocess.run([*container.prefix(), "true"], check=False).returncode:
+        pytest.skip("no mount namespaces")
+    (container.folder / "memory.max").write_text("%d\n" % (1000 * MB))
+    server = sandbox.server("--maxmemory", 950 * MB, "--bind", "127.0.0.1", machine=container)
+    warning = "does not fit into the container's memory limit of 1000 MB"
+    assert "maxmemory (950 MB) " + warning in server.log() and "at most 841 MB" in server.log()
+    assert server.info("memory")["container_memory_limit"] == 1000 * MB
+    assert server.info("memory")["maxmemory_fits"] == 0
+    assert warning in server.run("MEMORY DOCTOR")
+
+    server.run("CONFIG", "SET", "maxmemory", 841 * MB)
+    assert server.info("memory")["maxmemory_fits"] == 1
+    assert warning not in server.run("MEMORY DOCTOR")
+    server.run("CONFIG", "SET", "maxmemory", 2000 * MB)
+    wait_until(lambda: "maxmemory (2000 MB) " + warning in server.log(), "the server warns again")
+
+    (container.folder / "memory.max").write_text("%d\n" % (3000 * MB))
+    wait_until(lambda: server.info("memory")["maxmemory_fits"] == 1, "the server sees the new limit", pause_s=0.1)
