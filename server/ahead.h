@@ -22,8 +22,8 @@ struct ahead {
 };
 
 /* From now on what `account` (borrowed) is told to expect is populated by jobs on `io` (borrowed), and so is
- * what its slabs and the heap of the calling thread grow into. False: not the latter, since the allocator was told
- * otherwise. */
+ * what its slabs and the heap of the calling thread grow into. False: not the latter, since the allocator was
+ * told otherwise. */
 bool ahead_init(struct ahead *ahead, struct mem_account *account, struct io *io);
 /* A job under way needs `ahead` until it is done. */
 void ahead_deinit(struct ahead *ahead, struct mem_account *account);

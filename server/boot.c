@@ -454,7 +454,8 @@ static void start_compression(struct server *s) {
                                       .keyspace = &s->keyspace,
                                       .acl = s->acl,
                                       .commands = &exec_stats(s->exec)->commands,
-                                      .machine_bytes = s->loop.measured ? s->system.memory_watch.limit_bytes : INT64_MAX,
+                                      .machine_bytes =
+                                          s->loop.measured ? s->system.memory_watch.limit_bytes : INT64_MAX,
                                       .measured = s->loop.measured};
     compression_start(&s->compression, &parts);
     s->system.compression = &s->compression;

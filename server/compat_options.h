@@ -6,9 +6,9 @@
 #include "common/conf/conf.h"
 
 struct compat_options {
-    struct conf *conf;              /* borrowed */
-    const struct conf_files *files; /* borrowed; checks `dir` */
-    char *dir;                      /* absolute; the conf's */
+    struct conf *conf;                                        /* borrowed */
+    const struct conf_files *files;                           /* borrowed; checks `dir` */
+    char *dir;                                                /* absolute; the conf's */
     bool (*dir_changed)(void *owner, struct conf_error *err); /* CONFIG SET dir; NULL: nobody cares */
     void *dir_owner;
 };

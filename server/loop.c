@@ -23,20 +23,21 @@
  * every 100 µs waits for 25 at most. The other half the thread sleeps, since the clients may need the
  * processor, and the helper that writes does. Without clients nobody does, and the walk goes on.
  *
- * Compaction gets the share of the time that it asks for, busy or idle: a pause follows each of its slices. */
+ * Compaction gets the share of the time that it asks for, busy or idle: a pause follows each of its slices.
+ */
 #include "server/loop.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/run_samples.h"
 #include "common/metrics/latency.h"
 #include "server/exec/exec.h"
+#include "server/keyspace/compactor.h"
 #include "server/keyspace/evict.h"
 #include "server/keyspace/expire.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/task.h"
 #include "server/keyspace/walk.h"
-#include "server/keyspace/compactor.h"
 
 #define LONG_TURN_US           5000
 #define CPU_GRAIN_US           500

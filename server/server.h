@@ -20,6 +20,7 @@
 #include "server/exec/exec.h"
 #include "server/exec/memory_gate.h"
 #include "server/guard/guard.h"
+#include "server/keyspace/compactor.h"
 #include "server/keyspace/keyspace.h"
 #include "server/loop.h"
 #include "server/migration/migration.h"
@@ -41,7 +42,6 @@
 #include "server/transaction/safe.h"
 #include "server/transaction/transaction.h"
 #include "server/transfer/transfer.h"
-#include "server/keyspace/compactor.h"
 
 struct server {
     struct mem_account account;          /* used_memory */

@@ -160,7 +160,7 @@ int mem_ctl(const char *name, void *old, size_t *old_len, void *fresh, size_t fr
 /* Gives what is large an arena of its own, for all threads. */
 void mem_part_large(void);
 size_t mem_idle_bytes(void); /* of dirty pages: resident, and not in use */
-void mem_purge(void); /* gives dirty pages back to the system */
+void mem_purge(void);        /* gives dirty pages back to the system */
 /* From now on a thread of the allocator gives back what lies idle for ten seconds; else whoever allocates
  * next does, some hundred megabytes at once if need be. After daemonizing: threads do not survive a fork. */
 void mem_purge_in_background(void);

@@ -20,7 +20,7 @@
 
 #define FINE_CLASSES         (SLAB_FINE_MAX / 8)
 #define CLASSES_PER_DOUBLING 64
-#define COLLECT_SLABS        16  /* before a new slab is made */
+#define COLLECT_SLABS        16 /* before a new slab is made */
 #define SHARED_POOL_ID       1
 
 /* --- size classes --- */
@@ -253,7 +253,8 @@ void *slab_alloc(size_t size) {
     if (unlikely(size > SLAB_MAX)) return mem_alloc(size);
     struct mem_account *account = mem_account_current();
     account->used += (int64_t)slab_good_size(size);
-    void *object = likely(account->slabs) ? take(account->slabs, class_of(size)) : take_shared(class_of(size));
+    void *object =
+        likely(account->slabs) ? take(account->slabs, class_of(size)) : take_shared(class_of(size));
     SLAB_EXPOSE(object, size ? size : 1);
     return object;
 }

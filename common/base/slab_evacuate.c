@@ -35,7 +35,8 @@ void slab_pool_plan_begin(struct slab_pool *pool) {
 }
 
 static bool is_sparse(const struct slab_class *c, const struct slab *slab) {
-    return 2 * (size_t)(slab->capacity - slab->used) * c->capacity >= (c->capacity - c->used) * slab->capacity;
+    return 2 * (size_t)(slab->capacity - slab->used) * c->capacity >=
+           (c->capacity - c->used) * slab->capacity;
 }
 
 static void consider(struct slab_pool *pool, struct slab *slab) {

@@ -13,16 +13,16 @@
 #include "common/base/slab.h"
 #include "common/base/slab_pool.h"
 
-#define SLAB_UNIT          ((size_t)16 << 10)
-#define SLAB_UNITS_MAX     16
-#define SLAB_REGION        ((size_t)64 << 20)
-#define SLAB_CHUNK_UNITS   (MEM_HUGE_PAGE / SLAB_UNIT)
-#define SLAB_REGION_CHUNKS (SLAB_REGION / MEM_HUGE_PAGE)
-#define SLAB_CLASSES       384
-#define SLAB_SMALL_CLASS ((size_t)1 << 20) /* bytes */
-#define SLAB_SHORT_TAIL_SHARE 32 /* a short slab may waste this share of itself */
-#define SLAB_LONG_TAIL_SHARE 256
-#define SLAB_WHOLE_CHUNK   (SLAB_UNITS_MAX + 1) /* the last of the lists by run length */
+#define SLAB_UNIT             ((size_t)16 << 10)
+#define SLAB_UNITS_MAX        16
+#define SLAB_REGION           ((size_t)64 << 20)
+#define SLAB_CHUNK_UNITS      (MEM_HUGE_PAGE / SLAB_UNIT)
+#define SLAB_REGION_CHUNKS    (SLAB_REGION / MEM_HUGE_PAGE)
+#define SLAB_CLASSES          384
+#define SLAB_SMALL_CLASS      ((size_t)1 << 20) /* bytes */
+#define SLAB_SHORT_TAIL_SHARE 32                /* a short slab may waste this share of itself */
+#define SLAB_LONG_TAIL_SHARE  256
+#define SLAB_WHOLE_CHUNK      (SLAB_UNITS_MAX + 1) /* the last of the lists by run length */
 
 #ifdef TORC_SANITIZED
 #include <sanitizer/asan_interface.h>
@@ -78,8 +78,8 @@ struct slab_region {
 struct slab_class {
     struct slab *current; /* never NULL; the pool's `no_slab` if there is none */
     char *current_start;
-    size_t used, capacity; /* objects, in all its slabs */
-    uint32_t size;         /* of an object */
+    size_t used, capacity;           /* objects, in all its slabs */
+    uint32_t size;                   /* of an object */
     uint8_t units_short, units_long; /* of slabs that waste little at their tail, and very little */
     struct link partial;
     size_t excess; /* while planning: free places that may still be given up */

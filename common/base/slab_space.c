@@ -8,13 +8,13 @@
  * free, and those are released without splitting a huge page. A slab may be shorter than its class prefers,
  * so that short runs are used too.
  *
- * Huge pages are allowed only while a helper prepares a chunk (mem_make_huge). So the data thread never clears
- * 2 MiB in a page fault, and the kernel never fills released units again. */
+ * Huge pages are allowed only while a helper prepares a chunk (mem_make_huge). So the data thread never
+ * clears 2 MiB in a page fault, and the kernel never fills released units again. */
 #include "common/base/slab_int.h"
 #include <unistd.h>
 
-#define ALL_UNITS        (~(slab_unit_set)0)
-#define COLLECT_SLABS    32 /* per step */
+#define ALL_UNITS     (~(slab_unit_set)0)
+#define COLLECT_SLABS 32 /* per step */
 
 #define UNITS_OF_MIB(mib) ((size_t)(mib) * (1 << 20) / SLAB_UNIT)
 #define FAST_GROWTH_UNITS UNITS_OF_MIB(1) /* within a second */
@@ -132,10 +132,12 @@ void slab_pool_destroy(struct slab_pool **pool) {
 }
 
 void slab_pool_usage(const struct slab_pool *pool, struct slab_usage *out) {
-    *out = (struct slab_usage){.active = pool->active_units * SLAB_UNIT, .idle = pool->idle_units * SLAB_UNIT};
+    *out =
+        (struct slab_usage){.active = pool->active_units * SLAB_UNIT, .idle = pool->idle_units * SLAB_UNIT};
     for (unsigned i = 0; i < SLAB_CLASSES; i++) {
         const struct slab_class *c = &pool->classes[i];
-        size_t unused = (c->capacity - c->used) * slab_stride(c), one_slab = slab_preferred_units(c) * SLAB_UNIT;
+        size_t unused = (c->capacity - c->used) * slab_stride(c),
+               one_slab = slab_preferred_units(c) * SLAB_UNIT;
         out->allocated += c->used * c->size;
         if (unused > one_slab) out->reclaimable += unused - one_slab;
     }

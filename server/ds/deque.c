@@ -14,8 +14,8 @@
  * and abandon() leaves one that goes to the walk. */
 #include "server/ds/deque.h"
 #include "common/base/mem.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/ds/budget.h"
 
 /* A list with so many packs inside is likely to fill another one: that gets all its room at once. */

@@ -14,10 +14,10 @@
  * three quarters of one; so two neighbours together are never less than that for long, and ids that go at one
  * end take whole leaves with them. */
 #include "server/ds/id_tree.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
-#include "server/ds/tree_end.h"
+#include "common/base/slab.h"
 #include "server/ds/budget.h"
+#include "server/ds/tree_end.h"
 #include <string.h>
 
 #define NODE_ITEMS     63

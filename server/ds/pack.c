@@ -13,8 +13,8 @@
  * that a queue (push here, pop there) near the limit does not slide all the time. */
 #include "server/ds/pack.h"
 #include "common/base/mem.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include <liblzf/lzf.h>
 
 #define ROOM_MIN     64

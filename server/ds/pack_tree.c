@@ -6,8 +6,8 @@
  * of one, since lists mostly grow there: then branches stay full. One that has become small joins a neighbour
  * if both fit with room to spare; nothing else is balanced. */
 #include "server/ds/pack_tree.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 
 #define CHILDREN   63
 #define JOIN_BELOW (CHILDREN / 4)     /* children: then a branch looks for a neighbour, */
@@ -276,7 +276,8 @@ void pack_cursor_set(struct pack_cursor *c, struct pack *p) {
     add_above(c, lowest, difference);
 }
 
-struct pack *pack_cursor_compact(struct pack_cursor *c, struct pack_tree *t, uint64_t index, uint64_t *first) {
+struct pack *pack_cursor_compact(struct pack_cursor *c, struct pack_tree *t, uint64_t index,
+                                 uint64_t *first) {
     struct pack *p = pack_cursor_seek(c, t, index, first);
     for (unsigned level = 0; p && level < t->levels; level++) {
         struct branch *b = c->path[level].branch = slab_move(c->path[level].branch, sizeof(*b));

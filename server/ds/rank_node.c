@@ -7,9 +7,9 @@
  *
  * so that items which come later at its ends are told apart as well. */
 #include "server/ds/rank_node.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
+#include "common/base/slab.h"
 
 #define HINT_FIRST 16384u
 #define SPAN_BITS  15   /* the distance from the first to the last score, in steps, stays below 2^SPAN_BITS */

@@ -16,12 +16,12 @@
  *
  * Everything that takes an item out, or changes its score, calls item_changes first: that is where a walk
  * under way takes it as it was. */
-#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
+#include "common/base/slab.h"
+#include "server/ds/budget.h"
 #include "server/ds/rank_node.h"
 #include "server/ds/tree_end.h"
-#include "server/ds/budget.h"
 
 #define LEAF_MIN    (LEAF_ITEMS / 4)
 #define LEAF_JOIN   (LEAF_ITEMS * 7 / 8)
@@ -507,7 +507,8 @@ void rank_tree_rescore(struct rank_tree *t, struct rank_item *item, double score
 /* --- compaction --- */
 
 /* Moves the nodes on the way to that rank. Returns the leaf, and the rank of its first item. */
-static struct rank_leaf *compact_path(struct rank_tree *t, size_t rank, struct rank_step *path, size_t *first) {
+static struct rank_leaf *compact_path(struct rank_tree *t, size_t rank, struct rank_step *path,
+                                      size_t *first) {
     void **node = &t->root;
     *first = 0;
     for (unsigned depth = 0; depth + 1 < t->levels; depth++) {
@@ -523,7 +524,7 @@ static struct rank_leaf *compact_path(struct rank_tree *t, size_t rank, struct r
 
 bool rank_tree_compact(struct rank_tree *t, size_t *rank, size_t *budget,
                        struct rank_item *(*move)(void *arg, struct rank_item *item), void *arg) {
-    while (*rank < t->count && *budget > 0) {
+    while (*rank<t->count && * budget> 0) {
         struct rank_step path[RANK_LEVELS_MAX];
         size_t first;
         struct rank_leaf *leaf = compact_path(t, *rank, path, &first);

@@ -149,7 +149,8 @@ void segvec_trim(struct segvec *v) {
     s->seen_count = v->count;
     unsigned newest = segment_of(v->count - 1);
     size_t bytes = segment_size(v, newest), used = (v->count << v->shift) - bytes;
-    if (grew || 2 * bytes < HUGE_STEP || used + TRIM_MARGIN > (bytes < HUGE_STEP ? bytes : s->charged)) return;
+    if (grew || 2 * bytes < HUGE_STEP || used + TRIM_MARGIN > (bytes < HUGE_STEP ? bytes : s->charged))
+        return;
     size_t kept = (used + SMALL_STEP - 1) & ~(SMALL_STEP - 1);
     close_next(v, newest);
     mem_allow_huge(segment_start(v, newest), bytes, false); /* or the kernel would fill the page again */
@@ -228,5 +229,6 @@ void segvec_pop(struct segvec *v) {
 
 size_t segvec_bytes(const struct segvec *v) {
     if (v->segments == NULL) return v->block_bytes;
-    return mem_good_size(sizeof(*v->segments)) + segment_size(v, segment_of(v->count - 1)) + v->segments->charged;
+    return mem_good_size(sizeof(*v->segments)) + segment_size(v, segment_of(v->count - 1)) +
+           v->segments->charged;
 }

@@ -11,8 +11,8 @@
  */
 #include "server/ds/table.h"
 #include "common/base/mem.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include <string.h>
 
 #define TARGET_LOAD    5

@@ -50,8 +50,8 @@ void big_keys_look(struct keyspace *ks, int db_index, struct slice name, uint64_
                    const struct entry *e);
 static inline void big_keys_changed(struct keyspace *ks, int db_index, struct slice name, uint64_t hash,
                                     const struct entry *e) {
-    bool small = e == NULL || (entry_encoding(e) == ENC_BYTES && e->size <= BIG_KEY_BYTES_MIN) || entry_encoding(e) == ENC_INT ||
-                 entry_encoding(e) == ENC_COMPRESSED;
+    bool small = e == NULL || (entry_encoding(e) == ENC_BYTES && e->size <= BIG_KEY_BYTES_MIN) ||
+                 entry_encoding(e) == ENC_INT || entry_encoding(e) == ENC_COMPRESSED;
     if (__builtin_expect(!small || big_keys_may_know(ks->big_keys, hash), 0))
         big_keys_look(ks, db_index, name, hash, e);
 }

@@ -58,7 +58,8 @@ static void count_key(struct compact_scan *scan, bool moved) {
     scan->key_misses += !moved;
 }
 
-static void put_off(struct compact_scan *scan, struct slice key, const struct value_cursor *cursor, bool moved) {
+static void put_off(struct compact_scan *scan, struct slice key, const struct value_cursor *cursor,
+                    bool moved) {
     struct unfinished_value *v = mem_alloc(sizeof(*v) + key.len);
     *v = (struct unfinished_value){.cursor = *cursor, .moved = moved, .db = scan->db, .key_len = key.len};
     memcpy(v->key, key.ptr, key.len);
@@ -68,7 +69,8 @@ static void put_off(struct compact_scan *scan, struct slice key, const struct va
 static void *move_key(void *arg, void *item) {
     struct step *step = arg;
     uint64_t hits = step->evacuation->hits;
-    size_t size = entry_size(item), allowed = step->budget < step->fields_max ? step->budget : step->fields_max;
+    size_t size = entry_size(item),
+           allowed = step->budget < step->fields_max ? step->budget : step->fields_max;
     struct entry *e = slab_move(item, size);
     struct value_cursor cursor = {0};
     size_t left = allowed;

@@ -23,8 +23,8 @@
 #define USEFUL_SHARE      8  /* a useful pass empties at least this share of its slabs */
 #define REVIEW_SHARE      64 /* slabs that grow by this share are reviewed at once */
 #define REVIEW_BYTES_MIN  ((size_t)512 << 10)
-#define OVER_LIMIT_LOWER 4 /* percent over maxmemory, between which the effort grows */
-#define OVER_LIMIT_UPPER 8
+#define OVER_LIMIT_LOWER  4 /* percent over maxmemory, between which the effort grows */
+#define OVER_LIMIT_UPPER  8
 #define STEP_BUDGET       64
 #define UPKEEP_PERCENT    25
 #define SLICE_US_DEFAULT  500
@@ -37,7 +37,8 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("active-defrag-cycle-min", struct compactor_conf, cycle_min, 1, 99, "1"),
     CONF_OPT_INT("active-defrag-cycle-max", struct compactor_conf, cycle_max, 1, 99, "75"),
     CONF_OPT_INT("active-defrag-cycle-us", struct compactor_conf, cycle_us, 0, 100000, "500"),
-    CONF_OPT_INT64("active-defrag-max-scan-fields", struct compactor_conf, max_scan_fields, 1, INT64_MAX, "1000"),
+    CONF_OPT_INT64("active-defrag-max-scan-fields", struct compactor_conf, max_scan_fields, 1, INT64_MAX,
+                   "1000"),
 };
 
 void compactor_register_options(struct compactor *c, struct conf *conf) {
@@ -117,7 +118,8 @@ void compactor_tick(struct compactor *c) {
     /* Near maxmemory, the heap may need at once what the slabs no longer do. */
     struct slab_usage usage;
     slab_pool_usage(c->pool, &usage);
-    if (usage.idle > MEM_HUGE_PAGE && percent_over_limit(c, usage.idle) > OVER_LIMIT_UPPER) slab_pool_purge(c->pool);
+    if (usage.idle > MEM_HUGE_PAGE && percent_over_limit(c, usage.idle) > OVER_LIMIT_UPPER)
+        slab_pool_purge(c->pool);
     if (c->pause_ticks) c->pause_ticks--;
     compactor_review(c);
 }
@@ -152,7 +154,8 @@ static void end_pass(struct compactor *c) {
     if (done->emptied * USEFUL_SHARE > done->planned || !c->conf.enabled)
         c->backoff_ticks = 0;
     else
-        c->backoff_ticks = c->backoff_ticks < BACKOFF_TICKS_MAX / 2 ? 2 * c->backoff_ticks + 1 : BACKOFF_TICKS_MAX;
+        c->backoff_ticks =
+            c->backoff_ticks < BACKOFF_TICKS_MAX / 2 ? 2 * c->backoff_ticks + 1 : BACKOFF_TICKS_MAX;
     c->pause_ticks = c->backoff_ticks;
     c->total_ms += pass_ms(c);
     c->phase = COMPACTOR_IDLE;
@@ -171,7 +174,8 @@ bool compactor_step(struct compactor *c) {
         c->phase = slab_pool_evacuation(c->pool)->planned ? COMPACTOR_SCANNING : COMPACTOR_ENDING;
         break;
     case COMPACTOR_SCANNING:
-        if (!compact_scan_step(&c->scan, STEP_BUDGET, (size_t)c->conf.max_scan_fields)) c->phase = COMPACTOR_ENDING;
+        if (!compact_scan_step(&c->scan, STEP_BUDGET, (size_t)c->conf.max_scan_fields))
+            c->phase = COMPACTOR_ENDING;
         break;
     case COMPACTOR_ENDING:
         if (slab_pool_end_step(c->pool)) break;

@@ -7,8 +7,8 @@
  * asked of a whole database looks at each of its tables. */
 #include "server/keyspace/database.h"
 #include "common/base/mem.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/reaper.h"

@@ -7,6 +7,7 @@
 #include "common/conf/supervisor.h"
 #include "common/net/tls.h"
 #include "server/cluster/cluster.h"
+#include "server/keyspace/compactor.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/evict.h"
 #include "server/keyspace/expire.h"
@@ -15,7 +16,6 @@
 #include "server/observe/memory_report.h"
 #include "server/observe/process_options.h"
 #include "server/script/scripts.h"
-#include "server/keyspace/compactor.h"
 #include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>

@@ -120,6 +120,7 @@ static const char *advice_for(const char *event) {
         {"expire-cycle",
          "Many keys fall due together. Spreading their times to live over some seconds spreads "
          "the work; lazyfree-lazy-expire changes nothing here, large values go to helpers anyway."},
+        {"active-defrag-cycle", "Compaction takes long slices. Lower active-defrag-cycle-us."},
         {"eviction-cycle", "maxmemory is reached faster than keys can be evicted. A lower "
                            "maxmemory-eviction-tenacity shortens each step, more memory makes it rare."},
         {"aof-", "The disk is slow to take the append-only file. Look for other writers on the same disk; "

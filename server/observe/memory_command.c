@@ -4,11 +4,11 @@
 #include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
 #include "server/keyspace/big_keys.h"
+#include "server/keyspace/compactor.h"
 #include "server/keyspace/keys.h"
 #include "server/observe/memory_report.h"
 #include "server/script/scripts.h"
 #include "server/types/value.h"
-#include "server/keyspace/compactor.h"
 #include <stdio.h>
 
 #define SAMPLES_DEFAULT 5

@@ -121,7 +121,8 @@ static const struct finding findings[] = {
      "back to the system within seconds; MEMORY PURGE does it at once."},
     {pages_are_torn,
      "Many pages are only partly used (allocator_frag_ratio). Compaction gives them back: check that "
-     "activedefrag is yes, and that active-defrag-ignore-bytes and active-defrag-threshold-lower let it begin."},
+     "activedefrag is yes, and that active-defrag-ignore-bytes and active-defrag-threshold-lower let it "
+     "begin."},
     {pages_are_kept,
      "The allocator holds pages that nobody uses (allocator_rss_ratio). It gives them back after ten "
      "idle seconds, MEMORY PURGE at once."},

@@ -9,12 +9,12 @@
 #include "server/keyspace/keyspace.h"
 #include "server/repl/memory_limit.h"
 
-#define MIB               ((uint64_t)1 << 20)
-#define RESIDENT_PERCENT  115
-#define EMPTY_SERVER      (32 * MIB)
-#define READ_TICKS        50
-#define PURGE_OVER_SHARE  16 /* resident memory exceeds maxmemory by this share, */
-#define PURGE_IDLE_SHARE  32 /* and this share is idle in the heap */
+#define MIB              ((uint64_t)1 << 20)
+#define RESIDENT_PERCENT 115
+#define EMPTY_SERVER     (32 * MIB)
+#define READ_TICKS       50
+#define PURGE_OVER_SHARE 16 /* resident memory exceeds maxmemory by this share, */
+#define PURGE_IDLE_SHARE 32 /* and this share is idle in the heap */
 
 static uint64_t largest_maxmemory(const struct memory_watch *w) {
     return w->limit_bytes > EMPTY_SERVER ? (w->limit_bytes - EMPTY_SERVER) * 100 / RESIDENT_PERCENT : 0;
@@ -36,8 +36,11 @@ void memory_watch_advise(const struct memory_watch *w, struct buf *out) {
         buf_printf(out, "maxmemory is not set, and the container's memory limit is %llu MB.", limit_mb);
     else
         buf_printf(out, "maxmemory (%llu MB) does not fit into the %s of %llu MB.", maxmemory / MIB,
-                   memory_watch_container_bytes(w) ? "container's memory limit" : "machine's memory", limit_mb);
-    buf_printf(out, " The kernel may kill the server when it fills up. Set maxmemory to at most %llu MB, or give the server more memory.",
+                   memory_watch_container_bytes(w) ? "container's memory limit" : "machine's memory",
+                   limit_mb);
+    buf_printf(out,
+               " The kernel may kill the server when it fills up. Set maxmemory to at most %llu MB, or give "
+               "the server more memory.",
                (unsigned long long)(largest_maxmemory(w) / MIB));
 }
 
@@ -54,8 +57,11 @@ static void warn_once(struct memory_watch *w) {
 
 void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, const struct keyspace *ks,
                         uint64_t rss_bytes) {
-    *w = (struct memory_watch){
-        .io = io, .log = log, .keyspace = ks, .limit_bytes = memory_limit_bytes(io), .empty_rss_bytes = rss_bytes};
+    *w = (struct memory_watch){.io = io,
+                               .log = log,
+                               .keyspace = ks,
+                               .limit_bytes = memory_limit_bytes(io),
+                               .empty_rss_bytes = rss_bytes};
     warn_once(w);
 }
 

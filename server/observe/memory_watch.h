@@ -13,14 +13,15 @@ struct memory_watch {
     struct io *io; /* borrowed, as are the next two; NULL: not started, as in a simulation */
     struct logger *log;
     const struct keyspace *keyspace;
-    uint64_t limit_bytes;                    /* of the container, or else the machine's memory */
+    uint64_t limit_bytes;                      /* of the container, or else the machine's memory */
     uint64_t checked_limit, checked_maxmemory; /* the values that the log has had its warning for */
     uint64_t empty_rss_bytes;
     unsigned ticks;
 
     struct io_job job;
     bool job_out;
-    uint64_t job_purge_bytes; /* the job purges the heap if it has so much that is idle; 0: it reads the limit */
+    uint64_t
+        job_purge_bytes; /* the job purges the heap if it has so much that is idle; 0: it reads the limit */
     uint64_t job_limit_bytes;
 };
 

@@ -11,11 +11,11 @@
 #include "common/metrics/rate.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/call.h"
+#include "server/observe/memory_watch.h"
 #include "server/observe/shutdown_drain.h"
 #include "server/persist/aof.h"
 #include "server/persist/persist.h"
 #include "server/repl/repl.h"
-#include "server/observe/memory_watch.h"
 
 struct cluster;
 struct compression;

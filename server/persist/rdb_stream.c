@@ -3,8 +3,8 @@
  * agree: early versions of Redis 5 miscounted, and later ones keep and save what they were given. So are
  * groups in files: what is pending is so once, with one consumer of the group, or with nobody. */
 #include "server/persist/rdb_stream.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/persist/rdb_format.h"
 #include "server/types/stream_walk.h"

@@ -19,8 +19,9 @@ struct hierarchy {
 };
 
 /* cgroup v2 and cgroup v1 */
-static const struct hierarchy hierarchies[] = {{"\n0::", "/sys/fs/cgroup", "memory.max"},
-                                               {":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"}};
+static const struct hierarchy hierarchies[] = {
+    {"\n0::", "/sys/fs/cgroup", "memory.max"},
+    {":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"}};
 
 /* The text gets a terminator, and is empty if the file cannot be read. */
 static void read_text(struct io *io, const char *path, char *text, size_t room) {

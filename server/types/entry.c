@@ -2,8 +2,8 @@
  * A payload may be shorter than its room; what counts is the size class, in which an entry grows and shrinks
  * without moving. */
 #include "server/types/entry.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/ds/intset.h"
 #include "server/ds/listpack.h"
 

@@ -14,9 +14,9 @@
  * order is kept). In a large one the same walk serves when an eighth or more is wanted; below, draws are
  * repeated until they differ. */
 #include "server/types/hash.h"
-#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/hash_int.h"
 #include "server/types/value_cursor.h"

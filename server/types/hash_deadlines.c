@@ -12,9 +12,9 @@
  * of an item that has one. Like all that changes items, deleting them here is what a snapshot must hear of.
  */
 #include "server/types/hash_deadlines.h"
-#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/types/hash_int.h"
 
 /* --- small --- */

@@ -33,7 +33,7 @@ static void put_value(struct hash_item *item, struct slice value) {
 struct hash_item *item_create(struct slice field, struct slice value) {
     bool long_field = field.len > ITEM_SHORT_FIELD_MAX, far = value.len > ITEM_VALUE_MAX;
     struct hash_item *item = slab_alloc(sizeof(*item) + (long_field ? sizeof(size_t) : 0) + field.len +
-                                       (far ? sizeof(struct far_value *) : value.len));
+                                        (far ? sizeof(struct far_value *) : value.len));
     item->flags = (uint8_t)((long_field ? ITEM_LONG_FIELD : 0) | (far ? ITEM_FAR_VALUE : 0));
     item->field_len = long_field ? 0 : (uint8_t)field.len;
     if (long_field) memcpy(item->rest, &field.len, sizeof(field.len));

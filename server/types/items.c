@@ -6,8 +6,8 @@
  * freed bucket by bucket. */
 #include "server/types/items.h"
 #include "common/base/mem.h"
-#include "common/base/slab.h"
 #include "common/base/prefetch.h"
+#include "common/base/slab.h"
 
 #define BUCKETS_PER_EFFORT 8 /* walked over in the time of freeing one allocation */
 

@@ -8,8 +8,8 @@
  * a quicklist before it is added; a quicklist that came down to one node of half the limit becomes a listpack
  * when elements were removed or replaced. */
 #include "server/types/list.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/types/value_cursor.h"
 
 #define INLINE_MAX     1024 /* bytes of a listpack beside its key; more would be moved with every growth */

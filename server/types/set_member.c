@@ -1,8 +1,8 @@
 /* See set_member.h for the layout. The size of an allocation follows from the word, or from the length that
  * it begins with. */
 #include "server/types/set_member.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/types/value.h"
 
 _Static_assert(MEMBER_SCRATCH >= sizeof(uint64_t), "inline bytes are copied as a whole word");

@@ -8,8 +8,8 @@
  * Every change of a node's bytes passes open_node or seal_tail, every removal drop_node: that is where a walk
  * under way (stream_walk.h) takes a node as it was. */
 #include "server/types/stream.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/types/stream_group.h"
 

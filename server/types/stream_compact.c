@@ -13,7 +13,15 @@
 
 #define BACK_POINTERS_MAX 128
 
-enum stage { NODES, GROUP_PENDING, GROUP_CLAIM_ORDER, GROUP_CLAIM_POSITIONS, GROUP_CONSUMERS, IID_DEADLINES, PRODUCERS };
+enum stage {
+    NODES,
+    GROUP_PENDING,
+    GROUP_CLAIM_ORDER,
+    GROUP_CLAIM_POSITIONS,
+    GROUP_CONSUMERS,
+    IID_DEADLINES,
+    PRODUCERS
+};
 
 static bool compact_tree(struct id_tree *tree, struct value_cursor *cursor, size_t *budget) {
     return id_tree_compact(tree, &cursor->id, budget, NULL, NULL);
@@ -27,7 +35,8 @@ static void move_node(void *stream, void *value) {
 
 /* --- groups --- */
 
-static struct stream_consumer *move_consumer(struct stream_group *g, struct stream_consumer *c, size_t *budget) {
+static struct stream_consumer *move_consumer(struct stream_group *g, struct stream_consumer *c,
+                                             size_t *budget) {
     size_t size = sizeof(*c) + c->name_len;
     if (c->pending.count > BACK_POINTERS_MAX || !slab_would_move(c, size)) return c;
     c = slab_move(c, size);
@@ -39,7 +48,8 @@ static struct stream_consumer *move_consumer(struct stream_group *g, struct stre
 }
 
 static bool compact_consumers(struct stream_group *g, struct value_cursor *cursor, size_t *budget) {
-    for (struct stream_consumer *c; (c = name_index_compact(&g->consumers, &cursor->inner)); cursor->inner.at++) {
+    for (struct stream_consumer *c; (c = name_index_compact(&g->consumers, &cursor->inner));
+         cursor->inner.at++) {
         if (*budget == 0) return false;
         c = move_consumer(g, c, budget);
         name_index_moved(&g->consumers, cursor->inner, c);
@@ -54,7 +64,8 @@ static bool compact_group_stage(struct stream_group *g, struct value_cursor *cur
     switch (cursor->stage) {
     case GROUP_PENDING: return compact_tree(&g->pending, cursor, budget);
     case GROUP_CLAIM_ORDER: return g->claims == NULL || compact_tree(&g->claims->order, cursor, budget);
-    case GROUP_CLAIM_POSITIONS: return g->claims == NULL || compact_tree(&g->claims->positions, cursor, budget);
+    case GROUP_CLAIM_POSITIONS:
+        return g->claims == NULL || compact_tree(&g->claims->positions, cursor, budget);
     default: return compact_consumers(g, cursor, budget);
     }
 }
@@ -102,10 +113,12 @@ static struct stream_iid *move_iid(struct stream_idmp *idmp, struct stream_iid *
 }
 
 static bool compact_producers(struct stream_idmp *idmp, struct value_cursor *cursor, size_t *budget) {
-    for (struct stream_producer *p; (p = name_index_compact(&idmp->producers, &cursor->outer)); cursor->outer.at++) {
+    for (struct stream_producer *p; (p = name_index_compact(&idmp->producers, &cursor->outer));
+         cursor->outer.at++) {
         p = move_producer(p);
         name_index_moved(&idmp->producers, cursor->outer, p);
-        for (struct stream_iid *iid; (iid = name_index_compact(&p->by_name, &cursor->inner)); cursor->inner.at++) {
+        for (struct stream_iid *iid; (iid = name_index_compact(&p->by_name, &cursor->inner));
+             cursor->inner.at++) {
             if (*budget == 0) return false;
             name_index_moved(&p->by_name, cursor->inner, move_iid(idmp, iid));
             budget_spend(budget, 1);

@@ -3,8 +3,8 @@
  * ahead of the group; otherwise it is looked for anew, which succeeds at the ends of the stream: there the
  * number of entries added, and the length, tell it. */
 #include "server/types/stream_group.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 
 /* --- how far --- */
 

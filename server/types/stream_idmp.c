@@ -7,8 +7,8 @@
  * Every change of a producer passes before_change, where a snapshot's walk gets a copy of it. A producer has
  * at most STREAM_IDMP_SIZE_MAX ids, which bounds the time of that copy. */
 #include "server/types/stream_idmp.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 
 /* --- producers and their lists --- */
 

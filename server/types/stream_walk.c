@@ -2,8 +2,8 @@
  * what is born later is not among them. An id that comes again after its node went finds it kept already. */
 #include "server/types/stream_walk.h"
 #include "common/base/mem.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/ds/listpack.h"
 
 #define IDS_PER_EFFORT 16 /* pending ids that are told in the time of one node's entry */

@@ -18,9 +18,9 @@
  * `release` gives back from the end in steps. */
 #include "server/types/string.h"
 #include "common/base/mem.h"
-#include "common/base/slab.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/types/compressed.h"
 #include "server/types/string_walk.h"
 

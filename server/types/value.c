@@ -1,8 +1,8 @@
 /* The types side by side. Inline payloads go with their entry; only what a payload points to is the type's
  * own business. */
 #include "server/types/value.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/types/hash.h"
 #include "server/types/list.h"
 #include "server/types/set.h"

@@ -11,12 +11,12 @@
  *
  * A snapshot goes by the tree: every change of an item passes it, and it hands out what is about to change
  * (rank_tree_walk_begin). */
-#include "common/base/slab.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
+#include "common/base/slab.h"
 #include "server/ds/listpack.h"
-#include "server/types/zset_int.h"
 #include "server/types/value_cursor.h"
+#include "server/types/zset_int.h"
 
 static uint64_t item_hash(const void *secret, const void *item) {
     return hash_slice(secret, rank_item_member(item));

@@ -9,8 +9,8 @@
  * be false, and integers that may be wider than they need be. What is refused leaves nothing behind; what is
  * taken is changed like any other stream. */
 #include "common/base/buf.h"
-#include "common/base/slab.h"
 #include "common/base/panic.h"
+#include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/persist/dump.h"
 #include "server/persist/rdb_format.h"

@@ -285,7 +285,8 @@ static void *free_each_third(void *arg) {
 static void other_threads_free_meanwhile(void **state) {
     size_t count = 300000, next = 2;
     struct object *all = create_all(count, 40);
-    struct helper helpers[2] = {{.all = all, .first = 0, .count = count}, {.all = all, .first = 1, .count = count}};
+    struct helper helpers[2] = {{.all = all, .first = 0, .count = count},
+                                {.all = all, .first = 1, .count = count}};
     for (unsigned i = 0; i < 2; i++)
         assert_int_equal(pthread_create(&helpers[i].thread, NULL, free_each_third, &helpers[i]), 0);
     while (!__atomic_load_n(&helpers[0].done, __ATOMIC_ACQUIRE) ||

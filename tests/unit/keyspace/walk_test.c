@@ -3,6 +3,7 @@
  * noticed, in an entry and in every kind of node. Compaction is proven here too, with the same commands. */
 #include "common/base/map.h"
 #include "common/base/mem.h"
+#include "server/keyspace/compact_scan.h"
 #include "server/keyspace/evict.h"
 #include "server/keyspace/expire.h"
 #include "server/keyspace/keys.h"
@@ -15,9 +16,8 @@
 #include "server/types/string.h"
 #include "server/types/zset.h"
 #include "tests/unit/support/engine.h"
-#include "tests/unit/support/test.h"
-#include "server/keyspace/compact_scan.h"
 #include "tests/unit/support/evacuate.h"
+#include "tests/unit/support/test.h"
 #include <stdio.h>
 
 #define DATABASES 3

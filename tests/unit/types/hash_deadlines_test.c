@@ -1,7 +1,7 @@
 /* Fields with deadlines against an array of them and a clock that is moved by hand: in both forms, across the
  * change from one to the other, with due fields taken out in pieces of any size or not at all. */
-#include "common/base/slab.h"
 #include "common/base/num.h"
+#include "common/base/slab.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/hash_item.h"
 #include "tests/unit/support/test.h"

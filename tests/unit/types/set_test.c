@@ -1,6 +1,6 @@
 /* Sets against an array of members, in all three forms and across the changes from one to another. */
-#include "common/base/slab.h"
 #include "common/base/num.h"
+#include "common/base/slab.h"
 #include "server/ds/intset.h"
 #include "server/types/set.h"
 #include "server/types/set_member.h"

@@ -1,6 +1,6 @@
 /* String entries against a model: a byte buffer and what OBJECT ENCODING would say. */
-#include "common/base/slab.h"
 #include "common/base/num.h"
+#include "common/base/slab.h"
 #include "server/types/string.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>
