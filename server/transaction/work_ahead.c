@@ -10,7 +10,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "server/commands/zset_algebra.h"
-#include "server/keyspace/access.h"
 #include "server/keyspace/reaper.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
@@ -20,7 +19,8 @@
 struct work_ahead {
     size_t key, step; /* whose turn it is */
     bool reading;
-    int64_t deadline_ms; /* of the value that is being read */
+    int64_t deadline_ms; /* of the value that is being read, as is its entry_access */
+    uint32_t access;
     struct payload_reader reader;
     struct zset_algebra *algebra;
     bool writing;
@@ -44,6 +44,7 @@ static void begin_key(struct work *w, const struct work_key *key, struct fields 
     a->reading = key->borrowed && fields_number(in, 1);
     if (!a->reading) return;
     a->deadline_ms = (int64_t)fields_number(in, UINT64_MAX);
+    a->access = (uint32_t)fields_number(in, UINT32_MAX);
     enum payload_form form = (enum payload_form)fields_number(in, PAYLOAD_DIGITS);
     payload_read_begin(&a->reader, w->context->keyspace, key->id.name, in->rest, form);
 }
@@ -57,7 +58,7 @@ static bool load_key(struct work *w, struct work_key *key) {
     if (status == RDB_BAD || in->damaged) w->error = WORK_DAMAGED;
     if (status != RDB_DONE || !a->reading) return status == RDB_DONE;
     if (a->deadline_ms != ENTRY_NO_DEADLINE) key->entry = entry_set_deadline(key->entry, a->deadline_ms);
-    access_init_entry(w->context->keyspace, key->entry);
+    entry_set_access(key->entry, a->access);
     if (key->needs.whole) key->payload = (struct slice){in->rest.ptr, a->reader.at};
     fields_skip(in, a->reader.at);
     a->reading = false;

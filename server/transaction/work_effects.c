@@ -100,6 +100,7 @@ static void put_payload(struct work *w, const struct work_key *key, const struct
     fields_put_number(writes, (uint64_t)key->id.db);
     fields_put_bytes(writes, key->id.name);
     fields_put_number(writes, (uint64_t)entry_deadline(e));
+    fields_put_number(writes, entry_access(e));
     fields_put_number(writes, payload_form_of(e));
     fields_put_bytes(writes, payload);
 }
@@ -115,10 +116,10 @@ static void put_value(struct work *w, const struct work_key *key) {
     const struct entry *e = value_of(w, key);
     if (e == NULL) {
         put_record(w, key, (struct slice[]){SLICE("UNLINK"), key->id.name}, 2);
+    } else if (entry_type(e) == VALUE_STRING && key->part == OWN_PART) {
+        put_string(w, key, e);
     } else if (key->payload.len) {
         put_payload(w, key, e, key->payload);
-    } else if (entry_type(e) == VALUE_STRING && payload_form_of(e) == PAYLOAD_USUAL) {
-        put_string(w, key, e);
     } else {
         struct buf payload = {0};
         dump_write(e, RDB_VERSION_SETS, false, &payload);

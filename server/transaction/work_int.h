@@ -24,7 +24,7 @@ struct work_context {
 };
 
 /* A request is the limit in bytes, then for each key: database, name, and the fields of struct needs. The
- * values are, for each of these keys: 0 if it is absent, or 1, its deadline, its form and a payload
+ * values are, for each of these keys: 0 if it is absent, or 1, its deadline, entry_access, form and a payload
  * (payload.h).
  *
  * Writes are a sequence of these operations, each with the listed fields. Commit records store them, so the
@@ -33,7 +33,7 @@ enum write_op {
     WRITE_TIME = 1,   /* the coordinator's time, which applies to all that follows */
     WRITE_RUN = 2,    /* RESP version, no-touch, database, full command name, count, arguments; it replies */
     WRITE_REPLAY = 3, /* database, full command name, count, arguments: a journal record, without events */
-    WRITE_PUT = 4,    /* database, key, deadline, form, payload */
+    WRITE_PUT = 4,    /* database, key, deadline, entry_access, form, payload */
     WRITE_EVENT = 5,  /* database, key, class, changed, name with its terminator or nothing, subkeys */
 };
 

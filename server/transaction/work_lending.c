@@ -62,8 +62,9 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
     buf_deinit(&needs.names);
     fields_put_number(values, e != NULL);
     if (e == NULL) return NULL;
-    access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
     fields_put_number(values, (uint64_t)entry_deadline(e));
+    fields_put_number(values, entry_access(e));
+    access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
     fields_put_number(values, payload_form_of(excerpt ? excerpt : e));
     l->writer = (struct payload_writer){0};
     if (excerpt) {

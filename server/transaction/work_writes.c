@@ -33,7 +33,7 @@ struct op {
     struct txn_key key;
     enum payload_form form;
     struct slice payload, event, subkeys;
-    uint32_t class;
+    uint32_t class, access;
 };
 
 struct work_writes *work_writes_open(struct work_context *context, struct slice bytes) {
@@ -99,6 +99,7 @@ static void read_op(struct work_writes *ws, struct fields *in, struct op *op) {
     case WRITE_PUT:
         read_key(ws, in, &op->key);
         op->time_ms = (int64_t)fields_number(in, UINT64_MAX);
+        op->access = (uint32_t)fields_number(in, UINT32_MAX);
         op->form = (enum payload_form)fields_number(in, PAYLOAD_DIGITS);
         op->payload = fields_bytes(in);
         return;
@@ -176,6 +177,7 @@ static void put(struct work_context *context, const struct op *op, struct entry 
     key_open_name(&call, keyspace_database(ks, op->key.db), op->key.name, &ref);
     key_store(&call, &ref, op->time_ms == ENTRY_NO_DEADLINE ? value : entry_set_deadline(value, op->time_ms));
     key_changed(&call, &ref, 0, NULL);
+    entry_set_access(key_entry(&ref), op->access);
     work_journal_payload(ks, op->key, op->time_ms, op->payload);
     exec_inner_wrote(&context->inner, op->key.name);
     unit_end(ks, NULL);
