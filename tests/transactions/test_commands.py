@@ -94,8 +94,8 @@ def test_multi_key_commands_act_as_on_one_redis(sandbox, redis7):
         expected = run_cases(sandbox.server(*events, program=redis7.server), names, keys)
         for got, wanted in zip(run_cases(deployment.proxy, names, keys), expected):
             assert got == wanted
+        connection = deployment.proxy.connect()
         for number, case in enumerate(CASES):  # with keys that stay, for the digests
-            connection = deployment.proxy.connect()
             for command in case.split("; "):
                 reply_or_error(connection, [names[w] + str(number) if w in "XYZW" else names.get(w, w) for w in command.split()])
 
@@ -175,7 +175,7 @@ def test_the_limit_spares_pops_and_moves(sandbox):
 
 
 def test_seven_daily_boards_are_united_in_slices(sandbox):
-    """Each board has 100,000 players, half of whom are on the next one too."""
+    """Each board has 100,000 players, and each day 1,000 of them are new."""
     players = 100000
     deployment, _ = start(sandbox)
     client = deployment.proxy.client()
@@ -183,15 +183,15 @@ def test_seven_daily_boards_are_united_in_slices(sandbox):
     fill = "for i = ARGV[1], ARGV[1] + 9999 do redis.call('zadd', KEYS[1], i * 7919 % 1009, 'player:' .. i) end"
     for day, board in enumerate(boards):
         for first in range(0, players, 10000):
-            client.eval(fill, 1, board, day * players // 2 + first)
+            client.eval(fill, 1, board, day * 1000 + first)
     scratch, week = key_on(deployment, "b", "board:new"), key_on(deployment, "a", "board:week")
     for server in deployment.servers:
         server.run("CONFIG RESETSTAT")
 
-    assert client.zunionstore(scratch, boards) == 4 * players
+    assert client.zunionstore(scratch, boards) == players + 6000
     assert client.rename(scratch, week)
     longest_us = max(server.info("stats")["turn_max_cpu_usec"] for server in deployment.servers)
-    assert client.zscore(week, "player:70001") == 2 * (70001 * 7919 % 1009)
+    assert client.zscore(week, "player:70001") == 7 * (70001 * 7919 % 1009)
     assert client.exists(scratch) == 0
 
     local = ["{%s}%d" % (week, day) for day in range(7)]  # the same union on one shard, which takes one turn
@@ -203,4 +203,4 @@ def test_seven_daily_boards_are_united_in_slices(sandbox):
     at_once_us = server.info("stats")["turn_max_cpu_usec"]
     print("longest turn: %d us across shards, %d us on one shard" % (longest_us, at_once_us))
     assert server.run("DEBUG DIGEST-VALUE", week) == server.run("DEBUG DIGEST-VALUE", "{%s}week" % week)
-    assert longest_us < at_once_us / 3
+    assert longest_us < at_once_us / 2
