@@ -1,0 +1,270 @@
+"""Locks and commit records: what waits for them, and their way through files, replicas, slot moves and backups.
+
+The group "one" is the participant, and "two" coordinates. A transfer stands still while the coordinator's append-only file is held
+back: it has committed in memory, and may tell nobody."""
+import contextlib
+import os
+import pathlib
+import shutil
+import threading
+
+import pytest
+
+from lib import Deployment, ReplyError, wait_until
+from lib.datasets import run_tool
+from lib.moves import slot_of, start_move, wait_for_move, wait_for_plan
+from lib.sandbox import ROOT
+from lib.scaling import CLUSTER_MODE
+from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
+
+SOURCE, TARGET = "b", "a"  # on "one" and on "two"
+AOF = ("--appendonly", "yes")
+
+
+def start(sandbox, one=1, two=1, options=AOF):
+    """`options` are those of the participant."""
+    deployment = Deployment(sandbox, {"one": one, "two": two}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    for name, more in (("one", options), ("two", AOF)):
+        for server in deployment.groups[name]:
+            server.options += more
+    deployment.start(replicate=False)
+    deployment.proxy.client().mset({SOURCE: 100, TARGET: 100})
+    return deployment
+
+
+class Transfer:
+    """Moves 30 from SOURCE to TARGET, and stops with the lock held and the commit record written."""
+
+    def __init__(self, deployment, source=SOURCE):
+        self.deployment, self.coordinator = deployment, deployment.primary("two")
+        participant = deployment.primary("one")
+        self.coordinator.run("DEBUG", "AOF-FLUSH-SLEEP", 600_000_000)
+        deployment.sandbox.on_close(self.release)
+        self.connection = deployment.proxy.connect()
+        send_multi(self.connection, [["DECRBY", source, 30], ["INCRBY", TARGET, 30]])
+        wait_until(lambda: count(self.coordinator, "transaction_commit_records"), "the transfer has committed")
+        assert count(participant, "transaction_locks") == 1
+
+    def release(self):
+        if self.coordinator.is_running():
+            self.coordinator.run("DEBUG", "AOF-FLUSH-SLEEP", 0)
+
+    def finish(self):
+        self.release()
+        wait_until_settled(self.deployment)
+        self.deployment.wait_for_writes()
+        assert self.deployment.proxy.client().mget(SOURCE, TARGET) == [b"70", b"130"]
+
+
+def rewrite_aof(server):
+    before = server.info("persistence")["aof_rewrites"]
+    server.run("BGREWRITEAOF")
+    wait_until(lambda: (state := server.info("persistence"))["aof_rewrites"] > before and not state["aof_rewrite_in_progress"],
+               "the rewrite has ended")
+
+
+def wait_for_locks(server, number=1):
+    wait_until(lambda: count(server, "transaction_locks") == number, "%s has %d locks" % (server.name, number))
+
+
+# --- what waits ---
+
+def test_commands_wait_and_then_see_the_transfer(sandbox):
+    deployment = start(sandbox)
+    participant = deployment.primary("one")
+    requests = {("GET", SOURCE): b"70", ("EVAL", "return redis.call('GET', 'b')", 1, "{b}other"): b"70", ("SWAPDB", 1, 2): b"OK"}
+    connections = {words: participant.connect() for words in requests}
+    transfer = Transfer(deployment)
+    for words, connection in connections.items():
+        connection.send(*words)
+    wait_until(lambda: count(participant, "transaction_lock_waits") + count(participant, "transaction_lock_timeouts") >= 3, "all wait")
+    assert participant.client().set("{b}other", 1)
+    transfer.finish()
+    assert transfer.connection.read() == [70, 130]
+    if count(participant, "transaction_lock_timeouts") == 0:  # a stalled machine may have needed two seconds
+        assert {words: connection.read() for words, connection in connections.items()} == requests
+
+
+def test_a_stuck_lock_is_reported_and_stays(sandbox):
+    deployment = start(sandbox)
+    for sentinel in deployment.sentinels:
+        sentinel.run("SENTINEL", "DEBUG", "INFO-PERIOD", 200)
+    transfer, connection = Transfer(deployment), deployment.primary("one").connect()
+    for words in (["GET", SOURCE], ["FLUSHALL"], ["CLUSTER", "FLUSHSLOT", slot_of(SOURCE)], ["DEBUG", "RELOAD"]):
+        with pytest.raises(ReplyError, match="^TRYAGAIN A key is locked"):
+            connection.run(*words)
+    with pytest.raises(ReplyError, match="^ERR undeclared key is locked"):
+        connection.run("EVAL", "return redis.call('GET', 'b')", 0)
+    wait_until(lambda: "has locked keys of one" in deployment.ctl("check").output, "the check reports the lock")
+    assert deployment.ctl("check").status == 1
+    transfer.finish()
+    deployment.wait_until_check_passes()
+
+
+# --- files and replicas ---
+
+@pytest.mark.parametrize("kind", ["journal", "rewritten", "rewritten as commands", "snapshot"])
+def test_a_lock_survives_a_restart(sandbox, kind):
+    options = {"snapshot": (), "rewritten as commands": (*AOF, "--aof-use-rdb-preamble", "no")}.get(kind, AOF)
+    deployment = start(sandbox, options=options)
+    participant, transfer = deployment.primary("one"), Transfer(deployment)
+    if kind == "snapshot":
+        participant.run("SAVE")
+    elif kind != "journal":
+        rewrite_aof(participant)
+    participant.kill()
+    participant.start()
+    wait_for_locks(participant)
+    transfer.finish()
+
+
+def test_a_lock_survives_a_full_sync_and_a_promotion(sandbox):
+    deployment = start(sandbox, one=2, options=())
+    primary, (replica,) = deployment.primary("one"), deployment.replicas("one")
+    transfer = Transfer(deployment)
+    wait_for_locks(replica)
+    syncs = primary.info("stats")["sync_full"]
+    replica.kill()
+    replica.start()
+    wait_until(lambda: replica.follows(primary) and primary.info("stats")["sync_full"] > syncs, "the replica has had a full sync")
+    wait_for_locks(replica)
+    assert deployment.hand_over("one") is replica
+    with pytest.raises(ReplyError, match="^TRYAGAIN A key is locked"):
+        replica.connect().run("GET", SOURCE)
+    transfer.finish()
+
+
+def test_a_commit_record_survives_a_rewrite_and_a_restart(sandbox):
+    deployment = start(sandbox)
+    participant, transfer = deployment.primary("one"), Transfer(deployment)
+    participant.kill()
+    transfer.release()
+    rewrite_aof(transfer.coordinator)
+    transfer.coordinator.kill()
+    transfer.coordinator.start()
+    wait_until(lambda: count(transfer.coordinator, "transaction_commit_records") == 1, "the record is loaded")
+    participant.start()
+    transfer.finish()
+
+
+@pytest.fixture(params=["redis", "last release"])
+def other_program(request):
+    if request.param == "redis":
+        return request.getfixturevalue("redis7").server
+    released = (pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released") / "torc-server").resolve()
+    if not released.exists():
+        pytest.skip("the last release is not in build/released: utils/build-released builds it")
+    return str(released)
+
+
+def test_other_servers_accept_the_stream_and_the_files(sandbox, other_program):
+    """Their replicas sync while the records exist, and follow a second transfer from its start."""
+    def value_in(kind, name, key):
+        reader = sandbox.server(*(AOF if kind == "appendonlydir" else ()), program=other_program, start=False)
+        (shutil.copytree if kind == "appendonlydir" else shutil.copy)(primaries[name].folder / kind, reader.folder / kind)
+        assert run_tool(sandbox, "torc-check", reader.folder / kind).status == 0
+        return reader.start().client().get(key)
+
+    deployment = start(sandbox)
+    primaries = {name: deployment.primary(name) for name in ("one", "two")}
+    transfer, replicas = Transfer(deployment), {}
+    for name, primary in primaries.items():
+        primary.run("SAVE")
+        assert b"torc-txn" in (primary.folder / "dump.rdb").read_bytes()
+        replicas[name] = sandbox.server("--replica-priority", 0, program=other_program)
+        replicas[name].follow(primary)
+    assert [value_in("dump.rdb", "one", SOURCE), value_in("dump.rdb", "two", TARGET)] == [b"100", b"130"]
+    transfer.finish()
+    assert multi(deployment.proxy.connect(), ["DECRBY", SOURCE, 5], ["INCRBY", TARGET, 5]) == [65, 135]
+    wait_until(lambda: [replicas["one"].client().get(SOURCE), replicas["two"].client().get(TARGET)] == [b"65", b"135"],
+               "the replicas have both transfers")
+    assert [primary.info("stats")["sync_full"] for primary in primaries.values()] == [1, 1]
+    wait_until_settled(deployment)
+    for primary in primaries.values():
+        primary.stop()
+    assert [value_in("appendonlydir", "one", SOURCE), value_in("appendonlydir", "two", TARGET)] == [b"65", b"135"]
+
+
+# --- moves and pins ---
+
+def test_a_move_waits_for_a_lock(sandbox):
+    deployment = start(sandbox)
+    transfer = Transfer(deployment)
+    start_move(deployment, "two", str(slot_of(SOURCE)))
+    wait_for_move(deployment.primary("one"), reason="the source waits for a transaction across shards that makes no progress")
+    transfer.finish()
+    wait_for_plan(deployment)
+    assert deployment.primary("two").client().get(SOURCE) == b"70"
+
+
+def test_a_group_leaves_only_without_commit_records(sandbox):
+    deployment = start(sandbox)
+    transfer = Transfer(deployment)
+    start_move(deployment, "one", deployment.record().slots["two"])
+    wait_for_move(transfer.coordinator, reason="the source waits for a transaction across shards that makes no progress")
+    transfer.finish()
+    wait_for_plan(deployment)
+    assert [deployment.primary("one").client().get(key) for key in (SOURCE, TARGET)] == [b"70", b"130"]
+
+
+def test_a_forced_removal_of_the_coordinator_releases_its_locks(sandbox):
+    deployment = start(sandbox)
+    Transfer(deployment).coordinator.kill()
+    deployment.order("slots", "one", "0-16383", "--force")
+    deployment.order("remove", "two")
+    wait_for_locks(deployment.primary("one"), 0)
+    assert deployment.primary("one").client().get(SOURCE) == b"100"
+
+
+def test_a_pin_does_not_hide_a_key_that_a_transaction_will_create(sandbox):
+    deployment = start(sandbox)
+    key = key_on(deployment, "one", "jobs")
+    transfer = Transfer(deployment, source=key)
+    status, output = deployment.ctl("--yes", "pin", "jobs:*")
+    assert status == 1 and "locked by an unfinished transaction" in output, output
+    transfer.release()
+    assert transfer.connection.read() == [-30, 130]
+    assert deployment.proxy.client().get(key) == b"-30"
+
+
+# --- backups ---
+
+def restored(sandbox, reader, folder, keys):
+    status, output = run_tool(sandbox, "torc-ctl", "--server", reader.address, "--yes", "restore", folder, "--data-only")
+    assert status == 0 and run_tool(sandbox, "torc-check", folder).status == 0, output
+    return [int(value) for value in reader.client().mget(keys)]
+
+
+def test_a_backup_waits_for_a_committed_transfer(sandbox):
+    deployment, folder = start(sandbox), sandbox.folder / "backup"
+    transfer = Transfer(deployment)
+    backup = sandbox.spawn("backup", deployment.ctl_program, "-s", deployment.sentinel_addresses(), "--yes", "backup", folder)
+    wait_until(lambda: "does not finish" in backup.log(), "the first attempt is given up")
+    transfer.finish()
+    assert backup.wait() == 0
+    assert restored(sandbox, sandbox.server(), folder, [SOURCE, TARGET]) == [70, 130]
+
+
+def test_backups_under_transfers_have_the_right_sum(sandbox):
+    def transfer(source, target):
+        connection = deployment.proxy.connect()
+        while not stopping.is_set():
+            with contextlib.suppress(ReplyError):
+                multi(connection, ["DECR", source], ["INCR", target])
+
+    deployment, reader, stopping = start(sandbox), sandbox.server(), threading.Event()
+    pairs = [[key_on(deployment, group, "account%d" % i) for group in ("one", "two")] for i in range(4)]
+    keys = [key for pair in pairs for key in pair]
+    deployment.proxy.client().mset(dict.fromkeys(keys, 0))
+    for pair in pairs:
+        thread = threading.Thread(target=transfer, args=pair, daemon=True)
+        sandbox.on_close(thread.join)
+        thread.start()
+    sandbox.on_close(stopping.set)
+    seen = set()
+    for i in range(8):
+        deployment.order("backup", sandbox.folder / str(i))
+        values = restored(sandbox, reader, sandbox.folder / str(i), keys)
+        assert [source + target for source, target in zip(values[::2], values[1::2])] == [0] * 4
+        seen.add(tuple(values))
+    assert len(seen) > 2, "the transfers went on"
