@@ -16,16 +16,45 @@ static const struct txn_record *record_in_the_way(const struct migration_parts *
     return lock && (commit == NULL || lock->since_ms < commit->since_ms) ? lock : commit;
 }
 
+/* Without transactions, a source does not wait for replicas or a disk that its clients do not wait for. */
+static bool is_safe(const struct migration_parts *parts, struct write_point point) {
+    if (!parts->keyspace->txn.was_journaled && record_acks(parts->guard->group) == 0) return true;
+    uint32_t promised = exec_durability(parts->exec)->active;
+    copies_ask_for_safety(parts, point, promised);
+    return copies_are_safe(parts, point, promised);
+}
+
+/* If the disk or the replicas stand still, frozen slots would only wait for the move's timeout. */
+static bool journal_keeps_up(struct closing *c, const struct migration_parts *parts) {
+    uint64_t id = parts->guard->record.move.id;
+    int64_t now_us = io_now_us(parts->io);
+    if (c->caught_up_id != id) {
+        c->caught_up_id = id;
+        c->caught_up_at = copies_present_point(parts);
+        c->caught_up_us = now_us;
+    }
+    if (is_safe(parts, c->caught_up_at)) return true;
+    if (now_us - c->caught_up_us >= TXN_STUCK_MS * 1000) c->obstacle = "the source waits for its disk or its replicas";
+    return false;
+}
+
 /* The slots stay closed if the lag grows again. Behind a stuck transaction they are opened, so that it does
  * not stop all others. */
 bool closing_update(struct closing *c, const struct migration_parts *parts, bool sending, bool caught_up) {
     const struct move *move = &parts->guard->record.move;
     bool wanted = sending && (caught_up || c->move_id == move->id);
-    const struct txn_record *record = wanted ? record_in_the_way(parts) : NULL;
-    c->stuck = record && txn_record_is_stuck(parts->keyspace, record);
-    c->move_id = record && !c->stuck ? move->id : 0;
-    if (c->move_id) c->slots = move->slots;
-    return wanted && record == NULL;
+    c->obstacle = NULL;
+    c->move_id = 0;
+    if (!wanted || !journal_keeps_up(c, parts)) return false;
+    const struct txn_record *record = record_in_the_way(parts);
+    if (record == NULL) return true;
+    if (txn_record_is_stuck(parts->keyspace, record)) {
+        c->obstacle = "the source waits for a transaction across shards that makes no progress";
+    } else {
+        c->move_id = move->id;
+        c->slots = move->slots;
+    }
+    return false;
 }
 
 void closing_apply(struct closing *c, const struct migration_parts *parts, bool frozen) {
@@ -34,17 +63,12 @@ void closing_apply(struct closing *c, const struct migration_parts *parts, bool 
     txn->commits_closed = (c->move_id || frozen) && moves_last_slots(parts);
 }
 
-/* Without transactions, a source does not wait for replicas or a disk that its clients do not wait for. */
 bool closing_is_safe(const struct closing *c, const struct migration_parts *parts) {
-    if (!parts->keyspace->txn.was_journaled && record_acks(parts->guard->group) == 0) return true;
-    uint32_t promised = exec_durability(parts->exec)->active;
-    copies_ask_for_safety(parts, c->frozen_at, promised);
-    return copies_are_safe(parts, c->frozen_at, promised);
+    return is_safe(parts, c->frozen_at);
 }
 
 void closing_report(const struct closing *c, struct move_report *report) {
-    if (!c->stuck) return;
+    if (c->obstacle == NULL) return;
     report->phase = PHASE_WAITING;
-    snprintf(report->reason, sizeof(report->reason),
-             "the source waits for a transaction across shards that makes no progress");
+    snprintf(report->reason, sizeof(report->reason), "%s", c->obstacle);
 }

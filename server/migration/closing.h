@@ -1,8 +1,8 @@
 /* How the source of a move ends the transactions across shards that use its slots. The move queues like a
  * lock on all of them:
  *
- *      caught up ─► no further lock is granted ─► the last one is released ─► freeze ─► the journal is safe
- *                                                                                       ─► the copy ends
+ *      caught up ─► the journal is safe ─► no further lock is granted ─► the last one is released
+ *                                       ─► freeze ─► the journal is safe again ─► the copy ends
  *
  * Otherwise the target could get a write whose commit record a failover of the source still loses. A source
  * that gives away its last slots also waits until its commit records are gone, because participants take the
@@ -16,7 +16,10 @@
 struct closing {
     uint64_t move_id; /* the move that waits for transactions; 0: none */
     struct slot_set slots;
-    bool stuck;                   /* it cannot, because one of them makes no progress */
+    uint64_t caught_up_id; /* the last move whose target has caught up, which it did at this point and time */
+    struct write_point caught_up_at;
+    int64_t caught_up_us;
+    const char *obstacle;         /* why the wait is long; a constant, or NULL */
     struct write_point frozen_at; /* set by the caller */
 };
 

@@ -287,7 +287,7 @@ static void a_move_queues_like_a_lock(void **state) {
     enter(f, &elsewhere, LOCK_TO_PREPARE, "c");
     assert_true(later.outcome == WAITING && elsewhere.outcome == LOCK_GRANTED);
     advance(f, LOCK_STUCK_MS);
-    assert_true(!may_freeze(f, &closing) && closing.stuck);
+    assert_true(!may_freeze(f, &closing) && closing.obstacle);
     turn(f);
     assert_int_equal(later.outcome, LOCK_GRANTED);
     release(f, &first);
