@@ -362,10 +362,20 @@ static void settle(struct job *j) {
     finish(j);
 }
 
+/* A key that a transaction across shards has locked cannot be deleted yet. If the lock is stuck, DEL is refused. */
+static bool awaits_lock(const struct job *j) {
+    const struct keyspace *ks = j->owner->parts.keyspace;
+    for (size_t i = 0; keyspace_has_locks(ks) && !j->copy && i < j->key_count; i++) {
+        const struct txn_record *lock = txn_lock_of(ks, j->inner.db->number, j->keys[i].name);
+        if (lock && !txn_record_is_stuck(ks, lock)) return true;
+    }
+    return false;
+}
+
 void migrate_turn(struct migrate *m) {
     LIST_FOR(at, next, &m->jobs) {
         struct job *j = LIST_OWNER(at, struct job, at);
-        if (j->ready) settle(j);
+        if (j->ready && !awaits_lock(j)) settle(j);
     }
 }
 

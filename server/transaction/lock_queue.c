@@ -41,7 +41,7 @@ struct lock_queue {
     const struct migration_parts *parts;
     struct keyspace *keyspace;
     struct link waiters;
-    struct map sessions; /* session's id → waiter */
+    struct map sessions; /* session's address → waiter */
     uint64_t tickets, turn;
     uint64_t epoch;         /* as of the last update; see primary_epoch */
     uint64_t seen_releases; /* by the last scan */
@@ -71,15 +71,16 @@ static struct lock_waiter *add_waiter(struct lock_queue *q) {
     return w;
 }
 
-static struct slice session_key(const struct session *s) {
-    return (struct slice){(const char *)&s->id, sizeof(s->id)};
+/* Sessions without a connection have no unique id. */
+static struct slice session_key(struct session *const *s) {
+    return (struct slice){(const char *)s, sizeof(struct session *)};
 }
 
 static void remove_waiter(struct lock_queue *q, struct lock_waiter *w) {
     if (w->request) {
         w->request->waiter = NULL;
     } else {
-        map_remove(&q->sessions, session_key(w->session));
+        map_remove(&q->sessions, session_key(&w->session));
         lock_needs_deinit(&w->needs);
     }
     list_remove(&w->link);
@@ -116,7 +117,7 @@ static bool holds_call(void *owner, const struct call *call) {
 
 static void forget_session(void *owner, struct session *s) {
     struct lock_queue *q = owner;
-    struct lock_waiter *w = map_get(&q->sessions, session_key(s));
+    struct lock_waiter *w = map_get(&q->sessions, session_key(&s));
     if (w == NULL) return;
     remove_waiter(q, w);
     q->scan_wanted = true;
@@ -140,7 +141,7 @@ static const char *enqueue_session(void *owner, const struct call *call) {
     w->needs = q->needs;
     q->needs = (struct lock_needs){0};
     lock_needs_keep(&w->needs);
-    map_put(&q->sessions, session_key(w->session), w);
+    map_put(&q->sessions, session_key(&w->session), w);
     q->stats.command_waits++;
     set_recheck(q);
     return NULL;
