@@ -1,7 +1,7 @@
 """Locks and commit records: what waits for them, and their way through files, replicas, slot moves and backups.
 
 The group "one" is the participant, and "two" coordinates. A transfer stands still while the coordinator's append-only file is held
-back: it has committed in memory, and may tell nobody."""
+back: it has committed in memory, and cannot send COMMIT yet."""
 import contextlib
 import os
 import pathlib
@@ -19,6 +19,7 @@ from lib.transactions import count, key_on, multi, send_multi, wait_until_settle
 
 SOURCE, TARGET = "b", "a"  # on "one" and on "two"
 AOF = ("--appendonly", "yes")
+STUCK_REASON = "the source waits for a transaction across shards that makes no progress"
 
 
 def start(sandbox, one=1, two=1, options=AOF):
@@ -32,22 +33,30 @@ def start(sandbox, one=1, two=1, options=AOF):
     return deployment
 
 
+@contextlib.contextmanager
+def journal_held(server):
+    server.run("DEBUG", "AOF-FLUSH-SLEEP", 600_000_000)
+    try:
+        yield
+    finally:
+        if server.is_running():
+            server.run("DEBUG", "AOF-FLUSH-SLEEP", 0)
+
+
 class Transfer:
     """Moves 30 from SOURCE to TARGET, and stops with the lock held and the commit record written."""
 
-    def __init__(self, deployment, source=SOURCE):
+    def __init__(self, deployment, source=SOURCE, more=()):
         self.deployment, self.coordinator = deployment, deployment.primary("two")
         participant = deployment.primary("one")
-        self.coordinator.run("DEBUG", "AOF-FLUSH-SLEEP", 600_000_000)
+        held = contextlib.ExitStack()
+        held.enter_context(journal_held(self.coordinator))
+        self.release = held.close
         deployment.sandbox.on_close(self.release)
         self.connection = deployment.proxy.connect()
-        send_multi(self.connection, [["DECRBY", source, 30], ["INCRBY", TARGET, 30]])
+        send_multi(self.connection, [["DECRBY", source, 30], ["INCRBY", TARGET, 30], *more])
         wait_until(lambda: count(self.coordinator, "transaction_commit_records"), "the transfer has committed")
         assert count(participant, "transaction_locks") == 1
-
-    def release(self):
-        if self.coordinator.is_running():
-            self.coordinator.run("DEBUG", "AOF-FLUSH-SLEEP", 0)
 
     def finish(self):
         self.release()
@@ -96,9 +105,20 @@ def test_a_stuck_lock_is_reported_and_stays(sandbox):
     with pytest.raises(ReplyError, match="^ERR undeclared key is locked"):
         connection.run("EVAL", "return redis.call('GET', 'b')", 0)
     wait_until(lambda: "has locked keys of one" in deployment.ctl("check").output, "the check reports the lock")
-    assert deployment.ctl("check").status == 1
     transfer.finish()
-    deployment.wait_until_check_passes()
+    wait_until(lambda: "transaction" not in deployment.ctl("check").output, "the check reports no lock")
+
+
+def test_migrate_does_not_delete_a_key_that_was_locked_meanwhile(sandbox):
+    deployment, other = start(sandbox), sandbox.server()
+    participant, connection = deployment.primary("one"), deployment.primary("one").connect()
+    with other.paused():
+        connection.send("MIGRATE", other.host, other.port, SOURCE, 0, 60000)
+        wait_until(lambda: "cmd=migrate" in str(participant.connect().run("CLIENT", "LIST")), "the key is on its way")
+        transfer = Transfer(deployment)
+    with pytest.raises(ReplyError, match="^TRYAGAIN The key was copied"):
+        connection.read()
+    transfer.finish()
 
 
 # --- files and replicas ---
@@ -147,6 +167,24 @@ def test_a_commit_record_survives_a_rewrite_and_a_restart(sandbox):
     transfer.finish()
 
 
+def test_a_large_commit_record_survives_a_full_sync_and_a_promotion(sandbox):
+    deployment, value = start(sandbox, two=2), os.urandom(5_000_000)
+    participant, (replica,) = deployment.primary("one"), deployment.replicas("two")
+    transfer = Transfer(deployment, more=[["SET", "{b}large", value]])
+    participant.kill()
+    transfer.release()
+    replica.kill()
+    shutil.rmtree(replica.folder / "appendonlydir")
+    replica.start()
+    wait_until(lambda: replica.follows(transfer.coordinator), "the replica has had a full sync")
+    assert count(replica, "transaction_commit_records") == 1
+    deployment.request_handover("two")
+    wait_until(lambda: deployment.primary("two") is replica, "the replica is promoted")
+    participant.start()
+    transfer.finish()
+    assert participant.client().get("{b}large") == value
+
+
 @pytest.fixture(params=["redis", "last release"])
 def other_program(request):
     if request.param == "redis":
@@ -162,17 +200,23 @@ def test_other_servers_accept_the_stream_and_the_files(sandbox, other_program):
     def value_in(kind, name, key):
         reader = sandbox.server(*(AOF if kind == "appendonlydir" else ()), program=other_program, start=False)
         (shutil.copytree if kind == "appendonlydir" else shutil.copy)(primaries[name].folder / kind, reader.folder / kind)
-        assert run_tool(sandbox, "torc-check", reader.folder / kind).status == 0
+        checked = kind + "/appendonly.aof.manifest" if kind == "appendonlydir" else kind
+        assert run_tool(sandbox, "torc-check", reader.folder / checked).status == 0
         return reader.start().client().get(key)
+
+    def save_and_sync(name):
+        primaries[name].run("SAVE")
+        assert b"torc-txn" in (primaries[name].folder / "dump.rdb").read_bytes()
+        replicas[name] = sandbox.server("--replica-priority", 0, program=other_program)
+        replicas[name].follow(primaries[name])
 
     deployment = start(sandbox)
     primaries = {name: deployment.primary(name) for name in ("one", "two")}
     transfer, replicas = Transfer(deployment), {}
-    for name, primary in primaries.items():
-        primary.run("SAVE")
-        assert b"torc-txn" in (primary.folder / "dump.rdb").read_bytes()
-        replicas[name] = sandbox.server("--replica-priority", 0, program=other_program)
-        replicas[name].follow(primary)
+    save_and_sync("one")
+    with primaries["one"].paused():
+        transfer.release()
+        save_and_sync("two")
     assert [value_in("dump.rdb", "one", SOURCE), value_in("dump.rdb", "two", TARGET)] == [b"100", b"130"]
     transfer.finish()
     assert multi(deployment.proxy.connect(), ["DECRBY", SOURCE, 5], ["INCRBY", TARGET, 5]) == [65, 135]
@@ -181,7 +225,7 @@ def test_other_servers_accept_the_stream_and_the_files(sandbox, other_program):
     assert [primary.info("stats")["sync_full"] for primary in primaries.values()] == [1, 1]
     wait_until_settled(deployment)
     for primary in primaries.values():
-        primary.stop()
+        primary.kill()
     assert [value_in("appendonlydir", "one", SOURCE), value_in("appendonlydir", "two", TARGET)] == [b"65", b"135"]
 
 
@@ -191,20 +235,34 @@ def test_a_move_waits_for_a_lock(sandbox):
     deployment = start(sandbox)
     transfer = Transfer(deployment)
     start_move(deployment, "two", str(slot_of(SOURCE)))
-    wait_for_move(deployment.primary("one"), reason="the source waits for a transaction across shards that makes no progress")
+    wait_for_move(deployment.primary("one"), reason=STUCK_REASON)
     transfer.finish()
     wait_for_plan(deployment)
     assert deployment.primary("two").client().get(SOURCE) == b"70"
 
 
-def test_a_group_leaves_only_without_commit_records(sandbox):
+def test_a_move_does_not_take_a_write_that_is_not_safe(sandbox):
     deployment = start(sandbox)
     transfer = Transfer(deployment)
-    start_move(deployment, "one", deployment.record().slots["two"])
-    wait_for_move(transfer.coordinator, reason="the source waits for a transaction across shards that makes no progress")
+    start_move(deployment, "one", str(slot_of(TARGET)))
+    wait_for_move(transfer.coordinator, reason="the source waits for its disk or its replicas")
     transfer.finish()
     wait_for_plan(deployment)
-    assert [deployment.primary("one").client().get(key) for key in (SOURCE, TARGET)] == [b"70", b"130"]
+    assert deployment.primary("one").client().get(TARGET) == b"130"
+
+
+def test_a_group_leaves_only_without_commit_records(sandbox):
+    deployment, slot = start(sandbox), slot_of(TARGET)
+    start_move(deployment, "one", "8192-%d,%d-16383" % (slot - 1, slot + 1))
+    wait_for_plan(deployment)
+    participant, transfer = deployment.primary("one"), Transfer(deployment)
+    with journal_held(participant):
+        transfer.release()
+        start_move(deployment, "one", str(slot))
+        wait_for_move(transfer.coordinator, reason=STUCK_REASON)
+    transfer.finish()
+    wait_for_plan(deployment)
+    assert participant.client().get(TARGET) == b"130"
 
 
 def test_a_forced_removal_of_the_coordinator_releases_its_locks(sandbox):

@@ -19,6 +19,15 @@ start_server {tags {"transfer external:skip"}} {
         wait_for_condition 500 20 {[r dbsize] == 0} else {fail "the key did not expire"}
     }
 
+    test "TRANSFER DRAIN holds no command, and ends its connection at its limit" {
+        assert_error "ERR*" {r transfer drain 1001}
+        set holder [redis_client]
+        assert_equal 0 [$holder transfer drain 200]
+        assert_equal OK [r set key value]
+        wait_for_condition 500 20 {[catch {$holder ping}]} else {fail "the connection stays open"}
+        $holder close
+    }
+
     test "TRANSFER HOLD ends at its limit" {
         assert_error "ERR*" {r transfer hold 1001}
         set holder [redis_client]
