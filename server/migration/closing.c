@@ -34,7 +34,8 @@ static bool journal_keeps_up(struct closing *c, const struct migration_parts *pa
         c->caught_up_us = now_us;
     }
     if (is_safe(parts, c->caught_up_at)) return true;
-    if (now_us - c->caught_up_us >= TXN_STUCK_MS * 1000) c->obstacle = "the source waits for its disk or its replicas";
+    if (now_us - c->caught_up_us >= TXN_STUCK_MS * 1000)
+        c->obstacle = "the source waits for its disk or its replicas";
     return false;
 }
 

@@ -362,7 +362,8 @@ static void settle(struct job *j) {
     finish(j);
 }
 
-/* A key that a transaction across shards has locked cannot be deleted yet. If the lock is stuck, DEL is refused. */
+/* A key that a transaction across shards has locked cannot be deleted yet. If the lock is stuck, DEL is
+ * refused. */
 static bool awaits_lock(const struct job *j) {
     const struct keyspace *ks = j->owner->parts.keyspace;
     for (size_t i = 0; keyspace_has_locks(ks) && !j->copy && i < j->key_count; i++) {
