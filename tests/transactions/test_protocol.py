@@ -4,7 +4,7 @@ import os
 import pathlib
 
 import pytest
-from lib import ROOT, Deployment, ReplyError, wait_until
+from lib import ROOT, Certificates, Deployment, ReplyError, wait_until
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
@@ -89,6 +89,12 @@ def test_messages_are_checked(sandbox):
     with pytest.raises(ReplyError, match=r"^NOPERM Shard a .* \+cluster\|transaction"):
         multi(shards.coordinator(), *shards.increments)
     assert shards.settled_values() == [0, 0, 0]
+
+
+def test_links_use_tls(sandbox):
+    shards = Shards(sandbox, tls=Certificates(sandbox.folder / "certificates", "ec"))
+    assert shards.deployment.proxy.client().msetnx(dict.fromkeys(shards.keys, 1))
+    assert shards.settled_values() == [1, 1, 1]
 
 
 def test_watches_on_other_connections(sandbox):
