@@ -162,6 +162,28 @@ def test_an_endless_script_can_be_killed(sandbox):
     wait_until_settled(deployment)
 
 
+def test_a_snapshot_under_way_sees_no_borrowed_key(sandbox):
+    deployment, (x, _, z) = start(sandbox)
+    client, coordinator = deployment.proxy.client(), deployment.primary("c")
+    client.mset({"{%s}%d" % (z, i): i for i in range(2000)})
+    client.sadd(x, *("x%d" % i for i in range(3000)))
+    client.zadd(z, {"z%d" % i: i for i in range(3000)})
+    coordinator.run("CONFIG", "SET", "rdb-key-save-delay", 10000)
+    coordinator.run("BGSAVE")
+    before = coordinator.run("DEBUG DIGEST")
+
+    swap = "redis.call('sadd', KEYS[1], 1) redis.call('rename', KEYS[1], KEYS[3]) "
+    swap += "redis.call('rename', KEYS[2], KEYS[1]) redis.call('zpopmin', KEYS[1], 9)"
+    client.eval(swap, 3, x, z, "{%s}new" % z)
+    assert (client.zcard(x), client.scard("{%s}new" % z)) == (2991, 3001)
+    assert coordinator.info("persistence")["rdb_bgsave_in_progress"]
+    coordinator.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_until(lambda: not coordinator.info("persistence")["rdb_bgsave_in_progress"], "the snapshot is complete")
+    wait_until_settled(deployment)
+    coordinator.run("DEBUG RELOAD", "NOSAVE")
+    assert coordinator.run("DEBUG DIGEST") == before
+
+
 def test_the_limit_spares_pops_and_moves(sandbox):
     deployment, (x, y, z) = start(sandbox, options=["--transaction-max-bytes", "16kb"])
     client, connection = deployment.proxy.client(), deployment.proxy.connect()
