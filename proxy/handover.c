@@ -16,18 +16,11 @@
 #define FIRST_NAME                                                                                           \
     "TORC_PROXY_FIRST" /* a pipe to process 1: each that takes over writes its number there                  \
                         */
-#define SYSTEMD_NAME "NOTIFY_SOCKET"
 
 struct inherited_socket {
     int fd; /* atomic; -1: taken */
     char at[IO_ADDR_TEXT_MAX];
 };
-
-static void tell_systemd(struct logger *log, const char *text) {
-    const char *path = getenv(SYSTEMD_NAME);
-    int error = path ? io_datagram_send(path, text, strlen(text)) : 0;
-    if (error) log_warning(log, "Systemd cannot be told of the proxy's state: %s", strerror(error));
-}
 
 /* --- the new process --- */
 
@@ -75,11 +68,8 @@ static long number_in(const char *name) {
 
 void handover_done(struct inheritance *in, struct logger *log) {
     long parent = number_in(PARENT_NAME), first = number_in(FIRST_NAME);
-    char text[64];
     pid_t self = getpid();
     close_rest(in);
-    snprintf(text, sizeof(text), "MAINPID=%d\nREADY=1\n", (int)self);
-    tell_systemd(log, text);
     if (first > 2 && write((int)first, &self, sizeof(self)) != sizeof(self))
         log_warning(log, "Process 1 cannot be told who serves now: %s", strerror(errno));
     if (parent > 0 && parent == getppid()) kill((pid_t)parent, SIGQUIT);
@@ -176,16 +166,6 @@ bool handover_failed(struct logger *log, pid_t child) {
                 WIFSIGNALED(status) ? "signal" : "code",
                 WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
     return true;
-}
-
-void handover_passed(pid_t successor, struct logger *log) {
-    char text[32];
-    snprintf(text, sizeof(text), "MAINPID=%d\n", (int)successor);
-    tell_systemd(log, text);
-}
-
-void handover_stopping(struct logger *log) {
-    tell_systemd(log, "STOPPING=1\n");
 }
 
 /* --- process 1 --- */

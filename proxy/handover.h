@@ -29,7 +29,7 @@ struct inheritance {
 void handover_take(struct inheritance *in);
 /* By any thread: a socket that listens there, taken by the caller; -1: there is none (any more). */
 int handover_claim(struct inheritance *in, const struct io_addr *at);
-/* All threads listen: closes what none of them wanted, and tells the process before us, and systemd. */
+/* All threads listen: closes what none of them wanted, and tells the process before us. */
 void handover_done(struct inheritance *in, struct logger *log);
 void handover_deinit(struct inheritance *in);
 
@@ -45,10 +45,6 @@ pid_t handover_start(struct io *io, struct logger *log, const char *program, cha
                      const struct io_listener *const *listeners, unsigned count);
 /* The new process has ended, instead of taking over. The log says how. */
 bool handover_failed(struct logger *log, pid_t child);
-/* It has taken over: systemd watches that one from now on. */
-void handover_passed(pid_t successor, struct logger *log);
-/* The process ends, and nobody takes over. */
-void handover_stopping(struct logger *log);
 
 /* Process 1, after its last client: returns the exit code of the process that served last. */
 int handover_stay(pid_t successor, struct logger *log);

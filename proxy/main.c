@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
+#include "common/service/process.h"
 #include "proxy/forecast.h"
 #include "proxy/handover.h"
 #include "proxy/nutcracker.h"
@@ -54,6 +55,10 @@ struct proxy {
 
 static struct proxy *proxy_of(const struct service *s) {
     return LIST_OWNER((void *)(uintptr_t)s->owner, struct proxy, owner);
+}
+
+static struct supervisor *supervisor_of(struct proxy *p) {
+    return &p->services[0].options.supervisor;
 }
 
 static void for_all(struct proxy *p, void (*tell)(struct service *s)) {
@@ -109,7 +114,7 @@ static void on_child(void *owner, int signo) {
 static void on_quit(void *owner, int signo) {
     struct proxy *p = owner;
     log_warning(&p->log, "Received SIGQUIT: no more clients are accepted, the last one ends the process");
-    if (p->successor) handover_passed(p->successor, &p->log);
+    if (p->successor) supervisor_hand_over(supervisor_of(p), p->successor);
     __atomic_store_n(&p->retiring, true, __ATOMIC_SEQ_CST);
     for_all(p, service_retire);
 }
@@ -118,7 +123,7 @@ static void on_signal(void *owner, int signo) {
     struct proxy *p = owner;
     log_warning(&p->log, "Received %s, shutting down", signo == SIGINT ? "SIGINT" : "SIGTERM");
     passed_on(p, signo);
-    if (p->successor == 0) handover_stopping(&p->log);
+    if (p->successor == 0) supervisor_stopping(supervisor_of(p));
     for_all(p, service_stop);
 }
 
@@ -143,6 +148,9 @@ static void listens(struct service *s) {
     struct proxy *p = proxy_of(s);
     if (__atomic_add_fetch(&p->listening, 1, __ATOMIC_SEQ_CST) < p->count) return;
     log_notice(&p->log, "Ready to accept connections");
+    supervisor_write_pidfile(supervisor_of(p));
+    supervisor_hand_over(supervisor_of(p), getpid());
+    supervisor_ready(supervisor_of(p));
     handover_done(&p->inherited, &p->log);
 }
 
@@ -166,9 +174,12 @@ static void wait_for_others(struct proxy *p) {
 
 static int run(struct proxy *p) {
     bool ok = true;
+    handover_take(&p->inherited);
+    supervisor_start(supervisor_of(p), &p->log, "/var/run/torc-proxy.pid", p->inherited.count > 0);
+    for (unsigned i = 1; i < p->count; i++)
+        p->services[i].options.supervisor.found = supervisor_of(p)->found; /* for INFO */
     log_notice(&p->log, "oO0OoO0OoO0Oo Torc is starting oO0OoO0OoO0Oo");
     log_notice(&p->log, "Torc proxy version=%s, pid=%d, just started", TORC_VERSION, (int)getpid());
-    handover_take(&p->inherited);
     mem_purge_in_background(); /* else what was freed goes back with the next traffic only */
     for (unsigned i = 0; i < p->count && ok; i++)
         ok = service_start(&p->services[i], &p->owner, &p->inherited);
@@ -180,13 +191,10 @@ static int run(struct proxy *p) {
     for (unsigned i = 0; i < p->count; i++)
         ok &= service_join(&p->services[i]);
     handover_deinit(&p->inherited);
+    if (all_listen(p) && !(p->successor && is_retiring(p))) supervisor_remove_pidfile(supervisor_of(p));
     if (getpid() == 1 && p->successor) return handover_stay(p->successor, &p->log);
     log_warning(&p->log, "Torc is now ready to exit, bye bye...");
     return ok ? 0 : 1;
-}
-
-static bool is_any(const char *word, const char *a, const char *b) {
-    return strcmp(word, a) == 0 || strcmp(word, b) == 0;
 }
 
 /* Takes "--plan file" out of the words; NULL: it is not there. */
@@ -199,13 +207,6 @@ static char *take_plan(int *argc, char **argv) {
         return path;
     }
     return NULL;
-}
-
-/* Otherwise it would serve without a word to anybody. */
-static bool log_can_be_written(const struct logger *log) {
-    int error = log_try_file(log);
-    if (error) fprintf(stderr, "Fatal error, can't open the log file '%s': %s\n", log->path, strerror(error));
-    return error == 0;
 }
 
 /* Each pool has a page for metrics: the words for the one that is loaded next. NULL: there are no pages. */
@@ -300,20 +301,10 @@ static int print_plan(const struct proxy *now, char *path) {
 }
 
 int main(int argc, char **argv) {
-    if (argc == 2 && is_any(argv[1], "-v", "--version")) {
-        printf("Torc proxy v=%s malloc=%s bits=%zu\n", TORC_VERSION, mem_allocator_name(),
-               sizeof(void *) * 8);
-        return 0;
-    }
-    if (argc == 2 && is_any(argv[1], "-h", "--help")) {
-        fputs(usage, stdout);
-        return 0;
-    }
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGHUP, SIG_IGN); /* until it is watched */
-    signal(SIGUSR2, SIG_IGN);
+    if (process_answers_flags(argc, argv, "proxy", usage)) return 0;
+    process_prepare();
+    signal(SIGUSR2, SIG_IGN); /* until it is watched, as is SIGHUP */
     setenv("RES_OPTIONS", "timeout:2 attempts:2", 0); /* a dead name server delays the end of the process */
-    tzset();
     struct proxy *p = mem_zalloc(sizeof(*p));
     char *plan = take_plan(&argc, argv);
     struct buf message = {0};
@@ -328,10 +319,10 @@ int main(int argc, char **argv) {
     } else if (plan) {
         code = print_plan(p, plan);
     } else {
-        p->log.level = (enum log_level)p->services[0].options.loglevel;
+        proxy_options_apply_log(&p->services[0].options, &p->log);
         p->log.path = p->services[0].options.logfile;
         version_announce(p->services[0].options.redis_version);
-        if (log_can_be_written(&p->log)) code = run(p);
+        if (process_enter_folder(NULL, &p->log)) code = run(p);
     }
     buf_deinit(&message);
     mem_free(p->program);

@@ -5,12 +5,11 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
+#include "common/service/process.h"
 #include "sentinel/service.h"
-#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 static const char usage[] =
@@ -37,29 +36,12 @@ static void on_child(void *owner, int signo) {
     scripts_tick(&((struct service *)owner)->events.scripts);
 }
 
-static bool is_any(const char *word, const char *a, const char *b) {
-    return strcmp(word, a) == 0 || strcmp(word, b) == 0;
-}
-
 static bool enter_folder(struct service *s) {
     struct conf_error err;
-    if (chdir(s->options.dir) != 0) {
-        fprintf(stderr, "Fatal error, can't enter the folder '%s': %s\n", s->options.dir, strerror(errno));
-        return false;
-    }
-    if (!settings_check_scripts(&s->options.settings, &err)) {
-        fprintf(stderr, "Fatal error: %s\n", err.text);
-        return false;
-    }
-    int error = log_try_file(&s->log);
-    if (error)
-        fprintf(stderr, "Fatal error, can't open the log file '%s': %s\n", s->log.path, strerror(error));
-    return error == 0;
-}
-
-static const char *pidfile_of(const struct service *s) {
-    if (s->options.pidfile) return s->options.pidfile;
-    return s->options.daemonize ? "/var/run/redis-sentinel.pid" : NULL;
+    if (!process_enter_folder(s->options.dir, &s->log)) return false;
+    if (settings_check_scripts(&s->options.settings, &err)) return true;
+    fprintf(stderr, "Fatal error: %s\n", err.text);
+    return false;
 }
 
 static int run(struct service *s) {
@@ -71,7 +53,7 @@ static int run(struct service *s) {
             &s->log,
             "'sentinel myid' has no effect: a sentinel's id is stored with its votes, in its state files");
     if (!service_start(s)) return 1;
-    supervisor_write_pidfile(&s->options.supervisor, pidfile_of(s));
+    supervisor_write_pidfile(&s->options.supervisor);
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
     io_signal_watch(s->io, SIGCHLD, on_child, s);
@@ -79,7 +61,7 @@ static int run(struct service *s) {
     while (service_turn(s)) {
     }
     supervisor_stopping(&s->options.supervisor);
-    if (pidfile_of(s)) unlink(pidfile_of(s));
+    supervisor_remove_pidfile(&s->options.supervisor);
     log_warning(&s->log, "Torc's sentinel is now ready to exit, bye bye...");
     service_deinit(s);
     return 0;
@@ -95,18 +77,8 @@ static void set_log(struct service *s) {
 }
 
 int main(int argc, char **argv) {
-    if (argc == 2 && is_any(argv[1], "-v", "--version")) {
-        printf("Torc sentinel v=%s redis=%s malloc=%s bits=%zu\n", TORC_VERSION, REDIS_VERSION,
-               mem_allocator_name(), sizeof(void *) * 8);
-        return 0;
-    }
-    if (argc == 2 && is_any(argv[1], "-h", "--help")) {
-        fputs(usage, stdout);
-        return 0;
-    }
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGHUP, SIG_IGN);
-    tzset();
+    if (process_answers_flags(argc, argv, "sentinel", usage)) return 0;
+    process_prepare();
     struct service *s = mem_zalloc(sizeof(*s));
     struct buf message = {0};
     int code = 1;
@@ -122,8 +94,7 @@ int main(int argc, char **argv) {
         set_log(s);
         version_announce(s->options.redis_version);
         if (enter_folder(s)) {
-            supervisor_find(&s->options.supervisor, &s->log);
-            if (s->options.daemonize) supervisor_daemonize(&s->options.supervisor);
+            supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis-sentinel.pid", false);
             code = run(s);
         }
     }

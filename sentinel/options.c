@@ -2,22 +2,9 @@
  * sentinel/watch/settings.c; users and TLS register their own options. */
 #include "sentinel/options.h"
 #include "common/conf/common_options.h"
-#include "common/io/io.h"
 #include "sentinel/commands/commands.h"
 
 #define UNUSED_BY_SENTINEL "a sentinel does not use it"
-
-static const struct conf_choice levels[] = {{"debug", LOG_LEVEL_DEBUG},     {"verbose", LOG_LEVEL_VERBOSE},
-                                            {"notice", LOG_LEVEL_NOTICE},   {"warning", LOG_LEVEL_WARNING},
-                                            {"nothing", LOG_LEVEL_NOTHING}, {NULL, 0}};
-static const struct conf_choice engines[] = {
-    {"auto", IO_ENGINE_AUTO}, {"io_uring", IO_ENGINE_URING}, {"epoll", IO_ENGINE_EPOLL}, {NULL, 0}};
-static const struct conf_choice facilities[] = {
-    {"user", LOG_FACILITY_USER},     {"local0", LOG_FACILITY_LOCAL0},
-    {"local1", LOG_FACILITY_LOCAL1}, {"local2", LOG_FACILITY_LOCAL2},
-    {"local3", LOG_FACILITY_LOCAL3}, {"local4", LOG_FACILITY_LOCAL4},
-    {"local5", LOG_FACILITY_LOCAL5}, {"local6", LOG_FACILITY_LOCAL6},
-    {"local7", LOG_FACILITY_LOCAL7}, {NULL, 0}};
 
 static bool take_line(void *owner, const struct slice *words, int count, struct conf_error *err) {
     return settings_line(&((struct options *)owner)->settings, words, count, err);
@@ -50,14 +37,13 @@ static const struct conf_option table[] = {
     CONF_OPT_INT64("maxclients", FIELD, clients.maxclients, 1, INT32_MAX, "10000"),
     CONF_OPT_STRING("requirepass", FIELD, clients.requirepass, NULL, .flags = CONF_SENSITIVE),
     CONF_OPT_STRING("dir", FIELD, dir, ".", IMMUTABLE),
-    CONF_OPT_STRING("pidfile", FIELD, pidfile, NULL, IMMUTABLE),
     CONF_OPT_STRING("logfile", FIELD, logfile, "", .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
-    CONF_OPT_ENUM("loglevel", FIELD, loglevel, levels, "notice"),
+    CONF_OPT_ENUM("loglevel", FIELD, loglevel, conf_log_levels, "notice"),
     CONF_OPT_BOOL("syslog-enabled", FIELD, syslog, "no", IMMUTABLE),
     CONF_OPT_STRING("syslog-ident", FIELD, syslog_ident, "torc-sentinel", IMMUTABLE),
-    CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, facilities, "local0", IMMUTABLE),
-    CONF_OPT_BOOL("daemonize", FIELD, daemonize, "no", IMMUTABLE),
-    CONF_OPT_ENUM("io-engine", FIELD, io_engine, engines, "auto", IMMUTABLE),
+    CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, conf_log_facilities, "local0", IMMUTABLE),
+    SUPERVISOR_OPTIONS(FIELD, supervisor, "no"),
+    CONF_OPT_ENUM("io-engine", FIELD, io_engine, conf_io_engines, "auto", IMMUTABLE),
     CONF_OPT_REDIS_VERSION(FIELD, redis_version),
     {.name = "tls-auth-clients-user",
      .kind = CONF_STRING,
@@ -83,7 +69,6 @@ static const struct conf_option table[] = {
 void options_register(struct options *o, struct conf *conf) {
     settings_init(&o->settings);
     conf_register(conf, table, CONF_COUNT(table), o, o);
-    supervisor_register_options(&o->supervisor, conf);
     log_style_register_options(&o->log_style, conf);
     commands_declare();
     acl_registry_register(&o->users, conf);

@@ -3,7 +3,7 @@
 #ifndef TORC_SENTINEL_OPTIONS_H
 #define TORC_SENTINEL_OPTIONS_H
 
-#include "common/conf/supervisor.h"
+#include "common/service/supervisor.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/watch/settings.h"
 
@@ -14,8 +14,8 @@ struct options {
     struct acl_registry users;
     struct supervisor supervisor;
     bool use_tls; /* tls-replication: use TLS towards servers and other sentinels */
-    char *dir, *pidfile, *logfile;
-    bool daemonize, syslog;
+    char *dir, *logfile;
+    bool syslog;
     char *syslog_ident;
     int syslog_facility, loglevel, io_engine;
     struct log_style log_style;

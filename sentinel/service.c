@@ -376,6 +376,7 @@ bool service_start(struct service *s) {
                                           .recovery = &s->recovery,
                                           .controller = s->controller,
                                           .run_id = s->run_id,
+.supervisor_name = supervisor_name(&s->options.supervisor),
                                           .started_us = s->started_us,
                                           .loglevel = &s->options.loglevel};
     commands_init(&s->context);

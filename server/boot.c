@@ -59,7 +59,6 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
     tls_register_cluster_option(&s->tls, s->conf);
     observe_init(&s->observe, s->conf);
     oom_register_options(&s->oom, s->conf);
-    supervisor_register_options(&s->supervisor, s->conf);
     compat_options_register(&s->compat, s->conf, &s->files);
     if (conf_load(s->conf, &s->files, argc, argv, message)) {
         server_options_apply_log(&s->options);
@@ -463,7 +462,6 @@ static void start_compression(struct server *s) {
 
 static void start_system(struct server *s, const struct server_setup *setup) {
     s->system.options = &s->options;
-    s->system.supervisor = &s->supervisor;
     s->system.log = &s->log;
     s->system.conf = s->conf;
     s->system.files = &s->files;
@@ -515,7 +513,7 @@ static void on_started(void *owner) {
     repl_ready(&s->repl);
     guard_ready(&s->guard);
     log_notice(&s->log, "Ready to accept connections");
-    supervisor_ready(&s->supervisor);
+    supervisor_ready(&s->options.supervisor);
 }
 
 static void on_saved_for_shutdown(void *owner, bool saved) {
@@ -683,7 +681,7 @@ static bool wind_down(struct server *s) {
         guard_freeze_role(&s->guard);
         scripts_abandon(&s->scripts);
         ahead_deinit(&s->ahead, &s->account);
-        supervisor_stopping(&s->supervisor);
+        supervisor_stopping(&s->options.supervisor);
         s->closing = true;
         io_timer_cancel(s->io, &s->sampling);
     }

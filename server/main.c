@@ -4,17 +4,15 @@
  * signals. */
 #include "common/base/panic.h"
 #include "common/base/version.h"
+#include "common/service/process.h"
 #include "server/observe/crash.h"
 #include "server/observe/stack.h"
 #include "server/observe/watchdog.h"
 #include "server/server.h"
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #define CRASH_REPORT_MS 10000
@@ -69,32 +67,6 @@ static void become_sentinel(int argc, char **argv) {
     mem_free(words);
 }
 
-static void print_version(void) {
-    printf("Torc server v=%s redis=%s sha=00000000:0 malloc=%s bits=%zu\n", TORC_VERSION, REDIS_VERSION,
-           mem_allocator_name(), sizeof(void *) * 8);
-}
-
-static bool is_any(const char *word, const char *a, const char *b) {
-    return strcmp(word, a) == 0 || strcmp(word, b) == 0;
-}
-
-/* Paths that are not absolute begin at `dir`: those of the log, the pid file, a Unix socket, a core dump. */
-static bool enter_folder(const struct server *s) {
-    if (chdir(s->compat.dir) != 0) {
-        fprintf(stderr, "Fatal error, can't enter the folder '%s': %s\n", s->compat.dir, strerror(errno));
-        return false;
-    }
-    int error = log_try_file(&s->log);
-    if (error)
-        fprintf(stderr, "Fatal error, can't open the log file '%s': %s\n", s->log.path, strerror(error));
-    return error == 0;
-}
-
-static const char *pidfile_of(const struct server *s) {
-    if (s->options.pidfile) return s->options.pidfile;
-    return s->options.daemonize ? "/var/run/redis.pid" : NULL;
-}
-
 /* Who presses Ctrl+C again wants out. SIGTERM may come twice from a service manager: it must not cost the
  * last snapshot. */
 static void on_signal(void *owner, int signo) {
@@ -141,7 +113,7 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
                                   .enabled = &s->options.crash_log_enabled,
                                   .patience_ms = CRASH_REPORT_MS};
     crash_install(&crash);
-    supervisor_write_pidfile(&s->supervisor, pidfile_of(s));
+    supervisor_write_pidfile(&s->options.supervisor);
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
     struct watchdog watchdog = {0};
@@ -152,10 +124,7 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     stack_ignore_alarm();
     server_let_go(s);
     if (s->failed) return 1;
-    if (pidfile_of(s)) {
-        log_notice(&s->log, "Removing the pid file.");
-        unlink(pidfile_of(s));
-    }
+    supervisor_remove_pidfile(&s->options.supervisor);
     if (s->persist.failed) return 1;
     log_warning(&s->log, "Torc is now ready to exit, bye bye...");
     return 0;
@@ -164,18 +133,9 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
 int main(int argc, char **argv) {
     become_sentinel(argc, argv);
     argv = title_take_arguments(argc, argv);
-    if (argc == 2 && is_any(argv[1], "-v", "--version")) {
-        print_version();
-        return 0;
-    }
-    if (argc == 2 && is_any(argv[1], "-h", "--help")) {
-        fputs(usage, stdout);
-        return 0;
-    }
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGHUP, SIG_IGN);
+    if (process_answers_flags(argc, argv, "server", usage)) return 0;
+    process_prepare();
     signal(SIGALRM, SIG_IGN);
-    tzset();
 
 #ifdef TORC_SANITIZED
     bool leave_memory = false; /* leaks shall show */
@@ -190,9 +150,9 @@ int main(int argc, char **argv) {
         buf_deinit(&message);
         return 1;
     }
-    if (!enter_folder(s)) return 1;
-    supervisor_find(&s->supervisor, &s->log);
-    if (s->options.daemonize) supervisor_daemonize(&s->supervisor);
+    /* Relative paths begin at `dir`: those of the log, the pid file, a Unix socket, a core dump. */
+    if (!process_enter_folder(s->compat.dir, &s->log)) return 1;
+    supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis.pid", false);
     int code = run(s, &setup, argc > 1);
     if (leave_memory) _exit(code); /* helpers may still be freeing: nothing waits for them */
     if (code == 0) server_destroy(&s);

@@ -7,7 +7,6 @@
 #include "common/base/log.h"
 #include "common/base/mem.h"
 #include "common/conf/conf.h"
-#include "common/conf/supervisor.h"
 #include "common/io/io.h"
 #include "common/metrics/info.h"
 #include "common/resp/resp_writer.h"
@@ -50,7 +49,6 @@ struct server {
     struct server_options options;
     struct title_options title;
     struct oom oom;
-    struct supervisor supervisor;
     struct conf_files files; /* of the configuration: plain calls while booting, then through io */
     struct conf *conf;
     struct compat_options compat;

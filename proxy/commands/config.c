@@ -159,7 +159,7 @@ static void config_ctx_set(struct config_context *config_ctx, struct job *job, s
                    topology_shards(fresh), topology_slots_owned(fresh));
         topology_return(&was);
     }
-    config_ctx->log->level = (enum log_level)config_ctx->options->loglevel;
+    proxy_options_apply_log(config_ctx->options, config_ctx->log);
     job->fresh = proxy_settings_take(config_ctx->options);
 }
 
@@ -478,7 +478,7 @@ static void take_over(struct config_context *config_ctx, struct conf *loaded, st
     config_ctx->options->map = options->map;
     config_ctx->options->map_was_set = false;
     options->map = map;
-    config_ctx->log->level = (enum log_level)config_ctx->options->loglevel;
+    proxy_options_apply_log(config_ctx->options, config_ctx->log);
     buf_deinit(&was);
     buf_deinit(&is);
 }

@@ -2,14 +2,11 @@
  * here, from the allocator and the kernel. */
 #include "proxy/commands/process_info.h"
 #include "common/base/num.h"
-#include "common/base/version.h"
+#include "common/service/process.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/subscriber_counts.h"
 #include "proxy/commands/gather.h"
 #include "proxy/commands/shard_info.h"
-#include <stdio.h>
-#include <sys/resource.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #define LINE(out, ...) buf_printf(out, __VA_ARGS__)
@@ -25,26 +22,12 @@ static void put_human(struct buf *out, const char *name, uint64_t bytes) {
     LINE(out, "%s_human:%s\r\n", name, text);
 }
 
-static const char *or_empty(const char *text) {
-    return text ? text : "";
-}
-
 void process_info_server(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
     const struct crew *crew = t->crew;
-    struct utsname os = {0};
-    uname(&os);
-    int64_t up_s = (io_now_us(t->io) - t->started_us) / 1000000;
-    LINE(out, "redis_version:%s\r\ntorc_version:%s\r\nredis_git_sha1:00000000\r\nredis_git_dirty:0\r\n",
-         version_announced(), TORC_VERSION);
-    LINE(out, "redis_build_id:torc-%s\r\nredis_mode:standalone\r\ntorc_role:proxy\r\n", TORC_VERSION);
-    LINE(out, "server_name:torc\r\nserver_mode:standalone\r\n");
-    LINE(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine, sizeof(void *) * 8);
-    LINE(out, "multiplexing_api:%s\r\nio_engine:%s\r\nthreads:%d\r\n", io_engine_name(t->io),
-         io_engine_name(t->io), t->conf->threads);
-    LINE(out, "process_id:%d\r\nrun_id:%s\r\ntcp_port:%d\r\n", (int)getpid(), crew->run_id, t->conf->port);
-    LINE(out, "server_time_usec:%lld\r\nuptime_in_seconds:%lld\r\nuptime_in_days:%lld\r\n",
-         (long long)io_wall_us(t->io), (long long)up_s, (long long)(up_s / 86400));
-    LINE(out, "executable:%s\r\nconfig_file:%s\r\n", or_empty(crew->program), or_empty(crew->config_file));
+    process_write_info(out, &(struct process_facts){.io = t->io, .mode = "standalone", .run_id = crew->run_id,
+        .supervisor = supervisor_name(&t->conf->supervisor), .executable = crew->program, .config_file = crew->config_file,
+        .port = t->conf->port, .started_us = t->started_us});
+    LINE(out, "torc_role:proxy\r\nthreads:%d\r\n", t->conf->threads);
 }
 
 void process_info_clients(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
@@ -110,16 +93,8 @@ void process_info_replication(const struct thread *t, const struct metrics_total
     LINE(out, "repl_backlog_size:0\r\nrepl_backlog_first_byte_offset:0\r\nrepl_backlog_histlen:0\r\n");
 }
 
-static void put_cpu(struct buf *out, const char *suffix, int scope) {
-    struct rusage use = {0};
-    getrusage(scope, &use);
-    LINE(out, "used_cpu_sys%s:%ld.%06ld\r\nused_cpu_user%s:%ld.%06ld\r\n", suffix, (long)use.ru_stime.tv_sec,
-         (long)use.ru_stime.tv_usec, suffix, (long)use.ru_utime.tv_sec, (long)use.ru_utime.tv_usec);
-}
-
 void process_info_cpu(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
-    put_cpu(out, "", RUSAGE_SELF);
-    put_cpu(out, "_children", RUSAGE_CHILDREN);
+    process_write_cpu(out, false);
 }
 
 /* --- memory --- */
@@ -131,17 +106,8 @@ struct memory_use {
     uint64_t used, peak, startup, clients, overhead, rest, rss;
 };
 
-static uint64_t resident(void) {
-    unsigned long pages = 0;
-    FILE *statm = fopen("/proc/self/statm", "r");
-    if (statm == NULL) return 0;
-    if (fscanf(statm, "%*u %lu", &pages) != 1) pages = 0;
-    fclose(statm);
-    return (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
 static struct memory_use use_of(const struct metrics_totals *t) {
-    struct memory_use use = {.startup = t->pace.startup, .clients = t->client_bytes, .rss = resident()};
+    struct memory_use use = {.startup = t->pace.startup, .clients = t->client_bytes, .rss = process_resident_bytes()};
     mem_allocator_stats(&use.heap);
     use.used = use.heap.allocated;
     use.peak = use.used > t->pace.peak ? use.used : t->pace.peak;

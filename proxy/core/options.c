@@ -11,12 +11,6 @@
 #define DESCRIPTORS_SPARE 256 /* servers, listeners, logs */
 #define DESCRIPTORS_USED  64  /* of these before any server has a second connection */
 
-static const struct conf_choice engines[] = {
-    {"auto", IO_ENGINE_AUTO}, {"io_uring", IO_ENGINE_URING}, {"epoll", IO_ENGINE_EPOLL}, {NULL, 0}};
-static const struct conf_choice levels[] = {{"debug", LOG_LEVEL_DEBUG},     {"verbose", LOG_LEVEL_VERBOSE},
-                                            {"notice", LOG_LEVEL_NOTICE},   {"warning", LOG_LEVEL_WARNING},
-                                            {"nothing", LOG_LEVEL_NOTHING}, {NULL, 0}};
-
 static bool take_shard(void *owner, const struct slice *words, int count, struct conf_error *err) {
     return map_lines_take(((struct proxy_options *)owner)->map, "shard", words, count, err);
 }
@@ -180,9 +174,12 @@ static const struct conf_option table[] = {
                     .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_STRING("sentinel-user", FIELD, sentinel_user, NULL),
     CONF_OPT_STRING("sentinel-password", FIELD, sentinel_password, NULL, .flags = CONF_SENSITIVE),
-    CONF_OPT_ENUM("io-engine", FIELD, io_engine, engines, "auto", IMMUTABLE),
+    CONF_OPT_ENUM("io-engine", FIELD, io_engine, conf_io_engines, "auto", IMMUTABLE),
     CONF_OPT_REDIS_VERSION(FIELD, redis_version),
-    CONF_OPT_ENUM("loglevel", FIELD, loglevel, levels, "notice"),
+    CONF_OPT_ENUM("loglevel", FIELD, loglevel, conf_log_levels, "notice"),
+    CONF_OPT_ENUM("log-format", FIELD, log_style.format, conf_log_formats, "legacy"),
+    CONF_OPT_ENUM("log-timestamp-format", FIELD, log_style.timestamp, conf_log_timestamps, "legacy"),
+    SUPERVISOR_OPTIONS(FIELD, supervisor, "auto"),
     CONF_OPT_STRING("logfile", FIELD, logfile, "", .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_ENUM("pool-distribution", FIELD, pool_distribution, distributions, "ring", .apply = ring_ok),
     CONF_OPT_ENUM("pool-hash", FIELD, pool_hash, hashes, "xxh3"),
@@ -210,6 +207,11 @@ void proxy_options_deinit(struct proxy_options *o) {
     topology_return(&map);
     o->map = NULL;
     tls_deinit(&o->tls);
+}
+
+void proxy_options_apply_log(const struct proxy_options *o, struct logger *log) {
+    log->level = (enum log_level)o->loglevel;
+    log->style = o->log_style;
 }
 
 struct ring_shape proxy_options_shape(const struct proxy_options *o) {

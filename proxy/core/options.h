@@ -7,6 +7,7 @@
 #include "common/io/io.h"
 #include "common/net/tls.h"
 #include "common/service/monitoring.h"
+#include "common/service/supervisor.h"
 #include "proxy/hashing/ring.h"
 #include "proxy/topology/topology.h"
 
@@ -49,7 +50,9 @@ struct proxy_options {
     char *sentinel_user, *sentinel_password;
     char *sentinels_map; /* file with what they told last; "": none */
     int io_engine;       /* enum io_engine */
+    struct supervisor supervisor;
     int loglevel;
+    struct log_style log_style;
     char *redis_version;
     char *logfile;
     int pool_distribution, pool_hash; /* enum ring_placement, enum key_hash */
@@ -71,6 +74,8 @@ struct proxy_settings {
 struct proxy_settings *proxy_settings_take(const struct proxy_options *o);
 struct proxy_settings *proxy_settings_hold(struct proxy_settings *s); /* returns `s` */
 void proxy_settings_return(struct proxy_settings **s);
+
+void proxy_options_apply_log(const struct proxy_options *o, struct logger *log); /* level and format */
 
 /* How the pool's servers lie on their ring. */
 struct ring_shape proxy_options_shape(const struct proxy_options *o);

@@ -31,7 +31,7 @@ struct command_context {
     struct controller *controller;
     struct info_registry info;
     struct command_names names;
-    const char *run_id;
+    const char *run_id, *supervisor_name;
     int64_t started_us;
     int *loglevel;
     struct link health_requests; /* clients that wait for HEALTH or CKQUORUM */

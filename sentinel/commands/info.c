@@ -2,31 +2,17 @@
  * server_mode, torc_version and the last four sentinel_ fields. Torc has no TILT mode, so those fields are
  * constant. */
 #include "common/base/mem.h"
-#include "common/base/version.h"
+#include "common/service/process.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/health/health.h"
-#include <sys/resource.h>
-#include <sys/utsname.h>
-#include <unistd.h>
 
 #define LINE(out, ...) buf_printf(out, __VA_ARGS__)
 
 static void write_server(struct buf *out, void *module) {
     const struct command_context *ctx = module;
-    struct utsname system = {0};
-    int64_t up_s = (io_now_us(ctx->io) - ctx->started_us) / 1000000;
     const struct clients_conf *conf = ctx->clients->conf;
-    int port = conf->port ? conf->port : conf->tls_port;
-    uname(&system);
-    LINE(out, "redis_version:%s\r\ntorc_version:%s\r\nredis_git_sha1:00000000\r\nredis_git_dirty:0\r\n",
-         version_announced(), TORC_VERSION);
-    LINE(out, "server_name:torc\r\nserver_mode:sentinel\r\n");
-    LINE(out, "redis_mode:sentinel\r\nos:%s %s %s\r\narch_bits:%zu\r\nmultiplexing_api:%s\r\n",
-         system.sysname, system.release, system.machine, sizeof(void *) * 8, io_engine_name(ctx->io));
-    LINE(out, "process_id:%d\r\nrun_id:%s\r\ntcp_port:%d\r\nserver_time_usec:%lld\r\n", (int)getpid(),
-         ctx->run_id, port, (long long)io_wall_us(ctx->io));
-    LINE(out, "uptime_in_seconds:%lld\r\nuptime_in_days:%lld\r\nconfig_file:%s\r\n", (long long)up_s,
-         (long long)up_s / 86400, conf_file(ctx->conf) ? conf_file(ctx->conf) : "");
+    process_write_info(out, &(struct process_facts){.io = ctx->io, .mode = "sentinel", .run_id = ctx->run_id,
+        .supervisor = ctx->supervisor_name, .config_file = conf_file(ctx->conf), .port = conf->port ? conf->port : conf->tls_port, .started_us = ctx->started_us});
 }
 
 static void write_clients(struct buf *out, void *module) {
@@ -45,16 +31,8 @@ static void write_stats(struct buf *out, void *module) {
          (unsigned long long)cs->refused);
 }
 
-static void put_cpu(struct buf *out, const char *suffix, int target) {
-    struct rusage use = {0};
-    getrusage(target, &use);
-    LINE(out, "used_cpu_sys%s:%ld.%06ld\r\nused_cpu_user%s:%ld.%06ld\r\n", suffix, (long)use.ru_stime.tv_sec,
-         (long)use.ru_stime.tv_usec, suffix, (long)use.ru_utime.tv_sec, (long)use.ru_utime.tv_usec);
-}
-
 static void write_cpu(struct buf *out, void *module) {
-    put_cpu(out, "", RUSAGE_SELF);
-    put_cpu(out, "_children", RUSAGE_CHILDREN);
+    process_write_cpu(out, false);
 }
 
 /* Redis Sentinel has only the first two failures. `shared` holds the findings about the whole deployment. */

@@ -3,8 +3,7 @@
 #include "server/observe/info_sections.h"
 #include "common/base/clock.h"
 #include "common/base/num.h"
-#include "common/base/version.h"
-#include "common/conf/supervisor.h"
+#include "common/service/process.h"
 #include "common/net/tls.h"
 #include "server/cluster/cluster.h"
 #include "server/keyspace/compactor.h"
@@ -13,11 +12,10 @@
 #include "server/keyspace/expire.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/watch.h"
+#include "server/net/net.h"
 #include "server/observe/memory_report.h"
 #include "server/observe/process_options.h"
 #include "server/script/scripts.h"
-#include <sys/resource.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #define LINE(out, ...) buf_printf(out, __VA_ARGS__)
@@ -42,30 +40,19 @@ static void put_option(struct buf *out, struct system *sys, const char *field, c
 
 static void write_server(struct buf *out, void *module) {
     struct system *sys = module;
-    struct utsname os = {0};
-    uname(&os);
-    int64_t up_s = (io_now_us(sys->io) - sys->started_us) / 1000000;
-    LINE(out, "redis_version:%s\r\ntorc_version:%s\r\n", version_announced(), TORC_VERSION);
-    LINE(out, "redis_git_sha1:00000000\r\nredis_git_dirty:0\r\nredis_build_id:torc-%s\r\n", TORC_VERSION);
-    const char *mode = sys->keyspace->conf.slotted ? "cluster" : "standalone";
-    LINE(out, "redis_mode:%s\r\nserver_name:torc\r\nserver_mode:%s\r\n", mode, mode);
-    LINE(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine, sizeof(void *) * 8);
-    LINE(out, "monotonic_clock:POSIX clock_gettime\r\nmultiplexing_api:%s\r\n", io_engine_name(sys->io));
-    LINE(out, "io_engine:%s\r\nio_engine_reason:%s\r\n", io_engine_name(sys->io), io_engine_reason(sys->io));
-    LINE(out, "atomicvar_api:c11-builtin\r\ngcc_version:%d.%d.%d\r\n", __GNUC__, __GNUC_MINOR__,
-         __GNUC_PATCHLEVEL__);
-    LINE(out, "process_id:%d\r\nprocess_supervised:%s\r\nrun_id:%s\r\n", (int)getpid(),
-         supervisor_name(sys->supervisor), sys->run_id);
-    put_option(out, sys, "tcp_port", "port");
-    LINE(out, "server_time_usec:%lld\r\n", (long long)io_wall_us(sys->io));
-    LINE(out, "uptime_in_seconds:%lld\r\nuptime_in_days:%lld\r\n", (long long)up_s, (long long)up_s / 86400);
+    process_write_info(out, &(struct process_facts){.io = sys->io,
+        .mode = sys->keyspace->conf.slotted ? "cluster" : "standalone", .run_id = sys->run_id,
+        .supervisor = supervisor_name(&sys->options->supervisor), .executable = sys->executable,
+        .config_file = conf_file(sys->conf), .port = net_port(sys->net), .started_us = sys->started_us});
+    LINE(out, "monotonic_clock:POSIX clock_gettime\r\nio_engine_reason:%s\r\n", io_engine_reason(sys->io));
+    LINE(out, "atomicvar_api:c11-builtin\r\ngcc_version:%d.%d.%d\r\n", __GNUC__, __GNUC_MINOR__, __GNUC_PATCHLEVEL__);
     put_option(out, sys, "hz", "hz");
     put_option(out, sys, "configured_hz", "hz");
-    LINE(out, "lru_clock:%u\r\nexecutable:%s\r\n", sys->keyspace->access_clock, sys->executable);
+    LINE(out, "lru_clock:%u\r\n", sys->keyspace->access_clock);
     if (shutdown_drain_active(&sys->drain))
         LINE(out, "shutdown_in_milliseconds:%lld\r\n",
              (long long)(sys->drain.until_us - io_now_us(sys->io)) / 1000);
-    LINE(out, "config_file:%s\r\nio_threads_active:0\r\n", conf_file(sys->conf) ? conf_file(sys->conf) : "");
+    LINE(out, "io_threads_active:0\r\n");
     put_option(out, sys, "availability_zone", "availability-zone");
 }
 
@@ -235,17 +222,8 @@ static void write_stats_data(struct buf *out, void *module) {
 
 /* --- cpu --- */
 
-static void put_cpu(struct buf *out, const char *suffix, int who) {
-    struct rusage use = {0};
-    getrusage(who, &use);
-    LINE(out, "used_cpu_sys%s:%ld.%06ld\r\nused_cpu_user%s:%ld.%06ld\r\n", suffix, (long)use.ru_stime.tv_sec,
-         (long)use.ru_stime.tv_usec, suffix, (long)use.ru_utime.tv_sec, (long)use.ru_utime.tv_usec);
-}
-
 static void write_cpu(struct buf *out, void *module) {
-    put_cpu(out, "", RUSAGE_SELF);
-    put_cpu(out, "_children", RUSAGE_CHILDREN);
-    put_cpu(out, "_main_thread", RUSAGE_THREAD);
+    process_write_cpu(out, true);
 }
 
 static void write_modules(struct buf *out, void *module) {}

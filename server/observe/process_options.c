@@ -1,22 +1,10 @@
 /* See process_options.h. */
 #include "server/observe/process_options.h"
 #include "common/conf/common_options.h"
-#include "common/io/io.h"
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
-static const struct conf_choice engines[] = {
-    {"auto", IO_ENGINE_AUTO}, {"io_uring", IO_ENGINE_URING}, {"epoll", IO_ENGINE_EPOLL}, {NULL, 0}};
-static const struct conf_choice levels[] = {{"debug", LOG_LEVEL_DEBUG},     {"verbose", LOG_LEVEL_VERBOSE},
-                                            {"notice", LOG_LEVEL_NOTICE},   {"warning", LOG_LEVEL_WARNING},
-                                            {"nothing", LOG_LEVEL_NOTHING}, {NULL, 0}};
-static const struct conf_choice facilities[] = {
-    {"user", LOG_FACILITY_USER},     {"local0", LOG_FACILITY_LOCAL0},
-    {"local1", LOG_FACILITY_LOCAL1}, {"local2", LOG_FACILITY_LOCAL2},
-    {"local3", LOG_FACILITY_LOCAL3}, {"local4", LOG_FACILITY_LOCAL4},
-    {"local5", LOG_FACILITY_LOCAL5}, {"local6", LOG_FACILITY_LOCAL6},
-    {"local7", LOG_FACILITY_LOCAL7}, {NULL, 0}};
 static const struct conf_choice shutdown_actions[] = {
     {"default", SHUTDOWN_DEFAULT},   {"save", SHUTDOWN_SAVE},
     {"nosave", SHUTDOWN_NOSAVE},     {"now", SHUTDOWN_NOW},
@@ -56,16 +44,15 @@ static void raise_watchdog(void *owner, void *value) {
 #define IMMUTABLE .flags = CONF_IMMUTABLE
 
 static const struct conf_option table[] = {
-    CONF_OPT_ENUM("io-engine", FIELD, io_engine, engines, "auto", .apply = keep_engine),
+    CONF_OPT_ENUM("io-engine", FIELD, io_engine, conf_io_engines, "auto", .apply = keep_engine),
     CONF_OPT_REDIS_VERSION(FIELD, redis_version),
     CONF_OPT_STRING("availability-zone", FIELD, availability_zone, NULL, .validate = is_one_line),
-    CONF_OPT_BOOL("daemonize", FIELD, daemonize, "no", IMMUTABLE),
-    CONF_OPT_STRING("pidfile", FIELD, pidfile, NULL, IMMUTABLE),
-    CONF_OPT_ENUM("loglevel", FIELD, loglevel, levels, "notice", .apply = apply_log),
+    SUPERVISOR_OPTIONS(FIELD, supervisor, "no"),
+    CONF_OPT_ENUM("loglevel", FIELD, loglevel, conf_log_levels, "notice", .apply = apply_log),
     CONF_OPT_STRING("logfile", FIELD, logfile, "", .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_BOOL("syslog-enabled", FIELD, syslog_enabled, "no", IMMUTABLE),
     CONF_OPT_STRING("syslog-ident", FIELD, syslog_ident, "redis", IMMUTABLE),
-    CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, facilities, "local0", IMMUTABLE),
+    CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, conf_log_facilities, "local0", IMMUTABLE),
     CONF_OPT_BOOL("crash-log-enabled", FIELD, crash_log_enabled, "yes"),
     CONF_OPT_INT("watchdog-period", FIELD, watchdog_period_ms, 0, INT_MAX, "0", .flags = CONF_HIDDEN,
                  .adjust = raise_watchdog),

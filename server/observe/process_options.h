@@ -4,6 +4,7 @@
 
 #include "common/base/log.h"
 #include "common/conf/conf.h"
+#include "common/service/supervisor.h"
 
 enum shutdown_action {
     SHUTDOWN_DEFAULT = 0,
@@ -17,8 +18,7 @@ enum shutdown_action {
 
 struct server_options {
     int io_engine; /* enum io_engine */
-    bool daemonize;
-    char *pidfile;
+    struct supervisor supervisor;
     char *redis_version, *availability_zone;
     int loglevel;
     char *logfile;

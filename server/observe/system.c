@@ -2,6 +2,7 @@
  * are in info_sections.c. */
 #include "server/observe/system.h"
 #include "commands/command_ids.h"
+#include "common/service/process.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/version.h"
@@ -52,13 +53,7 @@ void system_sample(struct system *sys) {
     rate_sample(&sys->repl_input_rate, io_now_us(sys->io), sys->repl->uplink.bytes_in);
     rate_sample(&sys->repl_output_rate, io_now_us(sys->io), sys->repl->replicas.bytes_out);
     system_note_peak(sys);
-    FILE *statm = fopen("/proc/self/statm", "r");
-    unsigned long pages = 0;
-    if (statm) {
-        if (fscanf(statm, "%*u %lu", &pages) != 1) pages = 0;
-        fclose(statm);
-    }
-    sys->rss_bytes = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
+    sys->rss_bytes = process_resident_bytes();
     memory_watch_tick(&sys->memory_watch, sys->rss_bytes);
 }
 

@@ -21,14 +21,12 @@ struct cluster;
 struct compression;
 struct hot_keys;
 struct server_options;
-struct supervisor;
 
 struct scripts;
 
 struct system {
     /* borrowed */
     const struct server_options *options;
-    const struct supervisor *supervisor;
     struct scripts *scripts;
     struct logger *log;
     struct conf *conf;

@@ -1,6 +1,6 @@
 /* systemd names a datagram socket in NOTIFY_SOCKET and reads lines there (sd_notify(3) describes them);
  * upstart waits until the process stops itself, and lets it go on. */
-#include "common/conf/supervisor.h"
+#include "common/service/supervisor.h"
 #include "common/io/io_stream.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -13,24 +13,17 @@
 #define SYSTEMD_VARIABLE "NOTIFY_SOCKET"
 #define UPSTART_VARIABLE "UPSTART_JOB"
 
-static const struct conf_choice kinds[] = {{"upstart", SUPERVISOR_UPSTART},
+const struct conf_choice supervisor_kinds[] = {{"upstart", SUPERVISOR_UPSTART},
                                            {"systemd", SUPERVISOR_SYSTEMD},
                                            {"auto", SUPERVISOR_ANY},
                                            {"no", SUPERVISOR_NONE},
                                            {NULL, 0}};
 
-static const struct conf_option options[] = {
-    CONF_OPT_ENUM("supervised", struct supervisor, asked, kinds, "no", .flags = CONF_IMMUTABLE)};
-
-void supervisor_register_options(struct supervisor *supervisor, struct conf *conf) {
-    conf_register(conf, options, CONF_COUNT(options), supervisor, supervisor);
-}
-
 static bool is_there(const struct supervisor *s, enum supervisor_kind kind, const char *variable) {
     return (s->asked == (int)kind || s->asked == SUPERVISOR_ANY) && getenv(variable);
 }
 
-void supervisor_find(struct supervisor *s, struct logger *log) {
+static void find(struct supervisor *s, struct logger *log) {
     s->log = log;
     if (is_there(s, SUPERVISOR_UPSTART, UPSTART_VARIABLE))
         s->found = SUPERVISOR_UPSTART;
@@ -42,8 +35,7 @@ void supervisor_find(struct supervisor *s, struct logger *log) {
         log_warning(log, "Systemd supervision requested, but " SYSTEMD_VARIABLE " is not set");
 }
 
-void supervisor_daemonize(const struct supervisor *s) {
-    if (s->found != SUPERVISOR_NONE) return;
+static void daemonize(void) {
     if (fork() != 0) exit(0);
     setsid();
     int null = open("/dev/null", O_RDWR);
@@ -54,7 +46,21 @@ void supervisor_daemonize(const struct supervisor *s) {
     if (null > STDERR_FILENO) close(null);
 }
 
-void supervisor_write_pidfile(const struct supervisor *s, const char *path) {
+/* A service manager would take the end of the first process for the end of the service. */
+void supervisor_start(struct supervisor *s, struct logger *log, const char *daemon_pidfile, bool is_successor) {
+    find(s, log);
+    s->pid_path = s->pidfile ? s->pidfile : s->daemonize ? daemon_pidfile : NULL;
+    if (s->daemonize && s->found == SUPERVISOR_NONE && !is_successor) daemonize();
+}
+
+void supervisor_remove_pidfile(const struct supervisor *s) {
+    if (s->pid_path == NULL) return;
+    log_notice(s->log, "Removing the pid file.");
+    unlink(s->pid_path);
+}
+
+void supervisor_write_pidfile(const struct supervisor *s) {
+    const char *path = s->pid_path;
     FILE *file = path ? fopen(path, "w") : NULL;
     if (file) {
         fprintf(file, "%d\n", (int)getpid());
@@ -65,23 +71,29 @@ void supervisor_write_pidfile(const struct supervisor *s, const char *path) {
 }
 
 const char *supervisor_name(const struct supervisor *s) {
-    const struct conf_choice *kind = kinds;
+    const struct conf_choice *kind = supervisor_kinds;
     while (kind->value != (int)s->found)
         kind++;
     return kind->name;
 }
 
-static void tell_systemd(struct supervisor *s, const char *text) {
+static void tell_systemd(const struct supervisor *s, const char *text) {
     const char *path = getenv(SYSTEMD_VARIABLE);
     int error = path ? io_datagram_send(path, text, strlen(text)) : ENOENT;
-    if (error) log_warning(s->log, "Systemd cannot be told of the server's state: %s", strerror(error));
+    if (error) log_warning(s->log, "Systemd cannot be told of the service's state: %s", strerror(error));
 }
 
-void supervisor_ready(struct supervisor *s) {
+void supervisor_ready(const struct supervisor *s) {
     if (s->found == SUPERVISOR_SYSTEMD) tell_systemd(s, "STATUS=Ready to accept connections\nREADY=1\n");
     if (s->found == SUPERVISOR_UPSTART) raise(SIGSTOP);
 }
 
-void supervisor_stopping(struct supervisor *s) {
+void supervisor_hand_over(const struct supervisor *s, pid_t main_process) {
+    char text[32];
+    snprintf(text, sizeof(text), "MAINPID=%d\n", (int)main_process);
+    if (s->found == SUPERVISOR_SYSTEMD) tell_systemd(s, text);
+}
+
+void supervisor_stopping(const struct supervisor *s) {
     if (s->found == SUPERVISOR_SYSTEMD) tell_systemd(s, "STATUS=Shutting down\nSTOPPING=1\n");
 }

@@ -1,5 +1,5 @@
 /* What a service manager hears, on a socket that the test holds. */
-#include "common/conf/supervisor.h"
+#include "common/service/supervisor.h"
 #include "tests/unit/support/test.h"
 #include <stddef.h>
 #include <stdio.h>
@@ -38,7 +38,7 @@ static void test_systemd_hears_of_both_ends(void **state) {
     static const enum supervisor_kind asked[] = {SUPERVISOR_SYSTEMD, SUPERVISOR_ANY};
     for (int i = 0; i < 2; i++) {
         struct supervisor s = {.asked = (int)asked[i]};
-        supervisor_find(&s, &silent);
+        supervisor_start(&s, &silent, NULL, false);
         assert_string_equal(supervisor_name(&s), "systemd");
         supervisor_ready(&s);
         expect_heard(fd, "STATUS=Ready to accept connections\nREADY=1\n");
@@ -47,7 +47,7 @@ static void test_systemd_hears_of_both_ends(void **state) {
     }
     close(fd);
     struct supervisor deserted = {.asked = SUPERVISOR_SYSTEMD};
-    supervisor_find(&deserted, &silent);
+    supervisor_start(&deserted, &silent, NULL, false);
     supervisor_ready(&deserted); /* is logged, and nothing else */
     unsetenv("NOTIFY_SOCKET");
 }
@@ -57,14 +57,14 @@ static void test_who_is_not_there_or_not_asked_for(void **state) {
                                                  SUPERVISOR_UPSTART};
     for (int i = 0; i < 4; i++) {
         struct supervisor s = {.asked = (int)asked[i]};
-        supervisor_find(&s, &silent);
+        supervisor_start(&s, &silent, NULL, false);
         assert_string_equal(supervisor_name(&s), "no");
         supervisor_ready(&s);
         supervisor_stopping(&s);
     }
     int fd = listen_as_systemd();
     struct supervisor s = {.asked = SUPERVISOR_NONE};
-    supervisor_find(&s, &silent);
+    supervisor_start(&s, &silent, NULL, false);
     assert_string_equal(supervisor_name(&s), "no");
     unsetenv("NOTIFY_SOCKET");
     close(fd);
@@ -75,5 +75,5 @@ int main(void) {
     unsetenv("UPSTART_JOB");
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_systemd_hears_of_both_ends),
                                        cmocka_unit_test(test_who_is_not_there_or_not_asked_for)};
-    return cmocka_run_group_tests_name("conf/supervisor", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("service/supervisor", tests, NULL, NULL);
 }

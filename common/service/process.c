@@ -1,0 +1,83 @@
+/* INFO's field names are those of Redis and Valkey, apart from torc_version and io_engine. */
+#include "common/service/process.h"
+#include "common/base/mem.h"
+#include "common/base/version.h"
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/utsname.h>
+#include <time.h>
+#include <unistd.h>
+
+static bool only_argument_is(int argc, char **argv, const char *one, const char *other) {
+    return argc == 2 && (strcmp(argv[1], one) == 0 || strcmp(argv[1], other) == 0);
+}
+
+bool process_answers_flags(int argc, char **argv, const char *kind, const char *usage) {
+    if (only_argument_is(argc, argv, "-v", "--version"))
+        printf("Torc %s v=%s redis=%s sha=00000000:0 malloc=%s bits=%zu\n", kind, TORC_VERSION, REDIS_VERSION,
+               mem_allocator_name(), sizeof(void *) * 8);
+    else if (only_argument_is(argc, argv, "-h", "--help"))
+        fputs(usage, stdout);
+    else
+        return false;
+    return true;
+}
+
+void process_prepare(void) {
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGHUP, SIG_IGN);
+    tzset();
+}
+
+bool process_enter_folder(const char *dir, const struct logger *log) {
+    if (dir && chdir(dir) != 0) {
+        fprintf(stderr, "Fatal error, can't enter the folder '%s': %s\n", dir, strerror(errno));
+        return false;
+    }
+    int error = log_try_file(log);
+    if (error) fprintf(stderr, "Fatal error, can't open the log file '%s': %s\n", log->path, strerror(error));
+    return error == 0;
+}
+
+void process_write_info(struct buf *out, const struct process_facts *f) {
+    struct utsname os = {0};
+    long long up_s = (io_now_us(f->io) - f->started_us) / 1000000;
+    uname(&os);
+    buf_printf(out, "redis_version:%s\r\ntorc_version:%s\r\n", version_announced(), TORC_VERSION);
+    buf_printf(out, "redis_git_sha1:00000000\r\nredis_git_dirty:0\r\nredis_build_id:torc-%s\r\n", TORC_VERSION);
+    buf_printf(out, "redis_mode:%s\r\nserver_name:torc\r\nserver_mode:%s\r\n", f->mode, f->mode);
+    buf_printf(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine, sizeof(void *) * 8);
+    buf_printf(out, "multiplexing_api:%s\r\nio_engine:%s\r\n", io_engine_name(f->io), io_engine_name(f->io));
+    buf_printf(out, "process_id:%d\r\nprocess_supervised:%s\r\n", (int)getpid(), f->supervisor);
+    buf_printf(out, "run_id:%s\r\ntcp_port:%d\r\n", f->run_id, f->port);
+    buf_printf(out, "server_time_usec:%lld\r\n", (long long)io_wall_us(f->io));
+    buf_printf(out, "uptime_in_seconds:%lld\r\nuptime_in_days:%lld\r\n", up_s, up_s / 86400);
+    if (f->executable) buf_printf(out, "executable:%s\r\n", f->executable);
+    buf_printf(out, "config_file:%s\r\n", f->config_file ? f->config_file : "");
+}
+
+static void write_usage(struct buf *out, const char *suffix, int scope) {
+    struct rusage use = {0};
+    getrusage(scope, &use);
+    buf_printf(out, "used_cpu_sys%s:%ld.%06ld\r\nused_cpu_user%s:%ld.%06ld\r\n", suffix,
+               (long)use.ru_stime.tv_sec, (long)use.ru_stime.tv_usec, suffix, (long)use.ru_utime.tv_sec,
+               (long)use.ru_utime.tv_usec);
+}
+
+void process_write_cpu(struct buf *out, bool is_main_thread) {
+    write_usage(out, "", RUSAGE_SELF);
+    write_usage(out, "_children", RUSAGE_CHILDREN);
+    if (is_main_thread) write_usage(out, "_main_thread", RUSAGE_THREAD);
+}
+
+uint64_t process_resident_bytes(void) {
+    char line[128];
+    FILE *statm = fopen("/proc/self/statm", "re");
+    if (statm == NULL) return 0;
+    const char *second = fgets(line, sizeof(line), statm) ? strchr(line, ' ') : NULL;
+    fclose(statm);
+    return second ? strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+}

@@ -1,0 +1,31 @@
+/* What every service does as a process: its first steps in main, and the INFO fields that describe it. */
+#ifndef TORC_SERVICE_PROCESS_H
+#define TORC_SERVICE_PROCESS_H
+
+#include "common/base/buf.h"
+#include "common/base/log.h"
+#include "common/io/io.h"
+
+/* Answers --version and --help, and then returns true. `kind` is "server", "sentinel" or "proxy". */
+bool process_answers_flags(int argc, char **argv, const char *kind, const char *usage);
+/* Ignores SIGPIPE and SIGHUP, and reads the time zone. Call it before starting a thread. */
+void process_prepare(void);
+/* Enters `dir` unless it is NULL, and checks that the log can be written from there. Returns false after
+ * printing the reason to stderr. */
+bool process_enter_folder(const char *dir, const struct logger *log);
+
+struct process_facts {
+    const struct io *io;
+    const char *mode; /* "standalone", "cluster" or "sentinel" */
+    const char *run_id, *supervisor;
+    const char *executable, *config_file; /* NULL: not known, or none */
+    int port;
+    int64_t started_us; /* on the clock of io_now_us */
+};
+/* The fields that begin INFO's section Server. */
+void process_write_info(struct buf *out, const struct process_facts *facts);
+/* The section CPU. `is_main_thread` adds the calling thread's own figures. */
+void process_write_cpu(struct buf *out, bool is_main_thread);
+uint64_t process_resident_bytes(void); /* 0 if it cannot be read */
+
+#endif
