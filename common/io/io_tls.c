@@ -205,7 +205,8 @@ static void sent_all(struct io_tls *t) {
     struct io_stream *front = t->front;
     if (front->state & S_SENDING && t->state & ESTABLISHED) io_stream_send_over(front, 0);
     if (is_closing(t) || front->state & S_SENDING) return;
-    if (t->state & SHUTDOWN_PENDING) io_stream_shutdown(&t->wire);
+    /* If on_sent has asked for the shutdown, its close_notify is still being sent. */
+    if (t->state & SHUTDOWN_PENDING && t->sending.len == 0) io_stream_shutdown(&t->wire);
     if (t->state & RELEASE_PENDING) io_stream_release(&t->wire);
 }
 
