@@ -3,6 +3,7 @@
 #ifndef TORC_SENTINEL_OPTIONS_H
 #define TORC_SENTINEL_OPTIONS_H
 
+#include "common/service/monitoring.h"
 #include "common/service/supervisor.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/watch/settings.h"
@@ -13,6 +14,7 @@ struct options {
     struct tls_options tls;
     struct acl_registry users;
     struct supervisor supervisor;
+    struct monitoring_options monitoring;
     bool use_tls; /* tls-replication: use TLS towards servers and other sentinels */
     char *dir, *logfile;
     bool syslog;

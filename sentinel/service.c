@@ -380,6 +380,7 @@ bool service_start(struct service *s) {
                                           .started_us = s->started_us,
                                           .loglevel = &s->options.loglevel};
     commands_init(&s->context);
+    if (!sentinel_monitoring_start(&s->metrics, &s->context, &s->options.monitoring)) return false;
     monitored_start(&s->monitored, s->controller);
     io_timer_set(s->io, &s->tick, s->started_us);
     log_notice(&s->log, "Ready to accept connections on port %d, with the %s engine",
@@ -397,13 +398,14 @@ bool service_turn(struct service *s) {
     if (s->context.shutdown_requested) service_stop(s);
     clients_flush(&s->clients);
     return !s->stopping || !clients_drained(&s->clients) || !monitored_drained(&s->monitored) ||
-           !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || s->store.busy;
+           !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || s->store.busy || !http_server_drained(s->metrics.monitoring.http);
 }
 
 void service_stop(struct service *s) {
     if (s->stopping) return;
     s->stopping = true;
     clients_close(&s->clients);
+    http_server_close(s->metrics.monitoring.http);
     monitored_close(&s->monitored);
     peers_close(&s->peers);
     recovery_close(&s->recovery);
@@ -415,6 +417,7 @@ void service_deinit(struct service *s) {
     io_timer_cancel(s->io, &s->tick);
     io_timer_cancel(s->io, &s->decision);
     if (s->controller) controller_destroy(&s->controller);
+    http_server_destroy(&s->metrics.monitoring.http);
     commands_deinit(&s->context);
     scripts_deinit(&s->events.scripts);
     recovery_deinit(&s->recovery);

@@ -13,6 +13,7 @@
 #include "sentinel/commands/commands.h"
 #include "sentinel/members/bootstrap.h"
 #include "sentinel/members/record_backup.h"
+#include "sentinel/monitoring.h"
 #include "sentinel/options.h"
 #include "sentinel/store.h"
 
@@ -31,6 +32,7 @@ struct service {
     struct recovery recovery;
     struct record_backup backup;
     struct command_context context;
+    struct sentinel_monitoring metrics;
     struct controller *controller;
     struct store store;
     struct rng rng;

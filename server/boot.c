@@ -484,10 +484,15 @@ static void start_system(struct server *s, const struct server_setup *setup) {
         memory_watch_start(&s->system.memory_watch, s->io, &s->log, &s->keyspace, s->system.rss_bytes);
 }
 
+static bool start_metrics(struct server *s) {
+    s->metrics = (struct metrics_port){.system = &s->system, .guard = &s->guard, .slowlog = &s->observe.slowlog, .loaded = &s->ready};
+    return metrics_port_start(&s->metrics, &s->tls);
+}
+
 static void log_greeting(struct server *s) {
     const char *mode = cluster_enabled(s->cluster) ? "cluster" : "standalone";
     log_notice(&s->log, "Running mode=%s, port=%d.", mode, net_port(s->net));
-    if (s->options.always_show_logo || isatty(STDOUT_FILENO)) {
+    if (s->log.style.format == LOG_FORMAT_LEGACY && (s->options.always_show_logo || isatty(STDOUT_FILENO))) {
         char logo[512];
         int len = snprintf(logo, sizeof(logo),
                            "\n"
@@ -630,7 +635,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_scripts(s, setup->world == NULL);
     register_everywhere(s);
     log_greeting(s);
-    if (!net_listen(s->net)) return false;
+    if (!net_listen(s->net) || !start_metrics(s)) return false;
     title_set(&s->title, s->conf, setup->program ? setup->program : "torc-server");
     oom_start(&s->oom, s->io, &s->log);
     io_timer_init(&s->sampling, on_sample);
@@ -678,6 +683,7 @@ static int64_t patience_us(const struct server *s) {
 static bool wind_down(struct server *s) {
     if (!s->closing) {
         net_stop_listening(s->net); /* before any client hears of the end */
+        http_server_close(s->metrics.monitoring.http);
         guard_freeze_role(&s->guard);
         scripts_abandon(&s->scripts);
         ahead_deinit(&s->ahead, &s->account);
@@ -688,6 +694,7 @@ static bool wind_down(struct server *s) {
     if (!transactions_stop(&s->transactions)) return false;
     if (!shared_stop(&s->shared) || !migration_stop(&s->migration)) return false;
     if (!repl_stop(&s->repl) || !guard_stop(&s->guard) || !cluster_stop(s->cluster)) return false;
+    if (!http_server_drained(s->metrics.monitoring.http)) return false;
     bool kept = aof_stop(&s->aof), persisted = persist_close(&s->persist);
     bool over = net_close(s->net) && persisted && kept && (s->leave_memory || io_jobs_pending(s->io) == 0);
     if (over) guard_mark_clean_shutdown(&s->guard);
@@ -854,6 +861,7 @@ void server_destroy(struct server **server) {
     ahead_deinit(&s->ahead, &s->account);
     compression_deinit(&s->compression);
     transactions_deinit(&s->transactions);
+    http_server_destroy(&s->metrics.monitoring.http);
     migration_deinit(&s->migration);
     if (s->started) repl_deinit(&s->repl);
     guard_deinit(&s->guard);

@@ -24,6 +24,7 @@
 #include "server/loop.h"
 #include "server/migration/migration.h"
 #include "server/net/net.h"
+#include "server/observe/metrics_port.h"
 #include "server/observe/observe.h"
 #include "server/observe/oom.h"
 #include "server/observe/process_options.h"
@@ -85,6 +86,7 @@ struct server {
     struct net *net;
     struct observe observe;
     struct system system;
+    struct metrics_port metrics;
     struct loop loop;
     struct io_timer sampling; /* every 100 ms */
     int64_t wall_ahead_ms;    /* of the clock that nobody sets */

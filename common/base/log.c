@@ -11,6 +11,7 @@
  * quarters of an hour, so each thread asks once per quarter and computes the rest. */
 #include "common/base/clock.h"
 #include "common/base/log_int.h"
+#include "common/base/split.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -218,11 +219,25 @@ void log_at(struct logger *log, enum log_level level, const char *fmt, ...) {
     va_end(args);
 }
 
+/* In logfmt and JSON, each line of the text becomes a record, so that the whole log can be parsed. */
+static void log_lines(const struct logger *log, enum log_level level, struct slice rest) {
+    struct logger file_only = *log;
+    file_only.syslog = false;
+    while (rest.len) {
+        struct slice line = slice_take_until(&rest, '\n');
+        if (line.len && line.ptr[line.len - 1] == '\r') line.len--;
+        if (line.len) log_at(&file_only, level, "%.*s", (int)line.len, line.ptr);
+    }
+}
+
 void log_raw(struct logger *log, enum log_level level, const char *text, size_t len) {
     if (!wanted(log, level)) return;
     int saved_errno = errno;
     if (log->syslog) syslog(level_priority[level], "%.*s", (int)len, text);
-    write_line(log, level, text, len);
+    if (log->style.format == LOG_FORMAT_LEGACY)
+        write_line(log, level, text, len);
+    else
+        log_lines(log, level, (struct slice){text, len});
     errno = saved_errno;
 }
 

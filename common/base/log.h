@@ -40,7 +40,7 @@ extern struct logger log_default;
 void log_at(struct logger *log, enum log_level level, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 void log_vat(struct logger *log, enum log_level level, const char *fmt, va_list args);
-/* Bytes as they are, without prefix (the logo, a crash report). */
+/* Bytes as they are, without prefix (the logo, a crash report). In logfmt and JSON, a record per line. */
 void log_raw(struct logger *log, enum log_level level, const char *text, size_t len);
 /* What a line may show of a key, a value or an argument. The fields name= and user= of a client's
  * description need no such call: they are hidden in every line. `log` may be NULL. */

@@ -13,6 +13,7 @@
 #include "common/http/http.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include <ctype.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -149,17 +150,9 @@ void http_respond_text(struct http_request *r, int status, const char *line) {
 
 /* --- the parts of a request --- */
 
-/* Returns what precedes the first `separator`, or everything, and leaves what follows it in *rest. */
-static struct slice take_until(struct slice *rest, char separator) {
-    const char *end = rest->len ? memchr(rest->ptr, separator, rest->len) : NULL;
-    struct slice taken = {rest->ptr, end ? (size_t)(end - rest->ptr) : rest->len};
-    *rest = end ? (struct slice){end + 1, rest->len - taken.len - 1} : SLICE("");
-    return taken;
-}
-
 struct slice http_header(const struct http_request *r, const char *name) {
     for (struct slice rest = buf_slice(&message_of(r)->headers); rest.len;) {
-        struct slice found = take_until(&rest, '\0'), value = take_until(&rest, '\0');
+        struct slice found = slice_take_until(&rest, '\0'), value = slice_take_until(&rest, '\0');
         if (slice_is(found, name)) return value;
     }
     return (struct slice){0};
@@ -167,7 +160,7 @@ struct slice http_header(const struct http_request *r, const char *name) {
 
 struct slice http_query(const struct http_request *r) {
     struct slice rest = buf_slice(&message_of(r)->target);
-    take_until(&rest, '?');
+    slice_take_until(&rest, '?');
     return rest;
 }
 
@@ -190,8 +183,8 @@ static void append_decoded(struct buf *out, struct slice text) {
 
 bool http_form_field(struct slice form, const char *name, struct buf *value) {
     while (form.len) {
-        struct slice field = take_until(&form, '&');
-        if (!slice_eq(take_until(&field, '='), slice_of(name))) continue;
+        struct slice field = slice_take_until(&form, '&');
+        if (!slice_eq(slice_take_until(&field, '='), slice_of(name))) continue;
         append_decoded(value, field);
         return true;
     }
@@ -237,7 +230,7 @@ static bool within_rate(struct http_server *s, const struct http_route *route) {
 static void route_request(struct http_request *r) {
     struct http_server *s = r->server;
     const struct http_message *m = message_of(r);
-    struct slice target = buf_slice(&m->target), path = take_until(&target, '?');
+    struct slice target = buf_slice(&m->target), path = slice_take_until(&target, '?');
     const char *allowed = NULL;
     r->input_over = true;
     for (const struct http_route *route = s->config.routes; route->path && r->route == NULL; route++) {

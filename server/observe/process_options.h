@@ -4,6 +4,7 @@
 
 #include "common/base/log.h"
 #include "common/conf/conf.h"
+#include "common/service/monitoring.h"
 #include "common/service/supervisor.h"
 
 enum shutdown_action {
@@ -19,6 +20,7 @@ enum shutdown_action {
 struct server_options {
     int io_engine; /* enum io_engine */
     struct supervisor supervisor;
+    struct monitoring_options monitoring;
     char *redis_version, *availability_zone;
     int loglevel;
     char *logfile;

@@ -10,6 +10,7 @@ static const char *const of_process[] = {
     "bind*",
     "cluster-port",
     "io-engine",
+    "metrics-*",
     "oom-score-adj*",
     "port",
     "protected-mode",

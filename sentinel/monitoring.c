@@ -1,0 +1,63 @@
+/* The metrics are INFO's fields and the findings of the health checks. Unlike SENTINEL HEALTH, a scrape starts
+ * no probes: it uses the results of the periodic ones. */
+#include "sentinel/monitoring.h"
+#include "common/metrics/prometheus.h"
+#include "common/service/info_metrics.h"
+#include "sentinel/health/health.h"
+
+static const struct command_context *context_of(struct monitoring *m) {
+    return LIST_OWNER(m, struct sentinel_monitoring, monitoring)->context;
+}
+
+/* Writes the number of each kind that occurs, and frees the findings. Returns the number of problems. */
+static unsigned write_counts(struct findings *found, const char *group, struct buf *page) {
+    unsigned counts[FINDING_NOT_SERVING + 1] = {0}, problems = found->problem_count;
+    for (unsigned i = 0; i < found->count; i++)
+        counts[found->all[i].kind]++;
+    for (enum finding_kind kind = 0; kind <= FINDING_NOT_SERVING; kind++) {
+        if (counts[kind] == 0) continue;
+        buf_append_str(page, "torc_health_findings{group=\"");
+        prometheus_label(page, slice_of(group));
+        buf_printf(page, "\",kind=\"%s\"} %u\n", finding_kind_name(kind), counts[kind]);
+    }
+    findings_deinit(found);
+    *found = (struct findings){0};
+    return problems;
+}
+
+static void write_health(const struct command_context *ctx, struct buf *page) {
+    struct health h = health_of(ctx->monitored, ctx->peers);
+    struct findings found = {0};
+    prometheus_head(page, "torc_health_findings", "gauge", "What torc-ctl check finds, by group and kind.");
+    health_check_deployment(&h, &found);
+    unsigned problems = write_counts(&found, "", page);
+    LIST_FOR(at, next, &ctx->settings->groups) {
+        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        health_check_group(&h, g, &found);
+        problems += write_counts(&found, g->name, page);
+    }
+    prometheus_single(page, "torc_health_problems", "gauge", "Findings that are not notices.", problems);
+    prometheus_single(page, "torc_sentinel_usable_voters", "gauge", "Sentinels that have proved that they can vote.",
+                      health_usable_voters(&h));
+}
+
+static void scrape(struct monitoring *m, struct http_request *request) {
+    struct buf page = {0};
+    info_metrics_write(&context_of(m)->info, 0, &page);
+    write_health(context_of(m), &page);
+    monitoring_send_metrics(m, request, &page);
+}
+
+/* The health of the groups does not count: clients need a sentinel most when a primary is down. */
+static const char *why_not_ready(struct monitoring *m) {
+    struct health h = health_of(context_of(m)->monitored, context_of(m)->peers);
+    if (h.record->sentinel_count == 0) return "It has neither founded nor joined a deployment yet.";
+    if (health_usable_voters(&h) <= h.record->sentinel_count / 2) return "It reaches no majority of sentinels that can vote.";
+    return NULL;
+}
+
+bool sentinel_monitoring_start(struct sentinel_monitoring *m, const struct command_context *context,
+                               const struct monitoring_options *options) {
+    *m = (struct sentinel_monitoring){{.scrape = scrape, .why_not_ready = why_not_ready}, context};
+    return monitoring_start(&m->monitoring, options, context->io, context->log, context->clients->tls);
+}
