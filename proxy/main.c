@@ -303,7 +303,7 @@ static int print_plan(const struct proxy *now, char *path) {
 int main(int argc, char **argv) {
     if (process_answers_flags(argc, argv, "proxy", usage)) return 0;
     process_prepare();
-    signal(SIGUSR2, SIG_IGN); /* until it is watched, as is SIGHUP */
+    signal(SIGUSR2, SIG_IGN);                         /* until it is watched, as is SIGHUP */
     setenv("RES_OPTIONS", "timeout:2 attempts:2", 0); /* a dead name server delays the end of the process */
     struct proxy *p = mem_zalloc(sizeof(*p));
     char *plan = take_plan(&argc, argv);

@@ -1,5 +1,5 @@
-/* The metrics are INFO's fields and the findings of the health checks. Unlike SENTINEL HEALTH, a scrape starts
- * no probes: it uses the results of the periodic ones. */
+/* The metrics are INFO's fields and the findings of the health checks. Unlike SENTINEL HEALTH, a scrape
+ * starts no probes: it uses the results of the periodic ones. */
 #include "sentinel/monitoring.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/info_metrics.h"
@@ -37,8 +37,8 @@ static void write_health(const struct command_context *ctx, struct buf *page) {
         problems += write_counts(&found, g->name, page);
     }
     prometheus_single(page, "torc_health_problems", "gauge", "Findings that are not notices.", problems);
-    prometheus_single(page, "torc_sentinel_usable_voters", "gauge", "Sentinels that have proved that they can vote.",
-                      health_usable_voters(&h));
+    prometheus_single(page, "torc_sentinel_usable_voters", "gauge",
+                      "Sentinels that have proved that they can vote.", health_usable_voters(&h));
 }
 
 static void scrape(struct monitoring *m, struct http_request *request) {
@@ -52,7 +52,8 @@ static void scrape(struct monitoring *m, struct http_request *request) {
 static const char *why_not_ready(struct monitoring *m) {
     struct health h = health_of(context_of(m)->monitored, context_of(m)->peers);
     if (h.record->sentinel_count == 0) return "It has neither founded nor joined a deployment yet.";
-    if (health_usable_voters(&h) <= h.record->sentinel_count / 2) return "It reaches no majority of sentinels that can vote.";
+    if (health_usable_voters(&h) <= h.record->sentinel_count / 2)
+        return "It reaches no majority of sentinels that can vote.";
     return NULL;
 }
 

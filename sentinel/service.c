@@ -376,7 +376,7 @@ bool service_start(struct service *s) {
                                           .recovery = &s->recovery,
                                           .controller = s->controller,
                                           .run_id = s->run_id,
-.supervisor_name = supervisor_name(&s->options.supervisor),
+                                          .supervisor_name = supervisor_name(&s->options.supervisor),
                                           .started_us = s->started_us,
                                           .loglevel = &s->options.loglevel};
     commands_init(&s->context);
@@ -398,7 +398,8 @@ bool service_turn(struct service *s) {
     if (s->context.shutdown_requested) service_stop(s);
     clients_flush(&s->clients);
     return !s->stopping || !clients_drained(&s->clients) || !monitored_drained(&s->monitored) ||
-           !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || s->store.busy || !http_server_drained(s->metrics.monitoring.http);
+           !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || s->store.busy ||
+           !http_server_drained(s->metrics.monitoring.http);
 }
 
 void service_stop(struct service *s) {

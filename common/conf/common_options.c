@@ -4,8 +4,8 @@
 #include "common/io/io.h"
 
 const struct conf_choice conf_log_levels[] = {{"debug", LOG_LEVEL_DEBUG},     {"verbose", LOG_LEVEL_VERBOSE},
-                                            {"notice", LOG_LEVEL_NOTICE},   {"warning", LOG_LEVEL_WARNING},
-                                            {"nothing", LOG_LEVEL_NOTHING}, {NULL, 0}};
+                                              {"notice", LOG_LEVEL_NOTICE},   {"warning", LOG_LEVEL_WARNING},
+                                              {"nothing", LOG_LEVEL_NOTHING}, {NULL, 0}};
 const struct conf_choice conf_io_engines[] = {
     {"auto", IO_ENGINE_AUTO}, {"io_uring", IO_ENGINE_URING}, {"epoll", IO_ENGINE_EPOLL}, {NULL, 0}};
 const struct conf_choice conf_log_facilities[] = {
@@ -18,9 +18,9 @@ const struct conf_choice conf_log_facilities[] = {
 const struct conf_choice conf_log_formats[] = {
     {"legacy", LOG_FORMAT_LEGACY}, {"logfmt", LOG_FORMAT_LOGFMT}, {"json", LOG_FORMAT_JSON}, {NULL, 0}};
 const struct conf_choice conf_log_timestamps[] = {{"legacy", LOG_TIMESTAMP_LEGACY},
-                                                {"iso8601", LOG_TIMESTAMP_ISO8601},
-                                                {"milliseconds", LOG_TIMESTAMP_MILLISECONDS},
-                                                {NULL, 0}};
+                                                  {"iso8601", LOG_TIMESTAMP_ISO8601},
+                                                  {"milliseconds", LOG_TIMESTAMP_MILLISECONDS},
+                                                  {NULL, 0}};
 
 static const struct conf_option log_options[] = {
     CONF_OPT_ENUM("log-format", struct log_style, format, conf_log_formats, "legacy"),

@@ -5,7 +5,8 @@
 #include "common/conf/conf.h"
 
 /* The words of loglevel, log-format, log-timestamp-format, syslog-facility and io-engine. */
-extern const struct conf_choice conf_log_levels[], conf_log_formats[], conf_log_timestamps[], conf_log_facilities[], conf_io_engines[];
+extern const struct conf_choice conf_log_levels[], conf_log_formats[], conf_log_timestamps[],
+    conf_log_facilities[], conf_io_engines[];
 
 /* log-format, log-timestamp-format and hide-user-data-from-log. `style` is usually that of a logger. */
 void log_style_register_options(struct log_style *style, struct conf *conf);

@@ -127,14 +127,16 @@ static void write_named(const struct fields *fields, const struct exporter_name 
     }
 }
 
-static void write_labels_only(struct buf *page, const char *metric, const char *help, const struct buf *labels) {
+static void write_labels_only(struct buf *page, const char *metric, const char *help,
+                              const struct buf *labels) {
     prometheus_head(page, metric, "gauge", help);
     write_sample(page, metric, labels, 1);
 }
 
 static void write_instance(const struct fields *fields, struct buf *page) {
-    static const char *const names[] = {"role", "redis_version", "torc_version", "redis_build_id", "redis_mode", "os",
-                                        "maxmemory_policy", "tcp_port", "run_id", "process_id"};
+    static const char *const names[] = {
+        "role", "redis_version",    "torc_version", "redis_build_id", "redis_mode",
+        "os",   "maxmemory_policy", "tcp_port",     "run_id",         "process_id"};
     struct buf labels = {0};
     double now_us, up_s;
     for (size_t i = 0; i < INFO_COUNT(names); i++)
@@ -146,7 +148,8 @@ static void write_instance(const struct fields *fields, struct buf *page) {
         add_label(&labels, "state", value_of(fields, "guard_state"));
         write_labels_only(page, "torc_member_info", "This server's group, and its state in it.", &labels);
     }
-    if (to_number(value_of(fields, "server_time_usec"), &now_us) && to_number(value_of(fields, "uptime_in_seconds"), &up_s))
+    if (to_number(value_of(fields, "server_time_usec"), &now_us) &&
+        to_number(value_of(fields, "uptime_in_seconds"), &up_s))
         prometheus_single(page, "redis_start_time_seconds", "gauge", "When the process started.",
                           (double)(int64_t)(now_us / 1e6 - up_s));
     buf_deinit(&labels);
@@ -165,8 +168,9 @@ static void write_replica(const struct fields *fields, struct buf *page) {
 
 /* Identifiers and names, which may happen to consist of digits. */
 static bool is_identifier(struct slice name) {
-    static const char *const endings[] = {"_id",   "replid", "replid2", "_sha1", "_group", "_deployment", "_serial",
-                                          "_peer", "_zone",  "_host",   "_port", "_file",  "_command"};
+    static const char *const endings[] = {"_id",         "replid",  "replid2", "_sha1", "_group",
+                                          "_deployment", "_serial", "_peer",   "_zone", "_host",
+                                          "_port",       "_file",   "_command"};
     for (size_t i = 0; i < INFO_COUNT(endings); i++) {
         size_t len = strlen(endings[i]);
         if (name.len >= len && memcmp(name.ptr + name.len - len, endings[i], len) == 0) return true;
@@ -185,7 +189,8 @@ static void write_rest(const struct fields *fields, struct buf *page) {
     FIELDS_FOR(f, fields) {
         char metric[NAME_BYTES_MAX];
         double value;
-        if (f->taken || !to_number(f->value, &value) || is_identifier(f->name) || is_of_missing_certificate(f))
+        if (f->taken || !to_number(f->value, &value) || is_identifier(f->name) ||
+            is_of_missing_certificate(f))
             continue;
         snprintf(metric, sizeof(metric), "torc_%.*s", (int)f->name.len, f->name.ptr);
         write_head(page, metric, "untyped", metric + strlen("torc_"));
@@ -241,16 +246,20 @@ static const struct list_metric {
     double divisor;
 } list_metrics[] = {
     {"redis_commands_total", "counter", "Calls of a command.", label_command, "calls", 1},
-    {"redis_commands_duration_seconds_total", "counter", "Time spent in a command.", label_command, "usec", 1e6},
-    {"redis_commands_rejected_calls_total", "counter", "Calls that were refused.", label_command, "rejected_calls", 1},
-    {"redis_commands_failed_calls_total", "counter", "Calls that ended in an error.", label_command, "failed_calls", 1},
+    {"redis_commands_duration_seconds_total", "counter", "Time spent in a command.", label_command, "usec",
+     1e6},
+    {"redis_commands_rejected_calls_total", "counter", "Calls that were refused.", label_command,
+     "rejected_calls", 1},
+    {"redis_commands_failed_calls_total", "counter", "Calls that ended in an error.", label_command,
+     "failed_calls", 1},
     {"redis_errors_total", "counter", "Error replies.", label_error, "count", 1},
     {"redis_db_keys", "gauge", "Keys.", label_database, "keys", 1},
     {"redis_db_keys_expiring", "gauge", "Keys with a time to live.", label_database, "expires", 1},
     {"redis_db_avg_ttl_seconds", "gauge", "Their average time to live.", label_database, "avg_ttl", 1e3},
     {"redis_connected_slave_offset_bytes", "gauge", "A replica's offset.", label_replica, "offset", 1},
     {"redis_connected_slave_lag_seconds", "gauge", "Time since it acknowledged.", label_replica, "lag", 1},
-    {"redis_sentinel_master_status", "gauge", "Whether a group's status is ok.", label_group_status, "status", 1},
+    {"redis_sentinel_master_status", "gauge", "Whether a group's status is ok.", label_group_status, "status",
+     1},
     {"redis_sentinel_master_slaves", "gauge", "Replicas of a group.", label_group, "slaves", 1},
     {"redis_sentinel_master_sentinels", "gauge", "Sentinels of a group.", label_group, "sentinels", 1},
 };
@@ -263,7 +272,8 @@ static void write_list(const struct fields *fields, const struct list_metric *m,
         if (!m->label(f, &labels)) continue;
         if (first) prometheus_head(page, m->metric, m->type, m->help);
         first = false;
-        write_sample(page, m->metric, &labels, to_number(part_of(f->value, m->part), &value) ? value / m->divisor : 0);
+        write_sample(page, m->metric, &labels,
+                     to_number(part_of(f->value, m->part), &value) ? value / m->divisor : 0);
         buf_clear(&labels);
     }
     buf_deinit(&labels);

@@ -47,9 +47,11 @@ void process_write_info(struct buf *out, const struct process_facts *f) {
     long long up_s = (io_now_us(f->io) - f->started_us) / 1000000;
     uname(&os);
     buf_printf(out, "redis_version:%s\r\ntorc_version:%s\r\n", version_announced(), TORC_VERSION);
-    buf_printf(out, "redis_git_sha1:00000000\r\nredis_git_dirty:0\r\nredis_build_id:torc-%s\r\n", TORC_VERSION);
+    buf_printf(out, "redis_git_sha1:00000000\r\nredis_git_dirty:0\r\nredis_build_id:torc-%s\r\n",
+               TORC_VERSION);
     buf_printf(out, "redis_mode:%s\r\nserver_name:torc\r\nserver_mode:%s\r\n", f->mode, f->mode);
-    buf_printf(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine, sizeof(void *) * 8);
+    buf_printf(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine,
+               sizeof(void *) * 8);
     buf_printf(out, "multiplexing_api:%s\r\nio_engine:%s\r\n", io_engine_name(f->io), io_engine_name(f->io));
     buf_printf(out, "process_id:%d\r\nprocess_supervised:%s\r\n", (int)getpid(), f->supervisor);
     buf_printf(out, "run_id:%s\r\ntcp_port:%d\r\n", f->run_id, f->port);

@@ -14,10 +14,10 @@
 #define UPSTART_VARIABLE "UPSTART_JOB"
 
 const struct conf_choice supervisor_kinds[] = {{"upstart", SUPERVISOR_UPSTART},
-                                           {"systemd", SUPERVISOR_SYSTEMD},
-                                           {"auto", SUPERVISOR_ANY},
-                                           {"no", SUPERVISOR_NONE},
-                                           {NULL, 0}};
+                                               {"systemd", SUPERVISOR_SYSTEMD},
+                                               {"auto", SUPERVISOR_ANY},
+                                               {"no", SUPERVISOR_NONE},
+                                               {NULL, 0}};
 
 static bool is_there(const struct supervisor *s, enum supervisor_kind kind, const char *variable) {
     return (s->asked == (int)kind || s->asked == SUPERVISOR_ANY) && getenv(variable);
@@ -47,7 +47,8 @@ static void daemonize(void) {
 }
 
 /* A service manager would take the end of the first process for the end of the service. */
-void supervisor_start(struct supervisor *s, struct logger *log, const char *daemon_pidfile, bool is_successor) {
+void supervisor_start(struct supervisor *s, struct logger *log, const char *daemon_pidfile,
+                      bool is_successor) {
     find(s, log);
     s->pid_path = s->pidfile ? s->pidfile : s->daemonize ? daemon_pidfile : NULL;
     if (s->daemonize && s->found == SUPERVISOR_NONE && !is_successor) daemonize();

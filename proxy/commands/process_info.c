@@ -24,9 +24,14 @@ static void put_human(struct buf *out, const char *name, uint64_t bytes) {
 
 void process_info_server(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
     const struct crew *crew = t->crew;
-    process_write_info(out, &(struct process_facts){.io = t->io, .mode = "standalone", .run_id = crew->run_id,
-        .supervisor = supervisor_name(&t->conf->supervisor), .executable = crew->program, .config_file = crew->config_file,
-        .port = t->conf->port, .started_us = t->started_us});
+    process_write_info(out, &(struct process_facts){.io = t->io,
+                                                    .mode = "standalone",
+                                                    .run_id = crew->run_id,
+                                                    .supervisor = supervisor_name(&t->conf->supervisor),
+                                                    .executable = crew->program,
+                                                    .config_file = crew->config_file,
+                                                    .port = t->conf->port,
+                                                    .started_us = t->started_us});
     LINE(out, "torc_role:proxy\r\nthreads:%d\r\n", t->conf->threads);
 }
 
@@ -107,7 +112,8 @@ struct memory_use {
 };
 
 static struct memory_use use_of(const struct metrics_totals *t) {
-    struct memory_use use = {.startup = t->pace.startup, .clients = t->client_bytes, .rss = process_resident_bytes()};
+    struct memory_use use = {
+        .startup = t->pace.startup, .clients = t->client_bytes, .rss = process_resident_bytes()};
     mem_allocator_stats(&use.heap);
     use.used = use.heap.allocated;
     use.peak = use.used > t->pace.peak ? use.used : t->pace.peak;

@@ -11,8 +11,13 @@
 static void write_server(struct buf *out, void *module) {
     const struct command_context *ctx = module;
     const struct clients_conf *conf = ctx->clients->conf;
-    process_write_info(out, &(struct process_facts){.io = ctx->io, .mode = "sentinel", .run_id = ctx->run_id,
-        .supervisor = ctx->supervisor_name, .config_file = conf_file(ctx->conf), .port = conf->port ? conf->port : conf->tls_port, .started_us = ctx->started_us});
+    process_write_info(out, &(struct process_facts){.io = ctx->io,
+                                                    .mode = "sentinel",
+                                                    .run_id = ctx->run_id,
+                                                    .supervisor = ctx->supervisor_name,
+                                                    .config_file = conf_file(ctx->conf),
+                                                    .port = conf->port ? conf->port : conf->tls_port,
+                                                    .started_us = ctx->started_us});
 }
 
 static void write_clients(struct buf *out, void *module) {

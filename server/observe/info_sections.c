@@ -3,8 +3,8 @@
 #include "server/observe/info_sections.h"
 #include "common/base/clock.h"
 #include "common/base/num.h"
-#include "common/service/process.h"
 #include "common/net/tls.h"
+#include "common/service/process.h"
 #include "server/cluster/cluster.h"
 #include "server/keyspace/compactor.h"
 #include "server/keyspace/database.h"
@@ -40,12 +40,18 @@ static void put_option(struct buf *out, struct system *sys, const char *field, c
 
 static void write_server(struct buf *out, void *module) {
     struct system *sys = module;
-    process_write_info(out, &(struct process_facts){.io = sys->io,
-        .mode = sys->keyspace->conf.slotted ? "cluster" : "standalone", .run_id = sys->run_id,
-        .supervisor = supervisor_name(&sys->options->supervisor), .executable = sys->executable,
-        .config_file = conf_file(sys->conf), .port = net_port(sys->net), .started_us = sys->started_us});
+    process_write_info(out,
+                       &(struct process_facts){.io = sys->io,
+                                               .mode = sys->keyspace->conf.slotted ? "cluster" : "standalone",
+                                               .run_id = sys->run_id,
+                                               .supervisor = supervisor_name(&sys->options->supervisor),
+                                               .executable = sys->executable,
+                                               .config_file = conf_file(sys->conf),
+                                               .port = net_port(sys->net),
+                                               .started_us = sys->started_us});
     LINE(out, "monotonic_clock:POSIX clock_gettime\r\nio_engine_reason:%s\r\n", io_engine_reason(sys->io));
-    LINE(out, "atomicvar_api:c11-builtin\r\ngcc_version:%d.%d.%d\r\n", __GNUC__, __GNUC_MINOR__, __GNUC_PATCHLEVEL__);
+    LINE(out, "atomicvar_api:c11-builtin\r\ngcc_version:%d.%d.%d\r\n", __GNUC__, __GNUC_MINOR__,
+         __GNUC_PATCHLEVEL__);
     put_option(out, sys, "hz", "hz");
     put_option(out, sys, "configured_hz", "hz");
     LINE(out, "lru_clock:%u\r\n", sys->keyspace->access_clock);

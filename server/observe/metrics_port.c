@@ -28,7 +28,8 @@ static void scrape(struct monitoring *m, struct http_request *request) {
 
 static const char *why_role_is_unproved(const struct guard *g) {
     switch (g->state) {
-    case GUARD_UNMANAGED: return g->option_managed ? "It waits for its sentinels to add it to a group." : NULL;
+    case GUARD_UNMANAGED:
+        return g->option_managed ? "It waits for its sentinels to add it to a group." : NULL;
     case GUARD_PRIMARY:
     case GUARD_FOLLOWING: return NULL;
     case GUARD_JOINING: return "It has not caught up with its primary.";

@@ -2,11 +2,11 @@
  * are in info_sections.c. */
 #include "server/observe/system.h"
 #include "commands/command_ids.h"
-#include "common/service/process.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/version.h"
 #include "common/commands/describe.h"
+#include "common/service/process.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/slot_index.h"
 #include "server/net/net.h"

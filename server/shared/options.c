@@ -3,23 +3,10 @@
 #include "common/base/glob.h"
 
 static const char *const of_process[] = {
-    "*announce*",
-    "availability-zone",
-    "cluster-databases",
-    "hash-seed",
-    "bind*",
-    "cluster-port",
-    "io-engine",
-    "metrics-*",
-    "oom-score-adj*",
-    "port",
-    "protected-mode",
-    "proc-title-template",
-    "replica-priority",
-    "replicaof",
-    "sentinel-managed",
-    "tls-*",
-    "unixsocket*",
+    "*announce*",     "availability-zone",   "cluster-databases", "hash-seed",      "bind*",
+    "cluster-port",   "io-engine",           "metrics-*",         "oom-score-adj*", "port",
+    "protected-mode", "proc-title-template", "replica-priority",  "replicaof",      "sentinel-managed",
+    "tls-*",          "unixsocket*",
 };
 
 enum option_scope option_scope_of(const struct conf_option *option) {

@@ -7,7 +7,8 @@ static enum http_parse_result feed(struct http_parser **parser, struct slice tex
     enum http_parse_result result = HTTP_PARSE_MORE;
     *parser = http_parser_create();
     for (size_t at = 0; at < text.len && result == HTTP_PARSE_MORE; at += step)
-        result = http_parser_feed(*parser, (struct slice){text.ptr + at, step < text.len - at ? step : text.len - at});
+        result = http_parser_feed(*parser,
+                                  (struct slice){text.ptr + at, step < text.len - at ? step : text.len - at});
     return result;
 }
 
@@ -49,7 +50,8 @@ static void test_limits(void **state) {
         expect(&text, over ? HTTP_PARSE_LONG_HEAD : HTTP_PARSE_DONE);
         buf_printf(&text, "POST / HTTP/1.1\r\nContent-Length: %d\r\n\r\n%0*d", body, body, 0);
         expect(&text, over ? HTTP_PARSE_LONG_BODY : HTTP_PARSE_DONE);
-        buf_printf(&text, "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%0*d\r\n0\r\n\r\n", body, body, 0);
+        buf_printf(&text, "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%0*d\r\n0\r\n\r\n",
+                   body, body, 0);
         expect(&text, over ? HTTP_PARSE_LONG_BODY : HTTP_PARSE_DONE);
     }
 }

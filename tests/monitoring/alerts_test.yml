@@ -1,0 +1,282 @@
+# promtool test rules tests/monitoring/alerts_test.yml
+# Each rule has a case in which it fires, and cases close to it in which it must not.
+rule_files: [../../utils/prometheus/torc-alerts.yml]
+evaluation_interval: 30s
+tests:
+
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="torc-server",instance="a"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcProcessDown
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a cannot be scraped.
+              runbook: docs/operations/alerts.md#torcprocessdown
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="torc-server",instance="a"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcProcessDown, exp_alerts: []}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="node"}', values: 0x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcProcessDown, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_ready{job="torc-server",instance="a"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcNotReady
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a is not ready.
+              runbook: docs/operations/alerts.md#torcnotready
+  - interval: 1m
+    input_series:
+      - {series: 'torc_ready{job="torc-server",instance="a"}', values: 1x27 0x2}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcNotReady, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="not-serving"}', values: 1x30}
+      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcNotServing
+        exp_alerts:
+          - exp_labels: {job: torc-sentinel, group: shop, kind: not-serving, severity: critical}
+            exp_annotations:
+              summary: shop does not serve its clients.
+              runbook: docs/operations/alerts.md#torcnotserving
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="not-serving"}', values: 1x30}
+      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 0x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcNotServing, exp_alerts: []}]
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="notice"}', values: 1x30}
+      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcNotServing, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="no-failover"}', values: 1x30}
+      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcNoFailover
+        exp_alerts:
+          - exp_labels: {job: torc-sentinel, group: shop, kind: no-failover, severity: warning}
+            exp_annotations:
+              summary: shop could not fail over.
+              runbook: docs/operations/alerts.md#torcnofailover
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="problem"}', values: 1x30}
+      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcNoFailover, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="problem"}', values: 1x30}
+      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcCheckFails
+        exp_alerts:
+          - exp_labels: {job: torc-sentinel, group: shop, kind: problem, severity: warning}
+            exp_annotations:
+              summary: shop has a problem that needs an operator.
+              runbook: docs/operations/alerts.md#torccheckfails
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="notice"}', values: 1x30}
+      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcCheckFails, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 0x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="b"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcSentinelsHaveNoMajority
+        exp_alerts:
+          - exp_labels: {job: torc-sentinel, severity: critical}
+            exp_annotations:
+              summary: No sentinel reaches a majority.
+              runbook: docs/operations/alerts.md#torcsentinelshavenomajority
+  - interval: 1m
+    input_series:
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 0x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="b"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcSentinelsHaveNoMajority, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_guard_epoch{job="torc-server",instance="a"}', values: 1x22 2 3 4x5}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcFrequentFailovers
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: The group of a keeps changing its primary.
+              runbook: docs/operations/alerts.md#torcfrequentfailovers
+  - interval: 1m
+    input_series:
+      - {series: 'torc_guard_epoch{job="torc-server",instance="a"}', values: 1x22 2x7}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcFrequentFailovers, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'redis_master_link_up{job="torc-server",instance="a"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcReplicationDown
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a has no link to its primary.
+              runbook: docs/operations/alerts.md#torcreplicationdown
+  - interval: 1m
+    input_series:
+      - {series: 'redis_master_link_up{job="torc-server",instance="a"}', values: 1x27 0x2}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcReplicationDown, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'redis_connected_slave_lag_seconds{job="torc-server",instance="a",slave_state="online"}', values: 30x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcReplicaLags
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, slave_state: online, severity: warning}
+            exp_annotations:
+              summary: A replica of a does not acknowledge writes.
+              runbook: docs/operations/alerts.md#torcreplicalags
+  - interval: 1m
+    input_series:
+      - {series: 'redis_connected_slave_lag_seconds{job="torc-server",instance="a",slave_state="wait_bgsave"}', values: 30x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcReplicaLags, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="torc-server",instance="a"}', values: 95x30}
+      - {series: 'redis_memory_max_bytes{job="torc-server",instance="a"}', values: 100x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcMemoryNearLimit
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a will soon refuse writes for lack of memory.
+              runbook: docs/operations/alerts.md#torcmemorynearlimit
+  - interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="torc-server",instance="a"}', values: 95x30}
+      - {series: 'redis_memory_max_bytes{job="torc-server",instance="a"}', values: 0x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcMemoryNearLimit, exp_alerts: []}]
+  - interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="torc-server",instance="a"}', values: 95x30}
+      - {series: 'redis_memory_max_bytes{job="torc-server",instance="a"}', values: 100x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="allkeys-lru"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcMemoryNearLimit, exp_alerts: []}]
+  - interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="torc-server",instance="a"}', values: 95x30}
+      - {series: 'redis_memory_max_bytes{job="torc-server",instance="a"}', values: 200x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcMemoryNearLimit, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'redis_rdb_last_bgsave_status{job="torc-server",instance="a"}', values: 1x30}
+      - {series: 'redis_aof_last_write_status{job="torc-server",instance="a"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcPersistenceFails
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: critical}
+            exp_annotations:
+              summary: a cannot write its data to disk.
+              runbook: docs/operations/alerts.md#torcpersistencefails
+  - interval: 1m
+    input_series:
+      - {series: 'redis_rdb_last_bgsave_status{job="torc-server",instance="a"}', values: 1x30}
+      - {series: 'redis_aof_last_write_status{job="torc-server",instance="a"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcPersistenceFails, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'redis_connected_clients{job="torc-server",instance="a"}', values: 95x30}
+      - {series: 'redis_config_maxclients{job="torc-server",instance="a"}', values: 100x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcClientsNearLimit
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a will soon refuse connections.
+              runbook: docs/operations/alerts.md#torcclientsnearlimit
+  - interval: 1m
+    input_series:
+      - {series: 'redis_connected_clients{job="torc-server",instance="a"}', values: 80x30}
+      - {series: 'redis_config_maxclients{job="torc-server",instance="a"}', values: 100x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcClientsNearLimit, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_proxy_server_timeouts_total{job="torc-server",instance="a"}', values: 0+5x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcProxyTimeouts
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a keeps getting no replies from a server.
+              runbook: docs/operations/alerts.md#torcproxytimeouts
+  - interval: 1m
+    input_series:
+      - {series: 'torc_proxy_server_timeouts_total{job="torc-server",instance="a"}', values: 0x26 9x3}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcProxyTimeouts, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_transaction_oldest_lock_ms{job="torc-server",instance="a"}', values: 10000+60000x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcTransactionStuck
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: critical}
+            exp_annotations:
+              summary: A transaction across shards keeps keys of a locked.
+              runbook: docs/operations/alerts.md#torctransactionstuck
+  - interval: 1m
+    input_series:
+      - {series: 'torc_transaction_oldest_lock_ms{job="torc-server",instance="a"}', values: 3x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcTransactionStuck, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_tls_server_cert_expires_in_seconds{job="torc-server",instance="a"}', values: 86400x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcCertificateExpires
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: The certificate of a expires within 14 days.
+              runbook: docs/operations/alerts.md#torccertificateexpires
+  - interval: 1m
+    input_series:
+      - {series: 'torc_tls_server_cert_expires_in_seconds{job="torc-server",instance="a"}', values: 2592000x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcCertificateExpires, exp_alerts: []}]

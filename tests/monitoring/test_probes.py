@@ -1,0 +1,109 @@
+"""/readyz succeeds only with proof, and /livez succeeds all the while."""
+import pytest
+
+from lib.deployment import Deployment
+from lib.metrics import add_metrics_port
+from lib.process import Process
+from lib.wait import succeeds, wait_until
+
+
+def start(sandbox, node):
+    port = add_metrics_port(sandbox, node)
+    node.start()
+    return port
+
+
+def wait_until_unready(port, reason):
+    wait_until(lambda: port.is_unready_because(reason), "it is not ready because of: " + reason)
+    assert port.answers("/livez")
+    assert port.metrics()["redis_up"] == 1
+
+
+def wait_until_ready(port):
+    wait_until(port.is_ready, "it is ready")
+    assert port.metrics()["torc_ready"] == 1
+
+
+def test_a_loading_server(sandbox):
+    server = sandbox.server(start=False)
+    port = start(sandbox, server)
+    wait_until_ready(port)
+    server.run("DEBUG", "POPULATE", 20000)
+    server.run("SAVE")
+    server.stop()
+    server.options += ["--key-load-delay", 1000]
+    Process.start(server, cwd=server.folder)
+    wait_until(lambda: port.answers("/livez"), "it is alive")
+    wait_until_unready(port, "loading")
+    assert port.metrics()["torc_ready"] == 0
+    server.run("CONFIG", "SET", "key-load-delay", 0)
+    wait_until_ready(port)
+
+
+def test_a_busy_script(sandbox):
+    server = sandbox.server("--busy-reply-threshold", 10, start=False)
+    port = start(sandbox, server)
+    looping = server.connect()
+    looping.send("EVAL", "while true do end", 0)
+    wait_until_unready(port, "script")
+    server.run("SCRIPT", "KILL")
+    wait_until_ready(port)
+
+
+def test_a_failing_disk(sandbox):
+    server = sandbox.server("--save", "3600 1000", start=False)
+    port = start(sandbox, server)
+    (server.folder / "dump.rdb").mkdir()
+    server.client().bgsave()
+    wait_until_unready(port, "disk")
+    assert port.metrics()["redis_rdb_last_bgsave_status"] == 0
+    (server.folder / "dump.rdb").rmdir()
+    server.client().save()
+    wait_until_ready(port)
+
+
+@pytest.mark.quick
+def test_a_replica_and_a_proxy_need_the_primary(sandbox):
+    primary = sandbox.server(start=False)
+    ports = {"link": start(sandbox, sandbox.server("--replicaof", primary.host, primary.port, start=False)),
+             "No primary": start(sandbox, sandbox.proxy("--shard", "one", primary.address, "0-16383", "--health-check-interval", 50,
+                                                        start=False))}
+    for reason, port in ports.items():
+        assert port.is_unready_because(reason)
+    primary.start()
+    for port in ports.values():
+        wait_until_ready(port)
+    primary.kill()
+    for reason, port in ports.items():
+        wait_until_unready(port, reason)
+
+
+def test_a_proxy_that_cannot_log_in(sandbox):
+    server = sandbox.server(password="secret")
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", "--health-check-interval", 50, start=False)
+    port = start(sandbox, proxy)
+    wait_until(lambda: server.info("stats")["total_error_replies"] > 3, "the server has refused several checks")
+    assert port.is_unready_because("No primary")
+
+
+def test_a_server_that_waits_for_a_group(sandbox):
+    wait_until_unready(start(sandbox, sandbox.server("--sentinel-managed", "yes", start=False)), "sentinels")
+
+
+def test_a_deployment_that_loses_its_majority_and_its_replica(sandbox):
+    deployment = Deployment(sandbox, {"shop": 2})
+    ports = {node: add_metrics_port(sandbox, node) for node in [*deployment.servers, *deployment.sentinels, deployment.proxy]}
+    deployment.start()
+    for port in ports.values():
+        wait_until_ready(port)
+    primary, (replica,), (last, *others) = deployment.primary("shop"), deployment.replicas("shop"), deployment.sentinels
+    for node in [*others, replica]:
+        node.kill()
+    wait_until_unready(ports[last], "majority")
+    wait_until_unready(ports[primary], "confirm its role")
+    wait_until_unready(ports[deployment.proxy], "No primary")
+    assert ports[last].metrics()["torc_sentinel_majority"] == 0
+    deployment.recover()
+    for port in ports.values():
+        wait_until_ready(port)
+    assert succeeds(deployment.proxy.client().set, "key", 1)
