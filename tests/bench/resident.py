@@ -72,7 +72,7 @@ def started(kind: str, slots: bool = False, options: tuple = ()) -> Iterator[tup
     if slots:
         options += ("--cluster-enabled", "yes") + (() if kind == "torc" else ("--cluster-port", b.free_port()))
     with b.Server(kind, options=options) as server, contextlib.closing(server.client()) as client:
-        if slots and kind != "torc":
+        if slots:
             client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
             give_up = time.monotonic() + 20
             while b"cluster_state:ok" not in client.call("CLUSTER", "INFO") and time.monotonic() < give_up:
