@@ -19,6 +19,7 @@ bool heap_grow_ahead(void) {
     return true;
 }
 void heap_prepare_pages(void) {}
+void heap_age(size_t ahead_max) {}
 
 size_t heap_ready_taken(void) {
     return 0;
@@ -40,9 +41,11 @@ static struct {
     extent_hooks_t hooks;
     extent_hooks_t *system; /* jemalloc's own; NULL before heap_grow_ahead */
     char *next, *ready, *end;
-    size_t taken, ready_taken; /* bytes */
+    size_t taken, ready_taken;    /* bytes */
+    size_t taken_aged, ahead_max; /* as of the last heap_age */
+    bool resting;                 /* nothing was taken in the second before it, nor since */
     bool preparing;
-} heap;
+} heap = {.ahead_max = AHEAD_MAX};
 
 /* Who allocates does not wait for it. */
 static bool try_lock(void) {
@@ -58,10 +61,18 @@ static void unlock(void) {
     __atomic_clear(&heap.locked, __ATOMIC_RELEASE);
 }
 
+static size_t wanted_ahead(void) {
+    size_t ahead = heap.resting ? 0 : heap.taken / AHEAD_SHARE;
+    if (ahead > heap.ahead_max) ahead = heap.ahead_max;
+    return ahead < MEM_HUGE_PAGE ? MEM_HUGE_PAGE : ahead;
+}
+
 static bool has_enough(void) {
-    size_t ahead = heap.taken / AHEAD_SHARE;
-    if (ahead < MEM_HUGE_PAGE) ahead = MEM_HUGE_PAGE;
-    return (size_t)(heap.ready - heap.next) >= (ahead < AHEAD_MAX ? ahead : AHEAD_MAX);
+    return (size_t)(heap.ready - heap.next) >= wanted_ahead();
+}
+
+static bool has_too_much(void) {
+    return (size_t)(heap.ready - heap.next) >= wanted_ahead() + MEM_HUGE_PAGE;
 }
 
 /* A region that is used up but for a rest gives place to the next when the rest is taken. */
@@ -87,6 +98,7 @@ static void *take(extent_hooks_t *hooks, void *at, size_t size, size_t alignment
     if (try_lock()) {
         ptr = take_ready(at, size, alignment);
         heap.taken += size;
+        heap.resting = false;
         if (has_work()) __atomic_store_n(&heap_hungry, true, __ATOMIC_RELAXED);
         unlock();
     }
@@ -133,6 +145,12 @@ void heap_prepare_pages(void) {
     lock();
     bool mine = !heap.preparing, more = true;
     heap.preparing = true;
+    while (mine && has_too_much()) {
+        char *page = heap.ready -= MEM_HUGE_PAGE;
+        unlock();
+        mem_forget(page, MEM_HUGE_PAGE);
+        lock();
+    }
     while (mine && more && has_work()) {
         char *page = heap.ready;
         bool used_up = page == heap.end;
@@ -153,6 +171,15 @@ void heap_prepare_pages(void) {
         heap.preparing = false;
         __atomic_store_n(&heap_hungry, false, __ATOMIC_RELAXED);
     }
+    unlock();
+}
+
+void heap_age(size_t ahead_max) {
+    if (!try_lock()) return;
+    heap.ahead_max = ahead_max < AHEAD_MAX ? ahead_max : AHEAD_MAX;
+    heap.resting = heap.taken == heap.taken_aged;
+    heap.taken_aged = heap.taken;
+    if (has_too_much()) __atomic_store_n(&heap_hungry, true, __ATOMIC_RELAXED);
     unlock();
 }
 

@@ -29,6 +29,10 @@ static inline bool heap_wants_pages(void) {
  * any thread may. */
 void heap_prepare_pages(void);
 
+/* Call once per second. From now on at most `ahead_max` bytes are kept ready, and only one page while the
+ * heap does not grow. heap_prepare_pages releases the rest. */
+void heap_age(size_t ahead_max);
+
 /* Of what jemalloc took since heap_grow_ahead, the bytes that were ready. */
 size_t heap_ready_taken(void);
 

@@ -18,7 +18,6 @@
 #include <sched.h>
 #include <string.h>
 
-#define FINE_CLASSES         (SLAB_FINE_MAX / 8)
 #define CLASSES_PER_DOUBLING 64
 #define COLLECT_SLABS        16 /* before a new slab is made */
 #define SHARED_POOL_ID       1
@@ -30,8 +29,6 @@ static inline unsigned class_of(size_t size) {
     unsigned high = 63 - (unsigned)__builtin_clzl(size - 1);
     return (high - 9) * CLASSES_PER_DOUBLING + (unsigned)((size - 1) >> (high - 6));
 }
-_Static_assert(FINE_CLASSES + 4 * CLASSES_PER_DOUBLING == SLAB_CLASSES && SLAB_FINE_MAX << 4 == SLAB_MAX,
-               "the classes reach SLAB_MAX");
 
 /* The shortest slab whose tail is at most that share of it, or else the best. */
 static uint8_t units_for(size_t stride, size_t tail_share) {
@@ -57,6 +54,7 @@ void slab_classes_init(struct slab_pool *pool) {
         c->units_long = units_for(slab_stride(c), SLAB_LONG_TAIL_SHARE);
         list_init(&c->partial);
     }
+    must(size == SLAB_MAX);
 }
 
 /* --- chains of free objects --- */

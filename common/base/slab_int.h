@@ -18,7 +18,7 @@
 #define SLAB_REGION           ((size_t)64 << 20)
 #define SLAB_CHUNK_UNITS      (MEM_HUGE_PAGE / SLAB_UNIT)
 #define SLAB_REGION_CHUNKS    (SLAB_REGION / MEM_HUGE_PAGE)
-#define SLAB_CLASSES          384
+#define SLAB_CLASSES          496
 #define SLAB_SMALL_CLASS      ((size_t)1 << 20) /* bytes */
 #define SLAB_SHORT_TAIL_SHARE 32                /* a short slab may waste this share of itself */
 #define SLAB_LONG_TAIL_SHARE  256
@@ -97,6 +97,7 @@ struct slab_pool {
     size_t active_units, idle_units, preparing_units;
     size_t active_units_aged; /* at the last slab_pool_age */
     size_t idle_units_min;    /* since then */
+    size_t room_units;        /* see slab_pool_set_room */
     size_t due_units;         /* idle ones to release */
 
     struct slab_evacuation evacuation;

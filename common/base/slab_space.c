@@ -108,6 +108,7 @@ static void drop_region_if_unused(struct slab_pool *pool, struct slab_region *re
 struct slab_pool *slab_pool_create(void) {
     struct slab_pool *pool = mem_reserve(sizeof(*pool));
     slab_classes_init(pool);
+    pool->room_units = SIZE_MAX;
     list_init(&pool->regions);
     list_init(&pool->evacuating);
     for (unsigned run = 0; run <= SLAB_WHOLE_CHUNK; run++) {
@@ -158,7 +159,12 @@ static size_t units_wanted_ahead(const struct slab_pool *pool) {
 }
 
 static bool is_short(const struct slab_pool *pool) {
-    return pool->idle_units + pool->preparing_units < units_wanted_ahead(pool);
+    size_t ready = pool->idle_units + pool->preparing_units;
+    return ready < units_wanted_ahead(pool) && ready + SLAB_CHUNK_UNITS <= pool->room_units;
+}
+
+void slab_pool_set_room(struct slab_pool *pool, size_t bytes) {
+    pool->room_units = bytes / SLAB_UNIT;
 }
 
 bool slab_pool_wants_chunks(const struct slab_pool *pool) {

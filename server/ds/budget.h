@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+#define BUDGET_COPY_BYTES 512 /* copying so many costs as much as one visit */
+
 /* The budget stops at 0. */
 static inline void budget_spend(size_t *budget, size_t cost) {
     *budget -= cost < *budget ? cost : *budget;

@@ -14,8 +14,6 @@
 #include "server/types/value.h"
 #include "server/types/value_cursor.h"
 
-#define COPY_BYTES_PER_BUDGET 512
-
 struct unfinished_value {
     struct link link;
     struct value_cursor cursor;
@@ -75,7 +73,7 @@ static void *move_key(void *arg, void *item) {
     struct value_cursor cursor = {0};
     size_t left = allowed;
     bool finished = value_compact(e, &cursor, &left), moved = step->evacuation->hits != hits;
-    budget_spend(&step->budget, allowed - left + (moved ? 1 + size / COPY_BYTES_PER_BUDGET : 0));
+    budget_spend(&step->budget, allowed - left + (moved ? 1 + size / BUDGET_COPY_BYTES : 0));
     if (finished)
         count_key(step->scan, moved);
     else

@@ -22,6 +22,7 @@
 #define BACKOFF_TICKS_MAX 160
 #define USEFUL_SHARE      8  /* a useful pass empties at least this share of its slabs */
 #define REVIEW_SHARE      64 /* slabs that grow by this share are reviewed at once */
+#define REVIEW_EVICTIONS  1000
 #define REVIEW_BYTES_MIN  ((size_t)512 << 10)
 #define OVER_LIMIT_LOWER  4 /* percent over maxmemory, between which the effort grows */
 #define OVER_LIMIT_UPPER  8
@@ -85,10 +86,23 @@ static bool may_begin(const struct compactor *c, const struct slab_usage *usage)
            reaper_pending_bytes(c->keyspace->reaper) < usage->reclaimable / 2;
 }
 
+/* Near maxmemory, nothing is prepared for growth, and the heap may need at once what the slabs no longer do.
+ */
+static void follow_maxmemory(struct compactor *c, const struct slab_usage *usage) {
+    const struct keyspace *ks = c->keyspace;
+    uint64_t limit = ks->unlimited ? 0 : ks->conf.maxmemory, used = (uint64_t)ks->account->used;
+    slab_pool_set_room(c->pool, limit == 0 ? SIZE_MAX : limit > used ? limit - used : 0);
+    if (percent_over_limit(c, usage->idle) > OVER_LIMIT_LOWER &&
+        percent_over_limit(c, usage->idle + usage->reclaimable) > OVER_LIMIT_UPPER)
+        slab_pool_purge(c->pool);
+    c->review_at_evicted = ks->stats.evicted_keys + REVIEW_EVICTIONS;
+}
+
 void compactor_review(struct compactor *c) {
     struct slab_usage usage;
     slab_pool_usage(c->pool, &usage);
     c->review_at_bytes = usage.active + usage.active / REVIEW_SHARE + REVIEW_BYTES_MIN;
+    follow_maxmemory(c, &usage);
     c->upkeep = slab_pool_needs_upkeep(c->pool);
     double over_limit = percent_over_limit(c, usage.reclaimable);
     int effort = effort_for(c, &usage, over_limit);
@@ -115,13 +129,14 @@ void compactor_tick(struct compactor *c) {
         slab_pool_age(c->pool);
         release_slack_of_tables(c->keyspace);
     }
-    /* Near maxmemory, the heap may need at once what the slabs no longer do. */
-    struct slab_usage usage;
-    slab_pool_usage(c->pool, &usage);
-    if (usage.idle > MEM_HUGE_PAGE && percent_over_limit(c, usage.idle) > OVER_LIMIT_UPPER)
-        slab_pool_purge(c->pool);
     if (c->pause_ticks) c->pause_ticks--;
     compactor_review(c);
+}
+
+void compactor_turn(struct compactor *c) {
+    if (slab_pool_active_bytes(c->pool) > c->review_at_bytes ||
+        c->keyspace->stats.evicted_keys > c->review_at_evicted)
+        compactor_review(c);
 }
 
 void compactor_purge(struct compactor *c) {

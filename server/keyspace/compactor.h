@@ -27,7 +27,8 @@ struct compactor {
     int effort;      /* percent of the thread's time for this pass; 0 while idle */
     bool over_limit; /* the waste takes the server over maxmemory */
     struct compact_scan scan;
-    size_t review_at_bytes; /* the slabs' size at which the next review is due before its tick */
+    size_t review_at_bytes;     /* the slabs' size at which the next review is due before its tick */
+    uint64_t review_at_evicted; /* the same for evicted keys */
     unsigned ticks;
     unsigned pause_ticks, backoff_ticks; /* left until the next pass; and in all, after the last one */
     int64_t began_ms, total_ms;          /* of the pass under way; of earlier ones */
@@ -44,10 +45,8 @@ void compactor_deinit(struct compactor *c);
 void compactor_tick(struct compactor *c);
 /* Decides now whether there is work. */
 void compactor_review(struct compactor *c);
-/* For each turn: under eviction, slabs can grow by a tenth between two ticks. */
-static inline void compactor_turn(struct compactor *c) {
-    if (slab_pool_active_bytes(c->pool) > c->review_at_bytes) compactor_review(c);
-}
+/* For each turn: under eviction, the waste can grow by a tenth between two ticks. */
+void compactor_turn(struct compactor *c);
 /* Releases all idle slabs, in the coming slices (MEMORY PURGE). */
 void compactor_purge(struct compactor *c);
 

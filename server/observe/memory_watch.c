@@ -5,6 +5,7 @@
  * late when a cache's values shift from large to small, so near maxmemory a helper returns them at once. A
  * helper also reads the container's limit again, which can change while the server runs. */
 #include "server/observe/memory_watch.h"
+#include "common/base/heap.h"
 #include "common/base/log.h"
 #include "server/keyspace/keyspace.h"
 #include "server/repl/memory_limit.h"
@@ -12,6 +13,8 @@
 #define MIB              ((uint64_t)1 << 20)
 #define RESIDENT_PERCENT 115
 #define EMPTY_SERVER     (32 * MIB)
+#define TICKS_PER_SECOND 10
+#define AHEAD_SHARE      64 /* of maxmemory: what the heap may keep ready for growth */
 #define READ_TICKS       50
 #define PURGE_OVER_SHARE 16 /* resident memory exceeds maxmemory by this share, */
 #define PURGE_IDLE_SHARE 32 /* and this share is idle in the heap */
@@ -95,9 +98,11 @@ static bool exceeds_maxmemory(const struct memory_watch *w, uint64_t rss_bytes) 
 void memory_watch_tick(struct memory_watch *w, uint64_t rss_bytes) {
     if (w->io == NULL) return;
     warn_once(w);
+    uint64_t maxmemory = w->keyspace->conf.maxmemory;
+    if (w->ticks++ % TICKS_PER_SECOND == 0) heap_age(maxmemory ? maxmemory / AHEAD_SHARE : SIZE_MAX);
     if (w->job_out) return;
-    if (memory_watch_container_bytes(w) && ++w->ticks % READ_TICKS == 0)
+    if (memory_watch_container_bytes(w) && w->ticks % READ_TICKS == 0)
         submit(w, 0);
     else if (exceeds_maxmemory(w, rss_bytes))
-        submit(w, w->keyspace->conf.maxmemory / PURGE_IDLE_SHARE + 1);
+        submit(w, maxmemory / PURGE_IDLE_SHARE + 1);
 }

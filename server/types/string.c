@@ -21,6 +21,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
+#include "server/ds/budget.h"
 #include "server/types/compressed.h"
 #include "server/types/string_walk.h"
 
@@ -399,7 +400,9 @@ static bool release(struct entry *e, size_t *budget) {
 static bool compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
     if (entry_encoding(e) != ENC_HEAP) return true;
     struct heap_string *heap = string_heap(e);
-    if (heap->walk == NULL && !is_shared(heap)) entry_set_pointer(e, slab_move(heap, HEAP_BYTES(heap->cap)));
+    if (heap->walk || is_shared(heap)) return true;
+    if (slab_would_move(heap, HEAP_BYTES(heap->cap))) budget_spend(budget, heap->cap / BUDGET_COPY_BYTES);
+    entry_set_pointer(e, slab_move(heap, HEAP_BYTES(heap->cap)));
     return true;
 }
 

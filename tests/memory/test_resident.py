@@ -77,16 +77,25 @@ def test_a_flush_returns_memory_without_compaction(sandbox):
 
 
 def test_resident_memory_stays_near_maxmemory_while_sizes_shift(sandbox):
-    m = Measured(sandbox, "--maxmemory", 64 * MB, "--maxmemory-policy", "allkeys-random")
-    written = peak = 0
-    for size in (500, 1500, 20000, 900):
+    """Slabs are compacted in step with the writes. Values of 100,000 bytes are in the heap, whose pages a helper returns."""
+    limit = 96 * MB
+    m = Measured(sandbox, "--maxmemory", limit, "--maxmemory-policy", "allkeys-random")
+    bound, written = 1.15 * limit + m.empty, 0
+    for size, is_in_slabs in ((900, True), (2500, True), (100000, False), (1500, False)):
         batch = 2 * MB // size
-        for _ in range(40):
+        for _ in range(55):
             m.each(batch, KINDS["strings"], size, written)
             written += batch
-            peak = max(peak, m.rss())
-    assert m.field("evicted_keys") > written / 3
-    assert peak <= 1.15 * (64 * MB + m.empty)
+            if is_in_slabs:
+                assert m.rss() <= bound
+            wait_until(lambda: m.rss() <= bound, "resident memory is near the limit")
+    assert m.field("evicted_keys") > written / 2
+
+
+def test_memory_returns_after_large_values_are_gone(sandbox):
+    m = Measured(sandbox)
+    m.fragment(count=1500, size=100000)
+    m.wait_until_tight()
 
 
 @pytest.mark.parametrize("option, blocking, allowing", [

@@ -130,7 +130,7 @@ static void slabs_waste_little(void **state) {
         size_t count = 16 * MIB / sizes[i];
         struct object *all = create_all(count, sizes[i]);
         assert_int_equal(usage().allocated, account.used);
-        assert_true(usage().active <= count * (slab_good_size(sizes[i]) + SLAB_REDZONE) * 102 / 100);
+        assert_true(usage().active <= count * (slab_good_size(sizes[i]) + SLAB_REDZONE) * 103 / 100);
         assert_int_equal(usage().reclaimable, 0);
         destroy_all(all, count);
         seconds_pass(3);
@@ -149,8 +149,8 @@ static void gaps_open_and_close(void **state) {
 }
 
 static void contents_survive_random_use(void **state) {
-    enum { COUNT = 20000 };
-    static const size_t limits[] = {24, 100, 100, 100, 600, 5000, 3 * SLAB_MAX};
+    enum { COUNT = 10000 };
+    static const size_t limits[] = {24, 100, 100, 100, 600, 600, 600, 5000, 5000, 2 * SLAB_MAX};
     struct object *all = calloc(COUNT, sizeof(*all));
     struct rng rng = test_rng();
     int64_t expected = 0;

@@ -521,9 +521,13 @@ static void late_asks(struct engine *e, unsigned key) {
 /* Forms that only compaction treats in a way of their own. */
 static void rare_form_command(struct engine *e, struct rng *rng) {
     unsigned key = (unsigned)rng_below(rng, LARGE), m = (unsigned)rng_below(rng, MEMBERS);
+    char line[2048];
     switch (rng_below(rng, 6)) {
     case 0: engine_runf(e, "HPEXPIRE h%u 100000000 FIELDS 2 f%u f%u", key, m, m + 7); break;
-    case 1: engine_runf(e, "HSET h%u f%u %0*u", key, m, 1000 + (int)m, m); break;
+    case 1:
+        snprintf(line, sizeof(line), "HSET h%u f%u %0*u", key, m, 1000 + (int)m, m);
+        engine_run(e, line);
+        break;
     case 2: engine_runf(e, "SADD s%u %0*u", key, (int)m % 300, m); break;
     case 3: engine_runf(e, "SETRANGE k%u %u grown", m % KEYS, 10 * m); break;
     default: change_stream_as_redis8(e, key, m, (unsigned)rng_below(rng, 1000000));

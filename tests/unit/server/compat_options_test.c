@@ -226,12 +226,17 @@ static void read_shipped(struct buf *out) {
 
 static void the_shipped_file_is_the_defaults(void **state) {
     struct buf file = {0};
+    char *defaults[CONF_COUNT(redis_defaults)];
+    for (size_t i = 0; i < CONF_COUNT(redis_defaults); i++)
+        defaults[i] = mem_strdup(value(redis_defaults[i][0]));
     read_shipped(&file);
     buf_clear(&f.message);
     if (!conf_load_text(f.conf, &conf_posix_files, "redis.conf", buf_slice(&file), &f.message))
         fail_msg("%s", buf_cstr(&f.message));
-    for (size_t i = 0; i < CONF_COUNT(redis_defaults); i++)
-        assert_string_equal(value(redis_defaults[i][0]), redis_defaults[i][1]);
+    for (size_t i = 0; i < CONF_COUNT(redis_defaults); i++) {
+        assert_string_equal(value(redis_defaults[i][0]), defaults[i]);
+        mem_free(defaults[i]);
+    }
     conf_log_no_effect(f.conf);
     assert_string_equal(buf_cstr(&f.log), "");
     buf_deinit(&file);
