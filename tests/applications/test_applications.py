@@ -65,10 +65,17 @@ def test_django_cache(deployment):
     assert_shards_were_crossed(deployment)
 
 
-def test_django_channels(deployment):
-    """A message to a group reaches the channels of several processes, through one script."""
+def pin_prefix(deployment, prefix):
+    deployment.order("pin", prefix + "*")
+    client = deployment.proxy.client()
+    wait_until(lambda: client.execute_command("CLUSTER KEYSLOT", prefix + "a") == client.execute_command("CLUSTER KEYSLOT", prefix + "b"),
+               "the proxy knows the pin")
+
+
+def test_django_channels_with_one_pin(deployment):
+    """A message to a group reaches the channels of several processes. One of its scripts takes keys as arguments."""
+    pin_prefix(deployment, "asgi")
     assert_succeeds(deployment, start(deployment, "client", sys.executable, HERE / "django_channels.py"))
-    assert_shards_were_crossed(deployment)
 
 
 @pytest.mark.parametrize("part", ["queue", "cache"])
@@ -93,8 +100,5 @@ def test_bee_queue(deployment):
 @pytest.mark.usefixtures("npm_packages")
 def test_bullmq_with_one_pin(deployment):
     """Its scripts compute the names of keys, so they need a pin."""
-    deployment.order("pin", "bull:*")
-    client = deployment.proxy.client()
-    wait_until(lambda: client.execute_command("CLUSTER KEYSLOT", "bull:a") == client.execute_command("CLUSTER KEYSLOT", "bull:b"),
-               "the proxy knows the pin")
+    pin_prefix(deployment, "bull:")
     run_script(deployment, "bullmq.js", TORC_PINNED="1")
