@@ -185,12 +185,19 @@ static bool is_of_missing_certificate(const struct field *f) {
     return name_after(f, "tls_").len && slice_is(f[-1].value, "none");
 }
 
+/* Two sections may have the same field. */
+static bool is_repeated(const struct fields *fields, const struct field *f) {
+    for (const struct field *earlier = fields->all; earlier < f; earlier++)
+        if (slice_eq(earlier->name, f->name)) return true;
+    return false;
+}
+
 static void write_rest(const struct fields *fields, struct buf *page) {
     FIELDS_FOR(f, fields) {
         char metric[NAME_BYTES_MAX];
         double value;
         if (f->taken || !to_number(f->value, &value) || is_identifier(f->name) ||
-            is_of_missing_certificate(f))
+            is_of_missing_certificate(f) || is_repeated(fields, f))
             continue;
         snprintf(metric, sizeof(metric), "torc_%.*s", (int)f->name.len, f->name.ptr);
         write_head(page, metric, "untyped", metric + strlen("torc_"));
