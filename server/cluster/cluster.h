@@ -39,6 +39,8 @@ struct cluster_parts {
 /* Declares the options (before loading). `conf` is borrowed. */
 struct cluster *cluster_create(struct conf *conf);
 bool cluster_enabled(const struct cluster *c);
+/* Whether commands for slots can be served at all. */
+bool cluster_is_up(const struct cluster *c);
 /* After loading: registers the gate and reads the map, where slots are on. False: the map cannot be read; the
  * log says why. */
 bool cluster_start(struct cluster *c, const struct cluster_parts *parts);

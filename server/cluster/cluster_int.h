@@ -79,8 +79,6 @@ bool cluster_edit_single_node(struct call *call, struct buf *text);
 
 /* --- gate.c --- */
 const char *cluster_check(void *owner, const struct call *call);
-/* Whether commands for slots can be served at all. */
-bool cluster_is_up(const struct cluster *c);
 /* Whether this server serves the slot, be it as a replica. */
 static inline bool cluster_serves(const struct cluster *c, unsigned slot) {
     return slot_set_has(&c->served, slot);

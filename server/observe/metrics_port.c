@@ -3,6 +3,7 @@
 #include "server/observe/metrics_port.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/info_metrics.h"
+#include "server/cluster/cluster.h"
 #include "server/guard/guard.h"
 #include "server/observe/process_options.h"
 #include "server/observe/slowlog.h"
@@ -49,6 +50,8 @@ static const char *why_not_ready(struct monitoring *m) {
     if (exec_has_yielded(sys->exec)) return "A script is busy.";
     if (is_closed(&sys->persist->failing_gate) || is_closed(&sys->aof->gate))
         return "It refuses writes, because it cannot write to its disk.";
+    if (cluster_enabled(sys->cluster) && !cluster_is_up(sys->cluster))
+        return "It has no map of the slots, or some slots have no owner.";
     const char *reason = why_role_is_unproved(port->guard);
     if (reason == NULL && repl_is_replica(sys->repl) && sys->repl->uplink.state != UPLINK_UP)
         return "The link to its primary is down.";

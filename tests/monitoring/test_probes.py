@@ -86,8 +86,9 @@ def test_a_proxy_that_cannot_log_in(sandbox):
     assert port.is_unready_because("No primary")
 
 
-def test_a_server_that_waits_for_a_group(sandbox):
-    wait_until_unready(start(sandbox, sandbox.server("--sentinel-managed", "yes", start=False)), "sentinels")
+@pytest.mark.parametrize("option, reason", [("--sentinel-managed", "sentinels"), ("--cluster-enabled", "slots")])
+def test_a_server_that_is_in_no_deployment_yet(sandbox, option, reason):
+    wait_until_unready(start(sandbox, sandbox.server(option, "yes", start=False)), reason)
 
 
 def test_a_deployment_that_loses_its_majority_and_its_replica(sandbox):
