@@ -1,4 +1,5 @@
 """Torc with Debian's Prometheus, promtool and redis_exporter."""
+import functools
 import json
 import re
 import subprocess
@@ -47,9 +48,20 @@ def test_each_rule_passes_its_cases_and_has_a_section_in_the_manual():
     assert [rule["annotations"]["runbook"] for rule in rules()] == ["docs/operations/alerts.md#" + name.lower() for name in names]
 
 
+def scrape_both(exporter, node, port):
+    """The exporter's series and Torc's, or None if a label such as a group's status has changed meanwhile."""
+    before = port.metrics()
+    theirs = parse_metrics(exporter.request("/scrape?target=" + node.address)[1])
+    ours = port.metrics()
+    if set(before) != set(ours):
+        return None
+    return theirs, {re.sub(r',torc_version="[^"]*"', "", series): value for series, value in ours.items()}
+
+
 def test_series_are_those_of_redis_exporter(sandbox):
     primary, replica = sandbox.server("--appendonly", "yes", "--maxmemory", "100mb", start=False), sandbox.server(start=False)
-    sentinel = sandbox.sentinel("--sentinel", "monitor", "shop", "127.0.0.1", sandbox.server().port, 1, start=False)
+    watched = sandbox.server()
+    sentinel = sandbox.sentinel("--sentinel", "monitor", "shop", "127.0.0.1", watched.port, 1, start=False)
     ports = {node: add_metrics_port(sandbox, node) for node in (primary, replica, sentinel)}
     for node in ports:
         node.start()
@@ -61,7 +73,8 @@ def test_series_are_those_of_redis_exporter(sandbox):
     with pytest.raises(redis.ResponseError):
         client.lpop("a")
     wait_until(lambda: replica.client(db=3).dbsize() == 2 and primary.info("replication")["slave0"]["state"] == "online", "it has the keys")
-    wait_until(lambda: sentinel.info("sentinel")["master0"]["status"] == "nofailover", "the sentinel knows its group")
+    wait_until(lambda: watched.info("replication").get("guard_state") == "leading"
+               and sentinel.info("sentinel")["master0"]["status"] == "nofailover", "the sentinel's group serves")
     exporter = HttpPort(sandbox.port())
     sandbox.spawn("exporter", "prometheus-redis-exporter", "-web.listen-address", exporter.address, "-redis.addr", "",
                   "-redis-only-metrics", "-include-system-metrics")
@@ -69,8 +82,7 @@ def test_series_are_those_of_redis_exporter(sandbox):
     steady = re.compile(r'redis_(db_keys|keyspace_|memory_max|config_|master_link_up|connected_slaves|slave_info|aof_enabled|.*_status|'
                         r'sentinel_master|process_id|total_system|.*cmd="(set|mget|lpop)"|.*WRONGTYPE)')
     for node, port in ports.items():
-        theirs = parse_metrics(exporter.request("/scrape?target=" + node.address)[1])
-        ours = {re.sub(r'torc_version="[^"]*",?', "", series).replace(",}", "}"): value for series, value in port.metrics().items()}
+        theirs, ours = wait_until(functools.partial(scrape_both, exporter, node, port), "the state stays the same during a scrape")
         expected = {series: value for series, value in theirs.items() if not NOT_SERVED.match(series)
                     and not (node is sentinel and series.startswith("redis_db_"))}
         assert len(expected) > 20
