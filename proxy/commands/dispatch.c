@@ -163,6 +163,8 @@ static void route_by_keys(const struct way *way) {
     if (unlikely(way->spec->route_kind == ROUTE_KIND_CHANNEL) &&
         publish_take(way->client, way->spec, (uint32_t)place, way->argv, way->argc))
         return;
+    if (unlikely(place < 0) && scripts_runs(way->spec))
+        place = places_of_pinned_argument(way->client, way->spec, way->argv, way->argc);
     send_to(way, (uint32_t)(place < 0 ? 0 : place));
 }
 

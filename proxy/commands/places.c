@@ -52,3 +52,11 @@ struct places places_of(struct client *c, const struct command_spec *spec, const
     if (unlikely(spec->id == CMD_SORT || spec->id == CMD_SORT_RO)) add_patterns(c, &p, argv, argc);
     return p;
 }
+
+int64_t places_of_pinned_argument(const struct client *c, const struct command_spec *spec,
+                                  const struct slice *argv, int argc) {
+    const struct pins *pins = &c->servers->map->pins;
+    for (int i = 3; pins->count && i < argc; i++)
+        if (pins_find(pins, c->db, argv[i])) return places_of_key(c, spec, argv[i]);
+    return PLACE_NONE;
+}

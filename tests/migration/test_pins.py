@@ -114,6 +114,17 @@ def test_pinned_keys_share_a_slot_and_existing_keys_refuse(sandbox):
     assert_filled(deployment)
 
 
+def test_a_script_without_keys_follows_a_pinned_argument(sandbox):
+    """Django Channels passes its keys that way."""
+    deployment = start_cluster(sandbox, ("one", "two"))
+    prefix = next(text for text in ("p%d:" % i for i in range(99)) if slot_of(text) >= 8192)  # not on the shard of slot 0
+    deployment.order("pin", prefix + "*")
+    client = deployment.proxy.client()
+    wait_until(lambda: all(client.execute_command("CLUSTER KEYSLOT", prefix + end) == slot_of(prefix) for end in "ab"), "the proxy has the pin")
+    client.set(prefix + "key", "value")
+    assert client.eval("return redis.call('GET', ARGV[2])", 0, "other", prefix + "key") == b"value"
+
+
 def test_the_search_finds_one_key_among_many(sandbox):
     deployment = start_cluster(sandbox, ("one",))
     server = deployment.servers[0]
