@@ -2,6 +2,8 @@
 #include "tests/sim/failover/faults.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/scenarios.h"
+#include "tests/sim/failover/transfer_scenarios.h"
+#include "tests/sim/failover/transfers.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>
 
@@ -95,6 +97,15 @@ static void any_moving_slots(uint64_t seed, int unused, struct world_result *res
     moving_slots(seed, (int)(seed % 3), result);
 }
 
+static void transfers(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world_config config = {(enum safeguards)safeguards, seed % 3 ? 2 : 3, true, true};
+    struct world *w = world_create(seed, config);
+    transfers_begin(w);
+    faults_inject(w, FAULTS);
+    world_recover(w);
+    world_destroy(w, result->failure);
+}
+
 static uint64_t trace_of(uint64_t seed) {
     char failure[FAILURE_MAX];
     struct world *w = world_create(seed, (struct world_config){ACKS_AND_LEASES, 2, true, false});
@@ -127,6 +138,10 @@ static void random_faults_while_slots_move(void **state) {
     seeds_run_costly(any_moving_slots, 0, SEEDS);
 }
 
+static void random_faults_during_transfers(void **state) {
+    seeds_run_costly(transfers, ACKS_AND_LEASES, SEEDS);
+}
+
 /* --- scenarios --- */
 
 #define SCENARIO_TEST(name, safeguards)                                                                      \
@@ -155,6 +170,19 @@ SCENARIO_TEST(undisturbed_moves, LEASES_ONLY)
 SCENARIO_TEST(late_ready, ACKS_AND_LEASES)
 SCENARIO_TEST(slow_commit, ACKS_AND_LEASES)
 SCENARIO_TEST(lost_copy, LEASES_ONLY)
+SCENARIO_TEST(undisturbed_transfers, ACKS_AND_LEASES)
+SCENARIO_TEST(hot_accounts, ACKS_AND_LEASES)
+SCENARIO_TEST(moving_accounts, ACKS_AND_LEASES)
+SCENARIO_TEST(lost_lock, ACKS_AND_LEASES)
+SCENARIO_TEST(lost_apply, ACKS_AND_LEASES)
+SCENARIO_TEST(lost_commit_record, ACKS_AND_LEASES)
+SCENARIO_TEST(lost_confirmation, ACKS_AND_LEASES)
+SCENARIO_TEST(returning_commit_record, ACKS_AND_LEASES)
+SCENARIO_TEST(lock_in_full_sync, ACKS_AND_LEASES)
+SCENARIO_TEST(slow_participant, ACKS_AND_LEASES)
+SCENARIO_TEST(expired_read_lock, ACKS_AND_LEASES)
+SCENARIO_TEST(commit_at_deposed_primary, ACKS_ONLY)
+SCENARIO_TEST(inquiry_at_deposed_primary, ACKS_ONLY)
 
 /* --- planted bugs --- */
 
@@ -187,7 +215,29 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_THAWS_EARLY, ACKS_AND_LEASES, scenario_slow_commit},
                 {PLANT_ANY_EPOCHS, ACKS_AND_LEASES, scenario_late_ready},
                 {PLANT_LATE_ABORT, ACKS_AND_LEASES, scenario_slow_commit},
-                {PLANT_EARLY_DROP, LEASES_ONLY, scenario_lost_copy}};
+                {PLANT_EARLY_DROP, LEASES_ONLY, scenario_lost_copy},
+                {PLANT_OVERTAKING, ACKS_AND_LEASES, scenario_undisturbed_transfers},
+                {PLANT_ANY_SHARD_ORDER, ACKS_AND_LEASES, scenario_undisturbed_transfers},
+                {PLANT_EARLY_VOTE, ACKS_AND_LEASES, scenario_lost_lock},
+                {PLANT_ANY_OWNER, ACKS_AND_LEASES, scenario_moving_accounts},
+                {PLANT_READS_PASS_LOCKS, ACKS_AND_LEASES, scenario_hot_accounts},
+                {PLANT_WRITES_PASS_LOCKS, ACKS_AND_LEASES, scenario_undisturbed_transfers},
+                {PLANT_EARLY_COMMIT, ACKS_AND_LEASES, scenario_lost_commit_record},
+                {PLANT_NO_RECOVERY, ACKS_AND_LEASES, scenario_lost_confirmation},
+                {PLANT_EARLY_CONFIRMATION, ACKS_AND_LEASES, scenario_lost_apply},
+                {PLANT_APPLIES_TWICE, ACKS_AND_LEASES, scenario_lost_confirmation},
+                {PLANT_NO_INQUIRY, ACKS_AND_LEASES, scenario_lost_commit_record},
+                {PLANT_DENIES_RUNNING, ACKS_AND_LEASES, scenario_slow_participant},
+                {PLANT_EARLY_DENIAL, ACKS_AND_LEASES, scenario_returning_commit_record},
+                {PLANT_COMMIT_IN_ANY_EPOCH, ACKS_ONLY, scenario_commit_at_deposed_primary},
+                {PLANT_INQUIRY_IN_ANY_EPOCH, ACKS_ONLY, scenario_inquiry_at_deposed_primary},
+                {PLANT_READER_LOCKS_NOTHING, ACKS_AND_LEASES, scenario_undisturbed_transfers},
+                {PLANT_LOST_READ_LOCK, ACKS_AND_LEASES, scenario_expired_read_lock},
+                {PLANT_WATCH_IGNORED, ACKS_AND_LEASES, scenario_undisturbed_transfers},
+                {PLANT_BORROWERS_BATCHED, ACKS_AND_LEASES, scenario_hot_accounts},
+                {PLANT_RECORDS_NOT_REPLAYED, ACKS_AND_LEASES, scenario_lost_apply},
+                {PLANT_RECORDS_NOT_SAVED, ACKS_AND_LEASES, scenario_lock_in_full_sync},
+                {PLANT_MOVE_PASSES_LOCKS, ACKS_AND_LEASES, scenario_moving_accounts}};
     if (getenv("TORC_SIM_SEED")) skip();
     skip_if_sanitized();
     const char *only = getenv("TORC_SIM_PLANT");
@@ -209,6 +259,7 @@ int main(void) {
         cmocka_unit_test(random_faults_with_leases_only),
         cmocka_unit_test(random_faults_with_acks_only),
         cmocka_unit_test(random_faults_while_slots_move),
+        cmocka_unit_test(random_faults_during_transfers),
         cmocka_unit_test(restart_during_failover),
         cmocka_unit_test(crash_together),
         cmocka_unit_test(minority),
@@ -229,6 +280,19 @@ int main(void) {
         cmocka_unit_test(late_ready),
         cmocka_unit_test(slow_commit),
         cmocka_unit_test(lost_copy),
+        cmocka_unit_test(undisturbed_transfers),
+        cmocka_unit_test(hot_accounts),
+        cmocka_unit_test(moving_accounts),
+        cmocka_unit_test(lost_lock),
+        cmocka_unit_test(lost_apply),
+        cmocka_unit_test(lost_commit_record),
+        cmocka_unit_test(lost_confirmation),
+        cmocka_unit_test(returning_commit_record),
+        cmocka_unit_test(lock_in_full_sync),
+        cmocka_unit_test(slow_participant),
+        cmocka_unit_test(expired_read_lock),
+        cmocka_unit_test(commit_at_deposed_primary),
+        cmocka_unit_test(inquiry_at_deposed_primary),
         cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,6 +4,7 @@
 #include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/plans.h"
+#include "tests/sim/failover/transfers.h"
 
 #define SYNC_MAX_US 1000000
 
@@ -349,6 +350,35 @@ static void empty_last_shard(struct world *w, int server) {
     operator_empty_last_shard(w, random_below(w, w->config.shards - 1));
 }
 
+/* --- transactions across shards --- */
+
+static bool has_transfers(const struct world *w, int server) {
+    return w->transfers != NULL;
+}
+
+static void restart_proxy(struct world *w, int server) {
+    for (int i = 0; i < SENTINELS; i++)
+        neighbor_leave_port(w, w->sentinels[i].port); /* as in restart_everything */
+    world_stop_proxy(w);
+    world_start_proxy(w);
+}
+
+/* Transactions then overlap, and locks grow old enough for inquiries. */
+static void slow_links_to_other_shards(struct world *w, int server) {
+    uint32_t delay_us = (uint32_t)random_below(w, random_below(w, 2) ? 10000 : 200000);
+    world_log(w, "server %d needs %u ms to reach other shards", w->servers[server].port, delay_us / 1000);
+    for (int i = 0; i < w->server_count; i++)
+        if (world_shard_of(i) != world_shard_of(server))
+            sim_link_delay(w->sim, w->servers[server].host, w->servers[i].host, delay_us);
+}
+
+/* What it journals in its last moments reaches no replica. */
+static void lose_last_writes(struct world *w, int server) {
+    cut_from_replicas(w, server);
+    world_run(w, random_below(w, 50000));
+    crash_server(w, server, END_KILLED);
+}
+
 /* --- choosing one --- */
 
 static const struct fault {
@@ -388,6 +418,9 @@ static const struct fault {
     {cut_primaries, 3, 2, migrates},
     {cut_from_replicas, 3, 2, migrates},
     {kill_and_restart_server, 12, 2, migrates},
+    {restart_proxy, 4, 2, has_transfers},
+    {slow_links_to_other_shards, 8, 2, has_transfers},
+    {lose_last_writes, 8, 2, has_transfers},
 };
 
 static const struct fault *choose_fault(struct world *w, int server) {
@@ -408,6 +441,12 @@ static int choose_server(struct world *w) {
     return primary >= 0 && random_below(w, 2) ? primary : server;
 }
 
+static void heal_and_resume(struct world *w) {
+    world_heal(w);
+    for (int i = 0; i < w->server_count; i++)
+        world_pause_server(w, i, false);
+}
+
 /* The steps of a move take milliseconds, so a fault at a random time would seldom meet one. This waits for a
  * step, and returns a primary that takes part in it. If no move gets that far, the faults so far are in the
  * way. */
@@ -416,20 +455,43 @@ static int choose_moving_server(struct world *w) {
     enum move_state state = states[random_below(w, 5)];
     int shard = plans_await(w, state, random_below(w, 2));
     if (shard < 0) {
-        world_heal(w);
-        for (int i = 0; i < w->server_count; i++)
-            world_pause_server(w, i, false);
+        heal_and_resume(w);
         shard = plans_await(w, state, random_below(w, 2));
     }
     world_run(w, random_below(w, state == MOVE_COPY && random_below(w, 2) ? 100000 : 5000));
     return shard >= 0 && world_primary(w, shard) >= 0 ? world_primary(w, shard) : choose_server(w);
 }
 
+/* The same for the steps of a transaction. */
+static int choose_committing_server(struct world *w) {
+    static const enum batch_stage stages[] = {BATCH_PREPARING, BATCH_SECURING, BATCH_COMMITTING};
+    enum batch_stage stage = stages[random_below(w, 3)];
+    int coordinator;
+    world_run(w, random_below(w, 200000));
+    const struct batch *b = transfers_await(w, stage, &coordinator);
+    if (b == NULL) {
+        heal_and_resume(w);
+        b = transfers_await(w, stage, &coordinator);
+    }
+    if (b == NULL) return choose_server(w);
+    int server = coordinator;
+    const char *participant = b->shards[random_below(w, (int)b->shard_count)].link->group;
+    for (int shard = 0; shard < w->config.shards; shard++)
+        if (strcmp(participant, world_group_name(shard)) == 0 && random_below(w, 2))
+            server = world_primary(w, shard);
+    world_run(w, random_below(w, 1000));
+    return server >= 0 ? server : coordinator;
+}
+
+static int choose_aimed_server(struct world *w) {
+    return w->transfers && random_below(w, 3) ? choose_committing_server(w) : choose_moving_server(w);
+}
+
 void faults_inject(struct world *w, int count) {
     for (; count && w->failure[0] == 0; count--) {
         bool aimed = w->config.migrations && random_below(w, 3);
         if (!aimed) world_run(w, 20000 + random_below(w, random_below(w, 2) ? 200000 : 3000000));
-        int server = aimed ? choose_moving_server(w) : choose_server(w);
+        int server = aimed ? choose_aimed_server(w) : choose_server(w);
         losses_update(w);
         choose_fault(w, server)->inject(w, server);
     }

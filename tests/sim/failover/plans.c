@@ -84,8 +84,12 @@ void plans_note_owners(struct world *w) {
     }
 }
 
+const char *plans_hash_tag(const struct world *w, int index) {
+    return w->plans->tags[index % TAGS];
+}
+
 /* With appendfsync everysec, crashes of more than `acks` servers may destroy every copy of a write. */
-static bool must_keep_writes(struct world *w) {
+bool plans_must_keep_writes(struct world *w) {
     const struct record *r = newest_record(w);
     for (unsigned i = 0; i < r->group_count && !w->fsync_always; i++)
         if (record_setting(&r->groups[i], RECORD_POSSIBLE_LOSS) &&
@@ -162,7 +166,7 @@ static void check_increment(struct writer *writer, int64_t count) {
         world_fail(w,
                    "counter %d of writer %d in the moving slot of %s is %lld after at most %lld increments",
                    writer->counter, writer->number, tag_of(writer), (long long)count, (long long)most);
-    else if (count <= counter->acknowledged && must_keep_writes(w))
+    else if (count <= counter->acknowledged && plans_must_keep_writes(w))
         world_fail(w, "counter %d of writer %d in the moving slot of %s is %lld after %lld was acknowledged",
                    writer->counter, writer->number, tag_of(writer), (long long)count,
                    (long long)counter->acknowledged);
@@ -230,6 +234,18 @@ static void choose_slots(struct world *w, int target, struct slot_set *slots) {
     }
 }
 
+/* Servers hold the keys of a pin while they search for them. The pin that covers the moving keys would put
+ * them into another slot, so it must be refused. */
+static unsigned write_pin_change(struct client *c) {
+    struct world *w = c->world;
+    const char *change = rng_below(&w->rng, 2)          ? "ADD {m*"
+                         : newest_record(w)->pins.count ? "REMOVE unused:*"
+                                                        : "ADD unused:*";
+    world_log(w, "the planner sends SENTINEL PIN %s to sentinel %d", change, c->port);
+    buf_printf(&c->out, "SENTINEL PIN %s\r\n", change);
+    return 1;
+}
+
 /* A low bandwidth makes a copy last long enough for writes and faults to meet it. */
 static unsigned planner_write_batch(struct client *c) {
     struct world *w = c->world;
@@ -241,6 +257,7 @@ static unsigned planner_write_batch(struct client *c) {
         return 1;
     }
     if (all->wanted == PLANS_NONE || all->last_plan[0] || move_plan_is_active(&r->plan)) return 0;
+    if (w->transfers && all->wanted == PLANS_MANY && rng_below(&w->rng, 3) == 0) return write_pin_change(c);
     int target = (int)rng_below(&w->rng, (uint64_t)w->config.shards);
     struct slot_set slots = {0};
     choose_slots(w, target, &slots);
@@ -349,7 +366,7 @@ static const char *missing_service(const struct world *w) {
 }
 
 static void check_final_state(struct world *w) {
-    for (int i = 0; i < w->server_count && (w->keeps_values || must_keep_writes(w)); i++) {
+    for (int i = 0; i < w->server_count && (w->keeps_values || plans_must_keep_writes(w)); i++) {
         struct keyspace *ks = &w->servers[i].server->keyspace;
         for (unsigned k = 0; k < TAGS; k++) {
             char name[32];

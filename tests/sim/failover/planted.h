@@ -32,6 +32,29 @@ enum plant {
     PLANT_ANY_EPOCHS,        /* a move is committed after a failover */
     PLANT_LATE_ABORT,        /* a committed move can be aborted */
     PLANT_EARLY_DROP,        /* the source drops its keys as soon as the move is committed */
+    /* Transactions across shards; the number is that of the rule. */
+    PLANT_OVERTAKING,           /* 1: the proxy sends a client's next command while its transaction runs */
+    PLANT_ANY_SHARD_ORDER,      /* 2: some requests lock their participants in the opposite order */
+    PLANT_EARLY_VOTE,           /* 3: a participant votes before its lock is safe */
+    PLANT_ANY_OWNER,            /* 3: a shard locks and writes keys whose slots it has given away */
+    PLANT_READS_PASS_LOCKS,     /* 4: a read does not wait for a lock */
+    PLANT_WRITES_PASS_LOCKS,    /* 4: a write within one shard does not */
+    PLANT_EARLY_COMMIT,         /* 5: COMMIT is sent before the commit record is safe */
+    PLANT_NO_RECOVERY,          /* 5: a successor ignores the commit records that it finds */
+    PLANT_EARLY_CONFIRMATION,   /* 6: a participant confirms before its writes are safe */
+    PLANT_APPLIES_TWICE,        /* 6: it applies a COMMIT without holding the lock */
+    PLANT_NO_INQUIRY,           /* 7: a participant never asks about an old lock */
+    PLANT_DENIES_RUNNING,       /* 7: the answer is ABORT for a transaction that is still running */
+    PLANT_EARLY_DENIAL,         /* 7: that answer is sent before the journal is safe */
+    PLANT_COMMIT_IN_ANY_EPOCH,  /* 8: a deposed primary confirms a COMMIT for its successor */
+    PLANT_INQUIRY_IN_ANY_EPOCH, /* 8: it answers an inquiry about its successor's transaction */
+    PLANT_READER_LOCKS_NOTHING, /* 9: a read-only transaction locks no key */
+    PLANT_LOST_READ_LOCK,       /* 9: it counts although a participant has dropped its lock */
+    PLANT_WATCH_IGNORED,        /* 10: watches are not checked */
+    PLANT_BORROWERS_BATCHED,    /* 11: requests that borrow values share a batch */
+    PLANT_RECORDS_NOT_REPLAYED, /* 12: replicas ignore the records in the journal */
+    PLANT_RECORDS_NOT_SAVED,    /* 12: snapshots lack them */
+    PLANT_MOVE_PASSES_LOCKS,    /* 12: slots are frozen and moved while their keys are locked */
     PLANTS
 };
 

@@ -1,5 +1,6 @@
 /* See proxy.h. */
 #include "tests/sim/failover/proxy.h"
+#include "proxy/clients/across.h"
 #include "proxy/servers/identity.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/proxy/program.h"
@@ -34,7 +35,7 @@ void sim_proxy_pause(struct sim_proxy *p, bool paused) {
         sim_stop(p->program.threads[i]->io, paused);
 }
 
-/* --- a planted bug --- */
+/* --- planted bugs --- */
 
 enum identity_result __real_identity_check(const struct topology *map, struct upstream *u, struct slice reply,
                                            const char **why);
@@ -44,4 +45,12 @@ enum identity_result __wrap_identity_check(const struct topology *map, struct up
                                            const char **why) {
     enum identity_result result = __real_identity_check(map, u, reply, why);
     return planted == PLANT_ANY_SERVER ? IDENTITY_PASSED : result;
+}
+
+void __real_across_start(const struct across_request *request);
+void __wrap_across_start(const struct across_request *request);
+void __wrap_across_start(const struct across_request *request) {
+    __real_across_start(request);
+    if (planted == PLANT_OVERTAKING && request->is_multi)
+        ((struct request *)(uintptr_t)request->whole)->flags &= (uint16_t)~REQUEST_RUNS_ALONE;
 }

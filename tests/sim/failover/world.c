@@ -11,6 +11,7 @@
 #include "tests/sim/failover/plans.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/slot_owners.h"
+#include "tests/sim/failover/transfers.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,13 +19,19 @@
 #define RECOVERY_US  30000000 /* a rebuild of the register begins after ten seconds */
 #define POLL_US      50000
 
-static const struct checker *const checkers[] = {&counters_checker, &slot_owners_checker, &health_checker,
-                                                 &neighbor_checker, &plans_checker,       NULL};
+static const struct checker *const checkers[] = {&counters_checker,
+                                                 &slot_owners_checker,
+                                                 &health_checker,
+                                                 &neighbor_checker,
+                                                 &plans_checker,
+                                                 &transfers_checker,
+                                                 NULL};
 
 #define FOR_EACH_CHECKER(it, w)                                                                              \
     for (const struct checker *const *it = checkers; *it; it++)                                              \
         if (((w)->config.cluster || !(*it)->needs_cluster) &&                                                \
-            ((w)->config.migrations || !(*it)->needs_migrations))
+            ((w)->config.migrations || !(*it)->needs_migrations) &&                                          \
+            ((w)->transfers || !(*it)->needs_transfers))
 
 void world_fail(struct world *w, const char *fmt, ...) {
     va_list args;

@@ -88,6 +88,7 @@ struct world {
     struct counters *counters;               /* owned */
     struct slot_owners *slot_owners;         /* owned; NULL without cluster mode */
     struct plans *plans;                     /* owned; NULL without migrations */
+    struct transfers *transfers;             /* owned; NULL until transfers_begin */
     struct health *health;                   /* owned */
     struct neighbor *neighbor;               /* owned; NULL until it is needed */
 

@@ -1,0 +1,260 @@
+/* See transfer_scenarios.h. With two shards, the first is the participant and the second the coordinator. */
+#include "tests/sim/failover/transfer_scenarios.h"
+#include "tests/sim/failover/losses.h"
+#include "tests/sim/failover/planted_transactions.h"
+#include "tests/sim/failover/transfers.h"
+
+#define PARTICIPANT 0
+#define COORDINATOR 1
+#define DISTANCE_US 3000 /* between shards, in each direction */
+#define FAILOVER_US 5000000
+
+#define FOR_SERVERS_OF(i, shard) for (int i = (shard)*SHARD_SERVERS; world_shard_of(i) == (shard); i++)
+
+static void delay_shard(struct world *w, int from, int to, uint32_t delay_us) {
+    FOR_SERVERS_OF(i, from) {
+        FOR_SERVERS_OF(k, to) sim_link_delay(w->sim, w->servers[i].host, w->servers[k].host, delay_us);
+    }
+}
+
+static void cut_shard(struct world *w, int from, int to) {
+    FOR_SERVERS_OF(i, from) {
+        FOR_SERVERS_OF(k, to) world_cut(w, w->servers[i].host, w->servers[k].host);
+    }
+}
+
+static struct world *create(uint64_t seed, int safeguards, int shards, bool migrations) {
+    struct world *w =
+        world_create(seed, (struct world_config){(enum safeguards)safeguards, shards, true, migrations});
+    transfers_begin(w);
+    for (int from = 0; from < shards; from++)
+        for (int to = 0; to < shards; to++)
+            if (from != to) delay_shard(w, from, to, DISTANCE_US);
+    return w;
+}
+
+/* Only transfers between the first account of each shard, and nothing is in flight yet. */
+static struct world *create_pair(uint64_t seed, int safeguards) {
+    struct world *w = create(seed, safeguards, 2, false);
+    transfers_restrict(w, 1u << PAY_IN_MULTI, 1u << PARTICIPANT | 1u << COORDINATOR);
+    return w;
+}
+
+static void finish(struct world *w, struct world_result *result) {
+    world_heal(w);
+    transfers_settle(w);
+    world_recover(w);
+    world_destroy(w, result->failure);
+}
+
+static void await_stage(struct world *w, enum batch_stage stage) {
+    int coordinator;
+    if (transfers_await(w, stage, &coordinator) == NULL)
+        world_fail(w, "no transaction reaches stage %d", stage);
+}
+
+/* Returns the successor, or `former` after failing the world. */
+static int await_successor(struct world *w, int former) {
+    for (int64_t us = 0; us < FAILOVER_US; us += 10000) {
+        int primary = world_primary(w, world_shard_of(former));
+        if (primary >= 0 && primary != former) return primary;
+        world_run(w, 10000);
+    }
+    world_fail(w, "server %d is not replaced", w->servers[former].port);
+    return former;
+}
+
+static void kill_primary(struct world *w, int shard) {
+    int primary = world_primary(w, shard);
+    if (primary < 0) return;
+    world_stop_server(w, primary, END_KILLED);
+    await_successor(w, primary);
+}
+
+/* --- without faults --- */
+
+static void run_without_errors(struct world *w, int64_t us) {
+    w->no_crashes = w->no_errors = true;
+    for (; us > 0 && w->failure[0] == 0; us -= 100000)
+        world_run(w, 100000);
+}
+
+void scenario_undisturbed_transfers(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create(seed, safeguards, 3, false);
+    run_without_errors(w, 2000000);
+    transfers_restrict(w, 1u << PAY_IN_MULTI | 1u << MOVE_COIN, 1u << 0 | 1u << 1);
+    for (int i = 0; i < 50 && !transfers_have_shared_batches(w); i++)
+        run_without_errors(w, 100000);
+    if (!transfers_have_shared_batches(w)) world_fail(w, "requests do not share batches");
+    finish(w, result);
+}
+
+void scenario_hot_accounts(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create(seed, safeguards, 2, false);
+    transfers_restrict(w, 1u << PAY_IN_SCRIPT | 1u << READ_ONE, 1u << PARTICIPANT | 1u << COORDINATOR);
+    delay_shard(w, COORDINATOR, PARTICIPANT, 40000);
+    run_without_errors(w, 1000000);
+    finish(w, result);
+}
+
+void scenario_moving_accounts(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create(seed, safeguards, 2, true);
+    run_without_errors(w, 3000000);
+    finish(w, result);
+}
+
+/* --- what only a primary has is lost --- */
+
+static void cut_from_replicas(struct world *w, int server) {
+    FOR_SERVERS_OF(i, world_shard_of(server)) world_cut(w, w->servers[server].host, w->servers[i].host);
+}
+
+static void lose_last_writes(struct world *w, int shard, struct world_result *result) {
+    if (w->failure[0] == 0) cut_from_replicas(w, world_primary(w, shard));
+    world_run(w, 90000);
+    kill_primary(w, shard);
+    finish(w, result);
+}
+
+void scenario_lost_lock(uint64_t seed, int safeguards, struct world_result *result) {
+    lose_last_writes(create_pair(seed, safeguards), PARTICIPANT, result);
+}
+
+void scenario_lost_apply(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_pair(seed, safeguards);
+    await_stage(w, BATCH_COMMITTING);
+    lose_last_writes(w, PARTICIPANT, result);
+}
+
+void scenario_lost_commit_record(uint64_t seed, int safeguards, struct world_result *result) {
+    lose_last_writes(create_pair(seed, safeguards), COORDINATOR, result);
+}
+
+void scenario_lost_confirmation(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_pair(seed, safeguards);
+    await_stage(w, BATCH_COMMITTING);
+    world_cut(w, w->servers[world_primary(w, PARTICIPANT)].host,
+              w->servers[world_primary(w, COORDINATOR)].host);
+    world_run(w, 50000);
+    kill_primary(w, COORDINATOR);
+    finish(w, result);
+}
+
+/* With appendfsync always, so that the first coordinator can prove that its data is complete. */
+void scenario_returning_commit_record(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_pair(seed | 1, safeguards);
+    int first = world_primary(w, COORDINATOR);
+    FOR_SERVERS_OF(i, COORDINATOR) cut_from_replicas(w, i);
+    await_stage(w, BATCH_SECURING);
+    world_run(w, 20000);
+    world_stop_server(w, first, END_KILLED);
+    int successor = await_successor(w, first);
+    world_run(w, 500000);
+    world_stop_server(w, successor, END_KILLED);
+    world_start_server(w, first);
+    await_successor(w, successor);
+    finish(w, result);
+}
+
+void scenario_lock_in_full_sync(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create_pair(seed, safeguards);
+    int primary = world_primary(w, PARTICIPANT);
+    await_stage(w, BATCH_SECURING);
+    cut_shard(w, COORDINATOR, PARTICIPANT);
+    for (int i = world_next_in_shard(primary); i != primary; i = world_next_in_shard(i)) {
+        world_stop_server(w, i, END_WIPED);
+        world_start_server(w, i);
+        for (int64_t us = 0; us < 2 * FAILOVER_US && w->losses.wiped[i]; us += 50000) {
+            world_run(w, 50000);
+            losses_update(w);
+        }
+        if (w->losses.wiped[i]) world_fail(w, "server %d gets no full sync", w->servers[i].port);
+    }
+    kill_primary(w, PARTICIPANT);
+    finish(w, result);
+}
+
+/* --- slow shards --- */
+
+void scenario_slow_participant(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create(seed, safeguards, 3, false);
+    transfers_restrict(w, 1u << PAY_IN_SCRIPT, 1u << 0 | 1u << 1 | 1u << 2);
+    delay_shard(w, 2, 1, 200000);
+    world_run(w, 1500000);
+    finish(w, result);
+}
+
+void scenario_expired_read_lock(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create(seed, safeguards, 3, false);
+    const struct keyspace *first = &w->servers[world_primary(w, 0)].server->keyspace;
+    transfers_restrict(w, 1u << READ_IN_SCRIPT, ALL_ACCOUNTS);
+    world_run(w, 100000); /* until the links are up */
+    transfers_restrict(w, 0, ALL_ACCOUNTS);
+    world_run(w, 100000);
+    delay_shard(w, 2, 1, 1700000);
+    transfers_restrict(w, 1u << READ_IN_SCRIPT, ALL_ACCOUNTS);
+    for (int i = 0; i < 1000 && txn_record_count(first, TXN_LOCK) == 0; i++)
+        world_run(w, 500);
+    transfers_restrict(w, 1u << PAY_IN_MULTI, 1u << 0 | 1u << 1);
+    world_run(w, 20000);
+    delay_shard(w, 2, 1, DISTANCE_US);
+    world_run(w, 2000000);
+    finish(w, result);
+}
+
+/* --- deposed primaries --- */
+
+static void isolate_from(struct world *w, int server, unsigned first_host, unsigned last_host) {
+    for (unsigned host = first_host; host <= last_host; host++)
+        world_cut_both(w, w->servers[server].host, host);
+}
+
+/* Returns the world once the successor serves. The former primary has written nothing since its replicas last
+ * acknowledged, so its journal is safe. Only the other shard still reaches it. */
+static struct world *depose(uint64_t seed, int safeguards, int shard, int *former) {
+    struct world *w = create(seed, safeguards, 2, false);
+    int primary = *former = world_primary(w, shard);
+    struct repl *repl = &w->servers[primary].server->repl;
+    transfers_restrict(w, 0, ALL_ACCOUNTS);
+    repl->conf.ping_period_s = repl->conf.timeout_s = 3600;
+    isolate_from(w, primary, HOST_CLIENTS, HOST_PROXY);
+    world_run(w, 1300000); /* its keys expire, and the replicas acknowledge that */
+    isolate_from(w, primary, 1, SENTINELS);
+    isolate_from(w, primary, w->servers[shard * SHARD_SERVERS].host,
+                 w->servers[shard * SHARD_SERVERS + SHARD_SERVERS - 1].host);
+    await_successor(w, primary);
+    world_run(w, 500000);
+    transfers_restrict(w, 1u << PAY_IN_MULTI, 1u << PARTICIPANT | 1u << COORDINATOR);
+    return w;
+}
+
+static void misdirect_links(struct world *w, int former, int64_t us) {
+    const struct machine *m = &w->servers[former];
+    planted_misdirect_links(m, w->servers[world_primary(w, world_shard_of(former))].port);
+    world_run(w, us);
+    planted_misdirect_links(NULL, 0);
+    if (m->server->transactions.parts.guard->state != GUARD_PRIMARY)
+        world_fail(w, "server %d has learned that it was replaced", m->port);
+    m->server->repl.conf.ping_period_s = 1;
+    m->server->repl.conf.timeout_s = 3;
+}
+
+void scenario_commit_at_deposed_primary(uint64_t seed, int safeguards, struct world_result *result) {
+    int former;
+    struct world *w = depose(seed, safeguards, PARTICIPANT, &former);
+    await_stage(w, BATCH_SECURING);
+    /* The connection that has carried the vote breaks. */
+    peers_close(&w->servers[world_primary(w, PARTICIPANT)].server->transactions.peers);
+    misdirect_links(w, former, 400000);
+    finish(w, result);
+}
+
+void scenario_inquiry_at_deposed_primary(uint64_t seed, int safeguards, struct world_result *result) {
+    int former;
+    struct world *w = depose(seed, safeguards, COORDINATOR, &former);
+    unsigned participant = w->servers[world_primary(w, PARTICIPANT)].host;
+    await_stage(w, BATCH_SECURING);
+    sim_link_delay(w->sim, w->servers[world_primary(w, COORDINATOR)].host, participant, 300000);
+    misdirect_links(w, former, 400000);
+    finish(w, result);
+}
