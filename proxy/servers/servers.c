@@ -151,8 +151,9 @@ static struct upstream *reuse_or_create(struct servers *s, struct spares *spares
     return u;
 }
 
-/* Builds the upstreams of a shard whose servers or roles have changed. */
-static struct upstream *assemble_shard(struct servers *s, struct spares *spares, uint16_t shard) {
+/* Builds the upstreams of a shard whose servers or roles have changed. Adds former primaries to `demoted`. */
+static struct upstream *assemble_shard(struct servers *s, struct spares *spares, uint16_t shard,
+                                       struct spares *demoted) {
     const struct topology_shard *of = &s->map->shards[shard];
     struct upstream *u = reuse_or_create(s, spares, &of->primary, of->name, shard);
     u->in_pool = s->map->is_pool;
@@ -168,7 +169,7 @@ static struct upstream *assemble_shard(struct servers *s, struct spares *spares,
         replica->in_pool = false;
         if (replica->primary == NULL && (replica->connects || replica->outstanding)) {
             forget_checks(replica);
-            backends_demote(replica);
+            put(demoted, replica);
             replica->demoted_us = io_now_us(s->thread->io);
         }
         add_replica(u, replica, of->replica[i].weight);
@@ -191,10 +192,24 @@ static void unmap(struct servers *s, struct upstream *u) {
     if (u->push_conn && !emptied) backend_close(u->push_conn, "its server left the map");
 }
 
+/* Marks ejected servers as out in the ring. */
+static void settle_ring(struct servers *s) {
+    for (uint16_t i = 0; s->map->is_pool && i < s->count; i++)
+        router_set_out(&s->router, i, s->thread->conf->pool_auto_eject && s->of[i] && s->of[i]->ejected);
+}
+
+static void make_router(struct servers *s) {
+    struct ring_shape shape = proxy_options_shape(s->thread->conf);
+    router_deinit(&s->router);
+    router_init(&s->router, s->map, &shape);
+    settle_ring(s);
+}
+
+/* Connections are closed last, because their owners are told at once and may route by the new map. */
 static void sort_upstreams(struct servers *s, const struct topology *old) {
     const struct topology *now = s->map;
     struct upstream **fresh = mem_zalloc((now->shard_count + 1) * sizeof(*fresh));
-    struct spares spares = {0};
+    struct spares spares = {0}, demoted = {0};
     unsigned kept = 0;
     for (unsigned i = 0; i < s->count; i++) {
         if (s->of[i] == NULL) continue;
@@ -214,27 +229,18 @@ static void sort_upstreams(struct servers *s, const struct topology *old) {
     s->of = fresh;
     s->count = now->shard_count;
     TOPOLOGY_FOR(i, now)
-    if (fresh[i] == NULL && spares.count) fresh[i] = assemble_shard(s, &spares, i);
+    if (fresh[i] == NULL && spares.count) fresh[i] = assemble_shard(s, &spares, i, &demoted);
     /* A primary that failed the identity check may pass it under the new record. */
     for (unsigned i = 0; i < old->shard_count && i < now->shard_count; i++)
         if (fresh[i] && (old->shards[i].epoch != now->shards[i].epoch || old->deployment != now->deployment))
             forget_checks(fresh[i]);
+    make_router(s);
     for (unsigned i = 0; i < spares.count; i++)
         if (spares.of[i]) unmap(s, spares.of[i]);
+    for (unsigned i = 0; i < demoted.count; i++)
+        backends_demote(demoted.of[i]);
     mem_free(spares.of);
-}
-
-/* Marks ejected servers as out in the ring. */
-static void settle_ring(struct servers *s) {
-    for (uint16_t i = 0; s->map->is_pool && i < s->count; i++)
-        router_set_out(&s->router, i, s->thread->conf->pool_auto_eject && s->of[i] && s->of[i]->ejected);
-}
-
-static void make_router(struct servers *s) {
-    struct ring_shape shape = proxy_options_shape(s->thread->conf);
-    router_deinit(&s->router);
-    router_init(&s->router, s->map, &shape);
-    settle_ring(s);
+    mem_free(demoted.of);
 }
 
 static void notify_listeners(struct servers *s, const struct topology *old) {
@@ -250,7 +256,6 @@ void servers_take(struct servers *s, const struct topology *map) {
     must(map->epoch > old->epoch);
     s->map = topology_hold(map);
     sort_upstreams(s, old);
-    make_router(s);
     notify_listeners(s, old);
     topology_return(&old);
 }
