@@ -224,7 +224,7 @@ $(OUT)/tests/sim/failover/sentinel-whole.o: $(call obj,tests/sim/failover/sentin
 $(OUT)/tests/sim/failover/proxy-whole.o: $(call obj,tests/sim/failover/proxy.c tests/sim/proxy/program.c) $(PROXY_LIB)
 $(OUT)/tests/sim/failover/%-whole.o:
 	@mkdir -p $(@D)
-	@$(LD) -r $(addprefix --wrap=,across_start identity_check rule_all_promised rule_awaits_all) -o $@.part $^
+	@$(LD) -r $(addprefix --wrap=,across_start identity_check rule_all_promised rule_awaits_all waiters_wake) -o $@.part $^
 	@objcopy --wildcard --keep-global-symbol='sim_$*_*' --redefine-sym record_version=__real_record_version $@.part
 	@mv -f $@.part $@
 

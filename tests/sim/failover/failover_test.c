@@ -183,6 +183,7 @@ SCENARIO_TEST(slow_participant, ACKS_AND_LEASES)
 SCENARIO_TEST(expired_read_lock, ACKS_AND_LEASES)
 SCENARIO_TEST(commit_at_deposed_primary, ACKS_ONLY)
 SCENARIO_TEST(inquiry_at_deposed_primary, ACKS_ONLY)
+SCENARIO_TEST(blocked_during_handover, ACKS_AND_LEASES)
 
 /* --- planted bugs --- */
 
@@ -234,6 +235,7 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_READER_LOCKS_NOTHING, ACKS_AND_LEASES, scenario_undisturbed_transfers},
                 {PLANT_LOST_READ_LOCK, ACKS_AND_LEASES, scenario_expired_read_lock},
                 {PLANT_WATCH_IGNORED, ACKS_AND_LEASES, scenario_undisturbed_transfers},
+                {PLANT_NO_WAKE_UP, ACKS_AND_LEASES, scenario_blocked_during_handover},
                 {PLANT_BORROWERS_BATCHED, ACKS_AND_LEASES, scenario_hot_accounts},
                 {PLANT_RECORDS_NOT_REPLAYED, ACKS_AND_LEASES, scenario_lost_apply},
                 {PLANT_RECORDS_NOT_SAVED, ACKS_AND_LEASES, scenario_lock_in_full_sync},
@@ -293,6 +295,7 @@ int main(void) {
         cmocka_unit_test(expired_read_lock),
         cmocka_unit_test(commit_at_deposed_primary),
         cmocka_unit_test(inquiry_at_deposed_primary),
+        cmocka_unit_test(blocked_during_handover),
         cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -51,6 +51,7 @@ enum plant {
     PLANT_READER_LOCKS_NOTHING, /* 9: a read-only transaction locks no key */
     PLANT_LOST_READ_LOCK,       /* 9: it counts although a participant has dropped its lock */
     PLANT_WATCH_IGNORED,        /* 10: watches are not checked */
+    PLANT_NO_WAKE_UP,           /* 10: the proxy wakes no blocked client when a key gets an element */
     PLANT_BORROWERS_BATCHED,    /* 11: requests that borrow values share a batch */
     PLANT_RECORDS_NOT_REPLAYED, /* 12: replicas ignore the records in the journal */
     PLANT_RECORDS_NOT_SAVED,    /* 12: snapshots lack them */

@@ -1,5 +1,5 @@
-/* See planted.h. The sections are the rules of docs/internals/transactions.md; rule 1 is in proxy.c. The
- * Makefile has the linker wrap every function that is named in a WRAP line. */
+/* See planted.h. The sections are the rules of docs/internals/transactions.md; the proxy's bugs are in
+ * proxy.c. The Makefile has the linker wrap every function that is named in a WRAP line. */
 #include "tests/sim/failover/planted_transactions.h"
 #include "server/exec/lock_needs.h"
 #include "server/migration/closing.h"

@@ -1,6 +1,7 @@
 /* See proxy.h. */
 #include "tests/sim/failover/proxy.h"
 #include "proxy/clients/across.h"
+#include "proxy/clients/waiters.h"
 #include "proxy/servers/identity.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/proxy/program.h"
@@ -53,4 +54,10 @@ void __wrap_across_start(const struct across_request *request) {
     __real_across_start(request);
     if (planted == PLANT_OVERTAKING && request->is_multi)
         ((struct request *)(uintptr_t)request->whole)->flags &= (uint16_t)~REQUEST_RUNS_ALONE;
+}
+
+void __real_waiters_wake(struct awaited_key *key);
+void __wrap_waiters_wake(struct awaited_key *key);
+void __wrap_waiters_wake(struct awaited_key *key) {
+    if (planted != PLANT_NO_WAKE_UP) __real_waiters_wake(key);
 }

@@ -1,8 +1,11 @@
 /* See transfer_scenarios.h. With two shards, the first is the participant and the second the coordinator. */
 #include "tests/sim/failover/transfer_scenarios.h"
+#include "tests/sim/failover/client.h"
 #include "tests/sim/failover/losses.h"
+#include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/planted_transactions.h"
 #include "tests/sim/failover/transfers.h"
+#include <stdio.h>
 
 #define PARTICIPANT 0
 #define COORDINATOR 1
@@ -256,5 +259,46 @@ void scenario_inquiry_at_deposed_primary(uint64_t seed, int safeguards, struct w
     await_stage(w, BATCH_SECURING);
     sim_link_delay(w->sim, w->servers[world_primary(w, COORDINATOR)].host, participant, 300000);
     misdirect_links(w, former, 400000);
+    finish(w, result);
+}
+
+/* --- a blocked client --- */
+
+/* A client of the proxy that sends one command. */
+struct single_command {
+    struct client client;
+    char text[80];
+    char reply_type; /* 0: it has no reply yet; '_' for any null */
+};
+
+static unsigned write_single_command(struct client *c) {
+    struct single_command *command = LIST_OWNER(c, struct single_command, client);
+    if (command->text[0] == 0) return 0;
+    buf_printf(&c->out, "%s\r\n", command->text);
+    command->text[0] = 0;
+    return 1;
+}
+
+static void on_single_reply(struct client *c, const struct resp_token *reply) {
+    LIST_OWNER(c, struct single_command, client)->reply_type = reply->null ? '_' : reply->type;
+}
+
+void scenario_blocked_during_handover(uint64_t seed, int safeguards, struct world_result *result) {
+    static const struct client_ops ops = {client_target_proxy, write_single_command, on_single_reply, NULL};
+    struct world *w = create_pair(seed, safeguards);
+    const char *first = operator_hash_tag(w, PARTICIPANT), *second = operator_hash_tag(w, COORDINATOR);
+    struct single_command pop = {0}, push = {0};
+    snprintf(pop.text, sizeof(pop.text), "BLPOP %sjobs %sjobs 0", first, second);
+    snprintf(push.text, sizeof(push.text), "RPUSH %sjobs job", first);
+    client_start(&pop.client, w, &ops, 1000);
+    world_run(w, 200000);
+    int former = world_primary(w, PARTICIPANT);
+    sim_sentinel_planned_failover(w->sentinels[0].process, world_group_name(PARTICIPANT));
+    await_successor(w, former);
+    world_run(w, 200000);
+    if (pop.reply_type) world_fail(w, "a blocked client gets a reply while its lists are empty");
+    client_start(&push.client, w, &ops, 1000);
+    world_run(w, 300000);
+    if (pop.reply_type != '*') world_fail(w, "a blocked client does not get a new element");
     finish(w, result);
 }

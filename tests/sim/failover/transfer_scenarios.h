@@ -31,5 +31,8 @@ void scenario_expired_read_lock(uint64_t seed, int safeguards, struct world_resu
  * for its successor reaches it. */
 void scenario_commit_at_deposed_primary(uint64_t seed, int safeguards, struct world_result *result);
 void scenario_inquiry_at_deposed_primary(uint64_t seed, int safeguards, struct world_result *result);
+/* A client blocks on lists of two shards. The first shard hands over to a replica, and then gets an element.
+ */
+void scenario_blocked_during_handover(uint64_t seed, int safeguards, struct world_result *result);
 
 #endif
