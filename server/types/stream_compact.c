@@ -11,8 +11,6 @@
 #include "server/types/stream_group.h"
 #include "server/types/value_cursor.h"
 
-#define BACK_POINTERS_MAX 128
-
 enum stage {
     NODES,
     GROUP_PENDING,
@@ -38,7 +36,7 @@ static void move_node(void *stream, void *value) {
 static struct stream_consumer *move_consumer(struct stream_group *g, struct stream_consumer *c,
                                              size_t *budget) {
     size_t size = sizeof(*c) + c->name_len;
-    if (c->pending.count > BACK_POINTERS_MAX || !slab_would_move(c, size)) return c;
+    if (c->pending.count > STREAM_BACK_POINTERS_MAX || !slab_would_move(c, size)) return c;
     c = slab_move(c, size);
     struct id_cursor at;
     for (bool more = id_cursor_seek(&at, &c->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at))
@@ -94,7 +92,7 @@ static void relink(struct link *link) {
 
 static struct stream_producer *move_producer(struct stream_producer *p) {
     size_t size = sizeof(*p) + p->name_len;
-    if (p->count > BACK_POINTERS_MAX || !slab_would_move(p, size)) return p;
+    if (p->count > STREAM_BACK_POINTERS_MAX || !slab_would_move(p, size)) return p;
     p = slab_move(p, size);
     relink(&p->oldest_first);
     LIST_FOR(at, next, &p->oldest_first) {

@@ -27,6 +27,9 @@ struct stream_nack {
     struct stream_consumer *consumer; /* borrowed from the group; NULL if released */
 };
 
+/* Compaction does not move a consumer with more pending entries, or a producer with more ids. */
+#define STREAM_BACK_POINTERS_MAX 128
+
 #define STREAM_READ_UNKNOWN (-1)
 
 struct stream_group {

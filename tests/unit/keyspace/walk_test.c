@@ -720,6 +720,25 @@ static void add_deep_values(struct engine *e) {
     }
 }
 
+static void count_busy_consumers(void *count, void *item) {
+    if (entry_type(item) != VALUE_STREAM) return;
+    struct name_cursor groups, consumers;
+    name_cursor_begin(&groups, &stream_of(item)->groups);
+    for (const struct stream_group *g; (g = name_cursor_next(&groups));) {
+        name_cursor_begin(&consumers, &g->consumers);
+        for (const struct stream_consumer *c; (c = name_cursor_next(&consumers));)
+            *(size_t *)count += c->pending.count > STREAM_BACK_POINTERS_MAX;
+    }
+}
+
+/* Consumers with many pending entries are the only allocations that never move. */
+static size_t immovable_count(struct keyspace *ks) {
+    size_t count = 0;
+    for (int i = 0; i < DATABASES; i++)
+        table_each(&keyspace_database(ks, i)->tables->table, count_busy_consumers, &count);
+    return count;
+}
+
 static void compaction_moves_everything_and_changes_nothing(void **state) {
     struct engine e;
     struct compact_scan scan;
@@ -742,8 +761,8 @@ static void compaction_moves_everything_and_changes_nothing(void **state) {
         while (slab_pool_end_step(e.account.slabs)) {
         }
         const struct slab_evacuation *done = slab_pool_evacuation(e.account.slabs);
-        assert_int_equal(done->emptied, done->planned);
         assert_int_equal(e.account.used, used);
+        assert_in_range(done->planned - done->emptied, 0, immovable_count(&e.keyspace));
         copy_keyspace(&after, &e.keyspace);
         assert_true(same(&before, &after));
         copy_deinit(&before);
