@@ -5,7 +5,8 @@
  *                 └────────────────────┘ └───────────┘
  *
  * A class allocates from its current slab until that is full, then from the slab that became partial last.
- * That one is nearly full and still in the cache, and sparse slabs get time to drain.
+ * That one is nearly full and still in the cache, and sparse slabs get time to drain. The object freed last
+ * is kept aside for the next allocation, so replacing one key with another changes no slab.
  *
  * Only the pool's thread changes slabs. Another thread that frees an object (the reaper's helper, above all)
  * chains it to the slab's `remote` word with one compare-and-swap. The pool's thread later takes the whole
@@ -124,7 +125,11 @@ static void end_quarantine(struct slab_pool *pool) {
 #else
 
 static inline void free_locally(struct slab_pool *pool, struct slab *slab, void *object) {
-    put_back(pool, slab, object);
+    struct slab_class *c = &pool->classes[slab->size_class];
+    if (c->recent == NULL && slab->state != SLAB_EVACUATING)
+        c->recent = object;
+    else
+        put_back(pool, slab, object);
 }
 
 static void end_quarantine(struct slab_pool *pool) {}
@@ -154,6 +159,8 @@ void slab_flush(struct slab_pool *pool) {
     end_quarantine(pool);
     for (unsigned i = 0; i < SLAB_CLASSES; i++) {
         struct slab_class *c = &pool->classes[i];
+        if (c->recent) put_back(pool, slab_of(c->recent), c->recent);
+        c->recent = NULL;
         if (c->current == &pool->no_slab || c->current->used > 0) continue;
         destroy_slab(pool, c->current);
         c->current = &pool->no_slab;
@@ -187,6 +194,11 @@ __attribute__((noinline)) static struct slab *replace_current(struct slab_pool *
 
 static inline void *take(struct slab_pool *pool, unsigned size_class) {
     struct slab_class *c = &pool->classes[size_class];
+    if (c->recent) {
+        void *recent = c->recent;
+        c->recent = NULL;
+        return recent;
+    }
     struct slab *slab = c->current;
     if (unlikely(slab->used == slab->capacity)) slab = replace_current(pool, c);
     slab->used++;

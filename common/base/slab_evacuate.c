@@ -63,7 +63,7 @@ bool slab_pool_plan_step(struct slab_pool *pool) {
 
 bool slab_pool_end_step(struct slab_pool *pool) {
     pool->plan_region = NULL;
-    if (SLAB_REDZONE) slab_flush(pool); /* objects in quarantine would keep their slabs */
+    slab_flush(pool); /* freed objects that were kept aside would keep their slabs */
     for (unsigned i = 0; i < END_SLABS && !list_empty(&pool->evacuating); i++) {
         struct slab *slab = LIST_OWNER(pool->evacuating.next, struct slab, link);
         list_remove(&slab->link);

@@ -76,6 +76,7 @@ struct slab_region {
 };
 
 struct slab_class {
+    void *recent;         /* the object freed last, which still counts as used in its slab; or NULL */
     struct slab *current; /* never NULL; the pool's `no_slab` if there is none */
     char *current_start;
     size_t used, capacity;           /* objects, in all its slabs */
@@ -139,7 +140,7 @@ static inline unsigned slab_preferred_units(const struct slab_class *c) {
 void slab_classes_init(struct slab_pool *pool);
 /* Takes back the objects that other threads freed in up to `budget` slabs; false if there were none. */
 bool slab_collect(struct slab_pool *pool, size_t budget);
-/* Ends the quarantine, and gives up current slabs that are empty. */
+/* Puts recent and quarantined objects back, and gives up current slabs that are empty. */
 void slab_flush(struct slab_pool *pool);
 
 /* --- slab_space.c --- */
