@@ -3,32 +3,22 @@
 "use strict";
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");
+const { localCache } = require("../../../examples/cache");
 
 const listener = new Redis({ port, host: "127.0.0.1" });
 const reader = new Redis({ port, host: "127.0.0.1" });
 const writer = new Redis({ port, host: "127.0.0.1" });
-const cache = new Map();
 let asked = 0;
 
-async function read(key) {
-  if (cache.has(key)) return cache.get(key);
-  const placeholder = {};
-  cache.set(key, placeholder);
+const get = reader.get.bind(reader);
+reader.get = (key) => {
   asked++;
-  const value = await reader.get(key);
-  if (cache.get(key) === placeholder) cache.set(key, value);
-  return value;
-}
+  return get(key);
+};
 
 test("another connection hears what changed", async () => {
   await writer.flushall();
-  const id = await listener.client("ID");
-  listener.on("message", (channel, keys) => {
-    if (keys) for (const key of keys.split(",")) cache.delete(key); // the library joins what is an array
-    else cache.clear();
-  });
-  await listener.subscribe("__redis__:invalidate");
-  assert.equal(await reader.client("TRACKING", "ON", "REDIRECT", id), "OK");
+  const { get: read, values: cache } = await localCache(reader, listener);
   for (let i = 0; i < 50; i++) await writer.set(`page:${i}`, "old");
   for (let round = 0; round < 3; round++) for (let i = 0; i < 50; i++) assert.equal(await read(`page:${i}`), "old");
   assert.equal(asked, 50);

@@ -3,6 +3,7 @@
 "use strict";
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");
+const { requeue } = require("../../../examples/job_queue");
 const { takeFromList } = require("./queue.cjs");
 const { hire } = require("./crew.cjs");
 
@@ -15,9 +16,7 @@ const db = new Redis({ port, host: "127.0.0.1" });
 let crew;
 
 // The supervisor: what a dead worker was at goes back to where jobs are taken from.
-async function bury(name) {
-  while (await db.lmove(`processing:${name}`, "jobs", "LEFT", "RIGHT"));
-}
+const bury = (name) => requeue(db, name);
 
 const blocked = async () => Number(/blocked_clients:(\d+)/.exec(await db.info("clients"))[1]);
 

@@ -6,17 +6,17 @@
 // The work of a job is to count in the hash `done` that it was done. A worker that dies leaves its jobs where another
 // one finds them: in its list of what it is at (the supervisor moves those back), or pending (XAUTOCLAIM).
 "use strict";
+const { workOnce } = require("../../../examples/job_queue");
 
 const BLOCK_MS = 200;
 
 // `taken(job)` is called between taking a job and doing it; it may throw, which is a death.
 async function takeFromList(redis, name, taken) {
-  const job = await redis.blmove("jobs", `processing:${name}`, "RIGHT", "LEFT", BLOCK_MS / 1000);
-  if (job === null) return;
-  await taken(job);
-  await redis.hincrby("done", job, 1);
-  const removed = await redis.lrem(`processing:${name}`, 1, job);
-  if (removed !== 1) throw new Error(`${job} was taken from ${name}`);
+  const handle = async (job) => {
+    await taken(job);
+    await redis.hincrby("done", job, 1);
+  };
+  await workOnce(redis, name, handle, BLOCK_MS / 1000);
 }
 
 async function doEntries(redis, entries, taken) {

@@ -10,6 +10,7 @@
 "use strict";
 const Redis = require("ioredis");
 const { assert, port, test, run, random } = require("../check");
+const { around } = require("../../../examples/leaderboard");
 
 const PLAYERS = 1000000;
 const CONNECTIONS = 8;
@@ -140,15 +141,14 @@ test("a thousand players look where they are, and who is around them", async () 
   const ask = db.pipeline();
   for (const player of players) ask.zrevrank("board", nameOf(player)).zrank("board", nameOf(player)).zscore("board", nameOf(player));
   const answers = await replies(ask);
-  const around = db.pipeline();
   players.forEach((player, i) => {
     const place = answers[3 * i];
     assert.equal(place, placeOf(player));
     assert.equal(answers[3 * i + 1], PLAYERS - 1 - place);
     assert.equal(answers[3 * i + 2], String(score[player]));
-    around.zrevrange("board", Math.max(0, place - WINDOW), place + WINDOW, "WITHSCORES");
   });
-  const windows = await replies(around);
+  const rows = await Promise.all(players.map((player) => around(db, "board", nameOf(player), WINDOW)));
+  const windows = rows.map((window) => window.flatMap((row) => [row.player, String(row.score)]));
   players.forEach((player, i) => {
     const place = answers[3 * i];
     assert.deepEqual(windows[i], places(place - WINDOW, place + WINDOW), `around ${nameOf(player)}`);

@@ -10,6 +10,7 @@
 "use strict";
 const Redis = require("ioredis");
 const { assert, receivers, port, test, until, run, random } = require("../check");
+const { load, save } = require("../../../examples/session_store");
 
 const USERS = 1000;
 const CONNECTIONS = 20;
@@ -39,7 +40,8 @@ test("the store starts empty", async () => {
 const users = Array.from({ length: USERS }, (_, n) => ({ n, id: null, visits: 0, cart: {}, ended: [] }));
 
 const hashOf = (user) => `user:{${user.n}}`;
-const sessionOf = (user) => `sess:{${user.n}}:${user.id}`;
+const taggedId = (user) => `{${user.n}}:${user.id}`;
+const sessionOf = (user) => `sess:${taggedId(user)}`;
 
 async function login(redis, user, draw) {
   user.id = `${user.n}-${draw(1e9).toString(36)}`;
@@ -58,7 +60,7 @@ async function login(redis, user, draw) {
 }
 
 async function visit(redis, user) {
-  const stored = JSON.parse(await redis.getex(sessionOf(user), "EX", TTL_S));
+  const stored = await load(redis, taggedId(user), TTL_S);
   assert.deepEqual(stored, user.session, `user ${user.n} reads another session than was written`);
   user.visits++;
   const visits = await redis.hincrby(hashOf(user), "visits", 1);
@@ -68,7 +70,7 @@ async function visit(redis, user) {
 async function shop(redis, user, draw) {
   const item = `item${draw(50)}`;
   user.session.cart[item] = (user.session.cart[item] || 0) + 1 + draw(3);
-  assert.equal(await redis.set(sessionOf(user), JSON.stringify(user.session), "XX", "EX", TTL_S), "OK");
+  assert.equal(await save(redis, taggedId(user), user.session, TTL_S), true);
   await redis.hset(hashOf(user), `cart:${item}`, user.session.cart[item]);
 }
 
