@@ -12,7 +12,7 @@
 /* --- reasons ---
  *
  * Each says why it harms nobody that the option does nothing: for the log, and for the page that is made of
- * them (utils/option-page). What cannot be said of is refused, see below. */
+ * them (utils/reference). What cannot be said of is refused, see below. */
 
 #define TIMED         "a file that is loaded gives the loop back after a time, not after so many bytes"
 #define ALWAYS        "what comes from outside is always checked"

@@ -214,7 +214,7 @@ def tools_find_the_fields_that_they_read(world):
 
 @test
 def the_reference_names_all(world):
-    """docs/reference/proxy.md: each option, each field of INFO, each metric."""
+    """docs/reference/proxy.md: each metric. tests/manual/test_reference.py covers the options and INFO."""
     with open(os.path.join(ROOT, "docs", "reference", "proxy.md")) as f:
         text = f.read()
     named = set(re.findall(r"`([\w-]+)`", text))
@@ -224,22 +224,9 @@ def the_reference_names_all(world):
         with proxy_of(world, "--metrics-port", str(metrics), *way) as proxy:
             r = proxy.client()
             r.get("reference")
-            fields = {re.sub(r"_human$", "", name) for name in r.info("everything")}
-            lines = r"(cmdstat|latency_percentiles_usec|errorstat)_.*|(db|shard|pool|hot_slot|hot_key)\d+|pool_\w+_unevenness"
-            equal([name for name in fields if name not in named and not re.fullmatch(lines, name)], [])
             with urllib.request.urlopen("http://127.0.0.1:%d/metrics" % metrics, timeout=PATIENCE_S) as page:
                 seen = re.findall(r"^# TYPE (\w+)", page.read().decode(), re.M)
             equal([name for name in seen if name not in named], [])
-            has = r.config_get("*") | r.config_get("redis-version")  # which no pattern shows
-    options = dict(re.findall(r"^\| `([\w-]+)` \| (.*?) \| ", text.partition("## Options")[2].partition("## INFO")[0], re.M))
-    defaults = {name: value for name, value in options.items() if re.fullmatch(r"\d+|yes|no", value) and "port" not in name}
-    equal({name: has[name] for name in defaults}, defaults)
-    equal([name for name in options if name not in has], [])
-    theirs = world.servers[0].client().config_get("*")
-    equal([name for name in has if name not in options and name not in theirs], [])
-    with open(os.path.join(ROOT, "proxy", "proxy.conf")) as f:
-        described = set(re.findall(r"^(?:# )?([a-z-]+) ", f.read(), re.M))
-    equal(set(options) - described, set())
 
 
 @test
