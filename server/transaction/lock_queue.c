@@ -41,6 +41,7 @@ struct lock_queue {
     const struct migration_parts *parts;
     struct keyspace *keyspace;
     struct link waiters;
+    struct link cursor;  /* among the waiters, during a scan */
     struct map sessions; /* session's address → waiter */
     uint64_t tickets, turn;
     uint64_t epoch;         /* as of the last update; see primary_epoch */
@@ -271,18 +272,17 @@ static void serve_blocked(struct lock_queue *q) {
 
 /* Callbacks may add and remove any waiter, so a cursor in the list keeps the place. */
 static void scan(struct lock_queue *q) {
-    struct link cursor;
     uint64_t end = q->tickets;
     serve_blocked(q);
     q->seen_releases = q->keyspace->txn.releases;
     q->scan_wanted = q->polls = false;
     if (q->claims.any) memset(&q->claims, 0, sizeof(q->claims));
-    list_prepend(&q->waiters, &cursor);
-    while (cursor.next != &q->waiters) {
-        struct lock_waiter *w = LIST_OWNER(cursor.next, struct lock_waiter, link);
+    list_prepend(&q->waiters, &q->cursor);
+    while (q->cursor.next != &q->waiters) {
+        struct lock_waiter *w = LIST_OWNER(q->cursor.next, struct lock_waiter, link);
         if (w->ticket >= end) break;
-        list_remove(&cursor);
-        list_insert_after(&w->link, &cursor);
+        list_remove(&q->cursor);
+        list_insert_after(&w->link, &q->cursor);
         if (w->request)
             visit_request(q, w);
         else
@@ -293,7 +293,7 @@ static void scan(struct lock_queue *q) {
         }
         serve_blocked(q);
     }
-    list_remove(&cursor);
+    list_remove(&q->cursor);
     if (!list_empty(&q->waiters)) set_recheck(q);
 }
 
