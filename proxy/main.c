@@ -91,7 +91,10 @@ static pid_t start_again(struct proxy *p) {
     unsigned count = 0;
     for (unsigned i = 0; i < p->count; i++)
         service_listeners(&p->services[i], &listeners, &count);
-    pid_t child = handover_start(p->io, &p->log, p->program, p->argv, listeners, count);
+    /* A name without a folder may lead to another folder of PATH by now. */
+    char *on_path = strchr(p->argv[0], '/') ? NULL : handover_program(p->argv[0]);
+    pid_t child = handover_start(p->io, &p->log, on_path ? on_path : p->program, p->argv, listeners, count);
+    mem_free(on_path);
     mem_free(listeners);
     return child;
 }
