@@ -106,7 +106,7 @@ int main(int argc, char **argv) {
     const struct ctl_command *command = line.command;
     const struct tls_conf *tls = &c.link.tls.conf;
     if (line.version) {
-        printf("torc-ctl %s\n", TORC_VERSION);
+        printf("torc-ctl %s sha=%s:%d\n", TORC_VERSION, version_commit(), version_is_dirty());
         return 0;
     }
     if (line.help) return print_usage(command, 0);

@@ -508,7 +508,8 @@ int main(int argc, char **argv) {
         return 0;
     }
     if (argc == 2 && is_any(argv[1], "-v", "--version")) {
-        printf("Torc check v=%s redis=%s\n", TORC_VERSION, REDIS_VERSION);
+        printf("Torc check v=%s redis=%s sha=%s:%d\n", TORC_VERSION, REDIS_VERSION, version_commit(),
+               version_is_dirty());
         return 0;
     }
     for (int i = 1; i < argc; i++) {

@@ -4,7 +4,21 @@
 #include <ctype.h>
 #include <stdio.h>
 
+/* The Makefile defines both. */
+#ifndef TORC_COMMIT
+#define TORC_COMMIT "00000000"
+#define TORC_DIRTY  0
+#endif
+
 static char announced[sizeof("255.255.255")] = REDIS_VERSION;
+
+const char *version_commit(void) {
+    return TORC_COMMIT;
+}
+
+bool version_is_dirty(void) {
+    return TORC_DIRTY;
+}
 
 const char *version_announced(void) {
     return announced;

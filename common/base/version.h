@@ -2,10 +2,18 @@
 #ifndef TORC_BASE_VERSION_H
 #define TORC_BASE_VERSION_H
 
-#define TORC_VERSION "0.1.0"
+#include <stdbool.h>
+
+/* The release number. The Debian package and the manual pages take it from here. */
+#define TORC_VERSION "0.2.0"
 /* The highest Redis whose commands Torc has, modules aside: client libraries turn features on by it. Redis
  * 8.8 added arrays, and 8.6.2 is the last release before it that added a command. */
 #define REDIS_VERSION "8.6.2"
+
+/* The first eight digits of the commit that was built; zeros if that is not known. */
+const char *version_commit(void);
+/* Whether the source differed from that commit. */
+bool version_is_dirty(void);
 
 /* What INFO, HELLO and scripts are told: REDIS_VERSION, unless the option redis-version pins another. */
 const char *version_announced(void);

@@ -17,8 +17,8 @@ static bool only_argument_is(int argc, char **argv, const char *one, const char 
 
 bool process_answers_flags(int argc, char **argv, const char *kind, const char *usage) {
     if (only_argument_is(argc, argv, "-v", "--version"))
-        printf("Torc %s v=%s redis=%s sha=00000000:0 malloc=%s bits=%zu\n", kind, TORC_VERSION, REDIS_VERSION,
-               mem_allocator_name(), sizeof(void *) * 8);
+        printf("Torc %s v=%s redis=%s sha=%s:%d malloc=%s bits=%zu\n", kind, TORC_VERSION, REDIS_VERSION,
+               version_commit(), version_is_dirty(), mem_allocator_name(), sizeof(void *) * 8);
     else if (only_argument_is(argc, argv, "-h", "--help"))
         fputs(usage, stdout);
     else
@@ -47,8 +47,8 @@ void process_write_info(struct buf *out, const struct process_facts *f) {
     long long up_s = (io_now_us(f->io) - f->started_us) / 1000000;
     uname(&os);
     buf_printf(out, "redis_version:%s\r\ntorc_version:%s\r\n", version_announced(), TORC_VERSION);
-    buf_printf(out, "redis_git_sha1:00000000\r\nredis_git_dirty:0\r\nredis_build_id:torc-%s\r\n",
-               TORC_VERSION);
+    buf_printf(out, "redis_git_sha1:%s\r\nredis_git_dirty:%d\r\nredis_build_id:torc-%s\r\n", version_commit(),
+               version_is_dirty(), TORC_VERSION);
     buf_printf(out, "redis_mode:%s\r\nserver_name:torc\r\nserver_mode:%s\r\n", f->mode, f->mode);
     buf_printf(out, "os:%s %s %s\r\narch_bits:%zu\r\n", os.sysname, os.release, os.machine,
                sizeof(void *) * 8);
