@@ -124,6 +124,14 @@ programs: $(addprefix $(OUT)/,$(PROGRAMS)) $(if $(filter release,$(BUILD)),$(add
 FLAGS_FILE := $(OUT)/flags
 $(shell mkdir -p $(OUT); echo '$(CC) $(CFLAGS_ALL)' | cmp -s - $(FLAGS_FILE) || echo '$(CC) $(CFLAGS_ALL)' > $(FLAGS_FILE))
 
+# Only version.c knows the commit, so a new commit compiles one file.
+ifndef TORC_COMMIT
+TORC_COMMIT := $(shell packaging/commit)
+endif
+$(shell echo '$(TORC_COMMIT)' | cmp -s - $(OUT)/commit || echo '$(TORC_COMMIT)' > $(OUT)/commit)
+$(OUT)/obj/common/base/version.o: $(OUT)/commit
+$(OUT)/obj/common/base/version.o: CFLAGS_ALL += -DTORC_COMMIT='"$(TORC_COMMIT:-dirty=)"' -DTORC_DIRTY=$(if $(filter %-dirty,$(TORC_COMMIT)),1,0)
+
 # Missing packages are named before anything is generated or compiled.
 DEPS_CHECKED := $(OUT)/deps-checked
 $(DEPS_CHECKED): deps/packages
@@ -280,6 +288,11 @@ test-full: ## all the tests that make test leaves out: the release build, saniti
 	@deps/install build test applications
 	@utils/test-all --full $(STEPS)
 
+.PHONY: test-package
+test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root and the package mirror
+	@deps/install build test package test-package
+	@pytest-3 tests/package $(ARGS)
+
 .PHONY: unit
 unit: ## unit tests (ONLY=word for those whose name contains it)
 	@$(SUBMAKE) -s -j2 BUILD=$(TEST_BUILD) unit-programs
@@ -427,12 +440,18 @@ clean: ## throw build/ away
 	@rm -rf build
 
 .PHONY: install
-install: ## copy the programs to PREFIX (/usr/local), below DESTDIR; torc-check also by the names that Redis's tools have
-	@$(SUBMAKE) -s -j2 BUILD=release programs
-	@install -d $(DESTDIR)$(PREFIX)/bin
-	@install $(addprefix build/release/,$(PROGRAMS)) $(DESTDIR)$(PREFIX)/bin
+install: ## programs, manual pages and systemd units to PREFIX (/usr/local), below DESTDIR; REDIS_NAMES=no omits links named as Redis's tools
+	@$(SUBMAKE) -s -j2 BUILD=$(BUILD) programs
+	@$(PYTHON) packaging/install $(OUT) "$(PREFIX)" "$(DESTDIR)"
+ifneq ($(REDIS_NAMES),no)
 	@for name in redis-check-rdb redis-check-aof; do ln -sfn torc-check $(DESTDIR)$(PREFIX)/bin/$$name; done
 	@ln -sfn torc-sentinel $(DESTDIR)$(PREFIX)/bin/redis-sentinel
+endif
+
+.PHONY: deb
+deb: ## install what is missing, and build the Debian package build/torc_<version>_<architecture>.deb
+	@deps/install build package
+	@TORC_COMMIT=$(TORC_COMMIT) packaging/make-deb
 
 .PHONY: help
 help: ## this list

@@ -74,7 +74,8 @@ def pytest_files() -> list[Step]:
     steps = []
     for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
         folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
-        if path != "tests/interop/test_sentinel.py":  # which runs twice, in steps of its own
+        # test_sentinel.py runs twice, in steps of its own, and `make test-package` runs tests/package.
+        if path != "tests/interop/test_sentinel.py" and folder != "package":
             needs = RELEASE + PEERS + (RELEASED if subject in ("upgrade", "one_shard") else ())
             steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, needs))
     return steps
