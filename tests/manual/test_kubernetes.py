@@ -1,5 +1,6 @@
-"""Runs the manifest of docs/operations/kubernetes.md without Kubernetes. Each pod is a process on a machine of a Network, and
+"""Runs the manifests of packaging/kubernetes without Kubernetes. Each pod is a process on a machine of a Network, and
 a private /etc/hosts has the names that the headless Services would publish."""
+import http.client
 import os
 import re
 import subprocess
@@ -7,8 +8,8 @@ import subprocess
 import pytest
 import yaml
 
-from lib import TIMEOUT_S, Counters, page_text, succeeds, wait_until
-from lib.network import run
+from lib import ROOT, TIMEOUT_S, Counters, succeeds, wait_until
+from lib.containers import Names
 from lib.nodes import Node
 from lib.process import Process
 from lib.record import Record
@@ -23,10 +24,11 @@ class Pod(Node):
         (self.container,) = workload["spec"]["template"]["spec"]["containers"]
         self.service = workload["spec"].get("serviceName")
         assert self.container["envFrom"] == [{"secretRef": {"name": "torc"}}]
+        self.ports = {port["name"]: port["containerPort"] for port in self.container.get("ports", [])}
         fields = {"metadata.name": name}
         env = {entry["name"]: fields[entry["valueFrom"]["fieldRef"]["fieldPath"]] for entry in self.container.get("env", [])}
         super().__init__(sandbox, name, self.container["command"][0], password=SECRET.get(self.container["name"].upper() + "_PASSWORD"),
-                         port=self.container.get("livenessProbe", {}).get("tcpSocket", {}).get("port"),
+                         port=self.ports.get("redis"),
                          env={**SECRET, **env, "PATH": str(sandbox.build) + os.pathsep + os.environ["PATH"]})
 
     def command(self):
@@ -37,10 +39,21 @@ class Pod(Node):
     def start(self, **popen_options):
         return Process.start(self, cwd=self.folder, **popen_options)
 
-    def is_ready(self):
+    def passes(self, probe):
+        """Asks from outside the pod, as the kubelet does."""
         self.assert_running()
-        command = self.machine.prefix() + self.container["readinessProbe"]["exec"]["command"]
-        return subprocess.run(command, env=self.env, capture_output=True, timeout=TIMEOUT_S, check=False).returncode == 0
+        request = self.container[probe]["httpGet"]
+        connection = http.client.HTTPConnection(self.host, self.ports[request["port"]], timeout=TIMEOUT_S)
+        try:
+            connection.request("GET", request["path"])
+            return connection.getresponse().status == 200
+        except ConnectionRefusedError:
+            return False
+        finally:
+            connection.close()
+
+    def is_ready(self):
+        return self.passes("readinessProbe")
 
 
 class Cluster:
@@ -48,23 +61,18 @@ class Cluster:
 
     def __init__(self, sandbox, network):
         self.sandbox, self.network, self.pods = sandbox, network, {}
-        for item in yaml.safe_load_all(re.search(r"(?s)```yaml\n(.*?)```", page_text("kubernetes.md"))[1]):
-            name = item["metadata"]["name"]
-            if item["kind"] != "Service":
+        for item in (item for path in sorted(ROOT.glob("packaging/kubernetes/*.yaml")) for item in yaml.safe_load_all(path.read_text())):
+            if item["kind"] in ("StatefulSet", "Deployment", "Job"):
+                name = item["metadata"]["name"]
                 self.pods[name] = [sandbox.add(Pod(sandbox, "%s-%d" % (name, i), item)) for i in range(item["spec"].get("replicas", 1))]
         self.servers, self.sentinels, self.proxies, (self.job,) = (self.pods["torc-" + name]
                                                                    for name in ("server", "sentinel", "proxy", "setup"))
         self.services = self.servers + self.sentinels + self.proxies
         self.proxy = self.proxies[0]
-        for name, text in (("hosts", ""), ("nsswitch.conf", "hosts: files\n")):
-            (sandbox.folder / name).write_text(text)
-            run("mount", "--bind", sandbox.folder / name, "/etc/" + name)
-            sandbox.on_close(run, "umount", "/etc/" + name)
+        self.names = Names(sandbox)
 
     def publish_names(self):
-        lines = ["%s %s.%s\n" % (pod.host, pod.name, pod.service) for pod in self.services if pod.service and pod.machine]
-        with open(self.sandbox.folder / "hosts", "r+", encoding="ascii") as hosts:  # in place, and never empty
-            hosts.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(1000))
+        self.names.publish({"%s.%s" % (pod.name, pod.service): pod.host for pod in self.services if pod.service and pod.machine})
 
     def create(self, pods):
         """Starts each pod at a new address. Its name resolves only once it has started."""
@@ -85,7 +93,7 @@ class Cluster:
     def wait_until_ready(pods):
         for pod in pods:
             wait_until(pod.is_ready, pod.name + " is ready", pause_s=0.05)
-            assert pod.is_listening(), "the liveness probe fails"
+            assert pod.passes("livenessProbe")
 
     def wait_for_writes(self):
         wait_until(lambda: succeeds(self.proxy.client().set, "probe", 1), "the proxy accepts writes")
@@ -115,6 +123,15 @@ def applied_manifest(sandbox, network, rng):
     assert cluster.job.wait() == 0
     cluster.wait_until_healthy()
     return cluster
+
+
+def test_pod_that_waits_for_the_others_is_alive_and_not_ready(sandbox, network):
+    """Kubernetes neither restarts it nor sends it clients."""
+    cluster = Cluster(sandbox, network)
+    for pod in cluster.servers[1], cluster.sentinels[0], cluster.proxy:
+        cluster.create([pod])
+        wait_until(lambda pod=pod: pod.passes("livenessProbe"), pod.name + " is alive")
+        assert not pod.is_ready()
 
 
 def test_rolling_update_disturbs_no_client(cluster):
