@@ -1,0 +1,93 @@
+"""A Debian system in a folder, made by debootstrap and run by systemd-nspawn. Needs root."""
+import contextlib
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+
+from .process import Process
+from .sandbox import ROOT
+from .wait import TIMEOUT_S, wait_until
+
+LONG_S = 3600  # for downloads and builds
+PACKAGES = "systemd,systemd-sysv,dbus,logrotate,man-db,bash-completion,procps"
+ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND": "noninteractive",
+               "LANG": "C.UTF-8"}
+
+
+def output(*words, timeout_s=LONG_S, **options):
+    """What a command prints, errors included. It must succeed."""
+    done = subprocess.run([str(word) for word in words], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          encoding="utf-8", errors="replace", timeout=timeout_s, check=False, **options)
+    assert done.returncode == 0, "%s\nexited with %d:\n%s" % (" ".join(done.args), done.returncode, done.stdout[-6000:])
+    return done.stdout.strip()
+
+
+def dockerfile_stages():
+    """For each stage, its (instruction, argument) pairs."""
+    text = (ROOT / "Dockerfile").read_text().replace("\\\n", "")
+    return [re.findall(r"(?m)^([A-Z]+) (.*)", stage) for stage in re.split(r"(?m)^(?=FROM )", text)[1:]]
+
+
+class Tree:
+    def __init__(self, folder):
+        self.folder, self.init = pathlib.Path(folder), None
+
+    @classmethod
+    def bootstrap(cls, folder):
+        """The Debian release of the Dockerfile, from the mirror that this machine's apt uses."""
+        release = re.search(r"debian:(\w+)", dict(dockerfile_stages()[0])["FROM"])[1]
+        mirrors = output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
+        assert mirrors, "apt knows no Debian mirror; run apt-get update"
+        output("debootstrap", "--variant=minbase", "--include=" + PACKAGES, release, folder, mirrors[0])
+        return cls(folder)
+
+    def copy(self, folder):
+        output("cp", "-a", self.folder, folder)
+        return Tree(folder)
+
+    def path(self, name):
+        return self.folder / name.lstrip("/")
+
+    def add(self, source, folder):
+        self.path(folder).mkdir(parents=True, exist_ok=True)
+        shutil.copy(source, self.path(folder))
+
+    def nspawn(self, *options):
+        return ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--link-journal=no", "--console=pipe",
+                "--directory", self.folder, *options]
+
+    def run_online(self, script, folder="/"):
+        """Runs a script in the tree, which is not booted, with this machine's network. No service starts."""
+        settings = ["--setenv=%s=%s" % item for item in ENVIRONMENT.items()]
+        settings += ["--setenv=" + name for name in os.environ if name.lower().endswith("_proxy")]
+        return output(*self.nspawn("--bind-ro=/etc/hosts", "--chdir", folder, *settings), "sh", "-ec", script)
+
+    @contextlib.contextmanager
+    def started(self, log_path, *arguments):
+        """Runs its process 1 in a private network, so all ports are free."""
+        nspawn = Process("systemd-nspawn", log_path, self.nspawn("--private-network", "--kill-signal=SIGKILL", *arguments)).start()
+
+        def first_process():
+            assert nspawn.is_running(), nspawn.log()
+            for pid in pathlib.Path("/proc/{0}/task/{0}/children".format(nspawn.pid)).read_text().split():
+                with contextlib.suppress(OSError):
+                    status = pathlib.Path("/proc", pid, "status").read_text()
+                    if re.search(r"(?m)^NSpid:.*\s1$", status) and "nspawn" not in status.splitlines()[0]:
+                        return pid
+            return None
+
+        try:
+            self.init = wait_until(first_process, "the tree has started")
+            yield self
+        finally:
+            if nspawn.is_running():
+                nspawn.stop()
+
+    def run(self, script):
+        """Runs a script as root in the started tree."""
+        return output("nsenter", "--all", "--target", self.init, "bash", "-ec", script, env=ENVIRONMENT, timeout_s=3 * TIMEOUT_S)
+
+    def wait_for(self, script):
+        wait_until(lambda: self.run("if { %s; } >/dev/null 2>&1; then echo yes; fi" % script), script, pause_s=0.05)

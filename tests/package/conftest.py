@@ -1,0 +1,43 @@
+"""The fresh tree and the package, which are made once for all tests here."""
+import os
+import pathlib
+import shutil
+import tempfile
+
+import pytest
+
+from lib import ROOT
+from lib.debian_tree import Tree, dockerfile_stages, output
+
+
+@pytest.fixture(name="folder", scope="session")
+def folder_fixture():
+    assert os.geteuid() == 0, "these tests need root"
+    with tempfile.TemporaryDirectory(prefix="torc-package.") as name:
+        yield pathlib.Path(name)
+
+
+@pytest.fixture(name="fresh", scope="session")
+def fresh_fixture(folder):
+    """Tests change only copies of it."""
+    return Tree(os.environ["TORC_TREE"]) if "TORC_TREE" in os.environ else Tree.bootstrap(folder / "fresh")
+
+
+@pytest.fixture(name="package", scope="session")
+def package_fixture(folder, fresh):
+    """Built by the commands of the Dockerfile's first stage, so a dependency that is not declared is missing."""
+    if "TORC_DEB" in os.environ:
+        return pathlib.Path(os.environ["TORC_DEB"]).resolve()
+    tree, stage = fresh.copy(folder / "build"), dockerfile_stages()[0]
+    source = dict(stage)["WORKDIR"]
+    output("git", "clone", "--depth=1", "file://%s" % ROOT, tree.path(source))
+    output("sh", "-c", 'git ls-files -zco --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"',
+           tree.path(source), cwd=ROOT)
+    for instruction, argument in stage:
+        if instruction == "RUN":
+            tree.run_online(argument, source)
+    (built,) = tree.path(source).glob("build/torc_*.deb")
+    (ROOT / "build").mkdir(exist_ok=True)
+    kept = pathlib.Path(shutil.copy(built, ROOT / "build"))
+    shutil.rmtree(tree.folder)
+    return kept
