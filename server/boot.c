@@ -104,6 +104,7 @@ static void bind_commands(struct server *s) {
     exec_bind(s->exec, command_bindings, s->exec);
     exec_bind(s->exec, repl_bindings, &s->repl);
     exec_bind(s->exec, sync_bindings, &s->repl);
+    exec_bind(s->exec, verify_bindings, &s->repl);
     exec_bind(s->exec, wait_bindings, &s->repl.waits);
     exec_bind(s->exec, failover_bindings, &s->repl.failover);
     exec_bind(s->exec, guard_bindings, &s->guard);

@@ -65,6 +65,10 @@ const struct ctl_command ctl_commands[] = {
      "  --source-user, --source-password\tthe source's login\n"
      "  --source-tls\tTLS to the source, with --source-cacert, --source-cert, --source-key\n"
      "  --no-follow, --no-compare\tend after the copy; skip the comparison at the end\n"},
+    {"verify", ctl_verify, 0, -1, CTL_HAS_SERVER,
+     "verify [--repair]\tcompare each replica with its primary; name, or repair, the keys that differ\n"
+     "  [--every seconds]\trepeat it with this pause, until interrupted\n"
+     "  [--timeout seconds]\thow long to wait for a busy or syncing server; the default is 600\n"},
     {"recover", ctl_recover, 0, -1, 0,
      "recover [host:port …]\trebuild the sentinels' lost register from the servers\n"
      "recover --new-id host:port …\tmake a new deployment of these clones of servers\n"},

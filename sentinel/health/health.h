@@ -56,6 +56,9 @@ void check_unrecorded(const struct health *h, const struct group_settings *g, st
 health_deployment_check check_sentinel_logins;
 health_group_check check_member_logins;
 
+/* copies.c */
+health_group_check check_copies;
+
 /* --- shared.c --- */
 health_group_check check_shared;
 

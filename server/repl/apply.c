@@ -113,6 +113,7 @@ struct batch {
     size_t ends[BATCH]; /* where each request ends in the input */
     size_t count;
     char name[STREAM_ID_LEN + 1]; /* the replication id that the last request sets; "": none */
+    struct slice marker;          /* argument of the last request, if it begins a verification */
     struct slice script[3];       /* arguments of the last request, if it carries a script */
 };
 
@@ -135,6 +136,13 @@ static bool carries_script(const struct resp_command *command, struct slice word
     words[1] = SLICE("LOAD");
     words[2] = (struct slice){text.ptr + mark.len, text.len - mark.len};
     return true;
+}
+
+/* Recognises the PING at which a verification begins (verify.c). */
+static bool is_verify_marker(const struct resp_command *command) {
+    const struct slice mark = SLICE(VERIFY_MARKER);
+    return command->argc == 2 && slice_is(command->argv[0], "ping") && command->argv[1].len > mark.len &&
+           memcmp(command->argv[1].ptr, mark.ptr, mark.len) == 0;
 }
 
 /* Only writes and the stream's own commands are allowed. A primary must not be able to shut this server
@@ -170,7 +178,7 @@ static bool accept(struct apply *a, const struct resp_command *command) {
 
 static void parse_batch(struct apply *a, struct batch *batch) {
     size_t at = a->at;
-    batch->count = 0;
+    batch->count = batch->marker.len = 0;
     memset(batch->name, 0, sizeof(batch->name));
     a->starved = false;
     while (batch->count < BATCH) {
@@ -190,6 +198,10 @@ static void parse_batch(struct apply *a, struct batch *batch) {
         batch->requests[batch->count++] = (struct exec_request){
             .session = runs ? &a->session : NULL, .argv = command.argv, .argc = (int)command.argc};
         if (unlikely(sets_replication_id(&command, batch->name))) return;
+        if (unlikely(is_verify_marker(&command))) {
+            batch->marker = command.argv[1];
+            return;
+        }
         if (unlikely(carries_script(&command, batch->script))) {
             batch->requests[batch->count - 1].argv = batch->script;
             batch->requests[batch->count - 1].argc = 3;
@@ -249,6 +261,7 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
     size_t begin = done > 1 ? batch->ends[done - 2] : a->at;
     if (done) a->at = batch->ends[done - 1];
     if (done == batch->count) {
+        if (unlikely(batch->marker.len) && end == a->at) verify_begin(a->parts.verify, batch->marker);
         if (likely(batch->name[0] == 0) || strcmp(batch->name, stream->id) == 0) return;
         repl_stream_set_id_at(stream, batch->name, base + begin);
         a->id_changed = true;

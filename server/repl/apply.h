@@ -8,6 +8,7 @@
 #include "server/exec/replay_error.h"
 #include "server/persist/persist.h"
 #include "server/repl/repl_stream.h"
+#include "server/repl/verify.h"
 
 struct apply_parts {
     struct logger *log;
@@ -15,6 +16,7 @@ struct apply_parts {
     struct keyspace *keyspace;
     struct persist *persist;
     struct repl_stream *stream;
+    struct verify *verify;
     struct resp_pool *pool;
     const int *error_behavior; /* enum repl_error_behavior; applies only to a read-only replica */
     const bool *read_only;

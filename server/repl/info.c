@@ -67,6 +67,7 @@ static void write_replication(struct buf *out, void *module) {
     LINE("role:%s\r\n", repl_is_replica(r) ? "slave" : "master");
     if (repl_is_replica(r)) write_uplink(r, out);
     discarded_write_info(&r->uplink.discarded, out);
+    verify_write_info(&r->verify, out);
     LINE("connected_slaves:%u\r\n", r->replicas.count);
     LINE("replicas_waiting_psync:0\r\n"); /* a full sync has no second connection */
     if (r->conf.min_to_write && r->conf.max_lag_s)

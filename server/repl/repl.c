@@ -246,7 +246,10 @@ static void replicas_changed(void *owner) {
 }
 
 static void replaced(void *owner) {
-    aof_begin_anew(((struct repl *)owner)->parts.aof);
+    struct repl *r = owner;
+    verify_deinit(&r->verify);
+    r->verify.result = VERIFY_NONE;
+    aof_begin_anew(r->parts.aof);
 }
 
 /* Finds the stream offset that is on the disk. Journal positions and stream offsets grow together, so one
@@ -377,6 +380,7 @@ bool repl_has_work(const struct repl *r) {
 void repl_propagate(struct repl *r) {
     waits_turn(&r->waits);
     if (unlikely(r->uplink.discarded.wanted)) discarded_turn(&r->uplink.discarded);
+    if (unlikely(r->verify.run != NULL)) verify_turn(&r->verify, r->full_sync.since_us != 0);
     if (likely(!r->stream.active)) return;
     advance_durability(r);
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);
@@ -420,11 +424,13 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                              .output_max = parts->output_max,
                                              .net = parts->net},
                    parts->exec);
+    r->verify = (struct verify){.persist = parts->persist, .stream = &r->stream};
     apply_init(&r->apply, &(struct apply_parts){.log = parts->log,
                                                 .exec = parts->exec,
                                                 .keyspace = parts->keyspace,
                                                 .persist = parts->persist,
                                                 .stream = &r->stream,
+                                                .verify = &r->verify,
                                                 .pool = parts->pool,
                                                 .error_behavior = &r->conf.error_behavior,
                                                 .read_only = &r->conf.read_only});
@@ -484,6 +490,7 @@ void repl_ready(struct repl *r) {
 bool repl_stop(struct repl *r) {
     if (r->parts.io == NULL) return true;
     io_timer_cancel(r->parts.io, &r->second);
+    verify_deinit(&r->verify);
     bool quiet = full_sync_stop(&r->full_sync);
     return uplink_stop(&r->uplink) && quiet;
 }
@@ -491,6 +498,7 @@ bool repl_stop(struct repl *r) {
 void repl_deinit(struct repl *r) {
     full_sync_deinit(&r->full_sync);
     if (r->parts.io == NULL) return;
+    verify_deinit(&r->verify);
     apply_deinit(&r->apply);
     uplink_deinit(&r->uplink);
     waits_deinit(&r->waits);

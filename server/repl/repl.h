@@ -11,6 +11,7 @@
 #include "server/repl/options.h"
 #include "server/repl/redirect.h"
 #include "server/repl/uplink.h"
+#include "server/repl/verify.h"
 #include "server/repl/wait.h"
 
 /* All borrowed. */
@@ -48,6 +49,7 @@ struct repl {
     struct waits waits;
     struct local_keys local_keys;
     struct failover failover;
+    struct verify verify;
     struct exec_gate replica_gate, read_only, stale, min_replicas; /* gates that reject commands */
     struct redirect redirect;
     struct repl_stats stats;
@@ -99,7 +101,7 @@ void repl_cmd_role(struct call *call);
 void repl_register_info(struct repl *r, struct info_registry *registry);
 void repl_reset_stats(void *repl);
 
-/* REPLICAOF, SLAVEOF and ROLE; PSYNC, SYNC and REPLCONF. Their module is the struct repl. */
-extern const struct command_binding repl_bindings[], sync_bindings[];
+/* REPLICAOF, SLAVEOF and ROLE; PSYNC, SYNC and REPLCONF; VERIFY. Their module is the struct repl. */
+extern const struct command_binding repl_bindings[], sync_bindings[], verify_bindings[];
 
 #endif

@@ -272,9 +272,10 @@ static void send_psync(struct connection *c) {
     char offset[24];
     set_state(u, UPLINK_PSYNC);
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)stream->applied + 1);
-    if (u->rejected[0] == 0)
+    bool continues = u->rejected[0] == 0 && !u->resync_wanted;
+    if (continues)
         log_notice(u->parts.log, "Trying a partial resynchronization (request %s:%s).", stream->id, offset);
-    if (u->rejected[0])
+    if (!continues)
         queue_command(c, 3, "PSYNC", "?", "-1");
     else if (u->failover_requested)
         queue_command(c, 4, "PSYNC", stream->id, offset, "FAILOVER");
@@ -684,6 +685,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
 
 void uplink_leave(struct uplink *u) {
     forget_rejection(u);
+    u->resync_wanted = false;
     discarded_cancel(&u->discarded);
     disconnect(u);
     mem_free(u->host);
@@ -787,6 +789,7 @@ static void finish_full_sync(struct uplink *u) {
     u->by_operator = false;
     u->goal = u->offset;
     u->rejected[0] = 0;
+    u->resync_wanted = false;
     u->retry_delay_us = first_retry_delay_us(u);
     apply_begin(parts->apply);
     parts->replaced(parts->owner);

@@ -84,6 +84,7 @@ struct uplink {
     bool memory_checked;   /* it was checked whether the new data fits beside the old */
     bool old_data_dropped; /* it did not fit, so the old data was dropped */
     bool sync_overflowed;  /* the last full sync exceeded replica-full-sync-buffer-limit */
+    bool resync_wanted; /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     struct uplink_stats stats;
     /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,
      * the link asks for no partial resync, which would bring the same again. */

@@ -336,3 +336,97 @@ TRANSFER OPTIONS -3
   args
     name+ string
   reply       array of bulk
+
+VERIFY -2
+  summary     What torc-ctl needs to compare replicas with their primary, and to repair them
+  since       7.2.0
+  complexity  Depends on subcommand.
+
+VERIFY HELP 2
+  status      built
+  summary     The subcommands of VERIFY
+  since       7.2.0
+  flags       loading stale allow_busy
+  complexity  O(1)
+  route       refused
+  reply       array of simple
+
+VERIFY BEGIN -2
+  status      built
+  summary     Hash the data here and on all replicas, at the current offset
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(N) in the background, where N is the size of the data
+  route       refused
+  args
+    leaves? string
+  reply       bulk
+
+VERIFY STATUS 3
+  status      built
+  summary     The progress of a run, and the root of its hash tree
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(1)
+  route       refused
+  args
+    run string
+  reply       bulk
+
+VERIFY LEAVES 4
+  status      built
+  summary     The leaves of one range of the hash tree
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(1)
+  route       refused
+  args
+    run string
+    range integer
+  reply       bulk
+
+VERIFY KEYS 4
+  status      built
+  summary     The keys of one leaf, with their digests
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(N) where N is the number of keys in the leaf
+  route       refused
+  args
+    run string
+    leaf integer
+  reply       bulk
+
+VERIFY REPAIR 4
+  status      built
+  summary     Send a key's current value to the replicas, unless it is large
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(N) where N is the size of the value
+  route       refused
+  args
+    database integer
+    name string
+  reply       int
+
+VERIFY RESYNC 2
+  status      built
+  summary     Make this replica sync with its primary again
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(1)
+  route       refused
+  reply       simple "OK"
+
+VERIFY RECORD 5
+  status      built
+  summary     Store the result of a verification on this replica, for INFO
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(1)
+  route       refused
+  args
+    result string
+    keys integer
+    valid-seconds integer
+  reply       simple "OK"

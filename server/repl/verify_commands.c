@@ -1,0 +1,123 @@
+/* The VERIFY command, which `torc-ctl verify` sends. verify.c describes the runs.
+ *
+ * VERIFY REPAIR puts a key's current value, or its deletion, into the replication stream. It is then ordered
+ * with all other writes, so it can undo none of them, and it changes nothing on a replica that was right. The
+ * primary's own data and files are not touched. A large value cannot be serialised in one turn, so it is
+ * declined; VERIFY RESYNC on the replica repairs those, and all that is not a key. */
+#include "commands/command_ids.h"
+#include "common/base/num.h"
+#include "common/commands/describe.h"
+#include "server/keyspace/database.h"
+#include "server/persist/dump.h"
+#include "server/persist/rdb_format.h"
+#include "server/repl/repl.h"
+#include "server/types/value.h"
+
+#define REPAIR_BYTES_MAX ((size_t)1 << 20)
+#define MEMORY_SAMPLES   16
+#define RUN_ID_LEN       16
+
+/* Returns false if it has replied with an error. */
+static bool may_append(struct call *call) {
+    const struct repl *r = call->module;
+    const struct keyspace *ks = call->keyspace;
+    const char *error = NULL;
+    if (repl_is_replica(r))
+        error = "ERR This server is a replica; send this to its primary";
+    else if (!r->stream.active)
+        error = "ERR This server has no replicas";
+    else if (ks->frozen || ks->paused || r->replicas.silent || r->failover.state != FAILOVER_NONE)
+        error = "TRYAGAIN Writes are paused, or a failover is under way";
+    if (error) resp_error(call->reply, error);
+    return error == NULL;
+}
+
+static void cmd_begin(struct call *call) {
+    struct repl *r = call->module;
+    struct buf marker = {0};
+    if (!may_append(call)) return;
+    if (call->argc > 3 ||
+        !verify_make_marker(&r->verify, call->argc > 2 ? call->argv[2] : SLICE(""), &marker)) {
+        resp_error(call->reply, ERR_SYNTAX);
+    } else if (!verify_can_begin(&r->verify)) {
+        resp_error(call->reply,
+                   "TRYAGAIN A snapshot, a rewrite, a slot move or another verification is under way");
+    } else {
+        repl_stream_append_control(&r->stream, (struct slice[]){SLICE("PING"), buf_slice(&marker)}, 2);
+        aof_note_point(r->parts.aof);
+        verify_begin(&r->verify, buf_slice(&marker));
+        resp_bulk(call->reply, marker.ptr + strlen(VERIFY_MARKER), RUN_ID_LEN);
+    }
+    buf_deinit(&marker);
+}
+
+static void append_value(struct repl_stream *stream, int db_index, const struct entry *e) {
+    char digits[NUM_INT64_CHARS_MAX];
+    struct slice deadline = {digits, num_format_int64(digits, entry_expires(e) ? entry_deadline(e) : 0)};
+    struct buf payload = {0};
+    dump_write(e, RDB_VERSION_SETS, false, &payload);
+    const struct slice words[] = {SLICE("RESTORE"),    entry_key(e),     deadline,
+                                  buf_slice(&payload), SLICE("REPLACE"), SLICE("ABSTTL")};
+    stream->sink.append(stream, db_index, words, 6);
+    buf_deinit(&payload);
+}
+
+static void cmd_repair(struct call *call) {
+    struct repl *r = call->module;
+    struct keyspace *ks = call->keyspace;
+    int64_t db_index;
+    if (!call_int64_range(call, 2, 0, INT32_MAX, &db_index, NULL) || !may_append(call)) return;
+    const struct database *db = keyspace_database(ks, db_index);
+    const struct entry *e = db ? database_find(db, call->argv[3], call_hash(call, 3)).entry : NULL;
+    if (db == NULL || (e && value_memory(e, MEMORY_SAMPLES) > REPAIR_BYTES_MAX)) {
+        resp_int(call->reply, 0);
+        return;
+    }
+    if (e)
+        append_value(&r->stream, db->index, e);
+    else
+        r->stream.sink.append(&r->stream, db->index, (struct slice[]){SLICE("UNLINK"), call->argv[3]}, 2);
+    aof_note_point(r->parts.aof);
+    resp_int(call->reply, 1);
+}
+
+static void cmd_resync(struct call *call) {
+    struct repl *r = call->module;
+    if (!repl_is_replica(r)) {
+        resp_error(call->reply, "ERR This server is no replica");
+        return;
+    }
+    r->uplink.resync_wanted = true;
+    if (r->uplink.state == UPLINK_UP)
+        uplink_drop(&r->uplink, "This replica differs from its primary, and was told to sync again.");
+    resp_ok(call->reply);
+}
+
+static struct verify *verify_of(const struct call *call) {
+    return &((struct repl *)call->module)->verify;
+}
+
+static void cmd_status(struct call *call) {
+    verify_reply_status(verify_of(call), call);
+}
+
+static void cmd_leaves(struct call *call) {
+    verify_reply_leaves(verify_of(call), call);
+}
+
+static void cmd_keys(struct call *call) {
+    verify_reply_keys(verify_of(call), call);
+}
+
+static void cmd_record(struct call *call) {
+    verify_record(verify_of(call), call);
+}
+
+static void cmd_help(struct call *call) {
+    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
+}
+
+const struct command_binding verify_bindings[] = {
+    {CMD_VERIFY_BEGIN, cmd_begin},   {CMD_VERIFY_STATUS, cmd_status}, {CMD_VERIFY_LEAVES, cmd_leaves},
+    {CMD_VERIFY_KEYS, cmd_keys},     {CMD_VERIFY_REPAIR, cmd_repair}, {CMD_VERIFY_RESYNC, cmd_resync},
+    {CMD_VERIFY_RECORD, cmd_record}, {CMD_VERIFY_HELP, cmd_help},     COMMAND_BINDINGS_END};
