@@ -6,8 +6,6 @@ import pytest
 
 from lib import ROOT, TIMEOUT_S, ReplyError, page_blocks, page_text, wait_until
 
-pytestmark = pytest.mark.quick
-
 
 def messages():
     """The quotations that open a row of a table whose first column holds messages."""
@@ -28,6 +26,7 @@ def reply(connection, *words):
         return str(error)
 
 
+@pytest.mark.quick
 def test_messages_are_in_the_sources():
     code = "".join(path.read_text() for folder in ("common", "proxy", "sentinel", "server") for path in (ROOT / folder).rglob("*.[ch]"))
     code = re.sub(r'"[\s\\]*\n\s*"', "", code)  # joins the lines of a long literal
@@ -67,6 +66,7 @@ def test_writes_resume_after_a_snapshot(sandbox):
     wait_until(lambda: "MISCONF" not in reply(connection, "SET", "key", "value"), "writes resume")
 
 
+@pytest.mark.quick
 def test_locked_down_server(sandbox):
     """Each row of the page's table, against a server with the page's configuration."""
     section = "Lock down one server"
