@@ -372,11 +372,20 @@ static void slow_links_to_other_shards(struct world *w, int server) {
             sim_link_delay(w->sim, w->servers[server].host, w->servers[i].host, delay_us);
 }
 
+/* The new base file must have the locks and commit records of that moment. */
+static void rewrite_append_only_files(struct world *w, int server) {
+    world_log(w, "all servers rewrite their append-only files");
+    for (const struct machine *m = w->servers; m < w->servers + w->server_count; m++)
+        if (m->server) m->server->aof.rewrite_wanted = true;
+}
+
 /* What it journals in its last moments reaches no replica. */
 static void lose_last_writes(struct world *w, int server) {
     cut_from_replicas(w, server);
     world_run(w, random_below(w, 50000));
     crash_server(w, server, END_KILLED);
+    world_run(w, 1000000); /* so that a replica takes over before it returns */
+    if (random_below(w, 2)) world_heal(w);
 }
 
 /* --- choosing one --- */
@@ -420,7 +429,8 @@ static const struct fault {
     {kill_and_restart_server, 12, 2, migrates},
     {restart_proxy, 4, 2, has_transfers},
     {slow_links_to_other_shards, 8, 2, has_transfers},
-    {lose_last_writes, 8, 2, has_transfers},
+    {rewrite_append_only_files, 4, 2, has_transfers},
+    {lose_last_writes, 24, 2, has_transfers},
 };
 
 static const struct fault *choose_fault(struct world *w, int server) {
@@ -467,7 +477,8 @@ static int choose_committing_server(struct world *w) {
     static const enum batch_stage stages[] = {BATCH_PREPARING, BATCH_SECURING, BATCH_COMMITTING};
     enum batch_stage stage = stages[random_below(w, 3)];
     int coordinator;
-    world_run(w, random_below(w, 200000));
+    if (random_below(w, 2)) heal_and_resume(w); /* a shard with a stopped replica cannot fail over */
+    world_run(w, 100000 + random_below(w, 200000));
     const struct batch *b = transfers_await(w, stage, &coordinator);
     if (b == NULL) {
         heal_and_resume(w);
