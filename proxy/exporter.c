@@ -10,6 +10,7 @@
 #include "common/metrics/prometheus.h"
 #include "proxy/commands/across_stats.h"
 #include "proxy/commands/balance.h"
+#include "proxy/commands/cache_stats.h"
 #include "proxy/commands/config.h"
 #include "proxy/commands/heat.h"
 #include "proxy/commands/metrics.h"
@@ -188,6 +189,7 @@ static void collected(struct metrics_totals *t) {
         write_servers(t, &page);
         heat_write_metrics(c->servers, t, &page);
         across_stats_write_metrics(t, &page);
+        cache_stats_write_metrics(t, &page);
         if (c->servers->map->is_pool) write_pool(t, &page);
     }
     monitoring_send_metrics(&scrape->exporter->monitoring, scrape->request, &page);

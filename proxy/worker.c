@@ -5,6 +5,7 @@
  *      flush:   each server and each client that has something to get gets one send */
 #include "proxy/worker.h"
 #include "common/base/mem.h"
+#include "proxy/cache/hot_cache.h"
 #include "proxy/clients/across.h"
 #include "proxy/clients/clients.h"
 #include "proxy/clients/monitor.h"
@@ -50,6 +51,7 @@ static void on_cron(struct io_timer *timer) {
     clients_tend(&w->clients, now_us);
     subscriptions_tend(w->clients.subscriptions);
     awaited_keys_tend(w->clients.awaited_keys, now_us);
+    hot_cache_tend(&w->clients, now_us);
     tracking_conns_tend(&w->servers, now_us);
     commands_tend(&w->commands, now_us);
     config_tend(&w->commands, now_us);
@@ -95,6 +97,7 @@ static void leaves(struct client *c) {
     subscriptions_drop(c);
     tracking_leave(c);
     monitor_leave(c);
+    hot_cache_leave(c);
 }
 
 static void told(struct client *c, const struct request *r) {
@@ -133,6 +136,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     w->clients.monitor = monitor_create(&w->clients);
     w->clients.tracking = tracking_create(&w->clients);
     w->clients.awaited_keys = awaited_keys_create(&w->clients, waiters_wake);
+    hot_cache_create(&w->clients);
     access_create(&w->clients, client_command_describe);
     if (index == 0) acl_poller_create(&w->clients);
     commands_init(&w->commands, &w->clients, index == 0 ? config_ctx : NULL);
@@ -157,6 +161,7 @@ void worker_deinit(struct worker *w) {
         http_server_destroy(&w->exporter.monitoring.http);
         commands_deinit(&w->commands);
         monitor_destroy(&w->clients.monitor);
+        hot_cache_destroy(&w->clients);
         awaited_keys_destroy(&w->clients.awaited_keys);
         tracking_destroy(&w->clients.tracking);
         subscriptions_destroy(&w->clients.subscriptions);
@@ -178,6 +183,7 @@ void worker_close(struct worker *w) {
     http_server_close(w->exporter.monitoring.http);
     listeners_close(&w->listeners, LISTENERS_CLOSE);
     clients_close(&w->clients);
+    hot_cache_close(&w->clients);
     awaited_keys_close(w->clients.awaited_keys);
     servers_close(&w->servers);
     sentinels_close(w->servers.sentinels);

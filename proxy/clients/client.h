@@ -52,6 +52,8 @@ enum client_flags {
 
 struct access;
 struct awaited_keys;
+struct cache_client;
+struct hot_cache;
 struct subscriber_counts;
 struct backend;
 struct acl_poller;
@@ -110,6 +112,8 @@ struct clients {
     struct monitor *monitor;
     struct tracking *tracking;
     struct awaited_keys *awaited_keys;
+    struct hot_cache *hot_cache;
+    bool hot_cache_is_on;
     struct access *access;           /* users/access.h */
     struct acl_poller *acl_poller;   /* first thread only, else NULL */
     bool is_open;                    /* new clients are the default user and need no password */
@@ -148,14 +152,15 @@ struct client {
     const char *user_name;           /* borrowed */
     struct credentials *credentials; /* held; NULL for the proxy's default user */
     struct client_names names;
-    struct backend *own;             /* owned; its private connection while it blocks or watches */
-    struct transaction *transaction; /* owned; NULL outside MULTI when no keys are watched */
-    struct subscriber *subscriber;   /* owned by subscriptions.c; NULL: none */
-    struct tracker *tracker;         /* owned by tracking.c; NULL: tracking is off */
-    struct waiter *waiter;           /* owned by waiters.c; NULL unless it blocks on several shards */
-    unsigned listens;                /* number of subscriptions */
-    size_t early_bytes;              /* bytes of messages that wait for the reply to their SUBSCRIBE */
-    struct buf pushes;               /* pushes that wait for the end of a partial reply */
+    struct backend *own;               /* owned; its private connection while it blocks or watches */
+    struct transaction *transaction;   /* owned; NULL outside MULTI when no keys are watched */
+    struct subscriber *subscriber;     /* owned by subscriptions.c; NULL: none */
+    struct tracker *tracker;           /* owned by tracking.c; NULL: tracking is off */
+    struct waiter *waiter;             /* owned by waiters.c; NULL unless it blocks on several shards */
+    struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
+    unsigned listens;                  /* number of subscriptions */
+    size_t early_bytes;                /* bytes of messages that wait for the reply to their SUBSCRIBE */
+    struct buf pushes;                 /* pushes that wait for the end of a partial reply */
 };
 
 void client_open(struct clients *clients, int socket, bool encrypted);

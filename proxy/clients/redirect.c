@@ -117,7 +117,8 @@ static void resend(struct thread *t, struct retry *retry) {
     must(r->flags & REQUEST_SENT);
     bool late = !t->closing && retry_is_over(t, r->moved_us);
     struct upstream *to = NULL;
-    if (r->done && !t->closing && !late) to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, p->slot);
+    uint32_t place = s->map->is_pool ? r->place : p->slot; /* a position on a ring is wider than a slot */
+    if (r->done && !t->closing && !late) to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, place);
     struct backend *b = to ? next_backend(r, to, p->is_private, p->db, p->proto, p->conns_id, p->as) : NULL;
     if (b == NULL && to && p->waits) {
         retry_after(t, retry, p->tries++, resend);
@@ -129,7 +130,7 @@ static void resend(struct thread *t, struct retry *retry) {
         if (late && !p->waits)
             give_up(t, r, p->slot);
         else
-            fail_down(t, r, p->slot, late ? servers_owner(s, p->slot) : to);
+            fail_down(t, r, p->slot, late ? servers_owner(s, place) : to);
         request_let_go(t, r);
     }
     buf_deinit(&p->text);
@@ -380,10 +381,15 @@ void redirect_find_key_owner(struct clients *c, int db, struct slice key) {
 
 void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_id, const struct slice *words,
                    int count) {
+    redirect_send_in(c, r, db, 2, conns_id, words, count);
+}
+
+void redirect_send_in(struct clients *c, struct request *r, int db, uint8_t proto, uint64_t conns_id,
+                      const struct slice *words, int count) {
     r->place = router_key_place(&c->servers->router, db, words[1]);
     r->ops = &find_owner_ops;
     struct upstream *u = c->thread->closing ? NULL : servers_owner(c->servers, r->place);
-    struct backend *b = u ? backend_for_client(u, db, 2, conns_id, NULL) : NULL;
+    struct backend *b = u ? backend_for_client(u, db, proto, conns_id, NULL) : NULL;
     if (b) {
         backend_send_words(b, r, words, count);
         return;
@@ -393,7 +399,7 @@ void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_
                          .request = r,
                          .slot = (uint16_t)r->place,
                          .db = db,
-                         .proto = 2,
+                         .proto = proto,
                          .conns_id = conns_id};
     backend_append_words(&p->text, words, count);
     r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */

@@ -37,5 +37,8 @@ void redirect_find_key_owner(struct clients *c, int db, struct slice key); /* th
  * failover. r->done is never called from within this function. */
 void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_id, const struct slice *words,
                    int count);
+/* The same in the protocol `proto`. */
+void redirect_send_in(struct clients *c, struct request *r, int db, uint8_t proto, uint64_t conns_id,
+                      const struct slice *words, int count);
 
 #endif

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/resp/resp_reply.h"
+#include "proxy/cache/hot_cache.h"
 #include "proxy/clients/clients.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/gather.h"
@@ -26,6 +27,7 @@ static void take_settings(struct commands *c, struct proxy_settings *fresh) {
     servers_set(c->servers);
     access_set(c->clients);
     clients_set(c->clients);
+    hot_cache_set(c->clients);
 }
 
 struct change {

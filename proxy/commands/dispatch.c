@@ -18,6 +18,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/commands/describe.h"
+#include "proxy/cache/hot_cache.h"
 #include "proxy/clients/across.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
@@ -459,6 +460,7 @@ static bool must_wait(const struct way *way) {
     }
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if (likely(c->first == NULL)) return false;
+    if (unlikely(c->cache_client != NULL) && hot_cache_holds(c, way->spec)) return true;
     if (unlikely(c->first->flags & REQUEST_RUNS_ALONE) || runs_alone(way)) return true;
     if (c->epoch != c->servers->epoch || c->own ||
         c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING | CLIENT_RUNS_ALONE))
@@ -529,8 +531,7 @@ static void refuse_now(const struct way *way, const char *error) {
     transaction_drop(c);
 }
 
-/* Who watches sees a command behind its reply, if that is the proxy's own. */
-static void run_routed(const struct way *way) {
+static void route(const struct way *way) {
     switch (way->spec->route) {
     case ROUTE_ONE_SLOT: route_by_keys(way); break;
     case ROUTE_SPLIT: route_split(way); break;
@@ -539,7 +540,13 @@ static void run_routed(const struct way *way) {
     case ROUTE_PRIVATE: route_private(way); break;
     default: refuse(way); break;
     }
+}
+
+/* Who watches sees a command behind its reply, if that is the proxy's own. */
+static void run_routed(const struct way *way) {
     struct client *c = way->client;
+    if (likely(!c->clients->hot_cache_is_on) || !hot_cache_serve(c, way->spec, way->argv, way->argc))
+        route(way);
     if (unlikely(c->tracker != NULL)) tracking_ran(c, way->spec, way->argv, way->argc);
     if (unlikely(monitor_watched(c->clients->monitor))) monitor_show(c, way->spec, way->argv, way->argc);
 }
@@ -583,6 +590,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     }
     if (unlikely(--commands_of(c)->until_sample == 0))
         heat_sample(commands_of(c), c->db, way.spec, way.argv, way.argc);
+    if (unlikely(c->clients->hot_cache_is_on)) hot_cache_observe(c, way.spec, way.argv, way.argc);
     if (unlikely(is_queued(&way))) {
         route_queued(&way);
         return true;

@@ -12,6 +12,7 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/across_stats.h"
 #include "proxy/commands/balance.h"
+#include "proxy/commands/cache_stats.h"
 #include "proxy/commands/gather.h"
 #include "proxy/commands/heat.h"
 #include "proxy/commands/process_info.h"
@@ -145,6 +146,7 @@ static const struct section {
                 {"keyspace", "Keyspace", true, NULL, NULL, true},
                 {"shards", "Shards", true, write_shards, NULL, false},
                 {"transactions", "Transactions", true, write_across, NULL, false},
+                {"hotcache", "Hotcache", true, NULL, cache_stats_write_info, false},
                 {"pool", "Pool", true, write_pool, NULL, false},
                 {"heat", "Heat", false, write_heat, NULL, false}};
 

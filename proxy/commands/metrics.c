@@ -68,6 +68,7 @@ static void add_clients(const struct clients *clients, struct metrics_totals *t)
         t->client_bytes += client_bytes(c);
     }
     tracking_count(clients->tracking, &t->tracking);
+    hot_cache_count(clients, &t->hot_cache);
 }
 
 static void add_pace(const struct commands *c, struct pace *sum) {

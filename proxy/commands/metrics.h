@@ -8,6 +8,7 @@
 #include "common/metrics/histogram.h"
 #include "common/metrics/hot_keys.h"
 #include "common/metrics/slot_heat.h"
+#include "proxy/cache/hot_cache.h"
 #include "proxy/clients/tracking.h"
 #include "proxy/commands/commands.h"
 
@@ -36,6 +37,7 @@ struct metrics_totals {
     struct pace pace;
     size_t clients, blocked, subscribers, monitors, client_bytes;
     struct tracking_totals tracking;
+    struct hot_cache_totals hot_cache;
     struct command_stat *commands; /* owned; by command id */
     struct server_total *servers;  /* owned */
     unsigned server_count;

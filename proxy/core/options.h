@@ -33,6 +33,9 @@ struct proxy_options {
     struct monitoring_options monitoring;
     int read_policy; /* enum read_policy */
     int health_interval_ms, health_timeout_ms, health_failures, health_successes;
+    bool hot_key_cache;
+    uint64_t hot_key_cache_size; /* of all threads together */
+    int hot_key_max_age_ms, hot_key_min_reads;
     struct conf_words bind;
     int64_t maxclients;
     uint64_t query_limit;
