@@ -364,6 +364,13 @@ bench-floor: ## CPU above ok_server's as a share of the better peer's, and the c
 	@$(SUBMAKE) -s -j2 BUILD=release programs build/release/ok_server
 	@tests/bench/floor $(ARGS)
 
+.PHONY: bench-limits
+bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts (ARGS for tests/bench/limits)
+	@deps/install build test
+	@-deps/peers redis8 valkey
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/limits $(ARGS)
+
 .PHONY: bench-workloads
 bench-workloads: ## a session store, a leaderboard and a cache, beside both peers; draws the manual's charts (ARGS for tests/bench/workloads)
 	@deps/install build test

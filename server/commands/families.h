@@ -15,6 +15,7 @@ extern const struct command_binding string_range_bindings[];
 extern const struct command_binding string_number_bindings[];
 extern const struct command_binding string_increx_bindings[];
 extern const struct command_binding string_compare_bindings[];
+extern const struct command_binding rate_limit_bindings[];
 extern const struct command_binding lcs_bindings[];
 extern const struct command_binding bitmap_bindings[];
 extern const struct command_binding bitfield_bindings[];
@@ -55,11 +56,12 @@ extern const struct command_binding stream_idempotent_bindings[];
 #define COMMAND_FAMILIES                                                                                     \
     generic_bindings, expire_bindings, object_bindings, scan_bindings, sort_bindings, string_bindings,       \
         string_range_bindings, string_number_bindings, string_increx_bindings, string_compare_bindings,      \
-        lcs_bindings, bitmap_bindings, bitfield_bindings, hash_bindings, hash_visit_bindings,                \
-        hash_expire_bindings, set_bindings, set_visit_bindings, set_algebra_bindings, zset_bindings,         \
-        zset_range_bindings, zset_algebra_bindings, zset_pop_bindings, zset_visit_bindings, geo_bindings,    \
-        geo_search_bindings, hyperloglog_bindings, list_bindings, list_edit_bindings, list_pop_bindings,     \
-        stream_bindings, stream_range_bindings, stream_read_bindings, stream_group_bindings,                 \
-        stream_pending_bindings, stream_info_bindings, stream_delete_bindings, stream_idempotent_bindings
+        rate_limit_bindings, lcs_bindings, bitmap_bindings, bitfield_bindings, hash_bindings,                \
+        hash_visit_bindings, hash_expire_bindings, set_bindings, set_visit_bindings, set_algebra_bindings,   \
+        zset_bindings, zset_range_bindings, zset_algebra_bindings, zset_pop_bindings, zset_visit_bindings,   \
+        geo_bindings, geo_search_bindings, hyperloglog_bindings, list_bindings, list_edit_bindings,          \
+        list_pop_bindings, stream_bindings, stream_range_bindings, stream_read_bindings,                     \
+        stream_group_bindings, stream_pending_bindings, stream_info_bindings, stream_delete_bindings,        \
+        stream_idempotent_bindings
 
 #endif

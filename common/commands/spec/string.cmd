@@ -427,3 +427,43 @@ SUBSTR 4
     start integer
     end integer
   reply       bulk
+
+RATELIMIT -6
+  status      built
+  summary     Count a request against one or more rate limits, if all of them allow it
+  since       8.6.0
+  flags       write denyoom fast
+  tips        nondeterministic_output
+  complexity  O(N) where N is the number of limits, at most 16.
+  key         RW access update at 1 count 0 first 1 step 4
+  route       one-slot
+  args
+    numkeys integer
+    limits+ block
+      key key @0
+      algorithm oneof
+        fixed-window token FIXED-WINDOW
+        sliding-window token SLIDING-WINDOW
+        token-bucket token TOKEN-BUCKET
+        leaky-bucket token LEAKY-BUCKET
+      limit integer
+      milliseconds integer
+    cost? integer COST
+  reply       [int 0..1, int >=1, int >=0, int >=-1, int >=0, int >=-1]
+
+CL.THROTTLE -5
+  status      built
+  summary     Count a request against a token bucket, as the redis-cell module does
+  since       8.6.0
+  flags       write denyoom fast
+  tips        nondeterministic_output
+  complexity  O(1)
+  key         RW access update at 1
+  route       one-slot
+  args
+    key key @0
+    max-burst integer
+    count integer
+    seconds integer
+    quantity? integer
+  reply       [int 0..1, int >=1, int >=0, int >=-1, int >=0]

@@ -1,0 +1,224 @@
+/* RATELIMIT and CL.THROTTLE. Each algorithm is compared with a model that keeps the whole history of a key,
+ * and that finds every waiting time by trying one millisecond after another. */
+#include "server/commands/families.h"
+#include "tests/unit/commands/command_fixture.h"
+#include <stdio.h>
+
+#define START_MS  INT64_C(1800000000000)
+#define STEPS     150
+#define NOT_LIMIT "-WRONGTYPE Key does not hold a rate limit of this algorithm; use another key\n"
+
+static struct command_fixture f;
+static const struct command_binding *const families[] = {
+    rate_limit_bindings, string_bindings, expire_bindings, generic_bindings, set_bindings, NULL};
+
+static void set_time(int64_t ms) {
+    keyspace_set_now(&f.keyspace, START_MS + ms);
+}
+
+static void start_clock(struct command_fixture *fixture) {
+    set_time(0);
+}
+
+static const struct fixture_form usual = {&f, families, start_clock};
+
+/* --- the model --- */
+
+enum { FIXED, SLIDING, TOKEN, LEAKY, ALGORITHMS };
+static const char *const names[] = {"FIXED-WINDOW", "SLIDING-WINDOW", "TOKEN-BUCKET", "LEAKY-BUCKET"};
+
+struct model {
+    int algorithm, limit, period_ms;
+    int count;
+    struct {
+        int at_ms, cost;
+        int window_ms; /* the start of its window */
+    } allowed[STEPS];
+};
+
+/* The start of the window that a request at `now_ms` falls into. */
+static int window_at(const struct model *m, int now_ms) {
+    if (m->count == 0) return now_ms;
+    int last_ms = m->allowed[m->count - 1].window_ms;
+    if (now_ms < last_ms + m->period_ms) return last_ms;
+    return m->algorithm == SLIDING && now_ms < last_ms + 2 * m->period_ms ? last_ms + m->period_ms : now_ms;
+}
+
+static int cost_in_window(const struct model *m, int start_ms) {
+    int sum = 0;
+    for (int i = 0; i < m->count; i++)
+        if (m->allowed[i].window_ms == start_ms) sum += m->allowed[i].cost;
+    return sum;
+}
+
+/* How much of the limit is in use, in units of 1 / period_ms of a request. A bucket leaks `limit` of them
+ * per millisecond. */
+static int in_use(const struct model *m, int now_ms) {
+    int start_ms = window_at(m, now_ms), level = 0;
+    if (m->algorithm == FIXED) return cost_in_window(m, start_ms) * m->period_ms;
+    if (m->algorithm == SLIDING)
+        return cost_in_window(m, start_ms) * m->period_ms +
+               cost_in_window(m, start_ms - m->period_ms) * (start_ms + m->period_ms - now_ms);
+    for (int i = 0; i < m->count; i++) {
+        int until_ms = i + 1 < m->count ? m->allowed[i + 1].at_ms : now_ms;
+        level += m->allowed[i].cost * m->period_ms - (until_ms - m->allowed[i].at_ms) * m->limit;
+        if (level < 0) level = 0;
+    }
+    return level;
+}
+
+static int remaining(const struct model *m, int now_ms) {
+    return (m->limit * m->period_ms - in_use(m, now_ms)) / m->period_ms;
+}
+
+/* Milliseconds until `cost` fits; INT32_MAX if it never will. */
+static int wait_for(const struct model *m, int now_ms, int cost) {
+    int wait_ms = 0;
+    if (cost > m->limit) return INT32_MAX;
+    while (remaining(m, now_ms + wait_ms) < cost)
+        wait_ms++;
+    return wait_ms;
+}
+
+static void charge(struct model *m, int now_ms, int cost) {
+    m->allowed[m->count].at_ms = now_ms;
+    m->allowed[m->count].cost = cost;
+    m->allowed[m->count].window_ms = window_at(m, now_ms);
+    m->count++;
+}
+
+static int seconds(int ms) {
+    return ms == INT32_MAX ? -1 : (ms + 999) / 1000;
+}
+
+static void request(struct model *models, int count, int now_ms, int cost) {
+    struct buf words = {0};
+    const struct model *tightest = models;
+    int retry_ms = 0, delay_ms = 0;
+    for (const struct model *m = models; m < models + count; m++) {
+        int wait_ms = wait_for(m, now_ms, cost);
+        if (wait_ms > retry_ms || (wait_ms == retry_ms && remaining(m, now_ms) < remaining(tightest, now_ms)))
+            tightest = m, retry_ms = wait_ms;
+        int empty_ms = m->algorithm == LEAKY ? wait_for(m, now_ms, m->limit) : 0;
+        if (empty_ms > delay_ms) delay_ms = empty_ms;
+        buf_printf(&words, "k%d %s %d %d ", (int)(m - models), names[m->algorithm], m->limit, m->period_ms);
+    }
+    for (int i = 0; retry_ms == 0 && cost > 0 && i < count; i++)
+        charge(&models[i], now_ms, cost);
+
+    char reply[128];
+    snprintf(reply, sizeof(reply), "*6\n:%d\n:%d\n:%d\n:%d\n:%d\n:%d\n", retry_ms == 0, tightest->limit,
+             remaining(tightest, now_ms), seconds(retry_ms),
+             seconds(wait_for(tightest, now_ms, tightest->limit)),
+             retry_ms == 0           ? delay_ms
+             : retry_ms == INT32_MAX ? -1
+                                     : retry_ms);
+    expect_reply(&f, reply, "RATELIMIT %d %sCOST %d", count, buf_cstr(&words), cost);
+    buf_deinit(&words);
+}
+
+static void test_random_histories(void **state) {
+    static const int bucket_limits[] = {1, 2, 4, 5, 8, 10, 16}; /* a token takes whole nanoseconds */
+    struct rng rng = test_rng();
+    for (int round = 0; round < 60; round++) {
+        struct model models[3] = {0};
+        int count = 1 + round / ALGORITHMS % 3, now_ms = 0;
+        for (int i = 0; i < count; i++) {
+            struct model *m = &models[i];
+            m->algorithm = i ? (int)rng_below(&rng, ALGORITHMS) : round % ALGORITHMS;
+            m->limit =
+                m->algorithm >= TOKEN ? bucket_limits[rng_below(&rng, 7)] : 1 + (int)rng_below(&rng, 16);
+            m->period_ms = 1 + (int)rng_below(&rng, round % 7 ? 60 : 1200);
+        }
+        fixture_run(&f, "DEL k0 k1 k2");
+        for (int step = 0; step < STEPS; step++) {
+            uint64_t longest_ms = (uint64_t)models[0].period_ms * (rng_below(&rng, 10) ? 1 : 12) / 5;
+            now_ms += rng_below(&rng, 2) ? (int)rng_below(&rng, longest_ms + 2) : 0;
+            set_time(now_ms);
+            request(models, count, now_ms, (int)(rng_below(&rng, 3) ? 1 : rng_below(&rng, 7)));
+        }
+    }
+}
+
+/* --- examples --- */
+
+static void test_throttle(void **state) {
+    expect_reply(&f, "*5\n:0\n:16\n:15\n:-1\n:2\n", "CL.THROTTLE user 15 30 60");
+    expect_told("set user", 1, "SET user 1800000002000000000 PXAT 1800000002000");
+    expect_reply(&f, "*5\n:0\n:16\n:0\n:-1\n:32\n", "CL.THROTTLE user 15 30 60 15");
+    forget_told();
+    set_time(500);
+    expect_reply(&f, "*5\n:1\n:16\n:0\n:2\n:32\n", "CL.THROTTLE user 15 30 60");
+    expect_reply(&f, "*5\n:1\n:16\n:0\n:-1\n:32\n", "CL.THROTTLE user 15 30 60 17");
+    expect_reply(&f, "*5\n:0\n:16\n:0\n:-1\n:32\n", "CL.THROTTLE user 15 30 60 0");
+    expect_told("", 0, "");
+    set_time(2000);
+    expect_reply(&f, "*5\n:0\n:16\n:0\n:-1\n:32\n", "CL.THROTTLE user 15 30 60");
+    expect_reply(&f, "*6\n:0\n:16\n:0\n:2\n:32\n:2000\n", "RATELIMIT 1 user TOKEN-BUCKET 16 32000");
+    set_time(34001);
+    expect_reply(&f, ":0\n", "EXISTS user");
+}
+
+static void test_all_or_nothing(void **state) {
+    const char *both = "RATELIMIT 2 user FIXED-WINDOW 5 1000 tenant FIXED-WINDOW 3 60000 COST 2";
+    expect_reply(&f, "*6\n:1\n:3\n:1\n:0\n:60\n:0\n", "%s", both);
+    forget_told();
+    expect_reply(&f, "*6\n:0\n:3\n:1\n:60\n:60\n:60000\n", "%s", both);
+    fixture_run(&f, "SADD set a");
+    forget_told();
+    expect_reply(&f, WRONG_TYPE, "RATELIMIT 2 user FIXED-WINDOW 5 1000 set FIXED-WINDOW 3 60000");
+    expect_told("", 0, "");
+    expect_reply(&f, "$1\n2\n", "GET user");
+}
+
+static void test_other_data_is_kept(void **state) {
+    fixture_run(&f, "SET counter 1");
+    fixture_run(&f, "SET session abcdefghijklmnopqrstuvwx EX 100");
+    for (int i = 0; i < ALGORITHMS; i++) {
+        expect_reply(&f, NOT_LIMIT, "RATELIMIT 1 counter %s 5 1000", names[i]);
+        expect_reply(&f, NOT_LIMIT, "RATELIMIT 1 session %s 5 1000", names[i]);
+    }
+    expect_reply(&f, NOT_LIMIT, "CL.THROTTLE counter 1 1 1");
+    expect_reply(&f, "$1\n1\n", "GET counter");
+}
+
+static void test_extremes(void **state) {
+    const char *most = "1000000000000";
+    for (int i = 0; i < ALGORITHMS; i++) {
+        set_time(0);
+        assert_memory_equal(
+            fixture_run(&f, "RATELIMIT 1 k%d %s %s %s COST %s", i, names[i], most, most, most),
+            "*6\n:1\n:1000000000000\n:0\n", 24);
+        set_time(-5000); /* a clock that is set back allows nothing more */
+        assert_memory_equal(fixture_run(&f, "RATELIMIT 1 k%d %s %s %s", i, names[i], most, most), "*6\n:0\n",
+                            6);
+        assert_memory_equal(fixture_run(&f, "RATELIMIT 1 k%d %s 1 1", i, names[i]), "*6\n:0\n", 6);
+    }
+    expect_reply(&f, "*6\n:1\n:3\n:0\n:0\n:1\n:0\n", "RATELIMIT 1 thirds TOKEN-BUCKET 3 1000 COST 3");
+    fixture_run(&f, "SET late 9223372036854775807 EX 100");
+    assert_memory_equal(fixture_run(&f, "CL.THROTTLE late 0 1 1"), "*5\n:1\n", 6);
+}
+
+static void test_bad_arguments(void **state) {
+    expect_reply(&f, "-ERR numkeys must be an integer from 1 to 16\n", "RATELIMIT 17 k FIXED-WINDOW 1 1");
+    expect_reply(&f, SYNTAX, "RATELIMIT 2 k FIXED-WINDOW 1 1");
+    expect_reply(&f, SYNTAX, "RATELIMIT 1 k FIXED-WINDOW 1 1 COST");
+    expect_reply(&f, "-ERR each limit needs its own key\n",
+                 "RATELIMIT 2 k FIXED-WINDOW 1 1 k FIXED-WINDOW 1 1");
+    expect_reply(&f, "-ERR the cost must be an integer from 0 to 1000000000000\n",
+                 "RATELIMIT 1 k FIXED-WINDOW 1 1 COST -1");
+    expect_reply(&f, "-ERR the count must be an integer from 1 to 1000000000000\n", "CL.THROTTLE k 1 0 1");
+    expect_reply(&f, "-ERR the rate must be at most one token per nanosecond\n",
+                 "RATELIMIT 1 k TOKEN-BUCKET 1000001 1");
+    expect_reply(&f, "-ERR the period must be at most 31 years\n", "CL.THROTTLE k 1 1 1000000000000");
+    expect_reply(&f, "-ERR the bucket must refill within 31 years\n", "CL.THROTTLE k 1000000000000 1 1000");
+    expect_told("", 0, "");
+}
+
+int main(void) {
+#define ONE(test) IN_FORM(test, usual)
+    const struct CMUnitTest tests[] = {ONE(test_random_histories), ONE(test_throttle),
+                                       ONE(test_all_or_nothing),   ONE(test_other_data_is_kept),
+                                       ONE(test_extremes),         ONE(test_bad_arguments)};
+    return cmocka_run_group_tests_name("commands/rate_limit", tests, NULL, NULL);
+}
