@@ -211,3 +211,37 @@ bool resp_value_skip(const char **at, const char *end) {
     }
     return true;
 }
+
+bool resp_next_element(struct slice aggregate, struct slice *element) {
+    if (aggregate.len == 0) return false;
+    const char *at = element->ptr ? element->ptr + element->len : aggregate.ptr;
+    const char *end = aggregate.ptr + aggregate.len;
+    struct resp_token head;
+    if (element->ptr == NULL && !resp_token_next(&at, end, &head)) return false;
+    const char *from = at;
+    if (at == end || !resp_value_skip(&at, end)) return false;
+    *element = (struct slice){from, (size_t)(at - from)};
+    return true;
+}
+
+struct resp_token resp_first_token(struct slice value) {
+    struct resp_token token;
+    const char *at = value.ptr;
+    if (value.len == 0 || !resp_token_next(&at, value.ptr + value.len, &token) || token.null)
+        return (struct resp_token){.null = true, .text = SLICE("")};
+    if (token.text.ptr == NULL) token.text = SLICE("");
+    return token;
+}
+
+struct slice resp_field_value(struct slice pairs, const char *name) {
+    for (struct slice element = {0}; resp_next_element(pairs, &element);) {
+        bool found = slice_eq(resp_first_token(element).text, slice_of(name));
+        if (!resp_next_element(pairs, &element)) break;
+        if (found) return element;
+    }
+    return SLICE("");
+}
+
+struct resp_token resp_field(struct slice pairs, const char *name) {
+    return resp_first_token(resp_field_value(pairs, name));
+}

@@ -33,6 +33,13 @@ struct resp_token {
 bool resp_token_next(const char **at, const char *end, struct resp_token *out);
 /* Moves *at behind the value that begins there, its elements included. */
 bool resp_value_skip(const char **at, const char *end);
+/* The first token of a whole value. If there is none, it is null and has an empty text. */
+struct resp_token resp_first_token(struct slice value);
+/* For a whole reply that is a list of names and values: the whole value of `name`, or an empty slice. */
+struct slice resp_field_value(struct slice pairs, const char *name);
+struct resp_token resp_field(struct slice pairs, const char *name); /* its first token */
+/* Steps through the elements of a whole aggregate: `element` starts as {0}. False at the end. */
+bool resp_next_element(struct slice aggregate, struct slice *element);
 /* Whether a whole reply is an error that begins with this word. */
 static inline bool resp_is_error(struct slice reply, const char *code) {
     size_t len = strlen(code);

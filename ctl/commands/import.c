@@ -5,7 +5,7 @@
  *                                                              ▲──── the source still gets writes ──┘ */
 #include "common/base/mem.h"
 #include "ctl/commands/commands.h"
-#include "ctl/core/json.h"
+#include "common/base/json.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/follower.h"
 #include <errno.h>

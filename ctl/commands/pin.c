@@ -2,7 +2,7 @@
  * even if torc-ctl is interrupted. This file begins it, and waits for the outcome in the record. */
 #include "common/resp/resp_reply.h"
 #include "ctl/commands/commands.h"
-#include "ctl/core/json.h"
+#include "common/base/json.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 

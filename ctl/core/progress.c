@@ -4,7 +4,7 @@
  *      Restoring: 45% 12.5 MB of 27.8 MB, 8.1 MB/s, 2 s left
  *      {"event": "progress", "step": "Restoring", "unit": "bytes", "done": 12500000, …} */
 #include "ctl/core/progress.h"
-#include "ctl/core/json.h"
+#include "common/base/json.h"
 #include <math.h>
 #include <stdio.h>
 #include <sys/ioctl.h>

@@ -4,7 +4,7 @@
 #include "ctl/core/view.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "ctl/core/json.h"
+#include "common/base/json.h"
 #include <stdio.h>
 
 static int64_t number_field(struct slice reply, const char *name) {

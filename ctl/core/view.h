@@ -6,7 +6,7 @@
 #include "common/record/record.h"
 #include "ctl/core/link.h"
 #include "ctl/core/plan_status.h"
-#include "sentinel/health/findings.h"
+#include "common/record/findings.h"
 
 struct member_view {
     bool primary, away;

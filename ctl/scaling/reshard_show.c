@@ -4,7 +4,7 @@
  *        one -> four: 1365 slots (4096-5460), 83110 keys, 9.3 MB
  *      Afterwards:
  *        one: 4096 slots, 250113 keys, 28.0 MB (now 5461 slots, 333223 keys, 37.3 MB) */
-#include "ctl/core/json.h"
+#include "common/base/json.h"
 #include "ctl/core/progress.h"
 #include "ctl/scaling/reshard.h"
 #include <math.h>

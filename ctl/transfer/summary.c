@@ -5,7 +5,7 @@
 #include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "common/base/sha1.h"
-#include "ctl/core/json.h"
+#include "common/base/json.h"
 #include "server/observe/digest.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/stream_group.h"

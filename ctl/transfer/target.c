@@ -2,7 +2,7 @@
  * share slots are read a third time, to find keys that they share. */
 #include "ctl/transfer/target.h"
 #include "common/base/mem.h"
-#include "ctl/core/json.h"
+#include "common/base/json.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/readiness.h"
 #include "ctl/transfer/values.h"

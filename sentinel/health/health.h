@@ -5,7 +5,7 @@
 #ifndef TORC_SENTINEL_HEALTH_H
 #define TORC_SENTINEL_HEALTH_H
 
-#include "sentinel/health/findings.h"
+#include "common/record/findings.h"
 #include "sentinel/members/monitored.h"
 #include "sentinel/peers/peers.h"
 

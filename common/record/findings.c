@@ -1,8 +1,9 @@
 /* The list of findings, and its form on the wire. */
-#include "sentinel/health/findings.h"
+#include "common/record/findings.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/net/resp_client.h"
+#include "common/base/buf.h"
+#include "common/resp/resp_reply.h"
 #include <stdarg.h>
 
 #define FIELDS 4 /* kind, group, text, fix */

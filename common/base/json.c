@@ -1,5 +1,6 @@
 /* The writer tracks only whether a comma is due, so the caller must balance the brackets. */
-#include "ctl/core/json.h"
+#include "common/base/json.h"
+#include <math.h>
 #include <stdio.h>
 
 void json_quote(struct buf *out, const char *text) {
@@ -41,6 +42,14 @@ void json_string(struct json *j, const char *name, const char *value) {
 void json_int(struct json *j, const char *name, int64_t value) {
     begin_value(j, name);
     buf_printf(&j->text, "%lld", (long long)value);
+}
+
+void json_number(struct json *j, const char *name, double value) {
+    begin_value(j, name);
+    if (isfinite(value))
+        buf_printf(&j->text, "%.*f", fabs(value) < 100 ? 2 : 0, value);
+    else
+        buf_append_str(&j->text, "null");
 }
 
 void json_bool(struct json *j, const char *name, bool value) {

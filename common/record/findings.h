@@ -1,7 +1,7 @@
 /* A list of findings about a deployment's health. A problem fails `torc-ctl check`; a notice is only shown.
- * The sentinel's checks (health.h) and torc-ctl's own ones fill the same kind of list. */
-#ifndef TORC_SENTINEL_FINDINGS_H
-#define TORC_SENTINEL_FINDINGS_H
+ * The sentinel's checks (sentinel/health) and those of torc-ctl and the live view fill the same kind of list. */
+#ifndef TORC_RECORD_FINDINGS_H
+#define TORC_RECORD_FINDINGS_H
 
 #include "common/base/slice.h"
 #include "common/resp/resp_writer.h"
