@@ -41,6 +41,19 @@ static inline bool has_key(const struct selector *s, struct slice key, unsigned 
     return false;
 }
 
+bool rights_read_all_keys(const struct acl_user *u) {
+    for (size_t i = 0; u && i < u->selector_count; i++)
+        if (selector_reads_all_keys(u->selectors[i])) return true;
+    return u == NULL;
+}
+
+bool rights_read_key(const struct acl_user *u, struct slice key) {
+    if (rights_read_all_keys(u)) return true;
+    for (size_t i = 0; i < u->selector_count; i++)
+        if (!u->selectors[i]->databases.limited && has_key(u->selectors[i], key, KEY_READ)) return true;
+    return false;
+}
+
 /* --- channels --- */
 
 struct channels {

@@ -29,6 +29,9 @@ struct verdict rights_check(const struct acl_user *u, const struct command_spec 
  * arguments. Returns NULL or the error. */
 const char *rights_check_sort(const struct acl_user *u, const struct command_spec *spec,
                               const struct slice *argv, int argc, int db);
+/* Whether the user's patterns let it read this key, or any key, in all databases. `u` NULL may read all. */
+bool rights_read_key(const struct acl_user *u, struct slice key);
+bool rights_read_all_keys(const struct acl_user *u);
 /* Whether the user may keep an existing subscription. */
 bool rights_keep_channel(const struct acl_user *u, struct slice channel, bool is_pattern);
 

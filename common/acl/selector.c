@@ -158,3 +158,8 @@ void selector_describe(const struct selector *s, struct buf *out) {
     }
     allowed_describe(&s->commands, out);
 }
+
+bool selector_reads_all_keys(const struct selector *s) {
+    const struct text *any = texts_find(&s->keys, SLICE("*"));
+    return (s->all_keys || (any && any->tag & KEY_READ)) && !s->databases.limited;
+}

@@ -23,6 +23,7 @@ void selector_destroy(struct selector *s);
 const char *selector_rule(struct selector *s, struct slice rule);
 
 bool selector_has_channel(const struct selector *s, struct slice channel, bool is_pattern);
+bool selector_reads_all_keys(const struct selector *s); /* in all databases */
 bool selector_has_everything(const struct selector *s);
 
 /* Append the rules that recreate the selector: its keys ("~a %R~b"), its channels ("&c"), or all of it.

@@ -65,16 +65,11 @@ const struct acl_user *acl_find(const struct acl *acl, struct slice name) {
     return users_find(&acl->registry.users, name);
 }
 
-static bool reads_all_keys(const struct selector *s) {
-    const struct text *any = texts_find(&s->keys, SLICE("*"));
-    return (s->all_keys || (any && any->tag & KEY_READ)) && !s->databases.limited;
-}
-
 /* A user that is off counts too, because its connections stay. */
 static bool is_restricted_to_keys(const struct acl_user *user) {
     bool has_keys = false;
     for (size_t i = 0; i < user->selector_count; i++) {
-        if (reads_all_keys(user->selectors[i])) return false;
+        if (selector_reads_all_keys(user->selectors[i])) return false;
         has_keys |= user->selectors[i]->all_keys || user->selectors[i]->keys.count > 0;
     }
     return has_keys;

@@ -1,5 +1,6 @@
 /* MEMORY: what keys and the server take, and which keys stand out. */
 #include "commands/command_ids.h"
+#include "common/acl/rights.h"
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
@@ -164,12 +165,17 @@ static bool type_by_name(struct slice name, enum value_type *out) {
     return false;
 }
 
-/* "COUNT n" and, where `type` is not NULL, "TYPE t", in any order. */
-static bool parse_options(struct call *call, int64_t *count, enum value_type *type) {
+/* "COUNT n", "READABLE" and, where `type` is not NULL, "TYPE t", in any order. *reader becomes the user whose
+ * key patterns limit the reply, or NULL. */
+static bool parse_options(struct call *call, int64_t *count, const struct acl_user **reader, enum value_type *type) {
     *count = COUNT_DEFAULT;
+    *reader = NULL;
     for (int i = 2; i < call->argc; i += 2) {
         bool has_value = i + 1 < call->argc;
-        if (has_value && slice_is(call->argv[i], "count")) {
+        if (slice_is(call->argv[i], "readable")) {
+            *reader = call->session->user;
+            i--; /* it has no value */
+        } else if (has_value && slice_is(call->argv[i], "count")) {
             if (!call_int64_range(call, i + 1, 1, INT64_MAX, count, "ERR COUNT should be greater than 0"))
                 return false;
         } else if (has_value && type && slice_is(call->argv[i], "type")) {
@@ -199,9 +205,12 @@ static void cmd_memory_bigkeys(struct call *call) {
     struct big_key_found found[BIG_KEYS_ALL];
     enum value_type type = VALUE_TYPES;
     int64_t count;
-    if (!parse_options(call, &count, &type)) return;
-    size_t n =
-        big_keys_list(call->keyspace, type, found, count < BIG_KEYS_ALL ? (size_t)count : BIG_KEYS_ALL);
+    const struct acl_user *reader;
+    if (!parse_options(call, &count, &reader, &type)) return;
+    bool needs_all = !rights_read_all_keys(reader) || count > BIG_KEYS_ALL;
+    size_t n = 0, listed = big_keys_list(call->keyspace, type, found, needs_all ? BIG_KEYS_ALL : (size_t)count);
+    for (size_t i = 0; i < listed && n < (size_t)count; i++)
+        if (rights_read_key(reader, found[i].name)) found[n++] = found[i];
     resp_array(call->reply, n);
     for (size_t i = 0; i < n; i++) {
         put_key(call->reply, found[i].name, found[i].db_index, type_names[found[i].type]);
@@ -221,9 +230,11 @@ static void cmd_memory_hotkeys(struct call *call) {
     struct system *sys = call->module;
     struct hot_key_found found[HOT_KEYS_MAX];
     int64_t count;
-    if (!parse_options(call, &count, NULL)) return;
-    size_t n = hot_keys_list(sys->hot_keys, call->now_ms, found,
-                             count < HOT_KEYS_MAX ? (size_t)count : HOT_KEYS_MAX);
+    const struct acl_user *reader;
+    if (!parse_options(call, &count, &reader, NULL)) return;
+    size_t n = 0, listed = hot_keys_list(sys->hot_keys, call->now_ms, found, HOT_KEYS_MAX);
+    for (size_t i = 0; i < listed && n < (size_t)count; i++)
+        if (rights_read_key(reader, found[i].name)) found[n++] = found[i];
     resp_array(call->reply, n);
     for (size_t i = 0; i < n; i++) {
         put_key(call->reply, found[i].name, found[i].db_index, type_now(call->keyspace, &found[i]));

@@ -9,6 +9,7 @@
  * lists of sizes show what clients send and get, so they leave out a script's commands and replayed ones. */
 #include "server/observe/slowlog.h"
 #include "commands/command_ids.h"
+#include "common/acl/rights.h"
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/io/io_stream.h"
@@ -190,14 +191,15 @@ void slowlog_reset_stats(void *log) {
 
 /* --- commands --- */
 
-static void reply_entry(struct resp_writer *w, const struct slowlog_entry *e) {
+static void reply_entry(struct resp_writer *w, const struct slowlog_entry *e, bool with_arguments) {
+    int words = with_arguments ? e->words : 1;
     resp_array(w, 6);
     resp_int(w, e->id);
     resp_int(w, e->at_s);
     resp_int(w, e->value);
-    resp_array(w, (size_t)e->words);
+    resp_array(w, (size_t)words);
     const char *at = e->bytes + e->addr_len + e->name_len;
-    for (int i = 0; i < e->words; i++) {
+    for (int i = 0; i < words; i++) {
         uint32_t len;
         memcpy(&len, at, sizeof(len));
         resp_bulk(w, at + sizeof(len), len);
@@ -218,9 +220,12 @@ static struct command_log *log_of(struct call *call) {
     return NULL;
 }
 
+/* With READABLE, a user that may not read all keys gets no arguments. They are stored shortened, so their keys
+ * could not be checked. */
 static void cmd_get(struct call *call) {
     int64_t count = COUNT_DEFAULT;
-    if (call->spec->id == CMD_SLOWLOG_GET && call->argc > 3) {
+    bool readable = call->argc == 4 && slice_is(call->argv[3], "readable");
+    if (call->spec->id == CMD_SLOWLOG_GET && call->argc > 3 && !readable) {
         call_error_subcommand(call);
         return;
     }
@@ -233,7 +238,7 @@ static void cmd_get(struct call *call) {
     resp_array(call->reply, (size_t)count);
     LIST_FOR(it, tmp, &log->entries) {
         if (count-- <= 0) break;
-        reply_entry(call->reply, LIST_OWNER(it, struct slowlog_entry, link));
+        reply_entry(call->reply, LIST_OWNER(it, struct slowlog_entry, link), !readable || rights_read_all_keys(call->session->user));
     }
 }
 

@@ -654,6 +654,7 @@ MEMORY BIGKEYS -2
   args
     type? string TYPE
     count? integer COUNT
+    readable? token READABLE
   reply       array of {key: bulk, db: int >=0, type: bulk, bytes: int >=0}
 
 MEMORY DOCTOR 2
@@ -685,6 +686,7 @@ MEMORY HOTKEYS -2
   route       local
   args
     count? integer COUNT
+    readable? token READABLE
   reply       array of {key: bulk, db: int >=0, type: bulk, hits: int >=0}
 
 MEMORY MALLOC-STATS 2
