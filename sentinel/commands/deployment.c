@@ -23,6 +23,10 @@ static void cmd_record(struct call *call) {
     resp_bulk_slice(call->reply, controller_record_text(context_of(call)->controller));
 }
 
+static void cmd_failovers(struct call *call) {
+    failovers_write(&context_of(call)->events->failovers, call->reply);
+}
+
 /* --- changes --- */
 
 /* A change of the record that waits for agreement. Once submitted, it lives until change_done, which the
@@ -253,6 +257,7 @@ static void cmd_forget(struct call *call) {
 const struct sentinel_command deployment_commands[] = {
     {"record", 2, cmd_record, "", "Return the record that the sentinels agreed on, as text."},
     {"health", 2, health_command, "", "List the problems and notices that this sentinel finds."},
+    {"failovers", 2, cmd_failovers, "", "List the latest failovers since this sentinel's start."},
     {"add", 5, cmd_add, "<group> <ip> <port>", "Make a server a replica of the group."},
     {"announce", 6, cmd_announce, "<group> <member-id> <ip> <port>",
      "Report a member's new address; sent by the member itself."},

@@ -10,6 +10,7 @@
 
 #include "common/record/record.h"
 #include "sentinel/clients/client.h"
+#include "sentinel/events/failovers.h"
 #include "sentinel/events/scripts.h"
 #include "sentinel/watch/settings.h"
 
@@ -17,6 +18,7 @@ struct events {
     struct logger *log;
     struct clients *clients;
     struct scripts scripts;
+    struct failovers failovers;
     const struct settings *settings;
     bool crash_after_election, crash_after_promotion; /* set by SENTINEL SIMULATE-FAILURE */
 };
