@@ -161,6 +161,13 @@ $(GENERATED) &: $(SPEC_DEPS) | $(DEPS_CHECKED)
 	@touch $(GENERATED)
 endif
 
+# The files of the live view are compiled in, as lists of their bytes.
+VIEW_ASSETS := $(patsubst common/view/assets/%,$(GEN)/view/%.inc,$(wildcard common/view/assets/*))
+$(OUT)/obj/common/view/assets.o lint lint-added: $(VIEW_ASSETS)
+$(GEN)/view/%.inc: common/view/assets/%
+	@mkdir -p $(@D)
+	@od -An -v -tu1 $< | sed 's/[0-9][0-9]*/&,/g' > $@.part && mv -f $@.part $@
+
 # A build that was cut off leaves nothing that looks newer than what it is made of: what is made gets its name when it is
 # whole, and files that a power cut left empty go.
 $(shell test -d $(OUT) && find $(OUT) -type f -size 0 \( -name '*.[oad]' -o -perm -u+x \) -delete)
@@ -285,7 +292,7 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 
 .PHONY: test-full
 test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers
-	@deps/install build test applications
+	@deps/install build test applications browser
 	@utils/test-all --full $(STEPS)
 
 .PHONY: test-package

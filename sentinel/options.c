@@ -44,6 +44,7 @@ static const struct conf_option table[] = {
     CONF_OPT_ENUM("syslog-facility", FIELD, syslog_facility, conf_log_facilities, "local0", IMMUTABLE),
     SUPERVISOR_OPTIONS(FIELD, supervisor, "no"),
     MONITORING_OPTIONS(FIELD, monitoring, IMMUTABLE),
+    LIVE_VIEW_OPTIONS(FIELD, view, IMMUTABLE),
     CONF_OPT_ENUM("io-engine", FIELD, io_engine, conf_io_engines, "auto", IMMUTABLE),
     CONF_OPT_REDIS_VERSION(FIELD, redis_version),
     {.name = "tls-auth-clients-user",

@@ -5,6 +5,7 @@
 
 #include "common/service/monitoring.h"
 #include "common/service/supervisor.h"
+#include "common/view/live_view.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/watch/settings.h"
 
@@ -15,6 +16,7 @@ struct options {
     struct acl_registry users;
     struct supervisor supervisor;
     struct monitoring_options monitoring;
+    struct live_view_options view;
     bool use_tls; /* tls-replication: use TLS towards servers and other sentinels */
     char *dir, *logfile;
     bool syslog;

@@ -129,6 +129,7 @@ static void on_record(void *owner, const struct record *before, const struct rec
         emit_new_members(s, old, g, settings->quorum);
         if (shared_settings_apply(&s->monitored, settings, g)) s->context.config_dirty = true;
         if (old && old->epoch != g->epoch) {
+            failovers_note(&s->events.failovers, old, g, io_wall_us(s->io) / 1000);
             event_emit(&s->events, LOG_LEVEL_NOTICE, "+new-epoch", g->name, "%llu",
                        (unsigned long long)g->epoch);
             monitored_refresh_info(&s->monitored, g->name);
@@ -331,6 +332,23 @@ static bool restore_logins(struct service *s) {
     return true;
 }
 
+static bool view_needs_login(void *owner) {
+    struct service *s = owner;
+    LIST_FOR(at, next, &s->options.settings.groups) {
+        if (LIST_OWNER(at, struct group_settings, link)->login.password) return true;
+    }
+    return !acl_registry_is_open(&s->options.users);
+}
+
+static bool start_view(struct service *s) {
+    struct options *o = &s->options;
+    bool ok;
+    s->view = live_view_create(&(struct live_view_parts){.io = s->io, .log = &s->log, .options = &o->view, .listeners = &s->clients.listeners,
+        .tls = &o->tls, .is_sentinel = true, .members_use_tls = o->use_tls, .protected_mode = &o->clients.protected_mode,
+        .needs_login = view_needs_login, .owner = s}, &ok);
+    return ok;
+}
+
 bool service_start(struct service *s) {
     char error[160];
     struct io_config config = {.engine = s->world ? IO_ENGINE_SIM : (enum io_engine)s->options.io_engine,
@@ -380,7 +398,7 @@ bool service_start(struct service *s) {
                                           .started_us = s->started_us,
                                           .loglevel = &s->options.loglevel};
     commands_init(&s->context);
-    if (!sentinel_monitoring_start(&s->metrics, &s->context, &s->options.monitoring)) return false;
+    if (!sentinel_monitoring_start(&s->metrics, &s->context, &s->options.monitoring) || !start_view(s)) return false;
     monitored_start(&s->monitored, s->controller);
     io_timer_set(s->io, &s->tick, s->started_us);
     log_notice(&s->log, "Ready to accept connections on port %d, with the %s engine",
@@ -399,13 +417,14 @@ bool service_turn(struct service *s) {
     clients_flush(&s->clients);
     return !s->stopping || !clients_drained(&s->clients) || !monitored_drained(&s->monitored) ||
            !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || s->store.busy ||
-           !http_server_drained(s->metrics.monitoring.http);
+           !http_server_drained(s->metrics.monitoring.http) || !live_view_drained(s->view);
 }
 
 void service_stop(struct service *s) {
     if (s->stopping) return;
     s->stopping = true;
     clients_close(&s->clients);
+    live_view_close(s->view);
     http_server_close(s->metrics.monitoring.http);
     monitored_close(&s->monitored);
     peers_close(&s->peers);
@@ -418,6 +437,7 @@ void service_deinit(struct service *s) {
     io_timer_cancel(s->io, &s->tick);
     io_timer_cancel(s->io, &s->decision);
     if (s->controller) controller_destroy(&s->controller);
+    live_view_destroy(&s->view);
     http_server_destroy(&s->metrics.monitoring.http);
     commands_deinit(&s->context);
     scripts_deinit(&s->events.scripts);

@@ -33,6 +33,7 @@ struct service {
     struct record_backup backup;
     struct command_context context;
     struct sentinel_monitoring metrics;
+    struct live_view *view; /* owned; NULL without view-port */
     struct controller *controller;
     struct store store;
     struct rng rng;

@@ -491,6 +491,17 @@ static bool start_metrics(struct server *s) {
     return metrics_port_start(&s->metrics, &s->tls);
 }
 
+static bool view_needs_login(void *owner) {
+    return !acl_would_accept(((struct server *)owner)->acl, NULL, (struct slice){0});
+}
+
+static bool start_view(struct server *s) {
+    bool ok;
+    s->view = live_view_create(&(struct live_view_parts){.io = s->io, .log = &s->log, .options = &s->options.view, .listeners = net_listeners(s->net),
+        .tls = &s->tls, .protected_mode = net_protected_mode(s->net), .needs_login = view_needs_login, .owner = s}, &ok);
+    return ok;
+}
+
 static void log_greeting(struct server *s) {
     const char *mode = cluster_enabled(s->cluster) ? "cluster" : "standalone";
     log_notice(&s->log, "Running mode=%s, port=%d.", mode, net_port(s->net));
@@ -637,7 +648,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_scripts(s, setup->world == NULL);
     register_everywhere(s);
     log_greeting(s);
-    if (!net_listen(s->net) || !start_metrics(s)) return false;
+    if (!net_listen(s->net) || !start_metrics(s) || !start_view(s)) return false;
     title_set(&s->title, s->conf, setup->program ? setup->program : "torc-server");
     oom_start(&s->oom, s->io, &s->log);
     io_timer_init(&s->sampling, on_sample);
@@ -685,6 +696,7 @@ static int64_t patience_us(const struct server *s) {
 static bool wind_down(struct server *s) {
     if (!s->closing) {
         net_stop_listening(s->net); /* before any client hears of the end */
+        live_view_close(s->view);
         http_server_close(s->metrics.monitoring.http);
         guard_freeze_role(&s->guard);
         scripts_abandon(&s->scripts);
@@ -696,7 +708,7 @@ static bool wind_down(struct server *s) {
     if (!transactions_stop(&s->transactions)) return false;
     if (!shared_stop(&s->shared) || !migration_stop(&s->migration)) return false;
     if (!repl_stop(&s->repl) || !guard_stop(&s->guard) || !cluster_stop(s->cluster)) return false;
-    if (!http_server_drained(s->metrics.monitoring.http)) return false;
+    if (!http_server_drained(s->metrics.monitoring.http) || !live_view_drained(s->view)) return false;
     bool kept = aof_stop(&s->aof), persisted = persist_close(&s->persist);
     bool over = net_close(s->net) && persisted && kept && (s->leave_memory || io_jobs_pending(s->io) == 0);
     if (over) guard_mark_clean_shutdown(&s->guard);
@@ -863,6 +875,7 @@ void server_destroy(struct server **server) {
     ahead_deinit(&s->ahead, &s->account);
     compression_deinit(&s->compression);
     transactions_deinit(&s->transactions);
+    live_view_destroy(&s->view);
     http_server_destroy(&s->metrics.monitoring.http);
     migration_deinit(&s->migration);
     if (s->started) repl_deinit(&s->repl);

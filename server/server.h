@@ -87,6 +87,7 @@ struct server {
     struct observe observe;
     struct system system;
     struct metrics_port metrics;
+    struct live_view *view; /* owned; NULL without view-port */
     struct loop loop;
     struct io_timer sampling; /* every 100 ms */
     int64_t wall_ahead_ms;    /* of the clock that nobody sets */

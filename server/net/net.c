@@ -104,6 +104,14 @@ int net_port(const struct net *net) {
     return net->conf.port;
 }
 
+const struct listeners *net_listeners(const struct net *net) {
+    return &net->listeners;
+}
+
+const bool *net_protected_mode(const struct net *net) {
+    return &net->conf.protected_mode;
+}
+
 size_t net_client_count(const struct net *net) {
     return net->live_count;
 }

@@ -20,6 +20,7 @@
 #include "server/pubsub/pubsub.h"
 #include "server/tracking/tracking.h"
 
+struct listeners;
 struct net;
 
 /* The connection to our primary. It is no client, but CLIENT LIST and KILL treat it as one. */
@@ -95,6 +96,9 @@ void net_withheld_failed(struct net *net, const char *error);
 /* Ends the connections of clients once they have heard what they asked for, so that they look for the primary
  * anew; not those of replicas, nor of sentinels. */
 void net_stop_listening(struct net *net); /* for good: connecting is refused at once */
+/* For the live view, which connects as a client. Both are borrowed. */
+const struct listeners *net_listeners(const struct net *net);
+const bool *net_protected_mode(const struct net *net);
 void net_dismiss(struct net *net);
 uint64_t net_next_session_id(const struct net *net); /* all present sessions have lower ids */
 

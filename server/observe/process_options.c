@@ -29,7 +29,7 @@ static bool keep_engine(void *owner, struct conf_error *err) {
 }
 
 static bool keep_monitoring(void *owner, struct conf_error *err) {
-    return conf_fail(err, "the metrics port is opened at the start; change the configuration, and restart");
+    return conf_fail(err, "the HTTP ports are opened at the start; change the configuration, and restart");
 }
 
 static bool is_one_line(void *owner, const void *value, struct conf_error *err) {
@@ -53,6 +53,7 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("availability-zone", FIELD, availability_zone, NULL, .validate = is_one_line),
     SUPERVISOR_OPTIONS(FIELD, supervisor, "no"),
     MONITORING_OPTIONS(FIELD, monitoring, .apply = keep_monitoring),
+    LIVE_VIEW_OPTIONS(FIELD, view, .apply = keep_monitoring),
     CONF_OPT_ENUM("loglevel", FIELD, loglevel, conf_log_levels, "notice", .apply = apply_log),
     CONF_OPT_STRING("logfile", FIELD, logfile, "", .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_BOOL("syslog-enabled", FIELD, syslog_enabled, "no", IMMUTABLE),

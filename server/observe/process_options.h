@@ -6,6 +6,7 @@
 #include "common/conf/conf.h"
 #include "common/service/monitoring.h"
 #include "common/service/supervisor.h"
+#include "common/view/live_view.h"
 
 enum shutdown_action {
     SHUTDOWN_DEFAULT = 0,
@@ -21,6 +22,7 @@ struct server_options {
     int io_engine; /* enum io_engine */
     struct supervisor supervisor;
     struct monitoring_options monitoring;
+    struct live_view_options view;
     char *redis_version, *availability_zone;
     int loglevel;
     char *logfile;

@@ -6,7 +6,7 @@ static const char *const of_process[] = {
     "*announce*",     "availability-zone",   "cluster-databases", "hash-seed",      "bind*",
     "cluster-port",   "io-engine",           "metrics-*",         "oom-score-adj*", "port",
     "protected-mode", "proc-title-template", "replica-priority",  "replicaof",      "sentinel-managed",
-    "tls-*",          "unixsocket*",
+    "tls-*",          "unixsocket*", "view-*",
 };
 
 enum option_scope option_scope_of(const struct conf_option *option) {

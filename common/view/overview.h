@@ -1,0 +1,83 @@
+/* What a collector knows at one moment, merged and ready to be shown. Every text in it is printable
+ * (printable.h). It borrows from the collector, so it is valid only within one turn of the loop. */
+#ifndef TORC_VIEW_OVERVIEW_H
+#define TORC_VIEW_OVERVIEW_H
+
+#include "common/record/findings.h"
+#include "common/record/plan_reply.h"
+#include "common/view/collector.h"
+
+struct overview_server {
+    const char *address;
+    const char *condition; /* what is wrong with it, or why it has no figures; "": nothing */
+    bool primary, down;
+    double lag_bytes, requests, p99_us, memory_bytes, maxmemory_bytes, keys, clients; /* NAN: not known */
+};
+
+struct overview_shard {
+    const char *name;
+    uint64_t epoch;
+    unsigned slots;
+    struct overview_server *servers; /* the primary is the first */
+    unsigned server_count;
+};
+
+struct overview_key {
+    struct slice raw_name;
+    const char *name, *type, *shard;
+    int64_t db, amount; /* hits or bytes */
+};
+
+/* In the following lists, `note` says why some or all servers have given no rows; "": all have. */
+struct overview_keys {
+    struct overview_key rows[QUERY_ROWS_MAX]; /* the greatest amount first */
+    unsigned count;
+    const char *note;
+};
+
+struct overview_slow {
+    struct overview_command {
+        int64_t at_s, took_us;
+        struct slice raw_words;
+        const char *text, *shard;
+    } rows[QUERY_ROWS_MAX]; /* the newest first */
+    unsigned count;
+    const char *note;
+};
+
+struct overview_failovers {
+    struct overview_failover {
+        int64_t at_ms, epoch;
+        const char *shard, *from, *to;
+    } rows[QUERY_ROWS_MAX]; /* the newest first */
+    unsigned count;
+    const char *note;
+};
+
+struct overview {
+    const struct collector *collector;
+    const char *source; /* its address */
+    struct findings findings;
+    const char *unchecked; /* why the findings are not known; "": they are */
+    struct overview_shard *shards;
+    unsigned shard_count;
+    struct {
+        const char *address;
+        const char *state; /* "up", "down" or "unknown" */
+    } sentinels[RECORD_SENTINELS_MAX];
+    unsigned sentinel_count;
+    struct plan_status plan;
+    const char *plan_note;
+    struct overview_keys hot, big;
+    struct overview_slow slow;
+    struct overview_failovers failovers;
+    void **owned; /* the texts and arrays above */
+    size_t owned_count;
+};
+
+void overview_init(struct overview *o, const struct collector *c);
+void overview_deinit(struct overview *o);
+/* Adds the overview's members to an open object. */
+void overview_json(const struct overview *o, struct json *j);
+
+#endif

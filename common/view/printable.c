@@ -1,0 +1,42 @@
+/* Decodes one character at a time. Markup needs no escaping here, because the page sets text, never HTML. */
+#include "common/view/printable.h"
+
+/* Characters that control a terminal, reorder text, cannot be seen, or are not valid. */
+static bool is_hidden(uint32_t code) {
+    static const uint32_t ranges[][2] = {{0, 0x1f},        {0x7f, 0xa0},         {0xad, 0xad},
+                                         {0x61c, 0x61c},   {0x200b, 0x200f},     {0x2028, 0x202e},
+                                         {0x2060, 0x206f}, {0xd800, 0xdfff},     {0xfeff, 0xfeff},
+                                         {0xfff9, 0xffff}, {0xe0000, UINT32_MAX}};
+    for (size_t i = 0; i < sizeof(ranges) / sizeof(ranges[0]); i++)
+        if (code >= ranges[i][0] && code <= ranges[i][1]) return true;
+    return false;
+}
+
+/* The length of the visible character at `at`, or 0. */
+static size_t visible_length(const unsigned char *at, size_t left) {
+    static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000}; /* a longer encoding is invalid */
+    if (at[0] < 0x80) return !is_hidden(at[0]);
+    size_t len = (size_t)__builtin_clz(~((uint32_t)at[0] << 24));
+    if (len < 2 || len > 4 || len > left) return 0;
+    uint32_t code = at[0] & (0x7fU >> len);
+    for (size_t i = 1; i < len; i++) {
+        if ((at[i] & 0xc0) != 0x80) return 0;
+        code = code << 6 | (at[i] & 0x3f);
+    }
+    return code < least[len] || is_hidden(code) ? 0 : len;
+}
+
+void printable_append(struct buf *out, struct slice bytes, size_t bytes_max) {
+    const unsigned char *all = (const unsigned char *)bytes.ptr;
+    size_t at = 0;
+    while (at < bytes.len && at < bytes_max) {
+        size_t len = visible_length(all + at, bytes.len - at);
+        if (all[at] == '\\') buf_append_char(out, '\\');
+        if (len)
+            buf_append(out, all + at, len);
+        else
+            buf_printf(out, "\\x%02x", all[at]);
+        at += len ? len : 1;
+    }
+    if (at < bytes.len) buf_append_str(out, "…");
+}
