@@ -6,6 +6,8 @@ const struct ctl_command ctl_commands[] = {
      "status\tshow the servers, their roles, and any problems\n"},
     {"check", ctl_check, 0, 0, CTL_NEEDS_SENTINEL,
      "check\tlike status, but exit with 1 if there is a problem\n"},
+    {"top", ctl_top, 0, 2, CTL_HAS_SERVER,
+     "top [--count number]\tshow traffic, servers, hot keys and problems as they change\n"},
     {"create", ctl_create, 0, -1, CTL_HAS_DRY_RUN,
      "create group=primary[,replica…] …\tcreate a deployment from running servers; the groups split the "
      "slots\n"},

@@ -25,7 +25,7 @@ struct ctl_command {
 
 extern const struct ctl_command ctl_commands[]; /* ends with {0} */
 
-ctl_command_fn ctl_status, ctl_check, ctl_export;
+ctl_command_fn ctl_status, ctl_check, ctl_export, ctl_top;
 ctl_command_fn ctl_create;
 ctl_command_fn ctl_add, ctl_remove, ctl_acks;
 ctl_command_fn ctl_failover;

@@ -5,11 +5,11 @@
  * A repair counts only when a further comparison has proved it. Concurrent writes can spread a difference
  * before it is repaired, as RENAME does, so there are several rounds. Each result is stored on its replica,
  * where the sentinels read it for `torc-ctl check`. */
+#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/verify_trees.h"
-#include "ctl/core/json.h"
 #include "ctl/core/view.h"
 #include <inttypes.h>
 #include <stdio.h>
