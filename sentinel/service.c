@@ -343,9 +343,17 @@ static bool view_needs_login(void *owner) {
 static bool start_view(struct service *s) {
     struct options *o = &s->options;
     bool ok;
-    s->view = live_view_create(&(struct live_view_parts){.io = s->io, .log = &s->log, .options = &o->view, .listeners = &s->clients.listeners,
-        .tls = &o->tls, .is_sentinel = true, .members_use_tls = o->use_tls, .protected_mode = &o->clients.protected_mode,
-        .needs_login = view_needs_login, .owner = s}, &ok);
+    s->view = live_view_create(&(struct live_view_parts){.io = s->io,
+                                                         .log = &s->log,
+                                                         .options = &o->view,
+                                                         .listeners = &s->clients.listeners,
+                                                         .tls = &o->tls,
+                                                         .is_sentinel = true,
+                                                         .members_use_tls = o->use_tls,
+                                                         .protected_mode = &o->clients.protected_mode,
+                                                         .needs_login = view_needs_login,
+                                                         .owner = s},
+                               &ok);
     return ok;
 }
 
@@ -398,7 +406,8 @@ bool service_start(struct service *s) {
                                           .started_us = s->started_us,
                                           .loglevel = &s->options.loglevel};
     commands_init(&s->context);
-    if (!sentinel_monitoring_start(&s->metrics, &s->context, &s->options.monitoring) || !start_view(s)) return false;
+    if (!sentinel_monitoring_start(&s->metrics, &s->context, &s->options.monitoring) || !start_view(s))
+        return false;
     monitored_start(&s->monitored, s->controller);
     io_timer_set(s->io, &s->tick, s->started_us);
     log_notice(&s->log, "Ready to accept connections on port %d, with the %s engine",

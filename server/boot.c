@@ -497,8 +497,15 @@ static bool view_needs_login(void *owner) {
 
 static bool start_view(struct server *s) {
     bool ok;
-    s->view = live_view_create(&(struct live_view_parts){.io = s->io, .log = &s->log, .options = &s->options.view, .listeners = net_listeners(s->net),
-        .tls = &s->tls, .protected_mode = net_protected_mode(s->net), .needs_login = view_needs_login, .owner = s}, &ok);
+    s->view = live_view_create(&(struct live_view_parts){.io = s->io,
+                                                         .log = &s->log,
+                                                         .options = &s->options.view,
+                                                         .listeners = net_listeners(s->net),
+                                                         .tls = &s->tls,
+                                                         .protected_mode = net_protected_mode(s->net),
+                                                         .needs_login = view_needs_login,
+                                                         .owner = s},
+                               &ok);
     return ok;
 }
 

@@ -1,8 +1,8 @@
 /* The list of findings, and its form on the wire. */
 #include "common/record/findings.h"
+#include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/base/buf.h"
 #include "common/resp/resp_reply.h"
 #include <stdarg.h>
 

@@ -1,5 +1,6 @@
 /* A list of findings about a deployment's health. A problem fails `torc-ctl check`; a notice is only shown.
- * The sentinel's checks (sentinel/health) and those of torc-ctl and the live view fill the same kind of list. */
+ * The sentinel's checks (sentinel/health) and those of torc-ctl and the live view fill the same kind of list.
+ */
 #ifndef TORC_RECORD_FINDINGS_H
 #define TORC_RECORD_FINDINGS_H
 

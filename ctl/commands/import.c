@@ -3,9 +3,9 @@
  *      files:    read all keys ─► ask ─► empty the target ─► send the keys ─► compare
  *      servers:  ask ─► PSYNC ─► empty the target ─► copy ─► follow ─► "cutover" ─► compare ─► catch up
  *                                                              ▲──── the source still gets writes ──┘ */
+#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "ctl/commands/commands.h"
-#include "common/base/json.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/follower.h"
 #include <errno.h>

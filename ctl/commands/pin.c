@@ -1,8 +1,8 @@
 /* `torc-ctl pin` and `unpin`. The sentinels carry the change out (common/record/pin_change.h), so it ends
  * even if torc-ctl is interrupted. This file begins it, and waits for the outcome in the record. */
+#include "common/base/json.h"
 #include "common/resp/resp_reply.h"
 #include "ctl/commands/commands.h"
-#include "common/base/json.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 

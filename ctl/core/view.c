@@ -2,9 +2,9 @@
  * The record says what should exist; the other replies say what the sentinel observes. The problems
  * and notices come from SENTINEL HEALTH. */
 #include "ctl/core/view.h"
+#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/base/json.h"
 #include <stdio.h>
 
 static int64_t number_field(struct slice reply, const char *name) {

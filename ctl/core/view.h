@@ -3,10 +3,10 @@
 #ifndef TORC_CTL_VIEW_H
 #define TORC_CTL_VIEW_H
 
+#include "common/record/findings.h"
 #include "common/record/record.h"
 #include "ctl/core/link.h"
 #include "ctl/core/plan_status.h"
-#include "common/record/findings.h"
 
 struct member_view {
     bool primary, away;

@@ -3,9 +3,9 @@
  * and delivery times are not data, and differ. */
 #include "ctl/transfer/summary.h"
 #include "common/base/crc.h"
+#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/sha1.h"
-#include "common/base/json.h"
 #include "server/observe/digest.h"
 #include "server/types/hash_deadlines.h"
 #include "server/types/stream_group.h"

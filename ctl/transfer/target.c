@@ -1,8 +1,8 @@
 /* Files are read twice: once to prove that they are sound and fit, and once to send their keys. Files that
  * share slots are read a third time, to find keys that they share. */
 #include "ctl/transfer/target.h"
-#include "common/base/mem.h"
 #include "common/base/json.h"
+#include "common/base/mem.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/readiness.h"
 #include "ctl/transfer/values.h"

@@ -167,7 +167,8 @@ static bool type_by_name(struct slice name, enum value_type *out) {
 
 /* "COUNT n", "READABLE" and, where `type` is not NULL, "TYPE t", in any order. *reader becomes the user whose
  * key patterns limit the reply, or NULL. */
-static bool parse_options(struct call *call, int64_t *count, const struct acl_user **reader, enum value_type *type) {
+static bool parse_options(struct call *call, int64_t *count, const struct acl_user **reader,
+                          enum value_type *type) {
     *count = COUNT_DEFAULT;
     *reader = NULL;
     for (int i = 2; i < call->argc; i += 2) {
@@ -208,7 +209,8 @@ static void cmd_memory_bigkeys(struct call *call) {
     const struct acl_user *reader;
     if (!parse_options(call, &count, &reader, &type)) return;
     bool needs_all = !rights_read_all_keys(reader) || count > BIG_KEYS_ALL;
-    size_t n = 0, listed = big_keys_list(call->keyspace, type, found, needs_all ? BIG_KEYS_ALL : (size_t)count);
+    size_t n = 0,
+           listed = big_keys_list(call->keyspace, type, found, needs_all ? BIG_KEYS_ALL : (size_t)count);
     for (size_t i = 0; i < listed && n < (size_t)count; i++)
         if (rights_read_key(reader, found[i].name)) found[n++] = found[i];
     resp_array(call->reply, n);

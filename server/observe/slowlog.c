@@ -220,8 +220,8 @@ static struct command_log *log_of(struct call *call) {
     return NULL;
 }
 
-/* With READABLE, a user that may not read all keys gets no arguments. They are stored shortened, so their keys
- * could not be checked. */
+/* With READABLE, a user that may not read all keys gets no arguments. They are stored shortened, so their
+ * keys could not be checked. */
 static void cmd_get(struct call *call) {
     int64_t count = COUNT_DEFAULT;
     bool readable = call->argc == 4 && slice_is(call->argv[3], "readable");
@@ -238,7 +238,8 @@ static void cmd_get(struct call *call) {
     resp_array(call->reply, (size_t)count);
     LIST_FOR(it, tmp, &log->entries) {
         if (count-- <= 0) break;
-        reply_entry(call->reply, LIST_OWNER(it, struct slowlog_entry, link), !readable || rights_read_all_keys(call->session->user));
+        reply_entry(call->reply, LIST_OWNER(it, struct slowlog_entry, link),
+                    !readable || rights_read_all_keys(call->session->user));
     }
 }
 

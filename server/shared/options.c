@@ -3,10 +3,24 @@
 #include "common/base/glob.h"
 
 static const char *const of_process[] = {
-    "*announce*",     "availability-zone",   "cluster-databases", "hash-seed",      "bind*",
-    "cluster-port",   "io-engine",           "metrics-*",         "oom-score-adj*", "port",
-    "protected-mode", "proc-title-template", "replica-priority",  "replicaof",      "sentinel-managed",
-    "tls-*",          "unixsocket*", "view-*",
+    "*announce*",
+    "availability-zone",
+    "cluster-databases",
+    "hash-seed",
+    "bind*",
+    "cluster-port",
+    "io-engine",
+    "metrics-*",
+    "oom-score-adj*",
+    "port",
+    "protected-mode",
+    "proc-title-template",
+    "replica-priority",
+    "replicaof",
+    "sentinel-managed",
+    "tls-*",
+    "unixsocket*",
+    "view-*",
 };
 
 enum option_scope option_scope_of(const struct conf_option *option) {

@@ -1,0 +1,138 @@
+"""The live view in headless Chromium. TORC_SCREENSHOTS names a folder that gets pictures of it."""
+import json
+import os
+import shutil
+
+import pytest
+
+from lib import Deployment, wait_until
+from lib.scaling import CLUSTER_MODE, fill
+from lib.view import HOSTILE_KEYS, add_view_port, make_big_and_hot
+
+webdriver = pytest.importorskip("selenium.webdriver", reason="run deps/install browser")
+WIDE, NARROW = 1360, 390
+
+
+class Browser:
+    def __init__(self, sandbox):
+        if not shutil.which("chromium") or not shutil.which("chromedriver"):
+            pytest.skip("run deps/install browser")
+        options = webdriver.ChromeOptions()
+        options.binary_location = shutil.which("chromium")
+        options.set_capability("goog:loggingPrefs", {"browser": "WARNING"})
+        for flag in ("headless", "disable-gpu", "disable-quic", "no-first-run", "disable-background-networking", "disable-component-update",
+                     "disable-sync", "hide-scrollbars", "user-data-dir=%s" % (sandbox.folder / "chromium"),
+                     "host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", *(["no-sandbox"] if os.geteuid() == 0 else [])):
+            options.add_argument("--" + flag)
+        self.driver = webdriver.Chrome(options=options, service=webdriver.chrome.service.Service(shutil.which("chromedriver")))
+        sandbox.on_close(self.driver.quit)
+        self.resize(WIDE, 900)
+
+    def resize(self, width, height):
+        self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
+                                    {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})
+
+    def evaluate(self, expression):
+        return self.driver.execute_script("return " + expression)
+
+    def text(self, selector):
+        """Of the visible elements."""
+        return self.driver.execute_script("return [...document.querySelectorAll(arguments[0])].filter(node => node.checkVisibility())"
+                                          ".map(node => node.innerText).join('\\n')", selector)
+
+    def wait_for(self, selector, *parts):
+        wait_until(lambda: all(part in self.text(selector) for part in parts), "%s shows %s" % (selector, parts), pause_s=0.05)
+
+    def find(self, selector):
+        return self.driver.find_element("css selector", selector)
+
+    def look(self, name):
+        """Nothing may stick out at the side, on a desktop or on a phone."""
+        for width in (NARROW, WIDE):
+            self.resize(width, 600)
+            assert self.evaluate("document.documentElement.scrollWidth") <= width
+            if "TORC_SCREENSHOTS" in os.environ:
+                self.resize(width, self.evaluate("document.documentElement.scrollHeight"))
+                self.driver.save_screenshot("%s/%s-%d.png" % (os.environ["TORC_SCREENSHOTS"], name, width))
+
+    def has_drawn(self, selector):
+        """Whether the canvas has a pixel that is not grey, as its axes are."""
+        return self.driver.execute_script("""
+            const canvas = document.querySelector(arguments[0]);
+            const {data} = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height);
+            return data.some((alpha, i) => i % 4 === 3 && alpha > 200 && Math.abs(data[i - 3] - data[i - 1]) > 60);""", selector)
+
+
+def test_failover_and_migration_with_markup_in_key_names(sandbox):
+    deployment = Deployment(sandbox, {"one": 2, "two": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    view = add_view_port(sandbox, deployment.sentinels[0])
+    deployment.start(replicate=False)
+    browser = Browser(sandbox)
+    client = deployment.proxy.client()
+    fill(deployment, 4000, 1000)
+    make_big_and_hot(client, HOSTILE_KEYS)
+    deployment.order("config", "set", "slowlog-log-slower-than", 10000)
+    client.eval("for i = 1, 3e7 do end --<b>bold</b>", 0)
+
+    browser.driver.get(view.url)
+    browser.wait_for("#status", "Nothing is wrong")
+    browser.wait_for("#shards", "8,192 slots", "0 B", *(server.address for server in deployment.servers))
+    browser.wait_for("#hot-keys", *HOSTILE_KEYS.values())
+    browser.wait_for("#big-keys", *HOSTILE_KEYS.values())
+    browser.wait_for("#slow-commands", "<b>bold</b>")
+    assert all(browser.has_drawn(canvas) for canvas in ("#requests canvas", "#latency canvas", "#memory canvas", "#slots"))
+    browser.look("healthy")
+
+    deployment.order("move", "two", "0-4095", "--bandwidth", "100kb", "--no-wait")
+    browser.wait_for("#migration", "from one to two", "limited to")
+    old = deployment.primary("two")
+    old.kill()
+    new = deployment.wait_for_failover(old)
+    browser.wait_for("#failovers", "from %s to %s" % (old.address, new.address))
+    browser.wait_for("#shards", "primary " + new.address, "replica %s does not answer" % old.address)
+
+    browser.find("#notices summary").click()
+
+    def shows_the_words_of_check():
+        findings = json.loads(deployment.ctl("--json", "check").output)["findings"]
+        return findings and all(f["text"] in browser.text("#findings") and f["fix"] in browser.text("#findings") for f in findings)
+
+    wait_until(shows_the_words_of_check, "the page has the problems of torc-ctl check")
+    browser.find("#notices summary").click()
+    browser.look("trouble")
+
+    old.start()
+    browser.wait_for("#shards", "4,096 slots", "12,288 slots")
+    browser.wait_for("#migration", "The last one ended", "4,096 of 4,096 slots")
+    browser.wait_for("#status", "Nothing is wrong")
+    assert browser.evaluate("document.querySelectorAll('main img, main script, .code *').length") == 0
+    assert browser.driver.title == "Torc: Nothing is wrong" and browser.driver.get_log("browser") == []
+    assert all(url.startswith(view.url) for url in browser.evaluate("performance.getEntriesByType('resource').map(entry => entry.name)"))
+
+    deployment.sentinels[0].stop()
+    browser.wait_for("#offline", "does not answer")
+    assert browser.text("#status") == "No connection"
+    deployment.sentinels[0].start()
+    browser.wait_for("#status", "Nothing is wrong")
+
+
+def test_login_at_one_server(sandbox):
+    server = sandbox.server("--user", "shop", "on", ">its password", "~cart:*", "+@all", password="secret", start=False)
+    view = add_view_port(sandbox, server)
+    make_big_and_hot(server.start().client(), ["cart:1", "salary:1"])
+    browser = Browser(sandbox)
+    browser.driver.get(view.url)
+    browser.wait_for("#login", "Log in")
+    browser.find("[name=user]").send_keys("shop")
+    browser.find("[name=password]").send_keys("its\n")
+    browser.wait_for("#login-error", "wrong")
+    browser.look("login")
+    browser.find("[name=password]").send_keys(" password\n")
+    browser.wait_for("#big-keys", "cart:1")
+    assert "salary" not in browser.text("body") and browser.evaluate("document.cookie") == ""
+    browser.look("server")
+    browser.driver.refresh()
+    browser.wait_for("#account", "Log out")
+    browser.find("#account").click()
+    browser.wait_for("#login", "Log in")
+    assert "cart:1" not in browser.driver.page_source

@@ -1,0 +1,78 @@
+"""torc-ctl top."""
+import fcntl
+import json
+import os
+import pty
+import re
+import select
+import struct
+import subprocess
+import termios
+
+from lib import TIMEOUT_S, wait_until
+from lib.scaling import start_cluster
+from lib.view import HOSTILE_KEYS, make_big_and_hot
+
+ROWS, COLUMNS = 40, 80
+
+
+class Terminal:
+    """Runs torc-ctl on a pseudo-terminal."""
+
+    def __init__(self, sandbox, *words):
+        self.outer, self.inner = pty.openpty()
+        sandbox.on_close(os.close, self.outer)
+        sandbox.on_close(os.close, self.inner)
+        fcntl.ioctl(self.inner, termios.TIOCSWINSZ, struct.pack("HHHH", ROWS, COLUMNS, 0, 0))
+        self.mode, self.output = termios.tcgetattr(self.inner), b""
+        self.process = subprocess.Popen([sandbox.program("torc-ctl"), *words], stdin=self.inner, stdout=self.inner,  # pylint: disable=consider-using-with
+                                        env={"LANG": "C.UTF-8"})
+        sandbox.on_close(self.process.wait)
+        sandbox.on_close(self.process.kill)
+
+    def screen(self):
+        """The last one that was drawn to its end."""
+        while select.select([self.outer], [], [], 0)[0]:
+            self.output += os.read(self.outer, 65536)
+        screens = re.findall(rb"\x1b\[H(.*?)\x1b\[J", self.output, re.DOTALL)
+        return re.sub(r"\x1b\[\d*[Km]|\r", "", screens[-1].decode()) if screens else ""
+
+
+def test_follows_a_deployment_on_a_terminal(sandbox):
+    deployment = start_cluster(sandbox, ["one", "two"], members=2)
+    make_big_and_hot(deployment.proxy.client(), HOSTILE_KEYS)
+    terminal = Terminal(sandbox, "-s", deployment.sentinel_addresses(), "top")
+    wait_until(lambda: "Nothing is wrong." in terminal.screen() and r"binary:\x00\xff\x1b[2J" in terminal.screen(), "all is shown")
+    assert all(server.address in terminal.screen() for server in deployment.servers)
+
+    old = deployment.primary("one")
+    old.kill()
+    new = deployment.wait_for_failover(old)
+    wait_until(lambda: "from %s to %s" % (old.address, new.address) in terminal.screen(), "the failover is listed")
+    deployment.sentinels[0].kill()
+    wait_until(lambda: "sentinel " + deployment.sentinels[1].address in terminal.screen(), "it asks the next sentinel")
+    lines = terminal.screen().splitlines()
+    assert len(lines) < ROWS and max(map(len, lines)) <= COLUMNS and b"\x1b[2J" not in terminal.output
+
+    os.write(terminal.outer, b"q")
+    wait_until(lambda: terminal.screen() and terminal.process.poll() == 0, "it has ended")
+    terminal.screen()
+    assert terminal.output.endswith(b"\x1b[?1049l") and termios.tcgetattr(terminal.inner) == terminal.mode
+
+
+def test_one_server_in_a_pipe(sandbox):
+    server = sandbox.server(password="secret")
+    make_big_and_hot(server.client(), ["größe"])
+
+    def top(*words):
+        return subprocess.run([sandbox.program("torc-ctl"), "--server", server.address, "top", *words], env={"LANG": "C"},
+                              capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+
+    refused = top()
+    assert refused.returncode == 1 and "--server-password" in refused.stderr and refused.stdout == ""
+    text = top("--server-password", "secret").stdout
+    assert r"gr\xc3\xb6\xc3\x9fe" in text and text.isascii() and "\x1b" not in text
+    overviews = [json.loads(line) for line in top("-a", "secret", "--json", "--count", "2").stdout.splitlines()]
+    assert [overview["big_keys"]["rows"][0]["key"] for overview in overviews] == ["größe"] * 2
+    assert overviews[0]["history"][-1]["requests"] == 0
+    assert top("--count", "many").returncode == 2
