@@ -218,6 +218,7 @@ def the_reference_names_all(world):
     with open(os.path.join(ROOT, "docs", "reference", "proxy.md")) as f:
         text = f.read()
     named = set(re.findall(r"`([\w-]+)`", text))
+    families = tuple(re.findall(r"`(torc_proxy_\w+_)…`", text))  # of metrics that repeat a section of INFO
     metrics = free_ports(1)[0]
     at = "127.0.0.1:%d" % world.servers[0].port
     for way in ("--pool", "a", at), ("--shard", "a", at, "0-16383"):
@@ -226,7 +227,7 @@ def the_reference_names_all(world):
             r.get("reference")
             with urllib.request.urlopen("http://127.0.0.1:%d/metrics" % metrics, timeout=PATIENCE_S) as page:
                 seen = re.findall(r"^# TYPE (\w+)", page.read().decode(), re.M)
-            equal([name for name in seen if name not in named], [])
+            equal([name for name in seen if name not in named and not name.startswith(families)], [])
 
 
 @test
