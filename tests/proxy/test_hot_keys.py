@@ -217,6 +217,27 @@ def test_clients_notice_nothing_across_shards_and_while_slots_move(sandbox):
     assert transactions_across(deployment) > 0 and figure(proxy.connect(), "hits") > 0
 
 
+def test_random_pipelines_are_answered_as_by_one_server(sandbox, server):
+    """Other clients read the same keys meanwhile, and so fill the cache in the middle of the writes."""
+    proxy, chance, names = start_shards(sandbox, 3, proxy_options=EAGER).proxy, random.Random(1), "abc"  # one on each shard
+
+    def step():
+        k, other = chance.sample(names, 2)
+        if chance.random() < 0.85:
+            return [chance.choice([("GET", k), ("GET", k), ("STRLEN", k), ("MGET", k)])]
+        n = chance.randrange(10000)
+        return chance.choice([[("SET", k, n)], [("INCR", k)], [("DEL", k, other)], [("MSET", k, n, other, n)], [("COPY", k, other, "REPLACE")],
+                              [("MULTI",), ("INCR", k), ("GET", k), ("INCR", other), ("EXEC",)], [("SELECT", n % 2)], [("SWAPDB", 0, 1)],
+                              [("EVAL", "return redis.call('incr', KEYS[2])", 2, k, other)], [("FLUSHDB",)]])
+
+    c, direct = proxy.connect(), server.connect()
+    with running({"%s %d" % (name, i): reader(proxy.connect(), name) for name in names for i in range(2)}):
+        for _ in range(200):
+            commands = [command for _ in range(chance.choice((1, 3, 30))) for command in step()]
+            assert pipeline(c, commands) == pipeline(direct, commands), commands
+    assert figure(c, "hits") > 0
+
+
 def test_writes_of_others_are_seen_after_their_invalidation(sandbox, server, proxy):
     c, other = proxy.connect(), start(sandbox, server.address).connect()
     for write, expected in ((("SET", "k", 1), b"1"), (("INCR", "k"), b"2"), (("FLUSHALL",), None), (("SET", "k", 3), b"3")):
