@@ -1,8 +1,83 @@
 /* `torc-ctl add`, `remove` and `acks`: the members of a group, and how many of them must have a write. */
+#include "common/base/num.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/managed.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
+
+#define NOTE_TRIES 20
+
+/* A change that takes two steps: higher `acks`, or the removal of a replica from a group with `acks`. A
+ * promotion between the steps cancels it (docs/internals/failover.md). */
+struct group_change {
+    const char *group;
+    const char *acks, *address; /* one of them is set */
+};
+
+enum change_state { CHANGE_FAILED, CHANGE_PENDING, CHANGE_CANCELLED, CHANGE_IN_FORCE };
+
+static const struct record_member *member_at(const struct record_group *g, const char *address) {
+    char host[SLOT_MAP_HOST_MAX + 1];
+    uint16_t port;
+    return slot_map_parse_address(slice_of(address), host, &port) ? record_member_at(g, host, port) : NULL;
+}
+
+static enum change_state state_in(const struct record_group *g, const struct group_change *change) {
+    if (change->address) {
+        const struct record_member *m = member_at(g, change->address);
+        return m == NULL ? CHANGE_IN_FORCE : m->leaving ? CHANGE_PENDING : CHANGE_CANCELLED;
+    }
+    uint64_t acks;
+    if (!num_parse_uint64(change->acks, strlen(change->acks), &acks) || record_acks(g) != acks)
+        return CHANGE_CANCELLED;
+    return g->coming ? CHANGE_PENDING : CHANGE_IN_FORCE;
+}
+
+/* Also sets the group's epoch. A group that does not exist is left to the sentinel's error. */
+static enum change_state fetch_state(struct ctl *c, const struct group_change *change, uint64_t *epoch) {
+    struct view v;
+    bool fetched = view_fetch(&v, &c->link);
+    const struct record_group *g = fetched ? record_group(&v.record, slice_of(change->group)) : NULL;
+    enum change_state state = g ? state_in(g, change) : fetched ? CHANGE_CANCELLED : CHANGE_FAILED;
+    *epoch = g ? g->epoch : 0;
+    view_deinit(&v);
+    return state;
+}
+
+static bool send_change(struct ctl *c, const struct group_change *change) {
+    if (change->address) return ctl_send_with_address(c, "DROP", change->group, change->address, NULL);
+    return ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "ACKS", change->group, change->acks, NULL));
+}
+
+/* Sends the change, and again after each promotion that cancels it. Reports "Done." only once it is in force.
+ */
+static int make_change(struct ctl *c, const struct group_change *change) {
+    const char *what = change->address ? change->address : change->group;
+    uint64_t sent_epoch, epoch;
+    enum change_state state = fetch_state(c, change, &sent_epoch);
+    if (state != CHANGE_PENDING && !send_change(c, change)) return ctl_fail(what, c->link.why);
+    for (int tries = 0; tries < CTL_TRIES_MAX; tries++) {
+        state = fetch_state(c, change, &epoch);
+        if (state == CHANGE_FAILED) return ctl_fail(what, c->link.why);
+        if (state == CHANGE_IN_FORCE) {
+            puts("Done.");
+            return 0;
+        }
+        if (state == CHANGE_CANCELLED) {
+            if (epoch == sent_epoch || epoch == 0)
+                return ctl_fail(what, "another change has replaced this one");
+            ctl_say(c, "A failover has cancelled the change. Sending it again.\n");
+            sent_epoch = epoch;
+            if (!send_change(c, change)) return ctl_fail(what, c->link.why);
+        }
+        if (tries == NOTE_TRIES) ctl_say(c, "Waiting until enough replicas have the primary's data.\n");
+        ctl_sleep(&c->link, CTL_POLL_MS);
+    }
+    return ctl_fail(what,
+                    "the change is not in force yet, because the primary is down or too few replicas have "
+                    "its data. It stays pending, but a failover would cancel it. See 'torc-ctl status', and "
+                    "repeat this command");
+}
 
 /* A server that is down may be added, and `check` reports it later. */
 static bool lacks_pins(struct ctl *c, const char *at) {
@@ -53,13 +128,11 @@ int ctl_remove(struct ctl *c, int count, char **words) {
         printf("%s will no longer be monitored; its servers keep running.\n", group);
     if (!ctl_confirm(c)) return ctl_declined(c);
     if (at == NULL) return ctl_report(c, group, remove_group(c, group));
-    if (!ctl_send_with_address(c, "DROP", group, at, NULL)) return ctl_fail(at, c->link.why);
-    puts("Done.");
-    return 0;
+    return make_change(c, &(struct group_change){group, .address = at});
 }
 
 int ctl_acks(struct ctl *c, int count, char **words) {
     const char *group = words[0], *number = words[1];
     printf("Writes to %s are acknowledged when %s of its replicas have them.\n", group, number);
-    return ctl_report(c, group, ctl_command(&c->link, "SENTINEL", "ACKS", group, number, NULL));
+    return make_change(c, &(struct group_change){group, .acks = number});
 }

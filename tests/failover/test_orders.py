@@ -1,4 +1,5 @@
 """An operator's commands, in a deployment whose servers and sentinels require passwords."""
+import concurrent.futures
 import contextlib
 import json
 
@@ -238,3 +239,22 @@ def test_new_sentinels_bootstrap_one_deployment_in_any_order_of_groups(deploymen
                                 for i, old in enumerate(deployment.sentinels)]
     wait_until(lambda: len(deployment.record().sentinels) == 3, "the sentinels form one deployment")
     wait_until(lambda: all(guard_state(server) == "leading" for server in servers), "each server leads a group")
+
+
+def test_acks_is_done_only_when_it_is_in_force(sandbox):
+    """The primary's restart cancels the pending change."""
+    deployment = Deployment(sandbox, {GROUP: 2}, use_ctl=True, server_options=["--appendonly", "yes"]).start(info_period_ms=100)
+    primary, replica = deployment.primary(), deployment.replicas()[0]
+    replica.kill()
+    primary.client().set("key", "not on the replica")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        order = pool.submit(deployment.order, "acks", GROUP, 1)
+        wait_until(lambda: deployment.record().groups[GROUP].acks_are_changing, "the change is pending")
+        epoch = deployment.epoch()
+        primary.kill()
+        primary.start()
+        replica.start()
+        wait_until(lambda: deployment.epoch() > epoch, "a primary is promoted")
+        output = order.result()
+    state = deployment.record().groups[GROUP]
+    assert "Sending it again" in output and output.endswith("Done.\n") and (state.acks, state.acks_are_changing) == (1, False)
