@@ -8,6 +8,7 @@
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/across.h"
 #include "proxy/clients/clients.h"
+#include "proxy/clients/departure.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/probe.h"
@@ -90,6 +91,7 @@ void worker_inherit(struct worker *w, struct inheritance *from) {
 /* --- what clients need of the modules above them --- */
 
 static void leaves(struct client *c) {
+    departure_cancel(c);
     waiters_leave(c);
     if (c->flags & CLIENT_WAITS) private_end_wait(c, true);
     if (!requeue_take_over(c)) private_drop(c);
@@ -112,6 +114,7 @@ static const struct client_hooks hooks = {.comes = access_reset_client,
                                           .idle = private_idle,
                                           .told = told,
                                           .leaves = leaves,
+                                          .departs = departure_begin,
                                           .run_across = across_run,
                                           .block_across = waiters_block};
 

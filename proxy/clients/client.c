@@ -282,6 +282,16 @@ static void run_tail(struct client *c) {
     if (c->tail_cap > TAIL_KEPT || (c->tail && resp_parser_idle(&c->parser))) tail_free(c);
 }
 
+/* The client has ended its input, and its current command may block. As in Redis, the commands behind that
+ * one run unless it does block. */
+static void end_blocking(struct client *c) {
+    if (c->flags & CLIENT_CLOSED) return;
+    if (c->flags & CLIENT_HELD)
+        c->clients->hooks->departs(c);
+    else
+        client_close(c, false);
+}
+
 /* While it is held or full, nothing is received; what was on its way is kept. One that blocks may send ahead
  * a little, since its end is only noticed while receiving. */
 static void settle(struct client *c) {
@@ -296,7 +306,7 @@ static void settle(struct client *c) {
         io_stream_recv_resume(&c->stream);
         if ((c->flags & CLIENT_EOF) && c->first == NULL) client_close(c, true);
     }
-    if (unlikely(c->flags & CLIENT_EOF) && client_blocks(c)) client_close(c, false); /* it went before that */
+    if (unlikely(c->flags & CLIENT_EOF) && client_blocks(c)) end_blocking(c); /* it went before that */
 }
 
 static void check_query(struct client *c) {
@@ -401,6 +411,10 @@ void client_tend(struct client *c, int64_t now_us) {
 void client_flush(struct client *c) {
     if (c->flags & CLIENT_CLOSED) return;
     bool closing = c->flags & CLIENT_CLOSE_WHEN_SENT;
+    if (unlikely(c->flags & CLIENT_GONE) && !io_stream_sending(&c->stream)) {
+        outlet_reset(&c->out);
+        if (c->flags & CLIENT_FULL) let_go_on(c);
+    }
     if (unlikely(closing && c->first == NULL && outlet_waiting(&c->out) == 0 &&
                  !io_stream_sending(&c->stream))) {
         client_close(c, false);
@@ -411,10 +425,23 @@ void client_flush(struct client *c) {
     if (unlikely(c->flags & CLIENT_GOT_PUSHES)) check_unread(c, c->active_us);
 }
 
+/* A client that closes after a pipeline resets the connection at the first reply. Its commands run all the
+ * same, also those that are held, or that may need another attempt. */
+static void lose_connection(struct client *c) {
+    bool holds_input = (c->flags & (CLIENT_HELD | CLIENT_FULL)) && !(c->flags & CLIENT_PAUSED);
+    if (!holds_input && !(c->first && (c->first->flags & REQUEST_RUNS_ALONE))) {
+        client_close(c, false);
+        return;
+    }
+    c->flags |= CLIENT_GONE | CLIENT_EOF;
+    if (client_blocks(c)) end_blocking(c);
+    if (!(c->flags & CLIENT_CLOSED)) client_touch_output(c);
+}
+
 static void on_sent(struct io_stream *s, size_t bytes, int error) {
     struct client *c = client_of(s);
     if (error) {
-        client_close(c, false);
+        if (!(c->flags & CLIENT_CLOSED)) lose_connection(c);
         return;
     }
     c->thread->stats.bytes_out += bytes;
@@ -453,8 +480,12 @@ bool client_blocks(const struct client *c) {
 static void on_eof(struct io_stream *s, int error) {
     struct client *c = client_of(s);
     c->flags |= CLIENT_EOF;
-    if (error || client_blocks(c) || c->flags & CLIENT_PAUSED) /* nobody waits for what it blocks on */
+    if (c->flags & CLIENT_PAUSED)
         client_close(c, false);
+    else if (error)
+        lose_connection(c);
+    else if (client_blocks(c))
+        end_blocking(c);
     else if (c->first == NULL && !(c->flags & (CLIENT_HELD | CLIENT_FULL)))
         client_close(c, true);
 }

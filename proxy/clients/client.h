@@ -47,7 +47,8 @@ enum client_flags {
     CLIENT_OWN_CREDENTIALS = 1 << 23, /* its requests in flight run as its own user (dispatch.c) */
     CLIENT_WANTS_DEBUGGER = 1 << 24,  /* has sent SCRIPT DEBUG YES or SYNC: its EVAL commands are rejected */
     CLIENT_RUNS_ALONE = 1 << 25,      /* its command in flight may be repeated, so the next one waits */
-    CLIENT_REDIRECTS = 1 << 29,       /* has sent CLIENT CAPA redirect; only filters look at it */
+    CLIENT_GONE = 1 << 26,      /* its connection has failed: its input is still run, its output dropped */
+    CLIENT_REDIRECTS = 1 << 29, /* has sent CLIENT CAPA redirect; only filters look at it */
 };
 
 struct access;
@@ -59,6 +60,7 @@ struct backend;
 struct acl_poller;
 struct client;
 struct credentials;
+struct departure;
 struct user_entry;
 struct monitor;
 struct subscriber;
@@ -77,7 +79,8 @@ struct client_hooks {
     /* A request with REQUEST_TELLS or REQUEST_MARKS leaves the queue: all replies up to it are in the
      * output. */
     void (*told)(struct client *c, const struct request *r);
-    void (*leaves)(struct client *c); /* it closes: other modules release their state for it */
+    void (*leaves)(struct client *c);  /* it closes: other modules release their state for it */
+    void (*departs)(struct client *c); /* departure_begin */
     /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
     void (*run_across)(struct request *whole, struct slice text);
     void (*block_across)(struct request *whole, struct slice text);
@@ -158,6 +161,7 @@ struct client {
     struct tracker *tracker;           /* owned by tracking.c; NULL: tracking is off */
     struct waiter *waiter;             /* owned by waiters.c; NULL unless it blocks on several shards */
     struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
+    struct departure *departure; /* owned by departure.c; NULL unless it has left while it may block */
     unsigned listens;                  /* number of subscriptions */
     size_t early_bytes;                /* bytes of messages that wait for the reply to their SUBSCRIBE */
     struct buf pushes;                 /* pushes that wait for the end of a partial reply */

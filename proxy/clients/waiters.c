@@ -142,6 +142,10 @@ void waiters_unblock(struct client *c, bool with_error) {
     stop_waiting(c->waiter);
 }
 
+bool waiters_has_blocked(const struct client *c) {
+    return c->waiter && c->waiter->keys[0].key;
+}
+
 void waiters_leave(struct client *c) {
     struct waiter *w = c->waiter;
     if (w == NULL) return;

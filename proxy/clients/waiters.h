@@ -16,6 +16,8 @@
 void waiters_block(struct request *whole, struct slice text);
 /* CLIENT UNBLOCK, for a client with a waiter. A try that is in flight may still serve it. */
 void waiters_unblock(struct client *c, bool with_error);
+/* Whether a try of the client's waiter has found nothing. */
+bool waiters_has_blocked(const struct client *c);
 /* Called when the client closes. */
 void waiters_leave(struct client *c);
 /* The callback for awaited_keys_create. */

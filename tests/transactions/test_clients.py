@@ -1,5 +1,6 @@
 """What applications do with keys of several shards, through the proxy of a deployment."""
 import itertools
+import socket
 import time
 import urllib.request
 
@@ -401,3 +402,33 @@ def test_the_proxy_shuts_down_cleanly_with_waiting_clients(deployment):
     clients[3].send("XREAD", "BLOCK", 0, "STREAMS", A, C, "$", "$")
     wait_until(lambda: proxy.connect().run("CLIENT", "LIST").count(b"flags=b") == 3, "all three wait")
     assert proxy.stop() == 0
+
+
+def send_and_leave(proxy, commands, how):
+    """Returns when the proxy has closed the client."""
+    client = proxy.connect()
+    client.run("CLIENT", "SETNAME", "leaving")
+    client.socket.sendall(b"".join(b" ".join(word if isinstance(word, bytes) else str(word).encode() for word in words) + b"\r\n"
+                                   for words in commands))
+    if how == "half-close":
+        client.socket.shutdown(socket.SHUT_WR)
+    else:
+        client.close()
+    wait_until(lambda: b"name=leaving" not in proxy.connect().run("CLIENT", "LIST"), "the client is closed")
+
+
+@pytest.mark.parametrize("how", ["close", "half-close"])
+def test_a_pipeline_runs_after_its_client_has_left_unless_it_blocks(deployment, how):
+    c = deployment.proxy.connect()
+    for runs, commands in [
+        (True, [("SET", A, 1), ("RENAME", A, B), ("RENAME", B, C), ("RENAME", C, A)]),
+        (True, [("MULTI",), ("INCR", A), ("INCR", B), ("EXEC",)] * 5),
+        (True, [("RPUSH", B, 1, 2), ("BLPOP", A, B, 0), ("BLMOVE", B, C, "LEFT", "LEFT", 0)]),
+        (True, [("RPUSH", B, 1, 2), ("BLPOP", B, 0), ("WAIT", 0, 0), ("BRPOP", B, 0)]),
+        (False, [("PING",), ("BLPOP", A, B, 0)]),
+        (False, [("PING",), ("BLPOP", B, 0)]),
+        (False, [("SET", A, 1), ("WAIT", 1, 0)]),
+    ]:
+        c.run("FLUSHALL")
+        send_and_leave(deployment.proxy, [*commands, ("SET", "last", 1)], how)
+        assert (c.run("EXISTS", "last"), c.run("TYPE", B) == b"list") == (runs, False), commands
