@@ -37,7 +37,8 @@ struct replica {
     bool reads_valkey_format;                            /* it has announced Valkey 9 or later */
     bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
     bool functions_only;
-    bool no_delay; /* its snapshot does not wait for more replicas */
+    bool keeps_transactions; /* it stores the locks and commit records of transactions across shards */
+    bool no_delay;           /* its snapshot does not wait for more replicas */
 };
 
 struct replicas_parts {

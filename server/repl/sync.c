@@ -18,6 +18,7 @@ static bool parse_capability(struct replica *replica, struct slice name) {
     if (slice_is(name, "eof")) replica->capa_eof = true;
     if (slice_is(name, "psync2")) replica->capa_psync2 = true;
     if (slice_is(name, "frames")) replica->capa_frames = true;
+    if (slice_is(name, "transactions")) replica->keeps_transactions = true;
     return true; /* unknown capabilities are ignored */
 }
 

@@ -242,8 +242,8 @@ static void send_handshake(struct connection *c) {
         queue_command(c, 3, "REPLCONF", "ip-address", conf->announce_host);
         expect_reply(c, STEP_ADDRESS);
     }
-    queue_command(c, u->sync_overflowed ? 5 : 7, "REPLCONF", "capa", "eof", "capa", "psync2", "capa",
-                  "frames");
+    queue_command(c, u->sync_overflowed ? 7 : 9, "REPLCONF", "capa", "eof", "capa", "psync2", "capa",
+                  "transactions", "capa", "frames");
     expect_reply(c, STEP_CAPA);
     queue_command(c, 3, "REPLCONF", "version", VALKEY_VERSION);
     expect_reply(c, STEP_VERSION);

@@ -9,7 +9,10 @@
 #include <inttypes.h>
 
 #define TOKEN_PREFIX "watcher:"
-#define RUN_CHARS    16 /* of the run id, which tells this process's client ids from those of others */
+#define OLD_REPLICA_ERROR                                                                                    \
+    "CROSSSLOT The keys are on several shards, and one of these has a replica of an older release, whose "   \
+    "promotion could leave half a transaction. Upgrade all replicas. Nothing was executed"
+#define RUN_CHARS 16 /* of the run id, which tells this process's client ids from those of others */
 
 /* --- keys --- */
 
@@ -51,8 +54,21 @@ bool admission_owns_keys(struct keyspace *ks, const struct key_list *list) {
 
 /* --- gates --- */
 
+/* A replica that is not linked cannot be asked. */
+static bool has_replica_without_records(const struct transaction_parts *parts) {
+    const struct replicas *r = &parts->repl->replicas;
+    LIST_FOR(at, next, &r->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (!replica->keeps_transactions && replica->state != REPLICA_HANDSHAKE &&
+            r->counts(r->counts_owner, replica))
+            return true;
+    }
+    return false;
+}
+
 /* The gates judge by a call's flags, so any command without keys can stand for the transaction. */
 const char *admission_refuses_writes(const struct transaction_parts *parts, bool needs_memory) {
+    if (has_replica_without_records(parts)) return OLD_REPLICA_ERROR;
     struct session session;
     session_init(&session, 0, keyspace_database(parts->keyspace, 0), parts->pool, NULL, SESSION_INTERNAL);
     struct call call = {.spec = command_by_id(CMD_TIME),

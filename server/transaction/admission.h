@@ -24,7 +24,8 @@ void key_list_deinit(struct key_list *list);
 
 #define ADMISSION_MOVING_ERROR "TRYAGAIN Slots of the transaction are being moved. Nothing was executed"
 bool admission_owns_keys(struct keyspace *ks, const struct key_list *list);
-/* The error that a write would get now (OOM, MISCONF, NOREPLICAS), or NULL. It may evict keys. */
+/* The error that a write would get now (OOM, MISCONF, NOREPLICAS), or CROSSSLOT if a replica could be
+ * promoted that would not keep the transaction's records, or NULL. It may evict keys. */
 const char *admission_refuses_writes(const struct transaction_parts *parts, bool needs_memory);
 
 void watcher_token_put(struct buf *out, const struct guard *g, const struct session *s);

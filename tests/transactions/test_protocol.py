@@ -151,10 +151,32 @@ def test_equal_pops_share_a_batch(sandbox):
     assert count(shards.c, "transaction_batches") - count(shards.c, "transaction_retries") < 4
 
 
-def test_a_participant_of_the_last_release(sandbox):
+def released_server():
     released = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve() / "torc-server"
     if not released.exists():
         pytest.skip("the last release is not in build/released: utils/build-released builds it")
+    return released
+
+
+@pytest.mark.parametrize("group", ["a", "b"], ids=["participant", "coordinator"])
+def test_a_replica_of_the_last_release(sandbox, group):
+    deployment = Deployment(sandbox, {"a": 1, "b": 1, group: 2}, use_ctl=True, tolerant=True, server_options=["--cluster-enabled", "yes"])
+    replica = deployment.groups[group][1]
+    current, replica.program = replica.program, str(released_server())
+    deployment.start(replicate=False)
+    c, x, y = deployment.proxy.connect(), key_on(deployment, "a"), key_on(deployment, "b")
+    with pytest.raises(ReplyError, match="^CROSSSLOT .* Upgrade all replicas"):
+        c.run("MSETNX", x, 1, y, 1)
+    assert multi(c, ["GET", x], ["GET", y]) == [None, None]
+    replica.kill()
+    replica.program = current
+    replica.start()
+    deployment.wait_until_healthy()
+    assert c.run("MSETNX", x, 1, y, 1) == 1
+
+
+def test_a_participant_of_the_last_release(sandbox):
+    released = released_server()
     deployment = Deployment(sandbox, {"a": 1, "b": 1}, use_ctl=True, tolerant=True, server_options=["--cluster-enabled", "yes"])
     deployment.groups["a"][0].program = str(released)
     deployment.start(replicate=False)
