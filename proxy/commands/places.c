@@ -56,6 +56,7 @@ struct places places_of(struct client *c, const struct command_spec *spec, const
 int64_t places_of_pinned_argument(const struct client *c, const struct command_spec *spec,
                                   const struct slice *argv, int argc) {
     const struct pins *pins = &c->servers->map->pins;
+    if (pins->count && pins_has_database(pins, c->db)) return places_of_key(c, spec, SLICE(""));
     for (int i = 3; pins->count && i < argc; i++)
         if (pins_find(pins, c->db, argv[i])) return places_of_key(c, spec, argv[i]);
     return PLACE_NONE;

@@ -15,7 +15,8 @@ static inline uint32_t places_of_key(const struct client *c, const struct comman
 struct places places_of(struct client *c, const struct command_spec *spec, const struct slice *argv,
                         int argc);
 
-/* For a script that declares no keys: the place of its first pinned argument, or PLACE_NONE. */
+/* For a script that declares no keys: the place of its pinned database or first pinned argument, or
+ * PLACE_NONE. */
 int64_t places_of_pinned_argument(const struct client *c, const struct command_spec *spec,
                                   const struct slice *argv, int argc);
 

@@ -19,6 +19,9 @@ struct borrowed_keys {
     bool (*take_change)(void *owner, const struct change *change, bool changed);
     /* Why a script may not run this command, or NULL. */
     const char *(*refusal)(void *owner, const struct call *call);
+    /* Whether a script's command takes data to another shard, although it needs no memory on one server. */
+    bool (*moves_data)(void *owner, const struct call *call);
+    bool owner_is_full; /* a shard that has lent keys is over its maxmemory */
     /* The running command's result was computed ahead. Its handler takes it, and clears `has_result`. */
     bool has_result;
     struct entry *result; /* NULL: it is empty */

@@ -6,6 +6,7 @@
 #include "common/commands/keys.h"
 #include "common/record/words.h"
 #include "server/keyspace/database.h"
+#include <stdio.h>
 
 #define SEARCH_US     1000
 #define REPORT_US     100000
@@ -212,6 +213,12 @@ static bool settle(struct pinning *p, const struct record *r) {
     return true;
 }
 
+static void refuse_missing_database(struct pinning *p) {
+    p->report.verdict = PIN_REFUSED;
+    snprintf(p->report.reason, sizeof(p->report.reason), "has only the databases 0 to %d",
+             p->parts->keyspace->conf.databases - 1);
+}
+
 /* Keys that refused an earlier attempt may have been deleted since. */
 static void check_change(struct pinning *p, const struct record *r) {
     struct pins wanted = r->pins;
@@ -219,6 +226,8 @@ static void check_change(struct pinning *p, const struct record *r) {
     if (p->change_id != r->pin_change.id) stop(p);
     p->change_id = r->pin_change.id;
     if (!p->changing && pin_change_apply(&r->pin_change, &wanted, &why)) begin(p, &wanted);
+    if (p->changing && !r->pin_change.removes && r->pin_change.pin.db >= p->parts->keyspace->conf.databases)
+        refuse_missing_database(p);
     check_locks(p, true);
     buf_deinit(&why);
 }

@@ -262,10 +262,21 @@ static const char *translate(const char *gate, const char *error) {
                : "Script attempted to execute a command while the cluster is down";
 }
 
-/* Whether the gate still applies after the script has written. The other gates can close at any moment, and a
- * script that has written must not be stopped halfway. */
-static bool applies_after_write(const char *gate) {
-    return strcmp(gate, "cluster") == 0 || strcmp(gate, "stale") == 0;
+/* Most gates can close at any moment, and a script that has written must not be stopped halfway. So it then
+ * asks only the gates that keep keys on their shards, and reads off stale data. */
+static const char *ask_gates(const struct runner *r, const struct call *call, const char **gate) {
+    static const char *const lasting[] = {"cluster", "pins", "stale"};
+    const char *error = exec_ask_gates(r->parts.exec, call, "maxmemory", gate);
+    if (likely(error == NULL) || !r->wrote) return error;
+    error = NULL;
+    for (size_t i = 0; i < sizeof(lasting) / sizeof(*lasting) && error == NULL; i++)
+        error = exec_ask_gate(r->parts.exec, call, *gate = lasting[i]);
+    return error;
+}
+
+static bool needs_memory(const struct call *call) {
+    const struct borrowed_keys *borrowed = call->keyspace->borrowed;
+    return (call->spec->flags & COMMAND_DENYOOM) || (borrowed && borrowed->moves_data(borrowed->owner, call));
 }
 
 /* Whether the command is forbidden in scripts. DEBUG can lift the ban, but not for commands that need a
@@ -289,9 +300,9 @@ static const char *rejection_of(struct runner *r, const struct call *call) {
     if (forbidden) return forbidden;
     const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
     if (borrowed && (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL) return forbidden;
-    const char *gate, *error = exec_ask_gates(r->parts.exec, call, "maxmemory", &gate);
+    const char *gate, *error = ask_gates(r, call, &gate);
     bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
-    if (error && (!r->wrote || applies_after_write(gate))) {
+    if (error) {
         bool elsewhere = strncmp(error, "MOVED", 5) == 0 || strncmp(error, "CROSSSLOT", 9) == 0;
         const char *advice = proxied && elsewhere ? shard_rules_foreign_key(&r->rules, call) : NULL;
         return advice ? advice : translate(gate, error);
@@ -299,7 +310,7 @@ static const char *rejection_of(struct runner *r, const struct call *call) {
     if (keyspace_has_locks(call->keyspace) && !call->keyspace->follows &&
         (error = lock_needs_check_script(call)) != NULL)
         return error;
-    if (r->no_memory && !r->wrote && (spec->flags & COMMAND_DENYOOM) &&
+    if (r->no_memory && !r->wrote && needs_memory(call) &&
         !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
         return "OOM command not allowed when used memory > 'maxmemory'.";
     return proxied ? shard_rules_check(&r->rules, call) : check_slot(r, call);
@@ -535,7 +546,8 @@ static const char *cannot_begin(const struct runner *r, const struct call *call,
         probe.command_flags &= ~(uint64_t)COMMAND_STALE;
         return is_replayed(call) ? NULL : exec_ask_gate(r->parts.exec, &probe, "stale");
     }
-    if ((q->flags & SCRIPT_NO_CLUSTER) && r->parts.keyspace->conf.slotted)
+    bool proxied = call->session->key_share != KEY_SHARE_UNKNOWN; /* its client sees no cluster */
+    if ((q->flags & SCRIPT_NO_CLUSTER) && r->parts.keyspace->conf.slotted && !proxied)
         return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
     if (q->read_only && !(q->flags & SCRIPT_NO_WRITES))
         return "ERR Can not execute a script with write flag using *_ro command.";
@@ -543,6 +555,7 @@ static const char *cannot_begin(const struct runner *r, const struct call *call,
 }
 
 static bool is_out_of_memory(struct runner *r, const struct call *call) {
+    if (unlikely(call->keyspace->borrowed != NULL) && call->keyspace->borrowed->owner_is_full) return true;
     if (r->parts.keyspace->conf.maxmemory == 0 || (call->flags & CALL_REPLAYED)) return false;
     struct call probe = *call;
     probe.command_flags |= COMMAND_DENYOOM;

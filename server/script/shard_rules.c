@@ -3,7 +3,7 @@
  *                              in cluster mode                 without it, as one of several shards
  *      an undeclared key       the cluster's gate decides      needs the {tag} or pin of a declared key
  *      PUBLISH                 reaches all shards              likewise, or its subscribers are elsewhere
- *      KEYS, FLUSHALL, …       need all slots to be here       refused
+ *      KEYS, PUBSUB, …         need all slots to be here       refused
  *
  * A server without cluster mode has no map, so it allows only what is right under every map. */
 #include "server/script/shard_rules.h"
@@ -16,8 +16,22 @@
 #define SEARCHED_KEYS_MAX 8 /* more declared keys are put into a map */
 #define SHOWN_BYTES_MAX   64
 
-static bool covers_all_keys(unsigned id) {
-    switch (id) {
+static bool shows_keyspace(const struct call *info) {
+    static const char *const sections[] = {"keyspace", "default", "all", "everything"};
+    for (int i = 1; i < info->argc; i++)
+        for (size_t k = 0; k < sizeof(sections) / sizeof(*sections); k++)
+            if (slice_is(info->argv[i], sections[k])) return true;
+    return info->argc == 1;
+}
+
+static bool covers_all_shards(const struct call *call) {
+    switch (call->spec->id) {
+    case CMD_INFO: return shows_keyspace(call);
+    case CMD_PUBSUB_CHANNELS:
+    case CMD_PUBSUB_NUMPAT:
+    case CMD_PUBSUB_NUMSUB:
+    case CMD_PUBSUB_SHARDCHANNELS:
+    case CMD_PUBSUB_SHARDNUMSUB:
     case CMD_KEYS:
     case CMD_SCAN:
     case CMD_DBSIZE:
@@ -37,17 +51,26 @@ static void begin_error(struct shard_rules *r, const char *text, struct slice na
     buf_append_quoted(&r->refusal, name.ptr, name.len < SHOWN_BYTES_MAX ? name.len : SHOWN_BYTES_MAX);
 }
 
-static const char *all_keys_error(struct shard_rules *r, const struct call *call) {
+static const char *all_shards_error(struct shard_rules *r, const struct call *call) {
     begin_error(r, "Script attempted to run ", slice_of(call->spec->name));
     buf_append_str(&r->refusal, ", which would cover only one of several shards. Send that command outside "
                                 "the script");
+    if (call->spec->id == CMD_INFO)
+        buf_append_str(&r->refusal, ", or name a section other than keyspace, as in INFO server");
     return buf_cstr(&r->refusal);
 }
 
 static const char *foreign_key_error(struct shard_rules *r, int db, struct slice key) {
     struct pin pin = pin_suggest(db, key);
     begin_error(r, "Script attempted to access a non local key: ", key);
-    if (r->script->keyspace->conf.slotted) {
+    const struct pin *pinned = pins_find(&r->script->keyspace->pins, db, key);
+    if (pinned) {
+        buf_printf(
+            &r->refusal,
+            " is on another shard, that of the pin '%s'. Pass it in KEYS, or declare only keys of that "
+            "pin, and at least one",
+            pinned->name);
+    } else if (r->script->keyspace->conf.slotted) {
         buf_append_str(&r->refusal,
                        " is on another shard. Give the script's keys a common {tag}, or run: torc-ctl pin ");
         pin_print_argument(&pin, &r->refusal);
@@ -126,9 +149,9 @@ const char *shard_rules_check(struct shard_rules *r, const struct call *call) {
     const struct keyspace *ks = r->script->keyspace;
     unsigned id = call->spec->id;
     if (ks->conf.slotted)
-        return covers_all_keys(id) && !keyspace_serves_all_slots(ks) ? all_keys_error(r, call) : NULL;
+        return covers_all_shards(call) && !keyspace_serves_all_slots(ks) ? all_shards_error(r, call) : NULL;
     if (r->script->session->key_share == KEY_SHARE_ALL) return NULL;
-    if (covers_all_keys(id)) return all_keys_error(r, call);
+    if (covers_all_shards(call)) return all_shards_error(r, call);
     if (id == CMD_PUBLISH || id == CMD_SPUBLISH)
         return is_near(r, NULL, call->argv[1]) ? NULL : channel_error(r, call->argv[1]);
     return shard_rules_foreign_key(r, call);

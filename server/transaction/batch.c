@@ -70,7 +70,7 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
         const struct work_part *part = part_at(r, shard);
         if (part == NULL) continue;
         key_fields_put(&keys, part->keys, part->key_count);
-        if (part->command_flags & COMMAND_DENYOOM) flags |= PREPARE_NEEDS_MEMORY;
+        if ((part->command_flags & COMMAND_DENYOOM) || part->may_need_memory) flags |= PREPARE_NEEDS_MEMORY;
     }
     fields_put_number(body, flags);
     fields_put_bytes(body, buf_slice(&batch_request_after(b, NULL)->watchers));

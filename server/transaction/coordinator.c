@@ -172,11 +172,19 @@ static void execute(void *batch) {
     commit_when_safe(batch);
 }
 
+/* The values of a batch that is loaded were admitted before, and count as used memory by now. */
+static bool needs_own_memory(const struct batch *b) {
+    BATCH_FOR_REQUESTS(r, b) {
+        if (work_part(r->work, 0)->command_flags & COMMAND_DENYOOM) return !b->loaded;
+    }
+    return false;
+}
+
 /* Returns false if the batch has ended. A group without slots is missing from the records of the others, so
  * their inquiries could not reach it. */
 static bool admit(struct batch *b) {
     const struct transaction_parts *parts = b->parts;
-    const char *error = b->read_only ? NULL : admission_refuses_writes(parts, false);
+    const char *error = b->read_only ? NULL : admission_refuses_writes(parts, needs_own_memory(b));
     if (error)
         abort_and_fail(b, slice_of(error));
     else if (parts->service != SERVICE_NORMAL)
@@ -258,6 +266,14 @@ static void prepare_next(struct batch *b) {
     buf_deinit(&body);
 }
 
+static void take_refusal(struct batch *b, struct slice error) {
+    bool is_full = error.len > 4 && memcmp(error.ptr, "OOM ", 4) == 0;
+    if (is_full && work_note_full_participant(first_request(b)->work))
+        abort_and_retry(b, error);
+    else
+        abort_and_fail(b, error);
+}
+
 static void take_vote(struct batch *b, const struct message *m) {
     switch (m->type) {
     case MESSAGE_VALUES:
@@ -272,7 +288,7 @@ static void take_vote(struct batch *b, const struct message *m) {
         break;
     case MESSAGE_RETRY: abort_and_retry(b, m->body); break;
     case MESSAGE_CHANGED: abort_and_fail(b, SLICE("")); break;
-    case MESSAGE_REFUSED: abort_and_fail(b, m->body); break;
+    case MESSAGE_REFUSED: take_refusal(b, m->body); break;
     default: break;
     }
 }

@@ -76,8 +76,10 @@ const char *needs_refusal(const struct words *c) {
     case CMD_CLUSTERSCAN: return not_allowed;
     case CMD_SORT:
     case CMD_SORT_RO:
-        return sorts_by_other_keys(c) ? "ERR undeclared key: the patterns of SORT cannot be used across "
-                                        "shards. Give all keys a common {tag}, or use torc-ctl pin"
+        return sorts_by_other_keys(c) ? "ERR undeclared key: SORT with BY or GET patterns must stay on one "
+                                        "shard. Give its key, patterns and "
+                                        "STORE destination a common {tag} or pin, and do not send it in a "
+                                        "transaction or script across shards"
                                       : NULL;
     default: break;
     }
@@ -92,6 +94,10 @@ const char *needs_refusal(const struct words *c) {
 
 bool needs_is_push(const struct command_spec *spec) {
     return spec->id == CMD_LPUSH || spec->id == CMD_RPUSH || spec->id == CMD_LPUSHX || spec->id == CMD_RPUSHX;
+}
+
+bool needs_is_transfer(const struct command_spec *spec) {
+    return spec->id == CMD_RENAME || spec->id == CMD_RENAMENX || spec->id == CMD_SMOVE;
 }
 
 static uint64_t count_at(const struct words *c, int arg) {

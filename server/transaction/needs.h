@@ -37,6 +37,8 @@ struct needs {
 void needs_add(struct needs *needs, const struct words *command, const struct key_use *use);
 /* Whether the command only pushes to a list. On an excerpt its effect is right, but not its reply. */
 bool needs_is_push(const struct command_spec *spec);
+/* Whether it moves data from its first key to its second, and is allowed on a server that is full. */
+bool needs_is_transfer(const struct command_spec *spec);
 
 /* Returns a small value (the caller's) on which those commands do what they would do on `e`. NULL: only `e`
  * itself will do. */

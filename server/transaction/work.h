@@ -55,6 +55,7 @@ struct work_part {
     const struct txn_key *keys; /* to be locked, each named once; none if it only gets an SPUBLISH */
     size_t key_count;
     uint64_t command_flags; /* of all commands with keys here: COMMAND_WRITE, COMMAND_DENYOOM … */
+    bool may_need_memory;   /* for a script that has keys here, and whose flags are unknown */
     struct buf request;     /* for work_lending_begin; empty: nothing is borrowed */
     struct buf writes;      /* for work_writes_open, after work_execute; may be empty */
 };
@@ -69,6 +70,8 @@ void work_destroy(struct work **w);
 /* Part 0 is the coordinator's own, even without keys. The others are in no particular order. */
 size_t work_part_count(const struct work *w);
 const struct work_part *work_part(const struct work *w, size_t index);
+/* Sets the spec and the words of the request: its only command, or EXEC. */
+void work_name_call(const struct work *w, struct call *call);
 bool work_is_read_only(const struct work *w); /* it neither writes nor publishes */
 bool work_borrows(const struct work *w);
 /* work_execute may then take long, so call it through exec_run_yielding. */
@@ -81,6 +84,10 @@ bool work_is_same_pop(const struct work *a, const struct work *b); /* both are p
 void work_repeat(struct work *w, size_t times);
 /* Before work_execute: the client of this repetition is gone. */
 void work_cancel_repetition(struct work *w, size_t repetition);
+
+/* After a participant's OOM. Returns true if another attempt may succeed: no part `may_need_memory` then, and
+ * the scripts run as on a server that is full. */
+bool work_note_full_participant(struct work *w);
 
 /* Forgets values, writes and replies, so that the work can be tried again. Not after a writing work has been
  * executed. */

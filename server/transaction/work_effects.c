@@ -259,18 +259,33 @@ static bool is_declared(const struct work_effects *fx, const struct work_key *ke
     return key && key->declared_by == fx->step;
 }
 
+static void explain_undeclared(struct work_effects *fx, int db, struct slice name) {
+    const struct pin *pinned = pins_find(&fx->work->context->keyspace->pins, db, name);
+    if (db != fx->step->words.db) {
+        buf_printf(&fx->refusal,
+                   " in database %d: KEYS declares keys of database %d only, and a script across shards may "
+                   "use no others. Send this command outside the script",
+                   db, fx->step->words.db);
+        return;
+    }
+    buf_append_str(&fx->refusal, ": a script across shards may use only the keys in KEYS. Pass it there, ");
+    if (pinned) {
+        buf_printf(&fx->refusal, "or declare only keys of its pin '%s'", pinned->name);
+        return;
+    }
+    struct pin pin = pin_suggest(db, name);
+    buf_append_str(&fx->refusal, "give all keys a common {tag}, or run: torc-ctl pin ");
+    pin_print_argument(&pin, &fx->refusal);
+}
+
 static void check_declared(void *owner, const struct key_use *use) {
     const struct key_check *check = owner;
     struct work_effects *fx = check->effects;
     struct slice name = check->call->argv[use->arg];
     if (fx->refusal.len || is_declared(fx, work_find_key(fx->work, use->db, name))) return;
-    struct pin pin = pin_suggest(use->db, name);
     buf_append_str(&fx->refusal, "ERR undeclared key ");
     buf_append_quoted(&fx->refusal, name.ptr, name.len < SHOWN_BYTES_MAX ? name.len : SHOWN_BYTES_MAX);
-    buf_append_str(&fx->refusal,
-                   ": a script across shards may use only the keys in KEYS. Pass it there, give "
-                   "all keys a common {tag}, or run: torc-ctl pin ");
-    pin_print_argument(&pin, &fx->refusal);
+    explain_undeclared(fx, use->db, name);
 }
 
 static const char *refusal(void *owner, const struct call *call) {
@@ -286,6 +301,14 @@ static const char *refusal(void *owner, const struct call *call) {
     return fx->refusal.len ? buf_cstr(&fx->refusal) : NULL;
 }
 
+static bool moves_data(void *owner, const struct call *call) {
+    const struct work *w = ((struct work_effects *)owner)->work;
+    if (!needs_is_transfer(call->spec)) return false;
+    const struct work_key *from = work_find_key(w, call->db->number, call->argv[1]);
+    const struct work_key *to = work_find_key(w, call->db->number, call->argv[2]);
+    return from && to && from->part != to->part;
+}
+
 /* --- begin and end --- */
 
 void work_effects_begin(struct work_effects *fx, struct work *w) {
@@ -295,7 +318,9 @@ void work_effects_begin(struct work_effects *fx, struct work *w) {
                                           .database_of = database_of,
                                           .take_record = take_record,
                                           .take_change = take_change,
-                                          .refusal = refusal}};
+                                          .refusal = refusal,
+                                          .moves_data = moves_data,
+                                          .owner_is_full = w->participant_is_full}};
     if (!w->borrows && !w->scripts) return;
     for (size_t i = 0; i < w->key_count; i++) {
         struct work_key *key = &w->keys[i];

@@ -98,6 +98,7 @@ struct work {
     struct work_context *context;
     uint64_t bytes_max;
     bool is_exec, no_touch, read_only, borrows, scripts;
+    bool participant_is_full;
     uint8_t proto;
     int last_db;
     struct work_command *commands;

@@ -221,12 +221,26 @@ static void place_commands(struct work *w) {
 
 /* --- what the protocol is told --- */
 
-/* A script is taken to need memory, unless it is the whole request and has declared its flags. */
+/* A script is taken to write. Its flags are known only if it is the whole request and has declared them. */
+static bool has_unknown_flags(const struct work_step *step, const struct call *call) {
+    const struct command_spec *spec = step->words.spec;
+    if (!is_script(spec) || (spec->flags & COMMAND_READONLY)) return false;
+    return call->spec != spec || call->command_flags == spec->flags;
+}
+
 static uint64_t flags_of(const struct work_step *step, const struct call *call) {
     const struct command_spec *spec = step->words.spec;
     if (!is_script(spec) || (spec->flags & COMMAND_READONLY)) return spec->flags;
-    bool declared = call->spec == spec && call->command_flags != spec->flags;
-    return spec->flags | COMMAND_WRITE | (declared ? call->command_flags : COMMAND_DENYOOM);
+    return spec->flags | COMMAND_WRITE | (has_unknown_flags(step, call) ? 0 : call->command_flags);
+}
+
+/* Such a script may need memory. It asks the coordinator's gate itself, and the participants are asked in
+ * advance. */
+static void mark_script_shards(struct work *w, const struct work_step *step) {
+    for (size_t k = 0; k < step->use_count; k++) {
+        size_t part = work_key_of(w, step, k)->part;
+        if (part != OWN_PART) w->shards[part].part.may_need_memory = true;
+    }
 }
 
 static void collect_flags(struct work *w, const struct call *call) {
@@ -239,6 +253,9 @@ static void collect_flags(struct work *w, const struct call *call) {
         if (step->use_count == 0) w->shards[step->part].part.command_flags |= flags;
         for (size_t k = 0; k < step->use_count; k++)
             w->shards[work_key_of(w, step, k)->part].part.command_flags |= flags;
+        if (step->spans && needs_is_transfer(step->words.spec))
+            w->shards[work_key_of(w, step, 1)->part].part.command_flags |= COMMAND_DENYOOM;
+        if (has_unknown_flags(step, call)) mark_script_shards(w, step);
     }
     w->read_only = !(all & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
 }
@@ -348,6 +365,16 @@ void work_cancel_repetition(struct work *w, size_t repetition) {
 
 /* --- ending --- */
 
+bool work_note_full_participant(struct work *w) {
+    bool helps = false;
+    for (size_t i = 0; i < w->shard_count; i++) {
+        helps |= w->shards[i].part.may_need_memory;
+        w->shards[i].part.may_need_memory = false;
+    }
+    w->participant_is_full |= helps;
+    return helps;
+}
+
 void work_restart(struct work *w) {
     work_drop_values(w);
     for (size_t i = 0; i < w->shard_count; i++) {
@@ -389,6 +416,13 @@ size_t work_part_count(const struct work *w) {
 
 const struct work_part *work_part(const struct work *w, size_t index) {
     return &w->shards[index].part;
+}
+
+void work_name_call(const struct work *w, struct call *call) {
+    static const struct slice exec = {"EXEC", 4};
+    call->spec = w->is_exec ? command_by_id(CMD_EXEC) : w->commands[0].words.spec;
+    call->argv = w->is_exec ? &exec : w->commands[0].words.argv;
+    call->argc = w->is_exec ? 1 : w->commands[0].words.argc;
 }
 
 bool work_is_read_only(const struct work *w) {

@@ -11,6 +11,8 @@ import redis
 from lib import ROOT, ReplyError, javascript, wait_until
 from lib.moves import sentinels_paused, slot_of
 from lib.scaling import CLUSTER_MODE, new_shard, start_cluster
+from lib.shards import start_shards
+from lib.transactions import key_on
 
 NAMES = ["bull:%d" % i for i in range(40)] + ["bull:{tag}:x"]
 PLAIN = ["key:%d" % i for i in range(40)]
@@ -430,3 +432,22 @@ def test_bullmq_runs_with_one_pin(sandbox):
     script = javascript.start_script(sandbox, ROOT / "tests/interop/scripts/bullmq.js", env)
     assert script.wait(90) == 0, script.log()
     assert " 0 failed" in script.log()
+
+
+def test_scripts_in_and_around_pinned_databases(sandbox):
+    deployment = start_shards(sandbox, 3)
+    assert "has only the databases 0 to 15" in refusal(deployment, "pin", "--db", 16)
+    pin_both(deployment)
+    for db, other in ((0, 2), (2, 0)):
+        client = deployment.proxy.client(db=db)
+        for key in PLAIN[:6]:
+            for words in ("'move', KEYS[1], ARGV[1]", "'copy', KEYS[1], KEYS[1], 'db', ARGV[1]"):
+                with pytest.raises(redis.ResponseError, match="pinned database"):
+                    client.eval("redis.call('set', KEYS[1], KEYS[1]) return redis.call(%s)" % words, 1, key, other)
+        assert_holds(deployment, PLAIN[:6], db)
+    assert deployment.proxy.client(db=2).eval("return redis.call('incr', 'undeclared')", 0) == 1
+    elsewhere = [key_on(deployment, group) for group in deployment.groups if group != owner(deployment, "bull:*")]
+    for declared in (elsewhere[:1], elsewhere):
+        with pytest.raises(redis.ResponseError, match=r"pin 'bull:\*'") as error:
+            deployment.proxy.client().eval("return redis.call('get', 'bull:1')", len(declared), *declared)
+        assert "torc-ctl" not in str(error.value)
