@@ -161,7 +161,7 @@ struct client {
     struct tracker *tracker;           /* owned by tracking.c; NULL: tracking is off */
     struct waiter *waiter;             /* owned by waiters.c; NULL unless it blocks on several shards */
     struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
-    struct departure *departure; /* owned by departure.c; NULL unless it has left while it may block */
+    struct departure *departure;       /* owned by departure.c; NULL unless it has left while it may block */
     unsigned listens;                  /* number of subscriptions */
     size_t early_bytes;                /* bytes of messages that wait for the reply to their SUBSCRIBE */
     struct buf pushes;                 /* pushes that wait for the end of a partial reply */

@@ -4,6 +4,7 @@
  * any durability promise is active, the written keys are therefore collected while the script runs and are
  * entered into the commit gates by exec_inner_end. */
 #include "server/exec/inner.h"
+#include "commands/command_ids.h"
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -152,6 +153,24 @@ void exec_inner_end_own(struct exec_inner *in) {
     exec_inner_end(in);
     x->cycles = clock_cycles();
     if (waiting_ready(x->keyspace) && !x->yield.suspended) blocking_serve(x);
+}
+
+void exec_count_taken_over(struct exec *x, struct call *call, int64_t took_us, bool rejected) {
+    struct command_stats *stats = &x->stats[call->spec->id];
+    stats->rejected += rejected;
+    if (!rejected && call->spec->id == CMD_EXEC) {
+        stats->calls++;
+        stats->cycles += (uint64_t)took_us * x->cycles_per_us;
+        if (x->conf->latency_tracking) histogram_record(&stats->latency, (uint64_t)took_us);
+        x->totals.commands++;
+    }
+    call->flags = CALL_BLOCKED; /* most of that time did not delay other clients */
+    call->command_flags = call->spec->flags & ~(uint64_t)COMMAND_SKIP_SLOWLOG;
+    for (unsigned i = 0; i < x->observer_count; i++) {
+        const struct exec_observer *o = x->observers[i];
+        if (o->slower_than_us && o->active(o->owner) && took_us >= o->slower_than_us(o->owner))
+            o->after(o->owner, call, took_us);
+    }
 }
 
 /* --- gates --- */

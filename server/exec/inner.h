@@ -43,6 +43,10 @@ void exec_prepare_queued(struct exec *x, struct call *call, struct session *s,
 void exec_inner_wrote(struct exec_inner *in, struct slice key);
 /* Also serves the blocked commands whose keys have become ready. */
 void exec_inner_end_own(struct exec_inner *in);
+/* Counts the request of such a transaction when it is answered, and offers it to the slow log with all the
+ * time that it took. Its commands were counted where they ran, so of the requests that ran, only EXEC adds a
+ * call. */
+void exec_count_taken_over(struct exec *x, struct call *call, int64_t took_us, bool rejected);
 /* Makes the replies of `to` wait for everything that those of `from` would have waited for. */
 void exec_transfer_waits(struct session *from, struct session *to);
 

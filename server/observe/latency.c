@@ -67,6 +67,7 @@ static int64_t slower_than_us(void *owner) {
 }
 
 static void after(void *owner, const struct call *call, int64_t took_us) {
+    if (call->flags & CALL_BLOCKED) return; /* it has waited for other shards */
     struct latency *latency = owner;
     add_sample(latency, call->spec->flags & COMMAND_FAST ? "fast-command" : "command", took_us);
 }

@@ -99,7 +99,7 @@ static void add(struct slowlog *all, enum command_log_type type, const struct ca
 
 static void after(void *owner, const struct call *call, int64_t took_us) {
     struct slowlog *log = owner;
-    if (call->spec->flags & COMMAND_SKIP_SLOWLOG) return;
+    if (call->command_flags & COMMAND_SKIP_SLOWLOG) return;
     log->totals.count++;
     log->totals.sum_us += took_us;
     if (took_us > log->totals.max_us) log->totals.max_us = took_us;

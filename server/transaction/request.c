@@ -4,6 +4,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/exec/inner.h"
 #include "server/keyspace/database.h"
 #include "server/transaction/admission.h"
 
@@ -26,8 +27,11 @@ static void write_error(const struct transaction_parts *parts, struct session *s
     exec_count_error(parts->exec, s->reply.error_code);
 }
 
-static void resume_session(struct txn_request *r, struct resp_mark before) {
+static void resume_session(struct txn_request *r, struct resp_mark before, bool rejected) {
     struct session *s = r->session;
+    struct call call = {.session = s, .reply = &s->reply, .keyspace = r->parts->keyspace, .db = s->db};
+    work_name_call(r->work, &call);
+    exec_count_taken_over(r->parts->exec, &call, io_now_us(r->parts->io) - r->begun_us, rejected);
     if (r->is_exec) exec_session_discard(r->parts->exec, s);
     s->wait_position = r->parts->keyspace->unit.journal_position;
     s->stream_position = r->parts->keyspace->unit.stream_position;
@@ -40,7 +44,7 @@ static void answer_error(struct txn_request *r, struct slice error, uint64_t *co
     struct resp_mark before = resp_mark(&r->session->reply);
     write_error(r->parts, r->session, error);
     ++*counter;
-    resume_session(r, before);
+    resume_session(r, before, error.len && counter == &r->parts->stats->failed);
 }
 
 void request_fail(struct txn_request *r, struct slice error) {
@@ -59,7 +63,7 @@ void request_succeed(struct txn_request *r, struct work *work, size_t repetition
         return;
     }
     r->parts->stats->committed++;
-    resume_session(r, before);
+    resume_session(r, before, false);
 }
 
 /* --- shards --- */
@@ -146,7 +150,8 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
     list_init(&r->link);
     r->parts = parts;
     r->is_exec = call->spec->id == CMD_EXEC;
-    r->deadline_us = io_now_us(parts->io) + EXECUTE_US;
+    r->begun_us = io_now_us(parts->io);
+    r->deadline_us = r->begun_us + EXECUTE_US;
     if (watchers.len) buf_append_slice(&r->watchers, watchers);
     const char *error = plan(r, links, call, bytes_max);
     if (error) {

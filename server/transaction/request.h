@@ -19,9 +19,10 @@ struct txn_request {
     struct work *work;
     const struct acl_user *user; /* only compared */
     bool is_exec, is_pop;
-    bool alone;                   /* it may not share a batch */
-    bool skipped;                 /* its batch was executed without it */
-    struct buf watchers;          /* tokens (admission.h) */
+    bool alone;          /* it may not share a batch */
+    bool skipped;        /* its batch was executed without it */
+    struct buf watchers; /* tokens (admission.h) */
+    int64_t begun_us;
     int64_t deadline_us;          /* for its execution */
     struct buf error;             /* why the last attempt failed */
     struct request_shard *shards; /* the participants, in their order */

@@ -39,6 +39,8 @@ static void run_step(struct work_effects *fx, struct work_step *step) {
     fx->hooks.has_result = step->has_result;
     fx->hooks.result = step->result;
     work_prepare_call(w->context, &call, &step->words);
+    if (!w->is_exec)
+        call.command_flags |= COMMAND_SKIP_SLOWLOG; /* the request is logged when it is answered */
     exec_inner_run(&w->context->inner, &call);
     if (!fx->hooks.has_result) step->result = NULL; /* the handler has taken it */
     step->reply_at = replies->len;

@@ -226,3 +226,61 @@ def test_seven_daily_boards_are_united_in_slices(sandbox):
     print("longest turn: %d us across shards, %d us on one shard" % (longest_us, at_once_us))
     assert server.run("DEBUG DIGEST-VALUE", week) == server.run("DEBUG DIGEST-VALUE", "{%s}week" % week)
     assert longest_us < at_once_us / 2
+
+
+def test_a_full_shard_takes_no_data_from_others(sandbox):
+    deployment, keys = start(sandbox)
+    c = deployment.proxy.connect()
+    for full in (0, 2):  # a participant, and the coordinator
+        source, target = keys[1], keys[full]
+        c.run("SADD", source, "x")
+        deployment.primary(GROUPS[full]).run("CONFIG", "SET", "maxmemory", 1)
+        for words in (["RENAME", source, target], ["RENAMENX", source, target], ["SMOVE", source, target, "x"],
+                      ["EVAL", "return redis.call('rename', KEYS[1], KEYS[2])", 2, source, target]):
+            assert reply_or_error(c, words).startswith("OOM"), words
+        deployment.primary(GROUPS[full]).run("CONFIG", "SET", "maxmemory", 0)
+        c.run("RENAME", source, target)
+        deployment.primary(GROUPS[full]).run("CONFIG", "SET", "maxmemory", 1)
+        assert c.run("RENAME", target, source) == b"OK"  # this makes room
+        deployment.primary(GROUPS[full]).run("CONFIG", "SET", "maxmemory", 0)
+
+
+def test_scripts_read_and_delete_on_a_full_shard(sandbox):
+    deployment, keys = start(sandbox)
+    c = deployment.proxy.connect()
+    for full in ("a", "c"):
+        c.run("MSET", keys[0], 1, keys[1], 2, keys[2], 3)
+        deployment.primary(full).run("CONFIG", "SET", "maxmemory", 1)
+        assert c.run("EVAL", "return redis.call('mget', unpack(KEYS))", 3, *keys) == [b"1", b"2", b"3"]
+        for script in ("return redis.call('set', KEYS[1], 9)", "#!lua\nreturn 1"):
+            assert reply_or_error(c, ["EVAL", script, 3, *keys]).startswith("OOM")
+        assert c.run("EVAL", "return redis.call('del', unpack(KEYS))", 3, *keys) == 3
+        deployment.primary(full).run("CONFIG", "SET", "maxmemory", 0)
+    wait_until_settled(deployment)
+
+
+def test_a_script_does_not_take_one_shard_for_all(sandbox):
+    deployment, keys = start(sandbox)
+    c = deployment.proxy.connect()
+    for declared in (keys[:1], keys):
+        def run(script, declared=declared):
+            return reply_or_error(c, ["EVAL", script, len(declared), *declared])
+
+        for words in ("'pubsub', 'channels'", "'pubsub', 'numsub', 'x'", "'info'", "'info', 'server', 'KEYSPACE'"):
+            assert "outside the script" in run("return redis.call(%s)" % words)
+        assert b"redis_version" in run("return redis.call('info', 'server')")
+        assert run("#!lua flags=no-cluster\nreturn 1") == 1
+    assert "in database 1: KEYS declares keys of database 0" in run("return redis.call('move', KEYS[1], 1)")
+    with pytest.raises(ReplyError, match="no-cluster"):
+        deployment.primary("a").connect().run("EVAL", "#!lua flags=no-cluster\nreturn 1", 0)
+
+
+def test_the_coordinator_counts_and_logs_requests(sandbox):
+    deployment, (x, _, z) = start(sandbox, options=["--slowlog-log-slower-than", "0"])
+    c, coordinator = deployment.proxy.connect(), deployment.primary("c")
+    multi(c, ["SET", x, 1], ["SET", z, 2])
+    c.run("RENAME", x, z)
+    stats = coordinator.info("commandstats")
+    assert [stats["cmdstat_" + name]["calls"] for name in ("exec", "rename")] == [1, 1]
+    logged = [entry[3] for entry in coordinator.connect().run("SLOWLOG", "GET", -1) if entry[3][0] in (b"EXEC", b"RENAME")]
+    assert logged == [[b"RENAME", x.encode(), z.encode()], [b"EXEC"]]
