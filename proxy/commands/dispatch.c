@@ -17,6 +17,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/commands/databases.h"
 #include "common/commands/describe.h"
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/across.h"
@@ -489,6 +490,16 @@ static const char *judge(const struct way *way) {
     return error;
 }
 
+/* The servers of a deployment know its pins, and check this themselves. */
+static const char *check_own_pins(const struct way *way) {
+    struct client *c = way->client;
+    const struct topology *map = c->servers->map;
+    if (topology_is_deployment(map)) return NULL;
+    const char *error = command_crossed_pin(&map->pins, c->db, way->spec, way->argv, way->argc, false);
+    if (error && transaction_queues(c)) transaction_spoil(c);
+    return error;
+}
+
 /* The error for a command that may not run now; NULL: it may. */
 static const char *refusal(const struct way *way, char *room, size_t size) {
     const struct client *c = way->client;
@@ -498,6 +509,10 @@ static const char *refusal(const struct way *way, char *room, size_t size) {
         return access_login_error(c);
     if (unlikely(c->flags & CLIENT_RESTRICTED)) {
         const char *error = judge(way);
+        if (error) return error;
+    }
+    if (unlikely(c->servers->map->pins.count != 0)) {
+        const char *error = check_own_pins(way);
         if (error) return error;
     }
     if (unlikely(c->flags & CLIENT_WANTS_DEBUGGER) && scripts_debug_error(way->spec)) {

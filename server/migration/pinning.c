@@ -3,6 +3,7 @@
  * here, the pins are written at once (see pinning.h). */
 #include "server/migration/pinning.h"
 #include "commands/command_ids.h"
+#include "common/commands/databases.h"
 #include "common/commands/keys.h"
 #include "common/record/words.h"
 #include "server/keyspace/database.h"
@@ -37,39 +38,12 @@ static bool holds_command(void *owner, const struct database *db, const struct c
     return held;
 }
 
-/* -1: it is no database's number, which the command itself will say. */
-static int database_number(struct slice word) {
-    int64_t number;
-    return num_parse_int64(word.ptr, word.len, &number) && number >= 0 && number <= INT32_MAX ? (int)number
-                                                                                              : -1;
-}
-
-static bool is_pinned(const struct pinning *p, int db) {
-    return pins_has_database(&p->parts->keyspace->pins, db) ||
-           (p->changing && pins_has_database(&p->wanted, db));
-}
-
-/* The other database that a command uses, or -1. */
-static int other_database(const struct command_spec *spec, const struct slice *argv, int argc) {
-    int db = spec->id == CMD_MOVE ? database_number(argv[2]) : -1;
-    for (int i = 3; spec->id == CMD_COPY && i + 1 < argc; i++)
-        if (slice_is(argv[i], "db")) db = database_number(argv[++i]);
-    return db;
-}
-
-static bool crosses_pin(const struct pinning *p, int db, int other) {
-    return db >= 0 && other >= 0 && db != other && (is_pinned(p, db) || is_pinned(p, other));
-}
-
-/* The cluster's gate judges keys in the selected database only. In a pinned one they have another slot. */
-static const char *check_databases(const struct pinning *p, const struct database *db,
+static const char *check_databases(const struct pinning *p, const struct call *call,
                                    const struct command_spec *spec, const struct slice *argv, int argc) {
-    if (spec->id == CMD_SWAPDB && crosses_pin(p, database_number(argv[1]), database_number(argv[2])))
-        return "ERR SWAPDB cannot swap a pinned database, whose keys are on one shard";
-    if (crosses_pin(p, db->number, other_database(spec, argv, argc)))
-        return "ERR Keys cannot be moved or copied into or out of a pinned database; use DUMP and "
-               "RESTORE";
-    return NULL;
+    bool is_queued = call->spec->id == CMD_EXEC;
+    int db = call->db->number;
+    const char *error = command_crossed_pin(&p->parts->keyspace->pins, db, spec, argv, argc, is_queued);
+    return error || !p->changing ? error : command_crossed_pin(&p->wanted, db, spec, argv, argc, is_queued);
 }
 
 static const char *check_transaction(const struct pinning *p, const struct call *call) {
@@ -78,9 +52,7 @@ static const char *check_transaction(const struct pinning *p, const struct call 
         const struct slice *argv;
         int argc;
         const struct command_spec *spec = session_multi_at(call->session, i, &argv, &argc);
-        if (spec->id == CMD_SELECT && crosses_pin(p, call->db->number, database_number(argv[1])))
-            return "ERR A transaction cannot SELECT into or out of a pinned database";
-        error = check_databases(p, call->db, spec, argv, argc);
+        error = check_databases(p, call, spec, argv, argc);
     }
     return error;
 }
@@ -92,7 +64,7 @@ static const char *check(void *owner, const struct call *call) {
     if (p->changing && (call->flags & CALL_IN_SCRIPT) &&
         holds_command(owner, call->db, call->spec, call->argv, call->argc))
         return "TRYAGAIN The script uses undeclared keys whose pin is being changed";
-    return check_databases(p, call->db, call->spec, call->argv, call->argc);
+    return check_databases(p, call, call->spec, call->argv, call->argc);
 }
 
 /* The databases' pins come first in a set. */

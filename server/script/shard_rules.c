@@ -9,6 +9,7 @@
 #include "server/script/shard_rules.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/commands/databases.h"
 #include "common/commands/keys.h"
 #include "common/slots/pins.h"
 #include "server/keyspace/database.h"
@@ -154,7 +155,10 @@ const char *shard_rules_check(struct shard_rules *r, const struct call *call) {
     if (covers_all_shards(call)) return all_shards_error(r, call);
     if (id == CMD_PUBLISH || id == CMD_SPUBLISH)
         return is_near(r, NULL, call->argv[1]) ? NULL : channel_error(r, call->argv[1]);
-    return shard_rules_foreign_key(r, call);
+    const struct pins *pins = exec_proxy_pins(r->exec, r->script->session);
+    const char *error =
+        pins ? command_crossed_pin(pins, call->db->number, call->spec, call->argv, call->argc, false) : NULL;
+    return error ? error : shard_rules_foreign_key(r, call);
 }
 
 void shard_rules_end(struct shard_rules *r) {

@@ -416,6 +416,10 @@ def test_a_static_map_has_an_option(sandbox):
     assert sorted(server.client().dbsize() for server in servers) == [0, len(NAMES)]
     assert sorted(server.client(db=2).dbsize() for server in servers) == [0, len(PLAIN)]
     assert client.eval(UNDECLARED, 1, "bull:q", "bull:") == 1 and client.get("bull:39") == b"2"
+    for words in (["MOVE", "bull:1", 2], ["COPY", "bull:1", "bull:1", "DB", 2], ["SWAPDB", 0, 2],
+                  ["EVAL", "redis.call('incr', KEYS[1]) return redis.call('move', KEYS[1], 2)", 1, "bull:1"]):
+        with pytest.raises(redis.ResponseError, match="pinned database"):
+            client.execute_command(*words)
     client.config_set("pin", "db2 bull:* job:*")
     assert client.config_get("pin") == {"pin": "db2 bull:* job:*"}
     assert client.execute_command("CLUSTER KEYSLOT", "job:1") == slot_of("job:")
