@@ -41,6 +41,7 @@ class Tree:
         mirrors = output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
         assert mirrors, "apt knows no Debian mirror; run apt-get update"
         output("debootstrap", "--variant=minbase", "--include=" + PACKAGES, release, folder, mirrors[0])
+        (folder / "etc/dpkg/dpkg.cfg.d/quick").write_text("force-unsafe-io\n")  # the tree need not survive a power cut
         return cls(folder)
 
     def copy(self, folder):
