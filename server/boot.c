@@ -14,6 +14,7 @@
 #include "server/exec/options.h"
 #include "server/keyspace/expire.h"
 #include "server/keyspace/options.h"
+#include "server/migration/position.h"
 #include "server/observe/info_sections.h"
 #include "server/server.h"
 #include <signal.h>
@@ -285,6 +286,12 @@ static bool uplink_ends(void *owner, char *peer, char *local) {
 
 static void drop_uplink(void *owner) {
     uplink_drop(&((struct repl *)owner)->uplink, NULL);
+}
+
+static bool take_capability(void *owner, struct call *call) {
+    struct server *s = owner;
+    return position_take_capability(&s->migration, call) ||
+           transactions_take_capability(&s->transactions, call);
 }
 
 static const char *role_of(void *owner) {
@@ -631,8 +638,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
                               .moved_owner = s,
                               .role = role_of,
                               .role_owner = &s->repl,
-                              .take_capability = transactions_take_capability,
-                              .capability_owner = &s->transactions,
+                              .take_capability = take_capability,
+                              .capability_owner = s,
                               .uplink = {&s->repl, uplink_ends, drop_uplink},
                               .replica_count = &s->repl.replicas.count,
                               .ack_timeout_ms = &s->exec_conf.replicas_ack_timeout_ms,

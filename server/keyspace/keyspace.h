@@ -109,6 +109,9 @@ struct move_mark {
     bool complete;
     uint64_t live_id;    /* the last move whose copy became live */
     uint64_t dropped_id; /* the last move whose keys were all dropped here, at its source */
+    /* The version of the record under which it last began to drop moved keys. A replica with an older one
+     * still takes their slots for its own. */
+    uint64_t record_version;
     struct slot_set slots;
 };
 

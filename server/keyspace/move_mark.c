@@ -6,6 +6,7 @@
 #define MESSAGE_PREFIX MOVE_MARK_AUX " "
 
 void move_mark_print(const struct move_mark *mark, struct buf *out) {
+    if (mark->record_version) buf_printf(out, "v%" PRIu64 " ", mark->record_version);
     buf_printf(out, "%" PRIu64 " %d %" PRIu64 " %" PRIu64 " ", mark->copy_id, mark->complete, mark->live_id,
                mark->dropped_id);
     slot_set_print(&mark->slots, ',', out);
@@ -27,8 +28,12 @@ static bool take_number(struct slice *text, uint64_t *out) {
 }
 
 bool move_mark_parse(struct move_mark *mark, struct slice text) {
-    struct move_mark read;
+    struct move_mark read = {.record_version = 0};
     uint64_t complete;
+    if (text.len && text.ptr[0] == 'v') {
+        text = (struct slice){text.ptr + 1, text.len - 1};
+        if (!take_number(&text, &read.record_version)) return false;
+    }
     if (!take_number(&text, &read.copy_id) || !take_number(&text, &complete) || complete > 1 ||
         !take_number(&text, &read.live_id) || !take_number(&text, &read.dropped_id) ||
         !slot_set_parse(&read.slots, text))

@@ -2,7 +2,7 @@
  * carries it as `PING "torc-move <text>"`, which other servers ignore, and snapshots as the aux field
  * `torc-move`. So a promoted replica or a restarted server has the mark that belongs to its keys.
  *
- *      <copy id> <complete: 0 or 1> <live id> <dropped id> <slots of the copy> */
+ *      [v<record version>] <copy id> <complete: 0 or 1> <live id> <dropped id> <slots of the copy> */
 #ifndef TORC_KEYSPACE_MOVE_MARK_H
 #define TORC_KEYSPACE_MOVE_MARK_H
 
@@ -11,7 +11,7 @@
 #define MOVE_MARK_AUX "torc-move"
 
 static inline bool move_mark_is_empty(const struct move_mark *mark) {
-    return !mark->copy_id && !mark->live_id && !mark->dropped_id;
+    return !mark->copy_id && !mark->live_id && !mark->dropped_id && !mark->record_version;
 }
 void move_mark_print(const struct move_mark *mark, struct buf *out);
 /* Leaves *mark unchanged if the text is not a mark. */

@@ -114,8 +114,17 @@ static void on_save_due(struct io_timer *timer) {
         persist_save_soon(m->parts.persist);
 }
 
+static void write_record_version(struct migration *m) {
+    struct move_mark mark = m->parts.keyspace->move_mark;
+    mark.record_version = m->parts.guard->record.version;
+    write_mark(m, &mark);
+}
+
 static void drop_keys(struct migration *m) {
     struct keyspace *ks = m->parts.keyspace;
+    if (m->dropping == DROP_MOVED_KEYS && m->drop_total && m->drop.dropped == 0 &&
+        ks->move_mark.record_version != m->parts.guard->record.version)
+        write_record_version(m);
     struct budget budget = budget_of(&m->parts, DROP_US);
     bool more;
     do {
@@ -127,7 +136,8 @@ static void drop_keys(struct migration *m) {
         mark.dropped_id = m->drop_id;
         m->stats.slots_sent += slot_set_count(&m->drop_slots);
     } else {
-        mark = (struct move_mark){.live_id = mark.live_id, .dropped_id = mark.dropped_id};
+        mark = (struct move_mark){
+            .live_id = mark.live_id, .dropped_id = mark.dropped_id, .record_version = mark.record_version};
     }
     write_mark(m, &mark);
     log_notice(m->parts.log, "Slot move %" PRIu64 ": deleted %" PRIu64 " keys %s", m->drop_id,
@@ -238,8 +248,9 @@ static void go_live(struct migration *m) {
     unsigned slots = slot_set_count(&ks->move_mark.slots);
     m->stats.slots_received += slots;
     log_notice(m->parts.log, "Slot move %" PRIu64 ": serving %u new slots", ks->move_mark.copy_id, slots);
-    write_mark(m,
-               &(struct move_mark){.live_id = ks->move_mark.copy_id, .dropped_id = ks->move_mark.dropped_id});
+    write_mark(m, &(struct move_mark){.live_id = ks->move_mark.copy_id,
+                                      .dropped_id = ks->move_mark.dropped_id,
+                                      .record_version = ks->move_mark.record_version});
 }
 
 /* The source deletes its keys after LIVE, so by then the copy must be on the disk. */
@@ -339,6 +350,9 @@ static void update_primary(struct migration *m) {
     const struct guard *g = m->parts.guard;
     if (m->epoch != g->epoch + 1) m->marked = copies_present_point(&m->parts);
     m->epoch = g->epoch + 1;
+    /* A higher version comes from the files of another deployment. */
+    if (m->parts.keyspace->move_mark.record_version > g->record.version && may_write(m))
+        write_record_version(m);
     uint64_t stored_version = copies_record_version(&m->parts);
     bool arriving = update_target(m, stored_version), leaving = update_source(m, stored_version);
     if (arriving)
