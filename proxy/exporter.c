@@ -14,6 +14,7 @@
 #include "proxy/commands/config.h"
 #include "proxy/commands/heat.h"
 #include "proxy/commands/metrics.h"
+#include "proxy/commands/reads_stats.h"
 #include "proxy/servers/health.h"
 #include <sys/resource.h>
 
@@ -190,6 +191,7 @@ static void collected(struct metrics_totals *t) {
         heat_write_metrics(c->servers, t, &page);
         across_stats_write_metrics(t, &page);
         cache_stats_write_metrics(t, &page);
+        reads_stats_write_metrics(t, &page);
         if (c->servers->map->is_pool) write_pool(t, &page);
     }
     monitoring_send_metrics(&scrape->exporter->monitoring, scrape->request, &page);

@@ -9,6 +9,7 @@
 #include "proxy/clients/across.h"
 #include "proxy/clients/clients.h"
 #include "proxy/clients/departure.h"
+#include "proxy/clients/fresh_reads.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/probe.h"
@@ -100,6 +101,7 @@ static void leaves(struct client *c) {
     tracking_leave(c);
     monitor_leave(c);
     hot_cache_leave(c);
+    fresh_reads_leave(c);
 }
 
 static void told(struct client *c, const struct request *r) {
@@ -113,6 +115,7 @@ static const struct client_hooks hooks = {.comes = access_reset_client,
                                           .run = dispatch,
                                           .idle = private_idle,
                                           .told = told,
+                                          .replied = fresh_reads_replied,
                                           .leaves = leaves,
                                           .departs = departure_begin,
                                           .run_across = across_run,

@@ -193,11 +193,12 @@ bool hot_cache_serve(struct client *c, const struct command_spec *spec, const st
 
 /* --- lifecycle --- */
 
-/* The copies of a pool can differ, and their reads must be free to compare them. */
+/* The copies of a pool can differ, and their reads must be free to compare them. A cached reply may
+ * be older than one that its client has had, which read-policy fresh rules out. */
 static bool is_wanted(const struct clients *clients) {
     const struct proxy_options *conf = clients->thread->conf;
     bool has_copies = clients->servers->map->is_pool && conf->pool_copies > 1;
-    return conf->hot_key_cache && !has_copies && !clients->thread->closing;
+    return conf->hot_key_cache && !has_copies && conf->read_policy != READ_FRESH && !clients->thread->closing;
 }
 
 void hot_cache_close(struct clients *clients) {

@@ -61,6 +61,7 @@ struct acl_poller;
 struct client;
 struct credentials;
 struct departure;
+struct fresh_client;
 struct user_entry;
 struct monitor;
 struct subscriber;
@@ -79,6 +80,8 @@ struct client_hooks {
     /* A request with REQUEST_TELLS or REQUEST_MARKS leaves the queue: all replies up to it are in the
      * output. */
     void (*told)(struct client *c, const struct request *r);
+    /* Under read-policy fresh: a request leaves the queue, and its reply is about to be sent. */
+    void (*replied)(struct client *c, const struct request *r);
     void (*leaves)(struct client *c);  /* it closes: other modules release their state for it */
     void (*departs)(struct client *c); /* departure_begin */
     /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
@@ -162,6 +165,7 @@ struct client {
     struct waiter *waiter;             /* owned by waiters.c; NULL unless it blocks on several shards */
     struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
     struct departure *departure;       /* owned by departure.c; NULL unless it has left while it may block */
+    struct fresh_client *fresh;        /* owned by fresh_reads.c; NULL under other read policies */
     unsigned listens;                  /* number of subscriptions */
     size_t early_bytes;                /* bytes of messages that wait for the reply to their SUBSCRIBE */
     struct buf pushes;                 /* pushes that wait for the end of a partial reply */

@@ -2,6 +2,7 @@
  * walks the few replicas of one shard, and is skipped for shards without replicas. */
 #include "proxy/clients/reads.h"
 #include "common/base/panic.h"
+#include "proxy/servers/replica_lag.h"
 
 #define OTHERS_MAX 5 /* limit on the retries of one read */
 
@@ -17,7 +18,10 @@ struct choice {
 };
 
 static void add(struct choice *choice, struct upstream *u) {
-    if (is_fit(u)) choice->of[choice->count++] = u;
+    if (u->primary && !replica_lag_is_allowed(u))
+        u->thread->stats.lagging_skipped++;
+    else if (is_fit(u))
+        choice->of[choice->count++] = u;
 }
 
 static struct upstream *by_weight(const struct choice *choice) {
@@ -69,6 +73,7 @@ struct upstream *reads_choose(struct upstream *owner, const struct client *c) {
     struct choice choice = {.count = 0};
     if (c->flags & CLIENT_READWRITE || c->tracker)
         return owner; /* a lagging replica may serve the old value after the invalidation */
+    if (policy == READ_FRESH) return owner; /* only fresh_reads.c can prove that a replica has caught up */
     if (policy == READ_PRIMARY) {
         if (!(c->flags & CLIENT_READONLY)) return owner;
         policy = READ_REPLICAS_FIRST;

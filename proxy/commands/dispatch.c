@@ -22,6 +22,7 @@
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/across.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/fresh_reads.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/probe.h"
@@ -88,15 +89,18 @@ static struct request *request_for(const struct way *way, uint32_t place) {
     return r;
 }
 
-static struct request *forward(const struct way *way, struct backend *b, uint32_t place) {
+static struct request *send_request(const struct way *way, struct backend *b, struct request *r) {
     struct client *c = way->client;
-    struct request *r = request_for(way, place);
     if (likely(way->text.ptr[0] == '*'))
         backend_send(b, r, way->text.ptr, way->text.len);
     else
         backend_send_words(b, r, way->argv, way->argc);
     c->thread->stats.forwarded++;
     return r;
+}
+
+static struct request *forward(const struct way *way, struct backend *b, uint32_t place) {
+    return send_request(way, b, request_for(way, place));
 }
 
 /* The request in multibulk form: as it came, or written into `room`. */
@@ -114,11 +118,30 @@ static void hold(const struct way *way, uint32_t place) {
     buf_deinit(&room);
 }
 
+static void send_fresh(const struct way *way, uint32_t place) {
+    struct client *c = way->client;
+    struct buf room = {0};
+    struct upstream *u;
+    struct request *r = request_for(way, place);
+    struct backend *b = fresh_reads_route(r, r, &u);
+    if (b)
+        send_request(way, b, r);
+    else if (u && redirect_may_wait(c->servers, place))
+        redirect_hold(c, r, multibulk(way, &room));
+    else
+        fresh_reads_refuse(r, u);
+    buf_deinit(&room);
+}
+
 static void send_to(const struct way *way, uint32_t place) {
     struct client *c = way->client;
     struct upstream *u;
     if (unlikely(c->servers->router.copies > 1) && copies_take(c, way->spec, way->argv, way->argc, place))
         return;
+    if (fresh_reads_apply(c)) {
+        send_fresh(way, place);
+        return;
+    }
     struct backend *b = reads_backend(c, way->spec, place, &u);
     if (likely(b != NULL))
         forward(way, b, place);
@@ -460,6 +483,9 @@ static bool must_wait(const struct way *way) {
         return true;
     }
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
+    if ((fresh_reads_apply(c) || unlikely(c->fresh != NULL)) &&
+        fresh_reads_wait(way->client, way->spec, way->places.first))
+        return true;
     if (likely(c->first == NULL)) return false;
     if (unlikely(c->cache_client != NULL) && hot_cache_holds(c, way->spec)) return true;
     if (unlikely(c->first->flags & REQUEST_RUNS_ALONE) || runs_alone(way)) return true;

@@ -6,6 +6,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/fresh_reads.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/reads.h"
 #include "proxy/clients/redirect.h"
@@ -189,6 +190,7 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
         part_count += i == 0 || order[i] >> 32 != order[i - 1] >> 32;
 
     struct gather *g = gather_new(c, spec, part_count, cost);
+    if (fresh_reads_apply(c)) fresh_reads_split(g->whole);
     g->positions = mem_alloc(key_count * sizeof(*g->positions));
     struct slice *words = mem_alloc((size_t)argc * sizeof(*words));
     memcpy(words, argv, keys.first * sizeof(*words));
@@ -214,7 +216,8 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
         }
         struct request *r = part_new(g, part, place);
         struct upstream *u;
-        struct backend *b = reads_backend(c, spec, place, &u);
+        struct backend *b =
+            fresh_reads_apply(c) ? fresh_reads_route(g->whole, r, &u) : reads_backend(c, spec, place, &u);
         if (b)
             backend_send_words(b, r, words, count);
         else if (u && redirect_may_wait(c->servers, place))

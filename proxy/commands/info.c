@@ -16,6 +16,7 @@
 #include "proxy/commands/gather.h"
 #include "proxy/commands/heat.h"
 #include "proxy/commands/process_info.h"
+#include "proxy/commands/reads_stats.h"
 #include "proxy/commands/shard_info.h"
 #include "proxy/servers/health.h"
 #include "proxy/users/access.h"
@@ -121,6 +122,10 @@ static void write_across(const struct page *p, struct buf *out) {
     across_stats_write_info(p->t, p->names_keys, out);
 }
 
+static void write_reads(const struct page *p, struct buf *out) {
+    reads_stats_write_info(p->t, out);
+}
+
 static void write_heat(const struct page *p, struct buf *out) {
     heat_write_info(p->of->servers, p->t, p->names_keys, out);
 }
@@ -147,6 +152,7 @@ static const struct section {
                 {"shards", "Shards", true, write_shards, NULL, false},
                 {"transactions", "Transactions", true, write_across, NULL, false},
                 {"hotcache", "Hotcache", true, NULL, cache_stats_write_info, false},
+                {"reads", "Reads", true, write_reads, NULL, false},
                 {"pool", "Pool", true, write_pool, NULL, false},
                 {"heat", "Heat", false, write_heat, NULL, false}};
 

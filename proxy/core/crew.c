@@ -2,6 +2,7 @@
  * and turns it round, so that calls come in the order in which they were sent. */
 #include "common/base/panic.h"
 #include "proxy/core/thread.h"
+#include "proxy/core/watermarks.h"
 
 static void deliver(struct thread *to, struct crew_call *call) {
     struct crew_inbox *inbox = &to->inbox;
@@ -62,6 +63,7 @@ void crew_end(struct crew *crew) {
             next = call->next;
             call->done(call);
         }
+    watermarks_destroy(&crew->watermarks);
 }
 
 void crew_start(struct thread *t, struct crew_call *call, unsigned first, unsigned count) {

@@ -104,7 +104,17 @@ static const struct conf_choice read_policies[] = {{"primary", READ_PRIMARY},
                                                    {"least-outstanding", READ_LEAST_OUTSTANDING},
                                                    {"client-address", READ_CLIENT_ADDRESS},
                                                    {"nearest", READ_NEAREST},
+                                                   {"fresh", READ_FRESH},
                                                    {NULL, 0}};
+
+static const struct conf_choice fresh_scopes[] = {
+    {"client", FRESH_SCOPE_CLIENT}, {"proxy", FRESH_SCOPE_PROXY}, {NULL, 0}};
+
+/* The lag is measured from a timer of 50 ms, so no replica could be proved to be within a lower limit. */
+static bool max_lag_ok(void *owner, const void *value, struct conf_error *err) {
+    int ms = *(const int *)value;
+    return ms == 0 || ms >= 200 || conf_fail(err, "the limit is at least 200 milliseconds, or 0 for none");
+}
 
 static const struct conf_choice default_users[] = {
     {"proxy", DEFAULT_USER_PROXY}, {"servers", DEFAULT_USER_SERVERS}, {NULL, 0}};
@@ -151,6 +161,8 @@ static const struct conf_option table[] = {
     CONF_OPT_INT("request-timeout", FIELD, request_timeout_ms, 1, 86400000, "5000"),
     MONITORING_OPTIONS(FIELD, monitoring, IMMUTABLE),
     CONF_OPT_ENUM("read-policy", FIELD, read_policy, read_policies, "primary"),
+    CONF_OPT_ENUM("fresh-reads-scope", FIELD, fresh_reads_scope, fresh_scopes, "client"),
+    CONF_OPT_INT("read-max-lag", FIELD, read_max_lag_ms, 0, 86400000, "0", .validate = max_lag_ok),
     CONF_OPT_BOOL("atomic-multikey", FIELD, atomic_multikey, "no"),
     CONF_OPT_BOOL("require-script-checks", FIELD, require_script_checks, "no", IMMUTABLE),
     CONF_OPT_BOOL("hot-key-cache", FIELD, hot_key_cache, "no"),

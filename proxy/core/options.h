@@ -22,7 +22,11 @@ enum read_policy {
     READ_LEAST_OUTSTANDING, /* who has the fewest requests under way */
     READ_CLIENT_ADDRESS,    /* the same one for a client's address, as long as it is fit */
     READ_NEAREST,           /* who answered checks the fastest */
+    READ_FRESH,             /* a replica that has all that the client wrote or saw, else the primary */
 };
+
+/* Whose earlier writes and reads READ_FRESH respects. */
+enum fresh_scope { FRESH_SCOPE_CLIENT, FRESH_SCOPE_PROXY };
 
 /* Whose rules hold for the default user. */
 enum default_user { DEFAULT_USER_PROXY, DEFAULT_USER_SERVERS };
@@ -31,7 +35,9 @@ struct proxy_options {
     int port, tls_port, threads, tcp_backlog, tcp_keepalive_s, databases, timeout_s;
     int request_timeout_ms;
     struct monitoring_options monitoring;
-    int read_policy; /* enum read_policy */
+    int read_policy;       /* enum read_policy */
+    int fresh_reads_scope; /* enum fresh_scope */
+    int read_max_lag_ms;   /* 0: no limit */
     int health_interval_ms, health_timeout_ms, health_failures, health_successes;
     bool hot_key_cache;
     uint64_t hot_key_cache_size; /* of all threads together */

@@ -19,6 +19,7 @@
 
 struct backend;
 struct client;
+struct position_wait;
 
 #define REQUEST_NO_PLACE UINT32_MAX
 
@@ -72,11 +73,12 @@ struct request {
     int64_t moved_us; /* time of its first redirect or wait; 0: there was none */
     struct buf reply;
     void (*piece)(struct request *r, const char *bytes, size_t len);
-    void (*done)(struct request *r); /* must not free r */
-    const struct request_ops *ops;   /* NULL: errors and lost connections are final */
-    void *owner;                     /* context for `done` */
-    uint32_t part;                   /* for the owner: usually the index of a part */
-    uint32_t place;                  /* slot or ring position of its keys (router.h), or REQUEST_NO_PLACE */
+    void (*done)(struct request *r);     /* must not free r */
+    const struct request_ops *ops;       /* NULL: errors and lost connections are final */
+    void *owner;                         /* context for `done` */
+    struct position_wait *position_wait; /* owned; its reply waits for the position (servers/positions.h) */
+    uint32_t part;                       /* for the owner: usually the index of a part */
+    uint32_t place; /* slot or ring position of its keys (router.h), or REQUEST_NO_PLACE */
 };
 
 /* Creates a request whose reply goes to `done`. request_release frees it. */

@@ -20,6 +20,7 @@
 struct large_arg;
 struct request;
 struct thread;
+struct watermarks;
 
 /* --- all threads --- */
 
@@ -28,6 +29,7 @@ struct crew {
     unsigned count;
     unsigned occupied;                 /* atomic: threads that have clients or still accept them */
     unsigned clients;                  /* atomic: clients of all threads, for maxclients */
+    struct watermarks *watermarks;     /* atomic, owned: of fresh-reads-scope proxy; NULL: not used yet */
     char run_id[41];                   /* shown by INFO, like the next two fields */
     const char *program, *config_file; /* borrowed; NULL: unknown */
 };
@@ -64,8 +66,10 @@ struct thread_stats {
     uint64_t across, across_retries; /* requests across shards, and their repeated attempts (across.h) */
     uint64_t across_waits;           /* blocking commands across shards that had to wait (waiters.h) */
     uint64_t copies_missed;          /* writes that failed on a server with a copy */
-    uint64_t given_back;             /* pops that were undone for disconnected clients (requeue.h) */
-    uint64_t bytes_in, bytes_out;    /* client traffic */
+    uint64_t fresh_replica, fresh_primary, fresh_diverted, fresh_unplaced; /* commands/reads_stats.c */
+    uint64_t lagging_skipped;
+    uint64_t given_back;          /* pops that were undone for disconnected clients (requeue.h) */
+    uint64_t bytes_in, bytes_out; /* client traffic */
     uint64_t cache_hits, cache_fills, cache_joins; /* reads of hot keys (cache/hot_cache.h) */
     uint64_t cache_invalidations, cache_evictions, cache_flushes;
     uint64_t denied_auth, denied_command, denied_key, denied_channel,

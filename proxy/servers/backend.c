@@ -11,6 +11,7 @@
 #include "common/base/panic.h"
 #include "proxy/core/large_arg.h"
 #include "proxy/servers/identity.h"
+#include "proxy/servers/positions.h"
 #include <stdio.h>
 
 #define MAGIC        0xbac4e4d1u
@@ -25,6 +26,7 @@
 #define OTHER_ROLE_US 5000    /* pause before the next connection to a server whose role is about to change */
 #define UNUSED_US     60000000 /* a connection logged in as a user is closed when idle this long */
 #define SPARE_US      10000000 /* and so is a coordinating connection */
+#define STALLED_US    500000   /* fresh reads leave a replica that is silent for this long */
 #define ASK_AGAIN_US  1000000  /* pause before a server that cannot coordinate is asked again */
 
 #define UNCHECKED_ERROR                                                                                      \
@@ -41,6 +43,10 @@ static void touch(struct backend *b) {
 
 void backend_flush(struct backend *b) {
     must(b->magic == MAGIC);
+    if (unlikely(b->owes_question)) {
+        positions_ask(b, false);
+        list_remove(&b->dirty);
+    }
     if (b->state == BACKEND_UP) outlet_flush(&b->out, &b->stream, true);
 }
 
@@ -90,6 +96,7 @@ static void append(struct backend *b, struct request *r, uint64_t text_at) {
     b->upstream->outstanding++;
     b->upstream->requests_bytes += r->text_len;
     if (unlikely(b->credentials != NULL)) b->used_us = r->sent_us;
+    if (unlikely(r->position_wait != NULL)) positions_on_send(b, r);
     touch(b);
 }
 
@@ -204,6 +211,14 @@ static struct request *pop(struct backend *b) {
     return r;
 }
 
+static bool is_wanted(const struct request *r) {
+    return r->done && !(r->flags & REQUEST_ANSWERED);
+}
+
+static bool is_fresh_read(const struct request *r) {
+    return unlikely(r->position_wait != NULL) && r->position_wait->at_replica;
+}
+
 static void complete(struct backend *b) {
     struct thread *t = b->upstream->thread;
     struct slot_heat *heat = &b->upstream->traffic->heat;
@@ -216,11 +231,15 @@ static void complete(struct backend *b) {
     bool again = false;
     if (unlikely(is_error)) {
         b->upstream->errors++;
-        bool wanted = r->done && !(r->flags & REQUEST_ANSWERED); /* otherwise `reply` is incomplete */
-        again = wanted && r->ops && r->ops->refused(b, r);
+        /* The reply of a request that is not wanted is incomplete. */
+        again = is_wanted(r) && !is_fresh_read(r) && r->ops && r->ops->refused(b, r);
     }
     if (unlikely(is_error) && b->pushed == NULL) buf_clear(&b->message);
-    outlet_done(&b->out, text_end);
+    if (unlikely(r->position_wait != NULL) && !again && is_wanted(r) && !b->is_private) {
+        positions_on_reply(b, r);
+        again = true;
+    }
+    if (likely(b->first_held == NULL)) outlet_done(&b->out, text_end); /* held requests may be resent */
     if (unlikely(again)) return;
     r->flags &= (uint16_t)~REQUEST_PASSING;
     request_answer(t, r);
@@ -324,11 +343,16 @@ static void end(struct backend *b, const char *why, const char *refusal) {
     b->state = BACKEND_CLOSING;
     list_remove(&b->dirty);
     if (u->usual == b) u->usual = NULL;
+    if (!b->is_private) u->progress.complete_us = 0; /* it may come back with older data */
+    positions_on_close(b);
     while (b->first) {
         struct request *r = pop(b);
         bool was_sent = r->text_at < b->out.given;
-        bool wanted = r->done && !(r->flags & REQUEST_ANSWERED);
-        if (wanted && r->ops && !refusal && r->ops->lost(b, r)) continue;
+        if (is_wanted(r) && is_fresh_read(r)) {
+            positions_on_lost(b, r);
+            continue;
+        }
+        if (is_wanted(r) && r->ops && !refusal && r->ops->lost(b, r)) continue;
         if (refusal)
             request_fail(u->thread, r, "%s", refusal);
         else if (was_sent)
@@ -851,6 +875,16 @@ static bool is_given_up(const struct upstream *u, const struct request *r, int64
     return u->demoted_us && r->sent_us <= u->demoted_us && now_us - u->demoted_us > DEMOTED_US;
 }
 
+/* The primary can answer a fresh read in time. */
+static bool stalls_fresh_reads(const struct backend *b, int64_t now_us, int64_t timeout_us) {
+    int64_t since_us = now_us - (timeout_us / 2 < STALLED_US ? timeout_us / 2 : STALLED_US);
+    if (b->upstream->thread->conf->read_policy != READ_FRESH || is_mid_reply(b)) return false;
+    if (b->first_held && is_fresh_read(b->first_held) && b->first->sent_us < since_us) return true;
+    for (const struct request *r = b->first; r && r->sent_us < since_us; r = r->behind)
+        if (is_fresh_read(r)) return true;
+    return false;
+}
+
 static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     struct upstream *u = b->upstream;
     struct thread *t = u->thread;
@@ -860,6 +894,11 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
             backend_close(b, "its user's connection was idle for too long");
         else if (list_linked(&b->spare) && now_us - b->used_us > SPARE_US)
             backend_close(b, "it is not needed any more");
+        return;
+    }
+    if (stalls_fresh_reads(b, now_us, timeout_us)) {
+        backend_close(b, "it does not answer");
+        u->progress.is_stalled = true;
         return;
     }
     if ((b->state < BACKEND_UP || b->greetings) && is_given_up(u, b->first, now_us)) {

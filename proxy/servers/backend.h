@@ -58,6 +58,12 @@ struct backend {
     void *owner;                       /* context for the three callbacks */
     struct link spare;                 /* in upstream.spare_coordinating */
     struct buf watch_token;            /* names a private connection to other servers; empty: it has none */
+
+    /* positions.c */
+    bool owes_question;                     /* a request of the next batch waits for the position */
+    uint64_t question_end;                  /* of the latest question, in `out` */
+    struct position position;               /* the latest answer on this connection */
+    struct request *first_held, *last_held; /* their replies are complete, and wait for the next answer */
 };
 
 /* Returns the shared connection, opening it if needed. NULL means that the server is down; see

@@ -4,6 +4,8 @@
 #include "proxy/servers/health.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
+#include "proxy/servers/positions.h"
+#include "proxy/servers/replica_lag.h"
 #include <stdio.h>
 
 #define EJECTED_INTERVAL_US 500000
@@ -174,7 +176,24 @@ static void update_availability(struct servers *s, int64_t now_us) {
     s->unavailable = s->unserved_since_us && now_us - s->unserved_since_us > UNAVAILABLE_US;
 }
 
+static void poll_position(struct upstream *u, int64_t now_us) {
+    if (!positions_are_told(u) || !replica_lag_poll_is_due(u, now_us)) return;
+    struct backend *b = backend_shared(u, 0, 2);
+    if (b) positions_ask(b, true);
+}
+
+static void measure_lag(struct servers *s, int64_t now_us) {
+    TOPOLOGY_FOR(shard, s->map) {
+        if (s->map->shards[shard].replica_count == 0) continue;
+        struct upstream *u = servers_upstream(s, shard);
+        poll_position(u, now_us);
+        for (unsigned i = 0; i < u->replica_count; i++)
+            poll_position(u->replicas[i], now_us);
+    }
+}
+
 void health_check(struct servers *s, int64_t now_us, int64_t stalled_us) {
+    if (s->thread->conf->read_max_lag_ms) measure_lag(s, now_us);
     update_availability(s, now_us);
     if (s->thread->conf->health_interval_ms == 0) return;
     /* PING, INFO and the readiness probe need the health of shards that no client has used. */

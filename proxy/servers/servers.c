@@ -3,6 +3,7 @@
  * unmapped before. */
 #include "proxy/servers/servers.h"
 #include "common/base/mem.h"
+#include "proxy/core/watermarks.h"
 #include "proxy/servers/backend.h"
 
 #define FEED_LINGER_US 1000000 /* longer than the overlap of clients/channel_moves.c */
@@ -138,6 +139,7 @@ static void forget_checks(struct upstream *u) {
     u->ejected = false;
     u->checks_failed = u->checks_passed = 0;
     u->down_until_us = 0;
+    u->progress.complete_us = 0;
 }
 
 static struct upstream *reuse_or_create(struct servers *s, struct spares *spares,
@@ -245,6 +247,8 @@ static void sort_upstreams(struct servers *s, const struct topology *old) {
 
 static void notify_listeners(struct servers *s, const struct topology *old) {
     s->epoch++;
+    /* Another thread may still read at a former owner. */
+    watermarks_lose_shared(&s->thread->crew->watermarks);
     LIST_FOR(at, next, &s->listeners) {
         struct map_listener *l = LIST_OWNER(at, struct map_listener, link);
         l->changed(l, old, s->map);
@@ -267,6 +271,9 @@ void servers_listen(struct servers *s, struct map_listener *l) {
 void servers_set(struct servers *s) {
     struct ring_shape fresh = proxy_options_shape(s->thread->conf);
     const struct ring_shape *was = &s->router.ring.shape;
+    s->settings_epoch++;
+    /* Under the former options, replies may not have raised them. */
+    watermarks_lose_shared(&s->thread->crew->watermarks);
     if (!s->map->is_pool) return;
     if (fresh.placement == was->placement && fresh.hash == was->hash && fresh.points == was->points &&
         fresh.copies == was->copies && fresh.opens == was->opens && fresh.closes == was->closes)

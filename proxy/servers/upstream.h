@@ -13,6 +13,7 @@
 #include "common/base/list.h"
 #include "common/metrics/slot_heat.h"
 #include "common/net/lookup.h"
+#include "proxy/core/position.h"
 #include "proxy/core/thread.h"
 
 _Static_assert(TOPOLOGY_TEXT_MAX <= LOOKUP_HOST_MAX, "an address that the map has can be looked up");
@@ -24,6 +25,28 @@ struct traffic {
     struct link dirty;                 /* backends that have something to send */
     struct slot_heat heat;             /* traffic per slot */
     const struct topology *const *map; /* borrowed; the thread's current map */
+};
+
+#define UPSTREAM_SAMPLES 8
+
+struct position_sample {
+    struct position position;
+    int64_t asked_us;
+};
+
+/* How far a server's data has come. It is kept only for read-policy fresh and read-max-lag. */
+struct upstream_progress {
+    struct position latest;  /* what it told last (positions.c) */
+    unsigned questions;      /* that it has not answered yet */
+    int64_t silent_until_us; /* it does not know the question, and is not asked again before this time */
+    unsigned misses;         /* reads in a row for which it had not caught up (clients/fresh_reads.c) */
+    int64_t spared_until_us; /* until then it gets only reads for which it is known to have */
+    bool is_stalled;         /* it left reads unanswered, and has not told a position since */
+    /* replica_lag.c */
+    struct position_sample samples[UPSTREAM_SAMPLES]; /* a primary's, in a ring */
+    unsigned newest;
+    int64_t polled_us;
+    int64_t complete_us; /* a replica has all writes up to this time; 0: not known */
 };
 
 struct upstream {
@@ -69,6 +92,7 @@ struct upstream {
     unsigned replica_count;
     unsigned turn, weight;
     uint64_t name_hash;
+    struct upstream_progress progress;
 
     /* What the server said about itself in the last handshake (identity.c). */
     struct {
