@@ -228,10 +228,10 @@ $(REPLICATION_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) apply_be
 $(REPLICATION_SIM): $(call obj,$(addprefix tests/sim/replication/,planted.c world.c))
 # Servers, sentinels and a proxy in one program: they have names in common, so all but the servers show only what the test
 # asks of them.
-FAILOVER_SIM := $(OUT)/tests/sim/failover/failover_test
+FAILOVER_SIM := $(addprefix $(OUT)/tests/sim/failover/,failover_test fresh_test)
 TRANSACTION_RULES := $(shell sed -n 's/^WRAP.[^,]*, \([a-z_]*\),.*/\1/p' $(wildcard tests/sim/failover/planted_transactions.c) /dev/null)
 $(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) cluster_take_record guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
-	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority record_acks record_may_lead record_version repl_promote \
+	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority move_mark_write record_acks record_may_lead record_version repl_promote \
 	rule_may_abort rule_may_drop rule_move_epochs_hold rule_stays_frozen $(TRANSACTION_RULES)) $(PROXY_LIBS)
 $(FAILOVER_SIM): $(call obj,$(filter-out %_test.c %/proxy.c %/sentinel.c,$(wildcard tests/sim/failover/*.c))) \
 	$(addprefix $(OUT)/tests/sim/failover/,sentinel-whole.o proxy-whole.o)
@@ -239,7 +239,8 @@ $(OUT)/tests/sim/failover/sentinel-whole.o: $(call obj,tests/sim/failover/sentin
 $(OUT)/tests/sim/failover/proxy-whole.o: $(call obj,tests/sim/failover/proxy.c tests/sim/proxy/program.c) $(PROXY_LIB)
 $(OUT)/tests/sim/failover/%-whole.o:
 	@mkdir -p $(@D)
-	@$(LD) -r $(addprefix --wrap=,across_start identity_check rule_all_promised rule_awaits_all waiters_wake) -o $@.part $^
+	@$(LD) -r $(addprefix --wrap=,across_start identity_check rule_all_promised rule_awaits_all waiters_wake \
+		fresh_reads_replied fresh_reads_wait watermarks_raise) -o $@.part $^
 	@objcopy --wildcard --keep-global-symbol='sim_$*_*' --redefine-sym record_version=__real_record_version $@.part
 	@mv -f $@.part $@
 

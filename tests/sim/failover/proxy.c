@@ -1,23 +1,39 @@
 /* See proxy.h. */
 #include "tests/sim/failover/proxy.h"
 #include "proxy/clients/across.h"
+#include "proxy/clients/fresh_reads.h"
 #include "proxy/clients/waiters.h"
+#include "proxy/core/watermarks.h"
 #include "proxy/servers/identity.h"
 #include "tests/sim/failover/planted.h"
+#include "tests/sim/failover/planted_reads.h"
 #include "tests/sim/proxy/program.h"
 
 struct sim_proxy {
     struct program program;
-    char *argv[8]; /* owned */
+    char *argv[12]; /* owned */
 };
 
+const char *sim_proxy_fresh_scope;
+
 struct sim_proxy *sim_proxy_start(struct sim_world *world, const char *sentinels) {
-    const char *const words[] = {"--bind",          "0.0.0.0", "--threads",   "2",
-                                 "--sentinels-map", "",        "--sentinels", sentinels};
+    const char *scope = sim_proxy_fresh_scope;
+    const char *const words[] = {"--bind",
+                                 "0.0.0.0",
+                                 "--threads",
+                                 "2",
+                                 "--sentinels-map",
+                                 "",
+                                 "--sentinels",
+                                 sentinels,
+                                 "--read-policy",
+                                 scope ? "fresh" : "primary",
+                                 "--fresh-reads-scope",
+                                 scope ? scope : "client"};
     struct sim_proxy *p = mem_zalloc(sizeof(*p));
-    for (int i = 0; i < 8; i++)
+    for (int i = 0; i < 12; i++)
         p->argv[i] = mem_strdup(words[i]);
-    program_start(&p->program, world, 8, p->argv);
+    program_start(&p->program, world, 12, p->argv);
     return p;
 }
 
@@ -26,7 +42,7 @@ void sim_proxy_stop(struct sim_proxy **proxy) {
     *proxy = NULL;
     program_close(&p->program);
     program_deinit(&p->program);
-    for (int i = 0; i < 8; i++)
+    for (int i = 0; i < 12; i++)
         mem_free(p->argv[i]);
     mem_free_sized(p, sizeof(*p));
 }
@@ -34,6 +50,13 @@ void sim_proxy_stop(struct sim_proxy **proxy) {
 void sim_proxy_pause(struct sim_proxy *p, bool paused) {
     for (unsigned i = 0; i < p->program.crew.count; i++)
         sim_stop(p->program.threads[i]->io, paused);
+}
+
+uint64_t sim_proxy_replica_reads(const struct sim_proxy *p) {
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < p->program.crew.count; i++)
+        sum += p->program.threads[i]->stats.fresh_replica;
+    return sum;
 }
 
 /* --- planted bugs --- */
@@ -60,4 +83,26 @@ void __real_waiters_wake(struct awaited_key *key);
 void __wrap_waiters_wake(struct awaited_key *key);
 void __wrap_waiters_wake(struct awaited_key *key) {
     if (planted != PLANT_NO_WAKE_UP) __real_waiters_wake(key);
+}
+
+void __real_watermarks_raise(struct watermarks *w, uint16_t shard, const struct position *seen,
+                             uint64_t sent_at);
+void __wrap_watermarks_raise(struct watermarks *w, uint16_t shard, const struct position *seen,
+                             uint64_t sent_at);
+void __wrap_watermarks_raise(struct watermarks *w, uint16_t shard, const struct position *seen,
+                             uint64_t sent_at) {
+    if (reads_planted != READS_PLANT_FORGETS_REPLICAS || seen->is_primary || seen->history == 0)
+        __real_watermarks_raise(w, shard, seen, sent_at);
+}
+
+void __real_fresh_reads_replied(struct client *c, const struct request *r);
+void __wrap_fresh_reads_replied(struct client *c, const struct request *r);
+void __wrap_fresh_reads_replied(struct client *c, const struct request *r) {
+    if (reads_planted != READS_PLANT_KEEPS_WATERMARKS) __real_fresh_reads_replied(c, r);
+}
+
+bool __real_fresh_reads_wait(struct client *c, const struct command_spec *spec, int64_t place);
+bool __wrap_fresh_reads_wait(struct client *c, const struct command_spec *spec, int64_t place);
+bool __wrap_fresh_reads_wait(struct client *c, const struct command_spec *spec, int64_t place) {
+    return __real_fresh_reads_wait(c, spec, place) && reads_planted != READS_PLANT_OVERTAKES;
 }

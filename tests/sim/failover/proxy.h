@@ -14,4 +14,8 @@ struct sim_proxy *sim_proxy_start(struct sim_world *world, const char *sentinels
 void sim_proxy_stop(struct sim_proxy **proxy);
 void sim_proxy_pause(struct sim_proxy *proxy, bool paused);
 
+/* If it is set, proxies start with read-policy fresh and this fresh-reads-scope. */
+extern const char *sim_proxy_fresh_scope;
+uint64_t sim_proxy_replica_reads(const struct sim_proxy *p); /* under that policy */
+
 #endif
