@@ -5,6 +5,7 @@ const SLOTS = 16384;
 const SERIES_COLOURS = 8;
 const MINUTE_MS = 60000;
 const TIMEOUT_MS = 8000;
+const LATENCY_LEAST_US = 0.1;
 
 const byId = id => document.getElementById(id);
 const colour = name => getComputedStyle(document.documentElement).getPropertyValue('--' + name).trim();
@@ -57,10 +58,10 @@ function clock(ms) {
 // --- charts ---
 
 const CHARTS = [
-  {id: 'requests', format: count, least: 2, series: [{field: 'requests', label: 'per second', colour: 0}]},
-  {id: 'latency', format: duration, least: 2,
+  {id: 'requests', format: count, axis: linearAxis, series: [{field: 'requests', label: 'per second', colour: 0}]},
+  {id: 'latency', format: duration, axis: logarithmicAxis,
     series: [{field: 'p99_us', label: '99th percentile', colour: 2}, {field: 'mean_us', label: 'mean', colour: 3}]},
-  {id: 'memory', format: bytes, least: 2, series: [{field: 'memory_bytes', label: 'in use', colour: 1}]},
+  {id: 'memory', format: bytes, axis: linearAxis, series: [{field: 'memory_bytes', label: 'in use', colour: 1}]},
 ];
 
 // Returns a context that draws in CSS pixels, and the size in them.
@@ -73,10 +74,18 @@ function clearCanvas(canvas) {
   return {pen, width, height};
 }
 
-// The least round number that is not below `value`, and whose half is round too.
-function roundUp(value) {
-  const power = 10 ** Math.floor(Math.log10(value));
-  return power * [1, 2, 3, 4, 6, 8, 10].find(step => step * power >= value);
+// An axis has three round marks, and gives a value's share of the chart's height.
+function linearAxis(greatest) {
+  const power = 10 ** Math.floor(Math.log10(Math.max(2, greatest)));
+  const top = power * [1, 2, 3, 4, 6, 8, 10].find(step => step * power >= Math.max(2, greatest));
+  return {marks: [0, top / 2, top], share: value => value / top};
+}
+
+// One slow command must not flatten the rest of the latency chart.
+function logarithmicAxis(greatest) {
+  const decades = 2 * Math.ceil(Math.log10(Math.max(10, greatest) / LATENCY_LEAST_US) / 2);
+  return {marks: [0, decades / 2, decades].map(power => LATENCY_LEAST_US * 10 ** power),
+    share: value => Math.max(0, Math.log10(value / LATENCY_LEAST_US)) / decades};
 }
 
 // Splits the history where a figure is not known.
@@ -94,12 +103,12 @@ function drawAxes({pen, width, height}, chart, scale) {
   pen.fillStyle = colour('muted');
   pen.textBaseline = 'middle';
   pen.textAlign = 'right';
-  for (const value of [0, scale.top / 2, scale.top]) pen.fillText(value ? chart.format(value) : '0', scale.left - 8, scale.y(value));
+  for (const value of scale.marks) pen.fillText(value ? chart.format(value) : '0', scale.left - 8, scale.y(value));
   pen.fillText('now', width, height - 6);
   pen.textAlign = 'left';
   pen.fillText(scale.seconds < 120 ? `${scale.seconds} s ago` : `${Math.round(scale.seconds / 60)} min ago`, scale.left, height - 6);
   pen.fillStyle = colour('line');
-  for (const value of [0, scale.top / 2, scale.top]) pen.fillRect(scale.left, Math.round(scale.y(value)), width, 1);
+  for (const value of scale.marks) pen.fillRect(scale.left, Math.round(scale.y(value)), width, 1);
 }
 
 function drawSeries({pen}, series, history, scale, filled) {
@@ -122,7 +131,7 @@ function drawSeries({pen}, series, history, scale, filled) {
 
 function drawMark({pen}, x, scale, name) {
   pen.fillStyle = colour(name);
-  for (let y = scale.y(scale.top); y < scale.y(0) - 2; y += 6) pen.fillRect(Math.round(x), y, 1, 3);
+  for (let y = scale.y(scale.marks.at(-1)); y < scale.y(0) - 2; y += 6) pen.fillRect(Math.round(x), y, 1, 3);
 }
 
 // The reading above a chart is that of the latest point, or of the one under the pointer. A red line is a failover.
@@ -131,11 +140,11 @@ function drawChart(chart, {history, failovers}) {
   const surface = clearCanvas(canvas);
   const end = history.at(-1)?.time_ms ?? 0;
   const start = Math.min(end - MINUTE_MS, history[0]?.time_ms ?? 0);
-  const top = roundUp(Math.max(chart.least, ...chart.series.flatMap(series => history.map(point => point[series.field] ?? 0))));
+  const {marks, share} = chart.axis(Math.max(0, ...chart.series.flatMap(series => history.map(point => point[series.field] ?? 0))));
   const left = 52;
-  const scale = {top, left, seconds: Math.round((end - start) / 1000),
+  const scale = {marks, left, seconds: Math.round((end - start) / 1000),
     x: ms => left + (ms - start) / (end - start) * (surface.width - left - 2),
-    y: value => 8 + (1 - value / top) * (surface.height - 26)};
+    y: value => 8 + (1 - share(value)) * (surface.height - 26)};
   drawAxes(surface, chart, scale);
   chart.series.forEach((series, i) => drawSeries(surface, series, history, scale, i === 0));
   for (const row of failovers.rows.filter(row => row.time_ms >= start)) drawMark(surface, scale.x(row.time_ms), scale, 'bad');
