@@ -4,6 +4,7 @@
  * The stack is smaller than the size at which allocations use huge pages, so only the pages that are touched
  * cost memory. Its lowest page is a guard page: a stack overflow crashes there instead of corrupting other
  * data. */
+#undef _FORTIFY_SOURCE /* the checked longjmp aborts on a jump to another stack; Debian's flags set it */
 #include "common/base/fiber.h"
 #include "common/base/mem.h"
 #include <setjmp.h>
