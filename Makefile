@@ -398,6 +398,12 @@ bench-replication: ## what replicas and promises cost, beside Redis (ARGS for te
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/replication $(ARGS)
 
+.PHONY: bench-repair
+bench-repair: ## the bytes of a repair and of a catch-up against a full sync's, with five million keys (ARGS for tests/bench/repair)
+	@deps/install build test
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/repair $(ARGS)
+
 .PHONY: bench-failover
 bench-failover: ## how long a group is without a primary that dies (ARGS for tests/bench/failover)
 	@deps/install build test

@@ -12,6 +12,7 @@
 #include "server/keyspace/keys.h"
 #include "server/keyspace/move_mark.h"
 #include "server/keyspace/waiting.h"
+#include "server/keyspace/watch.h"
 
 struct shadow {
     struct keyspace *keyspace;
@@ -19,6 +20,9 @@ struct shadow {
     struct pins pins;
     struct buf txn_records; /* the length and the text of each */
     int count;
+    int merge_db; /* where shadow_merge_step goes on */
+    uint32_t merge_table;
+    uint64_t merge_cursor;
     struct database *databases[]; /* owned; NULL: not used yet */
 };
 
@@ -97,4 +101,59 @@ void shadow_serve(struct shadow **shadow) {
     serve_txn_records(*shadow);
     waiting_all_changed(ks);
     shadow_discard(shadow);
+}
+
+/* --- merging --- */
+
+static void collect(void *entries, void *entry) {
+    buf_append(entries, &entry, sizeof(entry));
+}
+
+static void move_entry(struct database *from, struct database *to, struct entry *entry) {
+    struct keyspace *ks = to->keyspace;
+    struct slice name = entry_key(entry);
+    uint64_t hash = hash_slice(&ks->secret, name);
+    struct entry_at at = database_find(from, name, hash);
+    if (at.entry == NULL) return; /* a scan may name an entry twice */
+    database_remove(from, hash, at);
+    if (database_find(to, name, hash).entry) key_drop(ks, to, name);
+    database_insert(to, hash, entry);
+}
+
+static void merge_some(struct shadow *shadow, struct database *from) {
+    struct buf entries = {0};
+    while (from->tables[shadow->merge_table].table.count == 0) {
+        shadow->merge_table++;
+        shadow->merge_cursor = 0;
+    }
+    shadow->merge_cursor =
+        table_scan(&from->tables[shadow->merge_table].table, shadow->merge_cursor, collect, &entries);
+    for (size_t at = 0; at < entries.len; at += sizeof(void *)) {
+        void *entry;
+        memcpy(&entry, entries.ptr + at, sizeof(entry));
+        move_entry(from, keyspace_database(shadow->keyspace, from->number), entry);
+    }
+    buf_deinit(&entries);
+}
+
+static bool any_key(void *owner, struct slice name) {
+    return true;
+}
+
+bool shadow_merge_step(struct shadow **shadow) {
+    struct shadow *s = *shadow;
+    struct keyspace *ks = s->keyspace;
+    for (; s->merge_db < s->count; s->merge_db++, s->merge_table = 0) {
+        struct database *from = s->databases[s->merge_db];
+        if (from == NULL || database_count(from) == 0) continue;
+        merge_some(s, from);
+        return true;
+    }
+    move_mark_set(ks, &s->mark);
+    serve_txn_records(s);
+    watch_keys_lost(ks, any_key, NULL);
+    unit_emptied(ks);
+    waiting_all_changed(ks);
+    shadow_discard(shadow);
+    return false;
 }

@@ -19,6 +19,10 @@ struct pins *shadow_pins(struct shadow *shadow);
 void shadow_add_txn_record(struct shadow *shadow, struct slice text);
 /* Empties the served databases as FLUSHALL does, and serves the shadow's data instead. Takes the shadow. */
 void shadow_serve(struct shadow **shadow);
+/* Moves a few keys into the served databases, which keep their other keys, and returns true. When none is
+ * left, it also serves the shadow's mark and records, takes the shadow, and returns false. Nothing is
+ * journaled. The shadow's pins must be those of the keyspace. */
+bool shadow_merge_step(struct shadow **shadow);
 /* Destroys the shadow; the reaper frees its keys in the background. */
 void shadow_discard(struct shadow **shadow);
 size_t shadow_count(const struct shadow *shadow);

@@ -37,7 +37,9 @@ struct kept_tables {
 
 struct walk {
     struct keyspace *keyspace;
-    const struct walk_sink *sink; /* NULL once it was aborted */
+    const struct walk_sink *sink;   /* NULL once it was aborted */
+    const struct walk_sink *second; /* of walk_divert, or NULL */
+    bool (*second_takes)(void *owner, int db_index, struct slice key);
     struct walk_stop *stops;
     int stop_count, stop;
     uint32_t table;
@@ -78,6 +80,12 @@ bool walk_begin_slot(struct keyspace *ks, const struct walk_sink *sink, unsigned
     return begin_tables(ks, sink, slot, slot + 1);
 }
 
+void walk_divert(struct keyspace *ks, const struct walk_sink *sink,
+                 bool (*takes)(void *owner, int db_index, struct slice key)) {
+    ks->walk->second = sink;
+    ks->walk->second_takes = takes;
+}
+
 bool walk_is_of_slot(const struct keyspace *ks, unsigned slot) {
     const struct walk *w = ks->walk;
     return w && w->stop_count && w->stops[0].first == slot && w->stops[0].end == slot + 1;
@@ -89,16 +97,22 @@ static struct walk_value *value_of(struct value_walk *walk) {
     return LIST_OWNER(walk, struct walk_value, walk);
 }
 
+/* NULL once the walk was aborted. */
+static const struct walk_sink *sink_of(const struct walk_value *v) {
+    return v->diverted && v->owner->sink ? v->owner->second : v->owner->sink;
+}
+
 static void tell_element(struct value_walk *walk, const struct value_element *element) {
     struct walk_value *v = value_of(walk);
-    const struct walk_sink *sink = v->owner->sink;
+    const struct walk_sink *sink = sink_of(v);
     sink->element(sink->owner, v, element);
 }
 
-static void begin_value(struct walk *w, int db_index, const struct entry *e) {
+static void begin_value(struct walk *w, int db_index, const struct entry *e, bool diverted) {
     struct walk_value *v = mem_zalloc(sizeof(*v));
     struct slice key = entry_key(e);
     v->owner = w;
+    v->diverted = diverted;
     v->db_index = db_index;
     v->type = entry_type(e);
     v->access = entry_access(e);
@@ -108,7 +122,8 @@ static void begin_value(struct walk *w, int db_index, const struct entry *e) {
     value_walk_begin(&v->walk, e, tell_element);
     v->count = value_walk_count(&v->walk);
     list_append(&w->queue, &v->link);
-    if (w->sink->found) w->sink->found(w->sink->owner, v, e);
+    const struct walk_sink *sink = sink_of(v);
+    if (sink->found) sink->found(sink->owner, v, e);
 }
 
 /* Once per command or step, which is when it may have grown. */
@@ -134,11 +149,11 @@ static void free_value(struct walk *w, struct walk_value *v) {
 /* Some of the value whose turn it is. */
 static void step_value(struct walk *w, size_t *budget) {
     struct walk_value *v = LIST_OWNER(w->queue.next, struct walk_value, link);
-    if (!v->begun && w->sink) w->sink->begin(w->sink->owner, v);
+    if (!v->begun && w->sink) sink_of(v)->begin(sink_of(v)->owner, v);
     v->begun = true;
     count_copied(w, v);
     if (value_walk_step(&v->walk, budget)) return;
-    if (w->sink) w->sink->finish(w->sink->owner, v);
+    if (w->sink) sink_of(v)->finish(sink_of(v)->owner, v);
     free_value(w, v);
 }
 
@@ -170,11 +185,13 @@ size_t walk_kept_bytes(const struct walk *w) {
 /* --- tables --- */
 
 static void hand_over(struct walk *w, int db_index, const struct entry *e) {
-    if (value_walk_can(e) && (w->sink->pieces >> entry_type(e) & 1) &&
-        (w->sink->whole_effort == 0 || value_effort(e) > w->sink->whole_effort))
-        begin_value(w, db_index, e);
+    bool diverted = w->second && w->second_takes(w->second->owner, db_index, entry_key(e));
+    const struct walk_sink *sink = diverted ? w->second : w->sink;
+    if (value_walk_can(e) && (sink->pieces >> entry_type(e) & 1) &&
+        (sink->whole_effort == 0 || value_effort(e) > sink->whole_effort))
+        begin_value(w, db_index, e, diverted);
     else
-        w->sink->entry(w->sink->owner, db_index, e);
+        sink->entry(sink->owner, db_index, e);
 }
 
 static void visit(void *arg, void *item) {
@@ -326,7 +343,7 @@ void walk_abort(struct keyspace *ks, const char *reason) {
     LIST_FOR(at, next, &w->queue) {
         struct walk_value *v = LIST_OWNER(at, struct walk_value, link);
         value_walk_quiet(&v->walk);
-        sink->forget(sink->owner, v);
+        sink_of(v)->forget(sink_of(v)->owner, v);
     }
     w->sink = NULL;
     sink->end(sink->owner, reason);

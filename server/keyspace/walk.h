@@ -17,8 +17,9 @@ struct walk_value {
     struct value_walk walk;
     struct walk *owner;
     int db_index;
-    uint8_t type; /* enum value_type */
-    bool begun;   /* its turn has come */
+    uint8_t type;  /* enum value_type */
+    bool begun;    /* its turn has come */
+    bool diverted; /* it goes to the sink of walk_divert */
     uint32_t access;
     int64_t deadline_ms;
     int64_t next_deadline_ms; /* of a hash: hash_next_deadline of then */
@@ -60,6 +61,10 @@ struct walk_sink {
 bool walk_begin(struct keyspace *ks, const struct walk_sink *sink);
 /* The same for the keys of one slot, in all databases. */
 bool walk_begin_slot(struct keyspace *ks, const struct walk_sink *sink, unsigned slot);
+/* Call right after walk_begin. The keys that `takes` (called with the owner of `sink`) chooses go to this
+ * second sink instead of the first. Its `ready`, `flushed` and `end` are not used. */
+void walk_divert(struct keyspace *ks, const struct walk_sink *sink,
+                 bool (*takes)(void *owner, int db_index, struct slice key));
 /* Whether a walk of this slot alone is under way. */
 bool walk_is_of_slot(const struct keyspace *ks, unsigned slot);
 /* Visits up to about `budget` buckets; true while there is more to do. An aborted walk still needs steps, to

@@ -12,6 +12,8 @@
  * sent, the allowance grows with the part that is done. While the replica loads, writes continue at a rate
  * that never uses up the rest (server/persist/backpressure.h).
  *
+ * The snapshot of a catch-up (catch_up.c) is for one replica, and leaves out the keys that it has.
+ *
  * Valkey cannot read the RDB versions that Redis introduced after 7.2, so its replicas get a snapshot of
  * their own, in its format.
  *
@@ -46,6 +48,16 @@ static void each(struct full_sync *f, enum replica_state state,
         struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->state == state && !(replica->session->flags & SESSION_CLOSE_NOW)) visit(f, replica, arg);
     }
+}
+
+static unsigned count_waiting(const struct full_sync *f, enum catch_up_state catch_up) {
+    unsigned count = 0;
+    LIST_FOR(at, next, &f->parts.replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        count += replica->state == REPLICA_WAITING && replica->catch_up == catch_up &&
+                 !(replica->session->flags & SESSION_CLOSE_NOW);
+    }
+    return count;
 }
 
 static bool accepts_diskless(const struct replica *replica) {
@@ -103,6 +115,8 @@ static void complete(struct full_sync *f, struct replica *replica, void *arg) {
     char name[IO_ADDR_TEXT_MAX + 16];
     replica_name(f->parts.replicas, replica, name);
     if (f->spool == NULL && replica->capa_frames) {
+        if (replica->catch_up) catch_up_send_selection(f->parts.catch_up, replica);
+        replica->catch_up = CATCH_UP_NO;
         write_to(replica, "E\r\n", 3);
         set_online(f, replica);
     } else if (f->spool == NULL) {
@@ -203,14 +217,18 @@ static void length_known(void *owner, int64_t bytes) {
 
 struct format {
     bool streamed, valkey;
+    enum catch_up_state catch_up; /* of its replicas: CATCH_UP_NO or CATCH_UP_READY */
 };
 
 /* Replicas that need another format wait for the next snapshot. */
 static struct format choose_format(const struct full_sync *f) {
     struct format format = {.streamed = false, .valkey = true};
+    if (count_waiting(f, CATCH_UP_READY))
+        return (struct format){.streamed = true, .catch_up = CATCH_UP_READY};
     LIST_FOR(at, next, &f->parts.replicas->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->state != REPLICA_WAITING || (replica->session->flags & SESSION_CLOSE_NOW)) continue;
+        if (replica->catch_up) continue;
         if (accepts_diskless(replica) && !format.streamed)
             format = (struct format){.streamed = true, .valkey = true};
         if (accepts_diskless(replica) == format.streamed) format.valkey &= needs_valkey_format(replica);
@@ -227,6 +245,8 @@ static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
     char line[128];
     int len = 0;
     if (accepts_diskless(replica) != streamed || needs_valkey_format(replica) != format->valkey) return;
+    if (replica->catch_up != format->catch_up) return;
+    if (replica->catch_up) write_to(replica, "+DIFFERENCE\r\n", 13);
     replica->state = REPLICA_SYNCING;
     replica->sent = stream->applied;
     replica->moved_us = io_now_us(f->parts.io);
@@ -259,6 +279,7 @@ static void begin(struct full_sync *f) {
     if (format.streamed) {
         conf.target = &f->target;
         f->snapshot = snapshot_begin(&conf, snapshot_done, f);
+        if (format.catch_up) catch_up_begin_snapshot(parts->catch_up);
     } else {
         f->spool = spool_begin(&conf, &f->spool_events);
     }
@@ -308,7 +329,11 @@ void full_sync_turn(struct full_sync *f) {
         f->since_us = 0;
         return;
     }
-    unsigned waiting = count_in(f, REPLICA_WAITING);
+    if (count_waiting(f, CATCH_UP_READY) && persist_is_idle(f->parts.persist)) {
+        begin(f);
+        return;
+    }
+    unsigned waiting = count_waiting(f, CATCH_UP_NO);
     if (waiting == 0) {
         f->since_us = 0;
         return;

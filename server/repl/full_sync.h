@@ -6,6 +6,7 @@
 #include "server/persist/backpressure.h"
 #include "server/persist/persist.h"
 #include "server/persist/snapshot.h"
+#include "server/repl/catch_up.h"
 #include "server/repl/replicas.h"
 #include "server/repl/spool.h"
 
@@ -16,6 +17,7 @@ struct full_sync_parts {
     struct persist *persist;
     struct repl_stream *stream;
     struct replicas *replicas;
+    struct catch_up *catch_up;
     const int *delay_s, *replicas_max; /* how long to wait for more replicas, and for how many */
     const bool *delays;                /* repl-diskless-sync: the delay applies */
     const int *timeout_s;

@@ -90,8 +90,9 @@ static void write_replication(struct buf *out, void *module) {
 static void write_stats(struct buf *out, void *module) {
     const struct repl *r = module;
     LINE("sync_full:%llu\r\nsync_partial_ok:%llu\r\nsync_partial_err:%llu\r\n",
-         (unsigned long long)r->stats.full, (unsigned long long)r->stats.partial_ok,
+         (unsigned long long)r->stats.full + r->catch_up.given_up, (unsigned long long)r->stats.partial_ok,
          (unsigned long long)r->stats.partial_refused);
+    LINE("sync_catch_up:%llu\r\n", (unsigned long long)r->catch_up.sent);
     LINE("total_net_repl_input_bytes:%llu\r\ntotal_net_repl_output_bytes:%llu\r\n",
          (unsigned long long)r->uplink.bytes_in, (unsigned long long)r->replicas.bytes_out);
 }
@@ -119,6 +120,7 @@ void repl_register_info(struct repl *r, struct info_registry *registry) {
 void repl_reset_stats(void *owner) {
     struct repl *r = owner;
     r->stats = (struct repl_stats){0};
+    r->catch_up.sent = r->catch_up.given_up = 0;
     r->uplink.bytes_in = r->uplink.bytes_out = r->replicas.bytes_out = 0;
 }
 

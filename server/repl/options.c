@@ -55,6 +55,7 @@ static const struct conf_option options[] = {
     CONF_OPT_MEMORY("repl-backlog-size", FIELD, backlog_size, 1, INT64_MAX, "1mb", .adjust = raise_backlog,
                     .apply = notify_changed),
     CONF_OPT_INT64("repl-backlog-ttl", FIELD, backlog_ttl_s, 0, INT64_MAX, "3600"),
+    CONF_OPT_INT64("repl-catch-up-min-keys", FIELD, catch_up_keys_min, 0, INT64_MAX, "100000"),
     CONF_OPT_INT("replica-priority", FIELD, priority, 0, INT_MAX, "100", ALIAS("slave-priority")),
     CONF_OPT_BOOL("replica-announced", FIELD, announced, "yes"),
     CONF_OPT_STRING("replica-announce-ip", FIELD, announce_host, NULL, ALIAS("slave-announce-ip")),

@@ -27,11 +27,17 @@ struct repl_conf {
     uint64_t backlog_size;
     uint64_t sync_buffer_max; /* bytes of the stream that a replica buffers during a full sync; 0: no limit */
     int64_t backlog_ttl_s;
+    int64_t catch_up_keys_min; /* 0: no catch-ups */
     int min_to_write, max_lag_s;
     int error_behavior;
     int discarded_files_max;
     int shutdown_timeout_s; /* how long a shutdown waits for lagging replicas */
 };
+
+/* Whether a server with so many keys takes part in a catch-up. */
+static inline bool repl_allows_catch_up(const struct repl_conf *options, size_t keys) {
+    return options->catch_up_keys_min && keys >= (uint64_t)options->catch_up_keys_min;
+}
 
 struct conf;
 /* Call before the configuration is loaded. `options` is zero-initialised and outlives the conf. */

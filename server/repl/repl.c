@@ -374,13 +374,14 @@ bool repl_replicates_scripts(const void *owner) {
 }
 
 bool repl_has_work(const struct repl *r) {
-    return uplink_has_work(&r->uplink);
+    return uplink_has_work(&r->uplink) || catch_up_has_work(&r->catch_up);
 }
 
 void repl_propagate(struct repl *r) {
     waits_turn(&r->waits);
     if (unlikely(r->uplink.discarded.wanted)) discarded_turn(&r->uplink.discarded);
     if (unlikely(r->verify.run != NULL)) verify_turn(&r->verify, r->full_sync.since_us != 0);
+    catch_up_turn(&r->catch_up);
     if (likely(!r->stream.active)) return;
     advance_durability(r);
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);
@@ -410,6 +411,9 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                          .address = parts->address,
                                                          .unsent = parts->unsent,
                                                          .describe = parts->describe});
+    r->catch_up = (struct catch_up){
+        .persist = parts->persist, .replicas = &r->replicas, .timeout_s = &r->conf.timeout_s};
+    catch_up_init(&r->catch_up, parts->keyspace);
     full_sync_init(&r->full_sync,
                    &(struct full_sync_parts){.io = parts->io,
                                              .log = parts->log,
@@ -417,6 +421,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                              .persist = parts->persist,
                                              .stream = &r->stream,
                                              .replicas = &r->replicas,
+                                             .catch_up = &r->catch_up,
                                              .delay_s = &r->conf.sync_delay_s,
                                              .replicas_max = &r->conf.sync_replicas_max,
                                              .delays = &r->conf.diskless,
@@ -499,6 +504,7 @@ void repl_deinit(struct repl *r) {
     full_sync_deinit(&r->full_sync);
     if (r->parts.io == NULL) return;
     verify_deinit(&r->verify);
+    catch_up_deinit(&r->catch_up);
     apply_deinit(&r->apply);
     uplink_deinit(&r->uplink);
     waits_deinit(&r->waits);

@@ -44,6 +44,7 @@ struct repl {
     struct repl_stream stream;
     struct replicas replicas;
     struct full_sync full_sync;
+    struct catch_up catch_up;
     struct apply apply;
     struct uplink uplink;
     struct waits waits;

@@ -14,10 +14,14 @@ enum replica_state {
     REPLICA_ONLINE,
 };
 
+/* How far a replica in REPLICA_WAITING has come towards a catch-up (catch_up.c). */
+enum catch_up_state { CATCH_UP_NO, CATCH_UP_WANTED, CATCH_UP_COMPARING, CATCH_UP_READY };
+
 struct replica {
     struct link link;
     struct session *session; /* borrowed; the replica is freed when its session ends */
     enum replica_state state;
+    enum catch_up_state catch_up;
     uint64_t sent; /* the offset up to which it was sent the stream; invariant: sent <= the applied offset */
     /* The offsets that it has acknowledged as applied and as synced to its disk. Invariants: both only
      * grow, and durable <= acked <= the applied offset. */
@@ -36,7 +40,7 @@ struct replica {
     bool capa_eof, used_psync, capa_psync2, capa_frames; /* used_psync: it sent PSYNC, not SYNC */
     bool reads_valkey_format;                            /* it has announced Valkey 9 or later */
     bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
-    bool functions_only;
+    bool functions_only, capa_catch_up;
     bool keeps_transactions; /* it stores the locks and commit records of transactions across shards */
     bool no_delay;           /* its snapshot does not wait for more replicas */
 };

@@ -1,7 +1,7 @@
 /* The replication handshake on the primary's side: REPLCONF, PSYNC and SYNC.
  *
  *      REPLCONF listening-port, capa, member, group … ─► PSYNC <id> <offset> ─┬─► +CONTINUE
- *                                                                             └─► a full sync (full_sync.c)
+ *                                                                             └─► a full sync or a catch-up
  *
  * REPLCONF also carries a replica's ACK, and the GETACK that a primary sends in its stream. All arguments
  * are untrusted. */
@@ -19,6 +19,7 @@ static bool parse_capability(struct replica *replica, struct slice name) {
     if (slice_is(name, "psync2")) replica->capa_psync2 = true;
     if (slice_is(name, "frames")) replica->capa_frames = true;
     if (slice_is(name, "transactions")) replica->keeps_transactions = true;
+    if (slice_is(name, "catch-up")) replica->capa_catch_up = true;
     return true; /* unknown capabilities are ignored */
 }
 
@@ -161,6 +162,10 @@ static void cmd_replconf(struct call *call) {
         if (call->session->flags & SESSION_PRIMARY) r->apply.ack_wanted = true;
         return;
     }
+    if (call->argc == 3 && slice_is(call->argv[1], "leaves") && (call->session->flags & SESSION_REPLICA)) {
+        catch_up_add_leaves(&r->catch_up, call->session->replica, call->argv[2]);
+        return;
+    }
     if (call->argc == 3 && slice_is(call->argv[1], "history")) { /* how much of that stream is in this one */
         resp_int(call->reply, (int64_t)repl_stream_shared_end(&r->stream, call->argv[2]));
         return;
@@ -299,7 +304,11 @@ static void cmd_sync(struct call *call) {
         }
         note_full_resync(call, wanted);
     }
-    r->stats.full++;
+    if (replica->capa_catch_up && replica->capa_frames && replica->used_psync && !replica->snapshot_only &&
+        repl_allows_catch_up(&r->conf, keyspace_count(call->keyspace)))
+        replica->catch_up = CATCH_UP_WANTED;
+    else
+        r->stats.full++;
     if (!r->stream.active) {
         repl_stream_start(&r->stream);
         log_notice(r->parts.log,

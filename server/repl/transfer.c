@@ -23,6 +23,7 @@ void transfer_end(struct transfer *t) {
     if (t->receiver) rdb_receiver_destroy(&t->receiver);
     backlog_clear(&t->stream);
     buf_deinit(&t->head);
+    buf_deinit(&t->selection);
 }
 
 static void fail(struct transfer *t, const char *what) {
@@ -68,9 +69,10 @@ static void read_frame_head(struct transfer *t) {
     struct slice line = buf_slice(&t->head);
     t->frame = line.len ? line.ptr[0] : 0;
     bool counted = line.len && num_parse_int64(line.ptr + 1, line.len - 1, &t->left) && t->left > 0;
+    bool selects = t->frame == 'D' && counted && (uint64_t)t->left <= t->selection_max - t->selection.len;
     if (t->frame == 'E')
         t->ended = true;
-    else if ((t->frame != 'S' && t->frame != 'L') || !counted)
+    else if ((t->frame != 'S' && t->frame != 'L' && !selects) || !counted)
         fail(t, "the primary sent a frame that is none");
     buf_clear(&t->head);
 }
@@ -91,6 +93,8 @@ static const char *add_frame(struct transfer *t, const char *at, const char *end
     if ((int64_t)len > t->left) len = (size_t)t->left;
     if (t->frame == 'S')
         add_snapshot(t, at, len);
+    else if (t->frame == 'D')
+        buf_append(&t->selection, at, len);
     else
         backlog_append(&t->stream, at, len);
     t->left -= (int64_t)len;

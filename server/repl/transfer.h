@@ -22,6 +22,8 @@ struct transfer {
     bool read, ended; /* the snapshot has been parsed; the whole transfer has been received */
     uint64_t bytes;   /* snapshot bytes received */
     struct backlog stream;
+    size_t selection_max; /* the size of the frame D, if this is a catch-up; otherwise 0 */
+    struct buf selection;
     char error[300];
 };
 

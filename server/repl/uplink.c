@@ -7,6 +7,9 @@
  * While UP, the bytes that arrive go into the backlog unchanged, and apply.c executes them from there.
  * While LOADING, the new data is loaded beside the data that clients are served from (transfer.c).
  *
+ * In a catch-up (catch_up.c), the data is hashed during PSYNC, and LOADING ends with a merge (merge.c). If
+ * that fails for any reason, the next attempt is a full sync.
+ *
  * If the primary sends a command or a value that this server cannot apply, the link goes down and stays down
  * for minutes (reject). Only a full sync can get past it, and that is expensive for the primary.
  *
@@ -23,6 +26,7 @@
 #include "server/keyspace/keys.h"
 #include "server/keyspace/move_mark.h"
 #include "server/persist/aof_format.h"
+#include "server/repl/catch_up.h"
 #include "server/repl/memory_limit.h"
 #include <errno.h>
 #include <stdio.h>
@@ -46,6 +50,7 @@ enum step {
     STEP_PORT,
     STEP_ADDRESS,
     STEP_CAPA,
+    STEP_CAPA_CATCH_UP,
     STEP_VERSION,
     STEP_MEMBER,
     STEP_GROUP,
@@ -128,7 +133,7 @@ static void set_state(struct uplink *u, enum uplink_state state) {
     u->state = state;
     u->began_us = u->heard_us = io_now_us(u->parts.io);
     if (state != UPLINK_UP) return;
-    u->sync_overflowed = false;
+    u->sync_overflowed = u->catch_up_failed = false;
     if (u->stats.was_up) u->stats.down_us += u->began_us - u->down_since_us;
     u->stats.was_up = true;
 }
@@ -142,8 +147,28 @@ static void end_loading(struct uplink *u) {
     u->old_data_dropped = false;
 }
 
+static void finish_full_sync(struct uplink *u);
+
+static bool is_merging(const struct uplink *u) {
+    return u->merge && merge_is_changing(u->merge);
+}
+
+/* Half merged data must not outlast the link, so a change of role waits for the rest of the merge. */
+static void end_catch_up(struct uplink *u) {
+    if (is_merging(u)) {
+        merge_finish(u->merge);
+        u->drop_pending = true;
+        finish_full_sync(u);
+    } else if (u->merge) {
+        merge_destroy(&u->merge);
+        u->catch_up_failed = true;
+    }
+    u->drop_pending = false;
+}
+
 /* Ends the connection and whatever it had in progress. */
 static void disconnect(struct uplink *u) {
+    end_catch_up(u);
     bool old_data_dropped = u->old_data_dropped;
     io_timer_cancel(u->parts.io, &u->retry);
     end_loading(u);
@@ -174,6 +199,8 @@ static int64_t first_retry_delay_us(const struct uplink *u) {
 void uplink_drop(struct uplink *u, const char *why) {
     if (u->state == UPLINK_NONE || u->state == UPLINK_DOWN || u->state == UPLINK_REFUSED) return;
     if (why) log_warning(u->parts.log, "%s", why);
+    u->drop_pending = is_merging(u);
+    if (u->drop_pending) return;
     if (u->state == UPLINK_UP) log_notice(u->parts.log, "Connection with master lost.");
     go_down(u);
 }
@@ -211,12 +238,25 @@ static void reject_snapshot(struct uplink *u) {
     reject(u);
 }
 
+static void give_up_catch_up(struct uplink *u, const char *reason) {
+    log_warning(u->parts.log, "The catch-up is given up for a full sync: %s.", reason);
+    u->catch_up_failed = true;
+    go_down(u);
+}
+
 static void forget_rejection(struct uplink *u) {
     u->rejected[0] = 0;
     u->rejected_delay_us = u->paused_until_us = 0;
 }
 
 /* --- the handshake --- */
+
+/* The data must stand still while it is compared, and both versions of the changed keys must be in memory. */
+static bool can_catch_up(const struct uplink *u) {
+    const struct repl_conf *conf = u->parts.conf;
+    return repl_allows_catch_up(conf, keyspace_count(u->parts.keyspace)) && conf->read_only &&
+           conf->load_mode != REPL_LOAD_FLUSH && !u->catch_up_failed && !u->failover_requested;
+}
 
 static void send_handshake(struct connection *c) {
     struct uplink *u = c->uplink;
@@ -245,6 +285,10 @@ static void send_handshake(struct connection *c) {
     queue_command(c, u->sync_overflowed ? 7 : 9, "REPLCONF", "capa", "eof", "capa", "psync2", "capa",
                   "transactions", "capa", "frames");
     expect_reply(c, STEP_CAPA);
+    if (can_catch_up(u)) {
+        queue_command(c, 3, "REPLCONF", "capa", "catch-up");
+        expect_reply(c, STEP_CAPA_CATCH_UP);
+    }
     queue_command(c, 3, "REPLCONF", "version", VALKEY_VERSION);
     expect_reply(c, STEP_VERSION);
     u->sent_member_id = repl_is_managed(u->parts.membership);
@@ -328,6 +372,8 @@ static void begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
         discarded_cancel(&u->discarded);
     persist_forget_arrived(parts->persist);
     transfer_begin(&u->transfer, &conf, offset, parts->stream->backlog.size, &parts->stream->memory);
+    if (u->merge && !u->difference_follows) merge_destroy(&u->merge);
+    if (u->merge) u->transfer.selection_max = merge_selection_bytes(u->merge);
     u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
     parts->persist->loading_shadow = true;
     parts->persist->loading_async = u->async;
@@ -380,7 +426,7 @@ static bool is_agreed(struct uplink *u, struct slice id) {
 /* Handles "+FULLRESYNC <id> <offset>" and "+CONTINUE [<id> [<end>]]". Returns false if the link went down. */
 static bool handle_psync_reply(struct uplink *u, struct slice line) {
     struct slice id = {line.ptr, 0};
-    if (begins(line, "+CONTINUE")) {
+    if (begins(line, "+CONTINUE") && u->merge == NULL) {
         uint64_t goal = u->parts.stream->applied;
         if (line.len > 10) id = (struct slice){line.ptr + 10, line.len - 10};
         /* Only group members are sent <end>. */
@@ -411,6 +457,27 @@ static bool handle_psync_reply(struct uplink *u, struct slice line) {
     return false;
 }
 
+/* Handles "+COMPARE <seed> <leaves>". Returns false if the link went down. */
+static bool begin_catch_up(struct uplink *u, struct slice words) {
+    const char *space = memchr(words.ptr, ' ', words.len);
+    size_t seed_len = space ? (size_t)(space - words.ptr) : 0;
+    uint64_t seed, leaves;
+    if (u->merge || !space || !num_parse_uint64(words.ptr, seed_len, &seed) ||
+        !num_parse_uint64(space + 1, words.len - seed_len - 1, &leaves) || leaves == 0 ||
+        leaves > CATCH_UP_LEAVES_MAX) {
+        give_up_catch_up(u, "the primary's request is malformed");
+        return false;
+    }
+    if (leaves > keyspace_count(u->parts.keyspace)) {
+        give_up_catch_up(u, "this replica lacks most of the keys");
+        return false;
+    }
+    log_notice(u->parts.log, "Catch-up: comparing the data with the primary's.");
+    u->merge = merge_create(u->parts.persist, seed, (uint32_t)leaves);
+    u->difference_follows = false;
+    return true;
+}
+
 static bool fail_handshake(struct uplink *u, const char *what, struct slice line) {
     log_warning(u->parts.log, "%s: '%.*s'", what, TEXT(line));
     go_down(u);
@@ -428,6 +495,12 @@ static bool handle_reply(struct connection *c, struct slice line) {
     if (c->asked_first == c->asked_count)
         return fail_handshake(u, "Error in protocol from the master, which answers what it was not asked",
                               line);
+    if (u->state == UPLINK_PSYNC && begins(line, "+COMPARE "))
+        return begin_catch_up(u, (struct slice){line.ptr + 9, line.len - 9});
+    if (u->merge && slice_is(line, "+DIFFERENCE")) {
+        u->difference_follows = true;
+        return true;
+    }
     bool error = line.ptr[0] == '-';
     if (c->asked[c->asked_first] != STEP_PING)
         u->login_rejected = begins(line, "-NOAUTH") || begins(line, "-WRONGPASS");
@@ -454,6 +527,7 @@ static bool handle_reply(struct connection *c, struct slice line) {
             log_notice(u->parts.log, "(Non critical) Master does not understand REPLCONF capa: %.*s",
                        TEXT(line));
         break;
+    case STEP_CAPA_CATCH_UP:
     case STEP_VERSION: break; /* Redis replies with an error */
     case STEP_MEMBER: c->foreign = error; break;
     case STEP_GROUP:
@@ -722,6 +796,7 @@ bool uplink_stop(struct uplink *u) {
  * would destroy this copy too. */
 static bool primary_lost_data(const struct uplink *u) {
     const struct keyspace *ks = u->parts.keyspace;
+    if (u->merge) return false; /* most keys are equal */
     if (u->by_operator || u->parts.conf->empties_with_primary || rdb_receiver_keys(u->transfer.receiver))
         return false;
     /* The same history: a FLUSHALL was missed. */
@@ -773,13 +848,17 @@ static void finish_full_sync(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     struct transfer *t = &u->transfer;
     must(!u->discarded.wanted);
-    struct shadow *shadow = rdb_receiver_take(t->receiver);
     int db = rdb_receiver_point(t->receiver)->db;
     log_notice(parts->log, "MASTER <-> REPLICA sync: Finished with success, %llu keys",
                (unsigned long long)rdb_receiver_keys(t->receiver));
     u->keys_loaded = rdb_receiver_keys(t->receiver);
     persist_take_arrived(parts->persist);
-    shadow_serve(&shadow);
+    if (u->merge) {
+        merge_destroy(&u->merge);
+    } else {
+        struct shadow *shadow = rdb_receiver_take(t->receiver);
+        shadow_serve(&shadow);
+    }
     repl_stream_replace(parts->stream, u->id, &t->stream, u->offset);
     parts->stream->db = db;
     replicas_disconnect(parts->replicas);
@@ -793,9 +872,52 @@ static void finish_full_sync(struct uplink *u) {
     u->retry_delay_us = first_retry_delay_us(u);
     apply_begin(parts->apply);
     parts->replaced(parts->owner);
+    if (u->drop_pending) return;
     io_stream_recv_resume(&u->connection->stream);
     send_ack(u);
 }
+
+/* --- a catch-up --- */
+
+static bool can_send_leaves(const struct uplink *u) {
+    return u->state == UPLINK_PSYNC && u->merge && u->connection->out.len == 0 && merge_has_leaves(u->merge);
+}
+
+static void send_leaves(struct uplink *u) {
+    struct slice words[3] = {SLICE("REPLCONF"), SLICE("LEAVES")};
+    enum merge_progress progress = merge_next_leaves(u->merge, &words[2]);
+    if (progress == MERGE_FAILED) give_up_catch_up(u, merge_error(u->merge));
+    if (progress != MERGE_MORE) return;
+    aof_put_command(&u->connection->out, words, 3);
+    flush(u->connection);
+}
+
+static void merge_snapshot(struct uplink *u, int64_t until_us) {
+    enum merge_progress progress;
+    if (!u->parts.conf->read_only && !is_merging(u)) {
+        give_up_catch_up(u, "this replica has become writable");
+        return;
+    }
+    do {
+        progress = merge_step(u->merge);
+    } while (progress == MERGE_MORE && io_now_refresh(u->parts.io) < until_us);
+    if (progress == MERGE_FAILED) give_up_catch_up(u, merge_error(u->merge));
+    if (progress != MERGE_DONE) return;
+    finish_full_sync(u);
+    if (u->drop_pending) uplink_drop(u, NULL);
+}
+
+static bool has_received_all(const struct uplink *u) {
+    return u->merge && merge_has_received(u->merge);
+}
+
+/* Less than half of the primary's data arrives. */
+static bool difference_fits(const struct uplink *u) {
+    uint64_t total = memory_limit_bytes(u->parts.io), here = (uint64_t)u->parts.keyspace->account->used;
+    return rdb_receiver_used_mem(u->transfer.receiver) / 2 + here <= total - total / 16;
+}
+
+/* --- loading --- */
 
 /* Drops the old data if it does not fit into memory beside the new, or if repl-diskless-load says so. The
  * files keep the old data until the transfer succeeds or fails. */
@@ -842,7 +964,14 @@ static bool load(struct uplink *u, int64_t until_us) {
     do {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
-    check_memory(u);
+    if (u->merge == NULL) check_memory(u);
+    if (u->merge && !u->memory_checked && rdb_receiver_keys(u->transfer.receiver)) {
+        u->memory_checked = true;
+        if (!difference_fits(u)) {
+            give_up_catch_up(u, "the changed keys may not fit into memory beside the old ones");
+            return false;
+        }
+    }
     if (state == TRANSFER_FAILED && rdb_receiver_cause(u->transfer.receiver) != RDB_DAMAGED) {
         reject_snapshot(u);
         return false;
@@ -857,6 +986,9 @@ static bool load(struct uplink *u, int64_t until_us) {
             reject_empty_primary(u);
         else if (u->discarded.wanted)
             u->awaits_save = true;
+        else if (u->merge)
+            merge_receive(u->merge, rdb_receiver_take(u->transfer.receiver),
+                          buf_slice(&u->transfer.selection));
         else
             finish_full_sync(u);
         return false;
@@ -869,8 +1001,13 @@ static bool load(struct uplink *u, int64_t until_us) {
 /* --- turns --- */
 
 void uplink_turn(struct uplink *u, int64_t budget_us) {
-    if (u->state == UPLINK_LOADING) {
-        u->load_has_work = load(u, io_now_us(u->parts.io) + (budget_us ? budget_us : 1000));
+    int64_t until_us = io_now_us(u->parts.io) + (budget_us ? budget_us : 1000);
+    if (unlikely(can_send_leaves(u))) {
+        send_leaves(u);
+    } else if (unlikely(has_received_all(u))) {
+        merge_snapshot(u, until_us);
+    } else if (u->state == UPLINK_LOADING) {
+        u->load_has_work = load(u, until_us);
     } else if (u->state == UPLINK_UP) {
         struct apply *a = u->parts.apply;
         apply_run(a, budget_us);
@@ -898,13 +1035,15 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
 
 bool uplink_has_work(const struct uplink *u) {
     if (u->state == UPLINK_UP) return apply_has_work(u->parts.apply);
-    if (u->state != UPLINK_LOADING) return false;
+    if (u->state != UPLINK_LOADING) return can_send_leaves(u);
+    if (has_received_all(u)) return merge_can_step(u->merge);
     return u->discarded.failing || (u->awaits_save ? !u->discarded.wanted : u->load_has_work);
 }
 
 void uplink_cron(struct uplink *u) {
     discarded_cron(&u->discarded);
-    if (u->state == UPLINK_LOADING && u->awaits_save) u->heard_us = io_now_us(u->parts.io);
+    if (u->state == UPLINK_LOADING && (u->awaits_save || has_received_all(u)))
+        u->heard_us = io_now_us(u->parts.io);
     int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
     int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;
     if (u->state == UPLINK_UP) send_ack(u);

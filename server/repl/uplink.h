@@ -7,6 +7,7 @@
 #include "server/repl/apply.h"
 #include "server/repl/discarded.h"
 #include "server/repl/membership.h"
+#include "server/repl/merge.h"
 #include "server/repl/options.h"
 #include "server/repl/replicas.h"
 #include "server/repl/transfer.h"
@@ -78,12 +79,16 @@ struct uplink {
     uint64_t offset;
     struct transfer transfer;
     struct discarded discarded;
-    bool awaits_save;      /* the transfer cannot go on until `discarded` has saved the old data */
-    bool load_has_work;    /* the transfer has more to do at once */
-    bool async;            /* the full sync brings a later state of the same stream */
-    bool memory_checked;   /* it was checked whether the new data fits beside the old */
-    bool old_data_dropped; /* it did not fit, so the old data was dropped */
-    bool sync_overflowed;  /* the last full sync exceeded replica-full-sync-buffer-limit */
+    struct merge *merge;     /* owned; the catch-up in progress, or NULL */
+    bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
+    bool catch_up_failed;    /* the next attempt asks for a full sync */
+    bool drop_pending;       /* the link goes down as soon as the keys are merged */
+    bool awaits_save;        /* the transfer cannot go on until `discarded` has saved the old data */
+    bool load_has_work;      /* the transfer has more to do at once */
+    bool async;              /* the full sync brings a later state of the same stream */
+    bool memory_checked;     /* it was checked whether the new data fits beside the old */
+    bool old_data_dropped;   /* it did not fit, so the old data was dropped */
+    bool sync_overflowed;    /* the last full sync exceeded replica-full-sync-buffer-limit */
     bool resync_wanted; /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     struct uplink_stats stats;
     /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,

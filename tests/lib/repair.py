@@ -1,11 +1,11 @@
 """What the tests and the benchmark of verification and catch-up share."""
 import contextlib
 import json
-from collections.abc import Iterator
+import random
+import threading
+from collections.abc import Callable, Iterator
 
-import redis
-
-from .datasets import run_tool
+from .datasets import run_all, run_tool
 from .nodes import Server
 from .sandbox import Sandbox
 from .wait import wait_until
@@ -43,14 +43,73 @@ def alter(replica: Server, *commands: tuple, db: int = 0) -> None:
 
 
 @contextlib.contextmanager
-def cut_off(primary: Server, replica: Server) -> Iterator[None]:
-    """The replica cannot log in during the block, and the backlog is lost. Both servers need the default user without a password."""
-    client: redis.Redis = primary.client()
+def cut_off(primary: Server, replica: Server, middle: Server | None = None) -> Iterator[None]:
+    """The replica cannot log in during the block, and the backlog is lost. The primary has no password,
+    and in cluster mode it owns the slot of "c". In a chain, the replica follows `middle`."""
+    client, upstream = primary.client(), (middle or primary).client()
     replica.client().config_set("masterauth", "wrong")
-    client.client_kill_filter(_type="replica")
+    upstream.client_kill_filter(_type="slave")
     wait_until(lambda: replica.info("replication")["master_link_status"] == "down", "the link is down")
-    client.config_set("repl-backlog-size", 16384)
+    upstream.config_set("repl-backlog-size", 16384)
     yield
     for _ in range(8):
-        client.publish("filler", "x" * 65536)
+        client.eval("redis.call('SET', KEYS[1], string.rep('x', 65536)) redis.call('DEL', KEYS[1])", 1, "{c}filler")
+    if middle:
+        wait_until_caught_up(primary, middle)
     replica.client().config_set("masterauth", "")
+
+
+def fill(server: Server, keys: int, value_bytes: int, step: int = 1, salt: str = "") -> None:
+    """Sets every `step`-th of so many keys to random hexadecimal digits."""
+    script = """for i = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]) do
+                    local value = ''
+                    while #value < tonumber(ARGV[4]) do value = value .. redis.sha1hex(ARGV[5] .. #value .. ':' .. i) end
+                    redis.call('SET', 'key:' .. i, value:sub(1, tonumber(ARGV[4])))
+                end"""
+    client, batch = server.client(), 10000 * step
+    for first in range(0, keys, batch):
+        client.eval(script, 0, first, min(first + batch, keys) - 1, step, value_bytes, salt)
+
+
+def link_bytes(primary: Server, replica: Server) -> int:
+    """The bytes of replication in both directions so far, and of any requests to the primary."""
+    return replica.info("stats")["total_net_repl_input_bytes"] + primary.info("stats")["total_net_input_bytes"]
+
+
+def random_write(rng: random.Random) -> tuple:
+    """A write to the keys of small_commands and large_commands."""
+    n, word = rng.randrange(20), "w%d" % rng.randrange(300)
+    return rng.choice([
+        ("INCR", "count:%d" % n), ("SET", "brief:%d" % n, word, "PX", 1 + n), ("APPEND", "text:%d" % n, word),
+        ("RPUSH", "large:list", word), ("LPOP", "large:list"), ("SADD", "large:set", word), ("SPOP", "large:set"),
+        ("HSET", "large:hash", word, n), ("HPEXPIRE", "large:hash", 5 + n, "FIELDS", 1, word), ("ZINCRBY", "large:zset", 0.1, word),
+        ("SETRANGE", "large:string", rng.randrange(600000), word), ("PFADD", "hll", word), ("PFCOUNT", "hll"),
+        ("XADD", "large:stream", "MAXLEN", "~", 400, "*", "f", word), ("XDEL", "large:stream", "%d-1" % rng.randrange(300)),
+        ("XREADGROUP", "GROUP", "workers", "c%d" % n, "COUNT", 2, "STREAMS", "large:stream", rng.choice([">", "0"])),
+        ("XREADGROUP", "GROUP", "workers", "n%d" % n, "COUNT", 1, "NOACK", "STREAMS", "large:stream", ">"),
+        ("XAUTOCLAIM", "large:stream", "workers", "a%d" % n, 0, "0", "COUNT", 2),
+        ("XCLAIM", "large:stream", "workers", "x%d" % n, 0, "%d-1" % n), ("XACK", "large:stream", "workers", "%d-1" % rng.randrange(300)),
+        ("DEL", "string:%d" % n), ("COPY", "hash:%d" % n, "copy", "DB", 3, "REPLACE")])
+
+
+@contextlib.contextmanager
+def writing(server: Server, make_command: Callable[[random.Random], tuple] = random_write) -> Iterator[None]:
+    """A thread writes to the server during the block."""
+    stop, errors, rng = threading.Event(), [], random.Random(random.random())
+
+    def write() -> None:
+        client = server.client()
+        try:
+            while not stop.wait(0.002):
+                run_all(client, [make_command(rng) for _ in range(20)])
+        except Exception as error:
+            errors.append(error)
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+    assert not errors

@@ -1,12 +1,8 @@
 """`torc-ctl verify`, with real servers."""
-import contextlib
-import random
-import threading
-
 import pytest
 from lib import Deployment, wait_until
 from lib.datasets import FAR_MS, large_commands, run_all, run_tool, small_commands
-from lib.repair import alter, named_keys, verify, wait_until_caught_up
+from lib.repair import alter, named_keys, verify, wait_until_caught_up, writing
 
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return %d end)"
 
@@ -15,43 +11,6 @@ def pair(sandbox, *replica_options):
     primary, replica = sandbox.server(), sandbox.server(*replica_options)
     replica.follow(primary)
     return primary, replica
-
-
-def random_write(rng):
-    n, word = rng.randrange(20), "w%d" % rng.randrange(300)
-    return rng.choice([
-        ("INCR", "count:%d" % n), ("SET", "brief:%d" % n, word, "PX", 1 + n), ("APPEND", "text:%d" % n, word),
-        ("RPUSH", "large:list", word), ("LPOP", "large:list"), ("SADD", "large:set", word), ("SPOP", "large:set"),
-        ("HSET", "large:hash", word, n), ("HPEXPIRE", "large:hash", 5 + n, "FIELDS", 1, word), ("ZINCRBY", "large:zset", 0.1, word),
-        ("SETRANGE", "large:string", rng.randrange(600000), word), ("PFADD", "hll", word), ("PFCOUNT", "hll"),
-        ("XADD", "large:stream", "MAXLEN", "~", 400, "*", "f", word), ("XDEL", "large:stream", "%d-1" % rng.randrange(300)),
-        ("XREADGROUP", "GROUP", "workers", "c%d" % n, "COUNT", 2, "STREAMS", "large:stream", rng.choice([">", "0"])),
-        ("XREADGROUP", "GROUP", "workers", "n%d" % n, "COUNT", 1, "NOACK", "STREAMS", "large:stream", ">"),
-        ("XAUTOCLAIM", "large:stream", "workers", "a%d" % n, 0, "0", "COUNT", 2),
-        ("XCLAIM", "large:stream", "workers", "x%d" % n, 0, "%d-1" % n), ("XACK", "large:stream", "workers", "%d-1" % rng.randrange(300)),
-        ("DEL", "string:%d" % n), ("COPY", "hash:%d" % n, "copy", "DB", 3, "REPLACE")])
-
-
-@contextlib.contextmanager
-def writing(server, make_command=random_write):
-    stop, errors, rng = threading.Event(), [], random.Random(random.random())
-
-    def write():
-        client = server.client()
-        try:
-            while not stop.wait(0.002):
-                run_all(client, [make_command(rng) for _ in range(20)])
-        except Exception as error:
-            errors.append(error)
-
-    thread = threading.Thread(target=write)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
-    assert not errors
 
 
 @pytest.mark.quick
