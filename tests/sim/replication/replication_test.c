@@ -50,6 +50,12 @@ static void writes_on_two_replicas_survive_two_losses(void **state) {
     seeds_run(run_seed, 2, SEEDS, NULL);
 }
 
+static void replicas_converge_by_catch_ups(void **state) {
+    world_catches_up = true;
+    seeds_run(run_seed, 1, SEEDS, NULL);
+    world_catches_up = false;
+}
+
 /* If the old and the new data do not fit into memory together, a replica drops the old data and serves
  * nothing until the full sync is complete. */
 static void old_data_is_dropped_if_both_sets_do_not_fit(void **state) {
@@ -101,6 +107,7 @@ int main(void) {
         cmocka_unit_test(synced_writes_survive),
         cmocka_unit_test(writes_on_one_replica_survive_a_loss),
         cmocka_unit_test(writes_on_two_replicas_survive_two_losses),
+        cmocka_unit_test(replicas_converge_by_catch_ups),
         cmocka_unit_test(planted_bugs_are_found),
         cmocka_unit_test(old_data_is_dropped_if_both_sets_do_not_fit),
     };

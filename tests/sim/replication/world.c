@@ -12,6 +12,8 @@
 
 /* --- servers --- */
 
+bool world_catches_up;
+
 static void start(struct world *w, int i) {
     const char *const options[] = {"--appendfsync",
                                    w->acks ? "everysec" : "always",
@@ -21,6 +23,8 @@ static void start(struct world *w, int i) {
                                                   : "2",
                                    "--repl-backlog-size",
                                    "16384",
+                                   "--repl-catch-up-min-keys",
+                                   world_catches_up ? "1" : "0",
                                    NULL};
     const struct machine *upstream = i == w->primary ? NULL : &w->nodes[world_followed(w, i)];
     machine_start(&w->nodes[i], rng_next(&w->rng), upstream, options);

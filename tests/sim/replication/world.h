@@ -41,6 +41,9 @@ struct world {
     char failure[FAILURE_MAX];
 };
 
+/* Whether servers that start from now on use catch-ups, however few keys they have. */
+extern bool world_catches_up;
+
 /* Starts the servers and the writers. The seed determines the whole run, including the servers' random
  * numbers. */
 struct world *world_begin(uint64_t seed, unsigned acks);
