@@ -65,7 +65,7 @@ static bool load(const struct entry *e, struct limit *l) {
     case TOKEN_BUCKET:
     case LEAKY_BUCKET: break;
     }
-    return string_int64(e, &l->full_ns) && l->full_ns >= 0;
+    return string_int64(e, &l->full_ns) && l->full_ns > LIMITER_MAX; /* a time, not a counter */
 }
 
 /* Leaves the key open in `ref`. */

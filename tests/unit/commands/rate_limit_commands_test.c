@@ -179,6 +179,8 @@ static void test_other_data_is_kept(void **state) {
         expect_reply(&f, NOT_LIMIT, "RATELIMIT 1 session %s 5 1000", names[i]);
     }
     expect_reply(&f, NOT_LIMIT, "CL.THROTTLE counter 1 1 1");
+    fixture_run(&f, "EXPIRE counter 100");
+    expect_reply(&f, NOT_LIMIT, "RATELIMIT 1 counter TOKEN-BUCKET 5 1000");
     expect_reply(&f, "$1\n1\n", "GET counter");
 }
 
