@@ -9,17 +9,17 @@
 
 static const struct upstream old_owner, new_owner;
 
-struct listener {
+struct subscriber_log {
     struct channel_moves moves;
     struct buf heard;
 };
 
 static void hear(void *owner, struct slice message) {
-    buf_append_slice(&((struct listener *)owner)->heard, message);
+    buf_append_slice(&((struct subscriber_log *)owner)->heard, message);
 }
 
 /* Each character is a message. */
-static void push(struct listener *l, const struct upstream *from, const char *messages, int64_t now_us) {
+static void push(struct subscriber_log *l, const struct upstream *from, const char *messages, int64_t now_us) {
     for (; *messages; messages++) {
         struct slice message = {messages, 1};
         bool is_owner = from == &new_owner;
@@ -29,13 +29,13 @@ static void push(struct listener *l, const struct upstream *from, const char *me
     }
 }
 
-static void begin(struct listener *l) {
-    *l = (struct listener){0};
+static void begin(struct subscriber_log *l) {
+    *l = (struct subscriber_log){0};
     channel_moves_init(&l->moves);
     channel_moves_begin(&l->moves, SLOT, &old_owner, EPOCH, 0);
 }
 
-static void assert_heard(struct listener *l, const char *expected) {
+static void assert_heard(struct subscriber_log *l, const char *expected) {
     channel_moves_tend(&l->moves, 2 * AFTER_US, hear, l);
     assert_null(l->moves.slots);
     assert_string_equal(buf_cstr(&l->heard), expected);
@@ -43,7 +43,7 @@ static void assert_heard(struct listener *l, const char *expected) {
 }
 
 static void test_the_new_owner_is_ahead(void **state) {
-    struct listener l;
+    struct subscriber_log l;
     begin(&l);
     push(&l, &new_owner, "12335", LATE_US);
     push(&l, &old_owner, "123", LATE_US);
@@ -55,7 +55,7 @@ static void test_the_new_owner_is_ahead(void **state) {
 }
 
 static void test_the_old_owner_is_ahead(void **state) {
-    struct listener l;
+    struct subscriber_log l;
     begin(&l);
     push(&l, &old_owner, "1234", LATE_US);
     push(&l, &new_owner, "12", LATE_US);
@@ -65,7 +65,7 @@ static void test_the_old_owner_is_ahead(void **state) {
 }
 
 static void test_a_copy_of_a_message_from_before_the_move_is_dropped(void **state) {
-    struct listener l;
+    struct subscriber_log l;
     begin(&l);
     push(&l, &new_owner, "01", 0);
     push(&l, &old_owner, "1", 0);
@@ -74,7 +74,7 @@ static void test_a_copy_of_a_message_from_before_the_move_is_dropped(void **stat
 }
 
 static void test_the_old_owner_is_lost(void **state) {
-    struct listener l;
+    struct subscriber_log l;
     begin(&l);
     push(&l, &new_owner, "12", 0);
     push(&l, &old_owner, "1", 0);
@@ -84,7 +84,7 @@ static void test_the_old_owner_is_lost(void **state) {
 }
 
 static void test_a_later_subscription_listens_to_the_new_owner(void **state) {
-    struct listener l;
+    struct subscriber_log l;
     begin(&l);
     assert_null(channel_moves_source(&l.moves, SLOT, EPOCH));
     assert_false(channel_moves_admit(&l.moves, SLOT, EPOCH, &old_owner, false, SLICE("1"), 0));
