@@ -19,7 +19,8 @@ static void hear(void *owner, struct slice message) {
 }
 
 /* Each character is a message. */
-static void push(struct subscriber_log *l, const struct upstream *from, const char *messages, int64_t now_us) {
+static void push(struct subscriber_log *l, const struct upstream *from, const char *messages,
+                 int64_t now_us) {
     for (; *messages; messages++) {
         struct slice message = {messages, 1};
         bool is_owner = from == &new_owner;
