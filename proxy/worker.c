@@ -22,13 +22,16 @@
 #include "proxy/clients/waiters.h"
 #include "proxy/commands/client_command.h"
 #include "proxy/commands/config.h"
+#include "proxy/commands/copies.h"
 #include "proxy/commands/dispatch.h"
 #include "proxy/core/retry.h"
 #include "proxy/handover.h"
 #include "proxy/servers/function_sync.h"
 #include "proxy/servers/health.h"
+#include "proxy/servers/hints.h"
 #include "proxy/servers/pool.h"
 #include "proxy/servers/publisher.h"
+#include "proxy/servers/repair.h"
 #include "proxy/servers/sentinels.h"
 #include "proxy/servers/tracking_conns.h"
 #include "proxy/users/access.h"
@@ -50,6 +53,8 @@ static void on_cron(struct io_timer *timer) {
     function_sync_tend(w->function_sync);
     health_check(&w->servers, now_us, late_us);
     pool_tend(&w->servers, now_us);
+    copies_tend(&w->commands);
+    repair_tend(w->repair);
     clients_tend(&w->clients, now_us);
     subscriptions_tend(w->clients.subscriptions);
     awaited_keys_tend(w->clients.awaited_keys, now_us);
@@ -134,6 +139,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
         publisher_create(&w->servers);
         sentinels_create(&w->servers);
         w->function_sync = function_sync_create(&w->servers);
+        w->repair = repair_create(&w->servers);
     }
     clients_init(&w->clients, t, &w->servers, &hooks, &redirect_ops);
     probe_init(&w->clients);
@@ -163,6 +169,8 @@ void worker_deinit(struct worker *w) {
         publisher_destroy(&w->servers.publisher);
         sentinels_destroy(&w->servers.sentinels);
         function_sync_destroy(&w->function_sync);
+        repair_destroy(&w->repair);
+        copies_tend(&w->commands);
         acl_poller_destroy(&w->clients);
         http_server_destroy(&w->exporter.monitoring.http);
         commands_deinit(&w->commands);
@@ -178,6 +186,7 @@ void worker_deinit(struct worker *w) {
         tracking_conns_deinit_all(&w->servers);
         servers_deinit(&w->servers);
     }
+    if (t->index + 1 == t->crew->count) hints_destroy(t->crew);
     requests_deinit(t);
     thread_deinit(t);
 }

@@ -22,6 +22,7 @@ struct worker {
     struct inheritance *inherits;        /* borrowed; NULL: nothing */
     struct exporter exporter;            /* used by the first thread only */
     struct function_sync *function_sync; /* of the first thread; NULL: there is none */
+    struct repair *repair;               /* first thread of a pool only */
     struct io_timer cron;
     int64_t ticked_us;
     bool retiring, vacated, complete; /* complete: worker_init got to its end */

@@ -2,6 +2,7 @@
  * walks the few replicas of one shard, and is skipped for shards without replicas. */
 #include "proxy/clients/reads.h"
 #include "common/base/panic.h"
+#include "proxy/servers/hints.h"
 #include "proxy/servers/replica_lag.h"
 
 #define OTHERS_MAX 5 /* limit on the retries of one read */
@@ -128,6 +129,9 @@ static struct upstream *other_holder(struct servers *s, const struct upstream *w
     unsigned count = router_owners(&s->router, r->place, shards), next = 0;
     for (unsigned i = 0; i < count; i++)
         if (servers_upstream(s, shards[i]) == was) next = i + 1;
+    while (next < count &&
+           !hints_server_is_clear(s->thread, hints_server_id(s->map->shards[shards[next]].name)))
+        next++; /* its copy may be stale */
     return next < count ? servers_upstream(s, shards[next]) : NULL;
 }
 

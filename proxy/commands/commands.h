@@ -8,12 +8,15 @@
 #include "proxy/clients/client.h"
 
 struct config_context;
+struct late_write;
 
 struct commands {
     struct thread *thread;
     struct servers *servers;
     struct clients *clients;
-    struct key_refs keys; /* scratch space for the keys of one command */
+    struct key_refs keys;           /* scratch space for the keys of one command */
+    struct late_write *late_writes; /* see copy_request.c */
+    bool has_fenced_clients;        /* see copies_hold */
     struct hot_keys hot_keys;
     unsigned until_sample; /* commands until the next hot-key sample (heat.h) */
     struct {

@@ -2,13 +2,23 @@
 #ifndef TORC_PROXY_COPIES_H
 #define TORC_PROXY_COPIES_H
 
-#include "proxy/clients/client.h"
+#include "proxy/commands/commands.h"
 
-/* Sends a write to all copies of the place. False: it is a read, for the caller to send to one of them. */
+/* Sends a command to the copies of the place. False: any copy will do, and the caller sends it. */
 bool copies_take(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                  uint32_t place);
 /* A command that owns a connection, and so speaks to one server. True: it would make the copies differ, which
  * was replied. */
 bool copies_refuse(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
+/* Runs a flush, or DEBUG POOL-REBUILD. False: it is another command for all servers. */
+bool copies_take_global(struct client *c, const struct command_spec *spec, const struct slice *argv,
+                        int argc);
+/* Returns the server for a blocking read, or NULL if no copy is current. */
+struct upstream *copies_current_server(struct client *c, const struct command_spec *spec,
+                                       const struct slice *argv, int argc, uint32_t place);
+/* Pauses the client, and returns true, if it writes a key whose repair needs a moment without writes. */
+bool copies_hold(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
+void copies_tend(struct commands *commands); /* called from the thread's timer, and at its end */
+void copies_write_info(struct servers *s, struct buf *out);
 
 #endif

@@ -268,6 +268,9 @@ static bool route_debug(const struct way *way) {
 
 static void route_all(const struct way *way) {
     struct buf room = {0};
+    if (unlikely(way->client->servers->router.copies > 1) &&
+        copies_take_global(way->client, way->spec, way->argv, way->argc))
+        return;
     if (way->spec->parent == CMD_CONFIG) {
         config_run(way->client, way->spec, way->argv, way->argc);
         return;
@@ -326,6 +329,8 @@ static void route_blocking(const struct way *way) {
     }
     if (unlikely(c->servers->router.copies > 1) && copies_refuse(c, way->spec, way->argv, way->argc)) return;
     struct upstream *u = servers_owner(c->servers, (uint32_t)(place < 0 ? 0 : place));
+    if (unlikely(c->servers->router.copies > 1) && place >= 0)
+        u = copies_current_server(c, way->spec, way->argv, way->argc, (uint32_t)place);
     transaction_check_watch(c);
     if (u && c->own && c->own->upstream != u) {
         if (across_is_possible(c))
@@ -485,6 +490,8 @@ static bool must_wait(const struct way *way) {
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if ((fresh_reads_apply(c) || unlikely(c->fresh != NULL)) &&
         fresh_reads_wait(way->client, way->spec, way->places.first))
+        return true;
+    if (unlikely(c->servers->router.copies > 1) && copies_hold(way->client, way->spec, way->argv, way->argc))
         return true;
     if (likely(c->first == NULL)) return false;
     if (unlikely(c->cache_client != NULL) && hot_cache_holds(c, way->spec)) return true;

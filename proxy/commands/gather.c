@@ -11,6 +11,7 @@
 #include "proxy/clients/reads.h"
 #include "proxy/clients/redirect.h"
 #include "proxy/clients/scripts.h"
+#include "proxy/commands/copy_request.h"
 #include "proxy/servers/tracking_conns.h"
 #include <stdlib.h>
 
@@ -58,33 +59,18 @@ static void finish(struct gather *g) {
         over = g->finished(g);
     else if (whole->client)
         gather_merge(g, &whole->reply);
-    for (unsigned i = 0; i < g->part_count + g->check_count; i++) {
-        if (!merge_is_error(&g->parts[i].reply))
-            g->clients->thread->stats.copies_missed += g->parts[i].failed;
+    for (unsigned i = 0; i < g->part_count + g->check_count; i++)
         buf_deinit(&g->parts[i].reply);
-    }
     mem_free(g->positions);
     struct thread *t = g->clients->thread;
     mem_free(g);
     if (over) deferred_finish(t, whole);
 }
 
-/* Of several copies' replies the best is kept: one that is no error, then the one of the lower rank. */
-static void take_reply(struct merge_part *part, struct request *r) {
-    bool better = merge_is_error(&part->reply) == merge_is_error(&r->reply) ? r->rank < part->rank
-                                                                            : merge_is_error(&part->reply);
-    part->failed += merge_is_error(&r->reply);
-    if (part->answered && !better) return;
-    buf_deinit(&part->reply);
-    part->reply = r->reply;
-    part->rank = r->rank;
-    part->answered = true;
-    r->reply = (struct buf){0};
-}
-
 static void part_done(struct request *r) {
     struct gather *g = r->owner;
-    take_reply(&g->parts[r->part], r);
+    g->parts[r->part].reply = r->reply;
+    r->reply = (struct buf){0};
     if (--g->left == 0) finish(g);
 }
 
@@ -134,25 +120,6 @@ static struct backend *part_backend(const struct client *c, struct request *part
 
 /* --- copies --- */
 
-/* The part goes to all servers that hold its place. */
-static void send_copies(struct gather *g, struct client *c, unsigned part, uint32_t place,
-                        const struct slice *words, int count) {
-    struct thread *t = c->thread;
-    uint16_t shards[ROUTER_COPIES_MAX];
-    unsigned copies = router_owners(&c->servers->router, place, shards);
-    if (copies == 0) {
-        part_refuse(t, part_new(g, part, place), NULL);
-        return;
-    }
-    g->left += copies - 1;
-    for (unsigned i = 0; i < copies; i++) {
-        struct request *r = part_new(g, part, place);
-        r->rank = (uint8_t)i;
-        struct backend *b = part_backend(c, r, servers_upstream(c->servers, shards[i]));
-        if (b) backend_send_words(b, r, words, count);
-    }
-}
-
 static bool copies_done(struct gather *g) {
     buf_append_slice(&g->whole->reply, buf_slice(&g->parts[0].reply));
     return true;
@@ -165,8 +132,7 @@ void gather_copies(struct client *c, const struct command_spec *spec, const stru
         cost += words[i].len;
     struct gather *g = gather_new(c, spec, 1, cost);
     g->finished = copies_done;
-    send_copies(g, c, 0, place, words, count);
-    c->thread->stats.forwarded++;
+    copy_request_run(c, part_new(g, 0, place), words, count);
 }
 
 /* --- by group --- */
@@ -210,8 +176,8 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
         if (keys.counted) words[1] = (struct slice){digits, num_format_uint64(digits, g->parts[part].count)};
         for (unsigned i = keys.first + key_count * step; i < (unsigned)argc; i++)
             words[count++] = argv[i];
-        if (spec->flags & COMMAND_WRITE && router->copies > 1) {
-            send_copies(g, c, part, place, words, count);
+        if (unlikely(router->copies > 1) && copy_request_is_needed(c, spec, place)) {
+            copy_request_run(c, part_new(g, part, place), words, count);
             continue;
         }
         struct request *r = part_new(g, part, place);

@@ -42,8 +42,7 @@ void gather_all_shards(struct client *c, const struct command_spec *spec, struct
 /* WAIT and its like: asks the shards that the client wrote to (all, if it wrote nothing), each on a
  * connection of the client's own. It blocks, and nobody else is behind it. */
 void gather_wait(struct client *c, const struct command_spec *spec, struct slice text);
-/* A write to all servers that hold the place. The reply is that of the first of them that was no error, or
- * the first one's error. */
+/* Queues a command for the copies of a place, or a flush for all servers (copy_request.h). */
 void gather_copies(struct client *c, const struct command_spec *spec, const struct slice *words, int count,
                    uint32_t place);
 

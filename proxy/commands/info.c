@@ -13,12 +13,14 @@
 #include "proxy/commands/across_stats.h"
 #include "proxy/commands/balance.h"
 #include "proxy/commands/cache_stats.h"
+#include "proxy/commands/copies.h"
 #include "proxy/commands/gather.h"
 #include "proxy/commands/heat.h"
 #include "proxy/commands/process_info.h"
 #include "proxy/commands/reads_stats.h"
 #include "proxy/commands/shard_info.h"
 #include "proxy/servers/health.h"
+#include "proxy/servers/hints.h"
 #include "proxy/users/access.h"
 #include <stdio.h>
 
@@ -78,20 +80,23 @@ static void write_pool(const struct page *p, struct buf *out) {
     buf_printf(out, "pool_hash_tag:%s\r\n", conf->pool_hash_tag ? conf->pool_hash_tag : "");
     buf_printf(out, "pool_copies:%u\r\npool_points:%u\r\npool_servers:%u\r\npool_servers_in:%u\r\n",
                router->copies, router->ring.live_count, topology_shards(p->of->servers->map), in);
+    copies_write_info(p->of->servers, out);
     for (enum balance_measure m = 0; m < BALANCE_MEASURES; m++)
         buf_printf(out, "pool_%s_unevenness:%.4f\r\n", balance_name(m), balance_unevenness(p->t, m));
     for (unsigned i = 0, k = 0; i < p->t->server_count; i++) {
         const struct server_total *s = &p->t->servers[i];
         if (s->is_replica) continue;
+        struct hints_status hints = hints_status(p->of->servers->thread, hints_server_id(s->shard));
         buf_printf(out,
                    "pool%u:name=%s,addr=%s,weight=%u,state=%s,fair_share=%.6f,ring_share=%.6f,keys=%lld,"
-                   "requests=%llu,ejections=%llu\r\n",
+                   "requests=%llu,ejections=%llu,hints=%llu,trusted=%d\r\n",
                    k++, s->shard, s->at, s->weight,
                    s->is_out               ? "out"
                    : s->ejected || s->down ? "down"
                                            : "in",
                    balance_fair_share(p->t, s), s->ring_share, s->counted ? (long long)s->keys : -1LL,
-                   (unsigned long long)s->load, (unsigned long long)s->ejections);
+                   (unsigned long long)s->load, (unsigned long long)s->ejections,
+                   (unsigned long long)hints.count, !hints.untrusted);
     }
 }
 

@@ -8,8 +8,6 @@
 struct merge_part {
     struct buf reply;      /* complete RESP in the client's protocol */
     unsigned first, count; /* its range in merge.positions; for SCAN, `first` is the shard */
-    uint8_t rank, failed;  /* with copies: which copy's reply this is, and how many copies failed */
-    bool answered;
 };
 
 struct merge {

@@ -202,7 +202,10 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("pool-hash-tag", FIELD, pool_hash_tag, "{}", .flags = CONF_KEEP_EMPTY,
                     .validate = tag_ok),
     CONF_OPT_INT("pool-points", FIELD, pool_points, 1, 10000, "160", .apply = ring_ok),
-    CONF_OPT_INT("pool-copies", FIELD, pool_copies, 1, RING_COPIES_MAX, "1"),
+    CONF_OPT_INT("pool-copies", FIELD, pool_copies, 1, RING_COPIES_MAX, "1", .apply = ring_ok),
+    CONF_OPT_INT("pool-write-quorum", FIELD, pool_write_quorum, 1, RING_COPIES_MAX, "1", .apply = ring_ok),
+    CONF_OPT_INT("pool-read-quorum", FIELD, pool_read_quorum, 1, RING_COPIES_MAX, "1", .apply = ring_ok),
+    CONF_OPT_MEMORY("pool-hints-size", FIELD, pool_hints_size, 1 << 10, 1 << 30, "16mb"),
     CONF_OPT_BOOL("pool-auto-eject", FIELD, pool_auto_eject, "yes"),
     CONF_OPT_INT("pool-failure-limit", FIELD, pool_failure_limit, 1, 1000000, "2"),
     CONF_OPT_INT("pool-retry-timeout", FIELD, pool_retry_ms, 0, 86400000, "30000"),
@@ -250,6 +253,10 @@ bool proxy_options_check(const struct proxy_options *o, struct conf_error *err) 
     const struct topology *map = o->map;
     if (o->port == 0 && o->tls_port == 0)
         return conf_fail(err, "there is no port for clients: set port or tls-port");
+    int quorum = o->pool_write_quorum > o->pool_read_quorum ? o->pool_write_quorum : o->pool_read_quorum;
+    if (quorum > 1 && (!map->is_pool || quorum > o->pool_copies || (unsigned)quorum > topology_shards(map)))
+        return conf_fail(err, "a quorum of %d needs a pool with at least that many servers and pool-copies",
+                         quorum);
     if (map->pins.count && map->is_pool)
         return conf_fail(err, "a hashing pool has no pins; use its hash tag");
     if (map->pins.count && map->shard_count == 0 && o->sentinels)

@@ -66,7 +66,9 @@ struct proxy_options {
     char *logfile;
     int pool_distribution, pool_hash; /* enum ring_placement, enum key_hash */
     int pool_points, pool_copies;
-    char *pool_hash_tag; /* two characters, or none */
+    int pool_write_quorum, pool_read_quorum;
+    uint64_t pool_hints_size; /* for each server */
+    char *pool_hash_tag;      /* two characters, or none */
     bool pool_auto_eject;
     int pool_failure_limit, pool_retry_ms;
     struct topology *map; /* held; as configured */

@@ -60,7 +60,6 @@ struct request {
     uint32_t magic;
     uint16_t flags; /* enum request_flags */
     uint8_t redirects;
-    uint8_t rank;           /* which copy of the place it is sent to */
     struct request *next;   /* next in its client's queue */
     struct request *behind; /* next in its backend's queue */
     struct client *client;  /* used by client modules only; NULL: none, or it has left */

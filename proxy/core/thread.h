@@ -17,6 +17,7 @@
 #include "common/resp/resp_writer.h"
 #include "proxy/core/options.h"
 
+struct hints;
 struct large_arg;
 struct request;
 struct thread;
@@ -30,6 +31,7 @@ struct crew {
     unsigned occupied;                 /* atomic: threads that have clients or still accept them */
     unsigned clients;                  /* atomic: clients of all threads, for maxclients */
     struct watermarks *watermarks;     /* atomic, owned: of fresh-reads-scope proxy; NULL: not used yet */
+    struct hints *hints;               /* atomic: the stale copies of a pool (servers/hints.h), or NULL */
     char run_id[41];                   /* shown by INFO, like the next two fields */
     const char *program, *config_file; /* borrowed; NULL: unknown */
 };

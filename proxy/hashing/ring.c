@@ -119,18 +119,36 @@ uint32_t ring_place(const struct ring_shape *shape, struct slice key) {
     return key_hash((enum key_hash)shape->hash, key);
 }
 
-unsigned ring_owners(const struct ring *r, uint32_t place, uint16_t nodes[RING_COPIES_MAX]) {
+/* Collects distinct nodes from point `at` on. */
+static unsigned walk(const struct ring *r, const struct ring_point *points, unsigned point_count, unsigned at,
+                     uint16_t nodes[RING_COPIES_MAX]) {
     unsigned count = 0;
-    if (r->live_count == 0) return 0;
-    for (unsigned at = find(r, place), seen = 0; seen < r->live_count && count < r->shape.copies; seen++) {
-        uint16_t node = r->live[at].node;
+    for (unsigned seen = 0; seen < point_count && count < r->shape.copies; seen++) {
+        uint16_t node = points[at].node;
         bool known = false;
         for (unsigned i = 0; i < count; i++)
             known |= nodes[i] == node;
         if (!known) nodes[count++] = node;
-        if (++at == r->live_count) at = 0;
+        if (++at == point_count) at = 0;
     }
     return count;
+}
+
+unsigned ring_owners(const struct ring *r, uint32_t place, uint16_t nodes[RING_COPIES_MAX]) {
+    return r->live_count ? walk(r, r->live, r->live_count, find(r, place), nodes) : 0;
+}
+
+unsigned ring_homes(const struct ring *r, uint32_t place, uint16_t nodes[RING_COPIES_MAX]) {
+    if (r->live_count == r->point_count) return ring_owners(r, place, nodes);
+    unsigned low = 0, high = r->point_count;
+    while (low < high) {
+        unsigned middle = low + (high - low) / 2;
+        if (r->points[middle].at < place)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return walk(r, r->points, r->point_count, low == r->point_count ? 0 : low, nodes);
 }
 
 void ring_shares(const struct ring *r, double *shares) {

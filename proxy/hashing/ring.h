@@ -64,6 +64,8 @@ uint32_t ring_place(const struct ring_shape *shape, struct slice key);
 /* The servers of a place, the first one first: as many as there shall be copies, fewer if there are not so
  * many. */
 unsigned ring_owners(const struct ring *r, uint32_t place, uint16_t nodes[RING_COPIES_MAX]);
+/* The same as if no node were out. */
+unsigned ring_homes(const struct ring *r, uint32_t place, uint16_t nodes[RING_COPIES_MAX]);
 
 /* What part of all places each node is the first owner of. */
 void ring_shares(const struct ring *r, double *shares);

@@ -10,6 +10,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "proxy/core/large_arg.h"
+#include "proxy/servers/hints.h"
 #include "proxy/servers/identity.h"
 #include "proxy/servers/positions.h"
 #include <stdio.h>
@@ -439,6 +440,7 @@ enum greeting {
     GREETING_DB,
     GREETING_USER,
     GREETING_IDENTITY,
+    GREETING_RUN_ID,
     GREETING_COORDINATE,
     GREETING_PAUSE, /* only makes requests wait for the replies before it */
 };
@@ -494,6 +496,16 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
     return false;
 }
 
+/* The waiting requests may have been routed before the restart was known, so they must not be sent. */
+static bool passes_restart_check(struct backend *b, struct slice reply) {
+    struct upstream *u = b->upstream;
+    hints_note_run_id(u->thread, u->shard, reply);
+    u->restarts = hints_status(u->thread, hints_server_id(u->shard)).restarts;
+    if (u->restarts == b->restarts) return true;
+    backend_close(b, "it has restarted");
+    return false;
+}
+
 static void refuse_coordination(struct backend *b) {
     struct upstream *u = b->upstream;
     struct buf text = {0};
@@ -509,6 +521,8 @@ static void greeted(struct request *r) {
     bool error = r->reply.len > 3 && r->reply.ptr[0] == '-';
     if (r->part == GREETING_IDENTITY) {
         if (!passes_identity_check(b, buf_slice(&r->reply))) return;
+    } else if (r->part == GREETING_RUN_ID) {
+        if (r->flags & REQUEST_FAILED || !passes_restart_check(b, buf_slice(&r->reply))) return;
     } else if (r->part == GREETING_COORDINATE) {
         if (!slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"))) {
             refuse_coordination(b);
@@ -608,6 +622,10 @@ static void greet_server(struct backend *b) {
         greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(password)}, 2);
     b->identifies = identity_is_checked(*b->upstream->traffic->map, b->upstream);
     if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
+    if (b->upstream->in_pool && conf->pool_copies > 1) {
+        b->restarts = b->upstream->restarts;
+        greet(b, GREETING_RUN_ID, (struct slice[]){SLICE("INFO"), SLICE("server")}, 2);
+    }
     if (b->proto == 3) greet_proto(b);
     if (b->db) greet_db(b);
     if (conf->sentinels && !sentinel) /* Torc does not disconnect a proxy when it is demoted */

@@ -45,6 +45,7 @@ struct backend {
     int64_t used_us;                  /* last use; kept only with `credentials` or `coordinates` */
     uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */
     uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
+    uint64_t restarts;                /* upstream.restarts when it was opened */
     bool ignores_share;               /* the server did not understand the last tell_share */
     bool tracks;                      /* CLIENT TRACKING is on */
     unsigned greetings;               /* unanswered handshake commands; requests wait until it is 0 */

@@ -123,6 +123,7 @@ struct upstream {
     int64_t ejected_us, keys_us;
     bool counting, counted; /* DBSIZE is in flight; `keys` is valid */
     uint64_t keys;
+    uint64_t restarts; /* hints_status.restarts at the last handshake */
 };
 
 /* `at` and `shard` are copied. Nothing is opened yet. */

@@ -29,17 +29,33 @@ static uint32_t pool_place(const struct router *r, struct slice key) {
     return ring_place(&r->ring.shape, key);
 }
 
-static unsigned pool_owners(const struct router *r, uint32_t place, uint16_t shards[ROUTER_COPIES_MAX]) {
-    return ring_owners(&r->ring, place, shards);
+bool router_has_home(const struct router *r, uint32_t place) {
+    uint16_t shards[ROUTER_COPIES_MAX];
+    if (r->ring.live_count == r->ring.point_count) return true;
+    for (unsigned i = 0, count = ring_homes(&r->ring, place, shards); i < count; i++)
+        if (!ring_is_out(&r->ring, shards[i])) return true;
+    return false;
 }
 
+/* No other server takes the place of an ejected home while one remains: it would lack the keys' values. */
+static unsigned pool_owners(const struct router *r, uint32_t place, uint16_t shards[ROUTER_COPIES_MAX]) {
+    unsigned kept = 0;
+    if (r->copies == 1) return ring_owners(&r->ring, place, shards);
+    for (unsigned i = 0, count = ring_homes(&r->ring, place, shards); i < count; i++)
+        if (!ring_is_out(&r->ring, shards[i])) shards[kept++] = shards[i];
+    return kept ? kept : ring_owners(&r->ring, place, shards);
+}
+
+/* With copies, keys of one group have the same homes, or else the same stand-ins. */
 static uint32_t pool_group(const struct router *r, uint32_t place) {
     _Static_assert(TOPOLOGY_SHARDS_MAX <= 1 << 10 && ROUTER_COPIES_MAX <= 3, "three fit");
     uint16_t shards[ROUTER_COPIES_MAX];
     uint32_t group = 0;
-    for (unsigned i = 0, count = ring_owners(&r->ring, place, shards); i < count; i++)
+    bool by_homes = r->copies > 1 && router_has_home(r, place);
+    unsigned count = by_homes ? ring_homes(&r->ring, place, shards) : ring_owners(&r->ring, place, shards);
+    for (unsigned i = 0; i < count; i++)
         group = group << 10 | shards[i];
-    return group;
+    return group | (uint32_t)by_homes << 30;
 }
 
 static const struct router_kind by_ring = {

@@ -49,6 +49,8 @@ void router_init(struct router *r, const struct topology *map, const struct ring
 void router_deinit(struct router *r);
 /* A pool's server gets no keys, or gets some again. */
 void router_set_out(struct router *r, uint16_t shard, bool out);
+/* In a pool: whether one of the place's own servers, its homes, is not ejected. */
+bool router_has_home(const struct router *r, uint32_t place);
 
 /* The place of a channel, or of a key that is not pinned. */
 static inline uint32_t router_place(const struct router *r, struct slice key) {

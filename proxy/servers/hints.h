@@ -1,0 +1,126 @@
+/* Which copies in a pool are stale. All threads share this table, because a write that one thread has
+ * acknowledged must count for the next read on any other.
+ *
+ * A hint names a key that a server has missed a write to. It holds no command: repair.h copies the key's
+ * present value, so a replay can be repeated. A server is untrusted if its stale keys are not all known,
+ * until rebuild.h has given each of its keys a hint.
+ *
+ * A key's copy is *current* if it has no hint, has missed no flush, and its server is trusted. If no such
+ * copy exists, the one whose server was trusted last counts. Only current copies get reads and writes. */
+#ifndef TORC_PROXY_HINTS_H
+#define TORC_PROXY_HINTS_H
+
+#include "common/base/buf.h"
+#include "proxy/core/thread.h"
+#include "proxy/topology/router.h"
+
+#define HINTS_ALL_DBS UINT64_MAX
+
+/* The servers that a key belongs to, ejected or not. Masks below have bit i for server i. */
+struct homes {
+    unsigned count;
+    uint16_t shard[ROUTER_COPIES_MAX];
+    uint64_t server[ROUTER_COPIES_MAX]; /* hints_server_id */
+};
+
+/* Keys, each encoded by hints_encode_key. */
+struct hint_keys {
+    struct slice *of;
+    unsigned count;
+};
+
+struct hints_status {
+    uint64_t count, bytes;
+    uint64_t from_rebuild; /* hints that a rebuild has added; they are not part of `bytes` */
+    uint64_t flushes;      /* the databases that it has yet to flush (hints_db_bit) */
+    uint64_t generation;   /* grows whenever a rebuild has to start again */
+    uint64_t restarts;
+    uint64_t late, late_ended; /* failed writes that its connections still hold, and those that they held */
+    bool untrusted, overflowed;
+};
+
+enum hints_counter {
+    HINTS_REPLAYED,
+    HINTS_OVERFLOWS,
+    HINTS_REBUILDS,
+    HINTS_READ_REPAIRS,
+    HINTS_KEYS_DROPPED,
+    HINTS_REPAIR_ERRORS,
+    HINTS_QUORUM_FAILURES,
+    HINTS_COUNTERS
+};
+
+/* Requires that all threads have stopped. */
+void hints_destroy(struct crew *crew);
+
+/* A server is known by its name, so hints survive a reload. */
+uint64_t hints_server_id(const char *name);
+void hints_homes(const struct router *router, uint32_t place, struct homes *out);
+void hints_encode_key(struct buf *out, int db, struct slice name);
+struct slice hints_decode_key(struct slice key, int *db);
+/* Databases from 63 on have no bit of their own. */
+static inline uint64_t hints_db_bit(int64_t db) {
+    return db >= 0 && db < 63 ? UINT64_C(1) << db : HINTS_ALL_DBS;
+}
+
+/* --- reads --- */
+
+/* True if all servers are trusted and without hints. Takes no lock. */
+bool hints_are_clear(struct thread *t);
+bool hints_server_is_clear(struct thread *t, uint64_t server);
+struct hints_status hints_status(struct thread *t, uint64_t server);
+/* Returns the mask of the servers that are current for all the keys. */
+unsigned hints_current(struct thread *t, const struct homes *homes, struct hint_keys keys);
+
+/* --- writes --- */
+
+/* A write runs between these two, and adds its hints before the second. Without keys it is a flush. They take
+ * no lock. The first returns what hints_version will return unless another write overlaps, or 0 if one does
+ * already. */
+uint64_t hints_write_begins(struct thread *t, struct hint_keys keys);
+void hints_write_ends(struct thread *t, struct hint_keys keys);
+/* Changes with each write to the keys, and with some other writes. */
+uint64_t hints_version(struct thread *t, struct hint_keys keys);
+static inline bool hints_version_is_idle(uint64_t version) {
+    return (uint32_t)version == 0;
+}
+
+/* Gives the servers in `stale` a hint for each key, except for a key's last current copy. Returns
+ * hints_current. */
+unsigned hints_add(struct thread *t, const struct homes *homes, unsigned stale, struct hint_keys keys);
+/* The same for one server, without the exception. */
+void hints_force(struct thread *t, uint64_t server, struct slice key);
+/* The server has missed a flush of these databases, or with none, unknown writes. */
+void hints_distrust(struct thread *t, uint64_t server, uint64_t flushes);
+/* A write that has failed may still run on the server, or no longer. */
+void hints_note_late(struct thread *t, uint64_t server, bool is_late);
+/* Takes the server's reply to INFO SERVER. A server that has restarted may have lost writes, and is
+ * distrusted. */
+void hints_note_run_id(struct thread *t, const char *name, struct slice reply);
+
+/* True if writes to one of the keys have to wait for a replay. */
+bool hints_have_fences(struct thread *t);
+bool hints_are_fenced(struct thread *t, struct hint_keys keys);
+
+/* --- repair, on the first thread --- */
+
+/* Copies the keys of up to `max` hints into `out`. The next call continues with other hints. */
+unsigned hints_next(struct thread *t, uint64_t server, struct buf *out, unsigned max);
+/* A write has disturbed the replay. If that keeps happening, writes to the key are fenced for a moment. */
+void hints_note_conflict(struct thread *t, uint64_t server, struct slice key);
+/* Removes the hint, and gives the servers in `stale` one. False: the key's version has changed. */
+bool hints_resolve(struct thread *t, uint64_t server, struct slice key, uint64_t version,
+                   const struct homes *homes, unsigned stale);
+/* Like hints_add for one home, but outside the limit. */
+void hints_add_for_rebuild(struct thread *t, const struct homes *homes, unsigned home, struct slice key);
+bool hints_is_from_rebuild(struct thread *t, uint64_t server, struct slice key);
+/* Both do nothing and return false if the server's generation has changed. */
+bool hints_flushed(struct thread *t, uint64_t server, uint64_t flushes, uint64_t generation);
+bool hints_trust(struct thread *t, uint64_t server, uint64_t generation);
+/* Drops the hints of servers that have left the pool. */
+void hints_retain(struct thread *t, const struct topology *map);
+
+void hints_count(struct thread *t, enum hints_counter counter);
+uint64_t hints_counter(struct thread *t, enum hints_counter counter);
+
+#endif

@@ -1,0 +1,284 @@
+"""Pools with copies: hints, rebuilds, quorums and read repair, with real processes."""
+import contextlib
+import itertools
+import signal
+import threading
+
+import pytest
+
+from lib import ReplyError, wait_until
+
+KEYS = ["key:%d" % i for i in range(120)]
+
+
+class Pool:
+    """Three servers behind a proxy with two threads."""
+
+    def __init__(self, sandbox, *options, copies=2, program=None):
+        self.sandbox = sandbox
+        self.servers = {name: sandbox.server(program=program) for name in "abc"}
+        self.lines = [word for name, server in self.servers.items() for word in ("--pool", name, server.address)]
+        self.options = ["--threads", 2, "--pool-copies", copies, "--health-check-interval", 50, "--health-check-timeout", 1000,
+                        "--pool-retry-timeout", 100, "--request-timeout", 1500, *options]
+        self.proxy = sandbox.proxy(*self.lines, *self.options)
+        self.c = self.proxy.connect()
+
+    def info(self):
+        return self.proxy.info("pool")
+
+    def row(self, name):
+        return self.info()["pool%d" % "abc".index(name)]
+
+    def wait_state(self, name, state):
+        wait_until(lambda: self.row(name)["state"] == state, "server %s is %s" % (name, state))
+
+    def is_healed(self):
+        info = self.info()
+        return (info["pool_servers_in"], info["pool_hints"], info["pool_servers_untrusted"]) == (3, 0, 0)
+
+    def wait_healed(self):
+        wait_until(self.is_healed, "the pool has healed")
+
+    def on_both_threads(self):
+        clients = {}
+        while len(clients) < 2:
+            c = self.proxy.connect()
+            clients[c.run("CLIENT", "ID") % 2] = c
+        return list(clients.values())
+
+    def copies(self, *command, db=0):
+        """The replies of the servers that have the command's key."""
+        found = []
+        for server in self.servers.values():
+            with contextlib.closing(server.connect()) as c:
+                c.run("SELECT", db)
+                if c.run("EXISTS", command[1]):
+                    found.append(c.run(*command))
+        return found
+
+    def fill(self):
+        self.c.run("MSET", *(word for key in KEYS for word in (key, "old")))
+
+    def change(self):
+        """Deletes a third of the keys and overwrites another third, in one pipeline. Returns all their values."""
+        commands = [("DEL", key) for key in KEYS[0::3]] + [("SET", key, "new") for key in KEYS[1::3]]
+        for command in commands:
+            self.c.send(*command)
+        assert [self.c.read() for _ in commands] == [1] * 40 + [b"OK"] * 40
+        return [None, b"new", b"old"] * 40
+
+    def assert_never_old(self, values):
+        """Reads on both threads until the pool has healed, then checks the servers themselves."""
+        clients = self.on_both_threads()
+
+        def read_all():
+            healed = self.is_healed()
+            for c in clients:
+                assert c.run("MGET", *KEYS) == values
+                assert [c.run("GET", key) for key in KEYS[:12]] == values[:12]
+            return healed
+        wait_until(read_all, "the pool has healed")
+        direct = [server.connect().run("MGET", *KEYS) for server in self.servers.values()]
+        assert [[v for v in row if v] for row in zip(*direct)] == [[v] * 2 if v else [] for v in values]
+
+
+@pytest.mark.parametrize("ejects", [pytest.param("yes", marks=pytest.mark.quick), "no"])
+def test_a_stopped_server_never_serves_an_old_value(sandbox, ejects):
+    pool = Pool(sandbox, "--pool-auto-eject", ejects)
+    pool.fill()
+    with pool.servers["b"].paused():
+        wait_until(lambda: pool.row("b")["state"] != "in", "the proxy has noticed")
+        values = pool.change()
+        assert pool.row("b")["hints"] > 0
+    pool.assert_never_old(values)
+    assert pool.info()["pool_hints_replayed"] > 0 and pool.info()["pool_rebuilds"] == 0
+
+
+def test_writes_that_timed_out_are_neither_lost_nor_repeated(sandbox):
+    pool = Pool(sandbox, "--pool-failure-limit", 1000000)
+    pool.fill()
+    with pool.servers["b"].paused():
+        for i in range(20):
+            pool.c.send("INCR", "n:%d" % i)
+        counters = [pool.c.read() for _ in range(20)]
+        values = pool.change()
+    assert counters == [1] * 20
+    pool.assert_never_old(values)
+    assert [pool.copies("GET", "n:%d" % i) for i in range(20)] == [[b"1"] * 2] * 20
+
+
+def kill_and_restart(pool):
+    pool.fill()
+    server = pool.servers["b"]
+    server.run("SAVE")
+    pool.c.run("MSET", *(word for key in KEYS[2::3] for word in (key, "unsaved")))
+    server.kill()
+    values = [b"unsaved" if value == b"old" else value for value in pool.change()]
+    server.start()
+    wait_until(lambda: pool.c.run("MGET", *KEYS) != values or pool.info()["pool_rebuilds"], "the server is rebuilt")
+    pool.assert_never_old(values)
+    assert pool.info()["pool_rebuilds"] == 1
+
+
+@pytest.mark.quick
+def test_a_server_that_restarts_from_an_old_snapshot_never_serves_an_old_value(sandbox):
+    kill_and_restart(Pool(sandbox))
+
+
+def test_redis_and_valkey_heal_too(sandbox, peer):
+    kill_and_restart(Pool(sandbox, program=peer.server))
+
+
+def test_a_restart_of_all_servers_loses_no_saved_key(sandbox):
+    pool = Pool(sandbox)
+    pool.fill()
+    for server in pool.servers.values():
+        server.run("SAVE")
+        server.kill()
+    wait_until(lambda: all(pool.row(name)["ejections"] for name in "abc"), "all are ejected")
+    pool.servers["a"].start()
+    wait_until(lambda: pool.info()["pool_rebuilds"], "the first is scanned while the others are away")
+    pool.servers["b"].start()
+    pool.servers["c"].start()
+    wait_until(lambda: pool.info()["pool_rebuilds"] == 3, "all are rebuilt")
+    pool.wait_healed()
+    pool.assert_never_old([b"old"] * len(KEYS))
+
+
+def test_an_overflow_distrusts_the_server_until_it_is_rebuilt(sandbox):
+    pool = Pool(sandbox, "--pool-hints-size", 1024)
+    pool.fill()
+    with pool.servers["b"].paused():
+        pool.wait_state("b", "out")
+        values = pool.change()
+        info = pool.info()
+        assert (info["pool_hints_overflows"], info["pool1"]["trusted"]) == (1, 0) and info["pool_hints_bytes"] <= 1024
+        wait_until(lambda: "more writes than pool-hints-size holds" in pool.proxy.log(), "the log says so")
+    pool.assert_never_old(values)
+    assert pool.info()["pool_rebuilds"] == 1
+
+
+def test_a_missed_flush_is_replayed_and_spares_other_databases(sandbox):
+    pool = Pool(sandbox, copies=3)
+    other = pool.proxy.connect()
+    other.run("SELECT", 3)
+    other.run("SET", "kept", 1)
+    pool.fill()
+    with pool.servers["b"].paused():
+        pool.wait_state("b", "out")
+        with pytest.raises(ReplyError, match="shard 'b'"):
+            pool.c.run("FLUSHDB")
+        pool.c.run("HSET", "later", "f", "v")
+        pool.c.run("EXPIRE", "later", 1000)
+        pool.c.run("COPY", "later", "later", "DB", 3)
+    wait_until(lambda: pool.c.run("EXISTS", *KEYS) or pool.is_healed(), "the pool has healed")
+    assert pool.is_healed() and [server.run("DBSIZE") for server in pool.servers.values()] == [1] * 3
+    assert pool.copies("GET", "kept", db=3) == [b"1"] * 3 and pool.copies("HGET", "later", "f", db=3) == [b"v"] * 3
+    assert [0 < ttl <= 1000 for ttl in pool.copies("TTL", "later")] == [True] * 3
+
+
+def test_busy_counters_heal_while_they_are_written(sandbox):
+    pool = Pool(sandbox, "--request-timeout", 20000, "--health-check-timeout", 5000, copies=3)
+    done, counts, failures = threading.Event(), [0, 0], []
+
+    def count(index, c):
+        try:
+            while not done.is_set():
+                for _ in range(20):
+                    c.send("INCR", "n:%d" % index)
+                assert [c.read() for _ in range(20)] == list(range(counts[index] + 1, counts[index] + 21))
+                counts[index] += 20
+        except Exception as error:  # reported by the test's own thread
+            failures.append(error)
+    threads = [threading.Thread(target=count, args=pair) for pair in enumerate(pool.on_both_threads())]
+    for thread in threads:
+        thread.start()
+    try:
+        wait_until(lambda: min(counts) > 100, "both count")
+        pool.servers["a"].kill()
+        pool.servers["a"].start()
+        wait_until(lambda: pool.info()["pool_rebuilds"] and pool.is_healed(), "the pool has healed")
+        seen = list(counts)
+        wait_until(lambda: failures or all(now > then + 100 for now, then in zip(counts, seen)), "both go on")
+    finally:
+        done.set()
+        for thread in threads:
+            thread.join()
+    pool.wait_healed()
+    assert failures == []
+    assert [pool.copies("GET", "n:%d" % i) for i in range(2)] == [[b"%d" % n] * 3 for n in counts]
+
+
+def test_a_key_whose_only_current_copy_stays_away_is_dropped(sandbox):
+    pool = Pool(sandbox)
+    pool.fill()
+    pool.servers["a"].pause()
+    pool.wait_state("a", "out")
+    pool.c.run("MSET", *(word for key in KEYS for word in (key, "new")))
+    pool.servers["b"].kill()
+    pool.wait_state("b", "out")
+    pool.servers["a"].resume()
+
+    def is_served():
+        for key in KEYS:
+            with contextlib.suppress(ReplyError):
+                assert pool.c.run("GET", key) != b"old"
+        return pool.row("a")["hints"] == 0
+    wait_until(is_served, "the hints are gone")
+    assert set(pool.c.run("MGET", *KEYS)) == {b"new", None} and pool.info()["pool_keys_dropped"] > 0
+
+
+def test_quorums(sandbox):
+    pool = Pool(sandbox, "--pool-write-quorum", 2, "--pool-read-quorum", 2, copies=3)
+    with pytest.raises(ReplyError, match="a quorum of 2 needs"):
+        pool.c.run("CONFIG", "SET", "pool-copies", 1)
+    pool.servers["a"].kill()
+    assert (pool.c.run("SET", "k", 1), pool.c.run("GET", "k")) == (b"OK", b"1")
+    pool.servers["b"].kill()
+    wait_until(lambda: pool.info()["pool_servers_in"] == 1, "two are ejected")
+    with pytest.raises(ReplyError, match="pool-write-quorum is 2"):
+        pool.c.run("SET", "k", 2)
+    with pytest.raises(ReplyError, match="pool-read-quorum is 2"):
+        pool.c.run("GET", "k")
+    assert pool.servers["c"].run("GET", "k") == "1" and pool.info()["pool_quorum_failures"] == 2
+
+
+def test_a_read_repairs_copies_that_differ(sandbox):
+    pool = Pool(sandbox, "--pool-read-quorum", 2, copies=3)
+    pool.fill()
+    pool.c.run("SADD", "set", *KEYS, *range(200))
+    for command in ("SMEMBERS", "SRANDMEMBER", "PTTL"):
+        pool.c.run(command, "set")
+    assert pool.info()["pool_read_repairs"] == 0
+    for key, server in zip(KEYS[:9], itertools.cycle(pool.servers.values())):
+        server.run("SET", key, "wrong")
+    assert [pool.c.run("GET", key) for key in KEYS[:9]] == [b"old"] * 9
+    pool.wait_healed()
+    assert pool.info()["pool_read_repairs"] == 9 and [pool.copies("GET", key) for key in KEYS[:9]] == [[b"old"] * 3] * 9
+
+
+def test_hints_survive_a_reload(sandbox):
+    pool = Pool(sandbox)
+    pool.fill()
+    with pool.servers["b"].paused():
+        pool.wait_state("b", "out")
+        values = pool.change()
+        pool.proxy.signal(signal.SIGHUP)
+        pool.c.run("CONFIG", "SET", "pool-hints-size", "1mb")
+        wait_until(lambda: "configuration" in pool.proxy.log().lower(), "the proxy has reloaded")
+    pool.assert_never_old(values)
+
+
+def test_after_a_restart_of_the_proxy_the_operator_rebuilds_the_server(sandbox):
+    pool = Pool(sandbox)
+    pool.fill()
+    with pool.servers["b"].paused():
+        pool.wait_state("b", "out")
+        values = pool.change()
+        pool.proxy.stop()
+        assert "DEBUG POOL-REBUILD b" in pool.proxy.log()
+        c = pool.proxy.start().connect()
+        with pytest.raises(ReplyError, match="the name of one server"):
+            c.run("DEBUG", "POOL-REBUILD", "z")
+        c.run("DEBUG", "POOL-REBUILD", "b")
+    pool.assert_never_old(values)
