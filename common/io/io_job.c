@@ -45,7 +45,7 @@ void io_job_run(struct io_job *job) {
 void io_job_finish(struct io *io, struct io_job *job) {
     must(job->magic == IO_JOB_MAGIC);
     job->magic = IO_DEAD_MAGIC;
-    mem_account_merge(mem_account_current(), &job->account);
+    mem_account_merge(job->charged ? job->charged : mem_account_current(), &job->account);
     io->jobs_pending--;
     io->callbacks++;
     job->done(job);
@@ -53,8 +53,17 @@ void io_job_finish(struct io *io, struct io_job *job) {
 
 void io_job_submit(struct io *io, struct io_job *job, enum io_lane lane, void (*work)(struct io_job *job),
                    void (*done)(struct io_job *job)) {
-    *job = (struct io_job){
-        .magic = IO_JOB_MAGIC, .lane = (uint8_t)lane, .io = io, .account = {0}, .work = work, .done = done};
+    io_job_submit_charged(io, job, NULL, lane, work, done);
+}
+
+void io_job_submit_charged(struct io *io, struct io_job *job, struct mem_account *account, enum io_lane lane,
+                           void (*work)(struct io_job *job), void (*done)(struct io_job *job)) {
+    *job = (struct io_job){.magic = IO_JOB_MAGIC,
+                           .lane = (uint8_t)lane,
+                           .io = io,
+                           .charged = account,
+                           .work = work,
+                           .done = done};
     io->jobs_pending++;
     io->stats.jobs++;
     io->ops->job_submit(io, job);

@@ -6,7 +6,7 @@
  * order. Under the sim engine both run on the loop's thread, in an order and with delays drawn from the seed.
  *
  * Memory that `work` allocates or frees is charged to the job's own account and merged into the loop thread's
- * current account just before `done`. */
+ * current account, or the one given to io_job_submit_charged, just before `done`. */
 #ifndef TORC_IO_JOB_H
 #define TORC_IO_JOB_H
 
@@ -28,6 +28,7 @@ struct io_job {
     struct io *io;
     struct io_job *next;
     struct mem_account account;
+    struct mem_account *charged; /* borrowed: takes over `account`; NULL: the current one does */
     void (*work)(struct io_job *job);
     void (*done)(struct io_job *job); /* last use of the job: it may free or resubmit it */
 };
@@ -35,6 +36,9 @@ struct io_job {
 /* Takes the job until `done`. The user embeds it and sets nothing but through this call. */
 void io_job_submit(struct io *io, struct io_job *job, enum io_lane lane, void (*work)(struct io_job *job),
                    void (*done)(struct io_job *job));
+/* The same for a job whose buffers the loop allocates or frees under `account`. */
+void io_job_submit_charged(struct io *io, struct io_job *job, struct mem_account *account, enum io_lane lane,
+                           void (*work)(struct io_job *job), void (*done)(struct io_job *job));
 /* Jobs submitted whose `done` has not been called. */
 unsigned io_jobs_pending(const struct io *io);
 /* Nothing waits for helpers when the process exits; io_destroy does wait for their current jobs. */

@@ -461,7 +461,9 @@ static void job_done(struct io_job *job) {
     struct mem_account *outer = mem_account_enter(s->conf.account);
     free_queued(s, s->out_chunks);
     s->out_chunks = NULL;
+    mem_account_enter(outer); /* what the target allocates, such as reply buffers, is not the snapshot's */
     if (s->piece.len && s->error[0] == 0) s->conf.target->take(s->conf.target->owner, &s->piece);
+    mem_account_enter(s->conf.account);
     buf_deinit(&s->piece);
     mem_account_enter(outer);
     s->job_out = false;
@@ -476,7 +478,7 @@ static void job_done(struct io_job *job) {
 
 static void submit(struct snapshot *s, enum io_lane lane, void (*work)(struct io_job *job)) {
     s->job_out = true;
-    io_job_submit(s->conf.io, &s->job, lane, work, job_done);
+    io_job_submit_charged(s->conf.io, &s->job, s->conf.account, lane, work, job_done);
 }
 
 /* Whatever is to be done next, unless a job is out. */

@@ -29,12 +29,18 @@ struct spool {
     char aborted[160];
 };
 
+static void free_chunk(struct spool *s) {
+    struct mem_account *outer = mem_account_enter(s->account);
+    buf_deinit(&s->chunk);
+    mem_account_enter(outer);
+}
+
 static void finish(struct spool *s) {
     const struct spool_events *events = s->events;
     char error[sizeof(s->aborted)];
     memcpy(error, s->aborted, sizeof(error));
     if (s->fd >= 0) io_disk_close(s->io, s->fd);
-    buf_deinit(&s->chunk);
+    free_chunk(s);
     mem_free(s->path);
     mem_free_sized(s, sizeof(*s));
     events->done(events->owner, error[0] ? error : NULL);
@@ -79,7 +85,7 @@ static void done(struct io_job *job) {
     } else {
         s->read_to += (int64_t)s->chunk.len;
         s->events->take(s->events->owner, &s->chunk);
-        buf_deinit(&s->chunk);
+        free_chunk(s);
     }
     if (s->read_to == s->size)
         finish(s);
@@ -88,11 +94,9 @@ static void done(struct io_job *job) {
 }
 
 static void submit(struct spool *s) {
-    struct mem_account *outer = mem_account_enter(s->account);
     must(!s->job_out);
     s->job_out = true;
-    io_job_submit(s->io, &s->job, IO_LANE_DISK, work, done);
-    mem_account_enter(outer);
+    io_job_submit_charged(s->io, &s->job, s->account, IO_LANE_DISK, work, done);
 }
 
 void spool_turn(struct spool *s) {
