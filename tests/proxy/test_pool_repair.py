@@ -115,7 +115,11 @@ def kill_and_restart(pool):
     server.kill()
     values = [b"unsaved" if value == b"old" else value for value in pool.change()]
     server.start()
-    wait_until(lambda: pool.c.run("MGET", *KEYS) != values or pool.info()["pool_rebuilds"], "the server is rebuilt")
+
+    def is_rebuilt():
+        assert pool.c.run("MGET", *KEYS) == values
+        return pool.info()["pool_rebuilds"]
+    wait_until(is_rebuilt, "the server is rebuilt")
     pool.assert_never_old(values)
     assert pool.info()["pool_rebuilds"] == 1
 
@@ -171,8 +175,12 @@ def test_a_missed_flush_is_replayed_and_spares_other_databases(sandbox):
         pool.c.run("HSET", "later", "f", "v")
         pool.c.run("EXPIRE", "later", 1000)
         pool.c.run("COPY", "later", "later", "DB", 3)
-    wait_until(lambda: pool.c.run("EXISTS", *KEYS) or pool.is_healed(), "the pool has healed")
-    assert pool.is_healed() and [server.run("DBSIZE") for server in pool.servers.values()] == [1] * 3
+
+    def is_healed():
+        assert pool.c.run("EXISTS", *KEYS) == 0
+        return pool.is_healed()
+    wait_until(is_healed, "the pool has healed")
+    assert [server.run("DBSIZE") for server in pool.servers.values()] == [1] * 3
     assert pool.copies("GET", "kept", db=3) == [b"1"] * 3 and pool.copies("HGET", "later", "f", db=3) == [b"v"] * 3
     assert [0 < ttl <= 1000 for ttl in pool.copies("TTL", "later")] == [True] * 3
 
@@ -282,3 +290,38 @@ def test_after_a_restart_of_the_proxy_the_operator_rebuilds_the_server(sandbox):
             c.run("DEBUG", "POOL-REBUILD", "z")
         c.run("DEBUG", "POOL-REBUILD", "b")
     pool.assert_never_old(values)
+
+
+def test_a_rebuild_copies_more_keys_than_it_holds_hints_for(sandbox):
+    pool = Pool(sandbox, "--pool-hints-size", 1024)
+    pool.c.run("MSET", *(word for i in range(6000) for word in ("k%d" % i, i)))
+    server = pool.servers["c"]
+    before = server.run("DEBUG", "DIGEST")
+    server.kill()
+    server.start()
+    wait_until(lambda: pool.info()["pool_rebuilds"] and pool.is_healed(), "the pool has healed")
+    assert server.run("DEBUG", "DIGEST") == before and pool.info()["pool_hints_overflows"] == 0
+
+
+def test_a_missed_swapdb_is_caught_up(sandbox):
+    pool = Pool(sandbox)
+    pool.fill()
+    with pool.servers["b"].paused():
+        pool.wait_state("b", "out")
+        with pytest.raises(ReplyError, match="shard 'b'"):
+            pool.c.run("SWAPDB", 0, 1)
+    pool.assert_never_old([None] * len(KEYS))
+    assert [pool.copies("GET", key, db=1) for key in KEYS[:20]] == [[b"old"] * 2] * 20
+
+
+def test_what_a_stand_in_stored_is_deleted_when_the_keys_servers_return(sandbox):
+    pool = Pool(sandbox)
+    pool.fill()
+    strangers = [value is None for value in pool.servers["c"].connect().run("MGET", *KEYS)]
+    with pool.servers["a"].paused(), pool.servers["b"].paused():
+        wait_until(lambda: pool.info()["pool_servers_in"] == 1, "two are ejected")
+        pool.c.run("MSET", *(word for key in KEYS for word in (key, "new")))
+        assert pool.c.run("MGET", *KEYS) == [b"new"] * len(KEYS)
+    pool.wait_healed()
+    assert any(strangers)
+    pool.assert_never_old([None if stranger else b"new" for stranger in strangers])
