@@ -439,7 +439,7 @@ void coordinator_tick(struct coordinator *c) {
 
 struct denial {
     struct link link;
-    struct peer *peer;
+    struct shard_peer *peer;
     struct buf id;
     struct safe_wait safe;
 };
@@ -471,7 +471,7 @@ static bool is_running_or_recorded(const struct coordinator *c, struct slice id)
 }
 
 /* The answer waits for the journal: until then, a server that has the commit record might still take over. */
-void coordinator_take_inquiry(struct coordinator *c, struct peer *peer, struct slice id) {
+void coordinator_take_inquiry(struct coordinator *c, struct shard_peer *peer, struct slice id) {
     if (!may_answer_inquiry(c, id) || is_running_or_recorded(c, id)) return;
     LIST_FOR(at, next, &c->denials) {
         const struct denial *d = LIST_OWNER(at, struct denial, link);
@@ -485,7 +485,7 @@ void coordinator_take_inquiry(struct coordinator *c, struct peer *peer, struct s
     safe_wait_begin(c->parts->safe_waits, &d->safe, NULL, 0);
 }
 
-void coordinator_lost_peer(struct coordinator *c, const struct peer *peer) {
+void coordinator_lost_peer(struct coordinator *c, const struct shard_peer *peer) {
     LIST_FOR(at, next, &c->denials) {
         struct denial *d = LIST_OWNER(at, struct denial, link);
         if (d->peer == peer) denial_destroy(d);

@@ -25,8 +25,8 @@ void coordinator_deinit(struct coordinator *c);
 void coordinator_add(struct coordinator *c, struct txn_request *r);
 void coordinator_take_answer(struct coordinator *c, const struct shard_link *link, const struct message *m);
 void coordinator_lost_link(struct coordinator *c, const struct shard_link *link);
-void coordinator_take_inquiry(struct coordinator *c, struct peer *peer, struct slice id);
-void coordinator_lost_peer(struct coordinator *c, const struct peer *peer);
+void coordinator_take_inquiry(struct coordinator *c, struct shard_peer *peer, struct slice id);
+void coordinator_lost_peer(struct coordinator *c, const struct shard_peer *peer);
 
 /* Continues the batches that are `slicing`. */
 void coordinator_work(struct coordinator *c);

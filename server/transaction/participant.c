@@ -26,7 +26,7 @@ struct job {
     struct link link;
     struct participant *participant;
     enum job_stage stage;
-    struct peer *peer; /* gets the answer; NULL: its connection is gone */
+    struct shard_peer *peer; /* gets the answer; NULL: its connection is gone */
     struct buf message;
     struct slice id;    /* in `message` */
     struct fields body; /* what is left of it */
@@ -63,7 +63,8 @@ static void set_stage(struct job *job, enum job_stage stage) {
     job->stage = stage;
 }
 
-static struct job *job_create(struct participant *p, struct peer *peer, struct slice id, struct slice body) {
+static struct job *job_create(struct participant *p, struct shard_peer *peer, struct slice id,
+                              struct slice body) {
     struct job *job = mem_zalloc(sizeof(*job));
     job->participant = p;
     job->peer = peer;
@@ -240,7 +241,7 @@ static const struct record_group *coordinator_of(const struct participant *p, st
 }
 
 /* A lock is taken only while the record has its coordinator. If a later record lacks it, it has left. */
-void participant_prepare(struct participant *p, struct peer *peer, const struct message *m) {
+void participant_prepare(struct participant *p, struct shard_peer *peer, const struct message *m) {
     if (map_get(&p->by_id, m->id) || lock_of(p, m->id)) return;
     struct job *job = job_create(p, peer, m->id, m->body);
     job->flags = fields_number(&job->body, UINT64_MAX);
@@ -318,7 +319,7 @@ static bool may_answer_commit(const struct participant *p, uint64_t vote_epoch) 
     return p->parts->guard->epoch >= vote_epoch;
 }
 
-void participant_commit(struct participant *p, struct peer *peer, const struct message *m) {
+void participant_commit(struct participant *p, struct shard_peer *peer, const struct message *m) {
     if (!may_answer_commit(p, m->epoch) || p->parts->service == SERVICE_FENCING) {
         peer_close(peer);
         return;
@@ -381,7 +382,7 @@ void participant_work(struct participant *p) {
     }
 }
 
-void participant_lost_peer(struct participant *p, const struct peer *peer) {
+void participant_lost_peer(struct participant *p, const struct shard_peer *peer) {
     LIST_FOR(at, next, &p->jobs) {
         struct job *job = LIST_OWNER(at, struct job, link);
         if (job->peer != peer) continue;

@@ -18,10 +18,10 @@ struct participant {
 void participant_init(struct participant *p, const struct transaction_parts *parts, struct links *links);
 void participant_deinit(struct participant *p);
 
-void participant_prepare(struct participant *p, struct peer *peer, const struct message *m);
-void participant_commit(struct participant *p, struct peer *peer, const struct message *m);
+void participant_prepare(struct participant *p, struct shard_peer *peer, const struct message *m);
+void participant_commit(struct participant *p, struct shard_peer *peer, const struct message *m);
 void participant_abort(struct participant *p, struct slice id);
-void participant_lost_peer(struct participant *p, const struct peer *peer);
+void participant_lost_peer(struct participant *p, const struct shard_peer *peer);
 
 /* Continues the jobs that are `slicing`. */
 void participant_work(struct participant *p);

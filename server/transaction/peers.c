@@ -3,9 +3,9 @@
 #include "server/transaction/peers.h"
 #include "common/base/mem.h"
 
-static struct peer *find(const struct peers *peers, const struct session *s) {
+static struct shard_peer *find(const struct peers *peers, const struct session *s) {
     LIST_FOR(at, next, &peers->all) {
-        struct peer *peer = LIST_OWNER(at, struct peer, in_peers);
+        struct shard_peer *peer = LIST_OWNER(at, struct shard_peer, in_peers);
         if (peer->session == s) return peer;
     }
     return NULL;
@@ -31,7 +31,7 @@ void peers_take_command(struct peers *peers, struct call *call) {
         resp_error(call->reply, error);
         return;
     }
-    struct peer *peer = find(peers, call->session);
+    struct shard_peer *peer = find(peers, call->session);
     if (peer == NULL) {
         peer = mem_zalloc(sizeof(*peer));
         peer->session = call->session;
@@ -43,7 +43,7 @@ void peers_take_command(struct peers *peers, struct call *call) {
 }
 
 void peers_session_gone(struct peers *peers, const struct session *s) {
-    struct peer *peer = find(peers, s);
+    struct shard_peer *peer = find(peers, s);
     if (peer == NULL) return;
     peers->on_loss(peers->owner, peer);
     list_remove(&peer->in_peers);
@@ -52,21 +52,21 @@ void peers_session_gone(struct peers *peers, const struct session *s) {
     mem_free(peer);
 }
 
-void peer_send(struct peer *peer, const struct message *m) {
+void peer_send(struct shard_peer *peer, const struct message *m) {
     message_put(&peer->outbox, m);
 }
 
-void peer_close(struct peer *peer) {
+void peer_close(struct shard_peer *peer) {
     session_close(peer->session, false);
 }
 
-static bool is_closing(const struct peer *peer) {
+static bool is_closing(const struct shard_peer *peer) {
     return peer->session->flags & SESSION_CLOSE_NOW;
 }
 
 void peers_receive(struct peers *peers) {
     LIST_FOR(at, next, &peers->all) {
-        struct peer *peer = LIST_OWNER(at, struct peer, in_peers);
+        struct shard_peer *peer = LIST_OWNER(at, struct shard_peer, in_peers);
         struct fields r = {.rest = buf_slice(&peer->inbox)};
         for (struct message m; !is_closing(peer) && message_next(&r, &m);)
             peers->on_message(peers->owner, peer, &m);
@@ -77,7 +77,7 @@ void peers_receive(struct peers *peers) {
 /* `resume` sends in this turn. session_output_pending would let the answers wait as published messages do. */
 void peers_flush(struct peers *peers) {
     LIST_FOR(at, next, &peers->all) {
-        struct peer *peer = LIST_OWNER(at, struct peer, in_peers);
+        struct shard_peer *peer = LIST_OWNER(at, struct shard_peer, in_peers);
         struct session *s = peer->session;
         if (peer->outbox.len == 0 || is_closing(peer)) continue;
         resp_bulk_slice(&s->reply, buf_slice(&peer->outbox));
@@ -88,6 +88,6 @@ void peers_flush(struct peers *peers) {
 
 void peers_close(struct peers *peers) {
     LIST_FOR(at, next, &peers->all) {
-        peer_close(LIST_OWNER(at, struct peer, in_peers));
+        peer_close(LIST_OWNER(at, struct shard_peer, in_peers));
     }
 }

@@ -8,7 +8,7 @@
 #include "server/transaction/message.h"
 #include "server/transaction/parts.h"
 
-struct peer {
+struct shard_peer {
     struct link in_peers;
     struct session *session; /* borrowed */
     struct buf inbox, outbox;
@@ -17,8 +17,8 @@ struct peer {
 struct peers {
     const struct transaction_parts *parts;
     struct link all;
-    void (*on_message)(void *owner, struct peer *peer, const struct message *m);
-    void (*on_loss)(void *owner, struct peer *peer); /* it is about to be freed */
+    void (*on_message)(void *owner, struct shard_peer *peer, const struct message *m);
+    void (*on_loss)(void *owner, struct shard_peer *peer); /* it is about to be freed */
     void *owner;
 };
 
@@ -26,9 +26,9 @@ struct peers {
 void peers_take_command(struct peers *peers, struct call *call);
 void peers_session_gone(struct peers *peers, const struct session *s);
 
-void peer_send(struct peer *peer, const struct message *m);
+void peer_send(struct shard_peer *peer, const struct message *m);
 /* Closes the connection, so that the other primary sends again what matters. */
-void peer_close(struct peer *peer);
+void peer_close(struct shard_peer *peer);
 
 void peers_receive(struct peers *peers);
 void peers_flush(struct peers *peers);

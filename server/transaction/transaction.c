@@ -103,7 +103,7 @@ const struct command_binding transaction_bindings[] = {
     COMMAND_BINDINGS_END,
 };
 
-static void on_peer_message(void *owner, struct peer *peer, const struct message *m) {
+static void on_peer_message(void *owner, struct shard_peer *peer, const struct message *m) {
     struct transactions *t = owner;
     switch (m->type) {
     case MESSAGE_PREPARE: participant_prepare(&t->participant, peer, m); break;
@@ -114,7 +114,7 @@ static void on_peer_message(void *owner, struct peer *peer, const struct message
     }
 }
 
-static void on_peer_loss(void *owner, struct peer *peer) {
+static void on_peer_loss(void *owner, struct shard_peer *peer) {
     struct transactions *t = owner;
     participant_lost_peer(&t->participant, peer);
     coordinator_lost_peer(&t->coordinator, peer);
@@ -241,7 +241,7 @@ void transactions_deinit(struct transactions *t) {
         connection_destroy(c);
     map_deinit(&t->connections);
     while (!list_empty(&t->peers.all))
-        peers_session_gone(&t->peers, LIST_OWNER(t->peers.all.next, struct peer, in_peers)->session);
+        peers_session_gone(&t->peers, LIST_OWNER(t->peers.all.next, struct shard_peer, in_peers)->session);
     coordinator_deinit(&t->coordinator);
     participant_deinit(&t->participant);
     links_deinit(&t->links);

@@ -93,7 +93,7 @@ WRAP(void, work_writes_apply, struct work_writes *writes, struct buf *replies) {
     skips_next_wait = PLANT_EARLY_CONFIRMATION;
 }
 
-WRAP(void, participant_commit, struct participant *p, struct peer *peer, const struct message *m) {
+WRAP(void, participant_commit, struct participant *p, struct shard_peer *peer, const struct message *m) {
     struct keyspace *ks = p->parts->keyspace;
     struct message seen = *m;
     if (planted == PLANT_COMMIT_IN_ANY_EPOCH) seen.epoch = 0;
@@ -110,7 +110,7 @@ WRAP(void, participant_tick, struct participant *p) {
     if (planted != PLANT_NO_INQUIRY) __real_participant_tick(p);
 }
 
-WRAP(void, coordinator_take_inquiry, struct coordinator *c, struct peer *peer, struct slice id) {
+WRAP(void, coordinator_take_inquiry, struct coordinator *c, struct shard_peer *peer, struct slice id) {
     struct batch *hidden = planted == PLANT_DENIES_RUNNING ? map_remove(&c->by_id, id) : NULL;
     in_inquiry = true;
     skips_next_wait = PLANT_EARLY_DENIAL;
