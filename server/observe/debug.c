@@ -170,10 +170,14 @@ static void debug_object(struct call *call) {
         resp_error(call->reply, ERR_NO_KEY);
         return;
     }
+    /* For a string it must not tell how well the value compresses. */
+    size_t length = entry_type(e) == VALUE_STRING && entry_encoding(e) != ENC_INT
+                        ? string_len(e)
+                        : entry_payload_size(e) + value_memory(e, 0);
     char line[512];
     int len = snprintf(line, sizeof(line),
                        "Value at:%p refcount:1 encoding:%s serializedlength:%zu lru:%u lru_seconds_idle:%lld",
-                       (const void *)e, value_encoding_name(e), entry_payload_size(e) + value_memory(e, 0),
+                       (const void *)e, value_encoding_name(e), length,
                        entry_access(e), (long long)access_idle_ms(call->keyspace, e) / 1000);
     if (strcmp(value_encoding_name(e), "quicklist") == 0) {
         struct list_shape shape = list_shape(e);
