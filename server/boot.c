@@ -461,6 +461,8 @@ static void start_compression(struct server *s) {
                                       .keyspace = &s->keyspace,
                                       .acl = s->acl,
                                       .commands = &exec_stats(s->exec)->commands,
+                                      .loading = &s->persist.loading,
+                                      .loading_shadow = &s->persist.loading_shadow,
                                       .machine_bytes =
                                           s->loop.measured ? s->system.memory_watch.limit_bytes : INT64_MAX,
                                       .measured = s->loop.measured};
@@ -770,6 +772,7 @@ static void load_slice(struct server *s) {
     do {
         persist_load_step(&s->persist);
     } while (persist_load_due(&s->persist) && clock_monotonic_us() < end_us);
+    compression_file_progressed(&s->compression);
 }
 
 /* The same of the append-only file. */
@@ -780,6 +783,7 @@ static void load_journal(struct server *s) {
     do {
         s->load_more = aof_load_some(&s->aof);
     } while (s->load_more && (s->loop.measured ? clock_monotonic_us() < until_us : ++steps < LOAD_STEPS));
+    compression_file_progressed(&s->compression);
     if (aof_is_loading(&s->aof)) return;
     s->load_more = false;
     if (s->aof.state == AOF_FAILED)

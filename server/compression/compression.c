@@ -9,14 +9,20 @@
  * has values. After a sweep that changed little the rest is longer, so that such sweeps take about 1 % of the
  * thread.
  *
- * Data that fitted in memory must fit again after a restart or a full sync. So when a loader has filled half
- * of the memory, it drives the same phases itself, key by key, and its strings are compressed at once. */
+ * Data that fitted in memory must fit again after a restart or a full sync. So what was loaded is not evicted
+ * before compression has done all it can: a load that ends near the limit is followed by urgent rounds, until
+ * the data fits or a round gains nothing, and until then its excess does not count towards maxmemory. An
+ * urgent round always trains, compresses every string at once, and does not pause.
+ *
+ * Two more measures keep the peak low. A snapshot's loader that has filled half of the memory drives the
+ * phases itself, key by key. And loading a file waits for an urgent round when it exceeds the limit. */
 #include "server/compression/compression.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/conf/conf.h"
 #include "common/io/io.h"
 #include "server/acl/acl.h"
+#include "server/keyspace/evict.h"
 
 #define PERIOD_US           10000000
 #define LIFETIME_PERIODS    8640 /* of a dictionary: a day */
@@ -41,6 +47,12 @@
 #define LOAD_SURVEY_KEYS     4096
 #define LOAD_KEYS_PER_BUCKET 4 /* so that older keys are compressed as fast as new ones come */
 #define LOAD_DRAWS_PER_KEY   4
+
+#define URGENT_PERCENT        80 /* of the limit; a load that ends below it needs no urgent round */
+#define URGENT_GAIN_MIN       0.98
+#define URGENT_DATA_BYTES_MIN (DATA_BYTES_MIN / 8) /* compressed data may have shrunk since its training */
+#define URGENT_REPEAT_SHARE   64 /* a round that frees one part in so many is worth another */
+#define URGENT_GROWTH_SHARE   8  /* memory may grow by this part between rounds, and during the last ones */
 
 static const struct conf_choice modes[] = {
     {"auto", COMPRESSION_AUTO}, {"yes", COMPRESSION_YES}, {"no", COMPRESSION_NO}, {NULL, 0}};
@@ -70,7 +82,7 @@ static bool memory_is_above(const struct compression *c, unsigned percent) {
 static void count_own_memory(struct compression *c) {
     c->parts.keyspace->compression_bytes = c->dictionary_count * mem_good_size(sizeof(struct dictionary)) +
                                            (c->encoder ? value_encoder_memory() : 0) +
-                                           (c->training ? training_memory() : 0);
+                                           (c->training ? training_memory() : 0) + c->urgent.grace_bytes;
 }
 
 /* --- dictionaries --- */
@@ -123,6 +135,8 @@ static void adopt(struct compression *c, struct training_result result) {
 static void rest(struct compression *c, int64_t for_us) {
     training_destroy(&c->training);
     count_own_memory(c);
+    if (c->urgent.running && !c->urgent.tried) c->urgent.used_bytes = c->parts.keyspace->account->used;
+    c->urgent.running = false;
     c->phase = COMPRESSION_RESTING;
     c->rest_until_us = now_us(c) + for_us;
 }
@@ -130,7 +144,7 @@ static void rest(struct compression *c, int64_t for_us) {
 /* Ends the round, and forgets what earlier trainings found. */
 static void start_over(struct compression *c) {
     c->train_after_us = c->backoff_periods = 0;
-    c->incompressible = false;
+    c->incompressible = c->urgent.tried = false;
     rest(c, c->period_us / 10);
 }
 
@@ -140,7 +154,7 @@ static void begin_survey(struct compression *c) {
 }
 
 static void sweep_or_rest(struct compression *c) {
-    if (!has_retired(c) && !(c->encoder && (c->survey.untried || !c->swept))) {
+    if (!has_retired(c) && !(c->encoder && (c->survey.untried || !c->swept || c->urgent.running))) {
         rest(c, c->period_us);
         return;
     }
@@ -153,7 +167,8 @@ static void on_trained(void *owner, struct training_result result) {
     training_destroy(&c->training);
     c->trainings++;
     if (is_too_old(c)) retire(c);
-    if (result.ratio <= RATIO_MAX && (c->encoder == NULL || result.ratio <= result.rival_ratio * GAIN_MIN)) {
+    double gain_min = c->urgent.running ? URGENT_GAIN_MIN : GAIN_MIN;
+    if (result.ratio <= RATIO_MAX && (c->encoder == NULL || result.ratio <= result.rival_ratio * gain_min)) {
         adopt(c, result);
         c->backoff_periods = 0;
     } else {
@@ -196,14 +211,22 @@ static void draw(struct compression *c, struct database *db) {
     if (c->phase == COMPRESSION_SURVEYING) {
         if (c->survey.draws == SURVEY_DRAWS) end_survey(c);
     } else if (training_is_full(c->training) || c->survey.draws >= SAMPLE_DRAWS_MAX) {
+        if (c->urgent.running && survey_total_bytes(&c->survey) < URGENT_DATA_BYTES_MIN) {
+            training_destroy(&c->training);
+            count_own_memory(c);
+            sweep_or_rest(c);
+            return;
+        }
         c->phase = COMPRESSION_TRAINING;
         training_start(c->training, c->parts.io, current_dictionary(c), on_trained, c);
     }
 }
 
 static void sweep(struct compression *c) {
-    struct sweep_rules rules = {
-        .encoder = c->encoder, .retry = !c->swept, .may_grow = !memory_is_above(c, 90)};
+    struct sweep_rules rules = {.encoder = c->encoder,
+                                .retry = !c->swept,
+                                .at_once = c->urgent.running,
+                                .may_grow = !c->urgent.running && !memory_is_above(c, 90)};
     if (sweep_step(&c->sweep, c->parts.keyspace, &rules)) return;
 
     drop_unused(c);
@@ -211,7 +234,9 @@ static void sweep(struct compression *c) {
     if (short_of_memory && !c->short_of_memory && !c->allowed)
         log_warning(c->parts.log,
                     "String compression is off, but some strings stay compressed until they are "
-                    "written or there is more memory. Raise maxmemory to decompress them.");
+                    "written or there is more memory. A restart or full sync loads them at full size, "
+                    "and can then evict keys or refuse writes. Raise maxmemory, or set "
+                    "string-compression to yes.");
     c->short_of_memory = short_of_memory;
     int64_t in_vain = (int64_t)c->sweep.visited - (int64_t)c->sweep.changed * VISITS_PER_CHANGE;
     int64_t rest_us =
@@ -249,8 +274,92 @@ static void check_allowed(struct compression *c) {
                     "A user is restricted to certain keys, so string compression stops and memory "
                     "use will grow. Set string-compression to yes to keep compressing.");
     c->allowed = allowed;
+    c->short_of_memory = false;
     retire(c);
     start_over(c);
+}
+
+/* --- making loaded data fit --- */
+
+static bool is_loading(const struct compression *c) {
+    return *c->parts.loading || *c->parts.loading_shadow;
+}
+
+static void set_grace(struct compression *c, int64_t bytes) {
+    c->urgent.grace_bytes = bytes > 0 ? (size_t)bytes : 0;
+    count_own_memory(c);
+}
+
+/* The grace leaves room for the clients that connect and write before the rounds have ended. */
+static void note_loaded(struct compression *c) {
+    const struct keyspace *ks = c->parts.keyspace;
+    uint64_t limit = ks->conf.maxmemory, wanted = (uint64_t)ks->account->used + limit / URGENT_GROWTH_SHARE;
+    check_allowed(c);
+    c->urgent.pending = true;
+    c->urgent.tried = false;
+    c->next_us = 0;
+    set_grace(c, c->allowed && limit && wanted > limit ? (int64_t)(wanted - limit) : 0);
+}
+
+static void begin_urgent_round(struct compression *c) {
+    if (c->urgent.running || c->phase == COMPRESSION_TRAINING) return;
+    rest(c, 0);
+    c->load.keys = 0;
+    c->load.until_us = 0;
+    c->urgent.running = true;
+    c->urgent.tried = !is_loading(c);
+    c->urgent.used_bytes = c->parts.keyspace->account->used;
+    c->survey = (struct survey){0};
+    if (c->dictionary_count == COMPRESSION_DICTIONARIES_MAX) {
+        sweep_or_rest(c);
+        return;
+    }
+    c->training = training_create();
+    count_own_memory(c);
+    c->phase = COMPRESSION_SAMPLING;
+}
+
+static bool urgent_round_is_due(const struct compression *c) {
+    if (!c->allowed || keyspace_count(c->parts.keyspace) < KEYS_MIN) return false;
+    if (!c->urgent.tried) return memory_is_above(c, URGENT_PERCENT);
+    int64_t freed = c->urgent.used_bytes - c->parts.keyspace->account->used;
+    return memory_is_above(c, 100) && freed > c->urgent.used_bytes / URGENT_REPEAT_SHARE;
+}
+
+static void warn_of_excess(const struct compression *c, uint64_t excess) {
+    log_warning(
+        c->parts.log,
+        "The loaded data exceeds maxmemory by %llu bytes, so keys will be evicted or writes refused. %s",
+        (unsigned long long)excess,
+        c->allowed ? "Raise maxmemory."
+        : c->conf.mode == COMPRESSION_NO
+            ? "String compression is off. Raise maxmemory, or set string-compression to yes."
+            : "Strings are not compressed, because a user is restricted to certain keys. Raise "
+              "maxmemory, or set string-compression to yes.");
+}
+
+/* Begins the next round after a load, or ends the grace. */
+static void follow_load(struct compression *c) {
+    if (!c->urgent.pending || c->urgent.running || is_loading(c)) return;
+    if (urgent_round_is_due(c)) {
+        begin_urgent_round(c);
+        return;
+    }
+    c->urgent.pending = false;
+    c->urgent.used_bytes = 0;
+    set_grace(c, 0);
+    uint64_t excess = evict_excess(c->parts.keyspace);
+    if (excess) warn_of_excess(c, excess);
+}
+
+void compression_file_progressed(struct compression *c) {
+    if (!c->urgent.pending && !memory_is_above(c, 50)) return;
+    note_loaded(c);
+    int64_t next_bytes = c->urgent.used_bytes + c->urgent.used_bytes / URGENT_GROWTH_SHARE;
+    if (is_loading(c) && memory_is_above(c, 100) && c->parts.keyspace->account->used > next_bytes &&
+        urgent_round_is_due(c))
+        begin_urgent_round(c);
+    follow_load(c);
 }
 
 /* --- the loop --- */
@@ -277,11 +386,18 @@ void compression_run_slice(struct compression *c) {
     c->next_us = now + clamp(c->period_us, 1, LOOK_US);
     check_allowed(c);
     drop_unused(c);
+    follow_load(c);
     if (now < c->load.until_us || c->phase == COMPRESSION_TRAINING) return;
     c->load.keys = 0;
     if (c->phase == COMPRESSION_RESTING && now >= c->rest_until_us) end_rest(c);
     if (!has_steps(c)) return;
 
+    if (c->urgent.running) {
+        run_steps(c, SLICE_US_MAX);
+        follow_load(c);
+        c->next_us = now;
+        return;
+    }
     int64_t pauses = *c->parts.commands == c->ran_commands ? 1 : BUSY_PAUSES;
     int64_t took_us = run_steps(
         c, pauses == 1 ? SLICE_US_MAX : clamp((now - c->ran_us) / pauses, SLICE_US_MIN, SLICE_US_MAX));
@@ -309,8 +425,11 @@ static void on_flush(void *owner, const struct database *db) {
 static void on_load(void *owner, struct database *db, const struct table_pos *pos) {
     struct compression *c = owner;
     if (c->load.keys == 0 && !memory_is_above(c, 50)) return;
-    check_allowed(c);
-    if (!c->allowed) return;
+    if (is_loading(c))
+        note_loaded(c);
+    else /* a slot move, which is refused if it does not fit */
+        check_allowed(c);
+    if (!c->allowed || c->urgent.running) return;
     c->load.until_us = now_us(c) + LOOK_US;
     if (c->load.keys++ == 0 || c->load.sweep.db_index != db->index)
         c->load.sweep = (struct sweep){.db_index = db->index};

@@ -25,9 +25,10 @@ struct compression_parts {
     struct logger *log;
     struct keyspace *keyspace;
     struct acl *acl;
-    const uint64_t *commands; /* executed so far */
-    uint64_t machine_bytes;   /* the memory limit where there is no maxmemory */
-    bool measured;            /* false under simulation, whose clock does not move within a turn */
+    const uint64_t *commands;             /* executed so far */
+    const bool *loading, *loading_shadow; /* a file or a full sync, into the keyspace or beside it */
+    uint64_t machine_bytes;               /* the memory limit where there is no maxmemory */
+    bool measured; /* false under simulation, whose clock does not move within a turn */
 };
 
 enum compression_phase {
@@ -74,6 +75,15 @@ struct compression {
         uint64_t keys;
         struct sweep sweep; /* over what was loaded before */
     } load;
+
+    /* The rounds that make loaded data fit. */
+    struct {
+        bool pending;       /* keys were loaded, and the last round for them has not ended */
+        bool running;       /* the current round is urgent */
+        bool tried;         /* a round has begun since the latest key was loaded */
+        int64_t used_bytes; /* at the start of the round, or at its end while loading */
+        size_t grace_bytes; /* that do not count towards maxmemory while `pending` */
+    } urgent;
 };
 
 /* Declares the option; `c` is zeroed. */
@@ -90,9 +100,11 @@ static inline void compression_run(struct compression *c, int64_t now_us) {
 }
 /* How long the loop may sleep; -1: there is no work under way. */
 int64_t compression_patience_us(const struct compression *c);
-/* Whether loading a file should wait for a dictionary, without which the data may not fit. */
+/* Call after each slice of loading a file. */
+void compression_file_progressed(struct compression *c);
+/* Whether loading a file should wait for a dictionary or a sweep, without which the data may not fit. */
 static inline bool compression_delays_loading(const struct compression *c) {
-    return c->phase == COMPRESSION_TRAINING && c->load.keys > 0;
+    return c->urgent.running || (c->phase == COMPRESSION_TRAINING && c->load.keys > 0);
 }
 
 /* For tests: speeds up, or slows down, everything that depends on time. */

@@ -177,8 +177,8 @@ static void debug_object(struct call *call) {
     char line[512];
     int len = snprintf(line, sizeof(line),
                        "Value at:%p refcount:1 encoding:%s serializedlength:%zu lru:%u lru_seconds_idle:%lld",
-                       (const void *)e, value_encoding_name(e), length,
-                       entry_access(e), (long long)access_idle_ms(call->keyspace, e) / 1000);
+                       (const void *)e, value_encoding_name(e), length, entry_access(e),
+                       (long long)access_idle_ms(call->keyspace, e) / 1000);
     if (strcmp(value_encoding_name(e), "quicklist") == 0) {
         struct list_shape shape = list_shape(e);
         snprintf(line + len, sizeof(line) - (size_t)len,

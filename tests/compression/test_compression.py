@@ -209,6 +209,73 @@ def test_data_that_fits_only_compressed_survives_a_restart(sandbox, sessions, pe
     assert digest(server) == expected
 
 
+def shaped_records(rng, count):
+    names = [rng.randbytes(6).hex() for _ in range(120)]
+    return [",".join('"%s":%d' % (name, i * j % 3) for j, name in enumerate(names)) + str(i) for i in range(count)]
+
+
+def wait_until_fitted(server):
+    """Polling makes the server look for keys to evict."""
+    wait_until(lambda: not server.info("persistence")["loading"], "the data is loaded")
+
+    def fits():
+        memory = server.info("memory")
+        return memory["used_memory"] < memory["maxmemory"]
+
+    wait_until(fits, "the data fits")
+    assert server.info("stats")["evicted_keys"] == 0
+
+
+@pytest.mark.parametrize("source", ["snapshot", "commands", "full sync"])
+def test_loading_evicts_nothing_that_compression_can_keep(sandbox, rng, source):
+    """Each database has another shape of record, and hashes that do not compress come last. Ordinary sweeps come too late."""
+    limit = ("--maxmemory", "12mb", "--maxmemory-policy", "allkeys-lru")
+    options = ("--appendonly", "yes", "--auto-aof-rewrite-percentage", 0) if source == "commands" else ()
+    server = sandbox.server(*limit, *options)
+    server.run("CONFIG", "SET", "maxmemory", 0)
+    for db in range(4):
+        store(server, shaped_records(rng, 3000), db=db)
+    run_all(server.connect(), [("SELECT", 4), *(("HSET", i, "f", rng.randbytes(2000)) for i in range(1500))])
+    expected = digest(server)
+    if source == "full sync":
+        primary, server = server, sandbox.server(*limit, "--replica-ignore-maxmemory", "no")
+        server.follow(primary)
+        server.run("REPLICAOF", "NO", "ONE")
+    else:
+        server.run("SAVE")
+        server.restart()
+    wait_until_fitted(server)
+    assert digest(server) == expected
+
+
+def test_data_that_does_not_fit_after_all_is_evicted(sandbox, rng):
+    server = sandbox.server("--maxmemory", "6mb", "--maxmemory-policy", "allkeys-lru")
+    server.run("CONFIG", "SET", "maxmemory", 0)
+    store(server, [rng.randbytes(1000) for _ in range(COUNT)])
+    server.run("SAVE")
+    server.restart()
+    wait_until(lambda: "The loaded data exceeds maxmemory" in server.log(), "the log warns")
+    wait_until(lambda: server.info("memory")["used_memory"] < 6.5 * 2**20, "keys are evicted")
+
+
+def test_a_restricted_user_brings_warnings_before_and_after_a_restart(sandbox, sessions):
+    user = ("app", "on", "nopass", "~app:*")
+    server = start(sandbox, "--maxmemory", "7mb", "--user", *user)
+    server.run("CONFIG", "SET", "maxmemory", 0, "string-compression", "yes")
+    store(server, sessions)
+    wait_for(server, "strings", compressible(sessions))
+    server.run("CONFIG", "SET", "maxmemory", "7mb", "string-compression", "auto")
+    wait_until(lambda: "can then evict keys" in server.log(), "the log warns beforehand")
+    server.run("SAVE")
+    server.restart()
+    wait_until(lambda: "not compressed, because a user is restricted" in server.log(), "the log warns at the start")
+    assert figure(server, "strings") == 0
+
+
+def test_debug_object_does_not_show_compression(sandbox, sessions):
+    assert b"serializedlength:%d " % len(sessions[1]) in compressed(sandbox, sessions).connect().run("DEBUG", "OBJECT", "s1")
+
+
 def test_a_replica_that_is_short_of_memory_compresses_while_it_syncs(sandbox, sessions):
     """Its own sweeps never come, and the delay leaves time for the training."""
     primary = sandbox.server(*OFF)
