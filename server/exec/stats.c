@@ -10,9 +10,17 @@ const struct exec_stats *exec_stats(const struct exec *x) {
     return &x->totals;
 }
 
+/* A script chooses its own error codes, which become the names of INFO fields and the labels of metrics. */
+static char safe_in_name(char c) {
+    return c <= ' ' || c > '~' || c == ':' || c == '#' ? '_' : c;
+}
+
 void exec_count_error(struct exec *x, const char *code) {
     x->totals.error_replies++;
-    struct slice key = slice_of(code);
+    char name[sizeof((struct resp_writer){0}.error_code)];
+    struct slice key = {name, 0};
+    for (; key.len < sizeof(name) && code[key.len]; key.len++)
+        name[key.len] = safe_in_name(code[key.len]);
     uint64_t *count = map_get(&x->errors, key);
     if (count == NULL) {
         if (x->errors.count >= ERROR_CODES_MAX) return;
