@@ -1,8 +1,12 @@
 /* A check passes on any reply to its PING. It also passes if any bytes have arrived since it was sent,
  * because on a healthy server a PING can wait behind a long queue of replies. A replica must also be able
- * to serve reads, so errors such as LOADING and MASTERDOWN fail its check. */
+ * to serve reads, so errors such as LOADING and MASTERDOWN fail its check.
+ *
+ * PONG does not prove that a server serves data: a sentinel, a cluster server without slots, and a server
+ * that denies the proxy's user all keys send it too. So for /readyz, primaries also get a test read. */
 #include "proxy/servers/health.h"
 #include "common/resp/resp_reply.h"
+#include "common/slots/slots.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/positions.h"
 #include "proxy/servers/replica_lag.h"
@@ -10,11 +14,13 @@
 
 #define EJECTED_INTERVAL_US 500000
 #define UNAVAILABLE_US      2000000
+#define TEST_READ_US        5000000 /* after one that passed; they are rare because each counts as a miss */
+#define TEST_KEY_PREFIX     "torc:ready:"
 
 static void failed(struct upstream *u, const char *why) {
     const struct proxy_options *conf = u->thread->conf;
     u->checks_passed = 0;
-    u->sent_pong = false;
+    u->sent_pong = u->test_read.has_passed = false;
     u->latency_us = 0;
     if (u->in_pool) {
         u->checks_failed++;
@@ -109,6 +115,39 @@ static int64_t interval_us(const struct upstream *u) {
     return u->ejected && us > EJECTED_INTERVAL_US ? EJECTED_INTERVAL_US : us;
 }
 
+/* These errors come only after the server has accepted the command and the user's right to the key. */
+static void on_test_read(struct request *r) {
+    struct upstream *u = r->owner;
+    u->test_read.is_sent = false;
+    u->test_read.has_passed = r->reply.len && (r->reply.ptr[0] != '-' || is_error(r, "-WRONGTYPE ") ||
+                                               is_error(r, "-MOVED ") || is_error(r, "-ASK "));
+    u->test_read.refusal[0] = '\0';
+    if (!u->test_read.has_passed && r->reply.len > 3)
+        snprintf(u->test_read.refusal, sizeof(u->test_read.refusal),
+                 "No primary serves data. Shard '%.30s' answers GET " TEST_KEY_PREFIX "* with: %.*s",
+                 u->shard, (int)(r->reply.len - 3 < 100 ? r->reply.len - 3 : 100), r->reply.ptr + 1);
+}
+
+/* The first thread answers /readyz. The key is in the shard's first slot, and need not exist. */
+static void test_read(const struct servers *s, unsigned shard, int64_t now_us) {
+    struct upstream *u = s->of[shard];
+    if (s->thread->index || s->thread->conf->monitoring.port == 0) return;
+    if (!u->sent_pong || u->test_read.is_sent) return;
+    if (now_us - u->test_read.at_us < (u->test_read.has_passed ? TEST_READ_US : interval_us(u))) return;
+    u->test_read.at_us = now_us;
+    unsigned slot = 0;
+    while (!s->map->is_pool && slot < SLOTS_COUNT && s->map->owner[slot] != shard)
+        slot++;
+    struct backend *b = slot < SLOTS_COUNT ? backend_shared_anyway(u, 0, 2) : NULL;
+    if (b == NULL) return;
+    char tag[SLOTS_TAG_CHARS + 1], key[sizeof(TEST_KEY_PREFIX) + sizeof(tag) + 2];
+    snprintf(key, sizeof(key), TEST_KEY_PREFIX "{%s}", slots_tag_for(slot, tag));
+    u->test_read.is_sent = true;
+    u->own_requests++;
+    backend_send_words(b, request_new(u->thread, NULL, on_test_read, u),
+                       (struct slice[]){SLICE("GET"), slice_of(key)}, 2);
+}
+
 static void check(struct upstream *u, int64_t now_us, int64_t stalled_us) {
     const struct proxy_options *conf = u->thread->conf;
     if (u->checking) { /* the previous check is still unanswered */
@@ -155,17 +194,20 @@ static bool serves_any_slot(const struct servers *s) {
     return false;
 }
 
-/* One primary is enough: otherwise a failed shard would take every proxy out of service. */
+/* One primary is enough: otherwise a failed shard would take every proxy out of service. For the same
+ * reason maxclients does not count: the clients of a full proxy would fill the others. */
 const char *health_why_not_ready(const struct servers *s) {
     if (s->thread->conf->health_interval_ms == 0)
         return "No server is checked, because health-check-interval is 0.";
     if (topology_shards(s->map) == 0) return "The sentinels have not named any shard yet.";
+    const char *reason = "No primary that serves keys has answered its last health check and a test read.";
     TOPOLOGY_FOR(i, s->map) {
         const struct upstream *u = i < s->count ? s->of[i] : NULL;
-        if (u && u->sent_pong && !u->ejected && (s->map->is_pool || topology_slots_of(s->map, i)))
-            return NULL;
+        if (!u || !u->sent_pong || u->ejected || !(s->map->is_pool || topology_slots_of(s->map, i))) continue;
+        if (u->test_read.has_passed) return NULL;
+        if (u->test_read.refusal[0]) reason = u->test_read.refusal;
     }
-    return "No primary that serves keys has answered its last health check with PONG.";
+    return reason;
 }
 
 static void update_availability(struct servers *s, int64_t now_us) {
@@ -205,6 +247,7 @@ void health_check(struct servers *s, int64_t now_us, int64_t stalled_us) {
         struct upstream *u = s->of[i];
         if (u == NULL) continue;
         check(u, now_us, stalled_us);
+        test_read(s, i, now_us);
         for (unsigned k = 0; k < u->replica_count; k++)
             check(u->replicas[k], now_us, stalled_us);
     }

@@ -106,6 +106,11 @@ struct upstream {
     bool ejected, checking;
     bool sent_pong;      /* it answered the last check without an error */
     bool serves_nothing; /* it answered the last check with an error that data commands get too */
+    struct {
+        bool is_sent, has_passed;
+        int64_t at_us;
+        char refusal[200]; /* for /readyz; "": none */
+    } test_read;
     enum upstream_resp3 {
         RESP3_UNKNOWN,
         RESP3_SPOKEN,
