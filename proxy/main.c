@@ -22,6 +22,7 @@ static const char usage[] =
     "       torc-proxy - (read config from stdin)\n"
     "       torc-proxy /path/to/nutcracker.yml [options]\n"
     "       torc-proxy /path/to/proxy.conf --plan /path/to/new.conf\n"
+    "       torc-proxy /path/to/proxy.conf --check (report errors in the file, and exit)\n"
     "       torc-proxy -v or --version\n"
     "       torc-proxy -h or --help\n"
     "\n"
@@ -310,8 +311,10 @@ int main(int argc, char **argv) {
     setenv("RES_OPTIONS", "timeout:2 attempts:2", 0); /* a dead name server delays the end of the process */
     struct proxy *p = mem_zalloc(sizeof(*p));
     char *plan = take_plan(&argc, argv);
+    bool only_checks = argc > 1 && strcmp(argv[argc - 1], "--check") == 0;
+    argc -= only_checks;
     struct buf message = {0};
-    int code = 1;
+    int code = supervisor_config_exit_code();
     p->log = log_default;
     p->log.role = 'P';
     p->argv = argv;
@@ -325,7 +328,7 @@ int main(int argc, char **argv) {
         proxy_options_apply_log(&p->services[0].options, &p->log);
         p->log.path = p->services[0].options.logfile;
         version_announce(p->services[0].options.redis_version);
-        if (process_enter_folder(NULL, &p->log)) code = run(p);
+        if (process_enter_folder(NULL, &p->log)) code = only_checks ? 0 : run(p);
     }
     buf_deinit(&message);
     mem_free(p->program);

@@ -81,7 +81,7 @@ int main(int argc, char **argv) {
     process_prepare();
     struct service *s = mem_zalloc(sizeof(*s));
     struct buf message = {0};
-    int code = 1;
+    int code = supervisor_config_exit_code();
     s->log = log_default;
     s->log.role = 'X';
     s->files = &conf_posix_files;

@@ -548,6 +548,7 @@ static void on_started(void *owner) {
     guard_ready(&s->guard);
     log_notice(&s->log, "Ready to accept connections");
     supervisor_ready(&s->options.supervisor);
+    system_check_dir(&s->system);
 }
 
 static void on_saved_for_shutdown(void *owner, bool saved) {

@@ -148,10 +148,10 @@ int main(int argc, char **argv) {
     if (s == NULL) {
         fputs(buf_cstr(&message), stderr);
         buf_deinit(&message);
-        return 1;
+        return supervisor_config_exit_code();
     }
     /* Relative paths begin at `dir`: those of the log, the pid file, a Unix socket, a core dump. */
-    if (!process_enter_folder(s->compat.dir, &s->log)) return 1;
+    if (!process_enter_folder(s->compat.dir, &s->log)) return supervisor_config_exit_code();
     supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis.pid", false);
     int code = run(s, &setup, argc > 1);
     if (leave_memory) _exit(code); /* helpers may still be freeing: nothing waits for them */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sysexits.h>
 #include <unistd.h>
 
 #define SYSTEMD_VARIABLE "NOTIFY_SOCKET"
@@ -87,6 +88,16 @@ static void tell_systemd(const struct supervisor *s, const char *text) {
 void supervisor_ready(const struct supervisor *s) {
     if (s->found == SUPERVISOR_SYSTEMD) tell_systemd(s, "STATUS=Ready to accept connections\nREADY=1\n");
     if (s->found == SUPERVISOR_UPSTART) raise(SIGSTOP);
+}
+
+void supervisor_status(const struct supervisor *s, const char *text) {
+    char line[512];
+    snprintf(line, sizeof(line), "STATUS=%s\n", text);
+    if (s->found == SUPERVISOR_SYSTEMD) tell_systemd(s, line);
+}
+
+int supervisor_config_exit_code(void) {
+    return getenv(SYSTEMD_VARIABLE) ? EX_CONFIG : 1;
 }
 
 void supervisor_hand_over(const struct supervisor *s, pid_t main_process) {

@@ -39,6 +39,11 @@ void supervisor_remove_pidfile(const struct supervisor *supervisor);
 const char *supervisor_name(const struct supervisor *supervisor);
 /* The data is loaded, and commands are served. */
 void supervisor_ready(const struct supervisor *supervisor);
+/* Replaces the line that `systemctl status` shows. */
+void supervisor_status(const struct supervisor *supervisor, const char *text);
+/* The exit code for an error in the configuration: 1, or under systemd 78 (EX_CONFIG), for which Torc's units
+ * do not restart the program. */
+int supervisor_config_exit_code(void);
 /* From now on the service is this other process, or the caller after it has taken over. */
 void supervisor_hand_over(const struct supervisor *supervisor, pid_t main_process);
 /* The service begins to end. */

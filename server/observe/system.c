@@ -12,6 +12,7 @@
 #include "server/net/net.h"
 #include "server/observe/info_sections.h"
 #include "server/observe/process_options.h"
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -109,6 +110,28 @@ static void cmd_lolwut(struct call *call) {
 
 #define SHUTDOWN_FAILED "ERR Errors trying to SHUTDOWN. Check logs."
 
+/* As in Redis it starts all the same, because a cache may have the default save points and a read-only disk.
+ */
+void system_check_dir(const struct system *sys) {
+    if (!persist_saves_at_shutdown(sys->persist) || access(".", W_OK) == 0) return;
+    log_warning(
+        sys->log,
+        "WARNING: dir is not writable (%s), but save points are set. Snapshots will fail, and the server "
+        "will refuse to shut down. Make dir writable, or turn snapshots off with save \"\".",
+        strerror(errno));
+    supervisor_status(
+        &sys->options->supervisor,
+        "Ready to accept connections, but dir was not writable at the start: snapshots will fail");
+}
+
+/* A service manager that has sent SIGTERM just waits, so it is told why. */
+static void report_refusal(const struct system *sys) {
+    supervisor_status(
+        &sys->options->supervisor,
+        "A shutdown was refused, and the server keeps running. Read its log, and 'The server does "
+        "not stop' in troubleshooting.md");
+}
+
 static bool is_primary_of_slots(const struct keyspace *ks) {
     for (unsigned slot = 0; keyspace_has_slot_map(ks) && !ks->follows && slot < SLOTS_COUNT; slot++)
         if (!slot_is_hidden(ks->slots_hidden, slot)) return true;
@@ -156,8 +179,10 @@ const char *system_shutdown(struct system *sys, struct call *call, unsigned acti
 static void finish_drain(struct system *sys) {
     struct shutdown_drain *f = &sys->drain;
     const char *error = end(sys, NULL, f->actions);
-    if (error)
+    if (error) {
         log_warning(sys->log, "Errors trying to shut down the server. Check the logs for more information.");
+        report_refusal(sys);
+    }
     shutdown_drain_end(f, error);
 }
 
@@ -169,6 +194,7 @@ void system_shutdown_by_signal(struct system *sys, const char *signal, unsigned 
     log_warning(sys->log,
                 "%s received but errors trying to shut down the server, check the logs for more information",
                 signal);
+    report_refusal(sys);
 }
 
 static bool abort_shutdown(struct system *sys) {
@@ -186,8 +212,9 @@ void system_shutdown_saved(struct system *sys, bool saved) {
     if (!sys->forced) shutdown_drain_end(&sys->drain, SHUTDOWN_FAILED);
     log_warning(sys->log, "Error trying to save the DB, %s.",
                 sys->forced ? "exiting all the same" : "can't exit");
-    if (!sys->forced)
-        log_warning(sys->log, "Errors trying to shut down the server. Check the logs for more information.");
+    if (sys->forced) return;
+    log_warning(sys->log, "Errors trying to shut down the server. Check the logs for more information.");
+    report_refusal(sys);
 }
 
 static void cmd_shutdown(struct call *call) {

@@ -70,6 +70,8 @@ struct system {
 
 /* The borrowed members have been set by the caller. */
 void system_init(struct system *sys, const char *program, struct rng *rng);
+/* Warns if snapshots are configured and cannot be written. Call it once the data is loaded. */
+void system_check_dir(const struct system *sys);
 void system_deinit(struct system *sys);
 /* Every 100 ms. */
 void system_sample(struct system *sys);

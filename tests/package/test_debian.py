@@ -146,6 +146,19 @@ def test_deployment_serves_under_its_units(machine, sandbox):
     assert machine.run(cli + "7379 MGET key later").split() == ["value", "value"]
 
 
+def test_errors_in_the_configuration_are_shown(machine):
+    install(machine)
+    machine.run("echo 'shard one 127.0.0.1:6379 0-16383' >> /etc/torc/proxy.conf")
+    for unit, name in (("torc-server", "redis"), ("torc-sentinel", "sentinel"), ("torc-proxy", "proxy")):
+        machine.run(f"echo 'requirepas x' >> /etc/torc/{name}.conf; systemctl start {unit} || true")
+        assert (unit_property(machine, unit, "ActiveState"), unit_property(machine, unit, "NRestarts")) == ("failed", "0")
+        machine.wait_for(f"(systemctl status --full --no-pager {unit} || true) | grep requirepas")
+        machine.run(f"sed -i '$d' /etc/torc/{name}.conf; systemctl start {unit}")
+    proxy = unit_property(machine, "torc-proxy", "MainPID")
+    assert machine.run("echo 'requirepas x' >> /etc/torc/proxy.conf; systemctl reload torc-proxy || echo refused").endswith("refused")
+    assert unit_property(machine, "torc-proxy", "MainPID") == proxy
+
+
 def test_upgrades_keep_the_data(machine):
     """First from release 1592ee1, which had no package, and then from one version of the package to the next."""
     output(ROOT / "utils/build-released")
