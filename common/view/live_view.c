@@ -183,8 +183,10 @@ static bool try_to_respond(struct live_view *view, const struct waiting_request 
     enum collector_login login = w->viewer->ended ? LOGIN_PENDING : collector_login(c);
     if (login == LOGIN_PENDING && waited_us < WAIT_US && !w->viewer->ended) return false;
     if (login == LOGIN_PENDING)
-        http_respond_text(w->request, 503,
-                          "The view cannot connect to its own process as a client. Read the log.");
+        http_respond_text(
+            w->request, 503,
+            "The view cannot connect to its own process as a client. CLIENT PAUSE may be holding all "
+            "commands, or maxclients may be reached. The view resumes when that ends.");
     else if (w->logs_in)
         finish_login(view, w, login);
     else if (login != LOGIN_ACCEPTED)

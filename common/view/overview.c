@@ -7,6 +7,8 @@
 #include <math.h>
 #include <stdio.h>
 
+#define NEEDS_NEWER_RELEASE "This needs a newer release of Torc."
+
 #define TEXT_BYTES_MAX 2000
 #define NAME_BYTES_MAX 200 /* of a key, and of a command with its arguments */
 /* A faster housekeeping command is not listed. With a low threshold, they would crowd out all others. */
@@ -44,7 +46,7 @@ static const char *address_of(struct overview *o, struct slice host, int64_t por
 static const char *refusal_of(struct overview *o, const struct poller *p, enum query query) {
     struct slice error = poller_error(p, query);
     if (error.len > 4 && memcmp(error.ptr, "ERR ", 4) == 0 && query != QUERY_RECORD && query != QUERY_INFO)
-        return "This needs a newer release of Torc.";
+        return NEEDS_NEWER_RELEASE;
     return text_of(o, error);
 }
 
@@ -288,15 +290,26 @@ static void describe_deployment(struct overview *o, const struct collector *c) {
 
 static void check_server(struct overview *o, const struct overview_server *s, struct slice info) {
     struct findings *out = &o->findings;
+    struct slice not_ready = info_text_field(info, "not_ready_reason");
     if (s->down) {
         findings_add(out, FINDING_NOT_SERVING, NULL, "The server %s does not answer (%s).", s->address,
                      text_of(o, slice_of(o->collector->servers[0]->poller.why)));
-        findings_fix(out, "Read its log.");
+        findings_fix(out,
+                     "Wait if CLIENT PAUSE holds it, raise maxclients if it is full, or else read its log.");
     } else if (info.len == 0) {
         o->unchecked = s->condition;
     } else if (s->condition[0]) {
         findings_add(out, FINDING_PROBLEM, NULL, "The server is not ready: %s.", s->condition);
         findings_fix(out, "If this lasts, read its log.");
+    } else if (not_ready.len == 0) {
+        o->unchecked = NEEDS_NEWER_RELEASE;
+    } else if (!slice_is(not_ready, "none")) {
+        findings_add(out, FINDING_PROBLEM, NULL, "The server is not ready. %s", text_of(o, not_ready));
+        findings_fix(out, "If this lasts, look up the error that clients get in troubleshooting.md.");
+    }
+    if (field_is(info, "role", "master") && field_is(info, "min_slaves_good_slaves", "0")) {
+        findings_add(out, FINDING_PROBLEM, NULL, "The server has no replica in sync, and refuses writes.");
+        findings_fix(out, "Connect a replica, or lower min-replicas-to-write.");
     }
     if (field_is(info, "rdb_last_bgsave_status", "err") || field_is(info, "aof_last_write_status", "err")) {
         findings_add(out, FINDING_PROBLEM, NULL,

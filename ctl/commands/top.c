@@ -16,6 +16,7 @@
 
 #define TURN_US       50000
 #define FIRST_WAIT_US 8000000
+#define KIND_WAIT_MS  2000
 #define ENTER_SCREEN  "\033[?1049h\033[?25l" /* the alternate screen, without a cursor */
 #define LEAVE_SCREEN  "\033[?25h\033[?1049l"
 
@@ -155,6 +156,25 @@ static int run(struct top *t, uint64_t count) {
                                          : "the servers reject the login (--server-password, --server-user)");
 }
 
+/* Returns what to do if `link` leads to another kind of program than the option names, or else NULL. */
+static const char *wrong_kind(struct ctl_link *link, bool wants_sentinel) {
+    const struct buf *info = ctl_command(link, "INFO", "server", NULL);
+    if (!ctl_reply_contains(info, "\nredis_mode:")) return NULL; /* the overview shows the refusal */
+    if (ctl_reply_contains(info, "\ntorc_role:proxy"))
+        return "this is a proxy; name its sentinels with -s, or one of its servers with --server";
+    if (ctl_reply_contains(info, "\nredis_mode:sentinel") == wants_sentinel) return NULL;
+    return wants_sentinel ? "this is a server; name it with --server" : "this is a sentinel; name it with -s";
+}
+
+static const char *wrong_kind_of_source(struct ctl *c) {
+    if (!c->server) return wrong_kind(&c->link, true);
+    struct ctl_link link;
+    ctl_server_link_init(c, &link);
+    const char *advice = ctl_link_reach(&link, c->server, KIND_WAIT_MS) ? wrong_kind(&link, false) : NULL;
+    ctl_link_deinit(&link);
+    return advice;
+}
+
 int ctl_top(struct ctl *c, int count, char **words) {
     char *count_text = NULL;
     uint64_t overviews = 1;
@@ -163,6 +183,8 @@ int ctl_top(struct ctl *c, int count, char **words) {
     if (count_text && !num_parse_uint64(count_text, strlen(count_text), &overviews)) return CTL_USAGE;
     if (c->server && !ctl_link_open(&c->link, c->server)) return ctl_fail(c->server, c->link.why);
     if (!c->server && !ctl_connect_sentinel(c)) return ctl_no_sentinel(c);
+    const char *advice = wrong_kind_of_source(c);
+    if (advice) return ctl_fail(c->server ? c->server : c->sentinels, advice);
     resp_client_close(&c->link.conn);
     setlocale(LC_CTYPE, "");
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP, SIGWINCH};

@@ -152,6 +152,7 @@ void exec_run_due(struct exec *x) {
 void exec_clock_was_set(struct exec *x, int64_t by_ms) {
     waiting_clock_was_set(x->keyspace, by_ms);
     if (__builtin_add_overflow(x->pause.until_ms, by_ms, &x->pause.until_ms)) x->pause.until_ms = INT64_MAX;
+    x->pause.all_since_ms += by_ms;
 }
 
 int64_t exec_next_due_ms(const struct exec *x) {

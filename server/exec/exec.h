@@ -85,6 +85,8 @@ void exec_try_again(struct exec *x, struct session *s);
 void exec_pause(struct exec *x, bool all, int64_t until_ms);
 void exec_unpause(struct exec *x);
 bool exec_is_paused(const struct exec *x); /* a primary's stream waits, too */
+/* How long all commands have been paused; 0: they are not. */
+int64_t exec_all_paused_ms(const struct exec *x);
 /* The data changes by commands only: nothing expires, nothing is evicted. */
 void exec_keep_still(struct exec *x, bool still);
 /* Ends a pause that is over, serves sessions whose keys changed outside of requests (expiry), answers those

@@ -24,7 +24,7 @@ struct command_stats {
 struct pause {
     bool active, all; /* all: commands that write nothing are held, too */
     bool untried;     /* a key became ready for a session whose command would be held */
-    int64_t until_ms;
+    int64_t until_ms, all_since_ms;
     struct link sessions; /* held, in the order in which they came */
 };
 

@@ -36,6 +36,7 @@ void pause_hold(struct exec *x, struct call *call) {
 void exec_pause(struct exec *x, bool all, int64_t until_ms) {
     struct pause *p = &x->pause;
     pause_end_if_over(x);
+    if (!p->active || !p->all) p->all_since_ms = x->keyspace->now_ms;
     p->all = all || (p->active && p->all);
     if (!p->active || until_ms > p->until_ms) p->until_ms = until_ms;
     p->active = x->keyspace->paused = true;
@@ -60,6 +61,10 @@ void exec_unpause(struct exec *x) {
 
 bool exec_is_paused(const struct exec *x) {
     return x->pause.active;
+}
+
+int64_t exec_all_paused_ms(const struct exec *x) {
+    return x->pause.active && x->pause.all ? x->keyspace->now_ms - x->pause.all_since_ms : 0;
 }
 
 void exec_keep_still(struct exec *x, bool still) {

@@ -9,7 +9,8 @@
 #include "server/observe/slowlog.h"
 #include "server/observe/system.h"
 
-#define EMPTY_DATABASES_MAX 16 /* that are listed with zero keys */
+#define EMPTY_DATABASES_MAX 16   /* that are listed with zero keys */
+#define SHORT_PAUSE_MS      5000 /* a switchover's pause is shorter, and clients do best to wait for its end */
 
 static void write_slowlog(const struct command_log *slow, struct buf *page) {
     prometheus_single(page, "redis_slowlog_length", "gauge", "Entries in the slow log.", (double)slow->count);
@@ -42,12 +43,14 @@ static bool is_closed(const struct exec_gate *gate) {
     return gate->active(gate->owner);
 }
 
+/* maxclients does not count: the server still serves its clients, and no other can take its place. */
 static const char *why_not_ready(struct monitoring *m) {
     const struct metrics_port *port = LIST_OWNER(m, struct metrics_port, monitoring);
     const struct system *sys = port->system;
     if (sys->saving || shutdown_drain_active(&sys->drain)) return "It is shutting down.";
     if (!*port->loaded || sys->persist->loading) return "It is loading its data.";
     if (exec_has_yielded(sys->exec)) return "A script is busy.";
+    if (exec_all_paused_ms(sys->exec) > SHORT_PAUSE_MS) return "CLIENT PAUSE holds all commands.";
     if (is_closed(&sys->persist->failing_gate) || is_closed(&sys->aof->gate))
         return "It refuses writes, because it cannot write to its disk.";
     if (cluster_enabled(sys->cluster) && !cluster_is_up(sys->cluster))
@@ -58,8 +61,16 @@ static const char *why_not_ready(struct monitoring *m) {
     return reason;
 }
 
+static void write_readiness(struct buf *out, void *module) {
+    const char *reason = why_not_ready(module);
+    buf_printf(out, "not_ready_reason:%s\r\n", reason ? reason : "none");
+}
+
 bool metrics_port_start(struct metrics_port *port, struct tls_options *tls) {
+    static const struct info_section section = {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 11,
+                                                write_readiness};
     const struct system *sys = port->system;
+    info_register(sys->info, &section, &port->monitoring);
     port->monitoring = (struct monitoring){.scrape = scrape, .why_not_ready = why_not_ready};
     return monitoring_start(&port->monitoring, &sys->options->monitoring, sys->io, sys->log, tls);
 }

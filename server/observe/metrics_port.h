@@ -17,7 +17,7 @@ struct metrics_port {
     const bool *loaded; /* the data of the start is in memory */
 };
 
-/* Opens the port, if it is set. Returns false after logging the reason. */
+/* Adds the readiness to INFO, and opens the port if it is set. Returns false after logging the reason. */
 bool metrics_port_start(struct metrics_port *port, struct tls_options *tls);
 
 #endif

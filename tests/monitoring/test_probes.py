@@ -108,3 +108,50 @@ def test_a_deployment_that_loses_its_majority_and_its_replica(sandbox):
     for port in ports.values():
         wait_until_ready(port)
     assert succeeds(deployment.proxy.client().set, "key", 1)
+
+
+@pytest.mark.parametrize("kind, reason", [("slotless", "CLUSTERDOWN"), ("sentinel", "unknown command"), ("denying", "NOPERM")])
+def test_a_proxy_whose_shard_answers_only_pings(sandbox, kind, reason):
+    shard = sandbox.sentinel() if kind == "sentinel" else sandbox.server("--cluster-enabled", "yes" if kind == "slotless" else "no")
+    login = []
+    if kind == "denying":
+        shard.run("ACL", "SETUSER", "proxy", "on", ">secret", "+ping", "+info", "+client", "+hello")
+        login = ["--server-user", "proxy", "--server-password", "secret"]
+    port = start(sandbox, sandbox.proxy("--shard", "one", shard.address, "0-16383", "--health-check-interval", 50, *login, start=False))
+    wait_until_unready(port, reason)
+    if login:
+        shard.run("ACL", "SETUSER", "proxy", "+get", "~torc:ready:*")
+        wait_until_ready(port)
+        shard.run("ACL", "SETUSER", "proxy", "resetkeys")
+        wait_until_unready(port, reason)
+
+
+def test_only_a_long_pause_counts(sandbox):
+    server = sandbox.server(start=False)
+    port = start(sandbox, server)
+    server.run("CLIENT", "PAUSE", 600000, "ALL")
+    assert port.is_ready()
+    wait_until_unready(port, "CLIENT PAUSE")
+    server.kill()
+
+
+def test_a_full_process_stays_ready(sandbox):
+    server = sandbox.server(start=False)
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", start=False)
+    ports = {node: start(sandbox, node) for node in (server, proxy)}
+    for node in (proxy, server):
+        wait_until_ready(ports[node])
+        connection = node.connect()
+        connection.run("CONFIG", "SET", "maxclients", 1)
+        assert ports[node].is_ready()
+        connection.run("CONFIG", "SET", "maxclients", 100)
+
+
+def test_each_error_code_has_one_series(sandbox):
+    server = sandbox.server(start=False)
+    port, connection = start(sandbox, server), server.connect()
+    for code in (b"app:a", b"app:a", b"app_a", b"app:\xff"):
+        with pytest.raises(Exception, match="app|decode"):
+            connection.run("EVAL", "return redis.error_reply(ARGV[1])", 0, code + b" text")
+    series = sorted(line for line in port.request("/metrics")[1].splitlines() if line.startswith("redis_errors_total"))
+    assert series == ['redis_errors_total{err="app__"} 1', 'redis_errors_total{err="app_a"} 3']

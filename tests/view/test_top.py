@@ -9,6 +9,8 @@ import struct
 import subprocess
 import termios
 
+import pytest
+
 from lib import TIMEOUT_S, wait_until
 from lib.scaling import start_cluster
 from lib.view import HOSTILE_KEYS, make_big_and_hot
@@ -76,3 +78,26 @@ def test_one_server_in_a_pipe(sandbox):
     assert [overview["big_keys"]["rows"][0]["key"] for overview in overviews] == ["größe"] * 2
     assert overviews[0]["history"][-1]["requests"] == 0
     assert top("--count", "many").returncode == 2
+
+
+def run_top(sandbox, option, node):
+    return subprocess.run([sandbox.program("torc-ctl"), option, node.address, "top"], capture_output=True, text=True,
+                          timeout=TIMEOUT_S, check=False)
+
+
+@pytest.mark.parametrize("option, value, problem", [("--sentinel-managed", "yes", "waits for its sentinels"),
+                                                    ("--cluster-enabled", "yes", "no map of the slots"),
+                                                    ("--min-replicas-to-write", 1, "refuses writes")])
+def test_a_server_that_refuses_commands(sandbox, option, value, problem):
+    text = run_top(sandbox, "--server", sandbox.server(option, value)).stdout
+    assert problem in text and "no problem" not in text
+
+
+def test_another_kind_of_program_is_named(sandbox):
+    server, sentinel = sandbox.server(), sandbox.sentinel()
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383")
+    for option, node, kind in (("--server", sentinel, "sentinel"), ("--server", proxy, "proxy"), ("-s", server, "server"),
+                               ("-s", proxy, "proxy")):
+        done = run_top(sandbox, option, node)
+        assert done.returncode == 1 and "this is a " + kind in done.stderr
+    assert "The server reports no problem." in run_top(sandbox, "--server", server).stdout
