@@ -56,14 +56,23 @@ struct sim_disk {
     bool off;
 };
 
+/* The contents of files are no memory of the process that writes them. */
+static _Thread_local struct mem_account contents_account;
+
+static void free_contents(void *ptr) {
+    struct mem_account *outer = mem_account_enter(&contents_account);
+    mem_free(ptr);
+    mem_account_enter(outer);
+}
+
 struct sim_disk *sim_disk_create(void) {
     return mem_zalloc(sizeof(struct sim_disk));
 }
 
 static void forget_changes(struct file *f) {
     for (size_t i = 0; i < f->change_count; i++)
-        mem_free(f->changes[i].bytes);
-    mem_free(f->changes);
+        free_contents(f->changes[i].bytes);
+    free_contents(f->changes);
     f->changes = NULL;
     f->change_count = 0;
 }
@@ -73,8 +82,8 @@ static void file_free(struct file *f) {
     mem_free(f->path);
     mem_free(f->durable_path);
     mem_free(f->target);
-    buf_deinit(&f->data);
-    buf_deinit(&f->durable);
+    free_contents(f->data.ptr);
+    free_contents(f->durable.ptr);
     mem_free_sized(f, sizeof *f);
 }
 
@@ -161,7 +170,9 @@ static int fault(struct io *io, enum sim_disk_call call) {
 static void resize(struct buf *data, size_t size) {
     if (size > data->len) {
         size_t more = size - data->len;
+        struct mem_account *outer = mem_account_enter(&contents_account);
         buf_reserve(data, more);
+        mem_account_enter(outer);
         memset(data->ptr + data->len, 0, more);
     }
     data->len = size;
@@ -180,8 +191,9 @@ static void apply(struct buf *data, const struct disk_change *c) {
 static void change(struct io *io, struct file *f, int64_t offset, const void *bytes, size_t len) {
     int64_t now_us = io_wall_us(io);
     struct disk_change c = {offset, len, NULL};
+    if (bytes && len == 0) return;
+    struct mem_account *outer = mem_account_enter(&contents_account);
     if (bytes) {
-        if (len == 0) return;
         c.bytes = mem_alloc(len);
         memcpy(c.bytes, bytes, len);
     }
@@ -189,6 +201,7 @@ static void change(struct io *io, struct file *f, int64_t offset, const void *by
     f->modified_us = now_us;
     f->changes = mem_realloc(f->changes, (f->change_count + 1) * sizeof(*f->changes));
     f->changes[f->change_count++] = c;
+    mem_account_enter(outer);
 }
 
 /* --- the calls --- */
@@ -295,7 +308,7 @@ static ssize_t sim_write_durable(struct io *io, int fd, const struct iovec *part
     overwrite(h->file, offset, len);
     struct disk_change *last = &h->file->changes[--h->file->change_count];
     apply(&h->file->durable, last);
-    mem_free(last->bytes);
+    free_contents(last->bytes);
     return n;
 }
 
@@ -502,7 +515,7 @@ static void apply_some(struct sim_world *w, struct file *f) {
             apply(&f->durable, &c);
         else if (c.bytes)
             tear(w, &f->durable, &c);
-        mem_free(c.bytes);
+        free_contents(c.bytes);
     }
 }
 
@@ -526,8 +539,8 @@ static void crash(struct io *io, bool torn) {
         struct file *f = d->files[i];
         if (torn) apply_some(sim_world_of(io), f);
         forget_changes(f);
-        buf_clear(&f->data);
-        if (f->durable.len) buf_append(&f->data, f->durable.ptr, f->durable.len);
+        resize(&f->data, f->durable.len);
+        if (f->durable.len) memcpy(f->data.ptr, f->durable.ptr, f->durable.len);
         char *name = names_survive ? f->path : f->durable_path;
         name = name ? mem_strdup(name) : NULL;
         mem_free(f->path);
