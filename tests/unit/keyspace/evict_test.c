@@ -188,9 +188,10 @@ static void ignore_end(void *owner, const char *aborted) {}
 
 static void test_what_a_snapshot_keeps_needs_no_room(void **state) {
     const struct walk_sink sink = {.entry = ignore_entry, .end = ignore_end};
+    int64_t empty = e.account.used;
     fill(EVICT_ALLKEYS_LRU, false);
     assert_true(walk_begin(&e.keyspace, &sink));
-    e.keyspace.conf.maxmemory = (uint64_t)e.account.used / 2;
+    e.keyspace.conf.maxmemory = (uint64_t)(empty + e.account.used) / 2;
     engine_run(&e, "flushall");
     for (bool more = true; more; more = walk_step(&e.keyspace, 10))
         assert_int_equal(evict_excess(&e.keyspace), 0);
