@@ -7,8 +7,13 @@ from lib import ROOT, wait_until
 
 ROUNDS = 6
 WRITES_PER_ROUND = 3000
-# Stream state that Valkey cannot hold, so that it cannot follow these writes (docs/guides/streams.md).
-NOT_FOR_VALKEY = "idmp idmpauto xcfgset xidmprecord xnack"
+# By the peer and Torc's role: writes with these words are left out.
+LEFT_OUT = {
+    # Valkey cannot hold this stream state (docs/guides/streams.md), and refuses hexadecimal floats.
+    ("valkey", "primary"): "idmp idmpauto xcfgset xidmprecord xnack 0x1p3 0x10",
+    # For XADD … DELREF MINID ~, Redis 8.8 can send its replicas the id of an entry that it has just deleted as the limit.
+    ("redis8", "replica"): "~",
+}
 
 
 def driver(sandbox):
@@ -77,7 +82,7 @@ def test_replica_ends_with_equal_data(sandbox, peer, torc_is):
     replica.follow(primary)
     # Until Redis has seen its child exit, FLUSHALL makes it drop the replica.
     wait_until(lambda: not primary.info("persistence")["rdb_bgsave_in_progress"], "the snapshot has ended")
-    without = NOT_FOR_VALKEY if peer.name == "valkey" and torc_is == "primary" else ""
+    without = LEFT_OUT.get((peer.name, torc_is), "")
     for seed in range(1, ROUNDS + 1):
         writes = subprocess.run([driver(sandbox), "--print", "--seed", str(seed), "--commands", str(WRITES_PER_ROUND),
                                  "--without", without], stdout=subprocess.PIPE, timeout=60, check=True).stdout
