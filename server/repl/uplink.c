@@ -612,7 +612,10 @@ static void on_eof(struct io_stream *stream, int error) {
     char why[160];
     if (u->state == UPLINK_LOADING && !error) {
         snprintf(why, sizeof(why), "I/O error trying to sync with MASTER: connection lost");
-        if (u->transfer.ended) return; /* the transfer is complete */
+        if (u->transfer.ended) { /* the transfer is complete, and is worth loading */
+            u->drop_pending = true;
+            return;
+        }
     } else {
         bool may_need_tls = u->state == UPLINK_HANDSHAKE && !u->parts.conf->encrypted;
         snprintf(why, sizeof(why), "Connection with the master ended: %s%s",
@@ -877,6 +880,12 @@ static void finish_full_sync(struct uplink *u) {
     send_ack(u);
 }
 
+/* The connection may have ended while the data was loaded. */
+static void finish_sync(struct uplink *u) {
+    finish_full_sync(u);
+    if (u->drop_pending) uplink_drop(u, NULL);
+}
+
 /* --- a catch-up --- */
 
 static bool can_send_leaves(const struct uplink *u) {
@@ -903,8 +912,7 @@ static void merge_snapshot(struct uplink *u, int64_t until_us) {
     } while (progress == MERGE_MORE && io_now_refresh(u->parts.io) < until_us);
     if (progress == MERGE_FAILED) give_up_catch_up(u, merge_error(u->merge));
     if (progress != MERGE_DONE) return;
-    finish_full_sync(u);
-    if (u->drop_pending) uplink_drop(u, NULL);
+    finish_sync(u);
 }
 
 static bool has_received_all(const struct uplink *u) {
@@ -990,7 +998,7 @@ static bool load(struct uplink *u, int64_t until_us) {
             merge_receive(u->merge, rdb_receiver_take(u->transfer.receiver),
                           buf_slice(&u->transfer.selection));
         else
-            finish_full_sync(u);
+            finish_sync(u);
         return false;
     }
     if (io_stream_recv_paused(&u->connection->stream) && !transfer_is_full(&u->transfer))

@@ -82,7 +82,7 @@ struct uplink {
     struct merge *merge;     /* owned; the catch-up in progress, or NULL */
     bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
     bool catch_up_failed;    /* the next attempt asks for a full sync */
-    bool drop_pending;       /* the link goes down as soon as the keys are merged */
+    bool drop_pending;       /* the link goes down as soon as the keys are loaded or merged */
     bool awaits_save;        /* the transfer cannot go on until `discarded` has saved the old data */
     bool load_has_work;      /* the transfer has more to do at once */
     bool async;              /* the full sync brings a later state of the same stream */
