@@ -363,7 +363,7 @@ void client_go_on(struct client *c) {
 
 void client_unpause(struct client *c) {
     if (!(c->flags & CLIENT_PAUSED)) return;
-    c->flags &= ~(uint32_t)CLIENT_PAUSED;
+    c->flags &= ~(uint32_t)(CLIENT_PAUSED | CLIENT_FENCED);
     let_go_on(c);
 }
 
@@ -426,10 +426,14 @@ void client_flush(struct client *c) {
     if (unlikely(c->flags & CLIENT_GOT_PUSHES)) check_unread(c, c->active_us);
 }
 
+static bool drops_input_at_close(const struct client *c) {
+    return c->flags & CLIENT_PAUSED && !(c->flags & CLIENT_FENCED);
+}
+
 /* A client that closes after a pipeline resets the connection at the first reply. Its commands run all the
  * same, also those that are held, or that may need another attempt. */
 static void lose_connection(struct client *c) {
-    bool holds_input = (c->flags & (CLIENT_HELD | CLIENT_FULL)) && !(c->flags & CLIENT_PAUSED);
+    bool holds_input = (c->flags & (CLIENT_HELD | CLIENT_FULL)) && !drops_input_at_close(c);
     if (!holds_input && !(c->first && (c->first->flags & REQUEST_RUNS_ALONE))) {
         client_close(c, false);
         return;
@@ -481,7 +485,7 @@ bool client_blocks(const struct client *c) {
 static void on_eof(struct io_stream *s, int error) {
     struct client *c = client_of(s);
     c->flags |= CLIENT_EOF;
-    if (c->flags & CLIENT_PAUSED)
+    if (drops_input_at_close(c))
         client_close(c, false);
     else if (error)
         lose_connection(c);

@@ -48,6 +48,7 @@ enum client_flags {
     CLIENT_WANTS_DEBUGGER = 1 << 24,  /* has sent SCRIPT DEBUG YES or SYNC: its EVAL commands are rejected */
     CLIENT_RUNS_ALONE = 1 << 25,      /* its command in flight may be repeated, so the next one waits */
     CLIENT_GONE = 1 << 26,      /* its connection has failed: its input is still run, its output dropped */
+    CLIENT_FENCED = 1 << 27,    /* is paused briefly for a repair, so its input runs even if it closes */
     CLIENT_REDIRECTS = 1 << 29, /* has sent CLIENT CAPA redirect; only filters look at it */
 };
 
@@ -138,9 +139,10 @@ struct client {
     uint64_t id;
     uint64_t address_hash;
     int db;
-    uint64_t conns_id; /* its tracking connections (tracking_conns.h); 0: the common ones */
-    uint64_t epoch;    /* servers.epoch at which its requests in flight were routed */
-    uint64_t wrote;    /* union of upstream.bit of the shards that it wrote to */
+    uint64_t conns_id;    /* its tracking connections (tracking_conns.h); 0: the common ones */
+    uint64_t epoch;       /* servers.epoch at which its requests in flight were routed */
+    uint64_t wrote;       /* union of upstream.bit of the shards that it wrote to */
+    uint64_t read_places; /* in a pool with copies: a bit for each place that its queued requests read */
     /* Requests in the order of their replies. All have REQUEST_QUEUED, `queued` counts them, and only the
      * first may write to `out`. */
     struct request *first, *last;

@@ -86,13 +86,35 @@ struct upstream *copies_current_server(struct client *c, const struct command_sp
     return u;
 }
 
+/* A command without keys may touch any place. */
+static uint64_t place_bits(struct client *c, const struct command_spec *spec, const struct slice *argv,
+                           int argc) {
+    struct key_refs *keys = &commands_of(c)->keys;
+    uint64_t bits = 0;
+    if (command_keys(spec, argv, argc, keys) != KEYS_OK || keys->count == 0 ||
+        copy_request_has_patterns(spec, argv, argc))
+        return UINT64_MAX;
+    for (int i = 0; i < keys->count; i++)
+        bits |= UINT64_C(1) << router_place(&c->servers->router, argv[keys->refs[i].pos]) % 64;
+    return bits;
+}
+
+/* A read whose server fails is repeated on the next copy, where it must not see the client's later write. */
+static bool may_overtake_read(struct client *c, const struct command_spec *spec, const struct slice *argv,
+                              int argc) {
+    if (c->first == NULL) c->read_places = 0;
+    if (spec->flags & COMMAND_READONLY) c->read_places |= place_bits(c, spec, argv, argc);
+    return c->read_places && copy_request_writes(spec) && c->read_places & place_bits(c, spec, argv, argc);
+}
+
 bool copies_hold(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
+    if (may_overtake_read(c, spec, argv, argc)) return true;
     if (!copy_request_writes(spec) || !hints_have_fences(c->thread)) return false;
     struct hint_keys keys = copy_request_keys(c, spec, argv, argc);
     bool is_fenced = hints_are_fenced(c->thread, keys);
     mem_free(keys.of);
     if (!is_fenced) return false;
-    c->flags |= CLIENT_PAUSED;
+    c->flags |= CLIENT_PAUSED | CLIENT_FENCED;
     commands_of(c)->has_fenced_clients = true;
     return true;
 }

@@ -56,6 +56,15 @@ bool copy_request_flushes(const struct command_spec *spec) {
     return spec->id == CMD_FLUSHALL || spec->id == CMD_FLUSHDB || spec->id == CMD_SWAPDB;
 }
 
+bool copy_request_has_patterns(const struct command_spec *spec, const struct slice *argv, int argc) {
+    if (spec->id != CMD_SORT && spec->id != CMD_SORT_RO) return false;
+    for (int i = 3; i < argc; i++)
+        if ((slice_is(argv[i - 1], "by") || slice_is(argv[i - 1], "get")) && argv[i].len &&
+            memchr(argv[i].ptr, '*', argv[i].len))
+            return true;
+    return false;
+}
+
 bool copy_request_is_needed(const struct client *c, const struct command_spec *spec, uint32_t place) {
     uint16_t shards[ROUTER_COPIES_MAX];
     if (copy_request_writes(spec)) return true;
@@ -361,7 +370,9 @@ void copy_request_run(struct client *c, struct request *part, const struct slice
     struct backend *backends[ROUTER_COPIES_MAX] = {NULL};
     unsigned all = (1u << q->count) - 1, asked = 0;
     unsigned current = has_homes ? hints_current(c->thread, &homes, keys) : all;
+    bool has_patterns = has_homes && copy_request_has_patterns(q->spec, argv, argc);
     for (unsigned i = 0; i < q->count; i++) {
+        if (has_patterns && !hints_server_is_clear(c->thread, homes.server[i])) continue;
         if (current >> i & 1) backends[i] = connect_copy(q, c, i, homes.shard[i]);
         if (backends[i]) asked |= 1u << i;
     }

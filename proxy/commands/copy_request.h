@@ -8,6 +8,8 @@
 
 bool copy_request_writes(const struct command_spec *spec);
 bool copy_request_flushes(const struct command_spec *spec);
+/* True for a SORT whose BY or GET reads keys that the command does not name. */
+bool copy_request_has_patterns(const struct command_spec *spec, const struct slice *argv, int argc);
 /* False: the command needs no care, and can go to the place's first server as without copies. */
 bool copy_request_is_needed(const struct client *c, const struct command_spec *spec, uint32_t place);
 /* The keys that the command touches. The caller frees `of` with mem_free. */

@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import signal
+import socket
 import threading
 
 import pytest
@@ -55,6 +56,15 @@ class Pool:
                 if c.run("EXISTS", command[1]):
                     found.append(c.run(*command))
         return found
+
+    def homes(self, tag):
+        """The servers of a tag, the first one first."""
+        key = "{%s}probe" % tag
+        self.c.run("SET", key, "")
+        names = [name for name, server in self.servers.items() if server.run("SET", key, name, "XX")]
+        first = self.c.run("GET", key).decode()
+        self.c.run("DEL", key)
+        return [self.servers[name] for name in sorted(names, key=lambda name: name != first)]
 
     def fill(self):
         self.c.run("MSET", *(word for key in KEYS for word in (key, "old")))
@@ -325,3 +335,53 @@ def test_what_a_stand_in_stored_is_deleted_when_the_keys_servers_return(sandbox)
     pool.wait_healed()
     assert any(strangers)
     pool.assert_never_old([None if stranger else b"new" for stranger in strangers])
+
+
+@pytest.mark.parametrize("read, write, replies", [
+    (("LRANGE", "{k}q", 0, -1), ("DEL", "{k}q"), [[b"job"], 1]),
+    (("MGET", "k", *KEYS), ("MSET", "other", 1, "k", "later"), [[b"value"] + [None] * len(KEYS), b"OK"])])
+def test_a_repeated_read_does_not_see_a_later_write(sandbox, read, write, replies):
+    pool = Pool(sandbox, "--pool-failure-limit", 1000000, "--request-timeout", 20000, "--health-check-timeout", 20000)
+    first = pool.homes("k")[0]
+    pool.c.run("SET", "k", "value")
+    pool.c.run("RPUSH", "{k}q", "job")
+    first.pause()
+    pool.c.socket.sendall("".join(" ".join(map(str, command)) + "\r\n" for command in (read, write)).encode())
+    wait_until(lambda: any("cmd=" + command[0].lower() in pool.proxy.run("CLIENT", "LIST") for command in (read, write)),
+               "the proxy has the pipeline")
+    first.kill()
+    assert [pool.c.read(), pool.c.read()] == replies
+
+
+def test_sort_does_not_read_a_stale_key_through_a_pattern(sandbox):
+    pool = Pool(sandbox)
+    first = pool.homes("k")[0]
+    pool.c.run("RPUSH", "{k}list", "a")
+    pool.c.run("SET", "{k}w_a", "old")
+    first.run("CONFIG", "SET", "maxmemory", 1)
+    pool.c.run("SET", "{k}w_a", "new")
+    for _ in range(50):  # either copy may answer first
+        assert pool.c.run("SORT_RO", "{k}list", "BY", "nosort", "GET", "{k}w_*") == [b"new"]
+
+
+def test_a_write_that_waits_for_a_repair_survives_a_half_close(sandbox):
+    pool = Pool(sandbox, "--request-timeout", 20000, "--health-check-timeout", 5000)
+    first, second = pool.homes("n")
+    second.run("CONFIG", "SET", "maxmemory", 1)
+    pool.c.run("INCR", "n")
+    first.run("CLIENT", "PAUSE", 1000, "WRITE")  # a running write disturbs each replay, so the key is fenced
+    pool.c.send("INCR", "n")
+    with contextlib.ExitStack() as stack:
+        writers = []
+
+        def write():
+            writer = stack.enter_context(socket.create_connection(("127.0.0.1", pool.proxy.port), timeout=20))
+            writer.sendall(b"INCR n\r\n")
+            writer.shutdown(socket.SHUT_WR)
+            writers.append(writer)
+            return first.run("GET", "n") != "1"
+        wait_until(write, "the pause is over")
+        second.run("CONFIG", "SET", "maxmemory", 0)
+        assert [writer.recv(1) for writer in writers] == [b":"] * len(writers)
+    pool.c.read()
+    assert pool.c.run("GET", "n") == b"%d" % (2 + len(writers))
