@@ -175,15 +175,55 @@ static unsigned reference_of(const struct copy_request *q) {
     return is_outvoted ? 1 : best;
 }
 
+/* A reply about several keys does not say which of them differs, so such a read repairs nothing. */
 static void repair_differences(const struct copy_request *q, unsigned best) {
     struct thread *t = q->commands->thread;
     unsigned differing = 0;
+    if (!q->writes && q->keys.count > 1) return;
     for (unsigned i = 0; i < q->homes.count; i++)
         if (i != best && grade(q, i) == 3 && !agree(q->spec, &q->copies[i].reply, &q->copies[best].reply))
             differing |= 1u << i;
     if (differing == 0 || q->version != hints_version(t, q->keys)) return;
     hints_add(t, &q->homes, differing, q->keys);
     if (!q->writes) hints_count(t, HINTS_READ_REPAIRS);
+}
+
+/* Takes the next element of an array, or its header. */
+static struct slice take_token(struct slice *rest) {
+    const char *start = rest->ptr, *at = start;
+    struct resp_token token;
+    if (rest->len == 0 || !resp_token_next(&at, start + rest->len, &token)) return SLICE("");
+    *rest = (struct slice){at, rest->len - (size_t)(at - start)};
+    return (struct slice){start, (size_t)(at - start)};
+}
+
+/* MGET: each key has its own vote and repair. The winning values replace the reply of `best`. */
+static void vote_per_key(struct copy_request *q, unsigned best) {
+    struct thread *t = q->commands->thread;
+    struct slice rest[ROUTER_COPIES_MAX] = {{0}}, values[ROUTER_COPIES_MAX] = {{0}};
+    struct buf reply = {0};
+    bool may_repair = q->version == hints_version(t, q->keys);
+    for (unsigned i = 0; i < q->count; i++) {
+        if (grade(q, i) == 3) rest[i] = buf_slice(&q->copies[i].reply);
+        values[i] = take_token(&rest[i]);
+    }
+    buf_append_slice(&reply, values[best]);
+    for (unsigned k = 0; k < q->keys.count; k++) {
+        unsigned winner = best, differing = 0;
+        for (unsigned i = q->count; i-- > 0;) {
+            values[i] = take_token(&rest[i]);
+            if (values[i].len) winner = i;
+        }
+        if (values[2].len && slice_eq(values[1], values[2])) winner = 1;
+        buf_append_slice(&reply, values[winner]);
+        for (unsigned i = 0; i < q->count; i++)
+            if (values[i].len && !slice_eq(values[i], values[winner])) differing |= 1u << i;
+        if (differing == 0 || !may_repair) continue;
+        hints_add(t, &q->homes, differing, (struct hint_keys){&q->keys.of[k], 1});
+        hints_count(t, HINTS_READ_REPAIRS);
+    }
+    buf_deinit(&q->copies[best].reply);
+    q->copies[best].reply = reply;
 }
 
 /* --- the reply --- */
@@ -216,7 +256,10 @@ static unsigned settle_keys(struct copy_request *q) {
     if (q->writes && best_grade == 3) t->stats.copies_missed += (unsigned)__builtin_popcount(all & ~alike);
     if (q->writes && q->homes.count) alike &= hints_add(t, &q->homes, all & ~alike, q->keys);
     if (best_grade < 3) return best;
-    repair_differences(q, best);
+    if (q->spec->id == CMD_MGET && q->homes.count)
+        vote_per_key(q, best);
+    else
+        repair_differences(q, best);
     unsigned reached = (unsigned)__builtin_popcount(alike);
     if (reached < q->quorum) refuse_quorum(q, &q->copies[best].reply, reached, true);
     return best;

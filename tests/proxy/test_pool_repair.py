@@ -385,3 +385,19 @@ def test_a_write_that_waits_for_a_repair_survives_a_half_close(sandbox):
         assert [writer.recv(1) for writer in writers] == [b":"] * len(writers)
     pool.c.read()
     assert pool.c.run("GET", "n") == b"%d" % (2 + len(writers))
+
+
+def test_a_read_of_several_keys_does_not_spread_a_minority_value(sandbox):
+    pool = Pool(sandbox, "--pool-read-quorum", 2, copies=3)
+    keys = ["{t}%d" % i for i in range(3)]
+    pool.c.run("MSET", *(word for key in keys for word in (key, "new")))
+    first, second, third = pool.homes("t")
+    first.run("DEL", keys[0])
+    second.run("DEL", keys[1])
+    third.run("SET", keys[2], "old")
+    repairs = pool.info()["pool_read_repairs"]
+    pool.c.run("EXISTS", *keys)
+    assert pool.info()["pool_read_repairs"] == repairs
+    assert pool.c.run("MGET", *keys, "{t}none") == [b"new"] * 3 + [None]
+    pool.wait_healed()
+    assert [pool.copies("GET", key) for key in keys] == [[b"new"] * 3] * 3
