@@ -32,6 +32,7 @@ struct copy_request {
     struct homes homes; /* none for a flush, for stand-ins, and without keys */
     struct hint_keys keys;
     uint64_t version; /* of the keys, if no other write overlaps; 0: one does */
+    uint64_t epoch;   /* servers.epoch when it was routed */
     uint64_t dbs;     /* that a flush changes */
     unsigned quorum, left, count;
     bool writes;
@@ -247,6 +248,21 @@ static void refuse_quorum(const struct copy_request *q, struct buf *reply, unsig
                was_sent && q->writes ? "; the write may have happened" : "");
 }
 
+/* The ring may have changed while the write ran, and the rebuild's scan may have come before the write. */
+static void hint_new_homes(const struct copy_request *q) {
+    const struct router *router = &q->commands->servers->router;
+    for (unsigned k = 0; router->copies > 1 && k < q->keys.count; k++) {
+        struct homes now;
+        int db;
+        hints_homes(router, router_place(router, hints_decode_key(q->keys.of[k], &db)), &now);
+        unsigned missed = (1u << now.count) - 1;
+        for (unsigned i = 0; i < now.count; i++)
+            for (unsigned j = 0; j < q->homes.count; j++)
+                if (now.server[i] == q->homes.server[j]) missed &= ~(1u << i);
+        hints_add(q->commands->thread, &now, missed, (struct hint_keys){&q->keys.of[k], 1});
+    }
+}
+
 static unsigned settle_keys(struct copy_request *q) {
     struct thread *t = q->commands->thread;
     unsigned best = reference_of(q), alike = 1u << best, all = (1u << q->count) - 1;
@@ -255,6 +271,7 @@ static unsigned settle_keys(struct copy_request *q) {
         if (grade(q, i) == best_grade) alike |= 1u << i;
     if (q->writes && best_grade == 3) t->stats.copies_missed += (unsigned)__builtin_popcount(all & ~alike);
     if (q->writes && q->homes.count) alike &= hints_add(t, &q->homes, all & ~alike, q->keys);
+    if (q->writes && q->homes.count && q->epoch != q->commands->servers->epoch) hint_new_homes(q);
     if (best_grade < 3) return best;
     if (q->spec->id == CMD_MGET && q->homes.count)
         vote_per_key(q, best);
@@ -317,6 +334,7 @@ static struct copy_request *create(struct client *c, struct request *part, unsig
     struct copy_request *q = mem_zalloc(sizeof(*q) + count * sizeof(*q->copies));
     q->commands = commands_of(c);
     q->part = part;
+    q->epoch = c->servers->epoch;
     q->spec = part->spec;
     q->writes = copy_request_writes(part->spec);
     q->quorum =

@@ -10,6 +10,7 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/io/io_lock.h"
+#include "proxy/servers/earlier_rings.h"
 #include "proxy/servers/upstream.h"
 
 #define STRIPES       8192
@@ -33,6 +34,7 @@ struct hint {
 struct server_hints {
     uint64_t server, run_id;
     uint64_t distrusted_at; /* on the table's clock; 0: trusted */
+    uint64_t gained_at;     /* the first change of the ring that gave it keys since its last rebuild, or 0 */
     struct hints_status status;
     struct map by_key;
     struct link queue;
@@ -49,8 +51,9 @@ struct hints {
     struct io_lock lock;
     struct map servers;
     uint64_t clock;
-    unsigned stale_servers;  /* atomic, like all that follows */
-    int64_t fenced_until_us; /* the latest of all stripes */
+    struct earlier_ring *earlier_rings; /* empty unless some server has gained keys */
+    unsigned stale_servers;             /* atomic, like all that follows */
+    int64_t fenced_until_us;            /* the latest of all stripes */
     uint64_t counters[HINTS_COUNTERS];
     uint64_t flushes; /* like stripe.writes */
     struct stripe stripes[STRIPES];
@@ -92,7 +95,8 @@ static struct server_hints *hints_of(struct thread *t, uint64_t server) {
 }
 
 static void publish(struct hints *h, struct server_hints *r) {
-    r->status.untrusted = r->distrusted_at != 0;
+    r->status.has_new_keys = r->gained_at != 0;
+    r->status.untrusted = r->distrusted_at || r->gained_at;
     r->status.count = r->by_key.count;
     bool is_stale = r->status.untrusted || r->status.count;
     if (is_stale != r->is_stale)
@@ -116,7 +120,17 @@ static void remove_hint(struct hints *h, struct server_hints *r, struct hint *hi
     publish(h, r);
 }
 
+static void forget_gains(struct hints *h, struct server_hints *r) {
+    struct slice id;
+    void *value;
+    r->gained_at = 0;
+    for (size_t cursor = 0; map_next(&h->servers, &cursor, &id, &value);)
+        if (((const struct server_hints *)value)->gained_at) return;
+    earlier_rings_clear(&h->earlier_rings);
+}
+
 static void clear(struct hints *h, struct server_hints *r) {
+    if (r->gained_at) forget_gains(h, r);
     r->distrusted_at = r->status.flushes = 0;
     r->status.generation++;
     LIST_FOR(at, next, &r->queue) remove_hint(h, r, LIST_OWNER(at, struct hint, link));
@@ -128,9 +142,10 @@ void hints_destroy(struct crew *crew) {
     struct slice id;
     void *value;
     if (h == NULL) return;
+    for (size_t cursor = 0; map_next(&h->servers, &cursor, &id, &value);)
+        clear(h, value);
     for (size_t cursor = 0; map_next(&h->servers, &cursor, &id, &value);) {
         struct server_hints *r = value;
-        clear(h, r);
         map_deinit(&r->by_key);
         mem_free(r);
     }
@@ -185,17 +200,24 @@ bool hints_server_is_clear(struct thread *t, uint64_t server) {
 
 static unsigned current_for(struct thread *t, const struct homes *homes, struct slice key) {
     unsigned trusted = 0, trusted_last = 0;
-    uint64_t latest = 0;
+    uint64_t latest = 0, earliest_join = UINT64_MAX;
     int db;
-    hints_decode_key(key, &db);
+    struct slice name = hints_decode_key(key, &db);
     for (unsigned i = 0; i < homes->count; i++) {
         const struct server_hints *r = hints_of(t, homes->server[i]);
         if (r->status.flushes & hints_db_bit(db) || map_get(&r->by_key, key)) continue;
+        uint64_t joined_at =
+            r->gained_at ? earlier_rings_joined_at(table(t)->earlier_rings, r->server, name, r->gained_at)
+                         : 0;
+        if (joined_at > earliest_join) continue;
+        if (joined_at < earliest_join) latest = trusted = trusted_last = 0;
+        earliest_join = joined_at;
         if (r->distrusted_at == 0) trusted |= 1u << i;
         if (r->distrusted_at <= latest) continue;
         latest = r->distrusted_at;
         trusted_last = 1u << i;
     }
+    if (earliest_join) trusted &= -trusted; /* new homes may differ from each other, so one counts */
     return trusted ? trusted : trusted_last;
 }
 
@@ -306,6 +328,21 @@ void hints_distrust(struct thread *t, uint64_t server, uint64_t flushes) {
     io_lock_release(&h->lock);
 }
 
+void hints_note_ring(struct thread *t, const struct router *old, const struct router *now) {
+    bool gains[RING_NODES_MAX] = {false};
+    if (!earlier_rings_find_gains(old, now, gains)) return;
+    struct hints *h = lock(t);
+    earlier_rings_add(&h->earlier_rings, old, ++h->clock);
+    TOPOLOGY_FOR(i, now->map) {
+        if (!gains[i]) continue;
+        struct server_hints *r = hints_of(t, hints_server_id(now->map->shards[i].name));
+        if (r->gained_at == 0) r->gained_at = h->clock;
+        r->status.generation++;
+        publish(h, r);
+    }
+    io_lock_release(&h->lock);
+}
+
 void hints_note_late(struct thread *t, uint64_t server, bool is_late) {
     struct hints *h = lock(t);
     struct hints_status *status = &hints_of(t, server)->status;
@@ -404,7 +441,7 @@ bool hints_resolve(struct thread *t, uint64_t server, struct slice key, uint64_t
 
 void hints_add_for_rebuild(struct thread *t, const struct homes *homes, unsigned home, struct slice key) {
     struct hints *h = lock(t);
-    if (current_for(t, homes, key) != 1u << home) add(t, homes->server[home], key, true);
+    if (!(current_for(t, homes, key) >> home & 1)) add(t, homes->server[home], key, true);
     io_lock_release(&h->lock);
 }
 
@@ -431,6 +468,7 @@ bool hints_trust(struct thread *t, uint64_t server, uint64_t generation) {
     bool is_valid = r->status.generation == generation && r->status.flushes == 0;
     if (is_valid) {
         r->distrusted_at = 0;
+        forget_gains(h, r);
         r->status.overflowed = false;
         publish(h, r);
     }

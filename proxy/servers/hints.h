@@ -6,7 +6,10 @@
  * until rebuild.h has given each of its keys a hint.
  *
  * A key's copy is *current* if it has no hint, has missed no flush, and its server is trusted. If no such
- * copy exists, the one whose server was trusted last counts. Only current copies get reads and writes. */
+ * copy exists, the one whose server was trusted last counts. Only current copies get reads and writes.
+ *
+ * A server that a change of the ring makes a home of a key is untrusted for that key alone, and ranks behind
+ * all earlier homes. If no earlier home remains, the first of the new ones counts. */
 #ifndef TORC_PROXY_HINTS_H
 #define TORC_PROXY_HINTS_H
 
@@ -37,6 +40,7 @@ struct hints_status {
     uint64_t restarts;
     uint64_t late, late_ended; /* failed writes that its connections still hold, and those that they held */
     bool untrusted, overflowed;
+    bool has_new_keys; /* a change of the ring has given it keys; implies `untrusted` */
 };
 
 enum hints_counter {
@@ -92,6 +96,9 @@ unsigned hints_add(struct thread *t, const struct homes *homes, unsigned stale, 
 void hints_force(struct thread *t, uint64_t server, struct slice key);
 /* The server has missed a flush of these databases, or with none, unknown writes. */
 void hints_distrust(struct thread *t, uint64_t server, uint64_t flushes);
+/* Each thread calls this before it routes by a new ring with copies. The rebuild of the new homes then starts
+ * again, so it covers what the last thread wrote by the old ring. */
+void hints_note_ring(struct thread *t, const struct router *old, const struct router *now);
 /* A write that has failed may still run on the server, or no longer. */
 void hints_note_late(struct thread *t, uint64_t server, bool is_late);
 /* Takes the server's reply to INFO SERVER. A server that has restarted may have lost writes, and is
@@ -111,7 +118,7 @@ void hints_note_conflict(struct thread *t, uint64_t server, struct slice key);
 /* Removes the hint, and gives the servers in `stale` one. False: the key's version has changed. */
 bool hints_resolve(struct thread *t, uint64_t server, struct slice key, uint64_t version,
                    const struct homes *homes, unsigned stale);
-/* Like hints_add for one home, but outside the limit. */
+/* Gives the home a hint, outside the limit, unless its copy is current. */
 void hints_add_for_rebuild(struct thread *t, const struct homes *homes, unsigned home, struct slice key);
 bool hints_is_from_rebuild(struct thread *t, uint64_t server, struct slice key);
 /* Both do nothing and return false if the server's generation has changed. */

@@ -263,9 +263,10 @@ static void report_distrust(struct target *target, const struct upstream *u) {
     if (status.untrusted && !target->reported)
         log_warning(u->thread->log, "Server '%s' at %s is not trusted until the proxy has rebuilt it%s",
                     u->shard, u->at,
-                    status.overflowed ? ": it has missed more writes than pool-hints-size holds"
-                    : status.flushes  ? ": it has missed a flush"
-                                      : "");
+                    status.overflowed     ? ": it has missed more writes than pool-hints-size holds"
+                    : status.flushes      ? ": it has missed a flush"
+                    : status.has_new_keys ? ": the new configuration gives it more keys"
+                                          : "");
     target->reported = status.untrusted;
 }
 

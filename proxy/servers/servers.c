@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "proxy/core/watermarks.h"
 #include "proxy/servers/backend.h"
+#include "proxy/servers/hints.h"
 
 #define FEED_LINGER_US 1000000 /* longer than the overlap of clients/channel_moves.c */
 
@@ -202,8 +203,10 @@ static void settle_ring(struct servers *s) {
 
 static void make_router(struct servers *s) {
     struct ring_shape shape = proxy_options_shape(s->thread->conf);
-    router_deinit(&s->router);
+    struct router old = s->router;
     router_init(&s->router, s->map, &shape);
+    if (old.is_pool && s->router.copies > 1) hints_note_ring(s->thread, &old, &s->router);
+    router_deinit(&old);
     settle_ring(s);
 }
 

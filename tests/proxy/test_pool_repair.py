@@ -401,3 +401,49 @@ def test_a_read_of_several_keys_does_not_spread_a_minority_value(sandbox):
     assert pool.c.run("MGET", *keys, "{t}none") == [b"new"] * 3 + [None]
     pool.wait_healed()
     assert [pool.copies("GET", key) for key in keys] == [[b"new"] * 3] * 3
+
+
+def test_a_server_that_holds_a_key_again_is_rebuilt_first(sandbox):
+    pool = Pool(sandbox)
+    pool.fill()
+    pool.c.run("CONFIG", "SET", "pool-copies", 1)
+    values = pool.change()
+    pool.c.run("CONFIG", "SET", "pool-copies", 2)
+    pool.assert_never_old(values)
+
+
+def test_enabling_copies_copies_the_keys(sandbox):
+    pool = Pool(sandbox, copies=1)
+    pool.fill()
+    pool.c.run("CONFIG", "SET", "pool-copies", 2)
+    pool.assert_never_old([b"old"] * len(KEYS))
+    rebuilds = pool.info()["pool_rebuilds"]
+    pool.servers["a"].kill()
+    pool.servers["a"].start()
+    wait_until(lambda: pool.info()["pool_rebuilds"] > rebuilds, "the server is rebuilt")
+    pool.assert_never_old([b"old"] * len(KEYS))
+
+
+@pytest.mark.parametrize("waits", [True, False])
+def test_adding_and_removing_a_server_leaves_no_old_value(sandbox, waits):
+    pool = Pool(sandbox)
+    pool.fill()
+    three = "".join("pool %s %s\n" % (name, server.address) for name, server in pool.servers.items())
+    path = sandbox.folder / "pool.conf"
+    path.write_text(three)
+    pool.proxy.stop()
+    pool.proxy = sandbox.proxy("--include", path, *pool.options)
+    pool.c = pool.proxy.connect()
+
+    def reload(text):
+        path.write_text(text)
+        pool.proxy.signal(signal.SIGHUP)
+        for c in pool.on_both_threads():
+            wait_until(lambda: b"pool_servers:%d" % text.count("\n") in c.run("INFO", "pool"), "the proxy has reloaded")
+    reload(three + "pool d %s\n" % sandbox.server().address)
+    assert pool.c.run("MGET", *KEYS) == [b"old"] * len(KEYS)
+    if waits:
+        wait_until(lambda: pool.info()["pool_servers_untrusted"] == pool.info()["pool_hints"] == 0, "d is rebuilt")
+    values = pool.change()
+    reload(three)
+    pool.assert_never_old(values)
