@@ -347,12 +347,15 @@ static struct copy_request *create(struct client *c, struct request *part, unsig
 /* NULL: the server is down, which becomes the copy's reply. */
 static struct backend *connect_copy(struct copy_request *q, struct client *c, unsigned i, uint16_t shard) {
     struct upstream *u = servers_upstream(c->servers, shard);
-    struct backend *b = backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c));
-    q->copies[i].server = hints_server_id(u->shard);
+    uint64_t server = q->copies[i].server = hints_server_id(u->shard);
+    bool is_duplicate = !hints_are_clear(c->thread) && hints_status(c->thread, server).same_as;
+    struct backend *b =
+        is_duplicate ? NULL
+                     : backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c));
     if (b) return b;
     q->copies[i].failed = true;
     buf_printf(&q->copies[i].reply, "-CLUSTERDOWN shard '%s' at %s is down: %s\r\n", u->shard, u->at,
-               u->down_why);
+               is_duplicate ? "it is listed twice in the pool" : u->down_why);
     return NULL;
 }
 

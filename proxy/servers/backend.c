@@ -499,10 +499,11 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
 /* The waiting requests may have been routed before the restart was known, so they must not be sent. */
 static bool passes_restart_check(struct backend *b, struct slice reply) {
     struct upstream *u = b->upstream;
-    hints_note_run_id(u->thread, u->shard, reply);
-    u->restarts = hints_status(u->thread, hints_server_id(u->shard)).restarts;
+    hints_note_run_id(u, reply);
+    struct hints_status status = hints_status(u->thread, hints_server_id(u->shard));
+    u->restarts = status.restarts;
     if (u->restarts == b->restarts) return true;
-    backend_close(b, "it has restarted");
+    backend_close(b, status.same_as ? "it is listed twice in the pool" : "it has restarted");
     return false;
 }
 

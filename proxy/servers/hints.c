@@ -33,6 +33,7 @@ struct hint {
 
 struct server_hints {
     uint64_t server, run_id;
+    uint64_t address;       /* hash of the address that reported run_id */
     uint64_t distrusted_at; /* on the table's clock; 0: trusted */
     uint64_t gained_at;     /* the first change of the ring that gave it keys since its last rebuild, or 0 */
     struct hints_status status;
@@ -131,7 +132,7 @@ static void forget_gains(struct hints *h, struct server_hints *r) {
 
 static void clear(struct hints *h, struct server_hints *r) {
     if (r->gained_at) forget_gains(h, r);
-    r->distrusted_at = r->status.flushes = 0;
+    r->distrusted_at = r->status.flushes = r->status.same_as = 0;
     r->status.generation++;
     LIST_FOR(at, next, &r->queue) remove_hint(h, r, LIST_OWNER(at, struct hint, link));
     publish(h, r);
@@ -205,7 +206,7 @@ static unsigned current_for(struct thread *t, const struct homes *homes, struct 
     struct slice name = hints_decode_key(key, &db);
     for (unsigned i = 0; i < homes->count; i++) {
         const struct server_hints *r = hints_of(t, homes->server[i]);
-        if (r->status.flushes & hints_db_bit(db) || map_get(&r->by_key, key)) continue;
+        if (r->status.same_as || r->status.flushes & hints_db_bit(db) || map_get(&r->by_key, key)) continue;
         uint64_t joined_at =
             r->gained_at ? earlier_rings_joined_at(table(t)->earlier_rings, r->server, name, r->gained_at)
                          : 0;
@@ -352,7 +353,21 @@ void hints_note_late(struct thread *t, uint64_t server, bool is_late) {
     io_lock_release(&h->lock);
 }
 
-void hints_note_run_id(struct thread *t, const char *name, struct slice reply) {
+/* Returns the name of another server of the map that is in use with this run id, or NULL. */
+static const char *find_same(struct thread *t, const struct topology *map, uint64_t server, uint64_t run_id) {
+    TOPOLOGY_FOR(i, map) {
+        const struct topology_shard *shard = &map->shards[i];
+        const struct server_hints *r = hints_of(t, hints_server_id(shard->name));
+        if (r->server != server && r->run_id == run_id && r->status.same_as == 0 &&
+            r->address == upstream_hash(slice_of(shard->primary.at)))
+            return shard->name;
+    }
+    return NULL;
+}
+
+void hints_note_run_id(const struct upstream *u, struct slice reply) {
+    struct thread *t = u->thread;
+    const char *name = u->shard;
     const struct slice label = SLICE("\nrun_id:");
     const char *at = reply.len ? memmem(reply.ptr, reply.len, label.ptr, label.len) : NULL;
     const char *end = at ? memchr(at, '\r', (size_t)(reply.ptr + reply.len - at)) : NULL;
@@ -361,13 +376,24 @@ void hints_note_run_id(struct thread *t, const char *name, struct slice reply) {
     struct server_hints *r = hints_of(t, hints_server_id(name));
     bool restarted = run_id && r->run_id && run_id != r->run_id, warns = run_id == 0 && !r->warned;
     r->warned |= warns;
-    if (run_id) r->run_id = run_id;
-    if (restarted) {
+    const char *same = run_id ? find_same(t, *u->traffic->map, r->server, run_id) : NULL;
+    bool is_new_duplicate = same && r->status.same_as == 0;
+    if (run_id) {
+        r->run_id = run_id;
+        r->address = upstream_hash(slice_of(u->at));
+        r->status.same_as = same ? hints_server_id(same) : 0;
+    }
+    if (restarted || is_new_duplicate) {
         r->status.restarts++;
         distrust(h, r);
     }
     io_lock_release(&h->lock);
     if (restarted) log_warning(t->log, "Server '%s' has restarted, and may have lost writes", name);
+    if (is_new_duplicate)
+        log_warning(t->log,
+                    "Server '%s' at %s is the same process as '%s', and is not used. Remove one of them from "
+                    "the pool",
+                    name, u->at, same);
     if (warns)
         log_warning(t->log,
                     "Server '%s' does not report its run_id, so it may serve old values after a restart. "
@@ -476,13 +502,16 @@ bool hints_trust(struct thread *t, uint64_t server, uint64_t generation) {
     return is_valid;
 }
 
-void hints_retain(struct thread *t, const struct topology *map) {
+void hints_retain(struct thread *t, const struct router *router) {
+    const struct topology *map = router->map;
     struct hints *h = lock(t);
     struct slice id;
     void *value;
     for (size_t cursor = 0; map_next(&h->servers, &cursor, &id, &value);) {
         struct server_hints *r = value;
         if (r->is_stale && name_in(map, r->server) == NULL) clear(h, r);
+        if (r->status.same_as && (router->copies == 1 || name_in(map, r->status.same_as) == NULL))
+            r->status.same_as = 0;
     }
     io_lock_release(&h->lock);
 }

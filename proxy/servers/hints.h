@@ -19,6 +19,8 @@
 
 #define HINTS_ALL_DBS UINT64_MAX
 
+struct upstream;
+
 /* The servers that a key belongs to, ejected or not. Masks below have bit i for server i. */
 struct homes {
     unsigned count;
@@ -38,6 +40,7 @@ struct hints_status {
     uint64_t flushes;      /* the databases that it has yet to flush (hints_db_bit) */
     uint64_t generation;   /* grows whenever a rebuild has to start again */
     uint64_t restarts;
+    uint64_t same_as; /* another server of the pool that is the same process, so this one is not used; or 0 */
     uint64_t late, late_ended; /* failed writes that its connections still hold, and those that they held */
     bool untrusted, overflowed;
     bool has_new_keys; /* a change of the ring has given it keys; implies `untrusted` */
@@ -102,8 +105,8 @@ void hints_note_ring(struct thread *t, const struct router *old, const struct ro
 /* A write that has failed may still run on the server, or no longer. */
 void hints_note_late(struct thread *t, uint64_t server, bool is_late);
 /* Takes the server's reply to INFO SERVER. A server that has restarted may have lost writes, and is
- * distrusted. */
-void hints_note_run_id(struct thread *t, const char *name, struct slice reply);
+ * distrusted. So is a second name of one process, which would apply each write twice. */
+void hints_note_run_id(const struct upstream *u, struct slice reply);
 
 /* True if writes to one of the keys have to wait for a replay. */
 bool hints_have_fences(struct thread *t);
@@ -125,7 +128,7 @@ bool hints_is_from_rebuild(struct thread *t, uint64_t server, struct slice key);
 bool hints_flushed(struct thread *t, uint64_t server, uint64_t flushes, uint64_t generation);
 bool hints_trust(struct thread *t, uint64_t server, uint64_t generation);
 /* Drops the hints of servers that have left the pool. */
-void hints_retain(struct thread *t, const struct topology *map);
+void hints_retain(struct thread *t, const struct router *router);
 
 void hints_count(struct thread *t, enum hints_counter counter);
 uint64_t hints_counter(struct thread *t, enum hints_counter counter);

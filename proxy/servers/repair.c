@@ -126,7 +126,7 @@ static bool is_ready(struct target *target) {
     struct upstream *u = upstream_of(target);
     if (u == NULL || upstream_is_down(u) || u->checks_failed) return false;
     struct hints_status status = hints_status(u->thread, target->rebuild.server);
-    if (status.late) return false;
+    if (status.late || status.same_as) return false;
     if (status.late_ended == target->late_settled) return io_now_us(u->thread->io) >= target->settled_us;
     if (!target->pinging) {
         target->late_pinged = status.late_ended;
@@ -272,7 +272,7 @@ static void report_distrust(struct target *target, const struct upstream *u) {
 
 static void on_info(struct request *r) {
     const struct upstream *u = upstream_of(r->owner);
-    if (u && !(r->flags & REQUEST_FAILED)) hints_note_run_id(u->thread, u->shard, buf_slice(&r->reply));
+    if (u && !(r->flags & REQUEST_FAILED)) hints_note_run_id(u, buf_slice(&r->reply));
 }
 
 /* Connections that were opened before the pool had copies have not asked for them. */
@@ -288,7 +288,7 @@ void repair_tend(struct repair *r) {
     if (s->router.copies > 1 && !r->had_copies) ask_run_ids(r);
     r->had_copies = s->router.copies > 1;
     if (hints_are_clear(s->thread)) return;
-    hints_retain(s->thread, s->map);
+    hints_retain(s->thread, &s->router);
     TOPOLOGY_FOR(i, s->map) {
         if (hints_server_is_clear(s->thread, hints_server_id(s->map->shards[i].name))) continue;
         struct target *target = target_of(r, i);

@@ -447,3 +447,13 @@ def test_adding_and_removing_a_server_leaves_no_old_value(sandbox, waits):
     values = pool.change()
     reload(three)
     pool.assert_never_old(values)
+
+
+def test_a_server_that_is_listed_twice_is_used_once(sandbox):
+    server = sandbox.server()
+    proxy = sandbox.proxy("--pool", "a", server.address, "--pool", "b", "localhost:%d" % server.port, "--pool-copies", 2)
+    c = proxy.connect()
+    assert [c.run("INCR", key) for key in KEYS] == [1] * len(KEYS)
+    assert c.run("MGET", *KEYS) == [b"1"] * len(KEYS)
+    assert proxy.info("pool")["pool_servers_untrusted"] == 1
+    wait_until(lambda: "is the same process as" in proxy.log(), "the log says so")
