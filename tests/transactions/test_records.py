@@ -196,7 +196,8 @@ def other_program(request):
 
 
 def test_other_servers_accept_the_stream_and_the_files(sandbox, other_program):
-    """Their replicas sync while the records exist, and follow a second transfer from its start."""
+    """Their replicas sync while the records exist, and follow the transfer to its end. Redis also follows a second one from its
+    start; a replica of the last release would make its primary refuse that."""
     def value_in(kind, name, key):
         reader = sandbox.server(*(AOF if kind == "appendonlydir" else ()), program=other_program, start=False)
         (shutil.copytree if kind == "appendonlydir" else shutil.copy)(primaries[name].folder / kind, reader.folder / kind)
@@ -219,14 +220,17 @@ def test_other_servers_accept_the_stream_and_the_files(sandbox, other_program):
         save_and_sync("two")
     assert [value_in("dump.rdb", "one", SOURCE), value_in("dump.rdb", "two", TARGET)] == [b"100", b"130"]
     transfer.finish()
-    assert multi(deployment.proxy.connect(), ["DECRBY", SOURCE, 5], ["INCRBY", TARGET, 5]) == [65, 135]
-    wait_until(lambda: [replicas["one"].client().get(SOURCE), replicas["two"].client().get(TARGET)] == [b"65", b"135"],
-               "the replicas have both transfers")
+    balances = [b"70", b"130"]
+    if other_program.endswith("redis-server"):
+        assert multi(deployment.proxy.connect(), ["DECRBY", SOURCE, 5], ["INCRBY", TARGET, 5]) == [65, 135]
+        balances = [b"65", b"135"]
+    wait_until(lambda: [replicas["one"].client().get(SOURCE), replicas["two"].client().get(TARGET)] == balances,
+               "the replicas have all transfers")
     assert [primary.info("stats")["sync_full"] for primary in primaries.values()] == [1, 1]
     wait_until_settled(deployment)
     for primary in primaries.values():
         primary.kill()
-    assert [value_in("appendonlydir", "one", SOURCE), value_in("appendonlydir", "two", TARGET)] == [b"65", b"135"]
+    assert [value_in("appendonlydir", "one", SOURCE), value_in("appendonlydir", "two", TARGET)] == balances
 
 
 # --- moves and pins ---
