@@ -168,7 +168,7 @@ struct table_step {
 static inline struct table_step table_next_step(const struct bucket *at, uint64_t hash) {
     unsigned hits = bucket_match(at, table_tag(hash));
     uintptr_t next = at->slots[__builtin_ctz(hits | 1u << (BUCKET_SLOTS - 1))] & ITEM_MASK;
-    const char *to = (const char *)((hits != 0) | bucket_chained(at) ? next : (uintptr_t)at);
+    const char *to = (const char *)(((hits != 0) | bucket_chained(at)) ? next : (uintptr_t)at);
     return (struct table_step){to, hits != 0, (hits == 0) & bucket_chained(at)};
 }
 static inline struct table_step table_first_step(const struct table *t, uint64_t hash) {
