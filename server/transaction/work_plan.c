@@ -16,7 +16,7 @@
 
 /* Makes room for one more element. The capacity is the count rounded up to a power of two, at least 4. */
 static void *grow(void *array, size_t count, size_t size) {
-    if (count == 0) return mem_alloc(4 * size);
+    if (count == 0) return mem_realloc(array, 4 * size); /* the count may have been set back */
     return count >= 4 && (count & (count - 1)) == 0 ? mem_realloc(array, 2 * count * size) : array;
 }
 #define APPEND(array, count) ((array) = grow(array, count, sizeof(*(array))), &(array)[(count)++])
