@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 import benchlib as b
 
 sys.path.append(os.path.join(b.REPO_DIR, "tests", "lib"))  # not as a package, which needs the redis library
-from sessions import session  # pylint: disable=import-error,wrong-import-position,wrong-import-order
+from sessions import session  # pylint: disable=import-error,no-name-in-module,wrong-import-position,wrong-import-order
 
 SESSIONS, PLAYERS, CACHE_MB = 500_000, 10_000_000, 256
 SESSION_KEY = "sess:%s-Vb7qLx0TzR4mKd9wHc2"  # as long as an id of express-session
