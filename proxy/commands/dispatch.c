@@ -590,7 +590,7 @@ static void route(const struct way *way) {
     }
 }
 
-/* Who watches sees a command behind its reply, if that is the proxy's own. */
+/* If the proxy answers a command itself, MONITOR shows the command after its reply. */
 static void run_routed(const struct way *way) {
     struct client *c = way->client;
     if (likely(!c->clients->hot_cache_is_on) || !hot_cache_serve(c, way->spec, way->argv, way->argc))
