@@ -56,9 +56,9 @@ size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t max_size);
 #define START_MS     1700000000000
 #define TALKERS      3
 #define COMMANDS_MAX 2000
-#define STRING_MAX   4096         /* LCS of two of them is the longest that a command may take */
-#define KEPT_BYTES   (256 * 1024) /* buffers and empty tables that outlive a FLUSHALL */
-#define INPUTS_MAX   2000         /* between two worlds */
+#define STRING_MAX   4096        /* LCS of two of them is the longest that a command may take */
+#define KEPT_BYTES   (64 * 1024) /* buffers and empty tables that outlive a FLUSHALL */
+#define INPUTS_MAX   2000        /* between two worlds */
 
 /* Worlds outlive the inputs, and a segmented vector points before its segments, where LeakSanitizer does not
  * look. The account knows of each byte: `more` below. */
@@ -374,6 +374,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     session_over(w, &w->replica, &w->follower);
     flush_all(w, &w->primary);
     flush_all(w, &w->replica);
+    resp_pool_step(&w->pool, UINT32_MAX); /* as the server's loop does */
+    resp_pool_trim(&w->pool);
     int64_t more = w->account.used - w->empty_bytes;
     if (more > KEPT_BYTES) panic("%lld bytes more than at the start, though all is flushed", (long long)more);
     if (++w->inputs == INPUTS_MAX) {
