@@ -23,6 +23,7 @@
 
 #define SAMPLE_US          100000
 #define TLS_SAMPLES        10 /* between two looks at certificates */
+#define TRIM_SAMPLES       10 /* between two trims of a busy server's reply pool */
 #define TRANSACTION_ROUNDS 4
 #define LOAD_SLICE_US      2000
 #define LISTEN_US          10000 /* how long the loop sleeps while a script waits for its debugger */
@@ -72,9 +73,10 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
 
 /* --- the life of a started server --- */
 
-static void trim_if_idle(struct server *s) {
+/* A busy server trims too, or one long reply would stay in used_memory for as long as any command runs. */
+static void trim_reply_pool(struct server *s) {
     uint64_t commands = exec_stats(s->exec)->commands;
-    if (commands == s->sampled_commands) resp_pool_trim(&s->pool);
+    if (commands == s->sampled_commands || s->samples % TRIM_SAMPLES == 0) resp_pool_trim(&s->pool);
     s->sampled_commands = commands;
 }
 
@@ -87,7 +89,7 @@ static void on_sample(struct io_timer *timer) {
         system_sample(&s->system);
         persist_cron(&s->persist);
         s->keyspace.told_bytes = 0;
-        trim_if_idle(s);
+        trim_reply_pool(s);
         compactor_tick(&s->compactor);
         loop_sample(&s->loop, now_us);
         if (++s->samples % TLS_SAMPLES == 0) tls_look_at_files(&s->tls);

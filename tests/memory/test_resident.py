@@ -76,6 +76,15 @@ def test_a_flush_returns_memory_without_compaction(sandbox):
     wait_until(lambda: m.rss() < m.empty + 5 * MB, "the memory is back")
 
 
+def test_the_buffers_of_a_long_reply_are_freed_while_commands_run(sandbox):
+    server = sandbox.server()
+    client = server.client()
+    client.rpush("list", *[b"v" * 1000] * 3000)
+    before = client.info("memory")["used_memory"]
+    assert len(client.lrange("list", 0, -1)) == 3000
+    wait_until(lambda: client.info("memory")["used_memory"] < before + MB // 2, "the buffers are freed", 10, 0.001)
+
+
 def test_resident_memory_stays_near_maxmemory_while_sizes_shift(sandbox):
     """Slabs are compacted in step with the writes. Values of 100,000 bytes are in the heap, whose pages a helper returns."""
     limit = 96 * MB
