@@ -198,10 +198,15 @@ static bool walk_sleeps(const struct loop *loop, int64_t now_us) {
     return loop->measured && now_us < loop->walk_next_us;
 }
 
-/* Until compaction's next slice; -1: it has no work. */
+/* Until compaction's next slice; -1: it has no work. A pause shrinks as soon as the effort grows: at 1 % it
+ * lasts 50 ms, in which evictions can leave megabytes of holes. */
 static int64_t compaction_wait_us(const struct loop *loop) {
     if (likely(!compactor_has_work(loop->compactor))) return -1;
-    int64_t wait_us = loop->measured ? loop->compact_next_us - clock_monotonic_us() : 0;
+    if (!loop->measured || loop->compacted.percent == 0) return 0;
+    int effort = loop->compactor->effort;
+    int percent = effort > loop->compacted.percent ? effort : loop->compacted.percent;
+    int64_t pause_us = loop->compacted.took_us * (100 - percent) / percent;
+    int64_t wait_us = loop->compacted.ended_us + pause_us - clock_monotonic_us();
     return wait_us > 0 ? wait_us : 0;
 }
 
@@ -279,12 +284,12 @@ static void run_walk(struct loop *loop, int64_t start_us, int64_t *now_us) {
 static void run_compaction(struct loop *loop, int64_t *now_us) {
     if (compaction_wait_us(loop) != 0 || !loop_enters(loop, LOOP_COMPACT)) return;
     int64_t begun_us = *now_us, slice_us = compactor_slice_us(loop->compactor, loop->requests_took_us);
-    int percent = compactor_share(loop->compactor);
+    loop->compacted.percent = compactor_share(loop->compactor);
     for (int steps = 1; compactor_step(loop->compactor); steps++)
         if (loop->measured ? clock_monotonic_us() - begun_us >= slice_us : steps == SLICES_UNMEASURED) break;
     /* Time that the thread lost to others within the slice does not lengthen the pause without bound. */
-    int64_t took_us = at_most(note_slice(loop, "compact", now_us), slice_us + BACKGROUND_US_MIN);
-    loop->compact_next_us = *now_us + took_us * (100 - percent) / percent;
+    loop->compacted.took_us = at_most(note_slice(loop, "compact", now_us), slice_us + BACKGROUND_US_MIN);
+    loop->compacted.ended_us = *now_us;
     latency_note(loop->keyspace->latency, "active-defrag-cycle", *now_us - begun_us);
 }
 

@@ -30,7 +30,10 @@ struct loop {
     struct keyspace *keyspace; /* borrowed, as is exec */
     struct exec *exec;
     struct compactor *compactor; /* borrowed; set by boot */
-    int64_t compact_next_us;     /* its next slice is due then */
+    struct {
+        int64_t ended_us, took_us;
+        int percent;             /* its share of the thread */
+    } compacted;                 /* its latest slice */
     struct run_samples *samples; /* borrowed: of this thread, when somebody asked for them */
     int64_t cpu_us, cpu_read_us; /* the thread's CPU time when it was last read, and when that was */
     int64_t ended_us, began_us;  /* the turn before this one, and this one */

@@ -7,7 +7,8 @@
  *
  * The effort also grows as the waste takes the server over maxmemory, and much faster. When a full cache's
  * values change their size, random evictions leave holes in all the old slabs. To keep those below a tenth,
- * each eviction must be followed by about ten moves, which takes longer than the write that caused it.
+ * each eviction must be followed by about ten moves, which takes longer than the write that caused it. The
+ * process itself takes part of the 15 % by which it may exceed maxmemory, so a small limit allows less waste.
  *
  * Some objects cannot be moved: a snapshot or an unsent reply points to them, or they belong to no key. After
  * a pass that emptied few of its slabs, the next one waits, twice as long each time.
@@ -20,15 +21,20 @@
 
 #define TICKS_PER_SECOND  10
 #define BACKOFF_TICKS_MAX 160
-#define USEFUL_SHARE      8  /* a useful pass empties at least this share of its slabs */
-#define REVIEW_SHARE      64 /* slabs that grow by this share are reviewed at once */
+#define USEFUL_SHARE      8   /* a useful pass empties at least this share of its slabs */
+#define REVIEW_SHARE      256 /* slabs that grow by this share are reviewed at once */
 #define REVIEW_EVICTIONS  1000
 #define REVIEW_BYTES_MIN  ((size_t)512 << 10)
-#define OVER_LIMIT_LOWER  4 /* percent over maxmemory, between which the effort grows */
-#define OVER_LIMIT_UPPER  8
 #define STEP_BUDGET       64
 #define UPKEEP_PERCENT    25
 #define SLICE_US_DEFAULT  500
+
+#define RESIDENT_EXCESS_PERCENT 15         /* of maxmemory */
+#define PROCESS_BYTES           (16 << 20) /* resident besides used_memory: code, stacks, ready pages */
+#define WASTE_PERCENT_MIN       4.5
+#define WASTE_PERCENT_MAX       12
+#define OVER_LIMIT_LOWER        33 /* percent of the allowed excess, between which the effort grows */
+#define OVER_LIMIT_UPPER        66
 
 static const struct conf_option options[] = {
     CONF_OPT_BOOL("activedefrag", struct compactor_conf, enabled, "yes"),
@@ -57,11 +63,21 @@ void compactor_deinit(struct compactor *c) {
 
 /* --- when, and how hard --- */
 
-/* By how many percent this waste takes the server over maxmemory. */
+/* The percentage by which waste may take the server over a maxmemory of `limit`. */
+static double allowed_excess(double limit) {
+    double percent = RESIDENT_EXCESS_PERCENT - 100.0 * PROCESS_BYTES / limit;
+    return percent < WASTE_PERCENT_MIN   ? WASTE_PERCENT_MIN
+           : percent > WASTE_PERCENT_MAX ? WASTE_PERCENT_MAX
+                                         : percent;
+}
+
+/* How far this waste takes the server over maxmemory, in percent of the allowed excess. */
 static double percent_over_limit(const struct compactor *c, size_t wasted) {
     double limit = (double)c->keyspace->conf.maxmemory, used = (double)c->keyspace->account->used;
     if (limit == 0) return 0;
-    return used >= limit ? 100 * (double)wasted / used : 100 * (used + (double)wasted - limit) / limit;
+    double excess =
+        used >= limit ? 100 * (double)wasted / used : 100 * (used + (double)wasted - limit) / limit;
+    return 100 * excess / allowed_excess(limit);
 }
 
 static int effort_between(const struct compactor_conf *conf, double percent, int lower, int upper) {

@@ -9,6 +9,7 @@ import benchlib as b
 
 OVERHEAD_SHARE = 0.75  # of the better peer's resident bytes beyond the data
 RESIDENT_SHARE = 1.15
+LIMIT_MB_MIN = 192  # below it, the process itself leaves too little of the 15 %
 RETURN_S = 60
 SETTLE_S = 3  # Torc releases what it has prepared for growth within two seconds
 DATA_BYTES_MAX = 512 << 20  # of one row, which has fewer keys if its values are large
@@ -172,7 +173,7 @@ def peak_under_churn(kind: str, phases: list, limit: int) -> int:
 
 
 def under_maxmemory(kinds: list[str], keys: int, only: str, say: Say) -> Part:
-    rows, verdicts, limit = [], [], max(128, keys * 512 // 1000000) * MB
+    rows, verdicts, limit = [], [], max(LIMIT_MB_MIN, keys * 512 // 1000000) * MB
     for name, phases in CHURNS:
         if only not in name:
             continue

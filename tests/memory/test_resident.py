@@ -101,6 +101,18 @@ def test_resident_memory_stays_near_maxmemory_while_sizes_shift(sandbox):
     assert m.field("evicted_keys") > written / 2
 
 
+@pytest.mark.parametrize("is_full", [True, False])
+def test_a_small_full_cache_compacts_a_few_percent_with_full_effort(sandbox, is_full):
+    m = Measured(sandbox, "--activedefrag", "no")
+    m.each(40000, KINDS["strings"], 1000)
+    m.each(40000, "if i %% 20 == 0 then %s end" % REMOVALS["strings"])
+    limit = m.field("used_memory") * (1 if is_full else 2)
+    pipeline = m.client.pipeline(transaction=True)
+    pipeline.config_set("maxmemory", limit, "activedefrag", "yes").memory_purge().info("everything")  # a purge also starts a due pass
+    effort = pipeline.execute()[-1]["active_defrag_running"]
+    assert effort in ([75] if is_full else range(1, 5))
+
+
 def test_memory_returns_after_large_values_are_gone(sandbox):
     m = Measured(sandbox)
     m.fragment(count=1500, size=100000)
