@@ -11,7 +11,8 @@
  * process itself takes part of the 15 % by which it may exceed maxmemory, so a small limit allows less waste.
  *
  * Some objects cannot be moved: a snapshot or an unsent reply points to them, or they belong to no key. After
- * a pass that emptied few of its slabs, the next one waits, twice as long each time.
+ * a pass that emptied few of its slabs, the next one waits, twice as long each time, or until the waste has
+ * doubled.
  *
  * Releasing empty slabs is no part of a pass, and goes on with `activedefrag no`. */
 #include "server/keyspace/compactor.h"
@@ -98,8 +99,8 @@ static int effort_for(const struct compactor *c, const struct slab_usage *usage,
 
 /* While the reaper frees much, slabs empty by themselves. */
 static bool may_begin(const struct compactor *c, const struct slab_usage *usage) {
-    return c->conf.enabled && c->pause_ticks == 0 &&
-           reaper_pending_bytes(c->keyspace->reaper) < usage->reclaimable / 2;
+    bool paused = c->pause_ticks > 0 && usage->reclaimable <= 2 * c->left_bytes;
+    return c->conf.enabled && !paused && reaper_pending_bytes(c->keyspace->reaper) < usage->reclaimable / 2;
 }
 
 /* Near maxmemory, nothing is prepared for growth, and the heap may need at once what the slabs no longer do.
@@ -188,6 +189,9 @@ static void end_pass(struct compactor *c) {
         c->backoff_ticks =
             c->backoff_ticks < BACKOFF_TICKS_MAX / 2 ? 2 * c->backoff_ticks + 1 : BACKOFF_TICKS_MAX;
     c->pause_ticks = c->backoff_ticks;
+    struct slab_usage usage;
+    slab_pool_usage(c->pool, &usage);
+    c->left_bytes = usage.reclaimable;
     c->total_ms += pass_ms(c);
     c->phase = COMPACTOR_IDLE;
     c->effort = 0;

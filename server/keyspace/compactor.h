@@ -31,6 +31,7 @@ struct compactor {
     uint64_t review_at_evicted; /* the same for evicted keys */
     unsigned ticks;
     unsigned pause_ticks, backoff_ticks; /* left until the next pass; and in all, after the last one */
+    size_t left_bytes;                   /* reclaimable after the last pass */
     int64_t began_ms, total_ms;          /* of the pass under way; of earlier ones */
     uint64_t hits_at_reset, misses_at_reset;
 };

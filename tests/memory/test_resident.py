@@ -113,6 +113,22 @@ def test_a_small_full_cache_compacts_a_few_percent_with_full_effort(sandbox, is_
     assert effort in ([75] if is_full else range(1, 5))
 
 
+def test_new_holes_end_the_pause_after_a_useless_pass(sandbox):
+    m = Measured(sandbox, "--activedefrag", "no")
+    m.each(1500, KINDS["strings"], 40000)
+    m.each(1500, "if i %% 8 == 0 then %s end" % REMOVALS["strings"])
+    m.each(30000, KINDS["strings"], 1000, first=1500)
+    reader = m.server.connect()
+    reader.send("MGET", *("key:%d" % i for i in range(1500)))  # an unread reply keeps its strings in place
+    wait_until(lambda: "cmdstat_mget" in m.client.info("commandstats"), "the reply waits")
+    m.client.config_set("activedefrag", "yes", "active-defrag-cycle-min", 50)
+    wait_until(lambda: m.field("active_defrag_key_misses") > 100000 and m.field("active_defrag_running") == 0, "passes were in vain")
+
+    pipeline = m.client.pipeline(transaction=True)
+    pipeline.delete(*("key:%d" % i for i in range(1500, 31500) if i % 5)).memory_purge().info("everything")
+    assert pipeline.execute()[-1]["active_defrag_running"] > 0
+
+
 def test_memory_returns_after_large_values_are_gone(sandbox):
     m = Measured(sandbox)
     m.fragment(count=1500, size=100000)
