@@ -37,7 +37,7 @@ enum request_flags {
     REQUEST_MARKS = 1 << 10,           /* a marker: client_hooks.told runs when it leaves the queue */
     REQUEST_SCRIPT_SEARCHED = 1 << 11, /* its script has been searched for once (scripts.h) */
     REQUEST_RUNS_ALONE = 1 << 12,      /* it is first in its client's queue, and later commands wait for it */
-    REQUEST_NEEDS_SHARE = 1 << 13,     /* a script, or it spans slots: see tell_share in servers/backend.c */
+    REQUEST_NEEDS_SHARE = 1 << 13,     /* a script, or it spans slots: see servers/backend_handshake.c */
     REQUEST_RUNS_SCRIPT = 1 << 14,     /* subject to require-script-checks; comes with REQUEST_NEEDS_SHARE */
 };
 

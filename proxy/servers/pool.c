@@ -1,7 +1,7 @@
-/* Failures are counted where they happen (backend.c, health.c) but acted on here, from the thread's timer.
- * So the ring never changes in the middle of a command, and connection lists never change while they are
- * walked. After a ring change, clients with requests in flight wait for their replies before they
- * continue.
+/* Failures are counted where they happen (backend.c, backend_timeouts.c, health.c) but acted on here, from
+ * the thread's timer. So the ring never changes in the middle of a command, and connection lists never change
+ * while they are walked. After a ring change, clients with requests in flight wait for their replies before
+ * they continue.
  *
  * Without pool-auto-eject no other server takes over a failed server's keys. Its requests just fail at
  * once, until its first passed health check. */

@@ -1,0 +1,304 @@
+/* What the proxy tells a server on a connection, apart from the requests of clients.
+ *
+ * The handshake ("greeting") is sent as one batch. The outlet holds back the requests behind it until all of
+ * it is accepted, so after a rejection none of them has run. A change of database, protocol or watches on a
+ * private connection is another such batch.
+ *
+ * The share (tell_share) is told before the first request that depends on it, and again when it changes. */
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "proxy/servers/backend_int.h"
+#include "proxy/servers/hints.h"
+#include "proxy/servers/identity.h"
+#include <stdio.h>
+
+#define OTHER_ROLE_US 5000    /* pause before the next connection to a server whose role is about to change */
+#define ASK_AGAIN_US  1000000 /* pause before a server that cannot coordinate is asked again */
+
+#define UNCHECKED_ERROR                                                                                      \
+    "ERR Nothing was run, because the proxy has require-script-checks yes and this shard's server cannot "   \
+    "check "                                                                                                 \
+    "that a script stays within its shard. Upgrade the server to the proxy's release of Torc, or set the "   \
+    "option to no"
+
+/* --- the share --- */
+
+static bool refuses_scripts(const struct backend *b) {
+    return b->ignores_share && b->upstream->thread->conf->require_script_checks &&
+           topology_shards(*b->upstream->traffic->map) > 1;
+}
+
+/* Scripts that were queued during the handshake cannot be taken out of the outlet. Nothing has been sent yet,
+ * so all its requests fail. */
+static void refuse_queued_scripts(struct backend *b) {
+    const struct request *r = b->first;
+    while (r && !(r->flags & REQUEST_RUNS_SCRIPT))
+        r = r->behind;
+    if (r) backend_end(b, "it does not check scripts", UNCHECKED_ERROR);
+}
+
+static void on_share_told(struct request *r) {
+    struct backend *b = r->owner;
+    struct upstream *u = b->upstream;
+    char title[UPSTREAM_TITLE_MAX];
+    struct slice reply = buf_slice(&r->reply);
+    if (r->flags & REQUEST_FAILED) return;
+    b->ignores_share = !slice_eq(reply, SLICE("+UNDERSTOOD\r\n"));
+    if (b->greetings && refuses_scripts(b)) refuse_queued_scripts(b);
+    if (u->share_warned || !b->ignores_share) return;
+    bool denied = resp_is_error(reply, "NOPERM");
+    if (!denied && topology_shards(*u->traffic->map) == 1) return;
+    u->share_warned = true;
+    log_warning(
+        u->thread->log,
+        "%s does not check scripts: their undeclared keys, PUBLISH, KEYS and the like may reach only this "
+        "shard, without an error. %s",
+        upstream_title(u, title),
+        denied ? "If it is a Torc server, give 'server-user' the permission +client|capa"
+               : "A Torc server of the proxy's release checks them, and 'require-script-checks yes' refuses "
+                 "them");
+}
+
+/* Tells the server that this is a proxy, its pins, and whether there are other shards (enum key_share in
+ * server/keyspace/session.h). Only requests that depend on it cause this. Other servers ignore or reject it.
+ */
+static void tell_share(struct backend *b) {
+    struct upstream *u = b->upstream;
+    const struct topology *map = *u->traffic->map;
+    if (b->share_hash && b->share_epoch == map->epoch) return;
+    const char *tag = u->thread->conf->pool_hash_tag;
+    struct slice share = topology_shards(map) == 1                          ? SLICE("torc-only-shard")
+                         : !map->is_pool || (tag && strcmp(tag, "{}") == 0) ? SLICE("torc-shard-by-tag")
+                                                                            : SLICE("torc-shard-by-name");
+    struct buf pins = {0};
+    pins_print(&map->pins, &pins);
+    const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), share, slice_of(buf_cstr(&pins))};
+    uint64_t hash = (upstream_hash(share) + 31 * upstream_hash(words[3])) | 1;
+    if (hash != b->share_hash)
+        backend_send_words(b, request_new(u->thread, NULL, on_share_told, b), words, 4);
+    b->share_epoch = map->epoch;
+    b->share_hash = hash;
+    buf_deinit(&pins);
+}
+
+bool backend_prepare_share(struct backend *b, struct request *r) {
+    tell_share(b);
+    if (!(r->flags & REQUEST_RUNS_SCRIPT) || likely(!refuses_scripts(b))) return true;
+    r->flags &= (uint16_t)~REQUEST_RUNS_SCRIPT;
+    backend_send_words(
+        b, r,
+        (struct slice[]){SLICE("EVAL"), SLICE("return {err=ARGV[1]}"), SLICE("0"), SLICE(UNCHECKED_ERROR)},
+        4);
+    return false;
+}
+
+/* --- the handshake --- */
+
+enum greeting {
+    GREETING_AUTH,
+    GREETING_PROTO,
+    GREETING_DB,
+    GREETING_USER,
+    GREETING_IDENTITY,
+    GREETING_RUN_ID,
+    GREETING_COORDINATE,
+    GREETING_PAUSE, /* only makes requests wait for the replies before it */
+};
+
+/* A rejected proxy password marks the server as down, because all connections use it. Other rejections
+ * concern only this connection. */
+static void refused(struct backend *b, enum greeting what, const struct buf *reply) {
+    struct upstream *u = b->upstream;
+    char why[96], text[1024];
+    snprintf(why, sizeof(why), "%.*s", (int)(reply->len - 3), reply->ptr + 1);
+    if (what == GREETING_AUTH) {
+        upstream_note_down(u, why);
+        snprintf(text, sizeof(text), "CLUSTERDOWN shard '%s' at %s does not take the proxy's password: %s",
+                 u->shard, u->at, why);
+    } else if (what == GREETING_PROTO) {
+        u->resp3 = RESP3_REFUSED;
+        snprintf(text, sizeof(text), "NOPROTO shard '%s' at %s does not speak RESP3; say HELLO 2: %s",
+                 u->shard, u->at, why);
+    } else if (what == GREETING_USER) {
+        snprintf(
+            text, sizeof(text),
+            "NOPERM shard '%s' at %s does not take the name and password of this client any more; log in "
+            "again: %s",
+            u->shard, u->at, why);
+    } else {
+        snprintf(text, sizeof(text), "ERR shard '%s' at %s does not serve database %d: %s", u->shard, u->at,
+                 b->db, why);
+    }
+    backend_end(b, why, text);
+}
+
+/* An AUTH error is harmless if the server has no password. The two texts are those of Redis 6.0 and later,
+ * and of earlier versions. */
+static bool needs_no_password(const struct buf *reply) {
+    static const char *const words[] = {"without any password configured", "no password is set"};
+    for (size_t i = 0; i < 2; i++)
+        if (memmem(reply->ptr, reply->len, words[i], strlen(words[i]))) return true;
+    return false;
+}
+
+/* Nothing but the handshake has been sent, so after a failure the requests can wait for another server. */
+static bool passes_identity_check(struct backend *b, struct slice reply) {
+    struct upstream *u = b->upstream;
+    const char *why = NULL;
+    enum identity_result result = identity_check(*u->traffic->map, u, reply, &why);
+    if (result == IDENTITY_PASSED) {
+        upstream_note_up(u);
+        return true;
+    }
+    upstream_note_down(u, why);
+    if (result == IDENTITY_OTHER_ROLE) u->down_until_us = io_now_us(u->thread->io) + OTHER_ROLE_US;
+    backend_close(b, why);
+    return false;
+}
+
+/* The waiting requests may have been routed before the restart was known, so they must not be sent. */
+static bool passes_restart_check(struct backend *b, struct slice reply) {
+    struct upstream *u = b->upstream;
+    hints_note_run_id(u, reply);
+    struct hints_status status = hints_status(u->thread, hints_server_id(u->shard));
+    u->restarts = status.restarts;
+    if (u->restarts == b->restarts) return true;
+    backend_close(b, status.same_as ? "it is listed twice in the pool" : "it has restarted");
+    return false;
+}
+
+static void refuse_coordination(struct backend *b) {
+    struct upstream *u = b->upstream;
+    struct buf text = {0};
+    u->uncoordinated_until_us = io_now_us(u->thread->io) + ASK_AGAIN_US;
+    upstream_explain_crossslot(u, &text);
+    backend_end(b, "it runs no transactions across shards", buf_cstr(&text));
+    buf_deinit(&text);
+}
+
+static void greeted(struct request *r) {
+    struct backend *b = r->owner;
+    if (b->state == BACKEND_CLOSING) return;
+    bool error = r->reply.len > 3 && r->reply.ptr[0] == '-';
+    if (r->part == GREETING_IDENTITY) {
+        if (!passes_identity_check(b, buf_slice(&r->reply))) return;
+    } else if (r->part == GREETING_RUN_ID) {
+        if (r->flags & REQUEST_FAILED || !passes_restart_check(b, buf_slice(&r->reply))) return;
+    } else if (r->part == GREETING_COORDINATE) {
+        if (!slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"))) {
+            refuse_coordination(b);
+            return;
+        }
+    } else if (error && r->part != GREETING_PAUSE &&
+               !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
+        refused(b, r->part, &r->reply);
+        return;
+    }
+    must(b->greetings > 0);
+    if (--b->greetings == 0) {
+        outlet_open(&b->out);
+        backend_touch(b);
+    }
+}
+
+static void greet(struct backend *b, enum greeting what, const struct slice *words, int count) {
+    struct request *r = request_new(b->upstream->thread, NULL, greeted, b);
+    r->part = what;
+    b->greetings++;
+    backend_send_words(b, r, words, count);
+}
+
+static void greet_proto(struct backend *b) {
+    greet(b, GREETING_PROTO, (struct slice[]){SLICE("HELLO"), b->proto == 3 ? SLICE("3") : SLICE("2")}, 2);
+}
+
+static void greet_db(struct backend *b) {
+    char text[NUM_INT64_CHARS_MAX];
+    struct slice db = {text, num_format_int64(text, b->db)};
+    greet(b, GREETING_DB, (struct slice[]){SLICE("SELECT"), db}, 2);
+}
+
+void backend_turn_to(struct backend *b, int db, uint8_t proto) {
+    bool other_db = b->db != db, other_proto = b->proto != proto;
+    b->db = db;
+    b->proto = proto;
+    if (other_proto) greet_proto(b);
+    if (other_db) greet_db(b);
+    if (other_proto || other_db) outlet_hold(&b->out);
+}
+
+static void on_client_id(struct request *r) {
+    struct backend *b = r->owner;
+    if (r->reply.len > 3 && r->reply.ptr[0] == ':')
+        num_parse_int64(r->reply.ptr + 1, r->reply.len - 3, &b->server_id);
+}
+
+static void on_watch_token(struct request *r) {
+    struct backend *b = r->owner;
+    if (r->reply.len > 11 && memcmp(r->reply.ptr, "+watcher:", 9) == 0)
+        buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
+}
+
+static void greet_coordinator(struct backend *b, struct slice tokens) {
+    greet(b, GREETING_COORDINATE,
+          (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-coordinate"), tokens}, 4);
+}
+
+static void greet_user(struct backend *b) {
+    greet(b, GREETING_USER, (struct slice[]){SLICE("AUTH"), b->credentials->user, b->credentials->password},
+          3);
+}
+
+/* A client's user may lack the right to CLIENT CAPA, so the proxy logs in as itself for that command. */
+void backend_name_watches(struct backend *b, struct slice tokens) {
+    const struct proxy_options *conf = b->upstream->thread->conf;
+    must(b->coordinates);
+    if (b->credentials) {
+        struct slice user =
+            slice_of(conf->server_password && conf->server_user ? conf->server_user : "default");
+        greet(b, GREETING_AUTH,
+              (struct slice[]){SLICE("AUTH"), user,
+                               slice_of(conf->server_password ? conf->server_password : "")},
+              3);
+    }
+    greet_coordinator(b, tokens);
+    if (b->credentials) greet_user(b);
+    outlet_hold(&b->out);
+}
+
+/* AUTH with a password alone logs in as the default user, and is the only form before Redis 6.0. */
+void backend_greet(struct backend *b) {
+    const struct proxy_options *conf = b->upstream->thread->conf;
+    bool sentinel = b->upstream->is_sentinel;
+    const char *user = sentinel ? conf->sentinel_user : conf->server_user;
+    const char *password = sentinel ? conf->sentinel_password : conf->server_password;
+    if (password && user)
+        greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(user), slice_of(password)}, 3);
+    else if (password)
+        greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(password)}, 2);
+    b->identifies = identity_is_checked(*b->upstream->traffic->map, b->upstream);
+    if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
+    if (b->upstream->in_pool && conf->pool_copies > 1) {
+        b->restarts = b->upstream->restarts;
+        greet(b, GREETING_RUN_ID, (struct slice[]){SLICE("INFO"), SLICE("server")}, 2);
+    }
+    if (b->proto == 3) greet_proto(b);
+    if (b->db) greet_db(b);
+    if (conf->sentinels && !sentinel) /* Torc does not disconnect a proxy when it is demoted */
+        backend_send_own(
+            b, (struct slice[]){SLICE("CLIENT"), SLICE("SETINFO"), SLICE("lib-name"), SLICE("torc-proxy")}, 4,
+            request_ignore);
+    if (b->upstream->primary) backend_send_own(b, &SLICE("READONLY"), 1, request_ignore);
+    if (b->is_private) backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
+    bool asks_for_checks = conf->require_script_checks && !sentinel;
+    if (b->credentials || b->coordinates || asks_for_checks) tell_share(b);
+    if (asks_for_checks) greet(b, GREETING_PAUSE, &SLICE("PING"), 1);
+    if (b->coordinates)
+        greet_coordinator(b, SLICE(""));
+    else if (b->holder && topology_is_deployment(*b->upstream->traffic->map))
+        backend_send_own(b,
+                         (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-watcher"), SLICE("")},
+                         4, on_watch_token);
+    if (b->credentials) greet_user(b); /* comes last: this user may not be allowed the commands above */
+    if (b->greetings) outlet_hold(&b->out);
+}

@@ -1,0 +1,37 @@
+/* What the files that implement backend.h share. */
+#ifndef TORC_PROXY_BACKEND_INT_H
+#define TORC_PROXY_BACKEND_INT_H
+
+#include "proxy/servers/backend.h"
+
+/* --- backend.c --- */
+
+/* A connection with `broken` is private. Set the fields that the handshake reads, then call backend_start,
+ * which returns `b`. */
+struct backend *backend_allocate(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                 void (*broken)(struct backend *b));
+struct backend *backend_start(struct backend *b);
+/* Connects the backends that wait for the DNS lookup, to the last known address. */
+void backends_connect_waiting(struct upstream *u);
+/* Closes the connection and fails or reroutes its requests. `refusal` is the error for them if the server
+ * rejected the handshake, and NULL if the connection was lost. */
+void backend_end(struct backend *b, const char *why, const char *refusal);
+/* Has `b` flushed at the end of the turn. */
+void backend_touch(struct backend *b);
+/* Sends a command of the proxy's own. The owner of its request is `b`. */
+void backend_send_own(struct backend *b, const struct slice *words, int count,
+                      void (*done)(struct request *r));
+/* True if part of a reply has been scanned. */
+bool backend_is_mid_reply(const struct backend *b);
+bool backend_is_fresh_read(const struct request *r);
+
+/* --- backend_handshake.c --- */
+
+/* Queues the handshake of a new connection. */
+void backend_greet(struct backend *b);
+/* Call before a request with REQUEST_NEEDS_SHARE is sent.
+ * Returns false if `r` is a script that must not run there. It is then replaced with one that only fails, so
+ * that the error keeps its position among the replies, also within a transaction. */
+bool backend_prepare_share(struct backend *b, struct request *r);
+
+#endif

@@ -1,0 +1,119 @@
+/* The timeouts of connections and their requests, checked from the thread's timer.
+ *
+ * On a shared connection, a request that times out fails but keeps its place in the queue, so that its late
+ * reply is still matched and dropped. A private connection is closed instead, and so is one that has sent no
+ * request yet. */
+#include "proxy/servers/backend_int.h"
+
+/* A silent connection is closed after this many request timeouts. Closing it sooner is unsafe: a stalled
+ * server still has its requests, and would run them in any order with those of the next connection. */
+#define SILENT_TIMES 10
+#define LOOKUP_US    1000000  /* after this long, a slow DNS lookup falls back to the last address */
+#define DEMOTED_US   300000   /* how long a replaced primary may take to reply */
+#define UNUSED_US    60000000 /* a connection logged in as a user is closed when idle this long */
+#define SPARE_US     10000000 /* and so is a coordinating connection */
+#define STALLED_US   500000   /* fresh reads leave a replica that is silent for this long */
+
+/* Blocking commands have their own timeout, so request-timeout does not apply. */
+static bool is_blocking(const struct request *r) {
+    return r->spec && r->spec->route == ROUTE_PRIVATE && r->spec->route_kind != ROUTE_KIND_TRANSACTION;
+}
+
+bool backend_blocks(const struct backend *b, const struct request *r) {
+    return b->is_private && is_blocking(r) && r->spec->route_kind != ROUTE_KIND_WAIT;
+}
+
+/* A replaced primary either replies promptly or is stalled or cut off, so its requests time out early. */
+static bool is_given_up(const struct upstream *u, const struct request *r, int64_t now_us) {
+    return u->demoted_us && r->sent_us <= u->demoted_us && now_us - u->demoted_us > DEMOTED_US;
+}
+
+/* The primary can answer a fresh read in time. */
+static bool stalls_fresh_reads(const struct backend *b, int64_t now_us, int64_t timeout_us) {
+    int64_t since_us = now_us - (timeout_us / 2 < STALLED_US ? timeout_us / 2 : STALLED_US);
+    if (b->upstream->thread->conf->read_policy != READ_FRESH || backend_is_mid_reply(b)) return false;
+    if (b->first_held && backend_is_fresh_read(b->first_held) && b->first->sent_us < since_us) return true;
+    for (const struct request *r = b->first; r && r->sent_us < since_us; r = r->behind)
+        if (backend_is_fresh_read(r)) return true;
+    return false;
+}
+
+static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
+    struct upstream *u = b->upstream;
+    struct thread *t = u->thread;
+    if (b->first == NULL) {
+        bool is_held = b->is_private && !b->idle;
+        if (unlikely(b->credentials != NULL) && !is_held && now_us - b->used_us > UNUSED_US)
+            backend_close(b, "its user's connection was idle for too long");
+        else if (list_linked(&b->spare) && now_us - b->used_us > SPARE_US)
+            backend_close(b, "it is not needed any more");
+        return;
+    }
+    if (stalls_fresh_reads(b, now_us, timeout_us)) {
+        backend_close(b, "it does not answer");
+        u->progress.is_stalled = true;
+        return;
+    }
+    if ((b->state < BACKEND_UP || b->greetings) && is_given_up(u, b->first, now_us)) {
+        backend_close(b, "it was replaced"); /* its requests are unsent, and go to the new primary */
+        return;
+    }
+    if (b->state < BACKEND_UP && now_us - b->first->sent_us > timeout_us) {
+        /* The connection was not established in time, so nothing has been sent. */
+        upstream_note_down(u, b->state == BACKEND_RESOLVING ? "its name is not found"
+                                                            : "it does not accept connections");
+        backend_close(b, u->down_why);
+        return;
+    }
+    /* A blocked read may stay on a replica that answers its health checks: it receives the same writes. */
+    bool may_stay = b->retired && backend_blocks(b, b->first) && (b->first->spec->flags & COMMAND_READONLY) &&
+                    u->latency_us;
+    if (b->retired && !may_stay && is_given_up(u, b->first, now_us)) {
+        backend_close(b, "it was replaced");
+        return;
+    }
+    if (b->is_private) { /* its requests belong together and fail together */
+        if (is_blocking(b->first) || now_us - b->first->sent_us <= timeout_us) return;
+        t->stats.timeouts++;
+        u->timeouts++;
+        backend_close(b, "it did not reply in time");
+        return;
+    }
+    if (b->greetings && now_us - b->first->sent_us > timeout_us) { /* only the handshake has been sent */
+        upstream_note_down(u, "it does not answer");
+        backend_close(b, u->down_why);
+        return;
+    }
+    if (now_us - b->first->sent_us > timeout_us * SILENT_TIMES) {
+        backend_close(b, "it has been silent for too long");
+        return;
+    }
+    bool first = true;
+    for (struct request *r = b->first, *next; r; r = next) {
+        bool given_up = is_given_up(u, r, now_us);
+        if (!given_up && now_us - r->sent_us <= timeout_us) break;
+        next = r->behind;
+        /* Already failed, or its reply is arriving. */
+        if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
+        if (given_up) {
+            request_fail(t, r, "ERR shard '%s': %s was replaced; if it was a write it may have happened",
+                         u->shard, u->at);
+            continue;
+        }
+        t->stats.timeouts++;
+        u->timeouts++;
+        u->requests_failed += first; /* requests that time out together count as one failure */
+        first = false;
+        request_fail(
+            t, r, "ERR shard '%s' at %s did not reply within %lld ms; if it was a write it may have happened",
+            u->shard, u->at, (long long)(timeout_us / 1000));
+    }
+}
+
+void backends_expire(struct upstream *u, int64_t now_us) {
+    for (unsigned i = 0; i < u->replica_count; i++)
+        backends_expire(u->replicas[i], now_us);
+    if (u->lookup.busy && u->addr.len && now_us - u->lookup.since_us > LOOKUP_US) backends_connect_waiting(u);
+    LIST_FOR(at, next, &u->backends)
+    expire(LIST_OWNER(at, struct backend, all), now_us, (int64_t)u->thread->conf->request_timeout_ms * 1000);
+}

@@ -1,0 +1,184 @@
+/* The connections of one server: which of them a request gets, and what is done to all of them at once.
+ *
+ * A connection is opened only if none fits in database, protocol and user. A private connection that is given
+ * back stays open for the next client, up to a limit: it is marked `idle`, or, if it coordinates, it joins
+ * the list of spares, most recently used first. */
+#include "common/base/panic.h"
+#include "proxy/servers/backend_int.h"
+
+#define IDLE_MAX  16  /* idle private connections kept per server */
+#define SPARE_MAX 256 /* the same for coordinating connections, which each transaction takes anew */
+
+/* --- finding or opening one --- */
+
+static struct backend *create(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                              struct client *holder, void (*broken)(struct backend *b)) {
+    struct backend *b = backend_allocate(u, db, proto, as, broken);
+    b->holder = holder;
+    return backend_start(b);
+}
+
+struct backend *backend_shared(struct upstream *u, int db, uint8_t proto) {
+    return likely(!u->ejected) ? backend_shared_anyway(u, db, proto) : NULL;
+}
+
+struct backend *backend_find(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                             const struct credentials *as) {
+    LIST_FOR(at, next, &u->backends) {
+        struct backend *b = LIST_OWNER(at, struct backend, all);
+        if (b->db == db && b->proto == proto && b->conns_id == conns_id && !b->is_private &&
+            b->state != BACKEND_CLOSING && credentials_same(b->credentials, as))
+            return b;
+    }
+    return NULL;
+}
+
+static struct backend *shared(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                              struct credentials *as) {
+    struct backend *b = backend_find(u, db, proto, conns_id, as);
+    if (b || u->down_until_us > io_now_us(u->thread->io) || u->at[0] == '@') return b;
+    b = create(u, db, proto, as, NULL, NULL);
+    b->conns_id = conns_id;
+    return b;
+}
+
+struct backend *backend_shared_anyway(struct upstream *u, int db, uint8_t proto) {
+    struct backend *b = u->usual;
+    if (likely(b != NULL && b->db == db && b->proto == proto)) return b;
+    b = shared(u, db, proto, 0, NULL);
+    if (db == 0 && proto == 2) u->usual = b;
+    return b;
+}
+
+struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                                     struct credentials *as) {
+    return u->ejected ? NULL : shared(u, db, proto, conns_id, as);
+}
+
+struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                struct client *holder, void (*broken)(struct backend *b)) {
+    LIST_FOR(at, next, &u->backends) {
+        struct backend *b = LIST_OWNER(at, struct backend, all);
+        if (!b->idle || b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
+        must(b->first == NULL && b->holder == NULL); /* or the client would get another's reply */
+        b->holder = holder;
+        b->broken = broken;
+        b->idle = false;
+        u->idle_count--;
+        return b;
+    }
+    return upstream_is_down(u) ? NULL : create(u, db, proto, as, holder, broken);
+}
+
+struct backend *backend_coordinating(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                     void (*broken)(struct backend *b)) {
+    LIST_FOR(at, next, &u->spare_coordinating) {
+        struct backend *b = LIST_OWNER(at, struct backend, spare);
+        if (b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
+        list_remove(&b->spare);
+        u->spare_count--;
+        b->broken = broken;
+        return b;
+    }
+    if (upstream_is_down(u)) return NULL;
+    struct backend *b = backend_allocate(u, db, proto, as, broken);
+    b->coordinates = true;
+    return backend_start(b);
+}
+
+struct backend *backend_for_pushes(struct upstream *u,
+                                   void (*pushed)(struct backend *b, struct slice message),
+                                   void (*broken)(struct backend *b)) {
+    struct backend *b = upstream_is_down(u) ? NULL : create(u, 0, 3, NULL, NULL, broken);
+    if (b) b->pushed = pushed;
+    return b;
+}
+
+/* --- giving one back --- */
+
+/* Closes an idle connection of another user, so that one user cannot fill the idle pool. */
+static void evict_idle(const struct backend *b) {
+    LIST_FOR(at, next, &b->upstream->backends) {
+        struct backend *other = LIST_OWNER(at, struct backend, all);
+        if (!other->idle || credentials_same(other->credentials, b->credentials)) continue;
+        backend_close(other, "it is not needed any more");
+        return;
+    }
+}
+
+static void keep_spare(struct backend *b) {
+    struct upstream *u = b->upstream;
+    b->used_us = io_now_us(u->thread->io);
+    list_prepend(&u->spare_coordinating, &b->spare);
+    if (++u->spare_count > SPARE_MAX)
+        backend_close(LIST_OWNER(u->spare_coordinating.prev, struct backend, spare),
+                      "it is not needed any more");
+}
+
+void backend_give_back(struct backend *b) {
+    must(b->is_private && !b->idle && !list_linked(&b->spare));
+    b->holder = NULL;
+    b->broken = NULL;
+    bool is_usable = b->state == BACKEND_UP && b->first == NULL && !b->upstream->closing;
+    if (is_usable && b->coordinates) {
+        keep_spare(b);
+        return;
+    }
+    if (is_usable && b->upstream->idle_count == IDLE_MAX) evict_idle(b);
+    if (!is_usable || b->upstream->idle_count == IDLE_MAX) {
+        backend_close(b, "it is not needed any more");
+        return;
+    }
+    b->idle = true;
+    b->upstream->idle_count++;
+}
+
+/* --- all connections of a server --- */
+
+bool backends_answered(const struct upstream *u) {
+    for (unsigned i = 0; i < u->replica_count; i++)
+        if (!backends_answered(u->replicas[i])) return false;
+    return u->outstanding == 0;
+}
+
+bool backends_drained(const struct upstream *u) {
+    for (unsigned i = 0; i < u->replica_count; i++)
+        if (!backends_drained(u->replicas[i])) return false;
+    return list_empty(&u->backends) && !u->lookup.busy;
+}
+
+void backends_close(struct upstream *u) {
+    u->closing = true;
+    for (unsigned i = 0; i < u->replica_count; i++)
+        backends_close(u->replicas[i]);
+    LIST_FOR(at, next, &u->backends)
+    backend_close(LIST_OWNER(at, struct backend, all), "the proxy closed the connection");
+}
+
+void backends_end_private(struct upstream *u, const char *why) {
+    LIST_FOR(at, next, &u->backends) {
+        struct backend *b = LIST_OWNER(at, struct backend, all);
+        if (b->is_private) backend_close(b, why);
+    }
+}
+
+static void send_to_shared(struct upstream *u, struct slice command) {
+    LIST_FOR(at, next, &u->backends) {
+        struct backend *b = LIST_OWNER(at, struct backend, all);
+        if (b->state != BACKEND_CLOSING && !b->is_private) backend_send_own(b, &command, 1, request_ignore);
+    }
+}
+
+void backends_demote(struct upstream *u) {
+    LIST_FOR(at, next, &u->backends) {
+        struct backend *b = LIST_OWNER(at, struct backend, all);
+        b->retired = b->is_private && b->first && (b->holder || b->coordinates) && b->state == BACKEND_UP &&
+                     b->greetings == 0;
+        if (b->is_private && !b->retired) backend_close(b, "it is a replica now");
+    }
+    send_to_shared(u, SLICE("READONLY"));
+}
+
+void backends_promote(struct upstream *u) {
+    if (u->identity.has_guard) send_to_shared(u, SLICE("READWRITE"));
+}
