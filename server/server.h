@@ -1,4 +1,5 @@
-/* A server: its modules, put together. Only boot and main see this; a module receives its own struct.
+/* A server: its modules, put together. Only main.c and the files of server_int.h see this; a module receives
+ * its own struct.
  *
  * There is no global server: several can live in one process, each driven by server_turn. */
 #ifndef TORC_SERVER_H
