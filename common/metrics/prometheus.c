@@ -2,6 +2,7 @@
  * characters become \xHH and a backslash is doubled, which keeps distinct names distinct. Then
  * Prometheus's own escaping puts a backslash before each backslash and quote. */
 #include "common/metrics/prometheus.h"
+#include "common/metrics/hot_keys.h"
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -53,4 +54,14 @@ void prometheus_label(struct buf *out, struct slice name) {
         i += bytes;
     }
     if (len < name.len) buf_printf(out, "...%016llx", (unsigned long long)XXH3_64bits(name.ptr, name.len));
+}
+
+void prometheus_hot_keys(struct buf *out, const char *name, const char *help, const char *label,
+                         const struct hot_key_found *keys, size_t count) {
+    prometheus_head(out, name, "gauge", help);
+    for (size_t i = 0; i < count; i++) {
+        buf_printf(out, "%s{%s=\"", name, label);
+        prometheus_label(out, keys[i].name);
+        buf_printf(out, "\",db=\"%d\"} %llu\n", keys[i].db_index, (unsigned long long)keys[i].uses);
+    }
 }

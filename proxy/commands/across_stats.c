@@ -45,11 +45,8 @@ void across_stats_write_metrics(const struct metrics_totals *t, struct buf *out)
         buf_printf(out, "%s %llu\n", counters[i].metric, value_of(t, &counters[i]));
     }
     size_t count = hot_keys_top(&t->across_prefixes, 1, found, PREFIXES_SHOWN);
-    prometheus_head(out, "torc_proxy_crossing_prefix_transactions", "gauge",
-                    "Transactions across shards of the key prefixes that cross most, halved every minute.");
-    for (size_t i = 0; i < count; i++) {
-        buf_append_str(out, "torc_proxy_crossing_prefix_transactions{prefix=\"");
-        prometheus_label(out, found[i].name);
-        buf_printf(out, "\",db=\"%d\"} %llu\n", found[i].db_index, (unsigned long long)found[i].uses);
-    }
+    prometheus_hot_keys(
+        out, "torc_proxy_crossing_prefix_transactions",
+        "Transactions across shards of the key prefixes that cross most, halved every minute.", "prefix",
+        found, count);
 }

@@ -108,13 +108,8 @@ void heat_write_metrics(const struct servers *s, struct metrics_totals *t, struc
         }
     }
     count = hot_keys(s->thread, t, found, HEAT_TOP);
-    prometheus_head(out, "torc_proxy_hot_key_hits", "gauge",
-                    "Uses of the keys that are used most, halved every minute.");
-    for (size_t i = 0; i < count; i++) {
-        buf_append_str(out, "torc_proxy_hot_key_hits{key=\"");
-        prometheus_label(out, found[i].name);
-        buf_printf(out, "\",db=\"%d\"} %llu\n", found[i].db_index, (unsigned long long)found[i].uses);
-    }
+    prometheus_hot_keys(out, "torc_proxy_hot_key_hits",
+                        "Uses of the keys that are used most, halved every minute.", "key", found, count);
 }
 
 /* --- CLUSTER SLOT-STATS --- */
