@@ -108,6 +108,15 @@ static void write_commands(const struct metrics_totals *t, struct buf *out) {
     }
 }
 
+/* Begins a sample of one server. The caller may add labels, and closes the brace. */
+static void open_server_labels(struct buf *out, const char *name, const struct server_total *s) {
+    buf_printf(out, "%s{shard=\"", name);
+    prometheus_label(out, slice_of(s->shard));
+    buf_append_str(out, "\",addr=\"");
+    prometheus_label(out, slice_of(s->at));
+    buf_append_char(out, '"');
+}
+
 #define ROW(n, k, h, expression)                                                                             \
     { n, k, h, offsetof(struct server_total, expression) }
 
@@ -137,11 +146,8 @@ static void write_servers(const struct metrics_totals *t, struct buf *out) {
             const struct server_total *s = &t->servers[k];
             uint64_t value = !s->down && !s->ejected;
             if (!up) memcpy(&value, (const char *)s + rows[i].at, sizeof(value));
-            buf_printf(out, "%s{shard=\"", name);
-            prometheus_label(out, slice_of(s->shard));
-            buf_append_str(out, "\",addr=\"");
-            prometheus_label(out, slice_of(s->at));
-            buf_printf(out, "\",role=\"%s\"} %llu\n", s->is_replica ? "replica" : "primary",
+            open_server_labels(out, name, s);
+            buf_printf(out, ",role=\"%s\"} %llu\n", s->is_replica ? "replica" : "primary",
                        (unsigned long long)value);
         }
     }
@@ -159,11 +165,8 @@ static void write_pool(const struct metrics_totals *t, struct buf *out) {
             const struct server_total *s = &t->servers[k];
             const double values[] = {s->weight, s->ring_share, (double)s->keys, !s->is_out};
             if (s->is_replica || (i == 2 && !s->counted)) continue;
-            buf_printf(out, "%s{shard=\"", names[i]);
-            prometheus_label(out, slice_of(s->shard));
-            buf_append_str(out, "\",addr=\"");
-            prometheus_label(out, slice_of(s->at));
-            buf_printf(out, "\"} %.17g\n", values[i]);
+            open_server_labels(out, names[i], s);
+            buf_printf(out, "} %.17g\n", values[i]);
         }
     }
     prometheus_head(out, "torc_proxy_pool_unevenness", "gauge",
