@@ -52,3 +52,18 @@ class Connection:
             self.socket.shutdown(socket.SHUT_RDWR)
         self.file.close()
         self.socket.close()
+
+
+def read_or_error(connection: Connection) -> object:
+    """Reads one reply. An error becomes its text."""
+    try:
+        return connection.read()
+    except ReplyError as error:
+        return str(error)
+
+
+def replies(connection: Connection, commands: list) -> list:
+    """Sends them as one pipeline. An error becomes its text."""
+    for command in commands:
+        connection.send(*command)
+    return [read_or_error(connection) for _ in commands]

@@ -8,7 +8,7 @@ import pytest
 from lib import ROOT, Deployment, wait_until
 from lib.moves import slot_of
 from lib.proxy_clients import pipeline
-from lib.resp import ReplyError
+from lib.resp import ReplyError, replies
 
 CLUSTER = ("--cluster-enabled", "yes")
 HERE = [name for name in ("k%d" % i for i in range(60)) if slot_of(name) < 8192]
@@ -25,19 +25,6 @@ COMMANDS = [
     ("EVAL", "#!lua\nreturn {redis.call('scard', KEYS[1]), redis.call('scard', KEYS[2])}", 2, A, C),
 ]
 FOR_ALL_KEYS = ["'keys', '*'", "'scan', 0", "'dbsize'", "'randomkey'", "'flushdb'", "'flushall'", "'swapdb', 0, 1"]
-
-
-def replies(connection, commands):
-    """Sends them as one pipeline. An error becomes its text."""
-    def read():
-        try:
-            return connection.read()
-        except ReplyError as error:
-            return str(error)
-
-    for command in commands:
-        connection.send(*command)
-    return [read() for _ in commands]
 
 
 def error_of(connection, *command):

@@ -9,7 +9,7 @@ import pytest
 from lib import Deployment, wait_until
 from lib.moves import slot_of, start_move, wait_for_plan
 from lib.proxy_clients import pipeline, running
-from lib.resp import ReplyError
+from lib.resp import ReplyError, replies
 from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
 
@@ -24,19 +24,6 @@ def keys(name):
 
 A, B, C = keys("k")
 URGENT, NORMAL, LOW = QUEUES = keys("queue")
-
-
-def replies(connection, commands):
-    """Sends them as one pipeline. An error becomes its text."""
-    def read():
-        try:
-            return connection.read()
-        except ReplyError as error:
-            return str(error)
-
-    for command in commands:
-        connection.send(*command)
-    return [read() for _ in commands]
 
 
 def block(proxy, *command):

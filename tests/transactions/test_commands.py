@@ -6,6 +6,7 @@ import re
 import pytest
 import redis
 from lib import Deployment, ReplyError, wait_until
+from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import key_on, multi, wait_until_settled
 
@@ -46,14 +47,10 @@ def start(sandbox, members=1, options=()):
 
 def reply_or_error(connection, words):
     """Errors within EXEC become texts too."""
-    def read():
-        try:
-            return connection.read()
-        except ReplyError as error:
-            return str(error)
-
     connection.send(*words)
-    return [read() for _ in range(int(connection.file.readline()[1:]))] if words == ["EXEC"] else read()
+    if words != ["EXEC"]:
+        return read_or_error(connection)
+    return [read_or_error(connection) for _ in range(int(connection.file.readline()[1:]))]
 
 
 def content(client, key):
