@@ -207,7 +207,8 @@ static void turn(struct load *l) {
         l->paced_len--;
         lane_issue(l, conn);
     }
-    net_turn(l->net, l->paced_len > 0);
+    /* A scheduled run polls: sleeping past a due request would count as the server's latency. */
+    net_turn(l->net, l->paced_len == 0 ? -1 : l->o.scheduled ? 0 : 1);
     progress = l->completed + l->subscribed + l->delivery_bytes;
 }
 
