@@ -14,6 +14,7 @@
  * out one bit too low, hence the powers less one. What is left is 64 bytes for the tables. Of a snapshot's
  * helper this was a fifth of the time. */
 #include "common/base/crc.h"
+#include <endian.h>
 #include <stdbool.h>
 #include <string.h>
 #if defined(__x86_64__)
@@ -86,16 +87,33 @@ __attribute__((constructor)) static void compute_tables(void) {
         }
 }
 
+/* Eight bytes, the first of them in the lowest bits. */
+static inline unsigned crc16_step(unsigned crc, uint64_t word) {
+    return table16[7][(word ^ crc >> 8) & 0xff] ^ table16[6][(word >> 8 ^ crc) & 0xff] ^
+           table16[5][word >> 16 & 0xff] ^ table16[4][word >> 24 & 0xff] ^ table16[3][word >> 32 & 0xff] ^
+           table16[2][word >> 40 & 0xff] ^ table16[1][word >> 48 & 0xff] ^ table16[0][word >> 56];
+}
+
+static inline uint64_t load_word(const unsigned char *at) {
+    uint64_t word;
+    memcpy(&word, at, 8);
+    return le64toh(word);
+}
+
+/* Leading zero bytes do not change this CRC, so the first step takes the odd bytes behind such zeros. */
 uint16_t crc16(const void *bytes, size_t len) {
     const unsigned char *at = bytes;
-    uint16_t crc = 0;
-    for (; len >= 8; at += 8, len -= 8)
-        crc = (uint16_t)(table16[7][at[0] ^ crc >> 8] ^ table16[6][at[1] ^ (crc & 0xff)] ^ table16[5][at[2]] ^
-                         table16[4][at[3]] ^ table16[3][at[4]] ^ table16[2][at[5]] ^ table16[1][at[6]] ^
-                         table16[0][at[7]]);
-    for (size_t i = 0; i < len; i++)
-        crc = (uint16_t)(crc << 8 ^ table16[0][(crc >> 8 ^ at[i]) & 0xff]);
-    return crc;
+    unsigned crc = 0;
+    if (len < 8) {
+        for (size_t i = 0; i < len; i++)
+            crc ^= table16[len - 1 - i][at[i]];
+        return (uint16_t)crc;
+    }
+    size_t head = (len - 1) % 8 + 1;
+    crc = crc16_step(0, load_word(at) << (64 - 8 * head));
+    for (size_t i = head; i < len; i += 8)
+        crc = crc16_step(crc, load_word(at + i));
+    return (uint16_t)crc;
 }
 
 static uint64_t crc64_by_table(uint64_t crc, const unsigned char *at, size_t len) {

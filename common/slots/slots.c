@@ -19,8 +19,25 @@ struct slice slots_tag(struct slice key) {
     return (struct slice){tag, (size_t)(close - tag)};
 }
 
+static inline uint64_t braces_in(const char *eight_bytes) {
+    const uint64_t ones = UINT64_MAX / 255;
+    uint64_t word;
+    memcpy(&word, eight_bytes, 8);
+    word ^= ones * '{';
+    return (word - ones) & ~word & ones << 7; /* not zero if a byte is zero */
+}
+
+/* False only if the key has no '{'. For keys of the usual lengths this is cheaper than calling memchr. */
+static inline bool may_have_tag(struct slice key) {
+    if (key.len < 8 || key.len > 32) return true;
+    const char *last = key.ptr + key.len - 8;
+    uint64_t braces = braces_in(key.ptr) | braces_in(last);
+    if (key.len > 16) braces |= braces_in(key.ptr + 8) | braces_in(last - 8);
+    return braces != 0;
+}
+
 uint16_t slots_of_key(struct slice key) {
-    struct slice tag = slots_tag(key);
+    struct slice tag = may_have_tag(key) ? slots_tag(key) : key;
     return crc16(tag.ptr, tag.len) % SLOTS_COUNT;
 }
 

@@ -35,6 +35,29 @@ static void tags(void **state) {
                      slots_of_key(SLICE("{user1000}.followers")));
 }
 
+/* Short keys are searched for a brace a word at a time, and the CRC takes its odd bytes first. */
+static void a_tag_is_found_at_any_place_and_length(void **state) {
+    for (size_t len = 3; len <= 48; len++)
+        for (size_t at = 0; at + 3 <= len; at++) {
+            char key[48];
+            memset(key, 'z', len);
+            memcpy(key + at, "{a}", 3);
+            assert_int_equal(slots_of_key((struct slice){key, len}), slots_of_key(SLICE("a")));
+        }
+}
+
+static void keys_of_any_length_have_the_slot_of_the_bitwise_crc(void **state) {
+    char key[48];
+    unsigned crc = 0;
+    for (size_t len = 1; len <= sizeof(key); len++) {
+        key[len - 1] = (char)(len * 74);
+        crc ^= (unsigned)(unsigned char)key[len - 1] << 8;
+        for (int bit = 0; bit < 8; bit++)
+            crc = (crc << 1 ^ (crc & 0x8000 ? 0x1021 : 0)) & 0xffff;
+        assert_int_equal(slots_of_key((struct slice){key, len}), crc % SLOTS_COUNT);
+    }
+}
+
 static void all_slots_are_reached(void **state) {
     struct rng rng = test_rng();
     static bool reached[SLOTS_COUNT];
@@ -60,6 +83,8 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(known_slots),
         cmocka_unit_test(tags),
+        cmocka_unit_test(a_tag_is_found_at_any_place_and_length),
+        cmocka_unit_test(keys_of_any_length_have_the_slot_of_the_bitwise_crc),
         cmocka_unit_test(all_slots_are_reached),
         cmocka_unit_test(every_slot_has_a_tag),
     };
