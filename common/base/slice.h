@@ -28,7 +28,7 @@ static inline bool slice_eq(struct slice a, struct slice b) {
 
 /* The same, for what mostly has up to 16 bytes, as keys, members, fields and names do: those are compared
  * without a call, by their first and their last half, which may overlap. */
-static inline bool slice_eq_short(struct slice a, struct slice b) {
+static inline __attribute__((always_inline)) bool slice_eq_short(struct slice a, struct slice b) {
     if (a.len != b.len) return false;
     if (a.len >= 8 && a.len <= 16) {
         uint64_t a_head, a_tail, b_head, b_tail;
@@ -61,7 +61,9 @@ static inline int slice_shown(struct slice s) {
 
 /* ASCII case-insensitive equality with a C string, as option words of commands are compared. */
 static inline bool slice_is(struct slice a, const char *word) {
-    return strlen(word) == a.len && strncasecmp(a.ptr, word, a.len) == 0;
+    if (strlen(word) != a.len) return false;
+    /* Words of equal length mostly differ in their first letter, which saves the call. */
+    return a.len == 0 || (((a.ptr[0] ^ word[0]) & ~0x20) == 0 && strncasecmp(a.ptr, word, a.len) == 0);
 }
 
 /* Orders as memcmp does, a prefix before what it begins. */

@@ -182,7 +182,10 @@ static inline __attribute__((always_inline)) struct encoded encode(struct slice 
 }
 
 static void write_encoded(uint8_t *p, const struct encoded *e, struct slice value) {
-    memcpy(p, e->head, e->head_len);
+    if (likely(e->head_len == 1))
+        p[0] = e->head[0];
+    else
+        memcpy(p, e->head, e->head_len);
     if (e->size > e->head_len) memcpy(p + e->head_len, value.ptr, value.len);
     write_back(p + e->size, e->size);
 }
@@ -295,7 +298,7 @@ int64_t listpack_take_int(const void *lp, uint32_t *at) {
     return int_at(p);
 }
 
-static inline bool string_equals(const uint8_t *p, struct slice value) {
+static inline __attribute__((always_inline)) bool string_equals(const uint8_t *p, struct slice value) {
     struct slice s = string_at(p);
     if (s.len != value.len) return false;
     /* What is in order mostly differs at its end. */
@@ -330,8 +333,9 @@ uint32_t listpack_find(const void *lp, uint32_t at, struct slice value, unsigned
 
 /* Makes the `before` bytes at p `after` bytes wide, and tells the header. */
 static void resize_gap(void *lp, uint8_t *p, size_t before, size_t after) {
+    if (before == after) return;
     size_t bytes = listpack_bytes(lp), tail = bytes - (size_t)(p - (uint8_t *)lp) - before;
-    if (before != after) memmove(p + after, p + before, tail);
+    memmove(p + after, p + before, tail);
     set_bytes(lp, (uint32_t)(bytes - before + after));
 }
 

@@ -7,11 +7,13 @@
 #ifndef TORC_KEYSPACE_BIG_KEYS_H
 #define TORC_KEYSPACE_BIG_KEYS_H
 
+#include "server/ds/listpack.h"
 #include "server/keyspace/database.h"
 
 #define BIG_KEYS_PER_TYPE 64
 #define BIG_KEY_BYTES_MIN 1024 /* less is never big */
 #define BIG_KEY_NAME_MAX  4096 /* longer names are not kept */
+#define ENTRY_EXTRA_MAX   32   /* bytes of an entry beside key and payload, rounding included */
 #define BIG_KEYS_FILTER   1024
 #define BIG_KEYS_MEASURED 1024
 
@@ -51,7 +53,9 @@ void big_keys_look(struct keyspace *ks, int db_index, struct slice name, uint64_
 static inline void big_keys_changed(struct keyspace *ks, int db_index, struct slice name, uint64_t hash,
                                     const struct entry *e) {
     bool small = e == NULL || (entry_encoding(e) == ENC_BYTES && e->size <= BIG_KEY_BYTES_MIN) ||
-                 entry_encoding(e) == ENC_INT || entry_encoding(e) == ENC_COMPRESSED;
+                 entry_encoding(e) == ENC_INT || entry_encoding(e) == ENC_COMPRESSED ||
+                 (entry_encoding(e) == ENC_LISTPACK &&
+                  name.len + listpack_bytes(entry_payload(e)) < BIG_KEY_BYTES_MIN - ENTRY_EXTRA_MAX);
     if (__builtin_expect(!small || big_keys_may_know(ks->big_keys, hash), 0))
         big_keys_look(ks, db_index, name, hash, e);
 }

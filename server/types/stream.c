@@ -281,6 +281,7 @@ uint64_t stream_trim(struct stream *s, const struct stream_trim *trim) {
         if (trim->by == STREAM_TRIM_MAXLEN && s->length <= trim->max_len) break;
         uint64_t live = stream_node_live(node_of(value));
         if (trim->limit && trimmed + live > trim->limit) break;
+        if (trim->by == STREAM_TRIM_MAXLEN && trim->whole_nodes && s->length - live < trim->max_len) break;
         struct stream_node n;
         stream_node_open(&n, node_of(value), master);
         if (!trims_node(s, trim, &n)) {
