@@ -197,10 +197,14 @@ const struct slot_map *cluster_map(const struct cluster *c, uint16_t *own_shard)
 
 /* --- the gate --- */
 
-const char *cluster_check(void *owner, const struct call *call) {
-    struct cluster *c = owner;
+/* Whether the slots of all keys were found for the prefetch. */
+static inline bool slots_are_known(const struct call *call) {
+    return call->hashes.all && call->hashes.slot && call->db->pins->count == 0;
+}
+
+static __attribute__((noinline)) const char *check_fully(struct cluster *c, const struct call *call) {
     struct request_slots slots = {CLUSTER_NO_SLOT, call->session->key_share != KEY_SHARE_UNKNOWN};
-    const char *error;
+    const char *error = NULL;
     if (unlikely(call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA))) return NULL;
     if (unlikely(call->session->flags & SESSION_MULTI) && slots.may_span && call->spec->id != CMD_EXEC)
         return NULL;
@@ -208,10 +212,9 @@ const char *cluster_check(void *owner, const struct call *call) {
         return NULL; /* the transaction admits only its own keys */
     if (unlikely(c->moving) && (call->flags & CALL_IN_SCRIPT) && (error = check_script(c, call)) != NULL)
         return error;
-    int at = command_key_single(call->spec);
-    if (likely(at > 0 && call->hashes.slot && call->hashes.count && call->hashes.first == at &&
-               call->db->pins->count == 0))
-        error = take_slot(c, call->hashes.slot[0], &slots); /* it was found for the prefetch */
+    if (likely(slots_are_known(call)))
+        for (unsigned i = 0; i < call->hashes.count && error == NULL; i++)
+            error = take_slot(c, call->hashes.slot[i], &slots);
     else if (unlikely(call->spec->id == CMD_EXEC))
         error = take_transaction(c, call->session, &slots);
     else
@@ -236,4 +239,14 @@ const char *cluster_check(void *owner, const struct call *call) {
     const struct slot_map_member *to = &c->map.members[c->map.shards[c->map.owner[slot]].primary];
     snprintf(c->error, sizeof(c->error), "MOVED %d %s:%d", slot, to->host, to->port);
     return c->error;
+}
+
+/* Most requests have one key, in a slot that this primary serves while nothing moves. */
+const char *cluster_check(void *owner, const struct call *call) {
+    struct cluster *c = owner;
+    bool plain = slots_are_known(call) && call->hashes.count == 1 &&
+                 cluster_serves(c, call->hashes.slot[0]) && !c->moving && !c->replica && cluster_is_up(c);
+    if (unlikely(!plain)) return check_fully(c, call);
+    c->crossing = false;
+    return NULL;
 }

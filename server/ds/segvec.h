@@ -44,10 +44,14 @@ void segvec_push(struct segvec *v);
 /* Drops the last element, and gives memory back when that is worth it. */
 void segvec_pop(struct segvec *v);
 
-static inline void *segvec_at(const struct segvec *v, size_t index) {
-    if (v->segments == NULL) return v->block + (index << v->shift);
+/* For callers that know the vector's `shift` as a constant. */
+static inline void *segvec_at_shift(const struct segvec *v, size_t index, unsigned shift) {
+    if (v->segments == NULL) return v->block + (index << shift);
     unsigned high = 63 - (unsigned)__builtin_clzl(index | 3);
-    return (void *)(v->segments->biased[high - 1] + (index << v->shift));
+    return (void *)(v->segments->biased[high - 1] + (index << shift));
+}
+static inline void *segvec_at(const struct segvec *v, size_t index) {
+    return segvec_at_shift(v, index, v->shift);
 }
 
 /* Bytes of memory that the vector pays for. */

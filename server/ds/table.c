@@ -31,7 +31,7 @@ static uint64_t slot_word(uint64_t hash, const void *item) {
 
 void table_init(struct table *t, table_hash_fn hash_of, const void *owner) {
     memset(t, 0, sizeof(*t));
-    segvec_init(&t->buckets, 6);
+    segvec_init(&t->buckets, BUCKET_SHIFT);
     t->hash_of = hash_of;
     t->owner = owner;
 }
@@ -271,13 +271,9 @@ bool table_drain(struct table *t, size_t *bucket_cursor, size_t budget, table_vi
 
 /* --- prefetch --- */
 
-static bool any_item(const void *item, const void *key) {
-    return true;
-}
-
 const void *table_guess(const struct table *t, uint64_t hash) {
     struct table_pos pos;
-    return table_find(t, hash, any_item, NULL, &pos);
+    return table_guess_at(t, hash, &pos);
 }
 
 /* Close together, so that the core has several translations of pages under way at once. */

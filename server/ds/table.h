@@ -32,6 +32,7 @@
 #endif
 
 #define BUCKET_SLOTS    7
+#define BUCKET_SHIFT    6 /* log2 of a bucket's size */
 #define BUCKET_CHAINED  1 /* tag of slot 6 when it holds the overflow pointer */
 #define ITEM_BITS       48
 #define ITEM_MASK       (((uint64_t)1 << ITEM_BITS) - 1)
@@ -42,7 +43,7 @@ struct bucket {
     uint8_t tags[BUCKET_SLOTS];
     uint64_t slots[BUCKET_SLOTS];
 };
-_Static_assert(sizeof(struct bucket) == 64, "a bucket is one cache line");
+_Static_assert(sizeof(struct bucket) == 1 << BUCKET_SHIFT, "a bucket is one cache line");
 
 /* Hash of an item, as it was inserted with. Called for splits of small tables only. */
 typedef uint64_t (*table_hash_fn)(const void *owner, const void *item);
@@ -59,6 +60,8 @@ struct table {
     table_hash_fn hash_of;
     const void *owner; /* handed to hash_of; borrowed */
 };
+
+_Static_assert(offsetof(struct table, deadlines) <= 64, "a lookup reads one cache line of an aligned table");
 
 struct table_pos {
     struct bucket *bucket;
@@ -78,11 +81,11 @@ static inline uint8_t table_tag(uint64_t hash) {
 
 static inline size_t table_bucket_index(const struct table *t, uint64_t hash) {
     size_t index = hash & (((size_t)2 << t->level) - 1);
-    return index < t->buckets.count ? index : index & (((size_t)1 << t->level) - 1);
+    return index - ((size_t)(index >= t->buckets.count) << t->level); /* a branch could only be guessed */
 }
 
 static inline struct bucket *table_bucket(const struct table *t, size_t index) {
-    return segvec_at(&t->buckets, index);
+    return segvec_at_shift(&t->buckets, index, BUCKET_SHIFT);
 }
 
 /* Bit i set: slot i carries `tag`. Bit 0 of the loaded word is `marks`, hence the shift. */
@@ -113,13 +116,17 @@ static inline unsigned bucket_occupied(const struct bucket *b) {
 static inline void *bucket_item(const struct bucket *b, unsigned slot) {
     return (void *)(uintptr_t)(b->slots[slot] & ITEM_MASK);
 }
+/* Whether the bits of hash that a slot keeps are those of `hash`. */
+static inline bool slot_has_hash(uint64_t word, uint64_t hash) {
+    return word >> ITEM_BITS == (uint16_t)(hash >> SLOT_HASH_SHIFT);
+}
 static inline void *table_item(struct table_pos pos) {
     return bucket_item(pos.bucket, pos.slot);
 }
 
 /* The bucket where looking for a hash begins, good until the next insertion or removal; NULL: the table has
  * none. */
-static inline struct bucket *table_home(const struct table *t, uint64_t hash) {
+static inline __attribute__((always_inline)) struct bucket *table_home(const struct table *t, uint64_t hash) {
     return t->buckets.count ? table_bucket(t, table_bucket_index(t, hash)) : NULL;
 }
 
@@ -147,11 +154,6 @@ static inline __attribute__((always_inline)) void *table_find(const struct table
     return table_find_from(table_home(t, hash), hash, eq, key, pos);
 }
 
-/* Prefetches what table_home reads of a table of up to some hundred items. */
-static inline void table_prefetch_head(const struct table *t) {
-    prefetch(t);
-    prefetch((const char *)t + 64);
-}
 /* Prefetch in three stages, for lookups that come in batches: first all buckets, then the items whose tag
  * matches, then what lies behind those buckets where none did (one key in eight, between two doublings of the
  * table). Advice only: nothing found here may be kept. */
@@ -163,19 +165,34 @@ static inline void table_prefetch_bucket(const struct table *t, uint64_t hash) {
 struct table_step {
     const char *to;     /* good to prefetch in any case, and to read if items are */
     bool item, chained; /* the first item whose tag matches; the next bucket of the chain; neither: none */
+    bool final;         /* the search ends here, or very likely with that item */
 };
 /* Made without branches, which could only be guessed. */
 static inline struct table_step table_next_step(const struct bucket *at, uint64_t hash) {
     unsigned hits = bucket_match(at, table_tag(hash));
-    uintptr_t next = at->slots[__builtin_ctz(hits | 1u << (BUCKET_SLOTS - 1))] & ITEM_MASK;
-    const char *to = (const char *)(((hits != 0) | bucket_chained(at)) ? next : (uintptr_t)at);
-    return (struct table_step){to, hits != 0, (hits == 0) & bucket_chained(at)};
+    uint64_t word = at->slots[__builtin_ctz(hits | 1u << (BUCKET_SLOTS - 1))];
+    bool item = hits != 0, goes_on = item | bucket_chained(at);
+    const char *to = (const char *)(goes_on ? (uintptr_t)(word & ITEM_MASK) : (uintptr_t)at);
+    bool found = item & slot_has_hash(word, hash);
+    return (struct table_step){to, item, goes_on != item, goes_on == found};
 }
 static inline struct table_step table_first_step(const struct table *t, uint64_t hash) {
     const struct bucket *home = table_home(t, hash);
-    return home ? table_next_step(home, hash) : (struct table_step){.to = (const char *)t};
+    return home ? table_next_step(home, hash) : (struct table_step){.to = (const char *)t, .final = true};
 }
-/* The first item whose tag matches, or NULL: nearly always the one that a search would find. */
+/* The first item that agrees with all bits of the hash that the table keeps: nearly always the one that a
+ * search would find. NULL: a search would find none. It touches no item. */
+static inline __attribute__((always_inline)) void *table_guess_at(const struct table *t, uint64_t hash,
+                                                                  struct table_pos *pos) {
+    for (struct bucket *b = table_home(t, hash); b; b = bucket_next(b))
+        for (unsigned hits = bucket_match(b, table_tag(hash)); hits; hits &= hits - 1) {
+            unsigned slot = (unsigned)__builtin_ctz(hits);
+            if (!slot_has_hash(b->slots[slot], hash)) continue;
+            *pos = (struct table_pos){b, slot};
+            return bucket_item(b, slot);
+        }
+    return NULL;
+}
 const void *table_guess(const struct table *t, uint64_t hash);
 /* Prefetches where `count` searches come to next, and where a chain goes on, what lies behind its bucket. */
 void table_prefetch_steps(const struct table_step *steps, const uint64_t *hashes, size_t count);

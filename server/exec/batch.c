@@ -1,38 +1,35 @@
 /* The requests of a turn, taken in groups of 32.
  *
- *      third group:   names looked up, keys hashed ─► tables of their slots ─► buckets
- *      second group:  entries
- *      first group:   members of large values ─► commands run
+ *      second and third group:   names looked up, keys hashed and handed to the prefetcher
+ *      first group:              members of large values prefetched ─► commands run
  *
- * Each step prefetches for a whole group what the next step reads, so one core has some dozens of cache
- * misses under way instead of one. Only hashes and slots survive from the first step to the last: an earlier
- * command may move anything. */
+ * Only hashes and slots survive from the first step to the last: an earlier command may move anything. */
 #include "common/base/clock.h"
 #include "common/commands/keys.h"
 #include "common/slots/slots.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/database.h"
 
-#define GROUP_FULL 48  /* keys from which a group takes no further request */
-#define SLOW_US    200 /* for fetching what a group needs, which mostly takes 3 */
+#define GROUP_KEYS 128 /* of a group that are hashed ahead */
+#define GROUP_FULL 64  /* keys from which a group takes no further request */
+#define SLOW_US    200 /* for preparing a group, which mostly takes 1 */
 
 /* Requests that are prepared together. */
 struct group {
     size_t count;
     struct prepared prepared[GROUP];
+    bool names_members; /* some request does */
     unsigned key_count;
-    uint64_t hashes[GROUP_KEYS]; /* of the keys at fixed places, one request's behind the other's */
+    uint64_t hashes[GROUP_KEYS]; /* of the keys, one request's behind the other's */
     uint16_t slots[GROUP_KEYS];  /* where there are slots */
-    struct searches searches;    /* the same, without what repeats the one before */
 };
+_Static_assert(3 * GROUP_KEYS <= PREFETCHER_KEYS, "the prefetcher holds the keys of three groups");
 
-/* What was prepared last: clients mostly send the same command again, and often to the same key. */
+/* The command that was looked up last: clients mostly send the same one again. */
 struct latest {
-    struct slice name, key;
+    struct slice name;
     const struct command_spec *spec;
-    const struct database *db;
-    uint64_t hash; /* of the key */
-    uint16_t slot; /* of it, where there are slots */
+    bool names_members; /* this one or one before it */
 };
 
 static inline const struct command_spec *look_up(const struct exec *x, const struct exec_request *r,
@@ -40,78 +37,95 @@ static inline const struct command_spec *look_up(const struct exec *x, const str
     struct slice name = r->argv[0];
     if (slice_eq_short(name, latest->name)) return latest->spec;
     latest->name = name;
-    return latest->spec = exec_lookup(x, name, r->session->flags & SESSION_PRIMARY ? CALL_REPLAYED : 0);
+    latest->spec = exec_lookup(x, name, r->session->flags & SESSION_PRIMARY ? CALL_REPLAYED : 0);
+    latest->names_members |= latest->spec && x->member_at[latest->spec->id];
+    return latest->spec;
 }
 
-static inline void prepare_key(const struct exec *x, struct group *g, const struct exec_request *r, int arg,
-                               struct latest *latest) {
-    struct slice key = r->argv[arg];
-    if (!slice_eq_short(key, latest->key) || latest->db != r->session->db) {
-        latest->key = key;
-        latest->db = r->session->db;
-        latest->hash = hash_slice(&x->keyspace->secret, key);
-        if (x->keyspace->conf.slotted) latest->slot = database_slot(latest->db, key);
-        searches_add(&g->searches, &latest->db->tables[latest->slot].table, latest->hash);
-    }
-    g->slots[g->key_count] = latest->slot;
-    g->hashes[g->key_count++] = latest->hash;
+/* Fills in the group's hash and slot number `index`. */
+static inline __attribute__((always_inline)) void prepare_key(struct exec *x, struct group *g, unsigned index,
+                                                              const struct database *db, struct slice key) {
+    uint64_t hash = g->hashes[index] = hash_slice(&x->keyspace->secret, key);
+    uint16_t slot = g->slots[index] = db->table_count > 1 ? database_slot(db, key) : 0;
+    prefetch(&db->tables[slot].table); /* those of the slots are too many to stay in the cache */
+    prefetcher_add(&x->prefetcher, &db->tables[slot].table, hash);
 }
 
-/* For commands whose arguments tell where the keys are, such as EVALSHA. These keys are only prefetched. */
-static __attribute__((noinline)) void prepare_movable_keys(const struct exec *x, struct group *g,
-                                                           const struct exec_request *r,
-                                                           struct latest *latest) {
+/* Where the keys of a request stand: argv[first + i * step], up to argv[last]. */
+struct key_range {
+    int first, last, step;
+    bool all; /* it has no others */
+};
+
+/* For commands whose arguments tell where the keys are, such as EVALSHA: the first run of adjacent keys. */
+static __attribute__((noinline)) struct key_range movable_keys(const struct command_spec *spec,
+                                                               const struct exec_request *r) {
     struct key_refs keys;
     key_refs_init(&keys);
-    command_keys(latest->spec, r->argv, r->argc, &keys);
-    for (int i = 0; i < keys.count && g->key_count < GROUP_KEYS; i++)
-        prepare_key(x, g, r, keys.refs[i].pos, latest);
+    command_keys(spec, r->argv, r->argc, &keys);
+    int first = keys.count && keys.refs[0].pos <= UINT16_MAX ? keys.refs[0].pos : 0, count = 0;
+    while (count < keys.count && keys.refs[count].pos == first + count)
+        count++;
+    struct key_range range = {first, first + count - 1, 1, count == keys.count};
     key_refs_deinit(&keys);
+    return range;
 }
 
-/* Looks up the command of the next request and hashes its keys at fixed places, as far as there is room (at
- * least for one). */
-static void prepare(const struct exec *x, struct group *g, const struct exec_request *r,
-                    struct latest *latest) {
-    struct prepared *p = &g->prepared[g->count++];
-    unsigned begin = g->key_count;
-    bool slots_hold = x->keyspace->conf.slotted && x->keyspace->pins.count == 0;
-    p->hashes = (struct key_hashes){g->hashes + begin, 0, 1, 0, slots_hold ? g->slots + begin : NULL};
-    p->spec = NULL;
-    if (unlikely(r->session == NULL)) return;
-    const struct command_spec *spec = p->spec = look_up(x, r, latest);
-    if (unlikely(spec == NULL)) return;
-    if (unlikely(spec->first_key <= 0)) {
-        if (spec->key_spec_count) prepare_movable_keys(x, g, r, latest);
-        return;
-    }
-    int first = spec->first_key, last = spec->last_key < 0 ? r->argc + spec->last_key : spec->last_key;
-    if (last >= r->argc) last = r->argc - 1;
-    if (unlikely(first > last)) return;
-    prepare_key(x, g, r, first, latest);
-    for (int at = first + spec->key_step; unlikely(at <= last) && g->key_count < GROUP_KEYS;
-         at += spec->key_step)
-        prepare_key(x, g, r, at, latest);
-    p->hashes.first = (uint16_t)spec->first_key;
-    p->hashes.step = (uint16_t)spec->key_step;
-    p->hashes.count = (uint16_t)(g->key_count - begin);
+static struct key_range keys_of(const struct command_spec *spec, const struct exec_request *r) {
+    if (spec->first_key <= 0) return movable_keys(spec, r);
+    int last = spec->last_key < 0 ? r->argc + spec->last_key : spec->last_key;
+    return (struct key_range){spec->first_key, last < r->argc ? last : r->argc - 1, spec->key_step, false};
 }
 
-/* Takes the next requests, at most `count`, and sends for their tables: a group ends early when its keys are
- * many. */
-static void group_look_up(const struct exec *x, struct group *g, const struct exec_request *requests,
-                          size_t count) {
+/* For any number of keys, as far as there is room. */
+static __attribute__((flatten, noinline)) void
+prepare_keys(struct exec *x, struct group *g, const struct exec_request *r, struct prepared *p) {
+    struct key_range keys = keys_of(p->spec, r);
+    unsigned index = g->key_count;
+    int at = keys.first;
+    for (; at <= keys.last && index < GROUP_KEYS; at += keys.step)
+        prepare_key(x, g, index++, r->session->db, r->argv[at]);
+    p->hashes.first = (uint16_t)keys.first;
+    p->hashes.step = (uint16_t)keys.step;
+    p->hashes.count = (uint16_t)(index - g->key_count);
+    p->hashes.all = keys.all && at > keys.last && index > g->key_count;
+    g->key_count = index;
+}
+
+/* Looks up the commands of the next requests, at most `count`, and hashes their keys. A group ends early when
+ * its keys are many. */
+static __attribute__((flatten, noinline)) void
+group_look_up(struct exec *x, struct group *g, const struct exec_request *requests, size_t count) {
     struct latest latest = {0};
-    g->count = g->key_count = g->searches.count = 0;
-    while (g->count < count && g->count < GROUP && g->key_count < GROUP_FULL)
-        prepare(x, g, &requests[g->count], &latest);
-    if (x->keyspace->conf.slotted) searches_prefetch_tables(&g->searches);
+    bool slots_hold = x->keyspace->conf.slotted && x->keyspace->pins.count == 0;
+    const struct exec_request *r = requests, *end = r + (count < GROUP ? count : GROUP);
+    g->key_count = 0;
+    for (struct prepared *p = g->prepared; r < end && g->key_count < GROUP_FULL; r++, p++) {
+        const struct command_spec *spec = p->spec =
+            likely(r->session != NULL) ? look_up(x, r, &latest) : NULL;
+        int single = likely(spec != NULL) ? command_key_single(spec) : 0;
+        bool has_single = single > 0 && single < r->argc;
+        p->hashes = (struct key_hashes){.hash = g->hashes + g->key_count,
+                                        .first = (uint16_t)single,
+                                        .step = 1,
+                                        .count = has_single,
+                                        .all = has_single,
+                                        .slot = slots_hold ? g->slots + g->key_count : NULL};
+        if (likely(has_single))
+            prepare_key(x, g, g->key_count++, r->session->db, r->argv[single]);
+        else if (spec && spec->key_spec_count)
+            prepare_keys(x, g, r, p);
+        p->keys_end = x->prefetcher.added;
+    }
+    g->count = (size_t)(r - requests);
+    g->names_members = latest.names_members;
 }
 
 /* Runs them until that moment, and one in any case; returns how many. */
 static size_t group_run(struct exec *x, const struct group *g, struct exec_request *requests,
                         uint64_t until) {
     for (size_t i = 0; i < g->count; i++) {
+        prefetcher_reach(&x->prefetcher, g->prepared[i].keys_end, until);
         requests[i].done = requests[i].session == NULL;
         if (likely(!requests[i].done)) exec_run_request(x, &requests[i], &g->prepared[i]);
         if (unlikely(x->cycles > until)) return i + 1; /* which knows what the last one took */
@@ -132,18 +146,15 @@ size_t exec_batch(struct exec *x, struct exec_request *requests, size_t count, u
     exec_look_at_switches(x);
     size_t at = 0;
     x->cycles = clock_cycles();
+    prefetcher_begin(&x->prefetcher);
     group_look_up(x, first, requests, count);
-    searches_prefetch_buckets(&first->searches);
     group_look_up(x, second, requests + first->count, count - first->count);
-    searches_fetch_entries(&first->searches, until);
-    searches_prefetch_buckets(&second->searches);
     while (first->count) {
         uint64_t since = x->cycles;
         size_t behind = at + first->count + second->count;
         group_look_up(x, third, requests + behind, count - behind);
-        members_prefetch(x, requests + at, first->prepared, first->count, until);
-        searches_fetch_entries(&second->searches, until);
-        searches_prefetch_buckets(&third->searches);
+        prefetcher_reach(&x->prefetcher, first->prepared[0].keys_end, until);
+        if (first->names_members) members_prefetch(x, requests + at, first->prepared, first->count, until);
         if (put_off(x, since, until)) break;
         at += group_run(x, first, requests + at, until);
         if (x->cycles > until) break;

@@ -17,6 +17,18 @@
 
 /* --- life --- */
 
+static bool is_protected(unsigned id) {
+    return id == CMD_DEBUG || id == CMD_MODULE_LOAD || id == CMD_MODULE_LOADEX || id == CMD_MODULE_UNLOAD;
+}
+
+static void find_plain_commands(struct exec *x) {
+    for (unsigned id = 0; id < CMD_COUNT; id++) {
+        const struct command_spec *spec = command_by_id(id);
+        x->plain[id] =
+            spec->sub_count == 0 && !(spec->acl & ACL_SCRIPTING) && id != CMD_EXEC && !is_protected(id);
+    }
+}
+
 struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     struct exec *x = mem_zalloc(sizeof(*x));
     x->keyspace = ks;
@@ -32,6 +44,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     pause_init(&x->pause);
     yield_init(&x->yield);
     members_init(x);
+    find_plain_commands(x);
     return x;
 }
 
@@ -402,11 +415,8 @@ static bool runs_while_subscribed(unsigned id) {
 
 /* NULL, or why this command, which only some may run, is not for this session. */
 static const char *protected_from(const struct exec *x, const struct call *call) {
-    const struct command_spec *spec = call->spec;
-    bool debug = spec->id == CMD_DEBUG;
-    bool loads =
-        spec->id == CMD_MODULE_LOAD || spec->id == CMD_MODULE_LOADEX || spec->id == CMD_MODULE_UNLOAD;
-    if (likely(!debug && !loads) || (call->session->flags & SESSION_INTERNAL)) return NULL;
+    bool debug = call->spec->id == CMD_DEBUG;
+    if (likely(!is_protected(call->spec->id)) || (call->session->flags & SESSION_INTERNAL)) return NULL;
     if (exec_protected_allows(debug ? x->conf->enable_debug_command : x->conf->enable_module_command,
                               call->session))
         return NULL;
@@ -422,16 +432,16 @@ static const char *protected_from(const struct exec *x, const struct call *call)
                    "and then restart the server.";
 }
 
-/* The first gate that refuses the call, NULL: none does. */
-static const struct exec_gate *closed_gate(const struct exec *x, const struct call *call,
-                                           const char **error) {
+/* False: a gate has refused the call. */
+static inline bool pass_gates(struct exec *x, struct call *call) {
     for (uint32_t gates = x->active_gates; gates;) {
         const struct exec_gate *gate = exec_next_gate(x, &gates);
-        if (!gate->active(gate->owner)) continue;
-        *error = gate->check(gate->owner, call);
-        if (*error) return gate;
+        const char *error = gate->active(gate->owner) ? gate->check(gate->owner, call) : NULL;
+        if (likely(error == NULL)) continue;
+        refuse_as(x, call, error, gate->verbatim);
+        return false;
     }
-    return NULL;
+    return true;
 }
 
 static bool queued_in_multi(const struct call *call) {
@@ -478,12 +488,7 @@ static bool pass_checks(struct exec *x, struct call *call) {
     }
     if (x->gates_closed && !(call->flags & CALL_REPLAYED)) {
         if (call->spec->id == CMD_EXEC) call->command_flags = multi_exec_flags(s, call->command_flags);
-        const char *error;
-        const struct exec_gate *gate = closed_gate(x, call, &error);
-        if (gate) {
-            refuse_as(x, call, error, gate->verbatim);
-            return false;
-        }
+        if (!pass_gates(x, call)) return false;
     }
     if ((s->flags & SESSION_SUBSCRIBED) && s->reply.proto == 2 && !runs_while_subscribed(call->spec->id)) {
         char text[256];
@@ -545,6 +550,10 @@ void exec_set_takeover(struct exec *x, bool (*take)(void *owner, struct call *ca
     x->take_over_owner = owner;
 }
 
+static inline bool is_taken_over(const struct exec *x, struct call *call) {
+    return unlikely(call->session->flags & SESSION_COORDINATES) && x->take_over(x->take_over_owner, call);
+}
+
 /* Whether a script writes, or needs memory, it says itself. */
 static void ask_for_flags(const struct exec *x, struct call *call) {
     if (x->script_flags && command_arity_ok(call->spec, call->argc))
@@ -589,14 +598,13 @@ static void dispatch(struct exec *x, struct call *call) {
             resp_simple(call->reply, "QUEUED");
             return;
         }
-        if (unlikely(call->session->flags & SESSION_COORDINATES) && x->take_over(x->take_over_owner, call))
-            return;
+        if (is_taken_over(x, call)) return;
         if (unlikely(call->session->flags & SESSION_IMPORTS)) {
             run_for_import(x, call);
             return;
         }
     }
-    run(x, call);
+    exec_run(x, call);
 }
 
 /* CLIENT REPLY OFF and SKIP: the command runs, and what it replied is forgotten. */
@@ -639,6 +647,21 @@ static inline bool may_run_scripts(const struct session *s, const struct command
     return unlikely(spec->acl & ACL_SCRIPTING) || (unlikely(spec->id == CMD_EXEC) && multi_runs_scripts(s));
 }
 
+/* Whether only the registered gates can keep the call from its handler, as is true for nearly all. */
+static inline bool is_plain(const struct exec *x, const struct call *call) {
+    const struct command_spec *spec = call->spec;
+    return spec && x->plain[spec->id] && !(call->session->flags & SESSION_ATTENTION) && !x->pause.active &&
+           !x->holding && command_arity_ok(spec, call->argc);
+}
+
+/* What dispatch comes to for such a call. */
+static inline __attribute__((always_inline)) void dispatch_plain(struct exec *x, struct call *call) {
+    call->session->last_command = call->spec;
+    call->command_flags = call->spec->flags;
+    if (x->active_gates && (!pass_gates(x, call) || is_taken_over(x, call))) return;
+    run(x, call);
+}
+
 void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p) {
     struct session *s = r->session;
     if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_PAUSED | SESSION_HELD))) {
@@ -657,7 +680,9 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
     call.hashes = p->hashes;
     if (unlikely(s->flags & SESSION_PRIMARY)) call.flags = CALL_REPLAYED;
     x->running = s;
-    if (unlikely(may_run_scripts(s, p->spec)))
+    if (likely(is_plain(x, &call)))
+        dispatch_plain(x, &call);
+    else if (unlikely(may_run_scripts(s, p->spec)))
         yield_run(x, &call);
     else
         exec_dispatch(x, &call);
@@ -681,7 +706,7 @@ void exec_one(struct exec *x, struct session *s, const struct slice *argv, int a
     exec_begin_call(x, &call, s, argv, argc);
     call.flags = flags;
     call.spec = exec_lookup(x, argv[0], flags);
-    call.hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
+    call.hashes = KEY_HASHES_NONE;
     dispatch(x, &call);
     if (waiting_ready(x->keyspace)) blocking_serve(x);
 }

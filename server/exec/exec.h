@@ -1,6 +1,6 @@
 /* Dispatch: from a request to its reply.
  *
- *      net ── exec_batch ──► resolve names, hash keys ─► prefetch buckets ─► prefetch entries
+ *      net ── exec_batch ──► resolve names, hash keys ─► prefetch, some requests ahead
  *                              │
  *                              └─► for each request: gates (auth, context, registered ones)
  *                                    ─► queue in MULTI, or handler ─► epilogue of the write (unit)

@@ -7,11 +7,11 @@
 #include "common/base/map.h"
 #include "common/metrics/histogram.h"
 #include "server/exec/exec.h"
+#include "server/exec/prefetcher.h"
 
 #define EXEC_GATES_MAX     16
 #define EXEC_OBSERVERS_MAX 16
-#define GROUP              32  /* requests that are prepared together */
-#define GROUP_KEYS         128 /* of them that are prefetched */
+#define GROUP              32 /* requests that are prepared together */
 
 struct command_stats {
     uint64_t calls, rejected, failed;
@@ -51,6 +51,7 @@ struct exec {
         void *module;
     } handlers[CMD_COUNT];
     uint8_t member_at[CMD_COUNT]; /* where a command names a member or field of its first key; 0: nowhere */
+    bool plain[CMD_COUNT];        /* dispatch has no rule of its own for the command */
     struct command_stats stats[CMD_COUNT];
     struct exec_stats totals;
     struct map errors;     /* error code → counter (uint64_t, owned) */
@@ -89,6 +90,7 @@ struct exec {
     uint64_t nested_cycles; /* since the last reset, of commands that EXEC ran: its own time has them, too */
     const struct command_spec *turn_longest;
     uint64_t turn_longest_cycles;
+    struct prefetcher prefetcher;
 };
 
 /* What every call begins with; spec, command_flags and hashes are the caller's to fill in. */
@@ -164,39 +166,15 @@ static inline const struct command_spec *exec_lookup(const struct exec *x, struc
 struct prepared {
     const struct command_spec *spec; /* NULL: unknown, or nothing to run */
     struct key_hashes hashes;
+    unsigned keys_end; /* the prefetcher's number for the first key of the next request */
 };
 void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p);
 
-/* --- searches.c --- */
-/* What will be looked for, and where. Tables must stay, what is in them may change. */
-struct searches {
-    size_t count;
-    const struct table *table[GROUP_KEYS];
-    uint64_t hash[GROUP_KEYS];
-};
-static inline void searches_add(struct searches *s, const struct table *table, uint64_t hash) {
-    s->table[s->count] = table;
-    s->hash[s->count++] = hash;
-}
-/* Where the tables are too many to stay in the cache, they come before all else. */
-void searches_prefetch_tables(const struct searches *s);
-/* First the buckets where looking begins; a little later the items, and what lies behind those buckets. The
- * second gives up beyond `until`, in cycles. */
-void searches_prefetch_buckets(const struct searches *s);
-void searches_prefetch_items(const struct searches *s, uint64_t until);
-/* The same for tables of entries. It reads them, which not all items allow: a short member is no pointer. */
-void searches_fetch_entries(const struct searches *s, uint64_t until);
-/* True if a pass over a group should stop before its element `i`: looked up before every fourth. */
-static inline bool prefetch_is_late(size_t i, uint64_t until) {
-    return unlikely(i % 4 == 0) && unlikely(clock_cycles() > until);
-}
-
 /* --- members.c --- */
 void members_init(struct exec *x);
-/* Prefetches what finding the members of `count` requests will touch, whose entries are on their way. Gives
- * up beyond `until`, in cycles. */
-void members_prefetch(const struct exec *x, const struct exec_request *requests,
-                      const struct prepared *prepared, size_t count, uint64_t until);
+/* Prefetches what finding the members of `count` requests will touch. Gives up beyond `until`, in cycles. */
+void members_prefetch(struct exec *x, const struct exec_request *requests, const struct prepared *prepared,
+                      size_t count, uint64_t until);
 
 /* --- multi.c --- */
 /* Copies the command behind those queued, unless the transaction is spoilt. */

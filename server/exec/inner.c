@@ -12,6 +12,8 @@
 #include "server/exec/exec_int.h"
 #include "server/keyspace/waiting.h"
 
+#define INHERITED_KEYS_MAX 4 /* comparing with more of them would cost more than hashing */
+
 void exec_inner_begin(struct exec_inner *in, struct exec *x, struct call *outer, struct session *session) {
     const struct unit *unit = &x->keyspace->unit;
     *in = (struct exec_inner){.exec = x,
@@ -26,17 +28,36 @@ void exec_inner_begin(struct exec_inner *in, struct exec *x, struct call *outer,
     unit_hold(x->keyspace);
 }
 
+/* A script mostly uses the keys that it declared, whose hashes and slots are known. */
+static void inherit_hash(struct call *call, const struct call *outer) {
+    const struct key_hashes *known = &outer->hashes;
+    int at = command_key_single(call->spec);
+    if (at == 0 || at >= call->argc) return;
+    for (unsigned i = 0; i < known->count && i < INHERITED_KEYS_MAX; i++) {
+        if (!slice_eq_short(outer->argv[known->first + i * known->step], call->argv[at])) continue;
+        call->hashes = (struct key_hashes){.hash = known->hash + i,
+                                           .first = (uint16_t)at,
+                                           .step = 1,
+                                           .count = 1,
+                                           .all = true,
+                                           .slot = known->slot ? known->slot + i : NULL};
+        return;
+    }
+}
+
 void exec_inner_prepare(struct exec_inner *in, struct call *call, const struct slice *argv, int argc) {
     exec_begin_call(in->exec, call, in->session, argv, argc);
     call->flags = CALL_IN_EXEC | CALL_IN_SCRIPT | (in->outer->flags & CALL_REPLAYED);
     call->now_ms = in->outer->now_ms;
-    call->hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
+    call->hashes = KEY_HASHES_NONE;
     call->spec = exec_lookup(in->exec, argv[0], call->flags);
     if (call->spec && call->spec->sub_count && argc > 1) {
         const struct command_spec *sub = command_lookup_sub(call->spec, argv[1].ptr, argv[1].len);
         if (sub) call->spec = sub;
     }
-    if (call->spec) call->command_flags = call->spec->flags;
+    if (call->spec == NULL) return;
+    call->command_flags = call->spec->flags;
+    inherit_hash(call, in->outer);
 }
 
 /* --- written keys --- */
@@ -135,6 +156,7 @@ void exec_inner_end(struct exec_inner *in) {
 void exec_inner_begin_own(struct exec_inner *in, struct exec *x, struct call *outer, struct session *waits) {
     exec_look_at_switches(x);
     exec_begin_call(x, outer, waits, NULL, 0);
+    outer->hashes = KEY_HASHES_NONE;
     exec_inner_begin(in, x, outer, waits);
 }
 
@@ -142,7 +164,7 @@ void exec_prepare_queued(struct exec *x, struct call *call, struct session *s,
                          const struct command_spec *spec, const struct slice *argv, int argc) {
     exec_begin_call(x, call, s, argv, argc);
     call->flags = CALL_IN_EXEC;
-    call->hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
+    call->hashes = KEY_HASHES_NONE;
     call->spec = spec;
     call->command_flags = spec->flags;
 }
@@ -175,10 +197,14 @@ void exec_count_taken_over(struct exec *x, struct call *call, int64_t took_us, b
 
 /* --- gates --- */
 
+static inline bool is_named(const struct exec_gate *gate, const char *name) {
+    return gate->name[0] == name[0] && strcmp(gate->name, name) == 0;
+}
+
 const char *exec_ask_gates(struct exec *x, const struct call *call, const char *except, const char **name) {
     for (uint32_t gates = x->active_gates; gates;) {
         const struct exec_gate *gate = exec_next_gate(x, &gates);
-        if (strcmp(gate->name, except) == 0 || !gate->active(gate->owner)) continue;
+        if (is_named(gate, except) || !gate->active(gate->owner)) continue;
         const char *error = gate->check(gate->owner, call);
         if (error == NULL) continue;
         *name = gate->name;
@@ -190,8 +216,7 @@ const char *exec_ask_gates(struct exec *x, const struct call *call, const char *
 const char *exec_ask_gate(struct exec *x, const struct call *call, const char *name) {
     for (uint32_t gates = x->active_gates; gates;) {
         const struct exec_gate *gate = exec_next_gate(x, &gates);
-        if (strcmp(gate->name, name) == 0)
-            return gate->active(gate->owner) ? gate->check(gate->owner, call) : NULL;
+        if (is_named(gate, name)) return gate->active(gate->owner) ? gate->check(gate->owner, call) : NULL;
     }
     return NULL;
 }

@@ -7,7 +7,12 @@
  *
  * These are further passes over the group, each of which leaves its misses under way while it goes on. Where
  * a command names its member is found in its declaration. All of it is advice: a member that is not where the
- * declaration puts it (an option came before it) costs a useless hash and no more. */
+ * declaration puts it (an option came before it) costs a useless hash and no more.
+ *
+ * There are virtual machines on which each first access to a page takes 10 to 100 µs for some milliseconds,
+ * twice a second. There a group would cost milliseconds before its first request has run, so the passes that
+ * read memory look at the clock now and then. */
+#include "common/base/clock.h"
 #include "common/base/num.h"
 #include "common/commands/command.h"
 #include "server/ds/rank_tree.h"
@@ -15,6 +20,8 @@
 #include "server/keyspace/database.h"
 #include "server/types/value.h"
 #include <string.h>
+
+#define SMALL_VALUES_MAX 4 /* if a group begins with so many values without a table, it is given up */
 
 /* The position, among the words of `arguments` when no option is given, of the first member; *words counts
  * the words before it. False: there is none, and *words counts all. */
@@ -40,6 +47,30 @@ void members_init(struct exec *x) {
         if (spec->first_key == 1 && find_member(spec->docs->arguments, spec->docs->argument_count, &words))
             x->member_at[id] = (uint8_t)words;
     }
+}
+
+/* True if a pass over a group should stop before its element `i`. */
+static inline bool prefetch_is_late(size_t i, uint64_t until) {
+    return unlikely(i % 8 == 7) && unlikely(clock_cycles() > until);
+}
+
+/* The members that will be looked for, and where. */
+struct searches {
+    size_t count;
+    const struct table *table[GROUP];
+    uint64_t hash[GROUP];
+};
+
+/* The passes do nothing else, so that the page walks of their prefetches overlap. */
+static void prefetch_items(const struct searches *s, uint64_t until) {
+    struct table_step steps[GROUP];
+    for (size_t i = 0; i < s->count; i++)
+        table_prefetch_bucket(s->table[i], s->hash[i]);
+    for (size_t i = 0; i < s->count; i++) {
+        if (prefetch_is_late(i, until)) return;
+        steps[i] = table_first_step(s->table[i], s->hash[i]);
+    }
+    table_prefetch_steps(steps, s->hash, s->count);
 }
 
 /* The large value that a request is about, or NULL. `last` is that of the request before: often it is the
@@ -83,8 +114,8 @@ static void prefetch_places(const struct searches *s, const struct place *places
         n = rank_descents_step(descents, n);
 }
 
-void members_prefetch(const struct exec *x, const struct exec_request *requests,
-                      const struct prepared *prepared, size_t count, uint64_t until) {
+void members_prefetch(struct exec *x, const struct exec_request *requests, const struct prepared *prepared,
+                      size_t count, uint64_t until) {
     if (count == 1) return; /* nothing would overlap */
     struct searches searches;
     const struct database *db = NULL;
@@ -97,21 +128,23 @@ void members_prefetch(const struct exec *x, const struct exec_request *requests,
         const struct prepared *p = &prepared[i];
         unsigned at = p->spec ? x->member_at[p->spec->id] : 0;
         if (at == 0 || (int)at >= r->argc || p->hashes.count == 0) continue;
+        if (last == NULL && looked_up == SMALL_VALUES_MAX) return;
         if (prefetch_is_late(looked_up++, until)) return;
+        prefetcher_reach(&x->prefetcher, p->keys_end, until);
         const struct entry *e = large_value(r, &p->hashes, db, last);
         if (e == NULL) continue;
-        db = r->session->db;
-        last = e;
         const struct value_ops *ops = value_ops(entry_type(e));
         if (ops->members == NULL) continue;
+        db = r->session->db;
+        last = e;
         const struct table *members = ops->members(e);
         if (ops->ranks && needs_place(p->spec))
             places[place_count++] = (struct place){ops->ranks(e), searches.count,
                                                    p->spec->id == CMD_ZADD ? &r->argv[at - 1] : NULL};
-        searches_add(&searches, members, hash_slice(members->owner, r->argv[at]));
+        searches.table[searches.count] = members;
+        searches.hash[searches.count++] = hash_slice(members->owner, r->argv[at]);
     }
     if (searches.count == 0) return;
-    searches_prefetch_buckets(&searches);
-    searches_prefetch_items(&searches, until);
+    prefetch_items(&searches, until);
     prefetch_places(&searches, places, place_count, until);
 }

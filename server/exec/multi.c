@@ -134,7 +134,7 @@ static struct call queued_call(const struct call *exec_call, const struct queued
     call.flags |= CALL_IN_EXEC;
     call.command_flags = q->spec->flags;
     call.db = call.session->db;
-    call.hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
+    call.hashes = KEY_HASHES_NONE;
     return call;
 }
 

@@ -15,6 +15,7 @@ bool exec_rename_command(void *owner, const struct slice *words, int count, stru
     return wrong == NULL || conf_fail(err, "%s", wrong);
 }
 
-const struct command_spec *exec_lookup_renamed(const struct exec *x, struct slice name, uint32_t flags) {
+__attribute__((noinline)) const struct command_spec *exec_lookup_renamed(const struct exec *x,
+                                                                         struct slice name, uint32_t flags) {
     return command_names_lookup(flags & CALL_REPLAYED ? NULL : x->names, name);
 }

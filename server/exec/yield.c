@@ -77,7 +77,7 @@ static void copy_arguments(struct yield_state *y) {
         at += call->argv[i].len;
     }
     call->argv = y->words;
-    call->hashes = (struct key_hashes){NULL, 0, 1, 0, NULL};
+    call->hashes = KEY_HASHES_NONE;
 }
 
 void yield_run(struct exec *x, struct call *call) {

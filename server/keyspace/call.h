@@ -17,8 +17,11 @@
 struct key_hashes {
     const uint64_t *hash; /* borrowed */
     uint16_t first, step, count;
+    bool all;             /* the command is known to have these keys, at least one, and no others */
     const uint16_t *slot; /* of the same keys; borrowed; NULL: not known, no slots, or pins applied */
 };
+
+#define KEY_HASHES_NONE ((struct key_hashes){.step = 1})
 
 enum call_flags {
     CALL_IN_EXEC = 1 << 0,    /* part of EXEC or of a script: must not block */

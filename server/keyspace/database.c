@@ -175,16 +175,6 @@ void database_swap(struct database *a, struct database *b) {
 
 /* --- single entries --- */
 
-static bool entry_has_key(const void *item, const void *key) {
-    return slice_eq_short(entry_key(item), *(const struct slice *)key);
-}
-
-struct entry_at keytable_find(const struct keytable *kt, struct slice key, uint64_t hash) {
-    struct entry_at at = {NULL, {NULL, 0}};
-    at.entry = table_find(&kt->table, hash, entry_has_key, &key, &at.pos);
-    return at;
-}
-
 struct entry_at database_find(const struct database *db, struct slice key, uint64_t hash) {
     return keytable_find(database_table(db, key), key, hash);
 }

@@ -97,8 +97,16 @@ struct entry_at {
     struct table_pos pos;
 };
 struct entry_at database_find(const struct database *db, struct slice key, uint64_t hash);
-/* The same where the key's table is known. */
-struct entry_at keytable_find(const struct keytable *kt, struct slice key, uint64_t hash);
+static inline __attribute__((always_inline)) bool entry_has_key(const void *item, const void *key) {
+    return slice_eq_short(entry_key(item), *(const struct slice *)key);
+}
+/* The same where the key's table is known. Inlined, so that the result stays in registers. */
+static inline __attribute__((always_inline)) struct entry_at keytable_find(const struct keytable *kt,
+                                                                           struct slice key, uint64_t hash) {
+    struct entry_at at = {NULL, {NULL, 0}};
+    at.entry = table_find(&kt->table, hash, entry_has_key, &key, &at.pos);
+    return at;
+}
 /* The key must be absent. Takes the entry. */
 struct table_pos database_insert(struct database *db, uint64_t hash, struct entry *entry);
 /* The same for a key of a snapshot. It may be compressed at once, so all pointers to strings become invalid.

@@ -145,47 +145,97 @@ void key_expire_stream_ids(struct keyspace *ks, struct database *db, struct entr
 
 /* What is left of an entry with deadlines; a due one is deleted on the way where this server is the one to do
  * so. A read leaves it where it is while everything is paused. */
-static struct entry_at expire_if_due(struct keyspace *ks, struct database *db, struct slice name,
-                                     uint64_t hash, struct entry_at at, bool to_read) {
-    bool deletes = !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, db->number, name));
-    if (entry_due(at.entry, ks->now_ms)) {
-        if (deletes) key_expire(ks, db, at, hash);
-        return (struct entry_at){NULL, {NULL, 0}};
+static void expire_if_due(struct keyspace *ks, struct key_ref *ref, bool to_read) {
+    if (!ks->expire_on_access) return;
+    bool deletes =
+        !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, ref->db->number, ref->name));
+    if (entry_due(ref->at.entry, ks->now_ms)) {
+        if (deletes) key_expire(ks, ref->db, ref->at, ref->hash);
+        ref->at = (struct entry_at){NULL, {NULL, 0}};
+    } else if (hash_maybe_due(ref->at.entry, ks->now_ms)) {
+        key_expire_fields(ks, ref->db, &ref->at, ref->hash, true, deletes ? FIELDS_EFFORT : 0);
     }
-    if (hash_maybe_due(at.entry, ks->now_ms))
-        key_expire_fields(ks, db, &at, hash, true, deletes ? FIELDS_EFFORT : 0);
-    return at;
 }
 
+/* --- finding --- */
+
 /* `slot` is the key's as call_slot tells it. */
-static inline struct entry_at find_alive(struct keyspace *ks, struct database *db, struct slice name,
-                                         uint64_t hash, int slot, bool to_read) {
+static void find_alive(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash, int slot,
+                       bool to_read, struct key_ref *ref) {
+    db = database_of(ks, db, name);
     bool known = slot != SLOT_UNKNOWN && db->table_count > 1 && db->pins->count == 0;
-    struct entry_at at = keytable_find(known ? &db->tables[slot] : database_table(db, name), name, hash);
-    if (likely(at.entry == NULL || !entry_time_matters(at.entry)) || !ks->expire_on_access) return at;
-    return expire_if_due(ks, db, name, hash, at, to_read);
+    ref->name = name;
+    ref->hash = hash;
+    ref->db = db;
+    ref->at = keytable_find(known ? &db->tables[slot] : database_table(db, name), name, hash);
+    if (ref->at.entry && entry_time_matters(ref->at.entry)) expire_if_due(ks, ref, to_read);
+}
+
+/* The common case, without a call: the batch has hashed argv[arg], and its entry is alive or absent. False:
+ * find_alive has to decide. */
+static inline __attribute__((always_inline)) bool find_quickly(const struct call *call, int arg,
+                                                               struct key_ref *ref) {
+    const struct keyspace *ks = call->keyspace;
+    const struct key_hashes *known = &call->hashes;
+    struct database *db = call->db;
+    const struct keytable *kt = db->tables;
+    unsigned index = key_hashes_index(known, arg);
+    if (unlikely(index >= known->count || ks->borrowed)) return false;
+    if (db->table_count > 1) {
+        if (unlikely(known->slot == NULL || db->pins->count)) return false;
+        kt += known->slot[index];
+    }
+    struct slice name = call->argv[arg];
+    uint64_t hash = known->hash[index];
+    struct table_pos pos = {NULL, 0};
+    struct entry *e = table_guess_at(&kt->table, hash, &pos);
+    if (e && unlikely(!entry_has_key(e, &name) || entry_due(e, ks->now_ms) || entry_fields_expire(e)))
+        return false;
+    ref->name = name;
+    ref->hash = hash;
+    ref->db = db;
+    ref->at.entry = e;
+    ref->at.pos.bucket = pos.bucket;
+    ref->at.pos.slot = pos.slot;
+    return true;
+}
+
+static inline void touch(const struct call *call, struct entry *e) {
+    if (e && likely(!(call->session->flags & SESSION_NO_TOUCH))) access_touch(call->keyspace, e);
 }
 
 /* --- reading --- */
 
-static inline const struct entry *read_at(struct call *call, struct database *db, struct slice name,
-                                          uint64_t hash, int slot, unsigned access) {
+static inline __attribute__((always_inline)) const struct entry *
+note_read(struct call *call, const struct key_ref *ref, unsigned access) {
     struct keyspace *ks = call->keyspace;
-    db = database_of(ks, db, name);
-    struct entry *e = find_alive(ks, db, name, hash, slot, true).entry;
-    if (e == NULL) {
+    if (ref->at.entry == NULL) {
         if (access & KEY_NO_STATS) return NULL;
         ks->stats.misses++;
-        unit_event(ks, db, name, NOTIFY_KEY_MISS, "keymiss");
+        unit_event(ks, ref->db, ref->name, NOTIFY_KEY_MISS, "keymiss");
         return NULL;
     }
     if (!(access & KEY_NO_STATS)) ks->stats.hits++;
-    if (!(access & KEY_NO_TOUCH) && likely(!(call->session->flags & SESSION_NO_TOUCH))) access_touch(ks, e);
-    return e;
+    if (!(access & KEY_NO_TOUCH)) touch(call, ref->at.entry);
+    return ref->at.entry;
+}
+
+static const struct entry *read_at(struct call *call, struct database *db, struct slice name, uint64_t hash,
+                                   int slot, unsigned access) {
+    struct key_ref ref;
+    find_alive(call->keyspace, db, name, hash, slot, true, &ref);
+    return note_read(call, &ref, access);
+}
+
+static __attribute__((noinline)) const struct entry *read_argument(struct call *call, int arg,
+                                                                   unsigned access) {
+    return read_at(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), access);
 }
 
 const struct entry *key_read(struct call *call, int arg, unsigned access) {
-    return read_at(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), access);
+    struct key_ref ref;
+    return likely(find_quickly(call, arg, &ref)) ? note_read(call, &ref, access)
+                                                 : read_argument(call, arg, access);
 }
 
 const struct entry *key_read_name(struct call *call, struct database *db, struct slice name,
@@ -225,14 +275,10 @@ bool key_read_typed(struct call *call, int arg, enum value_type type, const stru
 
 /* --- opening --- */
 
-static inline void open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
-                           int slot, struct key_ref *ref) {
-    db = database_of(ks, db, name);
-    ref->name = name;
-    ref->hash = hash;
-    ref->db = db;
-    ref->at = find_alive(ks, db, name, hash, slot, false);
-    if (ref->at.entry) before_change(ks, db, name, ref->at);
+static void open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash, int slot,
+                    struct key_ref *ref) {
+    find_alive(ks, db, name, hash, slot, false, ref);
+    if (ref->at.entry) before_change(ks, ref->db, name, ref->at);
 }
 
 void key_open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
@@ -240,15 +286,21 @@ void key_open_at(struct keyspace *ks, struct database *db, struct slice name, ui
     open_at(ks, db, name, hash, SLOT_UNKNOWN, ref);
 }
 
-static inline void open_and_touch(struct call *call, struct database *db, struct slice name, uint64_t hash,
-                                  int slot, struct key_ref *ref) {
+static void open_and_touch(struct call *call, struct database *db, struct slice name, uint64_t hash, int slot,
+                           struct key_ref *ref) {
     open_at(call->keyspace, db, name, hash, slot, ref);
-    if (ref->at.entry && likely(!(call->session->flags & SESSION_NO_TOUCH)))
-        access_touch(call->keyspace, ref->at.entry);
+    touch(call, ref->at.entry);
+}
+
+static __attribute__((noinline)) void open_argument(struct call *call, int arg, struct key_ref *ref) {
+    open_and_touch(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), ref);
 }
 
 void key_open(struct call *call, int arg, struct key_ref *ref) {
-    open_and_touch(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), ref);
+    if (likely(call->keyspace->walk == NULL && find_quickly(call, arg, ref)))
+        touch(call, ref->at.entry);
+    else
+        open_argument(call, arg, ref);
 }
 
 bool key_open_typed(struct call *call, int arg, enum value_type type, struct key_ref *ref) {

@@ -161,6 +161,7 @@ static void check_steps(struct world *w, uint32_t number) {
     if (!step.item) return;
     unsigned slot = (unsigned)__builtin_ctz(bucket_match(at, table_tag(hash)));
     assert_ptr_equal(step.to, bucket_item(at, slot));
+    if (step.final) assert_ptr_equal(step.to, table_guess(&w->table, hash));
 }
 
 /* All that is in the table, once each; the shape; the bounds of deadlines. */
