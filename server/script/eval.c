@@ -162,6 +162,8 @@ static struct eval_script *find_text(const struct eval *e, struct slice text) {
 static struct eval_script *find_digest(const struct eval *e, struct slice digest) {
     char lower[SHA1_HEX_CHARS];
     if (digest.len != SHA1_HEX_CHARS) return NULL;
+    struct eval_script *s = map_get(&e->scripts, digest);
+    if (likely(s != NULL)) return s;
     for (int i = 0; i < SHA1_HEX_CHARS; i++)
         lower[i] =
             digest.ptr[i] >= 'A' && digest.ptr[i] <= 'Z' ? (char)(digest.ptr[i] | 0x20) : digest.ptr[i];

@@ -447,7 +447,6 @@ static void begin(struct runner *r, struct vm *vm, struct call *call) {
     r->call = call;
     r->slow = r->killed = r->wrote = false;
     r->slot = -1;
-    r->began = clock_cycles();
     r->due = UINT64_MAX;
     vm_enter(vm);
     r->active = 1;
@@ -470,9 +469,9 @@ static void end_watch(struct runner *r) {
 /* The upvalues of run_and_reply. */
 enum { GLOBALS = 1, NAME_KEYS, NAME_ARGV };
 
-static void set_global(lua_State *L, int name) {
-    lua_pushvalue(L, name);
-    lua_insert(L, -2);
+static void set_global(lua_State *L, int name, const struct call *call, int from, int to) {
+    lua_pushvalue(L, lua_upvalueindex(name));
+    push_arguments(L, call, from, to);
     lua_rawset(L, lua_upvalueindex(GLOBALS));
 }
 
@@ -484,10 +483,8 @@ static int run_and_reply(lua_State *L) {
     int keys_end = q->first_key + q->key_count;
     lua_rawgeti(L, LUA_REGISTRYINDEX, q->function);
     if (q->eval) {
-        push_arguments(L, call, q->first_key, keys_end);
-        set_global(L, lua_upvalueindex(NAME_KEYS));
-        push_arguments(L, call, keys_end, call->argc);
-        set_global(L, lua_upvalueindex(NAME_ARGV));
+        set_global(L, NAME_KEYS, call, q->first_key, keys_end);
+        set_global(L, NAME_ARGV, call, keys_end, call->argc);
         lua_call(L, 0, 1);
     } else {
         push_arguments(L, call, q->first_key, keys_end);
@@ -591,6 +588,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         SESSION_INTERNAL |
         (call->session->flags & (SESSION_PRIMARY | SESSION_READONLY | SESSION_NO_TOUCH | SESSION_RESTRICTED));
     exec_inner_begin(&r->inner, r->parts.exec, call, s);
+    r->began = r->inner.cycles_began;
     int64_t timeout_us = busy_threshold_us(r);
     if (timeout_us) interrupt_after(r, r->began, timeout_us);
 
@@ -619,6 +617,7 @@ bool run_library(struct runner *r, struct vm *vm, struct call *call) {
     lua_State *L = vm->L;
     bool replayed = call == NULL || (call->flags & CALL_REPLAYED);
     begin(r, vm, call);
+    r->began = clock_cycles();
     r->loading = true;
     if (!replayed) interrupt_after(r, r->began, LIBRARY_US);
     int status = lua_pcall(L, 0, 0, 0);
