@@ -41,8 +41,12 @@ ARCH_CFLAGS += -isystem $(FOREIGN)/include/$(TARGET) -isystem $(FOREIGN)/include
 ARCH_LDFLAGS := -L$(FOREIGN)/lib/$(TARGET)
 endif
 
-CFLAGS_release := -O3 -flto=auto -fno-plt
-LDFLAGS_release := -O3 -flto=auto -rdynamic
+# gcc would copy small structs with wide loads, which stall behind the narrow stores that filled them. On x86 it would also
+# clear them with `rep stos`, which is slow to start.
+TUNING_X86 := -mmemset-strategy=vector_loop:256:noalign,libcall:-1:noalign
+TUNING := $(if $(findstring clang,$(CC)),,-fno-tree-slp-vectorize $(if $(filter x86_64%,$(TARGET)),$(TUNING_X86)))
+CFLAGS_release := -O3 -flto=auto -fno-plt $(TUNING)
+LDFLAGS_release := -O3 -flto=auto $(TUNING) -rdynamic
 CFLAGS_debug := -O1 -DTORC_DEBUG
 LDFLAGS_debug := -rdynamic
 CFLAGS_arm64 := $(CFLAGS_debug)
