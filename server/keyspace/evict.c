@@ -28,7 +28,8 @@
 #define BUCKETS_MAX    64 /* that the index of deadlines names, to find one in where few keys have one */
 #define CANDIDATES_MAX 32
 #define SAMPLE_GROUP   16
-#define TRIES_MAX      8 /* rounds of drawing until one is as good as it looked */
+#define SAMPLES_MAX    64 /* the limit of Redis 8; Redis 7 accepts more, so the option does too */
+#define TRIES_MAX      8  /* rounds of drawing until one is as good as it looked */
 
 /* Read anew each time: any write may add a block of a megabyte to the stream. */
 static size_t unsent_bytes(const struct keyspace *ks) {
@@ -240,10 +241,11 @@ static void sample_group(struct keyspace *ks, struct candidates *c, struct datab
 }
 
 static void sample(struct keyspace *ks, struct candidates *c) {
+    int samples = ks->conf.maxmemory_samples < SAMPLES_MAX ? ks->conf.maxmemory_samples : SAMPLES_MAX;
     for (int d = 0; d < ks->conf.databases; d++) {
         struct database *db = ks->databases[d];
         if (!has_candidates(ks, db)) continue;
-        for (int left = ks->conf.maxmemory_samples; left > 0; left -= SAMPLE_GROUP)
+        for (int left = samples; left > 0; left -= SAMPLE_GROUP)
             sample_group(ks, c, db, left < SAMPLE_GROUP ? left : SAMPLE_GROUP);
     }
 }

@@ -8,6 +8,7 @@
 #include "server/keyspace/walk.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -118,6 +119,17 @@ static void find_rare(const int *policies, size_t count) {
             e.keyspace.conf.maxmemory = 0;
             engine_runf(&e, "set k%u value", n * KEYS);
         }
+}
+
+static void test_any_number_of_samples_ends(void **state) {
+    e.keyspace.conf.maxmemory_samples = INT_MAX;
+    e.keyspace.conf.maxmemory_policy = EVICT_ALLKEYS_LRU;
+    for (unsigned n = 0; n < 1000; n++)
+        engine_runf(&e, "set k%u v", n);
+    e.keyspace.conf.maxmemory = 1;
+    while (evict_make_room(&e.keyspace, 0, 1) == EVICT_GOES_ON) {
+    }
+    assert_int_equal(keyspace_count(&e.keyspace), 0);
 }
 
 static void test_rare_candidates_are_found(void **state) {
@@ -269,6 +281,7 @@ int main(void) {
 #define ONE(test) cmocka_unit_test_setup_teardown(test, open_engine, close_engine)
     const struct CMUnitTest tests[] = {ONE(test_prefers),
                                        ONE(test_volatile_spares_the_others),
+                                       ONE(test_any_number_of_samples_ends),
                                        ONE(test_rare_candidates_are_found),
                                        ONE(test_lost_deadlines_refuse_nothing),
                                        ONE(test_noeviction_ends_what_was_begun),
