@@ -154,6 +154,7 @@ static void expire_if_due(struct keyspace *ks, struct key_ref *ref, bool to_read
         ref->at = (struct entry_at){NULL, {NULL, 0}};
     } else if (hash_maybe_due(ref->at.entry, ks->now_ms)) {
         key_expire_fields(ks, ref->db, &ref->at, ref->hash, true, deletes ? FIELDS_EFFORT : 0);
+        if (!deletes && hash_count(ref->at.entry) == 0) ref->at = (struct entry_at){NULL, {NULL, 0}};
     }
 }
 

@@ -32,7 +32,7 @@ HEXPIRE -6
   status      built
   summary     Let fields of a hash vanish after so many seconds
   since       7.4.0
-  flags       write denyoom fast
+  flags       write fast
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
@@ -53,7 +53,7 @@ HEXPIREAT -6
   status      built
   summary     Let fields of a hash vanish at a Unix time in seconds
   since       7.4.0
-  flags       write denyoom fast
+  flags       write fast
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
@@ -249,7 +249,7 @@ HPEXPIRE -6
   status      built
   summary     Let fields of a hash vanish after so many milliseconds
   since       7.4.0
-  flags       write denyoom fast
+  flags       write fast
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
@@ -270,7 +270,7 @@ HPEXPIREAT -6
   status      built
   summary     Let fields of a hash vanish at a Unix time in milliseconds
   since       7.4.0
-  flags       write denyoom fast
+  flags       write fast
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot

@@ -216,3 +216,26 @@ start_server {tags {hash torc}} {
         set events
     } {hset hexpire hpersist hdel hexpire hexpired del}
 }
+
+start_server {tags {hash torc external:skip}} {
+    test "Fields get deadlines when memory is full" {
+        r hset h a 1
+        r config set maxmemory 1
+        set replies [list [r hexpire h 100 FIELDS 1 a] [r hpexpire h 100000 FIELDS 1 a] \
+                         [r hexpireat h 33177117420 FIELDS 1 a] [r hpexpireat h 1 FIELDS 1 a]]
+        r config set maxmemory 0
+        set replies
+    } {1 1 1 2}
+
+    test "A hash whose fields are all due is absent while a pause delays its deletion" {
+        r multi
+        r hset h a 1
+        r hpexpire h 1 FIELDS 1 a
+        r client pause 100000 write
+        r exec
+        wait_for_condition 500 10 {[r hlen h] == 0} else { fail "the field does not fall due" }
+        set replies [list [r exists h] [r type h] [r ttl h] [r dbsize]]
+        r client unpause
+        set replies
+    } {0 none -2 1}
+}
