@@ -3,6 +3,10 @@
  * so that no turn grows long: a tenacity of 100 allows as many as it takes, less of it allows less. When that
  * was not enough, the command runs all the same, and eviction goes on with the next one and between commands.
  *
+ * One large write can take the room of thousands of small keys, so such writes would outrun eviction. They
+ * wait (a hold) while the excess is well above the least that it has been since eviction fell behind. So the
+ * excess cannot keep growing, and yet no write waits for all the work that a lowered limit causes.
+ *
  * Replies of the turn under way do not count yet: they are about to leave, and who does not read them is
  * found in the next turn, as a client that is evicted before any key is. */
 #include "server/exec/memory_gate.h"
@@ -15,6 +19,9 @@
  * it takes: each costs a dozen cache misses, and where a hypervisor has to find the pages, milliseconds. */
 #define KEYS_PER_TENACITY 8
 #define US_PER_TENACITY   40
+
+#define LARGE_WRITE_BYTES 4096 /* of arguments; a smaller write evicts enough by itself */
+#define GROWTH_SHARE      128  /* of maxmemory: by so much the excess may grow before large writes wait */
 
 static bool limited(void *owner) {
     return ((const struct memory_gate *)owner)->keyspace->conf.maxmemory != 0;
@@ -70,11 +77,35 @@ static const char *check(void *owner, const struct call *call) {
     return "OOM command not allowed when used memory > 'maxmemory'.";
 }
 
+static bool eviction_loses_ground(void *owner) {
+    struct memory_gate *gate = owner;
+    const struct keyspace *ks = gate->keyspace;
+    if (likely(!ks->evicting) || ks->paused) {
+        gate->least_excess = UINT64_MAX;
+        return false;
+    }
+    uint64_t excess = evict_excess(ks);
+    if (excess < gate->least_excess) gate->least_excess = excess;
+    return excess - gate->least_excess > ks->conf.maxmemory / GROWTH_SHARE;
+}
+
+static bool is_large_write(void *owner, const struct database *db, const struct command_spec *spec,
+                           const struct slice *argv, int argc) {
+    if (!(spec->flags & COMMAND_DENYOOM)) return false;
+    size_t bytes = 0;
+    for (int i = 1; i < argc && bytes < LARGE_WRITE_BYTES; i++)
+        bytes += argv[i].len;
+    return bytes >= LARGE_WRITE_BYTES;
+}
+
 void memory_gate_register(struct memory_gate *gate, struct exec *x, struct keyspace *ks, bool measured) {
     *gate = (struct memory_gate){
         .gate = {.name = "maxmemory", .owner = gate, .active = limited, .check = check},
+        .hold = {.owner = gate, .active = eviction_loses_ground, .holds_command = is_large_write},
         .keyspace = ks,
+        .least_excess = UINT64_MAX,
         .measured = measured,
     };
     exec_add_gate(x, &gate->gate);
+    exec_add_hold(x, &gate->hold);
 }
