@@ -242,7 +242,7 @@ void slab_space_return(struct slab_pool *pool, struct slab *slab) {
 
 void slab_pool_age(struct slab_pool *pool) {
     size_t reserve = pool->active_units >= LARGE_POOL_UNITS ? pool->active_units / RESERVE_SHARE : 0;
-    pool->due_units = pool->idle_units_min > reserve ? pool->idle_units_min - reserve : 0;
+    if (pool->idle_units_min > reserve + pool->due_units) pool->due_units = pool->idle_units_min - reserve;
     slab_flush(pool);
     pool->idle_units_min = pool->idle_units;
     pool->active_units_aged = pool->active_units;

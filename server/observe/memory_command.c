@@ -1,12 +1,15 @@
 /* MEMORY: what keys and the server take, and which keys stand out. */
 #include "commands/command_ids.h"
 #include "common/acl/rights.h"
+#include "common/base/heap.h"
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/compactor.h"
 #include "server/keyspace/keys.h"
+#include "server/keyspace/reaper.h"
+#include "server/keyspace/task.h"
 #include "server/observe/memory_report.h"
 #include "server/script/scripts.h"
 #include "server/types/value.h"
@@ -141,11 +144,51 @@ static void cmd_memory_malloc_stats(struct call *call) {
     reply_text(call, &text);
 }
 
+/* --- PURGE --- */
+
+struct purge_task {
+    struct task task;
+    struct compactor *compactor;
+    size_t freed_goal; /* reaper_freed, once all that was deleted before the command is freed */
+    bool releasing;
+};
+
+static void purge_free(struct task *task, struct keyspace *ks) {
+    mem_free(LIST_OWNER(task, struct purge_task, task));
+}
+
+/* Waits for the reaper, takes back what that has freed, and releases the idle slabs one run at a time. */
+static bool purge_step(struct task *task, struct keyspace *ks) {
+    struct purge_task *p = LIST_OWNER(task, struct purge_task, task);
+    bool reaped = reaper_freed(ks->reaper) >= p->freed_goal;
+    if (slab_pool_upkeep_step(p->compactor->pool) || !reaped) return false;
+    if (!p->releasing) {
+        compactor_purge(p->compactor);
+        heap_age(0); /* a helper releases the pages that are ready for growth */
+        p->releasing = true;
+        return false;
+    }
+    mem_purge();
+    resp_ok(&task->session->reply);
+    purge_free(task, ks);
+    return true;
+}
+
 static void cmd_memory_purge(struct call *call) {
     const struct system *sys = call->module;
-    compactor_purge(sys->compactor);
-    mem_purge();
-    resp_ok(call->reply);
+    const struct reaper *reaper = call->keyspace->reaper;
+    if ((call->flags & CALL_IN_EXEC) ||
+        (call->session->flags & (SESSION_INTERNAL | SESSION_REPLY_OFF | SESSION_REPLY_SKIP))) {
+        compactor_purge(sys->compactor); /* it cannot wait: the slabs follow in the background */
+        mem_purge();
+        resp_ok(call->reply);
+        return;
+    }
+    struct purge_task *p = mem_alloc(sizeof(*p));
+    *p = (struct purge_task){.task = {.step = purge_step, .cancel = purge_free},
+                             .compactor = sys->compactor,
+                             .freed_goal = reaper_freed(reaper) + reaper_pending(reaper)};
+    task_start(call->keyspace, &p->task, call->session);
 }
 
 /* --- BIGKEYS, HOTKEYS --- */
