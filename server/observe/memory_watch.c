@@ -17,7 +17,7 @@
 #define AHEAD_SHARE      64 /* of maxmemory: what the heap may keep ready for growth */
 #define READ_TICKS       50
 #define PURGE_OVER_SHARE 16 /* resident memory exceeds maxmemory by this share, */
-#define PURGE_IDLE_SHARE 32 /* and this share is idle in the heap */
+#define PURGE_IDLE_SHARE 128 /* and this share is idle in the heap */
 
 static uint64_t largest_maxmemory(const struct memory_watch *w) {
     return w->limit_bytes > EMPTY_SERVER ? (w->limit_bytes - EMPTY_SERVER) * 100 / RESIDENT_PERCENT : 0;
