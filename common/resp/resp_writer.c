@@ -227,6 +227,8 @@ struct resp_chunk *resp_writer_take(struct resp_writer *w) {
 }
 
 void resp_writer_move(struct resp_writer *w, struct buf *out) {
+    size_t bytes = resp_writer_bytes(w);
+    if (bytes) buf_reserve(out, bytes); /* growing by steps would leave each smaller copy resident */
     struct resp_chunk *chain = resp_writer_take(w);
     for (const struct resp_chunk *chunk = chain; chunk; chunk = chunk->next)
         buf_append(out, resp_chunk_bytes(chunk), chunk->len);
