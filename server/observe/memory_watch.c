@@ -16,7 +16,7 @@
 #define TICKS_PER_SECOND 10
 #define AHEAD_SHARE      64 /* of maxmemory: what the heap may keep ready for growth */
 #define READ_TICKS       50
-#define PURGE_OVER_SHARE 16 /* resident memory exceeds maxmemory by this share, */
+#define PURGE_OVER_SHARE 16  /* resident memory exceeds maxmemory by this share, */
 #define PURGE_IDLE_SHARE 128 /* and this share is idle in the heap */
 
 static uint64_t largest_maxmemory(const struct memory_watch *w) {

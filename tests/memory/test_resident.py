@@ -101,6 +101,38 @@ def test_resident_memory_stays_near_maxmemory_while_sizes_shift(sandbox):
     assert m.field("evicted_keys") > written / 2
 
 
+def test_large_writes_do_not_outrun_the_eviction_of_small_keys(sandbox):
+    limit, value = 16 * MB, b"v" * (MB // 2)
+    m = Measured(sandbox)
+    m.client.execute_command("DEBUG", "POPULATE", 150000, "key", 80)
+    m.client.config_set("maxmemory", limit, "maxmemory-policy", "allkeys-lru", "maxmemory-eviction-tenacity", 0)
+    wait_until(lambda: m.field("used_memory") < limit + MB, "the cache is at its limit", 20)
+    for first in range(0, 24, 4):
+        pipeline = m.client.pipeline(transaction=False)
+        for i in range(first, first + 4):
+            pipeline.set("large:%d" % i, value)
+        *answers, info = pipeline.info("memory").execute()
+        assert all(answers) and info["used_memory"] < limit + 4 * MB
+    assert m.field("evicted_keys") > 50000
+
+
+@pytest.mark.parametrize("removal", ["DEL", "FLUSHALL"])
+def test_a_purge_replies_when_the_pages_are_returned(sandbox, removal):
+    m = Measured(sandbox)
+    m.each(5000, KINDS["strings"], 10000)
+    keys = ["key:%d" % i for i in range(5000)] if removal == "DEL" else []
+    m.client.pipeline(transaction=False).execute_command(removal, *keys).memory_purge().execute()
+    assert m.rss() < m.empty + 10 * MB
+
+
+def test_a_long_reply_to_a_script_is_copied_in_one_piece(sandbox):
+    m = Measured(sandbox)
+    m.each(40000, "redis.call('rpush', 'list', value)", 500)
+    before = m.rss()
+    assert m.client.eval("return #redis.call('lrange', 'list', 0, -1)", 0) == 40000
+    assert m.rss() < before + 60 * MB  # the reply's chunks and one copy take 45
+
+
 @pytest.mark.parametrize("is_full", [True, False])
 def test_a_small_full_cache_compacts_a_few_percent_with_full_effort(sandbox, is_full):
     m = Measured(sandbox, "--activedefrag", "no")
