@@ -20,6 +20,12 @@ static void run_seed(uint64_t seed, int acks, struct world_result *result) {
     world_end(w, result->failure);
 }
 
+static void run_split_transaction(uint64_t seed, int acks, struct world_result *result) {
+    struct world *w = world_begin(2 * seed + 1, (unsigned)acks);
+    world_drop_link_within_transaction(w);
+    world_end(w, result->failure);
+}
+
 static uint64_t trace_of(uint64_t seed) {
     char failure[FAILURE_MAX];
     struct world *w = world_begin(seed, 1);
@@ -48,6 +54,10 @@ static void writes_on_one_replica_survive_a_loss(void **state) {
 
 static void writes_on_two_replicas_survive_two_losses(void **state) {
     seeds_run(run_seed, 2, SEEDS, NULL);
+}
+
+static void a_link_may_end_within_a_transaction(void **state) {
+    seeds_run_scenario(run_split_transaction, 0);
 }
 
 static void replicas_converge_by_catch_ups(void **state) {
@@ -83,19 +93,20 @@ static void old_data_is_dropped_if_both_sets_do_not_fit(void **state) {
 static void planted_bugs_are_found(void **state) {
     static const struct {
         enum plant plant;
+        seeds_world world;
         int acks;
-    } bugs[] = {{PLANT_REUSED_OFFSET, 0},
-                {PLANT_HALF_TRANSACTION, 0},
-                {PLANT_LOST_SELECT, 0},
-                {PLANT_EARLY_ACK, 1},
-                {PLANT_SUB_REPLICA, 2}};
+    } bugs[] = {{PLANT_HALF_TRANSACTION, run_split_transaction, 0},
+                {PLANT_REUSED_OFFSET, run_seed, 0},
+                {PLANT_LOST_SELECT, run_seed, 0},
+                {PLANT_EARLY_ACK, run_seed, 1},
+                {PLANT_SUB_REPLICA, run_seed, 2}};
 #ifdef TORC_SANITIZED
     skip();
 #endif
     if (getenv("TORC_SIM_SEED")) skip();
     for (size_t i = 0; i < sizeof(bugs) / sizeof(*bugs); i++) {
         planted = bugs[i].plant;
-        uint64_t seed = seeds_find_failure(run_seed, bugs[i].acks, PLANTED_SEEDS);
+        uint64_t seed = seeds_find_failure(bugs[i].world, bugs[i].acks, PLANTED_SEEDS);
         planted = PLANT_NONE;
         if (seed == 0) fail_msg("plant %d is not found", bugs[i].plant);
     }
@@ -107,6 +118,7 @@ int main(void) {
         cmocka_unit_test(synced_writes_survive),
         cmocka_unit_test(writes_on_one_replica_survive_a_loss),
         cmocka_unit_test(writes_on_two_replicas_survive_two_losses),
+        cmocka_unit_test(a_link_may_end_within_a_transaction),
         cmocka_unit_test(replicas_converge_by_catch_ups),
         cmocka_unit_test(planted_bugs_are_found),
         cmocka_unit_test(old_data_is_dropped_if_both_sets_do_not_fit),

@@ -329,6 +329,18 @@ static void inject_fault(struct world *w) {
     }
 }
 
+void world_drop_link_within_transaction(struct world *w) {
+    struct repl *replica = world_repl(w, w->middle);
+    world_run(w, 200000);
+    settle(w);
+    for (int i = 0; i < 1000000 && sim_step(w->sim); i++) {
+        if (!(replica->apply.session.flags & SESSION_MULTI)) continue;
+        uplink_drop(&replica->uplink, NULL);
+        return;
+    }
+    snprintf(w->failure, sizeof(w->failure), "no transaction arrived in parts");
+}
+
 /* --- a run --- */
 
 struct world *world_begin(uint64_t seed, unsigned acks) {

@@ -49,8 +49,11 @@ extern bool world_catches_up;
 struct world *world_begin(uint64_t seed, unsigned acks);
 /* Injects EVENTS random faults. */
 void world_inject_faults(struct world *w);
+/* Drops a replica's link when it has received part of a transaction, which random faults seldom hit. The seed
+ * must be odd. */
+void world_drop_link_within_transaction(struct world *w);
 /* Repairs the links, waits until the servers converge and compares them. The first violation, if any, is
- * copied to `trouble` (TROUBLE bytes). */
+ * copied to `failure` (FAILURE_MAX bytes). */
 void world_end(struct world *w, char *failure);
 
 void world_run(struct world *w, int64_t us);
