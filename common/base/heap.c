@@ -4,7 +4,8 @@
  *                                   ^next   ^ready            ^end
  *
  * It never joins two steps to one free piece, so what is large, and needs such pieces when it grows, gets an
- * arena without steps (MEM_LARGE).
+ * arena without steps (MEM_LARGE). So do all values that are too large for a slab: they would leave a rest of
+ * each step, which is resident, and which jemalloc never purges because it has not used it.
  *
  * Huge pages are allowed for a page only while it is made present, since a page fault of the data thread must
  * never clear 2 MiB: what jemalloc gives back and takes again later comes in small pages. All of a region

@@ -163,7 +163,7 @@ def test_new_holes_end_the_pause_after_a_useless_pass(sandbox):
 
 def test_memory_returns_after_large_values_are_gone(sandbox):
     m = Measured(sandbox)
-    m.fragment(count=1500, size=100000)
+    m.fragment(count=1000, size=250000)  # eight of them leave a tenth of a huge page unused
     m.wait_until_tight()
 
 
