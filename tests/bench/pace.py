@@ -11,6 +11,7 @@ import time
 WORK = 60000  # additions: a millisecond
 TOLERANCE = 1.25  # of the best pace seen; a busy neighbour on the same core costs 1.6 and more
 FIRST_LOOK_S = 3.0
+LOST_S_MAX = 180  # in waits and repetitions, for each second of patience; a busy day would otherwise take hours
 
 
 class Pace:
@@ -20,6 +21,7 @@ class Pace:
         self.core, self.patience_s = core, patience_s
         self.best = float("inf")
         self.disturbed = self.repeated = self.runs = 0
+        self.lost_s = 0.0
         until = time.monotonic() + (FIRST_LOOK_S if patience_s else 0)
         while time.monotonic() < until:
             self.slowness()
@@ -39,18 +41,24 @@ class Pace:
         self.best = min(self.best, middle)
         return middle / self.best
 
+    def gave_up(self) -> bool:
+        """Whether the machine was disturbed for so long that runs are now taken as they come."""
+        return self.lost_s > LOST_S_MAX * self.patience_s
+
     def run(self, measure):
         """What `measure` returns for a run that was not disturbed, or for the last one when patience is over."""
         self.runs += 1
-        give_up = time.monotonic() + self.patience_s
+        began = time.monotonic()
+        give_up = began + (0 if self.gave_up() else self.patience_s)
         while self.patience_s:
             while self.slowness() > TOLERANCE and time.monotonic() < give_up:
                 time.sleep(0.01)
+            waited_s = time.monotonic() - began
             report = measure()
-            if self.slowness() <= TOLERANCE:
-                return report
-            if time.monotonic() >= give_up:
-                self.disturbed += 1
+            steady = self.slowness() <= TOLERANCE
+            if steady or time.monotonic() >= give_up:
+                self.disturbed += not steady
+                self.lost_s += waited_s
                 return report
             self.repeated += 1
         return measure()
