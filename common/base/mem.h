@@ -71,7 +71,7 @@ static inline size_t mem_good_size(size_t size) {
 void mem_out_of_memory(size_t size) __attribute__((noreturn, cold));
 
 /* From here on an allocation comes from an arena of its own, once there is one (common/base/heap.h). */
-#define MEM_LARGE (((size_t)56 << 10) + 1)
+#define MEM_LARGE (((size_t)56 << 10) + 1) /* just above SLAB_MAX */
 void *mem_malloc_large(size_t size);
 static inline void *mem_malloc(size_t size) { /* not charged; NULL: out of memory */
     return likely(size < MEM_LARGE) ? malloc(size) : mem_malloc_large(size);
