@@ -172,14 +172,26 @@ def peak_under_churn(kind: str, phases: list, limit: int) -> int:
     return peak[0]
 
 
+def peak_text(kind: str, phases: list, limit: int) -> str:
+    """For a peer, which may answer OOM although it can evict. That is its result, and does not end the run."""
+    try:
+        peak = peak_under_churn(kind, phases, limit)
+    except b.BenchError as e:
+        if "-OOM" not in str(e):
+            raise
+        return "refused writes"
+    return "%.0f (%.2f)" % (peak / MB, peak / limit)
+
+
 def under_maxmemory(kinds: list[str], keys: int, only: str, say: Say) -> Part:
     rows, verdicts, limit = [], [], max(LIMIT_MB_MIN, keys * 512 // 1000000) * MB
     for name, phases in CHURNS:
         if only not in name:
             continue
-        peaks = {kind: peak_under_churn(kind, phases, limit) for kind in kinds}
-        verdicts.append(peaks["torc"] <= RESIDENT_SHARE * limit)
-        rows.append([name, *("%.0f (%.2f)" % (peaks[kind] / MB, peaks[kind] / limit) for kind in kinds), word(verdicts[-1])])
+        peak = peak_under_churn("torc", phases, limit)
+        own = "%.0f (%.2f)" % (peak / MB, peak / limit)
+        verdicts.append(peak <= RESIDENT_SHARE * limit)
+        rows.append([name, *(own if kind == "torc" else peak_text(kind, phases, limit) for kind in kinds), word(verdicts[-1])])
         say(" ".join(rows[-1]))
     return Part("Most resident MB under churn, and as a share of `maxmemory` (target: %.2f; the peers have `activedefrag yes`)"
                 % RESIDENT_SHARE,
