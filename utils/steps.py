@@ -150,6 +150,7 @@ TEST_FULL = [
     waits("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
     waits("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     waits("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
+    waits("memory-large-writes-asan", "pytest-3 tests/memory/test_large_writes.py --build build/asan", ASAN),
     BUILD_FUZZ,
     simulation("sim-failover", "TORC_SIM_SEEDS=40 TORC_SIM_JOBS=2", "build/debug/tests/sim/failover", DEBUG, 2),
     simulation("sim-replication", "TORC_SIM_SEEDS=100 TORC_SIM_JOBS=2", "--only replication_test build/debug/tests/sim", DEBUG, 2),

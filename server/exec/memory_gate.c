@@ -4,8 +4,7 @@
  * was not enough, the command runs all the same, and eviction goes on with the next one and between commands.
  *
  * One large write can take the room of thousands of small keys, so such writes would outrun eviction. They
- * wait (a hold) while the excess is well above the least that it has been since eviction fell behind. So the
- * excess cannot keep growing, and yet no write waits for all the work that a lowered limit causes.
+ * wait (a hold) while eviction loses ground.
  *
  * Replies of the turn under way do not count yet: they are about to leave, and who does not read them is
  * found in the next turn, as a client that is evicted before any key is. */
@@ -21,7 +20,6 @@
 #define US_PER_TENACITY   40
 
 #define LARGE_WRITE_BYTES 4096 /* of arguments; a smaller write evicts enough by itself */
-#define GROWTH_SHARE      128  /* of maxmemory: by so much the excess may grow before large writes wait */
 
 static bool limited(void *owner) {
     return ((const struct memory_gate *)owner)->keyspace->conf.maxmemory != 0;
@@ -78,20 +76,13 @@ static const char *check(void *owner, const struct call *call) {
 }
 
 static bool eviction_loses_ground(void *owner) {
-    struct memory_gate *gate = owner;
-    const struct keyspace *ks = gate->keyspace;
-    if (likely(!ks->evicting) || ks->paused) {
-        gate->least_excess = UINT64_MAX;
-        return false;
-    }
-    uint64_t excess = evict_excess(ks);
-    if (excess < gate->least_excess) gate->least_excess = excess;
-    return excess - gate->least_excess > ks->conf.maxmemory / GROWTH_SHARE;
+    return evict_loses_ground(((struct memory_gate *)owner)->keyspace);
 }
 
 static bool is_large_write(void *owner, const struct database *db, const struct command_spec *spec,
                            const struct slice *argv, int argc) {
-    if (!(spec->flags & COMMAND_DENYOOM)) return false;
+    bool script_may_write = (spec->acl & ACL_SCRIPTING) && (spec->flags & COMMAND_MAY_REPLICATE);
+    if (!(spec->flags & COMMAND_DENYOOM) && !script_may_write) return false;
     size_t bytes = 0;
     for (int i = 1; i < argc && bytes < LARGE_WRITE_BYTES; i++)
         bytes += argv[i].len;
@@ -103,7 +94,6 @@ void memory_gate_register(struct memory_gate *gate, struct exec *x, struct keysp
         .gate = {.name = "maxmemory", .owner = gate, .active = limited, .check = check},
         .hold = {.owner = gate, .active = eviction_loses_ground, .holds_command = is_large_write},
         .keyspace = ks,
-        .least_excess = UINT64_MAX,
         .measured = measured,
     };
     exec_add_gate(x, &gate->gate);

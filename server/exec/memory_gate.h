@@ -8,8 +8,7 @@ struct memory_gate {
     struct exec_gate gate;
     struct exec_hold hold;
     struct keyspace *keyspace;
-    uint64_t least_excess; /* bytes, since eviction fell behind */
-    bool measured;         /* false under simulation, where no clock of the machine may decide anything */
+    bool measured; /* false under simulation, where no clock of the machine may decide anything */
 };
 /* Borrows all of them for good. */
 void memory_gate_register(struct memory_gate *gate, struct exec *x, struct keyspace *ks, bool measured);

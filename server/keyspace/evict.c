@@ -28,8 +28,9 @@
 #define BUCKETS_MAX    64 /* that the index of deadlines names, to find one in where few keys have one */
 #define CANDIDATES_MAX 32
 #define SAMPLE_GROUP   16
-#define SAMPLES_MAX    64 /* the limit of Redis 8; Redis 7 accepts more, so the option does too */
-#define TRIES_MAX      8  /* rounds of drawing until one is as good as it looked */
+#define SAMPLES_MAX    64  /* the limit of Redis 8; Redis 7 accepts more, so the option does too */
+#define TRIES_MAX      8   /* rounds of drawing until one is as good as it looked */
+#define GROWTH_SHARE   128 /* of maxmemory: by so much the excess may grow before eviction loses ground */
 
 /* Read anew each time: any write may add a block of a megabyte to the stream. */
 static size_t unsent_bytes(const struct keyspace *ks) {
@@ -360,4 +361,14 @@ bool evict_step(struct keyspace *ks) {
     if (ks->evicting) ks->evicting = make_room(ks, ks->fresh_bytes, SLICE_KEYS) == EVICT_GOES_ON;
     if (!ks->evicting) evict_note_excess(ks, evict_excess(ks) > 0);
     return ks->evicting;
+}
+
+bool evict_loses_ground(struct keyspace *ks) {
+    if (likely(!ks->evicting) || ks->paused) {
+        ks->least_excess = UINT64_MAX;
+        return false;
+    }
+    uint64_t excess = evict_excess(ks);
+    if (excess < ks->least_excess) ks->least_excess = excess;
+    return excess - ks->least_excess > ks->conf.maxmemory / GROWTH_SHARE;
 }

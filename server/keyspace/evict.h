@@ -29,6 +29,9 @@ int64_t evict_exceeded_ms(const struct keyspace *ks);
 void evict_ask(struct keyspace *ks);
 /* One slice; true while there is more to do now. */
 bool evict_step(struct keyspace *ks);
+/* Whether the excess is well above the least that it has been since eviction fell behind. If large writes
+ * wait meanwhile, the excess cannot keep growing, yet none waits for all the work of a lowered limit. */
+bool evict_loses_ground(struct keyspace *ks);
 
 /* Frees what is remembered of keys that may go; for keyspace_deinit. */
 void evict_deinit(struct keyspace *ks);

@@ -158,6 +158,7 @@ struct keyspace {
      * none. */
     const size_t *stream_bytes, *backlog_bytes;
     bool evicting;         /* memory is being made: evict_step has work */
+    uint64_t least_excess; /* bytes over maxmemory, since eviction fell behind */
     size_t *fresh_bytes;   /* borrowed: of replies of this turn, which are about to leave; NULL: none */
     bool expire_on_access; /* false while replaying a journal, or a primary's stream */
     bool follows;          /* a primary, which alone expires: what is due is hidden here */

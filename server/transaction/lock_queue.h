@@ -20,7 +20,8 @@
 struct lock_queue; /* `struct server` has it; the server starts, updates and stops it */
 
 enum lock_purpose {
-    /* A participant will call txn_lock. It also waits for earlier waiters with any of its keys. */
+    /* A participant will call txn_lock. It also waits for earlier waiters with any of its keys, and while
+     * eviction loses ground. */
     LOCK_TO_PREPARE,
     /* A coordinator will execute on its own keys, which may be none. It also waits during a backup's cut. */
     LOCK_TO_EXECUTE,

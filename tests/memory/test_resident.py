@@ -101,21 +101,6 @@ def test_resident_memory_stays_near_maxmemory_while_sizes_shift(sandbox):
     assert m.field("evicted_keys") > written / 2
 
 
-def test_large_writes_do_not_outrun_the_eviction_of_small_keys(sandbox):
-    limit, value = 16 * MB, b"v" * (MB // 2)
-    m = Measured(sandbox)
-    m.client.execute_command("DEBUG", "POPULATE", 150000, "key", 80)
-    m.client.config_set("maxmemory", limit, "maxmemory-policy", "allkeys-lru", "maxmemory-eviction-tenacity", 0)
-    wait_until(lambda: m.field("used_memory") < limit + MB, "the cache is at its limit", 20)
-    for first in range(0, 24, 4):
-        pipeline = m.client.pipeline(transaction=False)
-        for i in range(first, first + 4):
-            pipeline.set("large:%d" % i, value)
-        *answers, info = pipeline.info("memory").execute()
-        assert all(answers) and info["used_memory"] < limit + 4 * MB
-    assert m.field("evicted_keys") > 50000
-
-
 @pytest.mark.parametrize("removal", ["DEL", "FLUSHALL"])
 def test_a_purge_replies_when_the_pages_are_returned(sandbox, removal):
     m = Measured(sandbox)
