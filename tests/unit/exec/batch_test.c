@@ -65,7 +65,8 @@ static void draw_line(struct rng *rng, struct buf *line) {
         "RENAME # #",  "MSET # a # b # c", "MGET # # # #", "ZADD # 1 m", "ZUNION 2 # #", "LMPOP 2 # # LEFT",
         "PEXPIRE # 2", "OBJECT ENCODING #"};
     static const char *const rare[] = {"MGET @", "EXISTS @", "SELECT 0", "SELECT 1",   "SWAPDB 0 1",
-                                       "GET",    "MSET #",   "NOSUCH #", "ZUNION 9 #", "DBSIZE"};
+                                       "GET",    "MSET #",   "NOSUCH #", "ZUNION 9 #", "DBSIZE",
+                                       "MULTI",  "EXEC",     "EXEC",     "DISCARD",    "WATCH #"};
     const char *pattern = rng_below(rng, 5000) == 0 ? "FLUSHDB"
                           : rng_below(rng, 10) == 0
                               ? rare[rng_below(rng, sizeof(rare) / sizeof(*rare))]
@@ -101,6 +102,8 @@ static void compare_with_single_commands(void (*init)(struct engine *e)) {
     }
     const struct keyspace *a = &batched.keyspace, *b = &single.keyspace;
     assert_true(a->stats.hits > 0 && a->stats.expired_keys > 0);
+    assert_int_equal(exec_stats(batched.exec)->commands, exec_stats(single.exec)->commands);
+    assert_int_equal(exec_stats(batched.exec)->error_replies, exec_stats(single.exec)->error_replies);
     assert_int_equal(a->stats.hits, b->stats.hits);
     assert_int_equal(a->stats.misses, b->stats.misses);
     assert_int_equal(a->stats.expired_keys, b->stats.expired_keys);
@@ -114,6 +117,32 @@ static void batches_answer_as_single_commands_do(void **state) {
 
 static void also_with_slots(void **state) {
     compare_with_single_commands(engine_init_slotted);
+}
+
+static bool always(void *owner) {
+    return true;
+}
+
+/* Refuses writes to a tenth of the keys, and counts them. */
+static const char *refuse_some_writes(void *owner, const struct call *call) {
+    if (!(call->command_flags & COMMAND_WRITE) || call->argc < 2) return NULL;
+    if (call->argv[1].ptr[call->argv[1].len - 1] != '7') return NULL;
+    ++*(int *)owner;
+    return "READONLY not this key";
+}
+
+static int refused_writes;
+
+static void init_with_a_gate(struct engine *e) {
+    static const struct exec_gate gate = {
+        .name = "test", .owner = &refused_writes, .active = always, .check = refuse_some_writes};
+    engine_init(e);
+    exec_add_gate(e->exec, &gate);
+}
+
+static void also_with_a_gate(void **state) {
+    compare_with_single_commands(init_with_a_gate);
+    assert_true(refused_writes > 0);
 }
 
 /* Finds two numbers whose keys share their bucket in a small table, and all bits of hash that it keeps. */
@@ -160,6 +189,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(batches_answer_as_single_commands_do),
         cmocka_unit_test(also_with_slots),
+        cmocka_unit_test(also_with_a_gate),
         cmocka_unit_test(keys_with_the_same_hash_bits_stay_apart),
     };
     return cmocka_run_group_tests_name("exec/batch", tests, NULL, NULL);
