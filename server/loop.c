@@ -24,7 +24,7 @@
  * processor, and the helper that writes does. Without clients nobody does, and the walk goes on.
  *
  * Compaction gets the share of the time that it asks for, busy or idle: a pause follows each of its slices.
- */
+ * A slice that would make the turn late gets a turn of its own. */
 #include "server/loop.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
@@ -85,15 +85,20 @@ void loop_turn_begin(struct loop *loop) {
     loop->over = loop->io_alone = loop->io_us > LATE_US && !loop->io_alone;
 }
 
-bool loop_enters(struct loop *loop, enum loop_stage stage) {
+/* Ends the turn instead if it has lasted more than `latest_us`. */
+static bool enters_by(struct loop *loop, enum loop_stage stage, int64_t latest_us) {
     if (stage < loop->first || loop->over) return false;
     if (!loop->measured || stage == loop->first) return true;
     int64_t took_us = clock_monotonic_us() - loop->began_us;
     if (loop->first == LOOP_REQUESTS && stage <= LOOP_URGENT) loop->requests_took_us = took_us;
-    if (likely(loop->io_us + took_us <= LATE_US)) return true;
+    if (likely(loop->io_us + took_us <= latest_us)) return true;
     loop->first = stage;
     loop->over = true;
     return false;
+}
+
+bool loop_enters(struct loop *loop, enum loop_stage stage) {
+    return enters_by(loop, stage, LATE_US);
 }
 
 /* What took most of it: a command, a kind of background work, or io. */
@@ -282,8 +287,9 @@ static void run_walk(struct loop *loop, int64_t start_us, int64_t *now_us) {
 }
 
 static void run_compaction(struct loop *loop, int64_t *now_us) {
-    if (compaction_wait_us(loop) != 0 || !loop_enters(loop, LOOP_COMPACT)) return;
+    if (compaction_wait_us(loop) != 0) return;
     int64_t begun_us = *now_us, slice_us = compactor_slice_us(loop->compactor, loop->requests_took_us);
+    if (!enters_by(loop, LOOP_COMPACT, LATE_US - slice_us)) return;
     loop->compacted.percent = compactor_share(loop->compactor);
     for (int steps = 1; compactor_step(loop->compactor); steps++)
         if (loop->measured ? clock_monotonic_us() - begun_us >= slice_us : steps == SLICES_UNMEASURED) break;
