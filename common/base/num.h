@@ -45,4 +45,8 @@ static inline int num_uint64_digits(uint64_t v) {
     return digits + (v >= num_powers_of_ten[digits]);
 }
 
+static inline int64_t num_clamp(int64_t value, int64_t min, int64_t max) {
+    return value < min ? min : value > max ? max : value;
+}
+
 #endif

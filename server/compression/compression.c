@@ -19,6 +19,7 @@
 #include "server/compression/compression.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/num.h"
 #include "common/conf/conf.h"
 #include "common/io/io.h"
 #include "server/acl/acl.h"
@@ -364,10 +365,6 @@ void compression_file_progressed(struct compression *c) {
 
 /* --- the loop --- */
 
-static int64_t clamp(int64_t value, int64_t min, int64_t max) {
-    return value < min ? min : value > max ? max : value;
-}
-
 /* Returns how long the steps took. */
 static int64_t run_steps(struct compression *c, int64_t budget_us) {
     if (!c->parts.measured) {
@@ -383,7 +380,7 @@ static int64_t run_steps(struct compression *c, int64_t budget_us) {
 
 void compression_run_slice(struct compression *c) {
     int64_t now = now_us(c);
-    c->next_us = now + clamp(c->period_us, 1, LOOK_US);
+    c->next_us = now + num_clamp(c->period_us, 1, LOOK_US);
     check_allowed(c);
     drop_unused(c);
     follow_load(c);
@@ -400,14 +397,14 @@ void compression_run_slice(struct compression *c) {
     }
     int64_t pauses = *c->parts.commands == c->ran_commands ? 1 : BUSY_PAUSES;
     int64_t took_us = run_steps(
-        c, pauses == 1 ? SLICE_US_MAX : clamp((now - c->ran_us) / pauses, SLICE_US_MIN, SLICE_US_MAX));
+        c, pauses == 1 ? SLICE_US_MAX : num_clamp((now - c->ran_us) / pauses, SLICE_US_MIN, SLICE_US_MAX));
     c->ran_us = now + took_us;
     c->ran_commands = *c->parts.commands;
-    c->next_us = c->ran_us + pauses * (pauses == 1 ? took_us : clamp(took_us, 0, SLICE_US_MIN));
+    c->next_us = c->ran_us + pauses * (pauses == 1 ? took_us : num_clamp(took_us, 0, SLICE_US_MIN));
 }
 
 int64_t compression_patience_us(const struct compression *c) {
-    return has_steps(c) ? clamp(c->next_us - now_us(c), 0, LOOK_US) : -1;
+    return has_steps(c) ? num_clamp(c->next_us - now_us(c), 0, LOOK_US) : -1;
 }
 
 /* --- told by the keyspace --- */
