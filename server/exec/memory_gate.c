@@ -1,7 +1,9 @@
 /* Every command that comes while the limit is passed first evicts some keys, as the policy allows; what needs
  * memory is refused when there is nothing to evict. One command evicts a bounded number for a bounded time,
  * so that no turn grows long: a tenacity of 100 allows as many as it takes, less of it allows less. When that
- * was not enough, the command runs all the same, and eviction goes on with the next one and between commands.
+ * was not enough, the command runs all the same, and the rest is left to eviction in the background. Later
+ * commands evict one key, and as much as was added since; otherwise a request would wait for the whole bound
+ * of each command ahead of it. They use the whole bound again while eviction loses ground.
  *
  * One large write can take the room of thousands of small keys, so such writes would outrun eviction. They
  * wait (a hold) while eviction loses ground.
@@ -25,18 +27,19 @@ static bool limited(void *owner) {
     return ((const struct memory_gate *)owner)->keyspace->conf.maxmemory != 0;
 }
 
-static enum evict_result make_room(const struct memory_gate *gate, const size_t *leaving_bytes,
-                                   uint64_t start) {
+static enum evict_result make_room(struct memory_gate *gate, const size_t *leaving_bytes, uint64_t start) {
     struct keyspace *ks = gate->keyspace;
     int tenacity = ks->conf.maxmemory_eviction_tenacity;
     if (tenacity == 100) return evict_make_room(ks, leaving_bytes, SIZE_MAX);
     double us_max = (tenacity + 1) * US_PER_TENACITY;
     uint64_t until = gate->measured ? start + (uint64_t)(us_max * clock_cycles_per_us()) : UINT64_MAX;
+    uint64_t tolerated = ks->evicting && !evict_loses_ground(ks) ? gate->left_excess : 0;
     enum evict_result result;
     int left = (tenacity + 1) * KEYS_PER_TENACITY;
     do {
         result = evict_make_room(ks, leaving_bytes, 1);
-    } while (result == EVICT_GOES_ON && --left > 0 && clock_cycles() < until);
+        gate->left_excess = result == EVICT_GOES_ON ? evict_excess(ks) - *leaving_bytes : 0;
+    } while (gate->left_excess > tolerated && --left > 0 && clock_cycles() < until);
     return result;
 }
 
@@ -54,7 +57,7 @@ static bool needs_memory(const struct call *call) {
 }
 
 static const char *check(void *owner, const struct call *call) {
-    const struct memory_gate *gate = owner;
+    struct memory_gate *gate = owner;
     struct keyspace *ks = gate->keyspace;
     const size_t *leaving_bytes =
         &call->reply->pool->fresh_bytes; /* grows: who tracks keys is told of those */

@@ -8,7 +8,8 @@ struct memory_gate {
     struct exec_gate gate;
     struct exec_hold hold;
     struct keyspace *keyspace;
-    bool measured; /* false under simulation, where no clock of the machine may decide anything */
+    uint64_t left_excess; /* bytes over maxmemory that the latest command left to the background */
+    bool measured;        /* false under simulation, where no clock of the machine may decide anything */
 };
 /* Borrows all of them for good. */
 void memory_gate_register(struct memory_gate *gate, struct exec *x, struct keyspace *ks, bool measured);
