@@ -9,13 +9,14 @@
  * took, within bounds that keep the turn below 5 ms, so that ten million keys that die together neither stall
  * others nor wait for ever.
  *
- *      idle:    | io | urgent 0.5 ms | walk |
- *      busy:    | io | requests 0.5 ms | urgent 1 ms | walk 0.5 ms |    (io is what the kernel does for all)
+ *      idle:    | io | urgent 0.5 ms | walk |                      (io is what the kernel does for all)
+ *      busy:    | io | requests 0.5 ms |  then  | io | urgent up to 1 ms | walk 0.5 ms |
  *
  * That is far below 5 ms, and slices are of microseconds, because memory is not always fast: there are
  * virtual machines on which, twice a second, the first access to each page costs 100 µs for some
  * milliseconds, so that a single SET takes one and a half. A turn that is late after one of these stages is
- * over: the next one begins with the stage behind it.
+ * over: the next one begins with the stage behind it. Urgent work that would make a turn late begins the
+ * next one as well.
  *
  * Nobody waits for a snapshot's walk. It gets a share of what requests and their io took, to the microsecond
  * over many turns (`walk_credit_us`), since a turn of fifty clients is often done in 200 µs; and half of the
@@ -24,10 +25,12 @@
  * processor, and the helper that writes does. Without clients nobody does, and the walk goes on.
  *
  * Compaction gets the share of the time that it asks for, busy or idle: a pause follows each of its slices.
- * A slice that would make the turn late gets a turn of its own. */
+ * Compaction and compression only join a turn that has done little else. Otherwise their slice gets a turn of
+ * its own, so that the replies leave before it. */
 #include "server/loop.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
+#include "common/base/num.h"
 #include "common/base/run_samples.h"
 #include "common/metrics/latency.h"
 #include "server/exec/exec.h"
@@ -57,6 +60,7 @@
 #define WALK_ALONE_US          100000 /* without requests for so long, it takes all */
 #define WALK_US_MAX            500
 #define LATE_US                1200 /* from here on a turn begins nothing more */
+#define SHORT_US               100  /* up to here a turn has done little */
 #define SLICES_UNMEASURED      128  /* where no clock moves within a turn */
 
 void loop_init(struct loop *loop, struct keyspace *ks, struct exec *exec, struct run_samples *samples,
@@ -98,7 +102,7 @@ static bool enters_by(struct loop *loop, enum loop_stage stage, int64_t latest_u
 }
 
 bool loop_enters(struct loop *loop, enum loop_stage stage) {
-    return enters_by(loop, stage, LATE_US);
+    return enters_by(loop, stage, stage >= LOOP_COMPACT ? SHORT_US : LATE_US);
 }
 
 /* What took most of it: a command, a kind of background work, or io. */
@@ -148,6 +152,10 @@ static int64_t note_slice(struct loop *loop, const char *kind, int64_t *now_us) 
         loop->background = kind;
     }
     return took;
+}
+
+void loop_note_slice(struct loop *loop, const char *kind, int64_t begun_us) {
+    loop_cron_took(loop, note_slice(loop, kind, &begun_us));
 }
 
 enum urgent { KEYS, EXPIRE, EVICT, FREE, URGENT_KINDS };
@@ -243,9 +251,9 @@ int64_t loop_request_slice_us(const struct loop *loop) {
 static void run_urgent(struct loop *loop, int64_t *now_us) {
     if (!is_urgent(loop->keyspace) || !loop_enters(loop, LOOP_URGENT)) return;
     int64_t start_us = *now_us;
-    int64_t budget_us =
-        at_most((int64_t)((double)loop->requests_took_us * BACKGROUND_PER_REQUEST), BACKGROUND_US_MAX);
-    if (budget_us < BACKGROUND_US_MIN) budget_us = BACKGROUND_US_MIN;
+    int64_t budget_us = num_clamp((int64_t)((double)loop->requests_took_us * BACKGROUND_PER_REQUEST),
+                                  BACKGROUND_US_MIN, BACKGROUND_US_MAX);
+    if (!enters_by(loop, LOOP_URGENT, LATE_US - budget_us)) return;
     bool more;
     int slices = 0;
     do {
@@ -287,9 +295,8 @@ static void run_walk(struct loop *loop, int64_t start_us, int64_t *now_us) {
 }
 
 static void run_compaction(struct loop *loop, int64_t *now_us) {
-    if (compaction_wait_us(loop) != 0) return;
+    if (compaction_wait_us(loop) != 0 || !loop_enters(loop, LOOP_COMPACT)) return;
     int64_t begun_us = *now_us, slice_us = compactor_slice_us(loop->compactor, loop->requests_took_us);
-    if (!enters_by(loop, LOOP_COMPACT, LATE_US - slice_us)) return;
     loop->compacted.percent = compactor_share(loop->compactor);
     for (int steps = 1; compactor_step(loop->compactor); steps++)
         if (loop->measured ? clock_monotonic_us() - begun_us >= slice_us : steps == SLICES_UNMEASURED) break;

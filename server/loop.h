@@ -23,7 +23,7 @@ struct loop_stats {
 };
 
 /* What a turn does after io, in this order. */
-enum loop_stage { LOOP_REQUESTS, LOOP_REPLIES, LOOP_URGENT, LOOP_WALK, LOOP_COMPACT };
+enum loop_stage { LOOP_REQUESTS, LOOP_REPLIES, LOOP_URGENT, LOOP_WALK, LOOP_COMPACT, LOOP_COMPRESS };
 
 struct loop {
     struct loop_stats stats;
@@ -78,6 +78,9 @@ int64_t loop_request_slice_us(const struct loop *loop);
  * for about as long as this turn's requests took, so that it gets half of a busy thread; half a ms at
  * least. A snapshot's walk gets a fifth of a busy thread and half of what is idle. */
 void loop_background(struct loop *loop);
+
+/* Background work outside loop_background has run since `begun_us`. `kind` may become the turn's name. */
+void loop_note_slice(struct loop *loop, const char *kind, int64_t begun_us);
 
 /* Each 100 ms: the rates of INFO. */
 void loop_sample(struct loop *loop, int64_t now_us);

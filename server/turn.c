@@ -187,6 +187,13 @@ static void move_slots(struct server *s) {
     }
 }
 
+static void compress_strings(struct server *s) {
+    if (!loop_enters(&s->loop, LOOP_COMPRESS)) return;
+    int64_t begun_us = clock_monotonic_us();
+    compression_run_slice(&s->compression);
+    loop_note_slice(&s->loop, "compress", begun_us);
+}
+
 int64_t server_wall_ahead_ms(const struct server *s) {
     return (io_wall_us(s->io) - io_now_us(s->io)) / 1000;
 }
@@ -255,7 +262,7 @@ bool server_turn(struct server *s) {
             if (!s->system.saving) exec_run_due(s->exec);
         }
         if (unlikely(s->migration.busy)) move_slots(s);
-        if (!loop_turn_is_over(&s->loop)) compression_run(&s->compression, io_now_us(s->io));
+        if (unlikely(compression_is_due(&s->compression, io_now_us(s->io)))) compress_strings(s);
         turn_aof(s);
         tracking_turn_end(s->tracking); /* keys that expired */
         guard_before_replies(&s->guard);

@@ -48,7 +48,7 @@ struct compression {
     bool incompressible;  /* the latest training found nothing to save */
     bool short_of_memory; /* the latest sweep had no room to decompress */
     int64_t period_us;    /* the least time between two sweeps; all other times are multiples of it */
-    int64_t next_us;      /* compression_run has nothing to do before */
+    int64_t next_us;      /* nothing is due before */
     int64_t rest_until_us;
     int64_t ran_us;        /* when the latest slice ended */
     uint64_t ran_commands; /* executed by then */
@@ -93,11 +93,12 @@ void compression_start(struct compression *c, const struct compression_parts *pa
 void compression_deinit(struct compression *c);
 void compression_register_info(struct compression *c, struct info_registry *registry);
 
-/* Call between commands, at least every 100 ms. Does a slice of work if one is due. */
-void compression_run_slice(struct compression *c);
-static inline void compression_run(struct compression *c, int64_t now_us) {
-    if (__builtin_expect(now_us >= c->next_us, 0)) compression_run_slice(c);
+/* Ask at least every 100 ms. */
+static inline bool compression_is_due(const struct compression *c, int64_t now_us) {
+    return now_us >= c->next_us;
 }
+/* Call between commands, when it is due. */
+void compression_run_slice(struct compression *c);
 /* How long the loop may sleep; -1: there is no work under way. */
 int64_t compression_patience_us(const struct compression *c);
 /* Call after each slice of loading a file. */
