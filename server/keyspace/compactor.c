@@ -16,6 +16,7 @@
  *
  * Releasing empty slabs is no part of a pass, and goes on with `activedefrag no`. */
 #include "server/keyspace/compactor.h"
+#include "common/base/num.h"
 #include "common/conf/conf.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/reaper.h"
@@ -28,6 +29,7 @@
 #define REVIEW_BYTES_MIN  ((size_t)512 << 10)
 #define STEP_BUDGET       64
 #define UPKEEP_PERCENT    25
+#define UPKEEP_SLICE_US   100
 #define SLICE_US_DEFAULT  500
 
 #define RESIDENT_EXCESS_PERCENT 15         /* of maxmemory */
@@ -164,12 +166,11 @@ void compactor_purge(struct compactor *c) {
 /* --- steps --- */
 
 int64_t compactor_slice_us(const struct compactor *c, int64_t requests_us) {
-    if (c->upkeep) return SLICE_US_DEFAULT;
+    if (c->upkeep) return c->over_limit ? SLICE_US_DEFAULT : UPKEEP_SLICE_US;
     int64_t slice_us = c->conf.cycle_us ? c->conf.cycle_us : SLICE_US_DEFAULT;
     if (!c->over_limit) return slice_us;
     int64_t owed_us = requests_us * c->effort / (100 - c->effort);
-    int64_t most_us = requests_us > 2 * slice_us ? requests_us : 2 * slice_us;
-    return owed_us < slice_us ? slice_us : owed_us < most_us ? owed_us : most_us;
+    return num_clamp(owed_us, slice_us, num_clamp(requests_us, 2 * slice_us, 3 * slice_us));
 }
 
 int compactor_share(const struct compactor *c) {

@@ -55,7 +55,7 @@ static inline bool compactor_has_work(const struct compactor *c) {
     return c->upkeep || c->phase != COMPACTOR_IDLE;
 }
 /* The length of the next slice. Over maxmemory it grows with the time that this turn's requests took, up to
- * twice its length or that time, so that compaction keeps up with them. */
+ * twice its length, or three times after slow requests, so that compaction keeps up with them. */
 int64_t compactor_slice_us(const struct compactor *c, int64_t requests_us);
 /* The percentage of the thread's time for slices like the next one. */
 int compactor_share(const struct compactor *c);
