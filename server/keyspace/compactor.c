@@ -19,6 +19,7 @@
 #include "common/base/num.h"
 #include "common/conf/conf.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/expire.h"
 #include "server/keyspace/reaper.h"
 
 #define TICKS_PER_SECOND  10
@@ -99,10 +100,13 @@ static int effort_for(const struct compactor *c, const struct slab_usage *usage,
     return for_waste > for_limit ? for_waste : for_limit;
 }
 
-/* While the reaper frees much, slabs empty by themselves. */
+/* While the reaper frees much, or expiry is behind, slabs empty by themselves. */
 static bool may_begin(const struct compactor *c, const struct slab_usage *usage) {
+    const struct keyspace *ks = c->keyspace;
     bool paused = c->pause_ticks > 0 && usage->reclaimable <= 2 * c->left_bytes;
-    return c->conf.enabled && !paused && reaper_pending_bytes(c->keyspace->reaper) < usage->reclaimable / 2;
+    if (!c->conf.enabled || paused || reaper_pending_bytes(ks->reaper) >= usage->reclaimable / 2)
+        return false;
+    return c->over_limit || expire_next_ms(ks) > ks->now_ms;
 }
 
 /* Near maxmemory, nothing is prepared for growth, and the heap may need at once what the slabs no longer do.

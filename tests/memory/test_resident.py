@@ -130,6 +130,20 @@ def test_a_small_full_cache_compacts_a_few_percent_with_full_effort(sandbox, is_
     assert effort in ([75] if is_full else range(1, 5))
 
 
+def test_no_pass_begins_while_expiry_is_behind(sandbox):
+    m = Measured(sandbox, "--activedefrag", "no")
+    m.fragment(count=40000)
+    m.server.run("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    m.client.set("due", "value", px=1)
+    set_at = m.field("server_time_usec")
+    wait_until(lambda: m.field("server_time_usec") > set_at + 200000, "the key is overdue")
+
+    pipeline = m.client.pipeline(transaction=True)
+    pipeline.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 1).config_set("activedefrag", "yes").memory_purge().info("everything")
+    assert pipeline.execute()[-1]["active_defrag_running"] == 0
+    wait_until(lambda: m.field("active_defrag_hits") > 0, "a pass follows the expiry")
+
+
 def test_new_holes_end_the_pause_after_a_useless_pass(sandbox):
     m = Measured(sandbox, "--activedefrag", "no")
     m.each(1500, KINDS["strings"], 40000)
