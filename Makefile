@@ -297,7 +297,7 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 
 .PHONY: test-full
 test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers
-	@deps/install build test applications browser
+	@deps/install build test applications browser released
 	@utils/test-all --full $(STEPS)
 
 .PHONY: test-package
