@@ -59,5 +59,6 @@ void local_keys_expire(struct local_keys *o) {
         if (at.entry && entry_expires(at.entry)) key_expire(ks, db, at, hash);
         map_remove(&o->keys, known);
     }
+    map_shrink(&o->keys);
     unit_end(ks, NULL);
 }
