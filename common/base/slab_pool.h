@@ -41,6 +41,7 @@ bool slab_pool_needs_upkeep(const struct slab_pool *pool);
 
 /* The pool will grow by at most so many bytes, and prepares no more than that. At first there is no bound. */
 void slab_pool_set_room(struct slab_pool *pool, size_t bytes);
+bool slab_pool_has_room(const struct slab_pool *pool, size_t bytes);
 /* True if the pool is growing and is short of resident memory. */
 bool slab_pool_wants_chunks(const struct slab_pool *pool);
 /* Returns MEM_HUGE_PAGE bytes for a helper thread to pass to mem_make_huge; NULL if no more are wanted. */

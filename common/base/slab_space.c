@@ -167,6 +167,10 @@ void slab_pool_set_room(struct slab_pool *pool, size_t bytes) {
     pool->room_units = bytes / SLAB_UNIT;
 }
 
+bool slab_pool_has_room(const struct slab_pool *pool, size_t bytes) {
+    return bytes / SLAB_UNIT <= pool->room_units;
+}
+
 bool slab_pool_wants_chunks(const struct slab_pool *pool) {
     return pool->wants_chunks;
 }

@@ -211,6 +211,13 @@ void segvec_push(struct segvec *v) {
     v->count++;
 }
 
+bool segvec_push_is_costly(const struct segvec *v) {
+    size_t bytes = v->count << v->shift;
+    if (bytes < HUGE_STEP) return false;
+    size_t inside = bytes - segment_size(v, segment_of(v->count));
+    return inside == 0 || inside >= v->segments->charged;
+}
+
 void segvec_pop(struct segvec *v) {
     must(v->count > 0);
     if (v->segments == NULL) {

@@ -41,6 +41,8 @@ bool segvec_deinit_step(struct segvec *v, size_t bytes);
 
 /* Adds one zeroed element at the end. */
 void segvec_push(struct segvec *v);
+/* Whether the next push costs a huge page. */
+bool segvec_push_is_costly(const struct segvec *v);
 /* Drops the last element, and gives memory back when that is worth it. */
 void segvec_pop(struct segvec *v);
 

@@ -13,9 +13,12 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
+#include "common/base/slab_pool.h"
 #include <string.h>
 
 #define TARGET_LOAD    5
+#define CROWDED_LOAD   7 /* see defers_split */
+#define CROWDED_BYTES  ((size_t)16 << 20)
 #define BUCKETS_MIN    4
 #define RANDOM_BOUND   14 /* rejection sampling: items of a bucket that have an equal chance */
 #define RANDOM_DRAWS   2000
@@ -186,11 +189,20 @@ void table_reserve(struct table *t, size_t count) {
         table_split(t);
 }
 
+/* A huge page for buckets can take the room of half the keys of a small cache. While it does not fit under
+ * maxmemory, a table below CROWDED_BYTES gets longer chains instead. */
+static bool defers_split(const struct table *t) {
+    if (likely(!segvec_push_is_costly(&t->buckets))) return false;
+    const struct slab_pool *pool = mem_account_current()->slabs;
+    return pool && !slab_pool_has_room(pool, MEM_HUGE_PAGE) && t->count < t->buckets.count * CROWDED_LOAD &&
+           segvec_bytes(&t->buckets) < CROWDED_BYTES;
+}
+
 struct table_pos table_insert(struct table *t, uint64_t hash, void *item) {
     must(((uint64_t)(uintptr_t)item & ~ITEM_MASK) == 0);
     if (unlikely(t->buckets.count == 0)) {
         table_create_buckets(t);
-    } else if (t->count >= t->buckets.count * TARGET_LOAD) {
+    } else if (t->count >= t->buckets.count * TARGET_LOAD && !defers_split(t)) {
         table_split(t);
     }
     t->count++;
