@@ -39,6 +39,7 @@ static void on_sample(struct io_timer *timer) {
         persist_cron(&s->persist);
         s->keyspace.told_bytes = 0;
         trim_reply_pool(s);
+        journal_trim(&s->aof.journal);
         compactor_tick(&s->compactor);
         loop_sample(&s->loop, now_us);
         if (++s->samples % TLS_SAMPLES == 0) tls_look_at_files(&s->tls);
@@ -238,7 +239,7 @@ bool server_turn(struct server *s) {
         return true;
     }
     tell_time(s);
-    s->keyspace.unwritten_bytes = journal_unwritten(&s->aof.journal);
+    s->keyspace.journal_bytes = journal_memory(&s->aof.journal);
     guard_turn_begin(&s->guard);
     if (unlikely(aof_is_loading(&s->aof)) && !s->closing) load_journal(s);
     if (!s->closing) {

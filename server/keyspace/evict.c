@@ -40,7 +40,7 @@ static size_t unsent_bytes(const struct keyspace *ks) {
 
 size_t evict_uncounted_bytes(const struct keyspace *ks) {
     return reaper_pending_bytes(ks->reaper) + walk_kept_bytes(ks->walk) + walk_copied_bytes(ks->walk) +
-           ks->leaving_bytes + ks->told_bytes + ks->unwritten_bytes + ks->move_bytes + ks->compression_bytes +
+           ks->leaving_bytes + ks->told_bytes + ks->journal_bytes + ks->move_bytes + ks->compression_bytes +
            unsent_bytes(ks);
 }
 

@@ -4,8 +4,8 @@
 
 #include "server/keyspace/keyspace.h"
 
-/* Used memory that does not count towards maxmemory: what is being freed, what a snapshot has twice, and what
- * the journal has not written yet (each eviction adds to that, and would cause the next one). */
+/* Used memory that does not count towards maxmemory: what is being freed, what a snapshot has twice, and the
+ * journal's buffers (each eviction adds to them, and would cause the next one). */
 size_t evict_uncounted_bytes(const struct keyspace *ks);
 /* Bytes above the limit; 0: none, or no limit. */
 uint64_t evict_excess(const struct keyspace *ks);

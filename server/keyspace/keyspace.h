@@ -153,7 +153,7 @@ struct keyspace {
     bool active_expire;      /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
     size_t leaving_bytes;    /* of clients that are being closed: as good as free */
     size_t told_bytes;       /* of messages about keys that were evicted a moment ago: they leave soon */
-    size_t unwritten_bytes;  /* of the journal, at the begin of the turn */
+    size_t journal_bytes;    /* of the journal's buffers, at the begin of the turn */
     /* Borrowed: the memory of the stream, and the backlog's size. What is beyond it waits for replicas. NULL:
      * none. */
     const size_t *stream_bytes, *backlog_bytes;

@@ -185,15 +185,25 @@ void aof_room_leave(struct aof_room *room, int64_t *size) {
     room->end = room->next = room->next_end = 0;
 }
 
-static void stage_reserve(struct aof_room *room, size_t need) {
-    if (need <= room->stage_bytes) return;
-    size_t bytes = (size_t)up((int64_t)need + need / 2);
+static void stage_resize(struct aof_room *room, size_t bytes) {
     char *memory = mem_alloc(bytes + BLOCK), *stage = (char *)up((int64_t)memory);
     if (room->kept) memcpy(stage, room->stage, room->kept);
     if (room->memory) mem_free_sized(room->memory, room->stage_bytes + BLOCK);
     room->memory = memory;
     room->stage = stage;
     room->stage_bytes = bytes;
+}
+
+static void stage_reserve(struct aof_room *room, size_t need) {
+    if (need > room->stage_bytes) stage_resize(room, (size_t)up((int64_t)need + need / 2));
+}
+
+void aof_room_trim(struct aof_room *room, size_t bytes_max) {
+    if (room->stage_bytes > bytes_max && room->stage_bytes > LENGTH_MIN) stage_resize(room, BLOCK);
+}
+
+size_t aof_room_memory(const struct aof_room *room) {
+    return room->memory ? mem_good_size(room->stage_bytes + BLOCK) : 0;
 }
 
 void aof_room_write(struct aof_room *room, struct io_file_op *op, int64_t at, const struct iovec *parts,

@@ -57,6 +57,9 @@ void aof_room_write(struct aof_room *room, struct io_file_op *op, int64_t at, co
 void aof_room_wrote(struct aof_room *room, int64_t size);
 /* Begins to make more if little is left behind `size`; `len`: of a group that had none. */
 void aof_room_tend(struct aof_room *room, int64_t size, size_t len);
+/* Shrinks the buffer that groups are copied to, if it is larger than that. Not during a write. */
+void aof_room_trim(struct aof_room *room, size_t bytes_max);
+size_t aof_room_memory(const struct aof_room *room);
 
 /* --- reading --- */
 

@@ -13,6 +13,7 @@
  * covers what was written when it began, no more. */
 #include "server/persist/journal.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/io/io.h"
 #include <errno.h>
@@ -20,8 +21,9 @@
 #define SECOND_US 1000000
 #define RETRY_US  500000
 #define UNSYNCED_MAX_US                                                                                      \
-    1900000 /* acknowledged under everysec and not synced: two seconds, and time to tell */
-#define KEPT_BYTES (4 << 20)
+    1900000                 /* acknowledged under everysec and not synced: two seconds, and time to tell */
+#define KEPT_BYTES_MIN 4096 /* of an empty buffer, after a group */
+#define KEPT_BYTES_MAX (4 << 20)
 
 static void on_timer(struct io_timer *timer);
 static void on_second(struct io_timer *timer);
@@ -66,6 +68,33 @@ uint64_t journal_append(struct journal *j, int db_index, const struct slice *arg
     j->back_units++;
     if (unlikely(db_index < 0)) j->in_exec = slice_is(argv[0], "MULTI");
     return j->appended += j->open.len - before - annotated;
+}
+
+/* --- the buffers' memory --- */
+
+static void keep_room_for(struct journal *j, size_t group_bytes) {
+    size_t bytes = (size_t)num_clamp(4 * (int64_t)group_bytes, KEPT_BYTES_MIN, KEPT_BYTES_MAX);
+    if (bytes > j->kept_bytes) j->kept_bytes = bytes;
+}
+
+static void free_if_spare(const struct journal *j, struct buf *buffer) {
+    if (buffer->len == 0 && buffer->cap > j->kept_bytes) buf_deinit(buffer);
+}
+
+void journal_trim(struct journal *j) {
+    j->kept_bytes /= 2;
+    free_if_spare(j, &j->open);
+    if (j->state == JOURNAL_FLYING) return;
+    free_if_spare(j, &j->flight);
+    aof_room_trim(&j->room, j->kept_bytes);
+}
+
+static size_t memory_of(const struct buf *buffer) {
+    return buffer->ptr ? mem_good_size(buffer->cap + 1) : 0;
+}
+
+size_t journal_memory(const struct journal *j) {
+    return memory_of(&j->open) + memory_of(&j->flight) + aof_room_memory(&j->room);
 }
 
 /* --- what is safe --- */
@@ -225,6 +254,7 @@ static void seal(struct journal *j) {
     buf_clear(&empty);
     j->flight = j->open;
     j->open = empty;
+    keep_room_for(j, j->flight.len);
     j->flight_end = j->appended;
     struct buf time = {0};
     if (j->open_time_s) aof_put_time(&time, j->open_time_s);
@@ -315,10 +345,8 @@ static void landed(struct journal *j) {
     } else if (j->written != j->synced) {
         note_unsynced(j);
     }
-    if (j->flight.cap > KEPT_BYTES)
-        buf_deinit(&j->flight);
-    else
-        buf_clear(&j->flight);
+    buf_clear(&j->flight);
+    free_if_spare(j, &j->flight);
     j->state = JOURNAL_IDLE;
     note_landing(j);
     if (j->error) {

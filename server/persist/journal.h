@@ -55,7 +55,8 @@ struct journal {
     int64_t delay_us;
 
     struct buf open, flight;
-    int db, open_db; /* selected at the end of `open`, at its beginning; -1: none yet */
+    size_t kept_bytes; /* an empty buffer that is larger is freed; follows the size of recent groups */
+    int db, open_db;   /* selected at the end of `open`, at its beginning; -1: none yet */
     bool in_exec;
     struct aof_point told;       /* the latest of this file */
     int64_t time_s, open_time_s; /* of the latest annotation; of the one before `open`, 0: none */
@@ -110,6 +111,10 @@ uint64_t journal_append(struct journal *j, int db_index, const struct slice *arg
 void journal_tell_point(struct journal *j);
 /* At the end of each turn, between units: sends the open group on its way if nothing is in flight. */
 void journal_turn(struct journal *j);
+/* Every 100 ms: frees buffers that recent groups did not need. */
+void journal_trim(struct journal *j);
+/* Of its buffers, used or not. */
+size_t journal_memory(const struct journal *j);
 /* Somebody waits for all up to there to be synced. */
 void journal_ask_sync(struct journal *j, uint64_t position);
 /* Asks for the last group of this file: `sealed`, then `rotated`. */
