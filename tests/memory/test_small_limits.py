@@ -1,0 +1,59 @@
+"""With a small maxmemory, a few megabytes of the server's own memory would take the room of many keys."""
+import pytest
+
+from lib import wait_until
+from lib.resp import replies
+
+MB = 1 << 20
+
+
+def used(server):
+    return server.info("memory")["used_memory"]
+
+
+def write(connection, first, count, *options):
+    assert set(replies(connection, [("SET", "key:%d" % i, "v" * 10, *options) for i in range(first, first + count)])) == {b"OK"}
+
+
+@pytest.mark.parametrize("appendonly_after", ["yes", "no"])
+def test_the_buffers_of_the_append_only_file_are_freed(sandbox, appendonly_after):
+    server = sandbox.server("--appendonly", "yes", "--appendfsync", "always")
+    empty = used(server)
+    for size in (MB, MB, MB, 3 * MB, 3 * MB):  # the smaller ones fit into the file's preallocated blocks
+        server.run("SET", "large", b"v" * size)
+    server.run("DEL", "large")
+    server.run("CONFIG", "SET", "appendonly", appendonly_after)
+    wait_until(lambda: used(server) < empty + MB, "the buffers are freed")
+
+
+def test_the_buffers_of_the_append_only_file_evict_no_key(sandbox):
+    server = sandbox.server("--appendonly", "yes", "--appendfsync", "always", "--maxmemory-policy", "allkeys-lru")
+    server.run("DEBUG", "POPULATE", 1000)
+    server.run("CONFIG", "SET", "maxmemory", used(server) + MB)
+    for _ in range(3):
+        server.run("EVAL", "redis.call('set', KEYS[1], string.rep('v', 1500000)) redis.call('del', KEYS[1])", 1, "large")
+        assert server.run("DBSIZE") == 1000
+
+
+def test_a_writable_replica_forgets_its_expired_keys(sandbox):
+    primary, replica = sandbox.server(), sandbox.server("--replica-read-only", "no")
+    replica.follow(primary)
+    empty, connection = used(replica), replica.connect()
+    replica.run("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    for first in range(0, 50000, 5000):
+        write(connection, first, 5000, "PX", 1)
+    replica.run("DEBUG", "SET-ACTIVE-EXPIRE", 1)
+    wait_until(lambda: used(replica) < empty + MB, "the memory is back")
+
+
+def test_the_growth_of_the_table_does_not_empty_a_cache(sandbox):
+    """The table's first huge page is due at 163,840 keys, shortly before this cache is full."""
+    server = sandbox.server("--maxmemory-policy", "allkeys-lru")
+    connection = server.connect()
+    server.run("DEBUG", "POPULATE", 160000, "key", 10)
+    server.run("CONFIG", "SET", "maxmemory", used(server) + MB)
+    server.run("MEMORY", "PURGE")  # tells the allocator of the limit without waiting for the next tick
+    for first in range(160000, 220000, 1000):
+        write(connection, first, 1000)
+    assert server.info("stats")["evicted_keys"] > 0
+    assert server.run("DBSIZE") > 163840
