@@ -65,7 +65,8 @@ struct plan_waiter {
     struct io_timer timer;
     char plan[PLAN_ID_LEN + 1],
         previous[PLAN_ID_LEN + 1]; /* the plan to start, and the record's at that time */
-    bool cancels, like_redis;
+    struct buf destinations;       /* of a plan to start */
+    bool cancels, like_redis, sent;
     unsigned count; /* of such commands so far; it makes the ids unique */
 };
 

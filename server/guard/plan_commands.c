@@ -5,20 +5,49 @@
  *
  * The client is blocked until this server's record shows the result, so that its next command sees the plan.
  * A deployment has one plan at a time, so one waiting command is enough. The record keeps only the latest
- * plan, and each of its steps that involves this group is shown as one migration. */
+ * plan, and each of its steps that involves this group is shown as one migration.
+ *
+ * A server hears late of a plan that does not involve it, and valkey-cli asks the next source as soon as the
+ * previous one is done. So MIGRATESLOTS waits briefly for such a plan to end, and then asks again. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/base/sha1.h"
 #include "server/guard/guard_int.h"
 #include <stdio.h>
 
-#define ANSWER_US 5000000
+#define ANSWER_US     5000000
+#define OTHER_PLAN_US 1000000
+#define BUSY_ERROR    "ERR Slots are being moved already, and a deployment runs one migration at a time."
 
 /* --- asking the sentinels --- */
 
 void plan_commands_forget(struct guard *g) {
     if (g->plan_waiter.session) io_timer_cancel(g->parts.io, &g->plan_waiter.timer);
     g->plan_waiter.session = NULL;
+    buf_deinit(&g->plan_waiter.destinations);
+}
+
+static bool may_follow_other_plan(const struct guard *g) {
+    const struct plan_waiter *w = &g->plan_waiter;
+    const struct move_plan *p = &g->record.plan;
+    return !w->cancels && !w->like_redis && strcmp(p->id, w->plan) != 0 && g->group &&
+           !move_plan_names(p, g->group->name);
+}
+
+/* The sentinels accept it only on top of the plan that the record has now. False: none is connected. */
+static bool send_request(struct guard *g) {
+    struct plan_waiter *w = &g->plan_waiter;
+    struct buf text = {0};
+    memcpy(w->previous, g->record.plan.id, sizeof(w->previous));
+    if (w->cancels)
+        buf_printf(&text, "cancel %s", w->previous);
+    else
+        buf_printf(&text, "start %s %s%s", w->plan, w->previous[0] ? w->previous : "-",
+                   buf_cstr(&w->destinations));
+    w->sent = heartbeat_broadcast(&g->heartbeat, "MIGRATE", buf_cstr(&text));
+    buf_deinit(&text);
+    if (w->sent) io_timer_set(g->parts.io, &w->timer, io_now_us(g->parts.io) + ANSWER_US);
+    return w->sent;
 }
 
 static void answer(struct guard *g, bool timed_out) {
@@ -26,7 +55,9 @@ static void answer(struct guard *g, bool timed_out) {
     const struct move_plan *p = &g->record.plan;
     struct session *s = w->session;
     struct resp_mark before = resp_mark(&s->reply);
-    if (timed_out)
+    if (timed_out && may_follow_other_plan(g) && move_plan_is_active(p))
+        resp_error(&s->reply, BUSY_ERROR);
+    else if (timed_out)
         resp_error(&s->reply,
                    "ERR The sentinels have not confirmed the request, which may still take effect. "
                    "'torc-ctl status' shows their plan");
@@ -51,8 +82,13 @@ static void on_timeout(struct io_timer *timer) {
 void plan_commands_check(struct guard *g) {
     const struct plan_waiter *w = &g->plan_waiter;
     const struct move_plan *p = &g->record.plan;
-    if (w->session && (strcmp(p->id, w->previous) != 0 || (w->cancels && p->state != PLAN_RUNNING)))
+    if (w->session == NULL) return;
+    bool changed = strcmp(p->id, w->previous) != 0;
+    if (may_follow_other_plan(g)) {
+        if (!move_plan_is_active(p) && (changed || !w->sent)) send_request(g);
+    } else if (changed || (w->cancels && p->state != PLAN_RUNNING)) {
         answer(g, false);
+    }
 }
 
 /* `destinations` is " <member id> <slots>" for each target, or NULL to cancel the plan. */
@@ -71,21 +107,18 @@ static void ask_sentinels(struct call *call, const char *destinations, bool like
     struct buf text = {0};
     buf_printf(&text, "%s %u", g->parts.run_id, w->count);
     sha1_hex(buf_slice(&text), w->plan);
-    buf_clear(&text);
-    if (destinations)
-        buf_printf(&text, "start %s %s%s", w->plan, previous[0] ? previous : "-", destinations);
-    else
-        buf_printf(&text, "cancel %s", previous);
-    bool sent = heartbeat_broadcast(&g->heartbeat, "MIGRATE", buf_cstr(&text));
     buf_deinit(&text);
-    if (!sent) {
+    if (destinations) buf_append_str(&w->destinations, destinations);
+    io_timer_init(&w->timer, on_timeout);
+    if (may_follow_other_plan(g) && move_plan_is_active(&g->record.plan)) {
+        io_timer_set(g->parts.io, &w->timer, io_now_us(g->parts.io) + OTHER_PLAN_US);
+    } else if (!send_request(g)) {
+        plan_commands_forget(g);
         resp_error(call->reply, "ERR No sentinel watches this server now, and only they can move slots");
         return;
     }
     w->session = call->session;
     call->session->flags |= SESSION_BLOCKED;
-    io_timer_init(&w->timer, on_timeout);
-    io_timer_set(g->parts.io, &w->timer, io_now_us(g->parts.io) + ANSWER_US);
 }
 
 /* --- checks: each replies with the error if it returns false --- */
@@ -281,8 +314,8 @@ static void cmd_migrateslots(struct call *call) {
     bool ok = in_cluster_mode(call) && may_start(call);
     for (int arg = 2; ok && arg < call->argc;)
         ok = read_export(call, &arg, &destinations);
-    if (ok && move_plan_is_active(&g->record.plan))
-        refuse(call, "ERR Slots are being moved already, and a deployment runs one migration at a time.");
+    if (ok && move_plan_is_active(&g->record.plan) && move_plan_names(&g->record.plan, g->group->name))
+        refuse(call, BUSY_ERROR);
     else if (ok)
         ask_sentinels(call, buf_cstr(&destinations), false);
     buf_deinit(&destinations);

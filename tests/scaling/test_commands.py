@@ -11,6 +11,7 @@ import pytest
 
 from lib import Counters, succeeds, wait_until
 from lib.moves import plan_status, sentinels_paused, slot_of, wait_for_copy, wait_for_move
+from lib.resp import ReplyError
 from lib.scaling import CLUSTER_MODE, assert_holds, events, fill, new_shard, slot_counts, start_cluster, stored_keys
 
 
@@ -262,6 +263,26 @@ def test_the_progress_bar_fits_the_terminal(sandbox, columns):
                 output += piece
     lines = re.findall(r"\r(Moving .*?)\033", output.decode())
     assert lines and max(map(len, lines)) < columns, lines
+
+
+def test_migrateslots_follows_a_plan_that_its_server_hears_of_late(sandbox):
+    deployment = start_cluster(sandbox)
+    data = fill(deployment, 300, 1000)
+    late, target_id = deployment.primary("one"), deployment.primary("two").connect().run("CLUSTER", "MYID")
+    connection = late.connect()
+    connection.run("PING")
+    late.pause()
+    connection.send("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 99, "NODE", target_id)
+    deployment.order("move", "two", "16000-16383", "--no-wait")
+    wait_until(lambda: plan_status(deployment)["state"] == "done", "the other plan has ended")
+    late.resume()
+    assert connection.read() == b"OK"
+    wait_until(lambda: slot_counts(deployment)["one"] == 5361 and plan_status(deployment)["state"] == "done", "the slots have moved")
+    assert_holds(deployment, data)
+
+    deployment.order("move", "two", "11000-15999", "--bandwidth", "1k", "--no-wait")
+    with pytest.raises(ReplyError, match="being moved already"):
+        connection.run("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 100, 199, "NODE", target_id)
 
 
 def test_valkey_cli_rebalances_and_a_reshard_is_told_our_commands(sandbox, valkey):
