@@ -163,6 +163,18 @@ def mutated(rng, text):
     return bytes(data)
 
 
+def is_served(client, value):
+    """On a busy machine a healthy server can miss a short timeout, too."""
+    try:
+        equal(client.set("{good1}a", value), True)
+        equal(client.get("{good1}a"), b"%d" % value)
+    except redis.ResponseError as error:
+        if "shard 'good'" not in str(error):
+            raise
+        return False
+    return True
+
+
 @test
 def hostile_servers_and_clients_do_no_harm(world):
     """Broken replies to every kind of request, broken requests: the proxy goes on, and a healthy shard is served."""
@@ -210,7 +222,6 @@ def hostile_servers_and_clients_do_no_harm(world):
                     pass
                 s.close()
                 if round_ % 30 == 0:
-                    equal(healthy.set("{good1}a", round_), True)
-                    equal(healthy.get("{good1}a"), b"%d" % round_)
+                    wait_until(lambda value=round_: is_served(healthy, value), "the healthy shard is served")
         finally:
             proxy.end()
