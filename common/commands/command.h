@@ -211,7 +211,8 @@ struct command_spec {
     uint16_t parent;  /* id of the container, or COMMAND_NO_PARENT */
     uint16_t sub_first;
     uint8_t sub_count;
-    int8_t key_single; /* see command_key_single() in keys.h */
+    int8_t key_single;     /* see command_key_single() in keys.h */
+    uint8_t feature_level; /* enum feature_level: what a peer needs to apply it */
     const struct command_docs *docs;
 };
 

@@ -22,7 +22,7 @@ import syntax  # noqa: E402
 
 
 def vocabulary():
-    """The words that command.h declares as bits, in their order."""
+    """The words that command.h declares as bits, and the feature levels, in their order."""
     with open(os.path.join(HERE, "command.h"), encoding="utf-8") as f:
         text = f.read()
     words = {}
@@ -34,6 +34,8 @@ def vocabulary():
         words[kind] = [n if kind == "key" and len(n) == 2 else n.lower() for n, _ in names]
     hidden = re.search(r"#define COMMAND_FLAGS_HIDDEN (.*)", text).group(1)
     words["hidden"] = [n.lower() for n in re.findall(r"COMMAND_([A-Z_]+)", hidden)]
+    with open(os.path.join(HERE, "feature_level.h"), encoding="utf-8") as f:
+        words["level"] = [n.lower() for n in re.findall(r"^    FEATURE_LEVEL_(\w+),", f.read(), re.M)]
     return words
 
 
@@ -151,12 +153,12 @@ class Table:
     def spec(self, c):
         low = ident(c).lower()
         route, kind = c.route
-        self.out.append("    {%s, %s, CMD_%s, %d, %d, %d, %d, %d, %d, ROUTE_%s, ROUTE_KIND_%s, %d, KEY_EXTRACTOR_%s, %s, %s, %s, %d, %d, %d, &docs_%s}," % (
+        self.out.append("    {%s, %s, CMD_%s, %d, %d, %d, %d, %d, %d, ROUTE_%s, ROUTE_KIND_%s, %d, KEY_EXTRACTOR_%s, %s, %s, %s, %d, %d, %d, %d, &docs_%s}," % (
             bits("COMMAND_", c.flags), bits("ACL_", c.acl), ident(c), c.arity, len(c.name), *c.legacy, len(c.keys),
             route.upper().replace("-", "_"), (kind or "none").upper().replace("-", "_"), c.status,
             c.extractor.upper(), "keys_" + low if c.keys else "NULL", c_string(c.name),
             "CMD_" + ident_of_container(c) if c.container else "COMMAND_NO_PARENT", c.sub_first if c.subs else 0,
-            len(c.subs), c.key_single, low))
+            len(c.subs), c.key_single, c.level, low))
 
     def hash(self, commands):
         names = []
@@ -236,7 +238,7 @@ def as_json(commands):
             "id": c.id, "arity": c.arity, "flags": [f for f in c.flags if f not in WORDS["hidden"]], "legacy": list(c.legacy),
             "acl": ["@" + a for a in c.acl], "tips": c.tips, "keys": [key(k) for k in c.keys],
             "subcommands": [s.name for s in c.subs], "docs": docs, "route": ":".join(filter(None, c.route)),
-            "syntax": syntax.of(c), "status": c.status, "container": c.is_container,
+            "syntax": syntax.of(c), "status": c.status, "level": c.level, "container": c.is_container,
             "reply": c.reply[0] if c.reply else None, "schema": c.reply[1] if c.reply else None,
         }
     return result

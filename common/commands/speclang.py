@@ -54,6 +54,7 @@ class Command:
         self.since = self.summary = self.complexity = self.deprecated = self.replaced_by = None
         self.route = self.reply = self.status = None
         self.syscmd = False
+        self.level = 0
         self.extractor = "none"
         self.subs = []
 
@@ -168,6 +169,15 @@ class Reader:
             self.error(where, "status is `built` or `todo`")
             return
         self.command.status = int(m.group(1) is not None)
+
+    def do_level(self, where, text):
+        levels = self.words["level"]
+        if text in levels:
+            self.command.level = levels.index(text)
+        elif text in map(str, range(len(levels))):
+            self.command.level = int(text)
+        else:
+            self.error(where, "unknown level %r; known: %s" % (text, " ".join(levels)))
 
     def do_group(self, where, text):
         self.command.group = text

@@ -40,6 +40,7 @@ MISTAKES = [
     ("  status built\n", "", 4, "has no `status`"),
     ("  summary A command", "  sumary A command", 6, "unknown attribute 'sumary'"),
     ("since 1.0.0", "since 1", 7, "a version like"),
+    ("since 1.0.0", "level 99", 7, "unknown level '99'"),
     ("write fast", "write quick", 8, "unknown flag 'quick'"),
     ("write fast", "write movablekeys", 8, "movablekeys is derived"),
     ("acl string", "acl strings", 2, "unknown ACL category 'strings'"),
@@ -89,6 +90,9 @@ def main():
                               ("single", command.key_single, 1), ("flags", command.flags, ["write", "fast"]),
                               ("syntax", syntax.of(command), "key value [value ...] [NX | EX ttl]")):
         expect(what, got == wanted, "%r, expected %r" % (got, wanted))
+    for word, level in (("base", 0), ("1", 1), ("test", len(gen.WORDS["level"]) - 1)):
+        got = read(GOOD + "  level %s\n" % word).commands[0].level
+        expect("level " + word, got == level, got)
     for old, new, line, complaint in MISTAKES:
         assert old in GOOD, old
         errors = read(GOOD.replace(old, new, 1)).errors
