@@ -27,12 +27,16 @@ GEN := $(OUT)/gen
 # --- flags ---------------------------------------------------------------------------------------------------------
 
 CSTD := -std=gnu17
-WARN := -Wall -Wextra -Werror -Wshadow=local -Wstrict-prototypes -Wmissing-prototypes -Wno-unused-parameter
+WARN := -Wall -Wextra -Wshadow=local -Wstrict-prototypes -Wmissing-prototypes -Wno-unused-parameter
 ifneq ($(findstring clang,$(CC)),)
 WARN := $(filter-out -Wshadow=local,$(WARN)) -Wshadow
 endif
+# A warning stops the builds for developers, but not the release build, which users compile with any compiler.
+# WERROR=yes or WERROR=no overrides that, and rebuilds nothing.
+WERROR ?= $(if $(filter release,$(BUILD)),no,yes)
 INCLUDE := -I. -I$(GEN)
-COMMON_CFLAGS := $(CSTD) $(WARN) $(INCLUDE) -D_GNU_SOURCE= -g -fno-omit-frame-pointer -MMD -MP
+# -g1 gives stack traces their lines. CFLAGS=-g adds variables for a debugger, and takes longer to compile and to link.
+COMMON_CFLAGS := $(CSTD) $(WARN) $(INCLUDE) -D_GNU_SOURCE= -g1 -fno-omit-frame-pointer -MMD -MP
 ARCH_CFLAGS := $(if $(filter x86_64%,$(TARGET)),-msse4.2)
 # Libraries for another machine, where deps/foreign has unpacked them.
 FOREIGN := $(wildcard build/foreign/$(TARGET)/usr)
@@ -64,6 +68,7 @@ LDFLAGS_fuzz := -fsanitize=address,undefined -rdynamic
 
 CFLAGS_ALL := $(COMMON_CFLAGS) $(ARCH_CFLAGS) $(CFLAGS_$(BUILD)) $(CFLAGS)
 LDFLAGS_ALL := $(LDFLAGS_$(BUILD)) $(ARCH_LDFLAGS) $(LDFLAGS)
+COMPILE = $(CC) $(if $(filter yes,$(WERROR)),-Werror) $(CFLAGS_ALL)
 AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
 JEMALLOC := $(if $(filter asan fuzz,$(BUILD)),,-l:libjemalloc.a)
 LIBS := -Wl,--as-needed -l:liburing.a -l:libxxhash.a -llzf -l:liblz4.a -l:libzstd.a -lssl -lcrypto -l:libluajit-5.1.a $(JEMALLOC) -lm -lpthread -ldl
@@ -145,18 +150,18 @@ $(DEPS_CHECKED): deps/packages
 $(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED)
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
-	@$(CC) $(CFLAGS_ALL) -c $< -o $@
+	@$(COMPILE) -c $< -o $@
 
 $(OUT)/obj/gen/%.o: $(GEN)/%.c $(FLAGS_FILE)
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
-	@$(CC) $(CFLAGS_ALL) -c $< -o $@
+	@$(COMPILE) -c $< -o $@
 
 $(OUT)/obj/common/http/parser.o: CFLAGS_ALL += $(LLHTTP_CFLAGS)
 $(OUT)/obj/llhttp/%.o: /usr/share/llhttp/%.c $(FLAGS_FILE)
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
-	@$(CC) $(CFLAGS_ALL) $(LLHTTP_CFLAGS) -w -fno-lto -c $< -o $@
+	@$(COMPILE) $(LLHTTP_CFLAGS) -w -fno-lto -c $< -o $@
 
 ifneq ($(SPEC),)
 $(GENERATED) &: $(SPEC_DEPS) | $(DEPS_CHECKED)
@@ -298,7 +303,7 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 .PHONY: test-full
 test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers
 	@deps/install build test applications browser released
-	@utils/test-all --full $(STEPS)
+	@WERROR=yes utils/test-all --full $(STEPS)
 
 .PHONY: test-package
 test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root and the package mirror
