@@ -5,9 +5,9 @@
 #include "common/base/panic.h"
 #include "common/base/version.h"
 #include "common/service/process.h"
-#include "server/observe/crash.h"
-#include "server/observe/stack.h"
-#include "server/observe/watchdog.h"
+#include "server/observe/process/crash.h"
+#include "server/observe/process/stack.h"
+#include "server/observe/process/watchdog.h"
 #include "server/server.h"
 #include <errno.h>
 #include <signal.h>

@@ -3,7 +3,7 @@
 #include "server/commands/families.h"
 #include "server/exec/options.h"
 #include "server/keyspace/options.h"
-#include "server/observe/info_sections.h"
+#include "server/observe/info/info_sections.h"
 #include "server/server_int.h"
 
 void server_register_options(struct server *s) {

@@ -1,4 +1,4 @@
-/* The hash tree by which torc-ctl compares a replica with its primary (server/repl/verify.c).
+/* The hash tree by which torc-ctl compares a replica with its primary (server/repl/verify/verify.c).
  *
  *      root ─► 128 ranges ─► 128 leaves each ─► keys
  *

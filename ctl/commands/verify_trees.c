@@ -1,4 +1,4 @@
-/* A comparison takes one run on the servers (server/repl/verify.c), and a second if a replica differs:
+/* A comparison takes one run on the servers (server/repl/verify/verify.c), and a second if a replica differs:
  *
  *      first run:   ranges ─► the leaves of ranges that differ
  *      second run:  the keys of leaves that differed, with their digests

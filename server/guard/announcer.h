@@ -4,7 +4,7 @@
 
 #include "common/net/resp_client.h"
 #include "server/guard/heartbeat.h"
-#include "server/repl/uplink.h"
+#include "server/repl/replica/uplink.h"
 
 /* All borrowed. */
 struct announcer_parts {

@@ -6,7 +6,7 @@
 #include "common/base/panic.h"
 #include "common/record/move_rules.h"
 #include "server/keyspace/evict.h"
-#include "server/repl/memory_limit.h"
+#include "server/repl/replica/memory_limit.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 #include "server/net/net_int.h"
-#include "server/repl/replicas.h"
+#include "server/repl/primary/replicas.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -10,7 +10,7 @@
 #include "server/keyspace/access.h"
 #include "server/keyspace/keys.h"
 #include "server/observe/digest.h"
-#include "server/observe/system.h"
+#include "server/observe/info/system.h"
 #include "server/script/scripts.h"
 #include "server/types/hash.h"
 #include "server/types/list.h"

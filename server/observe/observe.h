@@ -3,11 +3,11 @@
 #ifndef TORC_OBSERVE_OBSERVE_H
 #define TORC_OBSERVE_OBSERVE_H
 
-#include "server/observe/hotkeys_session.h"
-#include "server/observe/key_sampler.h"
-#include "server/observe/latency.h"
-#include "server/observe/monitor.h"
-#include "server/observe/slowlog.h"
+#include "server/observe/trace/hotkeys_session.h"
+#include "server/observe/trace/key_sampler.h"
+#include "server/observe/trace/latency.h"
+#include "server/observe/trace/monitor.h"
+#include "server/observe/trace/slowlog.h"
 
 struct observe {
     struct slowlog slowlog;

@@ -2,8 +2,8 @@
 #ifndef TORC_REPL_FAILOVER_H
 #define TORC_REPL_FAILOVER_H
 
-#include "server/repl/membership.h"
-#include "server/repl/uplink.h"
+#include "server/repl/core/membership.h"
+#include "server/repl/replica/uplink.h"
 
 enum failover_state { FAILOVER_NONE, FAILOVER_WAITING, FAILOVER_IN_PROGRESS };
 

@@ -5,14 +5,14 @@
 
 #include "common/metrics/info.h"
 #include "server/persist/aof.h"
+#include "server/repl/core/options.h"
 #include "server/repl/failover.h"
-#include "server/repl/full_sync.h"
-#include "server/repl/local_keys.h"
-#include "server/repl/options.h"
-#include "server/repl/redirect.h"
-#include "server/repl/uplink.h"
-#include "server/repl/verify.h"
-#include "server/repl/wait.h"
+#include "server/repl/primary/full_sync.h"
+#include "server/repl/primary/wait.h"
+#include "server/repl/replica/local_keys.h"
+#include "server/repl/replica/redirect.h"
+#include "server/repl/replica/uplink.h"
+#include "server/repl/verify/verify.h"
 
 /* All borrowed. */
 struct repl_parts {

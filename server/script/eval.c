@@ -6,9 +6,9 @@
 #include "common/commands/describe.h"
 #include "common/conf/conf_words.h"
 #include "server/persist/script_store.h"
-#include "server/script/lib_redis.h"
-#include "server/script/libraries.h"
-#include "server/script/source.h"
+#include "server/script/lib/libraries.h"
+#include "server/script/lua/source.h"
+#include "server/script/run/lib_redis.h"
 
 static const char no_script[] = "NOSCRIPT No matching script. Please use EVAL.";
 

@@ -8,8 +8,8 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "common/base/sha1.h"
-#include "server/script/debugger.h"
-#include "server/script/run.h"
+#include "server/script/run/debugger.h"
+#include "server/script/run/run.h"
 
 #define EVAL_SCRIPTS_MAX 500
 #define EVAL_CACHE_SLOTS 1024

@@ -6,12 +6,12 @@
 #include "server/script/functions.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
-#include "server/script/failure.h"
-#include "server/script/frozen.h"
 #include "server/script/function_dump.h"
-#include "server/script/lib_redis.h"
-#include "server/script/libraries.h"
-#include "server/script/source.h"
+#include "server/script/lib/libraries.h"
+#include "server/script/lua/failure.h"
+#include "server/script/lua/frozen.h"
+#include "server/script/lua/source.h"
+#include "server/script/run/lib_redis.h"
 #include <ctype.h>
 
 #define ERR_NAME                                                                                             \

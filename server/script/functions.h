@@ -9,7 +9,7 @@
 
 #include "common/base/map.h"
 #include "server/persist/libraries.h"
-#include "server/script/run.h"
+#include "server/script/run/run.h"
 
 struct library {
     char *name;            /* owned */

@@ -7,7 +7,7 @@
 #include "server/persist/script_store.h"
 #include "server/script/eval.h"
 #include "server/script/functions.h"
-#include "server/script/run.h"
+#include "server/script/run/run.h"
 
 struct scripts {
     struct {

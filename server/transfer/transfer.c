@@ -20,7 +20,7 @@
 #include "common/commands/describe.h"
 #include "server/keyspace/evict.h"
 #include "server/persist/persist.h"
-#include "server/repl/replicas.h"
+#include "server/repl/primary/replicas.h"
 #include "server/shared/options.h"
 
 #define HOLD_MAX_MS 1000

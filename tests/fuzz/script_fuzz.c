@@ -8,9 +8,9 @@
  * Decoded values must survive encoding and decoding again, and no memory may leak. */
 #include "common/base/mem.h"
 #include "server/script/function_dump.h"
-#include "server/script/libraries.h"
-#include "server/script/source.h"
-#include "server/script/vm.h"
+#include "server/script/lib/libraries.h"
+#include "server/script/lua/source.h"
+#include "server/script/lua/vm.h"
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -1,6 +1,6 @@
 /* See fake_process.h. */
 #include "tests/sim/fake_process.h"
-#include "server/observe/memory_report.h"
+#include "server/observe/info/memory_report.h"
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>

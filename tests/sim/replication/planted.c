@@ -1,8 +1,8 @@
 /* The wrappers that plant the bugs of planted.h. Each behaves as the real function unless its bug is
  * selected. */
 #include "tests/sim/replication/planted.h"
-#include "server/repl/apply.h"
-#include "server/repl/replicas.h"
+#include "server/repl/primary/replicas.h"
+#include "server/repl/replica/apply.h"
 #include <string.h>
 
 enum plant planted;

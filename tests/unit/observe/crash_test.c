@@ -2,7 +2,7 @@
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
 #include "common/metrics/info.h"
-#include "server/observe/crash.h"
+#include "server/observe/process/crash.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <signal.h>

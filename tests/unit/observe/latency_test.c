@@ -1,5 +1,5 @@
 /* What LATENCY DOCTOR says of samples that no server took. */
-#include "server/observe/latency.h"
+#include "server/observe/trace/latency.h"
 #include "tests/unit/support/test.h"
 
 static void report_of(int64_t first_s, int64_t second_s, struct buf *out) {

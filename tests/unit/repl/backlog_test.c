@@ -1,7 +1,7 @@
 /* Compares the backlog with a plain array, under random appends, cuts, trims and loans to connections. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
-#include "server/repl/backlog.h"
+#include "server/repl/core/backlog.h"
 #include "tests/unit/support/test.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* How a full sync detects stalled replicas. The connection is mocked by its number of unsent bytes. */
-#include "server/repl/full_sync.h"
+#include "server/repl/primary/full_sync.h"
 #include "tests/unit/support/test.h"
 #include "tests/unit/support/world.h"
 

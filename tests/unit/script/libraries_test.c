@@ -1,8 +1,8 @@
 /* The Lua libraries: each expression must give the same result as in Redis. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
-#include "server/script/libraries.h"
-#include "server/script/vm.h"
+#include "server/script/lib/libraries.h"
+#include "server/script/lua/vm.h"
 #include "tests/unit/support/test.h"
 #include <string.h>
 

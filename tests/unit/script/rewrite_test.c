@@ -1,7 +1,7 @@
 /* How Lua 5.1 source is rewritten for LuaJIT. tests/tcl/unit/script_language.tcl checks what the result does.
  */
 #include "common/base/rng.h"
-#include "server/script/rewrite.h"
+#include "server/script/lua/rewrite.h"
 #include "tests/unit/support/test.h"
 
 #define LIST "(('')['" REWRITE_LIST_HELPER "']("

@@ -1,0 +1,76 @@
+/* Both handlers run between two turns' requests, and only read. They also answer while data is being loaded
+ * and while a script is busy. */
+#include "server/observe/info/metrics_port.h"
+#include "common/metrics/prometheus.h"
+#include "common/service/info_metrics.h"
+#include "server/cluster/cluster.h"
+#include "server/guard/guard.h"
+#include "server/observe/info/system.h"
+#include "server/observe/process/process_options.h"
+#include "server/observe/trace/slowlog.h"
+
+#define EMPTY_DATABASES_MAX 16   /* that are listed with zero keys */
+#define SHORT_PAUSE_MS      5000 /* a switchover's pause is shorter, and clients do best to wait for its end */
+
+static void write_slowlog(const struct command_log *slow, struct buf *page) {
+    prometheus_single(page, "redis_slowlog_length", "gauge", "Entries in the slow log.", (double)slow->count);
+    prometheus_single(page, "redis_slowlog_last_id", "gauge", "The id of its newest entry.",
+                      slow->count ? (double)(slow->next_id - 1) : 0);
+}
+
+static void scrape(struct monitoring *m, struct http_request *request) {
+    const struct metrics_port *port = LIST_OWNER(m, struct metrics_port, monitoring);
+    const struct system *sys = port->system;
+    int databases = sys->keyspace->conf.databases;
+    struct buf page = {0};
+    info_metrics_write(sys->info, databases < EMPTY_DATABASES_MAX ? databases : EMPTY_DATABASES_MAX, &page);
+    write_slowlog(&port->slowlog->logs[LOG_SLOW], &page);
+    monitoring_send_metrics(m, request, &page);
+}
+
+static const char *why_role_is_unproved(const struct guard *g) {
+    switch (g->state) {
+    case GUARD_UNMANAGED:
+        return g->option_managed ? "It waits for its sentinels to add it to a group." : NULL;
+    case GUARD_PRIMARY:
+    case GUARD_FOLLOWING: return NULL;
+    case GUARD_JOINING: return "It has not caught up with its primary.";
+    default: return "It waits for its sentinels or replicas to confirm its role.";
+    }
+}
+
+static bool is_closed(const struct exec_gate *gate) {
+    return gate->active(gate->owner);
+}
+
+/* maxclients does not count: the server still serves its clients, and no other can take its place. */
+static const char *why_not_ready(struct monitoring *m) {
+    const struct metrics_port *port = LIST_OWNER(m, struct metrics_port, monitoring);
+    const struct system *sys = port->system;
+    if (sys->saving || shutdown_drain_active(&sys->drain)) return "It is shutting down.";
+    if (!*port->loaded || sys->persist->loading) return "It is loading its data.";
+    if (exec_has_yielded(sys->exec)) return "A script is busy.";
+    if (exec_all_paused_ms(sys->exec) > SHORT_PAUSE_MS) return "CLIENT PAUSE holds all commands.";
+    if (is_closed(&sys->persist->failing_gate) || is_closed(&sys->aof->gate))
+        return "It refuses writes, because it cannot write to its disk.";
+    if (cluster_enabled(sys->cluster) && !cluster_is_up(sys->cluster))
+        return "It has no map of the slots, or some slots have no owner.";
+    const char *reason = why_role_is_unproved(port->guard);
+    if (reason == NULL && repl_is_replica(sys->repl) && sys->repl->uplink.state != UPLINK_UP)
+        return "The link to its primary is down.";
+    return reason;
+}
+
+static void write_readiness(struct buf *out, void *module) {
+    const char *reason = why_not_ready(module);
+    buf_printf(out, "not_ready_reason:%s\r\n", reason ? reason : "none");
+}
+
+bool metrics_port_start(struct metrics_port *port, struct tls_options *tls) {
+    static const struct info_section section = {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 11,
+                                                write_readiness};
+    const struct system *sys = port->system;
+    info_register(sys->info, &section, &port->monitoring);
+    port->monitoring = (struct monitoring){.scrape = scrape, .why_not_ready = why_not_ready};
+    return monitoring_start(&port->monitoring, &sys->options->monitoring, sys->io, sys->log, tls);
+}

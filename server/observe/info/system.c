@@ -1,0 +1,279 @@
+/* INFO, TIME, LOLWUT, SHUTDOWN and the life of the process. The sections of INFO that no single module owns
+ * are in info_sections.c. */
+#include "server/observe/info/system.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "common/base/version.h"
+#include "common/commands/describe.h"
+#include "common/service/process.h"
+#include "server/keyspace/reaper.h"
+#include "server/keyspace/slot_index.h"
+#include "server/net/net.h"
+#include "server/observe/info/info_sections.h"
+#include "server/observe/process/process_options.h"
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+void system_init(struct system *sys, const char *program, struct rng *rng) {
+    rng_hex(rng, sys->run_id, 40);
+    sys->run_id[40] = 0;
+    sys->started_us = io_now_us(sys->io);
+    char path[4096];
+    ssize_t len = readlink("/proc/self/exe", path, sizeof(path) - 1);
+    if (len > 0) {
+        path[len] = 0;
+        sys->executable = mem_strdup(path);
+    } else {
+        sys->executable = mem_strdup(program ? program : "torc-server");
+    }
+    system_sample(sys);
+}
+
+void system_deinit(struct system *sys) {
+    run_samples_stop(&sys->turn_samples);
+    shutdown_drain_deinit(&sys->drain);
+    mem_free((char *)sys->executable);
+}
+
+static void finish_drain(struct system *sys); /* below, with the rest of the end */
+
+void system_note_peak(struct system *sys) {
+    struct mem_account *account = sys->keyspace->account;
+    mem_account_note_peak(account);
+    if (account->peak != sys->peak_bytes) sys->peak_time_s = io_wall_us(sys->io) / 1000000;
+    sys->peak_bytes = account->peak;
+}
+
+void system_sample(struct system *sys) {
+    if (sys->asked_by) system_shutdown_by_signal(sys, sys->asked_by, sys->asked_actions);
+    if (unlikely(shutdown_drain_active(&sys->drain)) && shutdown_drain_poll(&sys->drain)) finish_drain(sys);
+    rate_sample(&sys->ops_rate, io_now_us(sys->io), exec_stats(sys->exec)->commands);
+    rate_sample(&sys->repl_input_rate, io_now_us(sys->io), sys->repl->uplink.bytes_in);
+    rate_sample(&sys->repl_output_rate, io_now_us(sys->io), sys->repl->replicas.bytes_out);
+    system_note_peak(sys);
+    sys->rss_bytes = process_resident_bytes();
+    memory_watch_tick(&sys->memory_watch, sys->rss_bytes);
+}
+
+/* --- statistics --- */
+
+void system_reset_stats(void *system) {
+    struct system *sys = system;
+    rate_reset(&sys->ops_rate);
+    rate_reset(&sys->repl_input_rate);
+    rate_reset(&sys->repl_output_rate);
+    sys->repl_errors_at_reset = sys->repl->apply.errors;
+    sys->keyspace->stats = (struct keyspace_stats){0};
+    sys->freed_at_reset = reaper_freed(sys->keyspace->reaper);
+}
+
+/* --- commands --- */
+
+static void cmd_info(struct call *call) {
+    struct system *sys = call->module;
+    struct buf text = {0};
+    info_write(sys->info, call->argv + 1, (size_t)call->argc - 1, &text);
+    resp_verbatim(call->reply, text.ptr ? text.ptr : "", text.len, "txt");
+    buf_deinit(&text);
+}
+
+static void cmd_time(struct call *call) {
+    struct system *sys = call->module;
+    int64_t now_us = io_wall_us(sys->io);
+    resp_array(call->reply, 2);
+    resp_bulk_int(call->reply, now_us / 1000000);
+    resp_bulk_int(call->reply, now_us % 1000000);
+}
+
+/* A small picture: a torc, the open ring of twisted metal that gave the server its name. */
+static void cmd_lolwut(struct call *call) {
+    int64_t version = 0;
+    if (call->argc >= 3 && slice_is(call->argv[1], "version") && !call_int64(call, 2, &version)) return;
+    struct buf art = {0};
+    static const char *const ring[] = {
+        "          .-~*~-.    .-~*~-.",        "       .*'  .-~~~-.  .-~~~-.'*.",
+        "     .*'  .*'             '*.  '*.",  "    /*   /*                 *\\   *\\",
+        "    |*  |*                   *|  *|", "    \\*   \\*                 */   */",
+        "     '*.  '*.             .*'  .*'",  "       '*.   '~-._____.-~'   .*'",
+        "          '~*-._________.-*~'"};
+    for (size_t i = 0; i < sizeof(ring) / sizeof(ring[0]); i++)
+        buf_printf(&art, "%s\n", ring[i]);
+    buf_printf(&art, "\nRedis ver. %s, Torc ver. %s\n", version_announced(), TORC_VERSION);
+    resp_verbatim(call->reply, art.ptr, art.len, "txt");
+    buf_deinit(&art);
+}
+
+/* --- the end --- */
+
+#define SHUTDOWN_FAILED "ERR Errors trying to SHUTDOWN. Check logs."
+
+/* As in Redis it starts all the same, because a cache may have the default save points and a read-only disk.
+ */
+void system_check_dir(const struct system *sys) {
+    if (!persist_saves_at_shutdown(sys->persist) || access(".", W_OK) == 0) return;
+    log_warning(
+        sys->log,
+        "WARNING: dir is not writable (%s), but save points are set. Snapshots will fail, and the server "
+        "will refuse to shut down. Make dir writable, or turn snapshots off with save \"\".",
+        strerror(errno));
+    supervisor_status(
+        &sys->options->supervisor,
+        "Ready to accept connections, but dir was not writable at the start: snapshots will fail");
+}
+
+/* A service manager that has sent SIGTERM just waits, so it is told why. */
+static void report_refusal(const struct system *sys) {
+    supervisor_status(
+        &sys->options->supervisor,
+        "A shutdown was refused, and the server keeps running. Read its log, and 'The server does "
+        "not stop' in troubleshooting.md");
+}
+
+static bool is_primary_of_slots(const struct keyspace *ks) {
+    for (unsigned slot = 0; keyspace_has_slot_map(ks) && !ks->follows && slot < SLOTS_COUNT; slot++)
+        if (!slot_is_hidden(ks->slots_hidden, slot)) return true;
+    return false;
+}
+
+static bool safe_refuses(const struct system *sys, unsigned actions) {
+    if (!(actions & SHUTDOWN_SAFE) || actions & SHUTDOWN_FORCE || !is_primary_of_slots(sys->keyspace))
+        return false;
+    log_warning(sys->log, "A SAFE shutdown is refused, because this server is the primary of slots. "
+                          "Fail over first, or add FORCE.");
+    return true;
+}
+
+static const char *end(struct system *sys, struct call *call, unsigned actions) {
+    if (safe_refuses(sys, actions)) return SHUTDOWN_FAILED;
+    shutdown_drain_log(&sys->drain);
+    const char *error = aof_before_shutdown(sys->aof, actions & SHUTDOWN_FORCE);
+    if (error) return error;
+    bool save = (actions & SHUTDOWN_SAVE) && !sys->persist->loading;
+    if (!(actions & (SHUTDOWN_SAVE | SHUTDOWN_NOSAVE))) save = persist_saves_at_shutdown(sys->persist);
+    sys->forced = actions & SHUTDOWN_FORCE;
+    sys->saving = save;
+    sys->stopping = !save;
+    if (save) persist_save_for_shutdown(sys->persist, call);
+    return NULL;
+}
+
+const char *system_shutdown(struct system *sys, struct call *call, unsigned actions) {
+    struct shutdown_drain *f = &sys->drain;
+    if (!shutdown_drain_active(f)) log_notice(sys->log, "User requested shutdown...");
+    /* Only a handover can make it safe, so writes are not paused in vain. */
+    if (!guard_can_hand_over(f->guard) && safe_refuses(sys, actions)) return SHUTDOWN_FAILED;
+    bool waits = shutdown_drain_active(f) ? !(actions & SHUTDOWN_NOW) : shutdown_drain_begin(f, actions);
+    if (!waits) {
+        const char *error = end(sys, call, actions);
+        if (shutdown_drain_active(f)) shutdown_drain_end(f, error);
+        return error;
+    }
+    if (call) shutdown_drain_join(f, call->session);
+    return NULL;
+}
+
+/* The replicas have everything, or the time is up. */
+static void finish_drain(struct system *sys) {
+    struct shutdown_drain *f = &sys->drain;
+    const char *error = end(sys, NULL, f->actions);
+    if (error) {
+        log_warning(sys->log, "Errors trying to shut down the server. Check the logs for more information.");
+        report_refusal(sys);
+    }
+    shutdown_drain_end(f, error);
+}
+
+/* DEBUG PAUSE-CRON holds it back, so that it can be aborted. */
+void system_shutdown_by_signal(struct system *sys, const char *signal, unsigned actions) {
+    sys->asked_by = sys->cron_paused ? signal : NULL;
+    sys->asked_actions = actions;
+    if (sys->cron_paused || system_shutdown(sys, NULL, actions) == NULL) return;
+    log_warning(sys->log,
+                "%s received but errors trying to shut down the server, check the logs for more information",
+                signal);
+    report_refusal(sys);
+}
+
+static bool abort_shutdown(struct system *sys) {
+    if (sys->asked_by == NULL && !shutdown_drain_active(&sys->drain)) return false;
+    sys->asked_by = NULL;
+    if (shutdown_drain_active(&sys->drain)) shutdown_drain_end(&sys->drain, SHUTDOWN_FAILED);
+    log_notice(sys->log, "Shutdown manually aborted.");
+    return true;
+}
+
+void system_shutdown_saved(struct system *sys, bool saved) {
+    sys->saving = false;
+    sys->stopping = saved || sys->forced;
+    if (saved) return;
+    if (!sys->forced) shutdown_drain_end(&sys->drain, SHUTDOWN_FAILED);
+    log_warning(sys->log, "Error trying to save the DB, %s.",
+                sys->forced ? "exiting all the same" : "can't exit");
+    if (sys->forced) return;
+    log_warning(sys->log, "Errors trying to shut down the server. Check the logs for more information.");
+    report_refusal(sys);
+}
+
+static void cmd_shutdown(struct call *call) {
+    unsigned actions = SHUTDOWN_DEFAULT;
+    bool abort_it = false, bad = false;
+    for (int i = 1; i < call->argc; i++) {
+        if (slice_is(call->argv[i], "nosave"))
+            actions |= SHUTDOWN_NOSAVE;
+        else if (slice_is(call->argv[i], "save"))
+            actions |= SHUTDOWN_SAVE;
+        else if (slice_is(call->argv[i], "now"))
+            actions |= SHUTDOWN_NOW;
+        else if (slice_is(call->argv[i], "force"))
+            actions |= SHUTDOWN_FORCE;
+        else if (slice_is(call->argv[i], "safe"))
+            actions |= SHUTDOWN_SAFE;
+        else if (slice_is(call->argv[i], "failover"))
+            actions |= SHUTDOWN_FAILOVER;
+        else if (slice_is(call->argv[i], "abort"))
+            abort_it = true;
+        else
+            bad = true;
+    }
+    bad |= abort_it && actions != SHUTDOWN_DEFAULT;
+    bad |= (actions & SHUTDOWN_SAVE) && (actions & SHUTDOWN_NOSAVE);
+    if (bad) {
+        resp_error(call->reply, ERR_SYNTAX);
+        return;
+    }
+    struct system *sys = call->module;
+    if (abort_it) {
+        if (abort_shutdown(sys))
+            resp_ok(call->reply);
+        else
+            resp_error(call->reply, "ERR No shutdown in progress.");
+        return;
+    }
+    const char *error = system_shutdown(sys, call, actions);
+    if (error) resp_error(call->reply, error);
+    if (error || !sys->stopping) return;
+    net_stop_listening(sys->net);        /* before anybody hears of the end */
+    session_close(call->session, false); /* no reply: the connection just ends */
+}
+
+/* None can be loaded. */
+static void cmd_module_list(struct call *call) {
+    resp_array(call->reply, 0);
+}
+
+static void cmd_module_help(struct call *call) {
+    describe_help(call->reply, call->argv[0], command_by_id(CMD_MODULE));
+}
+
+const struct command_binding system_bindings[] = {
+    {CMD_INFO, cmd_info},
+    {CMD_TIME, cmd_time},
+    {CMD_LOLWUT, cmd_lolwut},
+    {CMD_SHUTDOWN, cmd_shutdown},
+    {CMD_MODULE_LIST, cmd_module_list},
+    {CMD_MODULE_HELP, cmd_module_help},
+    COMMAND_BINDINGS_END,
+};

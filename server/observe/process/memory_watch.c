@@ -1,0 +1,108 @@
+/* maxmemory limits used_memory, and the kernel limits resident memory. Compaction keeps the second within
+ * 15 % of the first, so maxmemory fits if it leaves that much room, and some for the empty server.
+ *
+ * The heap holds what is larger than a slab's objects, and returns idle pages after ten seconds. That is too
+ * late when a cache's values shift from large to small, so near maxmemory a helper returns them at once. A
+ * helper also reads the container's limit again, which can change while the server runs. */
+#include "server/observe/process/memory_watch.h"
+#include "common/base/heap.h"
+#include "common/base/log.h"
+#include "server/keyspace/keyspace.h"
+#include "server/repl/replica/memory_limit.h"
+
+#define MIB              ((uint64_t)1 << 20)
+#define RESIDENT_PERCENT 115
+#define EMPTY_SERVER     (32 * MIB)
+#define TICKS_PER_SECOND 10
+#define AHEAD_SHARE      64 /* of maxmemory: what the heap may keep ready for growth */
+#define READ_TICKS       50
+#define PURGE_OVER_SHARE 16  /* resident memory exceeds maxmemory by this share, */
+#define PURGE_IDLE_SHARE 128 /* and this share is idle in the heap */
+
+static uint64_t largest_maxmemory(const struct memory_watch *w) {
+    return w->limit_bytes > EMPTY_SERVER ? (w->limit_bytes - EMPTY_SERVER) * 100 / RESIDENT_PERCENT : 0;
+}
+
+uint64_t memory_watch_container_bytes(const struct memory_watch *w) {
+    return w->limit_bytes < memory_of_machine_bytes() ? w->limit_bytes : 0;
+}
+
+bool memory_watch_fits(const struct memory_watch *w) {
+    if (w->io == NULL) return true;
+    uint64_t maxmemory = w->keyspace->conf.maxmemory;
+    return maxmemory ? maxmemory <= largest_maxmemory(w) : memory_watch_container_bytes(w) == 0;
+}
+
+void memory_watch_advise(const struct memory_watch *w, struct buf *out) {
+    unsigned long long maxmemory = w->keyspace->conf.maxmemory, limit_mb = w->limit_bytes / MIB;
+    if (maxmemory == 0)
+        buf_printf(out, "maxmemory is not set, and the container's memory limit is %llu MB.", limit_mb);
+    else
+        buf_printf(out, "maxmemory (%llu MB) does not fit into the %s of %llu MB.", maxmemory / MIB,
+                   memory_watch_container_bytes(w) ? "container's memory limit" : "machine's memory",
+                   limit_mb);
+    buf_printf(out,
+               " The kernel may kill the server when it fills up. Set maxmemory to at most %llu MB, or give "
+               "the server more memory.",
+               (unsigned long long)(largest_maxmemory(w) / MIB));
+}
+
+static void warn_once(struct memory_watch *w) {
+    if (w->checked_limit == w->limit_bytes && w->checked_maxmemory == w->keyspace->conf.maxmemory) return;
+    w->checked_limit = w->limit_bytes;
+    w->checked_maxmemory = w->keyspace->conf.maxmemory;
+    if (memory_watch_fits(w)) return;
+    struct buf advice = {0};
+    memory_watch_advise(w, &advice);
+    log_warning(w->log, "%s", buf_cstr(&advice));
+    buf_deinit(&advice);
+}
+
+void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, const struct keyspace *ks,
+                        uint64_t rss_bytes) {
+    *w = (struct memory_watch){.io = io,
+                               .log = log,
+                               .keyspace = ks,
+                               .limit_bytes = memory_limit_bytes(io),
+                               .empty_rss_bytes = rss_bytes};
+    warn_once(w);
+}
+
+static void job_work(struct io_job *job) {
+    struct memory_watch *w = LIST_OWNER(job, struct memory_watch, job);
+    if (w->job_purge_bytes == 0)
+        w->job_limit_bytes = memory_limit_bytes(w->io);
+    else if (mem_idle_bytes() >= w->job_purge_bytes)
+        mem_purge();
+}
+
+static void job_done(struct io_job *job) {
+    struct memory_watch *w = LIST_OWNER(job, struct memory_watch, job);
+    w->job_out = false;
+    if (w->job_purge_bytes == 0) w->limit_bytes = w->job_limit_bytes;
+}
+
+static void submit(struct memory_watch *w, uint64_t purge_bytes) {
+    w->job_out = true;
+    w->job_purge_bytes = purge_bytes;
+    io_job_submit(w->io, &w->job, IO_LANE_CPU, job_work, job_done);
+}
+
+static bool exceeds_maxmemory(const struct memory_watch *w, uint64_t rss_bytes) {
+    uint64_t limit = w->keyspace->conf.maxmemory, used = (uint64_t)w->keyspace->account->used;
+    if (limit == 0 || limit > rss_bytes) return false;
+    if (used > limit) limit = used;
+    return rss_bytes > w->empty_rss_bytes + limit + limit / PURGE_OVER_SHARE;
+}
+
+void memory_watch_tick(struct memory_watch *w, uint64_t rss_bytes) {
+    if (w->io == NULL) return;
+    warn_once(w);
+    uint64_t maxmemory = w->keyspace->conf.maxmemory;
+    if (w->ticks++ % TICKS_PER_SECOND == 0) heap_age(maxmemory ? maxmemory / AHEAD_SHARE : SIZE_MAX);
+    if (w->job_out) return;
+    if (memory_watch_container_bytes(w) && w->ticks % READ_TICKS == 0)
+        submit(w, 0);
+    else if (exceeds_maxmemory(w, rss_bytes))
+        submit(w, maxmemory / PURGE_IDLE_SHARE + 1);
+}

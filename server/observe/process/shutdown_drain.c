@@ -1,0 +1,112 @@
+/* The wait before a primary shuts down (see shutdown_drain.h). It takes one of two forms: a guarded primary
+ * hands its role over to another server, and any other primary pauses writes until its replicas have
+ * acknowledged the whole stream. */
+#include "server/observe/process/shutdown_drain.h"
+#include "common/base/mem.h"
+#include "common/io/io_stream.h"
+#include "server/observe/process/process_options.h"
+
+#define LINGER_US 200000
+
+static bool never(void *owner) {
+    return false;
+}
+
+static void session_gone(void *owner, struct session *s) {
+    struct shutdown_drain *d = owner;
+    for (int i = 0; i < d->count; i++)
+        if (d->sessions[i] == s) d->sessions[i--] = d->sessions[--d->count];
+}
+
+void shutdown_drain_init(struct shutdown_drain *d) {
+    d->observer = (struct exec_observer){.owner = d, .active = never, .gone = session_gone};
+    exec_add_observer(d->exec, &d->observer);
+}
+
+void shutdown_drain_deinit(struct shutdown_drain *d) {
+    mem_free(d->sessions);
+}
+
+static bool is_lagging(const struct shutdown_drain *d, const struct replica *replica) {
+    return replica->state != REPLICA_HANDSHAKE && replica->acked != d->replicas->parts.stream->applied;
+}
+
+static unsigned count_lagging(const struct shutdown_drain *d) {
+    unsigned count = 0;
+    LIST_FOR(at, next, &d->replicas->all) {
+        count += is_lagging(d, LIST_OWNER(at, struct replica, link));
+    }
+    return count;
+}
+
+/* Whether the handover is complete. The server stays up briefly as a replica, so that its clients learn that
+ * there is a new primary. The wait also ends once all replicas and sentinels have gone. */
+static bool handover_is_done(struct shutdown_drain *d) {
+    if (d->handed_over_us == 0 && d->keyspace->follows) d->handed_over_us = io_now_us(d->io);
+    bool alone = d->replicas->count == 0 && BOARD_GET(d->guard->heartbeat.board.watchers) == 0;
+    if (d->handed_over_us == 0 && alone) return true;
+    return d->handed_over_us && io_now_us(d->io) - d->handed_over_us >= LINGER_US;
+}
+
+bool shutdown_drain_begin(struct shutdown_drain *d, unsigned actions) {
+    bool now = actions & SHUTDOWN_NOW, failover = actions & SHUTDOWN_FAILOVER;
+    if (d->keyspace->follows || (now && !failover)) return false;
+    d->hands_over =
+        *d->timeout_s && guard_can_hand_over(d->guard) && guard_request_handover(d->guard, NULL, 0) == NULL;
+    d->handed_over_us = 0;
+    if (failover && !d->hands_over)
+        log_warning(d->log, "No failover before the shutdown: it needs Torc's sentinels, a replica that is "
+                            "online, and a shutdown-timeout above 0.");
+    if (!d->hands_over && (now || *d->timeout_s == 0 || count_lagging(d) == 0)) return false;
+    d->until_us = io_now_us(d->io) + (int64_t)*d->timeout_s * 1000000;
+    d->actions = actions;
+    if (d->hands_over) return true;
+    exec_pause(d->exec, false, INT64_MAX);
+    replicas_request_acks(d->replicas);
+    log_notice(d->log, "Waiting for replicas before shutting down.");
+    return true;
+}
+
+void shutdown_drain_join(struct shutdown_drain *d, struct session *s) {
+    d->sessions = mem_realloc(d->sessions, (size_t)(d->count + 1) * sizeof(struct session *));
+    d->sessions[d->count++] = s;
+    s->flags |= SESSION_BLOCKED;
+}
+
+bool shutdown_drain_poll(struct shutdown_drain *d) {
+    if (io_now_us(d->io) >= d->until_us) return true;
+    return d->hands_over ? handover_is_done(d) : count_lagging(d) == 0;
+}
+
+void shutdown_drain_end(struct shutdown_drain *d, const char *error) {
+    d->until_us = 0;
+    if (error == NULL) return;
+    if (d->hands_over)
+        (void)guard_cancel_handover(d->guard);
+    else
+        exec_unpause(d->exec);
+    d->hands_over = false;
+    while (d->count) {
+        struct session *s = d->sessions[--d->count];
+        struct resp_mark before = resp_mark(&s->reply);
+        resp_error(&s->reply, error);
+        session_answered(s, before);
+    }
+}
+
+void shutdown_drain_log(const struct shutdown_drain *d) {
+    unsigned lagging = count_lagging(d);
+    uint64_t end = d->replicas->parts.stream->applied;
+    if (d->keyspace->follows || d->replicas->count == 0) return;
+    LIST_FOR(at, next, &d->replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        char name[IO_ADDR_TEXT_MAX + 16];
+        if (!is_lagging(d, replica)) continue;
+        log_notice(d->log, "Lagging replica %s reported offset %llu behind master, lag=%lld, state=%s.",
+                   replica_name(d->replicas, replica, name), (unsigned long long)(end - replica->acked),
+                   (long long)(io_now_us(d->io) - replica->acked_us) / 1000000,
+                   replica_state_name(replica->state));
+    }
+    log_notice(d->log, "%u of %u replicas are in sync when shutting down.", d->replicas->count - lagging,
+               d->replicas->count);
+}

@@ -1,0 +1,48 @@
+/* Before a primary shuts down, it pauses writes until its replicas have caught up, for at most
+ * shutdown-timeout seconds. Clients that sent SHUTDOWN wait too. A primary that sentinels manage first asks
+ * them to promote another server. */
+#ifndef TORC_OBSERVE_SHUTDOWN_DRAIN_H
+#define TORC_OBSERVE_SHUTDOWN_DRAIN_H
+
+#include "common/base/log.h"
+#include "server/exec/exec.h"
+#include "server/guard/guard.h"
+#include "server/repl/primary/replicas.h"
+
+struct shutdown_drain {
+    struct io *io; /* borrowed, as are the others */
+    struct logger *log;
+    struct exec *exec;
+    struct keyspace *keyspace;
+    struct replicas *replicas;
+    const int *timeout_s;
+    struct guard *guard;
+
+    int64_t handed_over_us;    /* when another server became primary; 0: not yet */
+    bool hands_over;           /* a handover was requested */
+    int64_t until_us;          /* the deadline; 0: no drain is running */
+    unsigned actions;          /* enum shutdown_action, from the first request */
+    struct session **sessions; /* the clients that sent SHUTDOWN; each is borrowed */
+    int count;
+    struct exec_observer observer;
+};
+
+/* The caller has set the borrowed members. */
+void shutdown_drain_init(struct shutdown_drain *d);
+void shutdown_drain_deinit(struct shutdown_drain *d);
+/* Starts the drain. Returns false if there is nothing to wait for. */
+bool shutdown_drain_begin(struct shutdown_drain *d, unsigned actions);
+static inline bool shutdown_drain_active(const struct shutdown_drain *d) {
+    return d->until_us != 0;
+}
+/* Blocks a client that sent SHUTDOWN until the drain ends. */
+void shutdown_drain_join(struct shutdown_drain *d, struct session *s);
+/* Whether the drain is over: the replicas have caught up, the handover is done, or the time is up. */
+bool shutdown_drain_poll(struct shutdown_drain *d);
+/* Ends the drain. With an error, writes resume and the waiting clients get that error. With NULL the server
+ * is about to exit and sends no replies. */
+void shutdown_drain_end(struct shutdown_drain *d, const char *error);
+/* Logs the lagging replicas and the number that are in sync. */
+void shutdown_drain_log(const struct shutdown_drain *d);
+
+#endif

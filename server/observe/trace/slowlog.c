@@ -1,0 +1,266 @@
+/* Three lists of copies, newest first, each cut at its maximum length. SLOWLOG is COMMANDLOG's list "slow".
+ *
+ *      exec ── after, only for what took slowlog-log-slower-than ──► entry: id, when, how long,
+ *                                                                    words (trimmed, secrets hidden), client
+ *
+ * Dispatch compares the time that it measured anyway, so a fast command pays nothing for the log. An entry is
+ * one allocation: its words lie behind it, each with its length. A command that waits for a key is logged
+ * when it has been served; a transaction by its commands, since EXEC itself is exempt (skip_slowlog). The two
+ * lists of sizes show what clients send and get, so they leave out a script's commands and replayed ones. */
+#include "server/observe/trace/slowlog.h"
+#include "commands/command_ids.h"
+#include "common/acl/rights.h"
+#include "common/base/mem.h"
+#include "common/commands/describe.h"
+#include "common/io/io_stream.h"
+#include "server/net/net.h"
+#include "server/observe/trace/redact.h"
+#include <stdio.h>
+
+#define COUNT_DEFAULT 10
+
+struct slowlog_entry {
+    struct link link;
+    int64_t id, at_s, value; /* value: microseconds or bytes */
+    size_t size;             /* of the allocation */
+    int words;
+    uint32_t addr_len, name_len;
+    char bytes[]; /* address, name, and each word behind its length (uint32_t) */
+};
+
+/* --- logging --- */
+
+static void put_word(struct buf *out, struct slice text, const char *more) {
+    uint32_t len = (uint32_t)(text.len + strlen(more));
+    buf_append(out, &len, sizeof(len));
+    buf_append_slice(out, text);
+    buf_append_str(out, more);
+}
+
+static int put_words(struct buf *out, const struct slowlog *log, const struct call *call) {
+    struct redaction secret = redaction_of(log->conf, call);
+    int words = call->argc > log->words_max ? log->words_max : call->argc;
+    size_t len_max = log->word_len_max < INT32_MAX ? (size_t)log->word_len_max : INT32_MAX;
+    char more[64] = "";
+    for (int i = 0; i < words; i++) {
+        if (i == log->words_max - 1 && call->argc > log->words_max) {
+            snprintf(more, sizeof(more), "... (%d more arguments)", call->argc - log->words_max + 1);
+            put_word(out, SLICE(""), more);
+            continue;
+        }
+        struct slice shown = redaction_shown(&secret, call, i);
+        more[0] = 0;
+        if (shown.len > len_max) {
+            snprintf(more, sizeof(more), "... (%zu more bytes)", shown.len - len_max);
+            shown.len = len_max;
+        }
+        put_word(out, shown, more);
+    }
+    return words;
+}
+
+static void free_entry(struct command_log *log, struct slowlog_entry *e) {
+    list_remove(&e->link);
+    log->count--;
+    mem_free_sized(e, e->size);
+}
+
+static void cut(struct command_log *log, int64_t len) {
+    while (log->count > len)
+        free_entry(log, LIST_OWNER(log->entries.prev, struct slowlog_entry, link));
+}
+
+static void add(struct slowlog *all, enum command_log_type type, const struct call *call, int64_t value) {
+    struct command_log *log = &all->logs[type];
+    char addr[IO_ADDR_TEXT_MAX] = "";
+    const char *name = "";
+    if (net_session_is_client(call->session)) {
+        net_session_addr(call->session, addr);
+        name = net_session_name(call->session);
+    }
+    struct buf bytes = {0};
+    buf_append_str(&bytes, addr);
+    buf_append_str(&bytes, name);
+    int words = put_words(&bytes, all, call);
+    struct slowlog_entry *e = mem_alloc(sizeof(*e) + bytes.len);
+    *e = (struct slowlog_entry){.id = log->next_id++,
+                                .at_s = io_wall_us(all->io) / 1000000,
+                                .value = value,
+                                .size = sizeof(*e) + bytes.len,
+                                .words = words,
+                                .addr_len = (uint32_t)strlen(addr),
+                                .name_len = (uint32_t)strlen(name)};
+    memcpy(e->bytes, bytes.ptr, bytes.len);
+    buf_deinit(&bytes);
+    list_prepend(&log->entries, &e->link);
+    log->count++;
+    cut(log, log->max_len);
+}
+
+static void after(void *owner, const struct call *call, int64_t took_us) {
+    struct slowlog *log = owner;
+    if (call->command_flags & COMMAND_SKIP_SLOWLOG) return;
+    log->totals.count++;
+    log->totals.sum_us += took_us;
+    if (took_us > log->totals.max_us) log->totals.max_us = took_us;
+    add(log, LOG_SLOW, call, took_us);
+}
+
+static void add_if_large(struct slowlog *log, enum command_log_type type, const struct call *call,
+                         size_t bytes) {
+    int64_t threshold = log->logs[type].threshold;
+    if (threshold >= 0 && (int64_t)bytes >= threshold) add(log, type, call, (int64_t)bytes);
+}
+
+static void large(void *owner, const struct call *call) {
+    if (call->spec->flags & COMMAND_SKIP_SLOWLOG || call->flags & (CALL_IN_SCRIPT | CALL_REPLAYED)) return;
+    add_if_large(owner, LOG_LARGE_REQUEST, call, call_request_bytes(call));
+    add_if_large(owner, LOG_LARGE_REPLY, call, call->reply_bytes);
+}
+
+static int64_t slower_than_us(void *owner) {
+    return ((const struct slowlog *)owner)->logs[LOG_SLOW].threshold;
+}
+
+static bool is_on(void *owner) {
+    return slower_than_us(owner) >= 0;
+}
+
+/* --- life --- */
+
+static const struct conf_option options[] = {
+    CONF_OPT_INT64("slowlog-log-slower-than", struct slowlog, logs[LOG_SLOW].threshold, -1, INT64_MAX,
+                   "10000", .alias = "commandlog-execution-slower-than"),
+    CONF_OPT_INT64("slowlog-max-len", struct slowlog, logs[LOG_SLOW].max_len, 0, INT64_MAX, "128",
+                   .alias = "commandlog-slow-execution-max-len"),
+    CONF_OPT_INT64("commandlog-request-larger-than", struct slowlog, logs[LOG_LARGE_REQUEST].threshold, -1,
+                   INT64_MAX, "1048576"),
+    CONF_OPT_INT64("commandlog-large-request-max-len", struct slowlog, logs[LOG_LARGE_REQUEST].max_len, 0,
+                   INT64_MAX, "128"),
+    CONF_OPT_INT64("commandlog-reply-larger-than", struct slowlog, logs[LOG_LARGE_REPLY].threshold, -1,
+                   INT64_MAX, "1048576"),
+    CONF_OPT_INT64("commandlog-large-reply-max-len", struct slowlog, logs[LOG_LARGE_REPLY].max_len, 0,
+                   INT64_MAX, "128"),
+    CONF_OPT_INT("slowlog-entry-max-argc", struct slowlog, words_max, 2, INT32_MAX, "32"),
+    CONF_OPT_INT64("slowlog-entry-max-string-len", struct slowlog, word_len_max, 1, INT64_MAX, "128"),
+};
+
+void slowlog_init(struct slowlog *log, struct conf *conf) {
+    *log = (struct slowlog){.conf = conf};
+    for (int type = 0; type < COMMAND_LOG_TYPES; type++)
+        list_init(&log->logs[type].entries);
+    conf_register(conf, options, CONF_COUNT(options), log, log);
+}
+
+void slowlog_start(struct slowlog *log, struct io *io, struct exec *x) {
+    log->io = io;
+    log->observer = (struct exec_observer){
+        .owner = log, .active = is_on, .after = after, .slower_than_us = slower_than_us};
+    log->size_observer = (struct exec_size_observer){.owner = log,
+                                                     .request_limit = &log->logs[LOG_LARGE_REQUEST].threshold,
+                                                     .reply_limit = &log->logs[LOG_LARGE_REPLY].threshold,
+                                                     .large = large};
+    exec_add_observer(x, &log->observer);
+    exec_set_size_observer(x, &log->size_observer);
+}
+
+void slowlog_deinit(struct slowlog *log) {
+    for (int type = 0; type < COMMAND_LOG_TYPES; type++)
+        cut(&log->logs[type], 0);
+}
+
+/* --- INFO --- */
+
+static void write_totals(struct buf *out, void *module) {
+    const struct slow_totals *t = &((const struct slowlog *)module)->totals;
+    buf_printf(out,
+               "slowlog_commands_count:%llu\r\nslowlog_commands_time_ms_max:%.2f\r\n"
+               "slowlog_commands_time_ms_sum:%.2f\r\n",
+               (unsigned long long)t->count, (double)t->max_us / 1000, (double)t->sum_us / 1000);
+}
+
+void slowlog_register_info(struct slowlog *log, struct info_registry *registry) {
+    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 71,
+                                                write_totals};
+    info_register(registry, &section, log);
+}
+
+void slowlog_reset_stats(void *log) {
+    ((struct slowlog *)log)->totals = (struct slow_totals){0};
+}
+
+/* --- commands --- */
+
+static void reply_entry(struct resp_writer *w, const struct slowlog_entry *e, bool with_arguments) {
+    int words = with_arguments ? e->words : 1;
+    resp_array(w, 6);
+    resp_int(w, e->id);
+    resp_int(w, e->at_s);
+    resp_int(w, e->value);
+    resp_array(w, (size_t)words);
+    const char *at = e->bytes + e->addr_len + e->name_len;
+    for (int i = 0; i < words; i++) {
+        uint32_t len;
+        memcpy(&len, at, sizeof(len));
+        resp_bulk(w, at + sizeof(len), len);
+        at += sizeof(len) + len;
+    }
+    resp_bulk(w, e->bytes, e->addr_len);
+    resp_bulk(w, e->bytes + e->addr_len, e->name_len);
+}
+
+/* The list that the command is about: COMMANDLOG names it last. NULL: the error was replied. */
+static struct command_log *log_of(struct call *call) {
+    static const char *const names[COMMAND_LOG_TYPES] = {"slow", "large-request", "large-reply"};
+    struct slowlog *all = call->module;
+    if (call->spec->parent == CMD_SLOWLOG) return &all->logs[LOG_SLOW];
+    for (int type = 0; type < COMMAND_LOG_TYPES; type++)
+        if (slice_is(call->argv[call->argc - 1], names[type])) return &all->logs[type];
+    resp_error(call->reply, "ERR type should be one of the following: slow, large-request, large-reply");
+    return NULL;
+}
+
+/* With READABLE, a user that may not read all keys gets no arguments. They are stored shortened, so their
+ * keys could not be checked. */
+static void cmd_get(struct call *call) {
+    int64_t count = COUNT_DEFAULT;
+    bool readable = call->argc == 4 && slice_is(call->argv[3], "readable");
+    if (call->spec->id == CMD_SLOWLOG_GET && call->argc > 3 && !readable) {
+        call_error_subcommand(call);
+        return;
+    }
+    if (call->argc > 2 &&
+        !call_int64_range(call, 2, -1, INT64_MAX, &count, "ERR count should be greater than or equal to -1"))
+        return;
+    const struct command_log *log = log_of(call);
+    if (log == NULL) return;
+    if (count == -1 || count > log->count) count = log->count;
+    resp_array(call->reply, (size_t)count);
+    LIST_FOR(it, tmp, &log->entries) {
+        if (count-- <= 0) break;
+        reply_entry(call->reply, LIST_OWNER(it, struct slowlog_entry, link),
+                    !readable || rights_read_all_keys(call->session->user));
+    }
+}
+
+static void cmd_len(struct call *call) {
+    const struct command_log *log = log_of(call);
+    if (log) resp_int(call->reply, log->count);
+}
+
+static void cmd_reset(struct call *call) {
+    struct command_log *log = log_of(call);
+    if (log == NULL) return;
+    cut(log, 0);
+    resp_ok(call->reply);
+}
+
+static void cmd_help(struct call *call) {
+    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
+}
+
+const struct command_binding slowlog_bindings[] = {
+    {CMD_SLOWLOG_GET, cmd_get},    {CMD_COMMANDLOG_GET, cmd_get},   {CMD_SLOWLOG_LEN, cmd_len},
+    {CMD_COMMANDLOG_LEN, cmd_len}, {CMD_SLOWLOG_RESET, cmd_reset},  {CMD_COMMANDLOG_RESET, cmd_reset},
+    {CMD_SLOWLOG_HELP, cmd_help},  {CMD_COMMANDLOG_HELP, cmd_help}, COMMAND_BINDINGS_END,
+};

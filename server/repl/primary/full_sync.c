@@ -1,0 +1,389 @@
+/* Full syncs, as the primary sends them.
+ *
+ *      keyspace walk ─► snapshot (server/persist) ─► shared chunks ─┬─► replica
+ *                                                                   └─► replica
+ *
+ * The walk pauses while the slowest replica has too much left to receive. Writes that happen meanwhile go
+ * into the replication stream. A Torc replica receives them at once, in frames between those of the
+ * snapshot, and buffers them until it has loaded; so nothing accumulates here, however fast clients write.
+ *
+ * A Redis replica can take the stream only after it has loaded the snapshot. Until then the stream waits
+ * in the backlog, and backpressure slows down writes before it grows too large. While the snapshot is
+ * sent, the allowance grows with the part that is done. While the replica loads, writes continue at a rate
+ * that never uses up the rest (server/persist/backpressure.h).
+ *
+ * The snapshot of a catch-up (catch_up.c) is for one replica, and leaves out the keys that it has.
+ *
+ * Valkey cannot read the RDB versions that Redis introduced after 7.2, so its replicas get a snapshot of
+ * their own, in its format.
+ *
+ *      to Torc:    $FRAMES ─ S<len> snapshot bytes ─ L<len> stream bytes ─ S… ─ L… ─ E ─ the stream
+ *      to Redis:   $EOF:<mark> ─ the snapshot ─ <mark> ─ the stream, after the first REPLCONF ACK
+ *      to others:  $<length> ─ the snapshot, written to a file first (spool.h) ─ the stream */
+#include "server/repl/primary/full_sync.h"
+#include "common/base/panic.h"
+#include "common/io/io_stream.h"
+#include "server/keyspace/walk.h"
+#include "server/persist/rdb_format.h"
+#include "server/repl/primary/shared_chunk.h"
+#include <stdio.h>
+
+#define UNSENT_MAX    ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
+#define LAG_MAX_FLOOR ((int64_t)16 << 20)
+
+/* --- the replicas of a full sync --- */
+
+static unsigned count_in(const struct full_sync *f, enum replica_state state) {
+    unsigned count = 0;
+    LIST_FOR(at, next, &f->parts.replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        count += replica->state == state && !(replica->session->flags & SESSION_CLOSE_NOW);
+    }
+    return count;
+}
+
+static void each(struct full_sync *f, enum replica_state state,
+                 void (*visit)(struct full_sync *f, struct replica *replica, void *arg), void *arg) {
+    LIST_FOR(at, next, &f->parts.replicas->all) {
+        struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state == state && !(replica->session->flags & SESSION_CLOSE_NOW)) visit(f, replica, arg);
+    }
+}
+
+static unsigned count_waiting(const struct full_sync *f, enum catch_up_state catch_up) {
+    unsigned count = 0;
+    LIST_FOR(at, next, &f->parts.replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        count += replica->state == REPLICA_WAITING && replica->catch_up == catch_up &&
+                 !(replica->session->flags & SESSION_CLOSE_NOW);
+    }
+    return count;
+}
+
+static bool accepts_diskless(const struct replica *replica) {
+    return replica->capa_eof || replica->capa_frames;
+}
+
+/* Torc announces a version of Valkey too, but needs the format that loses nothing. */
+static bool needs_valkey_format(const struct replica *replica) {
+    return replica->reads_valkey_format && !replica->capa_frames;
+}
+
+static void write_to(const struct replica *replica, const char *bytes, size_t len) {
+    resp_raw(&replica->session->reply, bytes, len);
+    session_output_pending(replica->session);
+}
+
+/* --- snapshot chunks --- */
+
+static void send_chunk(struct full_sync *f, struct replica *replica, void *arg) {
+    struct shared_chunk *chunk = arg;
+    char head[32];
+    if (replica->capa_frames && f->spool == NULL)
+        write_to(replica, head, (size_t)snprintf(head, sizeof(head), "S%zu\r\n", shared_chunk_len(chunk)));
+    shared_chunk_lend(chunk, &replica->session->reply);
+    replica->unsent += shared_chunk_len(chunk); /* a buffer that is refilled as it drains has made progress */
+    session_output_pending(replica->session);
+}
+
+static void take(void *owner, struct buf *bytes) {
+    struct full_sync *f = owner;
+    struct shared_chunk *chunk = shared_chunk_create(bytes, &f->parts.persist->buffers, &f->unsent);
+    each(f, REPLICA_SYNCING, send_chunk, chunk);
+    shared_chunk_release(chunk);
+}
+
+static bool ready(void *owner) {
+    return ((const struct full_sync *)owner)->unsent < UNSENT_MAX;
+}
+
+/* --- completion --- */
+
+static void disconnect(struct full_sync *f, struct replica *replica, void *arg) {
+    session_close(replica->session, false);
+}
+
+static void set_online(struct full_sync *f, struct replica *replica) {
+    char name[IO_ADDR_TEXT_MAX + 16];
+    replica->state = REPLICA_ONLINE;
+    replica->acked_us = io_now_us(f->parts.io);
+    log_notice(f->parts.log, "Synchronization with replica %s succeeded",
+               replica_name(f->parts.replicas, replica, name));
+}
+
+static void complete(struct full_sync *f, struct replica *replica, void *arg) {
+    char name[IO_ADDR_TEXT_MAX + 16];
+    replica_name(f->parts.replicas, replica, name);
+    if (f->spool == NULL && replica->capa_frames) {
+        if (replica->catch_up) catch_up_send_selection(f->parts.catch_up, replica);
+        replica->catch_up = CATCH_UP_NO;
+        write_to(replica, "E\r\n", 3);
+        set_online(f, replica);
+    } else if (f->spool == NULL) {
+        write_to(replica, f->mark, 40);
+        replica->state = REPLICA_LOADING;
+        f->any_loading = true;
+        log_notice(f->parts.log,
+                   "Streamed RDB transfer with replica %s succeeded (socket). Waiting for REPLCONF ACK from "
+                   "replica to enable streaming",
+                   name);
+    } else {
+        set_online(f, replica);
+    }
+    if (replica->snapshot_only) session_close(replica->session, true);
+}
+
+static void ended(struct full_sync *f, const char *error) {
+    if (error) {
+        log_warning(f->parts.log, "Background transfer error: %s", error);
+        each(f, REPLICA_SYNCING, disconnect, NULL);
+    } else {
+        log_notice(f->parts.log, "Full sync: the snapshot is complete, %u replicas still up.",
+                   count_in(f, REPLICA_SYNCING));
+        each(f, REPLICA_SYNCING, complete, NULL);
+        log_notice(f->parts.log, "Background RDB transfer terminated with success");
+    }
+    f->snapshot = NULL;
+    f->spool = NULL;
+    f->aborted = false;
+    persist_hold(f->parts.persist, PERSIST_SYNC, false);
+    f->parts.persist->sending = false;
+}
+
+static void snapshot_done(void *owner, const char *error) {
+    ended(owner, error);
+}
+
+/* --- backpressure, for replicas that take the stream only after the snapshot --- */
+
+static bool stream_waits_for(const struct replica *replica) {
+    return !replica->capa_frames && !replica->snapshot_only;
+}
+
+static void note_lag(struct full_sync *f, struct replica *replica, void *arg) {
+    uint64_t *lag = arg, missing = f->parts.stream->applied - replica->sent;
+    if (stream_waits_for(replica) && missing > *lag) *lag = missing;
+}
+
+/* The lag at which writes are slowed down. The lag never reaches twice this value. All of it is later
+ * added to the connection at once, so it must stay below the output limit. */
+static int64_t lag_max(const struct full_sync *f) {
+    int64_t max = persist_buffer_max(f->parts.persist), output = (int64_t)f->parts.output_max(f->parts.net);
+    if (max < LAG_MAX_FLOOR) max = LAG_MAX_FLOOR;
+    return output && output / 10 * 4 < max ? output / 10 * 4 : max;
+}
+
+static bool syncing_lag_too_high(struct full_sync *f) {
+    uint64_t lag = 0;
+    each(f, REPLICA_SYNCING, note_lag, &lag);
+    size_t total = 1, keys = f->snapshot ? snapshot_keys(f->snapshot, &total) : 0;
+    double part = total ? (double)keys / (double)total : 1;
+    return (double)lag > (double)lag_max(f) * (0.25 + 0.75 * part);
+}
+
+static int64_t loading_lag(struct full_sync *f) {
+    uint64_t lag = 0;
+    each(f, REPLICA_LOADING, note_lag, &lag);
+    return (int64_t)lag;
+}
+
+static bool has_backpressure(void *owner) {
+    struct full_sync *f = owner;
+    if (unlikely(f->any_loading) && backpressure_blocks_writes(&f->backpressure, loading_lag(f), lag_max(f)))
+        return true;
+    return unlikely(full_sync_active(f)) && syncing_lag_too_high(f);
+}
+
+static void update_backpressure(struct full_sync *f) {
+    backpressure_update(&f->backpressure, loading_lag(f), lag_max(f));
+    f->any_loading = count_in(f, REPLICA_LOADING) > 0;
+}
+
+static bool holds(void *owner, const struct database *db, struct slice key) {
+    return true;
+}
+
+/* --- start --- */
+
+static void send_length(struct full_sync *f, struct replica *replica, void *arg) {
+    char head[32];
+    write_to(replica, head, (size_t)snprintf(head, sizeof(head), "$%lld\r\n", *(const long long *)arg));
+}
+
+static void length_known(void *owner, int64_t bytes) {
+    long long length = bytes;
+    each(owner, REPLICA_SYNCING, send_length, &length);
+}
+
+struct format {
+    bool streamed, valkey;
+    enum catch_up_state catch_up; /* of its replicas: CATCH_UP_NO or CATCH_UP_READY */
+};
+
+/* Replicas that need another format wait for the next snapshot. */
+static struct format choose_format(const struct full_sync *f) {
+    struct format format = {.streamed = false, .valkey = true};
+    if (count_waiting(f, CATCH_UP_READY))
+        return (struct format){.streamed = true, .catch_up = CATCH_UP_READY};
+    LIST_FOR(at, next, &f->parts.replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state != REPLICA_WAITING || (replica->session->flags & SESSION_CLOSE_NOW)) continue;
+        if (replica->catch_up) continue;
+        if (accepts_diskless(replica) && !format.streamed)
+            format = (struct format){.streamed = true, .valkey = true};
+        if (accepts_diskless(replica) == format.streamed) format.valkey &= needs_valkey_format(replica);
+    }
+    return format;
+}
+
+/* Adds a waiting replica to this full sync, if it accepts the format. All of them start at the same
+ * offset. */
+static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
+    const struct format *format = arg;
+    bool streamed = format->streamed;
+    const struct repl_stream *stream = f->parts.stream;
+    char line[128];
+    int len = 0;
+    if (accepts_diskless(replica) != streamed || needs_valkey_format(replica) != format->valkey) return;
+    if (replica->catch_up != format->catch_up) return;
+    if (replica->catch_up) write_to(replica, "+DIFFERENCE\r\n", 13);
+    replica->state = REPLICA_SYNCING;
+    replica->sent = stream->applied;
+    replica->moved_us = io_now_us(f->parts.io);
+    if (replica->used_psync)
+        len = snprintf(line, sizeof(line), "+FULLRESYNC %s %llu\r\n", stream->id,
+                       (unsigned long long)stream->applied);
+    if (streamed && replica->capa_frames)
+        len += snprintf(line + len, sizeof(line) - (size_t)len, "$FRAMES\r\n");
+    else if (streamed)
+        len += snprintf(line + len, sizeof(line) - (size_t)len, "$EOF:%s\r\n", f->mark);
+    write_to(replica, line, (size_t)len);
+    f->begun++;
+}
+
+static void begin(struct full_sync *f) {
+    const struct full_sync_parts *parts = &f->parts;
+    struct format format = choose_format(f);
+    must(!full_sync_active(f));
+    if (!parts->stream->follows) parts->stream->db = -1; /* the replicas begin with database 0 */
+    rng_hex(&parts->keyspace->rng, f->mark, 40);
+    log_notice(parts->log, "Starting BGSAVE for SYNC with target: %s",
+               format.streamed ? "replicas sockets" : "disk");
+    each(f, REPLICA_WAITING, enrol, &format);
+    struct snapshot_conf conf;
+    persist_snapshot_conf(parts->persist, &conf);
+    conf.folder = *parts->persist->folder;
+    persist_hold(parts->persist, PERSIST_SYNC, true);
+    parts->persist->sending = true;
+    if (format.valkey) conf.version = RDB_VERSION_VALKEY;
+    if (format.streamed) {
+        conf.target = &f->target;
+        f->snapshot = snapshot_begin(&conf, snapshot_done, f);
+        if (format.catch_up) catch_up_begin_snapshot(parts->catch_up);
+    } else {
+        f->spool = spool_begin(&conf, &f->spool_events);
+    }
+    log_notice(parts->log, "Background RDB transfer started");
+}
+
+static void abort_sync(struct full_sync *f, const char *reason) {
+    if (f->aborted) return;
+    f->aborted = true;
+    if (f->snapshot)
+        snapshot_abort(f->snapshot, reason);
+    else
+        spool_abort(f->spool, reason);
+}
+
+static void note_no_delay(struct full_sync *f, struct replica *replica, void *arg) {
+    *(bool *)arg |= replica->no_delay;
+}
+
+/* Whether the delay is over. A snapshot serves only the replicas that wait when it starts, so it pays to
+ * wait for more. */
+static bool delay_is_over(struct full_sync *f, unsigned waiting) {
+    int64_t now_us = io_now_us(f->parts.io);
+    if (f->since_us == 0) f->since_us = now_us;
+    int max = *f->parts.replicas_max;
+    bool no_delay = false;
+    each(f, REPLICA_WAITING, note_no_delay, &no_delay);
+    if (no_delay) return true;
+    if (!*f->parts.delays || *f->parts.delay_s == 0 || (max && waiting >= (unsigned)max)) return true;
+    return now_us - f->since_us >= (int64_t)*f->parts.delay_s * 1000000;
+}
+
+void full_sync_turn(struct full_sync *f) {
+    if (unlikely(f->any_loading) || unlikely(f->backpressure.bytes)) update_backpressure(f);
+    if (unlikely(f->spool != NULL)) spool_turn(f->spool);
+    if (unlikely(full_sync_active(f))) {
+        const char *reason = persist_must_end(f->parts.persist);
+        if (count_in(f, REPLICA_SYNCING) == 0 && !f->aborted) {
+            log_notice(f->parts.log, "Full sync: the last replica dropped, aborting the snapshot.");
+            abort_sync(f, "no replica waits for it any more");
+        } else if (reason && f->snapshot) {
+            abort_sync(f, reason);
+        }
+        return;
+    }
+    if (likely(f->parts.replicas->count == 0)) {
+        f->since_us = 0;
+        return;
+    }
+    if (count_waiting(f, CATCH_UP_READY) && persist_is_idle(f->parts.persist)) {
+        begin(f);
+        return;
+    }
+    unsigned waiting = count_waiting(f, CATCH_UP_NO);
+    if (waiting == 0) {
+        f->since_us = 0;
+        return;
+    }
+    if (!delay_is_over(f, waiting) || !persist_is_idle(f->parts.persist)) return;
+    f->since_us = 0;
+    begin(f);
+}
+
+/* --- timeouts and keepalives --- */
+
+static void keep_alive(struct full_sync *f, struct replica *replica, void *arg) {
+    write_to(replica, "\n", 1);
+}
+
+static void check_progress(struct full_sync *f, struct replica *replica, void *arg) {
+    int64_t now_us = io_now_us(f->parts.io);
+    size_t unsent = f->parts.replicas->parts.unsent(replica->session);
+    if (unsent < replica->unsent || unsent == 0) replica->moved_us = now_us;
+    replica->unsent = unsent;
+    replica->owed = stream_waits_for(replica) ? f->parts.stream->applied - replica->sent : 0;
+    session_output_pending(replica->session); /* has its output limit checked */
+    if (now_us - replica->moved_us <= (int64_t)*f->parts.timeout_s * 1000000) return;
+    char name[IO_ADDR_TEXT_MAX + 16];
+    log_warning(f->parts.log, "Disconnecting timedout replica (full sync): %s",
+                replica_name(f->parts.replicas, replica, name));
+    session_close(replica->session, false);
+}
+
+void full_sync_cron(struct full_sync *f) {
+    each(f, REPLICA_WAITING, keep_alive, NULL);
+    each(f, REPLICA_SYNCING, check_progress, NULL);
+}
+
+/* --- setup and shutdown --- */
+
+void full_sync_init(struct full_sync *f, const struct full_sync_parts *parts, struct exec *exec) {
+    f->parts = *parts;
+    f->target = (struct snapshot_target){f, ready, take};
+    f->spool_events = (struct spool_events){f, length_known, take, ready, snapshot_done};
+    f->hold = (struct exec_hold){.owner = f, .active = has_backpressure, .holds = holds};
+    exec_add_hold(exec, &f->hold);
+    backpressure_init(&f->backpressure, parts->io);
+}
+
+void full_sync_deinit(struct full_sync *f) {
+    backpressure_deinit(&f->backpressure);
+}
+
+bool full_sync_stop(struct full_sync *f) {
+    if (full_sync_active(f)) abort_sync(f, "the server ends");
+    return !full_sync_active(f);
+}

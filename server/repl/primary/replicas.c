@@ -1,0 +1,265 @@
+/* The primary's view of its replicas.
+ *
+ *      HANDSHAKE ─ PSYNC ─┬─ the backlog has all that it lacks ──────────────────────► ONLINE
+ *                         └─► WAITING ─► SYNCING (full_sync.c) ─┬─ framed ───────────► ONLINE
+ *                                                               └─► LOADING ─ ACK ───► ONLINE
+ *
+ * A replica is an ordinary connection whose session has SESSION_REPLICA. Once per turn, the new part of
+ * the stream is lent to its output from the backlog.
+ *
+ * A replica's commands get no replies, because it would take a reply for a part of the stream. If it sends
+ * a command that has one, the observer closes the connection, as Redis does. */
+#include "server/repl/primary/replicas.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "common/io/io_stream.h"
+#include <stdio.h>
+
+/* The smallest stream frame while earlier output is unsent: each frame's header takes a chunk of output. */
+#define FRAME_MIN (32 * 1024)
+
+/* --- commands that a replica may not send --- */
+
+static bool any_replica(void *owner) {
+    return ((const struct replicas *)owner)->count > 0;
+}
+
+static bool may_reply(const struct call *call) {
+    switch (call->spec->id) {
+    case CMD_PSYNC:
+    case CMD_SYNC:
+    case CMD_REPLCONF: return true;
+    default: return false;
+    }
+}
+
+static void after_command(void *owner, const struct call *call, int64_t took_us) {
+    const struct replicas *r = owner;
+    struct session *s = call->session;
+    if (!(s->flags & SESSION_REPLICA) || (s->flags & SESSION_CLOSE_NOW) || may_reply(call)) return;
+    struct buf line = {0};
+    r->parts.describe(s, &line);
+    log_warning(r->parts.log, "Replica generated a reply to command '%s', disconnecting it: %s",
+                call->spec->name, buf_cstr(&line));
+    buf_deinit(&line);
+    session_close(s, false);
+}
+
+/* --- connecting and acknowledging --- */
+
+static void gone(void *owner, struct session *s) {
+    struct replicas *r = owner;
+    struct replica *replica = s->replica;
+    if (replica == NULL) return;
+    s->replica = NULL;
+    list_remove(&replica->link);
+    if (replica->state != REPLICA_HANDSHAKE) {
+        char name[IO_ADDR_TEXT_MAX + 16];
+        log_notice(r->parts.log, "Connection with replica %s lost.", replica_name(r, replica, name));
+        must(r->count > 0);
+        if (--r->count == 0) r->alone_since_us = io_now_us(r->parts.io);
+    }
+    mem_free(replica->announced_host);
+    mem_free(replica->member);
+    mem_free_sized(replica, sizeof(*replica));
+    r->changed(r->owner);
+}
+
+void replicas_init(struct replicas *r, const struct replicas_parts *parts) {
+    r->parts = *parts;
+    list_init(&r->all);
+    r->alone_since_us = io_now_us(parts->io);
+    r->observer =
+        (struct exec_observer){.owner = r, .active = any_replica, .after = after_command, .gone = gone};
+    exec_add_observer(parts->exec, &r->observer);
+}
+
+struct replica *replicas_of(struct replicas *r, struct session *s) {
+    if (s->replica) return s->replica;
+    struct replica *replica = s->replica = mem_zalloc(sizeof(*replica));
+    replica->session = s;
+    list_append(&r->all, &replica->link);
+    return replica;
+}
+
+void replicas_add(struct replicas *r, struct replica *replica, enum replica_state state, uint64_t sent) {
+    must(replica->state == REPLICA_HANDSHAKE);
+    replica->state = state;
+    replica->sent = sent;
+    replica->acked_us = replica->moved_us = io_now_us(r->parts.io);
+    replica->session->flags |= SESSION_REPLICA;
+    list_remove(&replica->link); /* keeps the list in order of PSYNC */
+    list_append(&r->all, &replica->link);
+    r->count++;
+    r->changed(r->owner);
+}
+
+void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, bool has_durable,
+                  uint64_t durable) {
+    replica->acked_us = io_now_us(r->parts.io);
+    if (replica->state == REPLICA_LOADING) {
+        char name[IO_ADDR_TEXT_MAX + 16];
+        replica->state = REPLICA_ONLINE;
+        log_notice(r->parts.log, "Synchronization with replica %s succeeded", replica_name(r, replica, name));
+    }
+    if (replica_counts_in_quorum(r, replica)) r->counted_ack_us = replica->acked_us;
+    if (offset > r->parts.stream->applied)
+        offset = r->parts.stream->applied; /* do not trust an ACK beyond the stream */
+    if (offset > replica->acked) replica->acked = offset;
+    if (replica->asked && offset >= replica->asked) {
+        replica->renewed_us = replica->asked_us;
+        replica->asked = 0;
+    }
+    if (has_durable && durable > replica->durable)
+        replica->durable = durable < replica->acked ? durable : replica->acked;
+    must(replica->durable <= replica->acked);
+    r->changed(r->owner);
+}
+
+/* --- the stream --- */
+
+static void send_stream(struct replicas *r, struct replica *replica) {
+    struct repl_stream *stream = r->parts.stream;
+    struct resp_writer *w = &replica->session->reply;
+    uint64_t end = stream->applied;
+    if (replica->sent == end || replica->snapshot_only) return;
+    if (replica->state == REPLICA_SYNCING && replica->capa_frames) {
+        char head[32];
+        if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return;
+        int len = snprintf(head, sizeof(head), "L%llu\r\n", (unsigned long long)(end - replica->sent));
+        resp_raw(w, head, (size_t)len);
+    } else if (replica->state != REPLICA_ONLINE) {
+        return;
+    }
+    must(replica->sent < end && backlog_has(&stream->backlog, replica->sent));
+    replica->owed = 0;
+    backlog_lend(&stream->backlog, replica->sent, end, w);
+    r->bytes_out += end - replica->sent;
+    replica->sent = end;
+    session_output_pending(replica->session);
+}
+
+void replicas_send_stream(struct replicas *r) {
+    if (r->count == 0) return;
+    LIST_FOR(at, next, &r->all) {
+        struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state >= REPLICA_SYNCING && !(replica->session->flags & SESSION_CLOSE_NOW))
+            send_stream(r, replica);
+    }
+}
+
+void replicas_force_acks(struct replicas *r) {
+    struct repl_stream *stream = r->parts.stream;
+    const struct slice words[] = {SLICE("REPLCONF"), SLICE("GETACK"), SLICE("*")};
+    if (r->count == 0 || stream->follows || r->silent) return;
+    repl_stream_append_control(stream, words, 3);
+    r->getack_offset = stream->applied;
+    LIST_FOR(at, next, &r->all) {
+        struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->asked) continue; /* its next ACK counts from the earlier GETACK */
+        replica->asked = stream->applied;
+        replica->asked_us = io_elapsed_us(r->parts.io);
+    }
+}
+
+void replicas_request_acks(struct replicas *r) {
+    if (r->getack_offset != r->parts.stream->applied) replicas_force_acks(r);
+}
+
+void replicas_disconnect(struct replicas *r) {
+    LIST_FOR(at, next, &r->all) {
+        struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state != REPLICA_HANDSHAKE) session_close(replica->session, false);
+    }
+}
+
+/* --- queries --- */
+
+unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable) {
+    unsigned count = 0;
+    LIST_FOR(at, next, &r->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state != REPLICA_ONLINE) continue;
+        count += (durable ? replica->durable : replica->acked) >= offset;
+    }
+    return count;
+}
+
+bool replica_counts_in_quorum(const struct replicas *r, const struct replica *replica) {
+    if (replica->state != REPLICA_ONLINE) return false;
+    return r->counts == NULL || r->counts(r->counts_owner, replica);
+}
+
+static unsigned count_with(const struct replicas *r, uint64_t offset) {
+    unsigned count = 0;
+    LIST_FOR(at, next, &r->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        count += replica->acked >= offset && replica_counts_in_quorum(r, replica);
+    }
+    return count;
+}
+
+uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count) {
+    uint64_t best = 0;
+    LIST_FOR(at, next, &r->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica_counts_in_quorum(r, replica) && replica->acked > best &&
+            count_with(r, replica->acked) >= count)
+            best = replica->acked;
+    }
+    return best;
+}
+
+unsigned replicas_good(const struct replicas *r, int max_lag_s) {
+    unsigned count = 0;
+    int64_t now_us = io_now_us(r->parts.io);
+    LIST_FOR(at, next, &r->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        count += replica->state == REPLICA_ONLINE && (now_us - replica->acked_us) / 1000000 <= max_lag_s;
+    }
+    return count;
+}
+
+uint64_t replicas_oldest_needed(const struct replicas *r) {
+    uint64_t least = r->parts.stream->applied;
+    LIST_FOR(at, next, &r->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state >= REPLICA_SYNCING && !replica->snapshot_only && replica->sent < least)
+            least = replica->sent;
+    }
+    return least;
+}
+
+const char *replica_state_name(enum replica_state state) {
+    switch (state) {
+    case REPLICA_HANDSHAKE:
+    case REPLICA_WAITING:
+    case REPLICA_SYNCING: return "wait_bgsave";
+    case REPLICA_LOADING: return "send_bulk";
+    case REPLICA_ONLINE: return "online";
+    }
+    return "";
+}
+
+char *replica_host(const struct replicas *r, const struct replica *replica, char *out) {
+    if (replica->announced_host) {
+        snprintf(out, IO_ADDR_TEXT_MAX, "%s", replica->announced_host);
+        return out;
+    }
+    char *address = r->parts.address(replica->session, out), *port = strrchr(address, ':');
+    if (port) *port = 0;
+    size_t len = strlen(address);
+    if (address[0] == '[' && address[len - 1] == ']') { /* an IPv6 address */
+        memmove(address, address + 1, len - 2);
+        address[len - 2] = 0;
+    }
+    return address;
+}
+
+char *replica_name(const struct replicas *r, const struct replica *replica, char *out) {
+    replica_host(r, replica, out);
+    size_t len = strlen(out);
+    snprintf(out + len, 16, ":%d", replica->port);
+    return out;
+}

@@ -1,0 +1,110 @@
+/* The replicas that are connected to this server, and how much of the stream each has acknowledged. */
+#ifndef TORC_REPL_REPLICAS_H
+#define TORC_REPL_REPLICAS_H
+
+#include "common/base/log.h"
+#include "server/exec/exec.h"
+#include "server/repl/core/repl_stream.h"
+
+enum replica_state {
+    REPLICA_HANDSHAKE, /* it has sent REPLCONF, but not yet PSYNC */
+    REPLICA_WAITING,   /* it waits for a full sync to start */
+    REPLICA_SYNCING,
+    REPLICA_LOADING, /* it was sent the whole snapshot; the stream waits for its first ACK */
+    REPLICA_ONLINE,
+};
+
+/* How far a replica in REPLICA_WAITING has come towards a catch-up (catch_up.c). */
+enum catch_up_state { CATCH_UP_NO, CATCH_UP_WANTED, CATCH_UP_COMPARING, CATCH_UP_READY };
+
+struct replica {
+    struct link link;
+    struct session *session; /* borrowed; the replica is freed when its session ends */
+    enum replica_state state;
+    enum catch_up_state catch_up;
+    uint64_t sent; /* the offset up to which it was sent the stream; invariant: sent <= the applied offset */
+    /* The offsets that it has acknowledged as applied and as synced to its disk. Invariants: both only
+     * grow, and durable <= acked <= the applied offset. */
+    uint64_t acked, durable;
+    int64_t acked_us; /* time of its last ACK */
+    int64_t moved_us; /* when its connection last made progress with the snapshot */
+    size_t unsent;    /* its unsent output at the last check, plus the chunks added since */
+    uint64_t owed;    /* stream bytes that wait for the end of its snapshot */
+    int port;
+    char *member;                 /* its member id, owned; NULL: it sent none */
+    uint64_t epoch;               /* it links only to the primary of this epoch, by its own report */
+    uint64_t record_version;      /* the version of the record that it has stored, by its own report */
+    uint64_t asked;               /* offset of the oldest GETACK that it has not answered; 0: none */
+    int64_t asked_us, renewed_us; /* when that GETACK was sent, and when the last answered one was */
+    char *announced_host;         /* owned; NULL: the connection's address is used */
+    bool capa_eof, used_psync, capa_psync2, capa_frames; /* used_psync: it sent PSYNC, not SYNC */
+    bool reads_valkey_format;                            /* it has announced Valkey 9 or later */
+    bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
+    bool functions_only, capa_catch_up;
+    bool keeps_transactions; /* it stores the locks and commit records of transactions across shards */
+    bool no_delay;           /* its snapshot does not wait for more replicas */
+};
+
+struct replicas_parts {
+    struct io *io;
+    struct logger *log;
+    struct exec *exec;
+    struct repl_stream *stream;
+    /* For a session's connection: its address, the number of unsent bytes, and its line in CLIENT LIST. */
+    char *(*address)(const struct session *s, char *out);
+    size_t (*unsent)(const struct session *s);
+    void (*describe)(const struct session *s, struct buf *out);
+};
+
+struct replicas {
+    struct replicas_parts parts; /* all borrowed */
+    struct link all;
+    unsigned count; /* replicas past REPLICA_HANDSHAKE */
+    struct exec_observer observer;
+    int64_t alone_since_us; /* when the last replica disconnected */
+    int64_t counted_ack_us; /* time of the last ACK that counts towards the quorum, or of the promotion */
+    uint64_t getack_offset; /* offset after the latest GETACK */
+    uint64_t bytes_out;
+    bool silent; /* no GETACK is appended: the stream of a fenced primary is frozen */
+    /* Whether a replica's acknowledgements count towards the quorum. If NULL, all do. */
+    bool (*counts)(void *owner, const struct replica *replica);
+    void *counts_owner;
+    /* Set at boot. Called when a replica comes, goes or acknowledges. */
+    void (*changed)(void *owner);
+    void *owner;
+};
+
+void replicas_init(struct replicas *r, const struct replicas_parts *parts);
+/* The session's replica struct, which is created on first use. */
+struct replica *replicas_of(struct replicas *r, struct session *s);
+/* Ends the handshake: the session is a replica from now on. */
+void replicas_add(struct replicas *r, struct replica *replica, enum replica_state state, uint64_t sent);
+void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, bool has_durable,
+                  uint64_t durable);
+
+/* Call at the end of a turn. Sends the new part of the stream. */
+void replicas_send_stream(struct replicas *r);
+/* Appends REPLCONF GETACK, unless the stream has not grown since the last one. */
+void replicas_request_acks(struct replicas *r);
+/* Appends REPLCONF GETACK even then, because the replies renew the primary's lease. */
+void replicas_force_acks(struct replicas *r);
+/* Disconnects all replicas. They reconnect, and so learn of a new replication id. */
+void replicas_disconnect(struct replicas *r);
+
+/* How many online replicas have acknowledged `offset`; if `durable`, as synced to their disks. */
+unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable);
+/* Whether the replica is online, and its acknowledgements count towards the quorum. */
+bool replica_counts_in_quorum(const struct replicas *r, const struct replica *replica);
+/* The highest offset that at least `count` online replicas of the quorum have acknowledged; 0 if there are
+ * fewer. */
+uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count);
+/* How many online replicas have sent an ACK within `max_lag_s`. */
+unsigned replicas_good(const struct replicas *r, int max_lag_s);
+/* The lowest offset that a replica may still have to be sent from the backlog. */
+uint64_t replicas_oldest_needed(const struct replicas *r);
+const char *replica_state_name(enum replica_state state);
+/* The address at which the replica listens, such as "127.0.0.1:6380". */
+char *replica_name(const struct replicas *r, const struct replica *replica, char *out);
+char *replica_host(const struct replicas *r, const struct replica *replica, char *out);
+
+#endif

@@ -1,0 +1,40 @@
+/* Receives a full sync on a replica, in any of the formats that full_sync.c describes. */
+#ifndef TORC_REPL_TRANSFER_H
+#define TORC_REPL_TRANSFER_H
+
+#include "server/persist/rdb_receiver.h"
+#include "server/repl/core/backlog.h"
+
+enum transfer_state {
+    TRANSFER_MORE,    /* there is more to do at once */
+    TRANSFER_STARVED, /* it waits for bytes */
+    TRANSFER_COMPLETE,
+    TRANSFER_FAILED,
+};
+
+struct transfer {
+    struct rdb_receiver *receiver; /* owned */
+    enum { TRANSFER_HEADER, TRANSFER_COUNTED, TRANSFER_MARKED, TRANSFER_FRAMED } form;
+    struct buf head; /* an incomplete line; later, the end mark as it arrives */
+    char mark[41];
+    int64_t left;     /* bytes left of the snapshot (COUNTED) or of the current frame (FRAMED) */
+    char frame;       /* type of the current frame; 0: a frame header comes next */
+    bool read, ended; /* the snapshot has been parsed; the whole transfer has been received */
+    uint64_t bytes;   /* snapshot bytes received */
+    struct backlog stream;
+    size_t selection_max; /* the size of the frame D, if this is a catch-up; otherwise 0 */
+    struct buf selection;
+    char error[300];
+};
+
+/* `offset` is the stream offset at which the snapshot was taken. */
+void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf, uint64_t offset,
+                    size_t backlog_size, size_t *backlog_memory);
+void transfer_end(struct transfer *t); /* frees all that the caller has not taken out */
+void transfer_add(struct transfer *t, const char *bytes, size_t len);
+/* Whether so much is buffered that the connection should stop reading. */
+bool transfer_is_full(const struct transfer *t);
+/* Parses the snapshot for one time slice. */
+enum transfer_state transfer_step(struct transfer *t, int64_t now_us);
+
+#endif

@@ -1,0 +1,272 @@
+/* The link from a replica to its primary.
+ *
+ *      DOWN ─► LOOKING_UP ─► CONNECTING ─► HANDSHAKE ─► PSYNC ─┬─ +CONTINUE ──────────────► UP
+ *       ▲                                                      └─ +FULLRESYNC ─► LOADING ─► UP
+ *       └──────── any error or timeout; the delay before a retry grows to one second ───────┘
+ *
+ * This file has the states, the retries and the acknowledgements. uplink_connection.c moves the bytes,
+ * uplink_handshake.c covers HANDSHAKE and PSYNC, and uplink_load.c covers LOADING.
+ *
+ * While UP, the bytes that arrive go into the backlog unchanged, and apply.c executes them from there.
+ *
+ * If the primary sends a command or a value that this server cannot apply, the link goes down and stays down
+ * for minutes (uplink_reject). Only a full sync can get past it, and that is expensive for the primary. */
+#include "common/base/mem.h"
+#include "server/repl/replica/uplink_int.h"
+#include <stdio.h>
+#include <string.h>
+
+/* A managed replica's first retry delay. It doubles with each failure. */
+#define FIRST_RETRY_US        20000
+#define REJECTED_DELAY_MIN_US ((int64_t)60 * SECOND_US)
+#define REJECTED_DELAY_MAX_US ((int64_t)3600 * SECOND_US)
+
+/* --- states --- */
+
+void uplink_set_state(struct uplink *u, enum uplink_state state) {
+    u->state = state;
+    u->began_us = u->heard_us = io_now_us(u->parts.io);
+    if (state != UPLINK_UP) return;
+    u->sync_overflowed = u->catch_up_failed = false;
+    if (u->stats.was_up) u->stats.down_us += u->began_us - u->down_since_us;
+    u->stats.was_up = true;
+}
+
+void uplink_disconnect(struct uplink *u) {
+    io_timer_cancel(u->parts.io, &u->retry);
+    uplink_load_stop(u);
+    if (u->state == UPLINK_UP) {
+        apply_end(u->parts.apply);
+        u->down_since_us = io_now_us(u->parts.io);
+        u->stats.attempts = 0;
+    }
+    uplink_abandon_connection(u);
+}
+
+void uplink_go_down(struct uplink *u) {
+    int64_t now_us = io_now_us(u->parts.io), lasted_us = now_us - u->began_us;
+    bool was_up = u->state == UPLINK_UP;
+    uplink_disconnect(u);
+    uplink_set_state(u, UPLINK_DOWN);
+    int64_t pause_us = was_up && lasted_us > SECOND_US ? 0 : u->retry_delay_us;
+    u->retry_delay_us = 2 * u->retry_delay_us < SECOND_US ? 2 * u->retry_delay_us : SECOND_US;
+    io_timer_set(u->parts.io, &u->retry, now_us + pause_us);
+}
+
+/* A managed replica may hear of a promotion before the new primary does, so it retries quickly. */
+int64_t uplink_first_retry_delay_us(const struct uplink *u) {
+    return repl_is_managed(u->parts.membership) ? FIRST_RETRY_US : SECOND_US;
+}
+
+void uplink_drop(struct uplink *u, const char *why) {
+    if (u->state == UPLINK_NONE || u->state == UPLINK_DOWN || u->state == UPLINK_REFUSED) return;
+    if (why) log_warning(u->parts.log, "%s", why);
+    u->drop_pending = uplink_is_merging(u);
+    if (u->drop_pending) return;
+    if (u->state == UPLINK_UP) log_notice(u->parts.log, "Connection with master lost.");
+    uplink_go_down(u);
+}
+
+/* The pause doubles, unless the link had been up for long. */
+void uplink_reject(struct uplink *u) {
+    int64_t now_us = io_now_us(u->parts.io), delay_us = 2 * u->rejected_delay_us;
+    bool lasted = u->state == UPLINK_UP && now_us - u->began_us > REJECTED_DELAY_MAX_US;
+    if (delay_us == 0 || lasted) delay_us = REJECTED_DELAY_MIN_US;
+    u->rejected_delay_us = delay_us < REJECTED_DELAY_MAX_US ? delay_us : REJECTED_DELAY_MAX_US;
+    u->paused_until_us = now_us + u->rejected_delay_us;
+    log_warning(
+        u->parts.log,
+        "Replication has stopped at offset %llu: %s. Remove the cause on the primary. This replica tries "
+        "a full sync in %lld seconds%s",
+        (unsigned long long)u->parts.stream->applied, u->rejected,
+        (long long)(u->rejected_delay_us / SECOND_US),
+        repl_is_managed(u->parts.membership) ? "" : ", or at once after REPLICAOF");
+    uplink_drop(u, NULL);
+}
+
+static void reject_command(struct uplink *u) {
+    const struct replay_error *error = &u->parts.apply->error;
+    snprintf(u->rejected, sizeof(u->rejected), "cannot apply the command '%s'%s (%s)", error->name,
+             error->in_transaction ? ", so its transaction is incomplete" : "", error->reply);
+    /* With a part of a transaction, the data is at no offset of the primary's stream. */
+    if (error->in_transaction) repl_stream_reset_id(u->parts.stream);
+    uplink_reject(u);
+}
+
+static void forget_rejection(struct uplink *u) {
+    u->rejected[0] = 0;
+    u->rejected_delay_us = u->paused_until_us = 0;
+}
+
+static void on_retry(struct io_timer *timer) {
+    struct uplink *u = LIST_OWNER(timer, struct uplink, retry);
+    if (u->state != UPLINK_DOWN || u->host == NULL) return;
+    if (io_now_us(u->parts.io) < u->paused_until_us)
+        io_timer_set(u->parts.io, timer, u->paused_until_us);
+    else if (u->discarded.failing) /* spare the primary a full sync that could not finish */
+        io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
+    else
+        uplink_connect(u);
+}
+
+/* --- control --- */
+
+void uplink_init(struct uplink *u, const struct uplink_parts *parts) {
+    u->parts = *parts;
+    u->down_since_us = io_now_us(parts->io);
+    u->asked_us = u->down_since_us; /* the previous run may have renewed a lease until now */
+    io_timer_init(&u->retry, on_retry);
+    discarded_init(&u->discarded, &(struct discarded_parts){parts->persist, parts->stream, parts->membership,
+                                                            &parts->conf->discarded_files_max});
+}
+
+void uplink_deinit(struct uplink *u) {
+    discarded_deinit(&u->discarded);
+    mem_free(u->host);
+    u->host = NULL;
+}
+
+void uplink_follow(struct uplink *u, const char *host, int port, bool by_operator) {
+    char *copy = mem_strdup(host);
+    bool same = u->host && strcasecmp(u->host, host) == 0 && u->port == port;
+    /* The guard repeats its order with each record, which is no reason for another full sync. */
+    if (!same || !repl_is_managed(u->parts.membership)) u->rejected_delay_us = u->paused_until_us = 0;
+    uplink_disconnect(u);
+    mem_free(u->host);
+    u->host = copy;
+    u->port = port;
+    u->by_operator = by_operator;
+    u->failover_rejected = false;
+    u->retry_delay_us = uplink_first_retry_delay_us(u);
+    uplink_set_state(u, UPLINK_DOWN);
+    io_timer_set(u->parts.io, &u->retry, io_now_us(u->parts.io));
+}
+
+void uplink_leave(struct uplink *u) {
+    forget_rejection(u);
+    u->resync_wanted = false;
+    discarded_cancel(&u->discarded);
+    uplink_disconnect(u);
+    mem_free(u->host);
+    u->host = NULL;
+    u->port = 0;
+    u->failover_requested = false;
+    uplink_set_state(u, UPLINK_NONE);
+}
+
+void uplink_suspend(struct uplink *u) {
+    uplink_disconnect(u);
+    if (u->host == NULL) u->host = mem_strdup("");
+    u->failover_requested = false;
+    uplink_set_state(u, UPLINK_DOWN);
+}
+
+void uplink_retry_now(struct uplink *u) {
+    if (u->state == UPLINK_DOWN && io_timer_is_set(&u->retry))
+        io_timer_set(u->parts.io, &u->retry, io_now_us(u->parts.io));
+}
+
+bool uplink_stop(struct uplink *u) {
+    if (u->state != UPLINK_NONE) {
+        u->old_data_dropped = false; /* `loading` stays set, so the files are not overwritten */
+        uplink_disconnect(u);
+        uplink_set_state(u, UPLINK_NONE);
+    }
+    return discarded_stop(&u->discarded) && u->closing == 0;
+}
+
+/* --- acknowledgements --- */
+
+void uplink_send_ack(struct uplink *u) {
+    struct connection *c = u->connection;
+    uint64_t durable;
+    char offset[24], on_disk[24], epoch[24], version[24];
+    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)u->parts.stream->applied);
+    if (!u->parts.durable(u->parts.owner, &durable)) durable = 0;
+    snprintf(on_disk, sizeof(on_disk), "%llu", (unsigned long long)durable);
+    if (repl_is_managed(u->parts.membership) && !c->foreign) {
+        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
+        snprintf(version, sizeof(version), "%llu", (unsigned long long)u->parts.membership->record_version);
+        uplink_queue_command(c, 9, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch, "RECORD",
+                             version);
+    } else if (durable) {
+        uplink_queue_command(c, 5, "REPLCONF", "ACK", offset, "FACK", on_disk);
+    } else {
+        uplink_queue_command(c, 3, "REPLCONF", "ACK", offset);
+    }
+    uplink_flush(c);
+}
+
+void uplink_record_stored(struct uplink *u) {
+    if (u->state == UPLINK_UP) uplink_send_ack(u);
+}
+
+/* --- turns --- */
+
+static void apply_stream(struct uplink *u, int64_t budget_us) {
+    struct apply *a = u->parts.apply;
+    apply_run(a, budget_us);
+    const struct repl_stream *stream = u->parts.stream;
+    if (a->ack_wanted) {
+        u->asked_us = io_now_us(u->parts.io);
+        uplink_send_ack(u);
+    }
+    a->ack_wanted = false;
+    if (unlikely(a->id_changed)) {
+        log_notice(u->parts.log, "Master replication ID changed to %s", u->parts.stream->id);
+        replicas_disconnect(u->parts.replicas); /* they reconnect and learn the new id */
+    }
+    a->id_changed = false;
+    if (io_stream_recv_paused(&u->connection->stream) && stream->backlog.end - a->taken <= AHEAD_MAX / 2)
+        io_stream_recv_resume(&u->connection->stream);
+    if (unlikely(a->error.stops)) {
+        reject_command(u);
+    } else if (a->broken) {
+        repl_stream_reset_id(u->parts.stream); /* forces a full sync */
+        uplink_drop(u, "Protocol error from master: its stream is not made of commands");
+    }
+}
+
+void uplink_turn(struct uplink *u, int64_t budget_us) {
+    if (u->state == UPLINK_UP)
+        apply_stream(u, budget_us);
+    else
+        uplink_load_turn(u, io_now_us(u->parts.io) + (budget_us ? budget_us : 1000));
+}
+
+bool uplink_has_work(const struct uplink *u) {
+    return u->state == UPLINK_UP ? apply_has_work(u->parts.apply) : uplink_load_has_work(u);
+}
+
+void uplink_cron(struct uplink *u) {
+    discarded_cron(&u->discarded);
+    if (uplink_load_waits_locally(u)) u->heard_us = io_now_us(u->parts.io);
+    int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
+    int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;
+    if (u->state == UPLINK_UP) uplink_send_ack(u);
+    if (u->state < UPLINK_LOOKING_UP || u->state > UPLINK_UP || quiet_us <= timeout_us) return;
+    if (u->state == UPLINK_UP)
+        uplink_drop(u, "MASTER timeout: no data nor PING received...");
+    else if (u->state == UPLINK_LOADING)
+        uplink_drop(u, "Timeout receiving bulk data from MASTER... If the problem persists try to set the "
+                       "'repl-timeout' parameter in redis.conf to a larger value.");
+    else
+        uplink_drop(u, "Timeout connecting to the MASTER...");
+}
+
+/* --- queries --- */
+
+const char *uplink_state_name(enum uplink_state state) {
+    switch (state) {
+    case UPLINK_NONE: return "none";
+    case UPLINK_DOWN:
+    case UPLINK_REFUSED: return "connect";
+    case UPLINK_LOOKING_UP:
+    case UPLINK_CONNECTING: return "connecting";
+    case UPLINK_HANDSHAKE:
+    case UPLINK_PSYNC: return "handshake";
+    case UPLINK_LOADING: return "sync";
+    case UPLINK_UP: return "connected";
+    }
+    return "unknown";
+}

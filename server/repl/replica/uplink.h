@@ -1,0 +1,138 @@
+/* A replica's link to its primary. uplink.c has the drawing of its states. */
+#ifndef TORC_REPL_UPLINK_H
+#define TORC_REPL_UPLINK_H
+
+#include "common/io/io_stream.h"
+#include "common/net/tls.h"
+#include "server/repl/core/membership.h"
+#include "server/repl/core/options.h"
+#include "server/repl/primary/replicas.h"
+#include "server/repl/replica/apply.h"
+#include "server/repl/replica/discarded.h"
+#include "server/repl/replica/merge.h"
+#include "server/repl/replica/transfer.h"
+
+struct connection;
+
+enum uplink_state {
+    UPLINK_NONE, /* this is a primary */
+    UPLINK_DOWN,
+    UPLINK_LOOKING_UP,
+    UPLINK_CONNECTING,
+    UPLINK_HANDSHAKE,
+    UPLINK_PSYNC,
+    UPLINK_LOADING,
+    UPLINK_UP,
+    UPLINK_REFUSED, /* the primary came back empty, and the link waits for an operator */
+};
+
+struct uplink_parts {
+    struct io *io;
+    struct logger *log;
+    struct keyspace *keyspace;
+    struct persist *persist;
+    struct repl_stream *stream;
+    struct replicas *replicas;
+    struct apply *apply;
+    const struct repl_conf *conf;
+    const struct repl_membership *membership;
+    struct tls_options *tls;
+    int (*port)(void *owner); /* the port at which clients reach this server */
+    void *port_owner;
+    /* Called when a full sync has replaced all data, so that the append-only file is rewritten. */
+    void (*replaced)(void *owner);
+    /* Gets the stream offset that is on this server's disk. Returns false if there is no append-only file. */
+    bool (*durable)(void *owner, uint64_t *offset);
+    void *owner;
+};
+
+struct uplink_stats {
+    uint64_t attempts, attempts_total; /* to connect: since the link was last lost, and ever */
+    uint64_t sync_buffer_peak;
+    int64_t down_us; /* the outages that have ended, added up */
+    bool was_up;
+};
+
+struct uplink {
+    bool login_rejected;       /* the primary answered the last handshake with NOAUTH or WRONGPASS */
+    struct uplink_parts parts; /* all borrowed */
+    enum uplink_state state;
+    char *host; /* owned; NULL on a primary */
+    int port;
+    bool by_operator;        /* an operator chose this primary, so it is followed even if it is empty */
+    bool failover_requested; /* FAILOVER: PSYNC asks the target to become the primary */
+    bool failover_rejected;  /* the target rejected that */
+    uint64_t sent_epoch;     /* the epoch that the handshake named, if `sent_member_id` */
+    bool sent_member_id;     /* the handshake included this server's member id */
+    uint64_t epoch; /* the primary's epoch; invariant: a managed link comes up only in membership.epoch */
+    /* Latest time at which a lease request that this replica acknowledged can have been sent. */
+    int64_t asked_us;
+    uint64_t newer_epoch;   /* a primary's epoch above membership.epoch, for the guard to store; 0: none */
+    int64_t retry_delay_us; /* delay before the next attempt */
+    uint64_t goal;          /* the primary's offset when the link came up */
+    struct connection *connection; /* owned; NULL: none */
+    unsigned closing;              /* connections that are still closing */
+    struct io_timer retry;
+    int64_t began_us;                /* when the current state began */
+    int64_t heard_us, down_since_us; /* when data last arrived; when the link went down */
+    char id[STREAM_ID_LEN + 1];      /* replication id and offset of the full sync in progress */
+    uint64_t offset;
+    struct transfer transfer;
+    struct discarded discarded;
+    struct merge *merge;     /* owned; the catch-up in progress, or NULL */
+    bool difference_follows; /* the primary has announced that its snapshot is that of the catch-up */
+    bool catch_up_failed;    /* the next attempt asks for a full sync */
+    bool drop_pending;       /* the link goes down as soon as the keys are loaded or merged */
+    bool awaits_save;        /* the transfer cannot go on until `discarded` has saved the old data */
+    bool load_has_work;      /* the transfer has more to do at once */
+    bool async;              /* the full sync brings a later state of the same stream */
+    bool memory_checked;     /* it was checked whether the new data fits beside the old */
+    bool old_data_dropped;   /* it did not fit, so the old data was dropped */
+    bool sync_overflowed;    /* the last full sync exceeded replica-full-sync-buffer-limit */
+    bool resync_wanted; /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
+    struct uplink_stats stats;
+    /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,
+     * the link asks for no partial resync, which would bring the same again. */
+    char rejected[400];
+    int64_t rejected_delay_us; /* the pause after the latest rejection; 0: there was none lately */
+    int64_t paused_until_us;   /* no attempt before this time */
+    uint64_t bytes_in, bytes_out, keys_loaded;
+};
+
+void uplink_init(struct uplink *u, const struct uplink_parts *parts);
+void uplink_deinit(struct uplink *u);
+/* Starts to replicate from this primary. `by_operator`: it comes from a command, not from a file. */
+void uplink_follow(struct uplink *u, const char *host, int port, bool by_operator);
+void uplink_leave(struct uplink *u); /* stops replicating */
+/* Drops the link, but stays a replica until uplink_follow names a primary. */
+void uplink_suspend(struct uplink *u);
+/* Skips the delay before the next attempt, if one is scheduled. */
+void uplink_retry_now(struct uplink *u);
+/* Tells the primary at once which version of the record is stored here. A slot move waits for that. */
+void uplink_record_stored(struct uplink *u);
+/* Closes the connection and schedules the next attempt. `why` is logged unless it is NULL. */
+void uplink_drop(struct uplink *u, const char *why);
+/* Whether this replica has applied all that its primary had when the link came up. */
+static inline bool uplink_caught_up(const struct uplink *u) {
+    return u->state == UPLINK_UP && u->parts.stream->applied >= u->goal;
+}
+/* Bytes of the stream that wait for the end of the full sync in progress. */
+static inline uint64_t uplink_sync_buffer_bytes(const struct uplink *u) {
+    return u->state == UPLINK_LOADING ? u->transfer.stream.end - u->offset : 0;
+}
+/* Whether REPLICAOF with the same primary should make the link try again. */
+static inline bool uplink_waits_for_operator(const struct uplink *u) {
+    return u->state == UPLINK_REFUSED || (u->state == UPLINK_DOWN && u->rejected[0]);
+}
+/* Loads or executes what has arrived, for about `budget_us` at most. */
+void uplink_turn(struct uplink *u, int64_t budget_us);
+/* Whether uplink_turn has something to do. */
+bool uplink_has_work(const struct uplink *u);
+void uplink_cron(struct uplink *u); /* each second */
+/* Call until it returns true: connections may still be closing. */
+bool uplink_stop(struct uplink *u);
+const char *uplink_state_name(enum uplink_state state); /* as in the reply of ROLE */
+/* The addresses of both ends of the connection, or "?:0" if there is none. */
+void uplink_addresses(const struct uplink *u, char *peer, char *local);
+
+#endif

@@ -1,0 +1,227 @@
+/* The uplink's connection: it resolves the host name, connects, sends, and passes on what arrives.
+ *
+ *      on_recv ─┬─ UP ───────► the backlog
+ *               ├─ LOADING ──► uplink_load.c
+ *               └─ otherwise ► whole lines ─► uplink_handshake.c
+ *
+ * Each connection is a separate object that lives until its last callback, so the uplink can abandon one
+ * and open the next at once. */
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "server/persist/aof_format.h"
+#include "server/repl/replica/uplink_int.h"
+#include <stdio.h>
+#include <string.h>
+
+#define LINE_BYTES 4096
+#define MAGIC      0x55504c4bu
+
+/* --- sending --- */
+
+void uplink_flush(struct connection *c) {
+    if (c->out.len == 0 || io_stream_sending(&c->stream)) return;
+    struct buf empty = c->sending;
+    buf_clear(&empty);
+    c->sending = c->out;
+    c->out = empty;
+    c->uplink->bytes_out += c->sending.len;
+    io_stream_send(&c->stream, &(struct iovec){c->sending.ptr, c->sending.len}, 1);
+}
+
+void uplink_queue_command(struct connection *c, int argc, ...) {
+    struct slice argv[12];
+    must(argc <= 12);
+    va_list args;
+    va_start(args, argc);
+    for (int i = 0; i < argc; i++)
+        argv[i] = slice_of(va_arg(args, const char *));
+    va_end(args);
+    aof_put_command(&c->out, argv, argc);
+}
+
+/* --- disconnecting --- */
+
+static void free_connection(struct connection *c) {
+    c->uplink->closing--;
+    buf_deinit(&c->line);
+    buf_deinit(&c->out);
+    buf_deinit(&c->sending);
+    mem_free(c->host);
+    c->magic = 0;
+    mem_free_sized(c, sizeof(*c));
+}
+
+void uplink_abandon_connection(struct uplink *u) {
+    struct connection *c = u->connection;
+    if (c == NULL) return;
+    u->connection = NULL;
+    u->closing++;
+    c->dropped = true;
+    if (c->looking_up) return; /* looked_up frees it */
+    if (c->opened)
+        io_stream_close(&c->stream);
+    else
+        free_connection(c);
+}
+
+/* --- receiving --- */
+
+static void receive(struct uplink *u, struct connection *c, const char *at, size_t len) {
+    while (len && u->connection == c) {
+        if (u->state == UPLINK_UP) {
+            struct repl_stream *stream = u->parts.stream;
+            backlog_append(&stream->backlog, at, len);
+            if (stream->backlog.end - u->parts.apply->taken > AHEAD_MAX) io_stream_recv_pause(&c->stream);
+            return;
+        }
+        if (u->state == UPLINK_LOADING) {
+            uplink_load_receive(u, at, len);
+            return;
+        }
+        const char *end = memchr(at, '\n', len);
+        size_t part = end ? (size_t)(end - at) + 1 : len;
+        buf_append(&c->line, at, part);
+        at += part;
+        len -= part;
+        if (end == NULL && c->line.len < LINE_BYTES) return;
+        struct slice line = buf_slice(&c->line);
+        while (line.len && (line.ptr[line.len - 1] == '\n' || line.ptr[line.len - 1] == '\r'))
+            line.len--;
+        if (line.len && !uplink_handle_reply(c, line)) return; /* empty lines are keepalives */
+        buf_clear(&c->line);
+    }
+}
+
+static struct connection *of_stream(struct io_stream *stream) {
+    struct connection *c = LIST_OWNER(stream, struct connection, stream);
+    must(c->magic == MAGIC);
+    return c;
+}
+
+static void on_recv(struct io_stream *stream, struct io_buf buf) {
+    struct connection *c = of_stream(stream);
+    struct uplink *u = c->uplink;
+    u->bytes_in += buf.len;
+    u->heard_us = io_now_us(u->parts.io);
+    receive(u, c, buf.bytes, buf.len);
+    io_buf_return(u->parts.io, buf);
+}
+
+static void on_eof(struct io_stream *stream, int error) {
+    struct connection *c = of_stream(stream);
+    struct uplink *u = c->uplink;
+    char why[160];
+    if (u->state == UPLINK_LOADING && !error) {
+        snprintf(why, sizeof(why), "I/O error trying to sync with MASTER: connection lost");
+        if (u->transfer.ended) { /* the transfer is complete, and is worth loading */
+            u->drop_pending = true;
+            return;
+        }
+    } else {
+        bool may_need_tls = u->state == UPLINK_HANDSHAKE && !u->parts.conf->encrypted;
+        snprintf(why, sizeof(why), "Connection with the master ended: %s%s",
+                 error ? strerror(error) : "it closed the connection",
+                 may_need_tls ? " (if that port uses TLS, set tls-replication yes)" : "");
+    }
+    if (u->state == UPLINK_LOADING)
+        log_warning(u->parts.log, "Internal error in RDB reading: the connection ended before its end");
+    uplink_drop(u, why);
+}
+
+static void on_sent(struct io_stream *stream, size_t bytes, int error) {
+    struct connection *c = of_stream(stream);
+    if (error == 0) uplink_flush(c);
+}
+
+static void on_connected(struct io_stream *stream, int error) {
+    struct connection *c = of_stream(stream);
+    if (error == 0) {
+        uplink_send_handshake(c);
+        return;
+    }
+    const char *more = io_stream_tls_error(stream);
+    log_warning(c->uplink->parts.log, "Error condition on socket for SYNC: %s%s%s", strerror(error),
+                *more ? ": " : "", more);
+    uplink_go_down(c->uplink);
+}
+
+static void on_closed(struct io_stream *stream) {
+    free_connection(of_stream(stream));
+}
+
+static const struct io_stream_ops stream_ops = {.on_connected = on_connected,
+                                                .on_recv = on_recv,
+                                                .on_eof = on_eof,
+                                                .on_sent = on_sent,
+                                                .on_closed = on_closed};
+
+/* --- connecting --- */
+
+static void connect_to(struct connection *c) {
+    struct uplink *u = c->uplink;
+    struct io_addr from;
+    const char *source = u->parts.conf->source_address;
+    bool bound = source && io_addr_parse(&from, source, 0);
+    struct io_tls_context *tls = NULL;
+    struct conf_error err;
+    if (u->parts.conf->encrypted && (tls = tls_to_connect(u->parts.tls, &err)) == NULL) {
+        log_warning(u->parts.log, "Unable to connect to MASTER: TLS cannot be configured: %s", err.text);
+        uplink_go_down(u);
+        return;
+    }
+    uplink_set_state(u, UPLINK_CONNECTING);
+    c->opened = true;
+    io_stream_connect_tls(u->parts.io, &c->stream, &stream_ops, c->host, &c->addr, bound ? &from : NULL, tls);
+    log_notice(u->parts.log, "MASTER <-> REPLICA sync started");
+}
+
+static void look_up(struct io_job *job) {
+    struct connection *c = LIST_OWNER(job, struct connection, job);
+    c->lookup_error = io_addr_resolve(&c->addr, c->host, (uint16_t)c->port);
+}
+
+static void looked_up(struct io_job *job) {
+    struct connection *c = LIST_OWNER(job, struct connection, job);
+    c->looking_up = false;
+    if (c->dropped) {
+        free_connection(c);
+    } else if (c->lookup_error) {
+        log_warning(c->uplink->parts.log, "Unable to connect to MASTER: '%s' cannot be looked up: %s",
+                    c->host, io_addr_resolve_error(c->lookup_error));
+        uplink_go_down(c->uplink);
+    } else {
+        connect_to(c);
+    }
+}
+
+/* The host name is resolved for each attempt, because its address may have changed. */
+void uplink_connect(struct uplink *u) {
+    if (u->parts.membership->unconfirmed) {
+        uplink_go_down(u); /* the guard ends the pause before the next attempt */
+        return;
+    }
+    struct connection *c = u->connection = mem_zalloc(sizeof(*c));
+    c->magic = MAGIC;
+    c->uplink = u;
+    c->host = mem_strdup(u->host);
+    c->port = u->port;
+    u->stats.attempts++;
+    u->stats.attempts_total++;
+    log_notice(u->parts.log, "Connecting to MASTER %s:%d", u->host, u->port);
+    if (io_addr_parse(&c->addr, c->host, (uint16_t)c->port)) {
+        connect_to(c);
+        return;
+    }
+    uplink_set_state(u, UPLINK_LOOKING_UP);
+    c->looking_up = true;
+    io_job_submit(u->parts.io, &c->job, IO_LANE_NAMES, look_up, looked_up);
+}
+
+void uplink_addresses(const struct uplink *u, char *peer, char *local) {
+    struct io_addr addr;
+    snprintf(peer, IO_ADDR_TEXT_MAX, "?:0");
+    snprintf(local, IO_ADDR_TEXT_MAX, "?:0");
+    if (u->connection == NULL || !u->connection->opened) return;
+    if (io_stream_peer(&u->connection->stream, &addr)) io_addr_text(&addr, peer);
+    if (io_stream_local(&u->connection->stream, &addr)) io_addr_text(&addr, local);
+}

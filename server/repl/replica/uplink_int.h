@@ -1,0 +1,91 @@
+/* What the files of the uplink share. uplink.c has the drawing of its states. */
+#ifndef TORC_REPL_UPLINK_INT_H
+#define TORC_REPL_UPLINK_INT_H
+
+#include "common/io/io_job.h"
+#include "server/repl/replica/uplink.h"
+
+#define SECOND_US 1000000
+
+enum step {
+    STEP_PING,
+    STEP_AUTH,
+    STEP_PORT,
+    STEP_ADDRESS,
+    STEP_CAPA,
+    STEP_CAPA_CATCH_UP,
+    STEP_VERSION,
+    STEP_MEMBER,
+    STEP_GROUP,
+    STEP_GENERATION,
+    STEP_HISTORY,
+    STEP_PSYNC
+};
+
+struct connection {
+    uint32_t magic;
+    struct io_stream stream;
+    struct io_job job;     /* resolves the host name */
+    struct uplink *uplink; /* borrowed; if `dropped`, it has abandoned this connection */
+    bool dropped, opened, looking_up;
+    char *host; /* owned */
+    int port, lookup_error;
+    struct io_addr addr;
+    struct buf line;                 /* an incomplete reply line */
+    struct buf out, sending;         /* output that is queued, and output that is being sent */
+    enum step asked[STEP_PSYNC + 1]; /* handshake requests that await a reply */
+    unsigned asked_first, asked_count;
+    uint64_t shared_end; /* the primary has this server's stream up to here, as far as is known */
+    bool foreign;        /* the primary is not Torc: it knows no members, and its ids encode no epoch */
+};
+
+/* --- uplink.c --- */
+
+void uplink_set_state(struct uplink *u, enum uplink_state state);
+/* Ends the connection and whatever it had in progress. The caller sets the next state. */
+void uplink_disconnect(struct uplink *u);
+/* Disconnects, and schedules the next attempt. */
+void uplink_go_down(struct uplink *u);
+/* Takes the link down because of u->rejected. */
+void uplink_reject(struct uplink *u);
+int64_t uplink_first_retry_delay_us(const struct uplink *u);
+void uplink_send_ack(struct uplink *u);
+
+/* --- uplink_connection.c --- */
+
+/* The connection stops reading while more than this of the stream waits to be parsed. */
+#define AHEAD_MAX ((uint64_t)8 << 20)
+
+void uplink_connect(struct uplink *u);
+/* Closes the connection, if there is one. The uplink gets no more callbacks from it. */
+void uplink_abandon_connection(struct uplink *u);
+/* Queues a command of `argc` C strings for the next uplink_flush. */
+void uplink_queue_command(struct connection *c, int argc, ...);
+void uplink_flush(struct connection *c);
+
+/* --- uplink_handshake.c --- */
+
+void uplink_send_handshake(struct connection *c);
+/* Handles a reply line that is not empty. Returns false if the link went down. */
+bool uplink_handle_reply(struct connection *c, struct slice line);
+
+/* --- uplink_load.c --- */
+
+/* Handles the arguments of "+COMPARE <seed> <leaves>". Returns false if the link went down. */
+bool uplink_begin_catch_up(struct uplink *u, struct slice words);
+/* A snapshot of the stream `id` at `offset` follows. */
+void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset);
+/* Takes the bytes that arrive while LOADING. The link may go down. */
+void uplink_load_receive(struct uplink *u, const char *bytes, size_t len);
+/* uplink_turn and uplink_has_work, for a link that is not UP. */
+void uplink_load_turn(struct uplink *u, int64_t until_us);
+bool uplink_load_has_work(const struct uplink *u);
+/* Whether the sync waits for this server, so that silence of the primary is no timeout. */
+bool uplink_load_waits_locally(const struct uplink *u);
+/* Whether a catch-up has begun to change keys. */
+bool uplink_is_merging(const struct uplink *u);
+/* Gives up the sync in progress, if any. A merge that has changed keys is finished instead: the link is UP.
+ */
+void uplink_load_stop(struct uplink *u);
+
+#endif

@@ -1,0 +1,360 @@
+/* The uplink's full syncs and catch-ups: how the primary's snapshot becomes this server's data.
+ *
+ *      full sync:                            begin ─► load ───────────────────► finish_full_sync
+ *      catch-up:  +COMPARE ─► send_leaves ─► begin ─► load ─► merge_snapshot ─► finish_full_sync
+ *
+ * The new data is loaded beside the data that clients are served from (transfer.c), unless both do not fit
+ * into memory (check_memory). Writes that the primary lacks are saved first (discarded.c).
+ *
+ * In a catch-up (catch_up.c), the data is hashed during PSYNC, and LOADING ends with a merge (merge.c). If
+ * that fails for any reason, the next attempt is a full sync. */
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "server/keyspace/data_pins.h"
+#include "server/keyspace/keys.h"
+#include "server/keyspace/move_mark.h"
+#include "server/persist/aof_format.h"
+#include "server/repl/primary/catch_up.h"
+#include "server/repl/replica/memory_limit.h"
+#include "server/repl/replica/uplink_int.h"
+#include <stdio.h>
+#include <string.h>
+
+/* --- the start of a full sync --- */
+
+/* Whether a full sync from `id` and `offset` may destroy writes because of a decision of the sentinels. */
+static bool may_discard_writes(const struct uplink *u, struct slice id, uint64_t offset) {
+    const struct repl_stream *stream = u->parts.stream;
+    if (!repl_is_managed(u->parts.membership) || u->by_operator) return false;
+    if (keyspace_count(u->parts.keyspace) == 0) return false;
+    uint64_t shared_end = slice_is(id, stream->id) ? offset : u->connection->shared_end;
+    return shared_end == 0 || repl_stream_writes_end(stream) > shared_end;
+}
+
+void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
+    const struct uplink_parts *parts = &u->parts;
+    memcpy(u->id, id.ptr, STREAM_ID_LEN);
+    u->offset = offset;
+    u->asked_us = io_now_us(parts->io); /* the ACK of the snapshot also answers earlier GETACKs */
+    log_notice(parts->log, "Full resync from master: %s:%llu", u->id, (unsigned long long)offset);
+    struct rdb_receiver_conf conf = {.keyspace = parts->keyspace,
+                                     .log = parts->log,
+                                     .checksum = parts->persist->conf.rdb_checksum,
+                                     .key_delay_us = &parts->persist->conf.key_load_delay_us,
+                                     .function = persist_keep_arrived,
+                                     .scripts = &parts->persist->scripts,
+                                     .owner = parts->persist};
+    uplink_set_state(u, UPLINK_LOADING);
+    u->load_has_work = u->memory_checked = u->awaits_save = false;
+    if (may_discard_writes(u, id, offset))
+        discarded_request(&u->discarded);
+    else
+        discarded_cancel(&u->discarded);
+    persist_forget_arrived(parts->persist);
+    transfer_begin(&u->transfer, &conf, offset, parts->stream->backlog.size, &parts->stream->memory);
+    if (u->merge && !u->difference_follows) merge_destroy(&u->merge);
+    if (u->merge) u->transfer.selection_max = merge_selection_bytes(u->merge);
+    u->async = parts->conf->load_mode == REPL_LOAD_SWAPDB && slice_is(id, parts->stream->id);
+    parts->persist->loading_shadow = true;
+    parts->persist->loading_async = u->async;
+    log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
+}
+
+/* Snapshot and stream share the connection, so the stream alone cannot be left unread. The sync begins again
+ * without frames instead, and the primary keeps the stream until the snapshot is sent. */
+static bool exceeds_sync_buffer(struct uplink *u) {
+    uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
+    if (bytes > u->stats.sync_buffer_peak) u->stats.sync_buffer_peak = bytes;
+    if (limit == 0 || bytes <= limit || u->transfer.form != TRANSFER_FRAMED || u->transfer.ended)
+        return false;
+    u->sync_overflowed = true;
+    uplink_drop(u, "The writes that arrived during the full sync exceed replica-full-sync-buffer-limit. In "
+                   "the next attempt the primary buffers them.");
+    return true;
+}
+
+void uplink_load_receive(struct uplink *u, const char *bytes, size_t len) {
+    uint64_t before = u->transfer.bytes;
+    transfer_add(&u->transfer, bytes, len);
+    if (exceeds_sync_buffer(u)) return;
+    u->load_has_work = true;
+    if (before == 0 && u->transfer.bytes) log_notice(u->parts.log, "Loading DB in memory");
+    if (transfer_is_full(&u->transfer)) io_stream_recv_pause(&u->connection->stream);
+}
+
+/* --- the end of a full sync --- */
+
+static void end_loading(struct uplink *u) {
+    if (u->state != UPLINK_LOADING) return;
+    transfer_end(&u->transfer);
+    u->async = false;
+    u->parts.persist->loading_shadow = false;
+    if (u->old_data_dropped) u->parts.persist->loading = false;
+    u->old_data_dropped = false;
+}
+
+/* Whether the primary is empty and has an unknown history. It may have lost its files, and following it
+ * would destroy this copy too. */
+static bool primary_lost_data(const struct uplink *u) {
+    const struct keyspace *ks = u->parts.keyspace;
+    if (u->merge) return false; /* most keys are equal */
+    if (u->by_operator || u->parts.conf->empties_with_primary || rdb_receiver_keys(u->transfer.receiver))
+        return false;
+    /* The same history: a FLUSHALL was missed. */
+    if (slice_is(slice_of(u->id), u->parts.stream->id)) return false;
+    return keyspace_count(ks) > 0;
+}
+
+static void reject_empty_primary(struct uplink *u) {
+    struct buf advice = {0};
+    if (repl_is_managed(u->parts.membership))
+        buf_append_str(&advice, "'torc-ctl remove' sets it free with its data; 'torc-ctl add' then");
+    else
+        buf_printf(&advice, "REPLICAOF NO ONE makes it the primary; REPLICAOF %s %d", u->host, u->port);
+    log_warning(
+        u->parts.log,
+        "The master %s:%d has no data, and a history that this replica never followed: it may have lost "
+        "its files. This replica KEEPS its %zu keys and waits for an order. %s makes it follow, and empties "
+        "it",
+        u->host, u->port, keyspace_count(u->parts.keyspace), buf_cstr(&advice));
+    buf_deinit(&advice);
+    uplink_disconnect(u);
+    uplink_set_state(u, UPLINK_REFUSED);
+}
+
+static void finish_full_sync(struct uplink *u) {
+    const struct uplink_parts *parts = &u->parts;
+    struct transfer *t = &u->transfer;
+    must(!u->discarded.wanted);
+    int db = rdb_receiver_point(t->receiver)->db;
+    log_notice(parts->log, "MASTER <-> REPLICA sync: Finished with success, %llu keys",
+               (unsigned long long)rdb_receiver_keys(t->receiver));
+    u->keys_loaded = rdb_receiver_keys(t->receiver);
+    persist_take_arrived(parts->persist);
+    if (u->merge) {
+        merge_destroy(&u->merge);
+    } else {
+        struct shadow *shadow = rdb_receiver_take(t->receiver);
+        shadow_serve(&shadow);
+    }
+    repl_stream_replace(parts->stream, u->id, &t->stream, u->offset);
+    parts->stream->db = db;
+    replicas_disconnect(parts->replicas);
+    parts->keyspace->dirty++;
+    end_loading(u);
+    uplink_set_state(u, UPLINK_UP);
+    u->by_operator = false;
+    u->goal = u->offset;
+    u->rejected[0] = 0;
+    u->resync_wanted = false;
+    u->retry_delay_us = uplink_first_retry_delay_us(u);
+    apply_begin(parts->apply);
+    parts->replaced(parts->owner);
+    if (u->drop_pending) return;
+    io_stream_recv_resume(&u->connection->stream);
+    uplink_send_ack(u);
+}
+
+/* The connection may have ended while the data was loaded. */
+static void finish_sync(struct uplink *u) {
+    finish_full_sync(u);
+    if (u->drop_pending) uplink_drop(u, NULL);
+}
+
+/* --- a catch-up --- */
+
+bool uplink_is_merging(const struct uplink *u) {
+    return u->merge && merge_is_changing(u->merge);
+}
+
+static void give_up_catch_up(struct uplink *u, const char *reason) {
+    log_warning(u->parts.log, "The catch-up is given up for a full sync: %s.", reason);
+    u->catch_up_failed = true;
+    uplink_go_down(u);
+}
+
+bool uplink_begin_catch_up(struct uplink *u, struct slice words) {
+    const char *space = memchr(words.ptr, ' ', words.len);
+    size_t seed_len = space ? (size_t)(space - words.ptr) : 0;
+    uint64_t seed, leaves;
+    if (u->merge || !space || !num_parse_uint64(words.ptr, seed_len, &seed) ||
+        !num_parse_uint64(space + 1, words.len - seed_len - 1, &leaves) || leaves == 0 ||
+        leaves > CATCH_UP_LEAVES_MAX) {
+        give_up_catch_up(u, "the primary's request is malformed");
+        return false;
+    }
+    if (leaves > keyspace_count(u->parts.keyspace)) {
+        give_up_catch_up(u, "this replica lacks most of the keys");
+        return false;
+    }
+    log_notice(u->parts.log, "Catch-up: comparing the data with the primary's.");
+    u->merge = merge_create(u->parts.persist, seed, (uint32_t)leaves);
+    u->difference_follows = false;
+    return true;
+}
+
+static bool can_send_leaves(const struct uplink *u) {
+    return u->state == UPLINK_PSYNC && u->merge && u->connection->out.len == 0 && merge_has_leaves(u->merge);
+}
+
+static void send_leaves(struct uplink *u) {
+    struct slice words[3] = {SLICE("REPLCONF"), SLICE("LEAVES")};
+    enum merge_progress progress = merge_next_leaves(u->merge, &words[2]);
+    if (progress == MERGE_FAILED) give_up_catch_up(u, merge_error(u->merge));
+    if (progress != MERGE_MORE) return;
+    aof_put_command(&u->connection->out, words, 3);
+    uplink_flush(u->connection);
+}
+
+static void merge_snapshot(struct uplink *u, int64_t until_us) {
+    enum merge_progress progress;
+    if (!u->parts.conf->read_only && !uplink_is_merging(u)) {
+        give_up_catch_up(u, "this replica has become writable");
+        return;
+    }
+    do {
+        progress = merge_step(u->merge);
+    } while (progress == MERGE_MORE && io_now_refresh(u->parts.io) < until_us);
+    if (progress == MERGE_FAILED) give_up_catch_up(u, merge_error(u->merge));
+    if (progress != MERGE_DONE) return;
+    finish_sync(u);
+}
+
+static bool has_received_all(const struct uplink *u) {
+    return u->merge && merge_has_received(u->merge);
+}
+
+/* Less than half of the primary's data arrives. */
+static bool difference_fits(const struct uplink *u) {
+    uint64_t total = memory_limit_bytes(u->parts.io), here = (uint64_t)u->parts.keyspace->account->used;
+    return rdb_receiver_used_mem(u->transfer.receiver) / 2 + here <= total - total / 16;
+}
+
+/* Half merged data must not outlast the link, so a change of role waits for the rest of the merge. */
+static void end_catch_up(struct uplink *u) {
+    if (uplink_is_merging(u)) {
+        merge_finish(u->merge);
+        u->drop_pending = true;
+        finish_full_sync(u);
+    } else if (u->merge) {
+        merge_destroy(&u->merge);
+        u->catch_up_failed = true;
+    }
+    u->drop_pending = false;
+}
+
+/* --- loading --- */
+
+static void reject_snapshot(struct uplink *u) {
+    char reason[sizeof(u->transfer.error)];
+    replay_printable(slice_of(u->transfer.error), reason, sizeof(reason));
+    snprintf(u->rejected, sizeof(u->rejected), "cannot load the snapshot (%s)", reason);
+    uplink_reject(u);
+}
+
+/* Drops the old data if it does not fit into memory beside the new, or if repl-diskless-load says so. The
+ * files keep the old data until the transfer succeeds or fails. */
+static void check_memory(struct uplink *u) {
+    const struct uplink_parts *parts = &u->parts;
+    uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
+             here = (uint64_t)parts->keyspace->account->used;
+    if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
+    u->memory_checked = true;
+    uint64_t total = memory_limit_bytes(parts->io);
+    bool fits = incoming + here <= total - total / 16;
+    if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
+    if (u->discarded.wanted) {
+        u->awaits_save = true;
+        u->memory_checked = false;
+        return;
+    }
+    if (fits)
+        log_notice(parts->log,
+                   "The old data is dropped before the new is loaded, as repl-diskless-load says");
+    else
+        log_warning(
+            parts->log,
+            "The master's data (%llu MB) does not fit into memory beside what is served (%llu MB): the old "
+            "data is dropped now, and clients wait for the new",
+            (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
+    u->old_data_dropped = parts->persist->loading = true;
+    key_flush_all(parts->keyspace);
+    move_mark_set(parts->keyspace, NULL);
+    txn_records_clear(parts->keyspace);
+    data_pins_set(parts->keyspace, NULL);
+    repl_stream_reset_id(parts->stream);
+    replicas_disconnect(parts->replicas);
+}
+
+static bool load(struct uplink *u, int64_t until_us) {
+    enum transfer_state state;
+    if (u->discarded.failing) {
+        uplink_drop(u, "The full sync is given up, because the data that it would replace cannot be saved.");
+        return false;
+    }
+    if (u->awaits_save && u->discarded.wanted) return false;
+    u->awaits_save = false;
+    do {
+        state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
+    } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
+    if (u->merge == NULL) check_memory(u);
+    if (u->merge && !u->memory_checked && rdb_receiver_keys(u->transfer.receiver)) {
+        u->memory_checked = true;
+        if (!difference_fits(u)) {
+            give_up_catch_up(u, "the changed keys may not fit into memory beside the old ones");
+            return false;
+        }
+    }
+    if (state == TRANSFER_FAILED && rdb_receiver_cause(u->transfer.receiver) != RDB_DAMAGED) {
+        reject_snapshot(u);
+        return false;
+    }
+    if (state == TRANSFER_FAILED) {
+        log_warning(u->parts.log, "Internal error in RDB reading: %s", u->transfer.error);
+        uplink_drop(u, "Failed trying to load the MASTER synchronization DB, check server logs.");
+        return false;
+    }
+    if (state == TRANSFER_COMPLETE) {
+        if (primary_lost_data(u))
+            reject_empty_primary(u);
+        else if (u->discarded.wanted)
+            u->awaits_save = true;
+        else if (u->merge)
+            merge_receive(u->merge, rdb_receiver_take(u->transfer.receiver),
+                          buf_slice(&u->transfer.selection));
+        else
+            finish_sync(u);
+        return false;
+    }
+    if (io_stream_recv_paused(&u->connection->stream) && !transfer_is_full(&u->transfer))
+        io_stream_recv_resume(&u->connection->stream);
+    return state == TRANSFER_MORE;
+}
+
+/* --- turns --- */
+
+void uplink_load_turn(struct uplink *u, int64_t until_us) {
+    if (can_send_leaves(u))
+        send_leaves(u);
+    else if (has_received_all(u))
+        merge_snapshot(u, until_us);
+    else if (u->state == UPLINK_LOADING)
+        u->load_has_work = load(u, until_us);
+}
+
+bool uplink_load_has_work(const struct uplink *u) {
+    if (u->state != UPLINK_LOADING) return can_send_leaves(u);
+    if (has_received_all(u)) return merge_can_step(u->merge);
+    return u->discarded.failing || (u->awaits_save ? !u->discarded.wanted : u->load_has_work);
+}
+
+bool uplink_load_waits_locally(const struct uplink *u) {
+    return u->state == UPLINK_LOADING && (u->awaits_save || has_received_all(u));
+}
+
+void uplink_load_stop(struct uplink *u) {
+    end_catch_up(u);
+    bool old_data_dropped = u->old_data_dropped;
+    end_loading(u);
+    if (old_data_dropped) u->parts.replaced(u->parts.owner);
+}

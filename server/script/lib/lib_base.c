@@ -1,0 +1,216 @@
+/* Replacements for the base functions that would let a script change shared state, load bytecode or escape an
+ * interrupt. */
+#include "server/script/lib/libraries.h"
+#include "server/script/lua/frozen.h"
+#include "server/script/lua/source.h"
+#include "server/script/lua/text.h"
+#include "server/script/lua/vm.h"
+
+#define HANDLER_CALLS_MAX 200 /* of an error handler that keeps failing */
+
+/* --- metatables --- */
+
+/* Shared values only expose a read-only view of their metatable. Among read-only tables, only _G has one.
+ * Upvalues: the metatables of strings and of _G. */
+static int base_getmetatable(lua_State *L) {
+    luaL_checkany(L, 1);
+    if (lua_type(L, 1) == LUA_TSTRING) {
+        lua_pushvalue(L, lua_upvalueindex(1));
+    } else if (lua_istable(L, 1) && frozen_is(L, 1)) {
+        if (lua_rawequal(L, 1, LUA_GLOBALSINDEX))
+            lua_pushvalue(L, lua_upvalueindex(2));
+        else
+            lua_pushnil(L);
+    } else if (!lua_getmetatable(L, 1)) {
+        lua_pushnil(L);
+    } else {
+        luaL_getmetafield(L, 1, "__metatable");
+    }
+    return 1;
+}
+
+static int base_setmetatable(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    if (!lua_isnoneornil(L, 2))
+        luaL_checktype(L, 2, LUA_TTABLE);
+    else
+        luaL_argcheck(L, lua_gettop(L) >= 2, 2, "nil or table expected");
+    frozen_check(L, 1);
+    if (luaL_getmetafield(L, 1, "__metatable")) return luaL_error(L, "cannot change a protected metatable");
+    lua_settop(L, 2);
+    lua_setmetatable(L, 1);
+    return 1;
+}
+
+/* --- raw access --- */
+
+static int base_rawget(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    luaL_checkany(L, 2);
+    lua_settop(L, 2);
+    if (frozen_is(L, 1)) {
+        frozen_push_inside(L, 1);
+        lua_replace(L, 1);
+    }
+    lua_rawget(L, 1);
+    return 1;
+}
+
+static int base_rawset(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    luaL_checkany(L, 2);
+    luaL_checkany(L, 3);
+    frozen_check(L, 1);
+    lua_settop(L, 3);
+    lua_rawset(L, 1);
+    return 1;
+}
+
+static int base_next(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    lua_settop(L, 2);
+    if (unlikely(frozen_is(L, 1))) {
+        frozen_push_inside(L, 1);
+        lua_replace(L, 1);
+    }
+    if (lua_next(L, 1)) return 2;
+    lua_pushnil(L);
+    return 1;
+}
+
+/* Upvalues: LuaJIT's own `next`, for which its interpreter has a fast path, and base_next. */
+static int base_pairs(lua_State *L) {
+    luaL_checktype(L, 1, LUA_TTABLE);
+    lua_pushvalue(L, lua_upvalueindex(unlikely(frozen_is(L, 1)) ? 2 : 1));
+    lua_pushvalue(L, 1);
+    lua_pushnil(L);
+    return 3;
+}
+
+/* --- pcall --- */
+
+/* Errors of commands are tables, but pcall returns their text, as in Redis. */
+static int base_pcall(lua_State *L) {
+    luaL_checkany(L, 1);
+    vm_check_stack(L);
+    lua_pushboolean(L, 1);
+    lua_insert(L, 1);
+    if (lua_pcall(L, lua_gettop(L) - 2, LUA_MULTRET, 0) == 0) return lua_gettop(L);
+    if (lua_istable(L, -1)) {
+        lua_getfield(L, -1, "err");
+        if (lua_isstring(L, -1))
+            lua_replace(L, -2);
+        else
+            lua_pop(L, 1);
+    }
+    lua_pushboolean(L, 0);
+    lua_insert(L, -2);
+    return 2;
+}
+
+/* The handler runs after the stack is unwound, which a script without the debug library cannot tell. LuaJIT
+ * would call it inside the hook that raises a kill, where nothing can interrupt it. As in Lua 5.1, the
+ * function gets no arguments, and the handler also gets its own errors. */
+static int base_xpcall(lua_State *L) {
+    luaL_checkany(L, 2);
+    vm_check_stack(L);
+    lua_settop(L, 2);
+    lua_pushboolean(L, 1);
+    lua_pushvalue(L, 1);
+    if (lua_pcall(L, 0, LUA_MULTRET, 0) == 0) return lua_gettop(L) - 2;
+    bool handled = false;
+    for (int calls = 0; !handled && calls < HANDLER_CALLS_MAX && lua_isfunction(L, 2); calls++) {
+        vm_tick(L);
+        lua_pushvalue(L, 2);
+        lua_insert(L, -2);
+        handled = lua_pcall(L, 1, 1, 0) == 0;
+    }
+    if (!handled) lua_pushliteral(L, "error in error handling");
+    lua_pushboolean(L, 0);
+    lua_insert(L, -2);
+    return 2;
+}
+
+/* --- loading --- */
+
+/* Loads source text only: bytecode could escape the sandbox. */
+static int load_text(lua_State *L, const char *text, size_t len, const char *name) {
+    if (source_load(L, (struct slice){text, len}, name, false) == 0) return 1;
+    lua_pushnil(L);
+    lua_insert(L, -2);
+    return 2;
+}
+
+static int base_loadstring(lua_State *L) {
+    size_t len;
+    const char *text = luaL_checklstring(L, 1, &len);
+    return load_text(L, text, len, luaL_optstring(L, 2, text));
+}
+
+/* Calls the reader function for pieces of source until it returns none. */
+static int base_load(lua_State *L) {
+    const char *name = luaL_optstring(L, 2, "=(load)");
+    luaL_checktype(L, 1, LUA_TFUNCTION);
+    struct text all;
+    text_begin(&all, L);
+    for (;;) {
+        size_t len;
+        lua_pushvalue(L, 1);
+        vm_check_stack(L);
+        lua_call(L, 0, 1);
+        if (lua_isnil(L, -1)) break;
+        if (!lua_isstring(L, -1)) return luaL_error(L, "reader function must return a string");
+        const char *piece = lua_tolstring(L, -1, &len);
+        if (len == 0) break;
+        text_add(&all, piece, len);
+        lua_pop(L, 1);
+    }
+    return load_text(L, all.len ? all.ptr : "", all.len, name);
+}
+
+/* --- the collector --- */
+
+/* A script may not tune the collector, because other scripts run in the same state. */
+static int base_collectgarbage(lua_State *L) {
+    static const char *const words[] = {"stop", "restart",  "collect",    "count",
+                                        "step", "setpause", "setstepmul", NULL};
+    enum { STOP, RESTART, COLLECT, COUNT, STEP, SET_PAUSE, SET_STEPMUL };
+    int word = luaL_checkoption(L, 1, "collect", words);
+    int argument = (int)luaL_optinteger(L, 2, 0);
+    switch (word) {
+    case COUNT: lua_pushnumber(L, lua_gc(L, LUA_GCCOUNT, 0) + lua_gc(L, LUA_GCCOUNTB, 0) / 1024.0); return 1;
+    case STEP: lua_pushboolean(L, lua_gc(L, LUA_GCSTEP, argument)); return 1;
+    case COLLECT: lua_gc(L, LUA_GCCOLLECT, 0); break;
+    case SET_PAUSE:
+    case SET_STEPMUL: lua_pushinteger(L, 200); return 1;
+    default: break;
+    }
+    lua_pushinteger(L, 0);
+    return 1;
+}
+
+void lib_base_open(lua_State *L) {
+    static const luaL_Reg functions[] = {{"setmetatable", base_setmetatable},
+                                         {"pcall", base_pcall},
+                                         {"xpcall", base_xpcall},
+                                         {"next", base_next},
+                                         {"rawget", base_rawget},
+                                         {"rawset", base_rawset},
+                                         {"loadstring", base_loadstring},
+                                         {"load", base_load},
+                                         {"collectgarbage", base_collectgarbage},
+                                         {NULL, NULL}};
+    luaL_register(L, NULL, functions);
+    lua_newtable(L); /* of strings */
+    lua_getfield(L, -2, "string");
+    lua_setfield(L, -2, "__index");
+    frozen_make(L);
+    lua_newtable(L); /* of _G */
+    frozen_make(L);
+    lua_pushcclosure(L, base_getmetatable, 2);
+    lua_setfield(L, -2, "getmetatable");
+    lua_getfield(L, LUA_GLOBALSINDEX, "next");
+    lua_getfield(L, -2, "next");
+    lua_pushcclosure(L, base_pairs, 2);
+    lua_setfield(L, -2, "pairs");
+}

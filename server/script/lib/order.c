@@ -1,0 +1,73 @@
+/* Sorts a table's keys by the hash slot that they would have in Lua 5.1. See order.h. */
+#include "server/script/lib/order.h"
+#include <stdlib.h>
+#include <string.h>
+
+#define SORTED_MAX 65536 /* larger tables would take too long to sort, and keep LuaJIT's order */
+
+/* Lua 5.1's string hash: it samples at most 32 characters, starting from the end. */
+static uint32_t hash_text(const char *text, size_t len) {
+    uint32_t hash = (uint32_t)len;
+    size_t step = (len >> 5) + 1;
+    for (size_t at = len; at >= step; at -= step)
+        hash ^= (hash << 5) + (hash >> 2) + (unsigned char)text[at - 1];
+    return hash;
+}
+
+static int compare(const void *a, const void *b) {
+    const struct order_key *x = a, *y = b;
+    if (!x->text || !y->text) {
+        if (x->text || y->text) return x->text ? 1 : -1; /* numbers come first */
+        return x->number < y->number ? -1 : x->number > y->number;
+    }
+    if (x->slot != y->slot) return x->slot < y->slot ? -1 : 1;
+    int by_bytes = memcmp(x->text, y->text, x->len < y->len ? x->len : y->len);
+    if (by_bytes) return by_bytes;
+    return x->len < y->len ? -1 : x->len > y->len;
+}
+
+bool order_begin(struct order *o, lua_State *L) {
+    int count = 0, texts = 0;
+    for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) {
+        int type = lua_type(L, -2);
+        if (type != LUA_TSTRING && type != LUA_TNUMBER) {
+            lua_pop(L, 2);
+            lua_pushnil(L);
+            return false;
+        }
+        texts += type == LUA_TSTRING;
+        count++;
+    }
+    o->count = count;
+    if (count <= ORDER_OWN) {
+        o->keys = o->own;
+        lua_pushnil(L);
+    } else {
+        o->keys = lua_newuserdata(L, (size_t)count * sizeof(*o->keys));
+    }
+    uint32_t places = 1;
+    while (places < (uint32_t)texts)
+        places *= 2;
+    struct order_key *key = o->keys;
+    for (lua_pushnil(L); lua_next(L, -3); lua_pop(L, 1), key++) {
+        *key = (struct order_key){0};
+        if (lua_type(L, -2) == LUA_TNUMBER) {
+            key->number = lua_tonumber(L, -2);
+        } else {
+            key->text = lua_tolstring(L, -2, &key->len);
+            key->slot = hash_text(key->text, key->len) & (places - 1);
+        }
+    }
+    if (count > 1 && count <= SORTED_MAX) qsort(o->keys, (size_t)count, sizeof(*o->keys), compare);
+    return true;
+}
+
+void order_push(const struct order *o, lua_State *L, int table, int i) {
+    const struct order_key *key = &o->keys[i];
+    if (key->text)
+        lua_pushlstring(L, key->text, key->len);
+    else
+        lua_pushnumber(L, key->number);
+    lua_pushvalue(L, -1);
+    lua_rawget(L, table);
+}

@@ -1,0 +1,106 @@
+/* The allocator and the interrupt mechanism of a Lua state (see vm.h).
+ *
+ *      alarm (a signal) ─► vm_interrupt ─┬─► the hook, at the next instruction ─────┬─► on_interrupt
+ *                                        └─► `interrupted`, which C functions poll ─┘
+ *
+ * A hook costs nothing until it is set, and LuaJIT allows a signal handler to set it. */
+#include "server/script/lua/vm.h"
+#include "common/base/mem.h"
+#include <luajit-2.1/luajit.h>
+#include <string.h>
+
+/* --- memory --- */
+
+static void *allocate(void *owner, void *ptr, size_t old, size_t size) {
+    struct vm *vm = owner;
+    if (size == 0) {
+        if (ptr == NULL) return NULL;
+        vm->bytes -= old;
+        mem_free_sized(ptr, old);
+        return NULL;
+    }
+    if (ptr == NULL) old = 0;
+    if (unlikely(size > old && vm->bytes + (size - old) > vm->bytes_max)) return NULL;
+    void *moved = ptr ? mem_try_realloc(ptr, size) : mem_try_alloc(size);
+    if (likely(moved != NULL)) vm->bytes += size - old;
+    return moved;
+}
+
+/* --- create and destroy --- */
+
+/* Every operation that can fail runs in a protected call, so a Lua panic is a bug of ours. */
+static int on_panic(lua_State *L) {
+    const char *text = lua_tostring(L, -1);
+    panic("Lua: %s", text ? text : "an error without a message");
+}
+
+struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owner, uint64_t seed,
+                     lua_CFunction open) {
+    struct vm *vm = mem_zalloc(sizeof(*vm));
+    vm->on_interrupt = on_interrupt;
+    vm->owner = owner;
+    vm->bytes_max = VM_UNLIMITED;
+    memcpy(vm->random, &seed, sizeof(vm->random));
+    vm->L = lua_newstate(allocate, vm);
+    if (vm->L) {
+        vm_enter(vm);
+        lua_atpanic(vm->L, on_panic);
+        luaJIT_setmode(vm->L, 0, LUAJIT_MODE_ENGINE | LUAJIT_MODE_OFF);
+        lua_pushcfunction(vm->L, open); /* out of memory here ends the process, as it does elsewhere */
+        if (lua_pcall(vm->L, 0, VM_SLOTS, 0) == 0) return vm;
+    }
+    vm_destroy(&vm);
+    return NULL;
+}
+
+void vm_destroy(struct vm **vm) {
+    if (*vm == NULL) return;
+    if ((*vm)->L) lua_close((*vm)->L);
+    must((*vm)->bytes == 0);
+    mem_free_sized(*vm, sizeof(**vm));
+    *vm = NULL;
+}
+
+/* Collects once memory has doubled and grown by a megabyte, so collection costs less than the allocation
+ * did. */
+void vm_tidy(struct vm *vm) {
+    if (likely(vm->bytes < 2 * vm->bytes_tidy + ((size_t)1 << 20))) return;
+    lua_gc(vm->L, LUA_GCCOLLECT, 0);
+    vm->bytes_tidy = vm->bytes;
+}
+
+/* --- interrupting --- */
+
+static void on_hook(lua_State *L, lua_Debug *where) {
+    vm_tick(L);
+}
+
+void vm_interrupt(struct vm *vm) {
+    vm->interrupted = 1;
+    lua_sethook(vm->L, on_hook, LUA_MASKCOUNT, 1);
+}
+
+void vm_clear_interrupt(struct vm *vm, lua_State *L, int again) {
+    vm->interrupted = again;
+    if (again)
+        lua_sethook(L, on_hook, LUA_MASKCOUNT, 1);
+    else
+        lua_sethook(L, vm->on_line, vm->on_line ? LUA_MASKLINE : 0, 0);
+}
+
+void vm_watch_lines(struct vm *vm, lua_Hook hook) {
+    vm->on_line = hook;
+    vm_clear_interrupt(vm, vm->L, 0);
+}
+
+/* --- for the libraries --- */
+
+int vm_error(lua_State *L, const char *text) {
+    lua_createtable(L, 0, 1);
+    if (*text == '-')
+        lua_pushstring(L, text + 1);
+    else
+        lua_pushfstring(L, "ERR %s", text);
+    lua_setfield(L, -2, "err");
+    return lua_error(L);
+}

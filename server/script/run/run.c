@@ -1,0 +1,627 @@
+/* Runs one script at a time (see run.h).
+ *
+ * Everything that can fail in Lua happens in one protected call: building the arguments, running the script
+ * and writing its reply. If an error occurs late, the partial reply is discarded.
+ *
+ * A timer signal interrupts a script that exceeds busy-reply-threshold. From then on it yields to the event
+ * loop after every slice, so that other clients get BUSY and can send SCRIPT KILL. */
+#include "server/script/run/run.h"
+#include "commands/command_ids.h"
+#include "common/base/clock.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/commands/keys.h"
+#include "common/io/io.h"
+#include "common/slots/slots.h"
+#include "server/exec/lock_needs.h"
+#include "server/keyspace/borrowed.h"
+#include "server/keyspace/database.h"
+#include "server/keyspace/unit.h"
+#include "server/script/lib/libraries.h"
+#include "server/script/lua/failure.h"
+#include "server/script/run/convert.h"
+#include <stdio.h>
+#include <unistd.h>
+
+#define LIBRARY_US   500000             /* time limit for loading a library */
+#define VM_BYTES_MIN ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
+#define SLICE_US     2000               /* time that a slow script gets in each turn */
+
+/* --- init and deinit --- */
+
+static void on_alarm(void *owner);
+
+void runner_init(struct runner *r, const struct run_parts *parts) {
+    *r = (struct runner){.parts = *parts, .limit_of = UINT64_MAX};
+    session_init(&r->session, 0, keyspace_database(parts->keyspace, 0), parts->pool, NULL, SESSION_INTERNAL);
+    if (parts->measured) io_alarm_make(&r->alarm, on_alarm, r);
+}
+
+void runner_deinit(struct runner *r) {
+    io_alarm_deinit(&r->alarm);
+    session_deinit(&r->session);
+    mem_free(r->argv);
+    buf_deinit(&r->digits);
+    buf_deinit(&r->reply);
+}
+
+/* --- flags --- */
+
+static const struct {
+    const char *name;
+    uint32_t flag;
+} flag_names[] = {{"no-writes", SCRIPT_NO_WRITES},
+                  {"allow-oom", SCRIPT_ALLOW_OOM},
+                  {"allow-stale", SCRIPT_ALLOW_STALE},
+                  {"no-cluster", SCRIPT_NO_CLUSTER},
+                  {"allow-cross-slot-keys", SCRIPT_ALLOW_CROSS_SLOT}};
+#define FLAG_COUNT (sizeof(flag_names) / sizeof(flag_names[0]))
+
+uint32_t script_flag_named(struct slice word) {
+    for (size_t i = 0; i < FLAG_COUNT; i++)
+        if (slice_eq(word, slice_of(flag_names[i].name))) return flag_names[i].flag;
+    return 0;
+}
+
+const char *script_flag_name(uint32_t flag) {
+    for (size_t i = 0; i < FLAG_COUNT; i++)
+        if (flag_names[i].flag == flag) return flag_names[i].name;
+    return NULL;
+}
+
+uint64_t script_command_flags(uint64_t spec_flags, uint32_t script_flags) {
+    if (script_flags & SCRIPT_UNDECLARED) return spec_flags;
+    uint64_t flags =
+        spec_flags & ~(uint64_t)(COMMAND_STALE | COMMAND_DENYOOM | COMMAND_WRITE | COMMAND_MAY_REPLICATE);
+    if (!(script_flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES))) flags |= COMMAND_DENYOOM;
+    if (!(script_flags & SCRIPT_NO_WRITES)) flags |= COMMAND_WRITE;
+    if (script_flags & SCRIPT_ALLOW_STALE) flags |= COMMAND_STALE;
+    return flags;
+}
+
+static bool is_replayed(const struct call *call) { /* from the primary or the append-only file */
+    return call->flags & CALL_REPLAYED;
+}
+
+static bool script_is_replayed(const struct runner *r) {
+    return is_replayed(r->call);
+}
+
+/* --- the timeout --- */
+
+static uint64_t cycles_of_us(int64_t us) {
+    return (uint64_t)((double)us * clock_cycles_per_us());
+}
+
+static int64_t us_since(uint64_t cycles) {
+    return (int64_t)((double)(clock_cycles() - cycles) / clock_cycles_per_us());
+}
+
+static void set_alarm(struct runner *r, int64_t us) {
+    r->rings_at = clock_cycles() + cycles_of_us(us);
+    r->alarm_set = 1;
+    io_alarm_set(&r->alarm, us);
+}
+
+/* The alarm's signal handler. To save system calls the alarm is not reset for each script: when it fires, it
+ * checks the deadline of the script that is running then. */
+static void on_alarm(void *owner) {
+    struct runner *r = owner;
+    r->alarm_set = 0;
+    if (!r->active || r->due == UINT64_MAX) return;
+    int64_t left_us = (int64_t)((double)(int64_t)(r->due - clock_cycles()) / clock_cycles_per_us());
+    if (left_us <= 0) {
+        vm_interrupt(r->vm);
+        return;
+    }
+    set_alarm(r, left_us);
+}
+
+/* `now` is in cycles. */
+static void interrupt_after(struct runner *r, uint64_t now, int64_t us) {
+    r->due = now + cycles_of_us(us);
+    if (r->alarm.made && !(r->alarm_set && r->rings_at <= r->due)) set_alarm(r, us);
+}
+
+static int64_t busy_threshold_us(const struct runner *r) {
+    int64_t ms = *r->parts.threshold_ms;
+    return ms > 0 && ms < INT64_MAX / 1000 ? ms * 1000 : 0;
+}
+
+static void mark_slow(struct runner *r) {
+    r->slow = true;
+    log_warning(
+        r->parts.log,
+        "Slow script detected: still in execution after %lld milliseconds. You can try killing the script "
+        "using the %s command. Script name is: %s.",
+        (long long)us_since(r->began) / 1000, r->eval ? "SCRIPT KILL" : "FUNCTION KILL", r->name);
+}
+
+static void on_interrupt(void *owner, lua_State *L) {
+    struct runner *r = owner;
+    if (!r->active) {
+        vm_clear_interrupt(vm_of(L), L, 0);
+        return;
+    }
+    if (r->loading) {
+        vm_clear_interrupt(r->vm, L, 1);
+        vm_error(L, "FUNCTION LOAD timeout");
+    }
+    if (!r->killed) {
+        vm_clear_interrupt(r->vm, L, 0);
+        if (!r->slow) mark_slow(r);
+        if (exec_may_yield(r->parts.exec)) {
+            r->due = UINT64_MAX;
+            exec_yield(r->parts.exec);
+        }
+        interrupt_after(r, clock_cycles(), SLICE_US);
+    }
+    if (!r->killed) return;
+    /* Interrupt every instruction, so that no pcall can swallow the kill. */
+    vm_clear_interrupt(r->vm, L, 1);
+    vm_error(L, r->eval ? "Script killed by user with SCRIPT KILL."
+                        : "Script killed by user with FUNCTION KILL.");
+}
+
+int64_t runner_ms(const struct runner *r) {
+    return us_since(r->began) / 1000;
+}
+
+/* --- KILL --- */
+
+static const char busy_eval[] =
+    "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.";
+static const char busy_function[] =
+    "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.";
+
+const char *runner_busy_error(const struct runner *r) {
+    return r->eval ? busy_eval : busy_function;
+}
+
+void runner_kill(struct runner *r, struct call *call, bool eval) {
+    if (!r->active)
+        resp_error(call->reply, "NOTBUSY No scripts in execution right now.");
+    else if (script_is_replayed(r))
+        resp_error(call->reply,
+                   "UNKILLABLE The busy script was sent by a master instance in the context of replication "
+                   "and cannot be killed.");
+    else if (r->wrote)
+        resp_error(call->reply,
+                   "UNKILLABLE Sorry the script already executed write commands against the dataset. You can "
+                   "either wait the script termination or kill the server in a hard way using the SHUTDOWN "
+                   "NOSAVE command.");
+    else if (eval != r->eval)
+        resp_error(call->reply, runner_busy_error(r));
+    else {
+        r->killed = true;
+        exec_stop_listening(r->parts.exec);
+        resp_ok(call->reply);
+    }
+}
+
+void runner_abandon(struct runner *r) {
+    unit_set_journal(r->parts.keyspace, NULL);
+    unit_set_stream(r->parts.keyspace, NULL);
+    r->killed = r->abandoned = true;
+    exec_stop_listening(r->parts.exec);
+}
+
+/* --- commands --- */
+
+static void reserve_argv(struct runner *r, int count) {
+    if (count <= r->argv_cap) return;
+    r->argv_cap = count < 16 ? 16 : count * 2;
+    r->argv = mem_realloc(r->argv, (size_t)r->argv_cap * sizeof(*r->argv));
+}
+
+/* Converts the Lua arguments to r->argv. Returns false if one is neither a string nor a number. */
+static bool collect_arguments(struct runner *r, lua_State *L, int count) {
+    reserve_argv(r, count);
+    buf_clear(&r->digits);
+    for (int i = 0; i < count; i++) {
+        if (lua_type(L, i + 1) == LUA_TSTRING) {
+            r->argv[i].ptr = lua_tolstring(L, i + 1, &r->argv[i].len);
+            continue;
+        }
+        if (lua_type(L, i + 1) != LUA_TNUMBER) return false;
+        if (r->digits.cap < (size_t)count * NUM_DOUBLE_CHARS_MAX)
+            buf_reserve(&r->digits, (size_t)count * NUM_DOUBLE_CHARS_MAX);
+        char *at = r->digits.ptr + r->digits.len;
+        double n = lua_tonumber(L, i + 1) + 0.0; /* turns -0 into 0, as Redis does */
+        r->argv[i] = (struct slice){at, num_format_double(at, n)};
+        r->digits.len += r->argv[i].len;
+    }
+    return true;
+}
+
+static const char *check_slot(struct runner *r, const struct call *call) {
+    if (!r->parts.keyspace->conf.slotted || (r->flags & (SCRIPT_ALLOW_CROSS_SLOT | SCRIPT_UNDECLARED)))
+        return NULL;
+    struct key_refs keys;
+    const char *error = NULL;
+    key_refs_init(&keys);
+    if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK && keys.count) {
+        int slot = database_slot(call->db, call->argv[keys.refs[0].pos]);
+        if (r->slot < 0) r->slot = slot;
+        if (r->slot != slot) error = "Script attempted to access keys that do not hash to the same slot";
+    }
+    key_refs_deinit(&keys);
+    return error;
+}
+
+/* Maps a gate's error to the text that Redis gives to scripts. */
+static const char *translate(const char *gate, const char *error) {
+    if (strcmp(gate, "stale") == 0) return "Can not execute the command on a stale replica";
+    if (strcmp(gate, "cluster") != 0 || strncmp(error, "TRYAGAIN", 8) == 0) return error;
+    if (strncmp(error, "CROSSSLOT", 9) == 0)
+        return "Script attempted to access keys that do not hash to the same slot";
+    if (strncmp(error, "CLUSTERDOWN", 11) != 0)
+        return "Script attempted to access a non local key in a cluster node";
+    return strstr(error, "read commands")
+               ? "Script attempted to execute a write command while the cluster is down and readonly"
+               : "Script attempted to execute a command while the cluster is down";
+}
+
+/* Most gates can close at any moment, and a script that has written must not be stopped halfway. So it then
+ * asks only the gates that keep keys on their shards, and reads off stale data. */
+static const char *ask_gates(const struct runner *r, const struct call *call, const char **gate) {
+    static const char *const lasting[] = {"cluster", "pins", "stale"};
+    const char *error = exec_ask_gates(r->parts.exec, call, "maxmemory", gate);
+    if (likely(error == NULL) || !r->wrote) return error;
+    error = NULL;
+    for (size_t i = 0; i < sizeof(lasting) / sizeof(*lasting) && error == NULL; i++)
+        error = exec_ask_gate(r->parts.exec, call, *gate = lasting[i]);
+    return error;
+}
+
+static bool needs_memory(const struct call *call) {
+    const struct borrowed_keys *borrowed = call->keyspace->borrowed;
+    return (call->spec->flags & COMMAND_DENYOOM) || (borrowed && borrowed->moves_data(borrowed->owner, call));
+}
+
+/* Whether the command is forbidden in scripts. DEBUG can lift the ban, but not for commands that need a
+ * connection or run scripts themselves. */
+static bool is_denied(const struct runner *r, const struct command_spec *spec) {
+    if (!(spec->flags & COMMAND_NOSCRIPT)) return false;
+    return !r->allows_all || (spec->id != CMD_DEBUG && spec->id != CMD_CLIENT_LIST);
+}
+
+/* Returns why the script may not run this command, or NULL. */
+static const char *rejection_of(struct runner *r, const struct call *call) {
+    const struct command_spec *spec = call->spec;
+    if (spec == NULL || (command_is_container(spec) && call->argc > 1))
+        return "Unknown Redis command called from script";
+    if (!command_arity_ok(spec, call->argc)) return "Wrong number of args calling Redis command from script";
+    if (is_denied(r, spec)) return "This Redis command is not allowed from script";
+    if (r->read_only && (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)))
+        return "Write commands are not allowed from read-only scripts.";
+    if (script_is_replayed(r)) return NULL;
+    const char *forbidden = exec_refused_right(r->parts.exec, call);
+    if (forbidden) return forbidden;
+    const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
+    if (borrowed && (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL) return forbidden;
+    const char *gate, *error = ask_gates(r, call, &gate);
+    bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
+    if (error) {
+        bool elsewhere = strncmp(error, "MOVED", 5) == 0 || strncmp(error, "CROSSSLOT", 9) == 0;
+        const char *advice = proxied && elsewhere ? shard_rules_foreign_key(&r->rules, call) : NULL;
+        return advice ? advice : translate(gate, error);
+    }
+    if (keyspace_has_locks(call->keyspace) && !call->keyspace->follows &&
+        (error = lock_needs_check_script(call)) != NULL)
+        return error;
+    if (r->no_memory && !r->wrote && needs_memory(call) &&
+        !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
+        return "OOM command not allowed when used memory > 'maxmemory'.";
+    return proxied ? shard_rules_check(&r->rules, call) : check_slot(r, call);
+}
+
+/* Errors from gates start with an error code; the texts in this file do not. */
+static bool has_code(const char *error) {
+    size_t len = strcspn(error, " ");
+    for (size_t i = 0; i < len; i++)
+        if (error[i] < 'A' || error[i] > 'Z') return false;
+    return len > 1;
+}
+
+static void push_rejection(struct runner *r, lua_State *L, const struct call *call, const char *error) {
+    struct buf text = {0};
+    buf_printf(&text, "%s%s", has_code(error) ? "" : "ERR ", error);
+    char code[16] = "";
+    snprintf(code, sizeof(code), "%.*s", (int)strcspn(buf_cstr(&text), " "), text.ptr);
+    exec_inner_refused(&r->inner, call, code);
+    lua_pushlstring(L, text.ptr, text.len);
+    buf_deinit(&text);
+    size_t len;
+    const char *kept = lua_tolstring(L, -1, &len);
+    convert_push_error(L, (struct slice){kept, len}, true);
+    lua_remove(L, -2);
+}
+
+/* Frees the chunks of a long reply now. The event loop would free them in steps, but it does not run between
+ * the commands of a script. */
+static void free_returned_chunks(struct runner *r, size_t bytes) {
+    resp_pool_step(r->parts.pool, (unsigned)(bytes / 1024));
+}
+
+static void push_reply(struct runner *r, lua_State *L) {
+    struct resp_writer *w = &r->session.reply;
+    if (likely(w->first == w->last)) {
+        convert_push_reply(L, w->first->bytes, w->pos);
+    } else {
+        buf_clear(&r->reply);
+        resp_writer_move(w, &r->reply);
+        free_returned_chunks(r, r->reply.len);
+        convert_push_reply(L, r->reply.ptr, r->reply.ptr + r->reply.len);
+        buf_recycle(&r->reply);
+    }
+}
+
+static int fail(lua_State *L, bool raise, const char *error) {
+    convert_push_error(L, slice_of(error), false);
+    return raise ? lua_error(L) : 1;
+}
+
+/* The memory that the script has left, rounded up so that short replies always fit. */
+static uint16_t reply_limit_mb(const struct vm *vm) {
+    size_t left_mb = vm->bytes < vm->bytes_max ? (vm->bytes_max - vm->bytes) >> 20 : 0;
+    return left_mb < UINT16_MAX ? (uint16_t)(left_mb + 1) : UINT16_MAX;
+}
+
+static int fail_oversized_reply(struct runner *r, lua_State *L, bool raise) {
+    size_t bytes = r->session.reply.chunk_bytes;
+    resp_writer_deinit(&r->session.reply);
+    free_returned_chunks(r, bytes);
+    return fail(L, raise, "ERR The command's reply exceeds the script's memory limit");
+}
+
+int run_command(lua_State *L, bool raise) {
+    struct runner *r = runner_of(L);
+    int count = lua_gettop(L);
+    if (!r->active || r->loading)
+        return fail(L, raise, "ERR redis.call/pcall can only be called inside a script invocation");
+    if (count == 0) return fail(L, raise, "ERR Please specify at least one argument for this redis lib call");
+    if (!collect_arguments(r, L, count))
+        return fail(L, raise, "ERR Lua redis lib command arguments must be strings or integers");
+    if (r->session.reply.first) resp_writer_deinit(&r->session.reply);
+    struct call call;
+    exec_inner_prepare(&r->inner, &call, r->argv, count);
+    const char *error = rejection_of(r, &call);
+    if (error) {
+        lua_settop(L, 0);
+        push_rejection(r, L, &call, error);
+        return raise ? lua_error(L) : 1;
+    }
+    if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
+    struct resp_writer *reply = &r->session.reply;
+    reply->limit_mb = reply_limit_mb(r->vm);
+    exec_inner_run(&r->inner, &call);
+    lua_settop(L, 0); /* the arguments may have left no stack space for the reply */
+    if (unlikely(resp_writer_overflowed(reply))) return fail_oversized_reply(r, L, raise);
+    bool failed = reply->first->bytes[0] == '-';
+    push_reply(r, L);
+    return raise && failed ? lua_error(L) : 1;
+}
+
+/* Whether the script's user may run the given command. */
+int run_check(lua_State *L) {
+    struct runner *r = runner_of(L);
+    int count = lua_gettop(L);
+    if (count == 0) return vm_error(L, "Please specify at least one argument for this redis lib call");
+    if (!collect_arguments(r, L, count))
+        return vm_error(L, "Lua redis lib command arguments must be strings or integers");
+    struct call call;
+    exec_inner_prepare(&r->inner, &call, r->argv, count);
+    if (call.spec == NULL || (command_is_container(call.spec) && count > 1))
+        return vm_error(L, "Invalid command passed to redis.acl_check_cmd()");
+    lua_pushboolean(L, exec_has_right(r->parts.exec, &call));
+    return 1;
+}
+
+/* --- scripts --- */
+
+static void push_arguments(lua_State *L, const struct call *call, int from, int to) {
+    lua_createtable(L, to - from, 0);
+    for (int i = from; i < to; i++) {
+        lua_pushlstring(L, call->argv[i].ptr, call->argv[i].len);
+        lua_rawseti(L, -2, i - from + 1);
+    }
+}
+
+static void count_error(void *owner, const char *code) {
+    exec_count_error(((struct runner *)owner)->parts.exec, code);
+}
+
+/* The memory limit of a Lua state: a little more than maxmemory, or else half of the machine's RAM. */
+static size_t memory_max(const struct keyspace *ks) {
+    if (ks->conf.maxmemory) return ks->conf.maxmemory + VM_BYTES_MIN;
+    return (size_t)sysconf(_SC_PHYS_PAGES) / 2 * (size_t)sysconf(_SC_PAGESIZE);
+}
+
+static void begin(struct runner *r, struct vm *vm, struct call *call) {
+    vm->bytes_max =
+        r->parts.keyspace->conf.maxmemory == r->limit_of ? r->bytes_max : memory_max(r->parts.keyspace);
+    r->limit_of = r->parts.keyspace->conf.maxmemory;
+    r->bytes_max = vm->bytes_max;
+    r->vm = vm;
+    r->call = call;
+    r->slow = r->killed = r->wrote = false;
+    r->slot = -1;
+    r->due = UINT64_MAX;
+    vm_enter(vm);
+    r->active = 1;
+}
+
+static void end(struct runner *r) {
+    r->active = 0;
+    r->vm->bytes_max = VM_UNLIMITED;
+    r->due = UINT64_MAX;
+    if (unlikely(r->vm->interrupted)) vm_clear_interrupt(r->vm, r->vm->L, 0);
+}
+
+static void end_watch(struct runner *r) {
+    if (likely(r->watch == NULL)) return;
+    r->watch->end(r->watch->owner);
+    r->watch = NULL;
+    r->mark = resp_mark(r->call->reply);
+}
+
+/* The upvalues of run_and_reply. */
+enum { GLOBALS = 1, NAME_KEYS, NAME_ARGV };
+
+static void set_global(lua_State *L, int name, const struct call *call, int from, int to) {
+    lua_pushvalue(L, lua_upvalueindex(name));
+    push_arguments(L, call, from, to);
+    lua_rawset(L, lua_upvalueindex(GLOBALS));
+}
+
+/* Runs inside the protected call. */
+static int run_and_reply(lua_State *L) {
+    struct runner *r = runner_of(L);
+    const struct script_request *q = r->request;
+    struct call *call = r->call;
+    int keys_end = q->first_key + q->key_count;
+    lua_rawgeti(L, LUA_REGISTRYINDEX, q->function);
+    if (q->eval) {
+        set_global(L, NAME_KEYS, call, q->first_key, keys_end);
+        set_global(L, NAME_ARGV, call, keys_end, call->argc);
+        lua_call(L, 0, 1);
+    } else {
+        push_arguments(L, call, q->first_key, keys_end);
+        push_arguments(L, call, keys_end, call->argc);
+        lua_call(L, 2, 1);
+    }
+    end_watch(r);
+    convert_write_value(L, call->reply, r->session.reply.proto, count_error, r);
+    return 0;
+}
+
+/* Replies with the error on top of the stack: the table from failure_describe, or a string if not even that
+ * table could be built. */
+static void reply_failure(struct runner *r) {
+    lua_State *L = r->vm->L;
+    struct buf text = {0};
+    bool counted = false;
+    int failure = lua_gettop(L);
+    const char *error = failure_message(L);
+    if (lua_istable(L, failure)) {
+        buf_append_str(&text, error ? error : "ERR unknown error");
+        failure_push_field(L, failure, "source");
+        failure_push_field(L, failure, "line");
+        if (lua_isstring(L, -2) && lua_isstring(L, -1))
+            buf_printf(&text, " script: %s, on %s:%s.", r->name, lua_tostring(L, -2), lua_tostring(L, -1));
+        failure_push_field(L, failure, "ignore_error_stats_update");
+        counted = lua_toboolean(L, -1);
+    } else {
+        buf_printf(&text, "ERR Error running script %s, %.100s", r->name,
+                   error ? error : "execution failure");
+    }
+    resp_error_slice(r->call->reply, buf_slice(&text));
+    if (!counted) exec_count_error(r->parts.exec, r->call->reply->error_code);
+    buf_deinit(&text);
+}
+
+int runner_push_slots(lua_State *L) {
+    lua_pushcfunction(L, failure_describe);
+    libraries_push_globals(L);
+    lua_pushliteral(L, "KEYS");
+    lua_pushliteral(L, "ARGV");
+    lua_pushcclosure(L, run_and_reply, 3);
+    return VM_SLOTS;
+}
+
+struct vm *runner_create_vm(struct runner *r, lua_CFunction open) {
+    return vm_create(on_interrupt, r, rng_next(&r->parts.keyspace->rng), open);
+}
+
+/* Returns why the script cannot start, or NULL. The gates have already checked a script that declares flags.
+ * One that declares none may read data, so it is checked against the stale-replica gate here. */
+static const char *cannot_begin(const struct runner *r, const struct call *call,
+                                const struct script_request *q) {
+    if (q->flags & SCRIPT_UNDECLARED) {
+        struct call probe = *call;
+        probe.command_flags &= ~(uint64_t)COMMAND_STALE;
+        return is_replayed(call) ? NULL : exec_ask_gate(r->parts.exec, &probe, "stale");
+    }
+    bool proxied = call->session->key_share != KEY_SHARE_UNKNOWN; /* its client sees no cluster */
+    if ((q->flags & SCRIPT_NO_CLUSTER) && r->parts.keyspace->conf.slotted && !proxied)
+        return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
+    if (q->read_only && !(q->flags & SCRIPT_NO_WRITES))
+        return "ERR Can not execute a script with write flag using *_ro command.";
+    return NULL;
+}
+
+static bool is_out_of_memory(struct runner *r, const struct call *call) {
+    if (unlikely(call->keyspace->borrowed != NULL) && call->keyspace->borrowed->owner_is_full) return true;
+    if (r->parts.keyspace->conf.maxmemory == 0 || (call->flags & CALL_REPLAYED)) return false;
+    struct call probe = *call;
+    probe.command_flags |= COMMAND_DENYOOM;
+    return exec_ask_gate(r->parts.exec, &probe, "maxmemory") != NULL;
+}
+
+void run_script(struct runner *r, struct call *call, const struct script_request *q) {
+    const char *error = cannot_begin(r, call, q);
+    if (error) {
+        resp_error(call->reply, error);
+        return;
+    }
+    struct session *s = &r->session;
+    begin(r, q->vm, call);
+    r->request = q;
+    r->name = q->name;
+    r->flags = q->flags;
+    (void)check_slot(r, call); /* the declared keys fix the slot before any key is used */
+    r->eval = q->eval;
+    r->read_only = q->read_only || (q->flags & SCRIPT_NO_WRITES);
+    r->no_memory = is_out_of_memory(r, call);
+    s->db = call->session->db;
+    s->db_index = call->session->db_index;
+    s->user = call->session->user;
+    s->key_share = call->session->key_share;
+    if (s->key_share != KEY_SHARE_UNKNOWN)
+        r->rules = (struct shard_rules){.exec = r->parts.exec,
+                                        .script = call,
+                                        .keys = call->argv + q->first_key,
+                                        .key_count = q->key_count};
+    s->reply.proto = 2;
+    s->flags =
+        SESSION_INTERNAL |
+        (call->session->flags & (SESSION_PRIMARY | SESSION_READONLY | SESSION_NO_TOUCH | SESSION_RESTRICTED));
+    exec_inner_begin(&r->inner, r->parts.exec, call, s);
+    r->began = r->inner.cycles_began;
+    int64_t timeout_us = busy_threshold_us(r);
+    if (timeout_us) interrupt_after(r, r->began, timeout_us);
+
+    lua_State *L = r->vm->L;
+    r->mark = resp_mark(call->reply);
+    lua_pushvalue(L, VM_SLOT_ON_ERROR);
+    lua_pushvalue(L, VM_SLOT_RUN);
+    int status = lua_pcall(L, 0, 0, -2);
+    end(r);
+    if (status != 0) {
+        end_watch(r);
+        resp_truncate(call->reply, r->mark);
+        reply_failure(r);
+        buf_recycle(&r->reply);
+    }
+    lua_settop(L, VM_SLOTS);
+    vm_tidy(r->vm);
+    if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
+    exec_inner_end(&r->inner);
+    unit_route(call->keyspace, true, true);
+    call->flags |= CALL_COUNTED;
+    if (s->reply.first) resp_writer_deinit(&s->reply);
+}
+
+bool run_library(struct runner *r, struct vm *vm, struct call *call) {
+    lua_State *L = vm->L;
+    bool replayed = call == NULL || (call->flags & CALL_REPLAYED);
+    begin(r, vm, call);
+    r->began = clock_cycles();
+    r->loading = true;
+    if (!replayed) interrupt_after(r, r->began, LIBRARY_US);
+    int status = lua_pcall(L, 0, 0, 0);
+    end(r);
+    r->loading = false;
+    return status == 0;
+}
