@@ -4,7 +4,7 @@
 #define TORC_PROXY_SERVICE_H
 
 #include "common/io/io_thread.h"
-#include "proxy/commands/config.h"
+#include "proxy/commands/local/config.h"
 #include "proxy/handover.h"
 #include "proxy/worker.h"
 

@@ -6,7 +6,7 @@
 
 #include "common/net/listeners.h"
 #include "proxy/clients/client.h"
-#include "proxy/commands/commands.h"
+#include "proxy/commands/core/commands.h"
 #include "proxy/core/thread.h"
 #include "proxy/exporter.h"
 #include "proxy/servers/servers.h"

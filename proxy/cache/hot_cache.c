@@ -9,7 +9,7 @@
 #include "proxy/cache/fill.h"
 #include "proxy/cache/own_writes.h"
 #include "proxy/clients/deferred.h"
-#include "proxy/servers/tracking_conns.h"
+#include "proxy/servers/tracking/tracking_conns.h"
 
 #define PERIOD_US    1000000  /* hot-key-min-reads is per second */
 #define TOO_LARGE_US 10000000 /* a read whose reply was too large bypasses the cache for this long */

@@ -6,8 +6,9 @@
  *                                                   ├─ local       ─► local_run
  *                                                   └─ refused     ─► an error that says so
  *
- * The proxy keeps a client's requests in order slot by slot (clients/probe.h). So a request that spans slots
- * runs alone: after the client's earlier requests are answered, and before its later ones are sent.
+ * The proxy keeps a client's requests in order slot by slot (clients/routing/probe.h). So a request that
+ * spans slots runs alone: after the client's earlier requests are answered, and before its later ones are
+ * sent.
  *
  * A multibulk request is forwarded as the bytes that came; an inline one is written anew. The commonest case,
  * one key at a fixed place for a server that is up, allocates nothing. */
@@ -20,35 +21,35 @@
 #include "common/commands/databases.h"
 #include "common/commands/describe.h"
 #include "proxy/cache/hot_cache.h"
-#include "proxy/clients/across.h"
+#include "proxy/clients/blocking/requeue.h"
+#include "proxy/clients/blocking/waiters.h"
 #include "proxy/clients/deferred.h"
-#include "proxy/clients/fresh_reads.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/probe.h"
-#include "proxy/clients/reads.h"
-#include "proxy/clients/redirect.h"
-#include "proxy/clients/requeue.h"
-#include "proxy/clients/scripts.h"
-#include "proxy/clients/subscriptions.h"
-#include "proxy/clients/tracking.h"
-#include "proxy/clients/transaction.h"
-#include "proxy/clients/waiters.h"
-#include "proxy/commands/acl_command.h"
-#include "proxy/commands/all_slots.h"
-#include "proxy/commands/commands.h"
-#include "proxy/commands/config.h"
-#include "proxy/commands/copies.h"
+#include "proxy/clients/pubsub/subscriptions.h"
+#include "proxy/clients/routing/fresh_reads.h"
+#include "proxy/clients/routing/probe.h"
+#include "proxy/clients/routing/reads.h"
+#include "proxy/clients/routing/redirect.h"
+#include "proxy/clients/routing/scripts.h"
+#include "proxy/clients/tracking/tracking.h"
+#include "proxy/clients/transactions/across.h"
+#include "proxy/clients/transactions/transaction.h"
+#include "proxy/commands/core/commands.h"
 #include "proxy/commands/enqueue.h"
-#include "proxy/commands/gather.h"
-#include "proxy/commands/heat.h"
-#include "proxy/commands/hotkeys.h"
-#include "proxy/commands/local.h"
-#include "proxy/commands/logs.h"
+#include "proxy/commands/fanout/all_slots.h"
+#include "proxy/commands/fanout/copies.h"
+#include "proxy/commands/fanout/gather.h"
+#include "proxy/commands/fanout/hotkeys.h"
+#include "proxy/commands/fanout/logs.h"
+#include "proxy/commands/fanout/publish.h"
+#include "proxy/commands/fanout/scan.h"
+#include "proxy/commands/fanout/shared_change.h"
+#include "proxy/commands/local/acl_command.h"
+#include "proxy/commands/local/config.h"
+#include "proxy/commands/local/local.h"
 #include "proxy/commands/places.h"
-#include "proxy/commands/publish.h"
-#include "proxy/commands/scan.h"
-#include "proxy/commands/shared_change.h"
+#include "proxy/commands/stats/heat.h"
 #include "proxy/users/access.h"
 #include <stdio.h>
 

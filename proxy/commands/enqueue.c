@@ -4,8 +4,8 @@
 #include "proxy/commands/enqueue.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "proxy/clients/transaction.h"
-#include "proxy/commands/info.h"
+#include "proxy/clients/transactions/transaction.h"
+#include "proxy/commands/stats/info.h"
 
 #define SELECTS_MAX 1000 /* each takes some stack when the reply is built */
 

@@ -1,7 +1,7 @@
 /* The keys come from the command's declaration. The patterns of SORT stand for further keys, which no
  * declaration can find. */
 #include "proxy/commands/places.h"
-#include "proxy/commands/commands.h"
+#include "proxy/commands/core/commands.h"
 
 /* The keys that a pattern stands for lie where its pin or {tag} says, or anywhere (PLACE_NONE). */
 static int64_t place_of_pattern(const struct client *c, struct slice pattern, const char *star) {

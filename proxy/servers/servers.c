@@ -7,7 +7,7 @@
 #include "proxy/servers/backend.h"
 #include "proxy/servers/hints.h"
 
-#define FEED_LINGER_US 1000000 /* longer than the overlap of clients/channel_moves.c */
+#define FEED_LINGER_US 1000000 /* longer than the overlap of clients/pubsub/channel_moves.c */
 
 /* --- one shard --- */
 

@@ -39,7 +39,7 @@ struct upstream_progress {
     struct position latest;  /* what it told last (positions.c) */
     unsigned questions;      /* that it has not answered yet */
     int64_t silent_until_us; /* it does not know the question, and is not asked again before this time */
-    unsigned misses;         /* reads in a row for which it had not caught up (clients/fresh_reads.c) */
+    unsigned misses; /* reads in a row for which it had not caught up (clients/routing/fresh_reads.c) */
     int64_t spared_until_us; /* until then it gets only reads for which it is known to have */
     bool is_stalled;         /* it left reads unanswered, and has not told a position since */
     /* replica_lag.c */

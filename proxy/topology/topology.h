@@ -1,7 +1,7 @@
 /* The map: the shards, their servers and the owner of each slot. The router reads it for every command.
  * The servers of a hashing pool are shards without slots.
  *
- * A published map is immutable. Only the first thread derives the next one from it (servers/publisher.h),
+ * A published map is immutable. Only the first thread derives the next one from it (servers/map/publisher.h),
  * and each thread holds a reference to the map that it uses.
  *
  * State that outlives a map, such as SCAN cursors and the shards that a client wrote to, identifies shards

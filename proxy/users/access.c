@@ -5,7 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/subscriptions.h"
+#include "proxy/clients/pubsub/subscriptions.h"
 #include "proxy/core/credentials.h"
 #include "proxy/users/user_table.h"
 

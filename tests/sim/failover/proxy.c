@@ -1,8 +1,8 @@
 /* See proxy.h. */
 #include "tests/sim/failover/proxy.h"
-#include "proxy/clients/across.h"
-#include "proxy/clients/fresh_reads.h"
-#include "proxy/clients/waiters.h"
+#include "proxy/clients/blocking/waiters.h"
+#include "proxy/clients/routing/fresh_reads.h"
+#include "proxy/clients/transactions/across.h"
 #include "proxy/core/watermarks.h"
 #include "proxy/servers/identity.h"
 #include "tests/sim/failover/planted.h"

@@ -4,7 +4,7 @@
 
 #include "common/base/mem.h"
 #include "common/io/sim.h"
-#include "proxy/commands/config.h"
+#include "proxy/commands/local/config.h"
 #include "proxy/worker.h"
 
 #define PROGRAM_THREADS_MAX 4

@@ -1,5 +1,5 @@
 /* Finding the slots that changed owner between two replies to CLUSTER SLOTS. */
-#include "proxy/servers/owners.h"
+#include "proxy/servers/tracking/owners.h"
 #include "tests/unit/support/test.h"
 
 #define A        "*3\r\n$9\r\n127.0.0.1\r\n:7001\r\n$2\r\naa\r\n"

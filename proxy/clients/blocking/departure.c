@@ -1,0 +1,86 @@
+/* Only the server knows whether a command on a private connection blocks, so CLIENT LIST asks it. That
+ * travels on another connection and may overtake the command. It is therefore repeated with backoff
+ * (retry.c), for as long as the command is unanswered. */
+#include "proxy/clients/blocking/departure.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "proxy/clients/blocking/waiters.h"
+#include "proxy/clients/private.h"
+#include "proxy/core/retry.h"
+
+/* It is either in the thread's retries, or has questions in flight. */
+struct departure {
+    struct retry retry;
+    struct thread *thread;
+    struct client *client; /* NULL: it has closed */
+    int64_t begun_us;
+    unsigned tries, questions;
+    bool blocks; /* a server has said so, or cannot be asked */
+};
+
+static void check(struct thread *t, struct retry *retry);
+
+static void end_question(struct departure *d) {
+    if (--d->questions) return;
+    retry_after(d->thread, &d->retry, d->blocks ? 0 : d->tries++, check);
+}
+
+static bool has_blocked_flag(struct slice line) {
+    const char *at = memmem(line.ptr, line.len, " flags=", 7), *end = line.ptr + line.len;
+    for (at = at ? at + 7 : end; at < end && *at != ' '; at++)
+        if (*at == 'b') return true;
+    return false;
+}
+
+static void on_listed(struct request *r) {
+    struct departure *d = r->owner;
+    d->blocks |= r->reply.ptr[0] == '-' || has_blocked_flag(buf_slice(&r->reply));
+    end_question(d);
+}
+
+static void ask_about(struct backend *b, void *departure) {
+    struct departure *d = departure;
+    char id[NUM_INT64_CHARS_MAX];
+    if (b->first == NULL) return;
+    if (b->server_id == 0) { /* not known yet, or the server does not tell */
+        d->blocks |= retry_is_over(d->thread, d->begun_us);
+        return;
+    }
+    struct backend *shared = backend_shared(b->upstream, 0, 2);
+    if (shared == NULL) {
+        d->blocks = true;
+        return;
+    }
+    struct slice words[] = {
+        SLICE("CLIENT"), SLICE("LIST"), SLICE("ID"), {id, num_format_int64(id, b->server_id)}};
+    d->questions++;
+    backend_send_words(shared, request_new(d->thread, NULL, on_listed, d), words, 4);
+}
+
+static void check(struct thread *t, struct retry *retry) {
+    struct departure *d = LIST_OWNER(retry, struct departure, retry);
+    struct client *c = d->client;
+    bool is_unanswered = c && !t->closing && client_blocks(c);
+    if (is_unanswered && !d->blocks && !waiters_has_blocked(c)) {
+        d->questions = 1;
+        private_each(c, ask_about, d);
+        end_question(d);
+        return;
+    }
+    if (c) c->departure = NULL;
+    mem_free_sized(d, sizeof(*d));
+    if (is_unanswered) client_close(c, false);
+}
+
+void departure_begin(struct client *c) {
+    if (c->departure) return;
+    c->departure = mem_alloc(sizeof(*c->departure));
+    *c->departure =
+        (struct departure){.thread = c->thread, .client = c, .begun_us = io_now_us(c->thread->io)};
+    retry_after(c->thread, &c->departure->retry, 0, check);
+}
+
+void departure_cancel(struct client *c) {
+    if (c->departure) c->departure->client = NULL;
+    c->departure = NULL;
+}

@@ -1,0 +1,237 @@
+/* The blocked connection is taken over as an orphan, and CLIENT UNBLOCK is sent for it. UNBLOCK travels on
+ * another connection and may overtake the blocking command, so it is repeated with backoff (retry.c) until
+ * that command is answered. */
+#include "proxy/clients/blocking/requeue.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/resp/resp_reply.h"
+#include "proxy/clients/routing/redirect.h"
+#include "proxy/core/retry.h"
+#include "proxy/servers/backend.h"
+
+#define TRIES_MAX 100 /* about six seconds */
+
+/* A blocked connection whose client has left. It is reused only when `refs` is 0, because a late UNBLOCK
+ * would otherwise hit the next client's command. */
+struct orphan {
+    struct retry retry;
+    struct link link; /* in clients.orphans */
+    struct thread *thread;
+    struct backend *backend; /* NULL: the connection broke */
+    uint16_t command;
+    bool from_left, answered;
+    unsigned tries;
+    unsigned refs; /* pending requests and retries that point to the orphan */
+};
+
+bool requeue_applies(const struct command_spec *spec) {
+    switch (spec->id) {
+    case CMD_BLPOP:
+    case CMD_BRPOP:
+    case CMD_BLMPOP:
+    case CMD_BZPOPMIN:
+    case CMD_BZPOPMAX:
+    case CMD_BZMPOP: return true;
+    default: return false;
+    }
+}
+
+static void broken(struct backend *b) {
+    const struct clients *c = b->upstream->thread->members[CREW_CLIENTS];
+    LIST_FOR(at, next, &c->orphans) {
+        struct orphan *o = LIST_OWNER(at, struct orphan, link);
+        if (o->backend == b) o->backend = NULL;
+    }
+}
+
+static void orphan_release(struct orphan *o) {
+    must(o->refs > 0);
+    if (--o->refs) return;
+    struct backend *b = o->backend;
+    list_remove(&o->link);
+    mem_free_sized(o, sizeof(*o));
+    if (b) backend_give_back(b);
+}
+
+/* --- putting popped elements back --- */
+
+/* Builds the command that undoes the pop whose reply starts at `at`. Elements are pushed in reverse, which
+ * restores their order. NX lets a member that was added again meanwhile keep its new score. Returns false
+ * if nothing was popped. */
+static bool build_requeue(uint16_t command, bool from_left, const char *at, const char *end,
+                          struct slice *words, int max, int *count) {
+    struct resp_token head, key, one, score;
+    bool scored = command == CMD_BZPOPMIN || command == CMD_BZPOPMAX || command == CMD_BZMPOP;
+    bool many = command == CMD_BLMPOP || command == CMD_BZMPOP;
+    int64_t elements = 1;
+    if (!resp_token_next(&at, end, &head) || head.type != '*' || head.null || head.count < 2) return false;
+    if (!resp_token_next(&at, end, &key)) return false;
+    if (many) {
+        if (!resp_token_next(&at, end, &head) || head.type != '*') return false;
+        elements = head.count;
+    }
+    words[0] = scored ? SLICE("ZADD") : from_left ? SLICE("LPUSH") : SLICE("RPUSH");
+    words[1] = key.text;
+    *count = 2;
+    if (scored) words[(*count)++] = SLICE("NX");
+    int from = *count, per = scored ? 2 : 1;
+    if (elements * per + from > max) return false;
+    for (int64_t i = 0; i < elements; i++) {
+        struct slice *to = words + from + (elements - 1 - i) * per;
+        if (scored && many && (!resp_token_next(&at, end, &head) || head.type != '*')) return false;
+        if (!resp_token_next(&at, end, &one)) return false;
+        to[per - 1] = one.text;
+        if (scored && !resp_token_next(&at, end, &score)) return false;
+        if (scored) to[0] = score.text;
+        *count += per;
+    }
+    return true;
+}
+
+static void count_requeue(struct thread *t, const struct request *r) {
+    bool failed = r->reply.len == 0 || r->reply.ptr[0] == '-';
+    if (failed)
+        log_warning(t->log, "Failed to requeue elements popped for a disconnected client: %.*s",
+                    (int)(r->reply.len < 200 ? r->reply.len : 200), r->reply.ptr ? r->reply.ptr : "");
+    t->stats.given_back += !failed;
+}
+
+static int words_max(struct slice reply) {
+    return (int)(reply.len / 4) + 8; /* each word takes at least 4 reply bytes */
+}
+
+static void on_requeued(struct request *r) {
+    struct orphan *o = r->owner;
+    count_requeue(o->thread, r);
+    orphan_release(o);
+}
+
+/* The blocking command was answered with elements, a null or an error. */
+static void on_pop_reply(struct request *r) {
+    struct orphan *o = r->owner;
+    int capacity = words_max(buf_slice(&r->reply)), count = 0;
+    struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
+    must(!o->answered); /* or the elements would be put back twice */
+    o->answered = true;
+    if (o->backend && build_requeue(o->command, o->from_left, r->reply.ptr, r->reply.ptr + r->reply.len,
+                                    words, capacity, &count)) {
+        struct backend *b = o->backend;
+        /* The client's user may lack permission to push. */
+        if (b->credentials) b = backend_shared(b->upstream, b->db, 2);
+        struct request *requeue = request_new(o->thread, NULL, on_requeued, o);
+        o->refs++;
+        if (b) {
+            backend_send_words(b, requeue, words, count);
+        } else {
+            request_fail(o->thread, requeue, "CLUSTERDOWN its server is down");
+            request_release(o->thread, requeue);
+        }
+    }
+    mem_free(words);
+    orphan_release(o);
+}
+
+/* --- unblocking the connection --- */
+
+static void unblock(struct thread *t, struct retry *retry);
+
+static void ask_again(struct orphan *o) {
+    o->refs++;
+    retry_after(o->thread, &o->retry, o->tries++, unblock);
+}
+
+/* If the command is still unanswered, UNBLOCK may have overtaken it and is repeated. If the server refuses
+ * UNBLOCK, the connection is closed instead. */
+static void unblocked(struct request *r) {
+    struct orphan *o = r->owner;
+    bool unknown = r->reply.len && r->reply.ptr[0] == '-';
+    if (!o->answered && o->backend && unknown)
+        backend_close(o->backend, "its client went away");
+    else if (!o->answered && o->backend)
+        ask_again(o);
+    orphan_release(o);
+}
+
+static void unblock(struct thread *t, struct retry *retry) {
+    struct orphan *o = LIST_OWNER(retry, struct orphan, retry);
+    struct backend *b = o->answered ? NULL : o->backend, *shared = NULL;
+    char id[NUM_INT64_CHARS_MAX];
+    if (b && !t->closing && b->server_id) shared = backend_shared(b->upstream, 0, 2);
+    if (shared) {
+        struct slice words[] = {SLICE("CLIENT"), SLICE("UNBLOCK"), {id, num_format_int64(id, b->server_id)}};
+        o->refs++;
+        backend_send_words(shared, request_new(t, NULL, unblocked, o), words, 3);
+    } else if (b && !t->closing && o->tries < TRIES_MAX) {
+        ask_again(o); /* the connection's CLIENT ID is not known yet */
+    } else if (b) {
+        backend_close(b, "its client went away");
+    }
+    orphan_release(o);
+}
+
+/* --- taking over the connection --- */
+
+/* True if the command pops from the left. The syntax of BLMPOP is: timeout numkeys key … LEFT|RIGHT … */
+static bool pops_left(const struct command_spec *spec, struct slice text) {
+    struct resp_token head, word = {0};
+    int64_t keys = 0;
+    if (spec->id != CMD_BLMPOP) return spec->id == CMD_BLPOP;
+    const char *at = text.ptr, *end = at + text.len;
+    if (!resp_token_next(&at, end, &head)) head.count = 0;
+    for (int64_t i = 0; i < head.count && i <= keys + 3 && resp_token_next(&at, end, &word); i++)
+        if (i == 2 && !num_parse_int64(word.text.ptr, word.text.len, &keys)) break;
+    return slice_is(word.text, "left");
+}
+
+static bool is_in_flight(const struct backend *b, const struct request *r) {
+    const struct request *at = b->first;
+    while (at && at != r)
+        at = at->behind;
+    return at != NULL;
+}
+
+bool requeue_take_over(struct client *c) {
+    struct request *r = c->first;
+    struct backend *b = c->own;
+    if (b == NULL || r == NULL || r->spec == NULL || !requeue_applies(r->spec)) return false;
+    if (b->state != BACKEND_UP || !is_in_flight(b, r) || r->flags & REQUEST_ANSWERED || c->thread->closing)
+        return false;
+    struct orphan *o = mem_zalloc(sizeof(*o));
+    o->thread = c->thread;
+    o->backend = b;
+    o->command = r->spec->id;
+    struct buf text = {0};
+    backend_read_back(b, r, &text);
+    o->from_left = pops_left(r->spec, buf_slice(&text));
+    buf_deinit(&text);
+    o->refs = 2; /* one for the command's reply, one for the call of unblock below */
+    list_append(&c->clients->orphans, &o->link);
+    c->own = NULL;
+    b->holder = NULL;
+    b->broken = broken;
+    c->first = r->next;
+    r->flags &= (uint16_t) ~(REQUEST_QUEUED | REQUEST_MUTE | REQUEST_LEARNS_OWNER);
+    r->client = NULL;
+    r->ops = NULL;
+    r->done = on_pop_reply;
+    r->owner = o;
+    unblock(c->thread, &o->retry);
+    return true;
+}
+
+/* --- pops across shards --- */
+
+static void on_reply_requeued(struct request *r) {
+    count_requeue(r->owner, r);
+}
+
+void requeue_reply(struct clients *c, int db, const struct command_spec *spec, struct slice text,
+                   struct slice reply) {
+    int capacity = words_max(reply), count = 0;
+    struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
+    if (build_requeue(spec->id, pops_left(spec, text), reply.ptr, reply.ptr + reply.len, words, capacity,
+                      &count))
+        redirect_send(c, request_new(c->thread, NULL, on_reply_requeued, c->thread), db, 0, words, count);
+    mem_free(words);
+}

@@ -1,0 +1,99 @@
+/* Only the server knows what `$` meant. So before it redirects a waiting XREAD, it pushes the command with
+ * explicit ids, and the backend keeps that push. Other servers push nothing, and the original is used. */
+#include "proxy/clients/routing/blocked.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include <math.h>
+#include <stdio.h>
+
+#define SECONDS_MAX  1e12       /* a longer timeout is left alone */
+#define VALID_MS_MAX 9.22337e18 /* a server refuses timeouts from about here on */
+
+struct slice *blocked_split_words(struct slice text, int *count) {
+    const char *at = text.ptr, *end = at + text.len;
+    struct resp_token token;
+    if (text.len == 0 || !resp_token_next(&at, end, &token) || token.count < 2 ||
+        (uint64_t)token.count > text.len)
+        return NULL;
+    *count = (int)token.count;
+    struct slice *words = mem_alloc((size_t)*count * sizeof(*words));
+    for (int i = 0; i < *count; i++) {
+        if (!resp_token_next(&at, end, &token) || token.type != '$' || token.null) {
+            mem_free(words);
+            return NULL;
+        }
+        words[i] = token.text;
+    }
+    return words;
+}
+
+/* The position of the value of BLOCK, or 0. */
+static int block_option_at(const struct slice *words, int count) {
+    int found = 0;
+    for (int i = 1; i + 1 < count && !slice_is(words[i], "streams"); i++) {
+        if (slice_is(words[i], "group"))
+            i += 2;
+        else if (slice_is(words[i], "block"))
+            found = ++i;
+    }
+    return found;
+}
+
+static int seconds_at(const struct command_spec *spec, int count) {
+    return spec->id == CMD_BLMPOP || spec->id == CMD_BZMPOP ? 1 : count - 1;
+}
+
+int64_t blocked_take_timeout(const struct command_spec *spec, struct slice *words, int count) {
+    bool in_ms = spec->route_kind == ROUTE_KIND_BLOCK_OPTION;
+    int at = in_ms ? block_option_at(words, count) : seconds_at(spec, count);
+    int64_t whole_ms = -1;
+    long double ms = -1;
+    if (in_ms && at && num_parse_int64(words[at].ptr, words[at].len, &whole_ms)) ms = (long double)whole_ms;
+    if (!in_ms && num_parse_long_double(words[at].ptr, words[at].len, &ms)) ms = ceill(ms * 1000);
+    if (!(ms >= 0 && ms < VALID_MS_MAX)) return 0;
+    words[at] = in_ms ? SLICE("1") : SLICE("0.001");
+    return ms < SECONDS_MAX * 1000 ? (int64_t)ms : 0;
+}
+
+/* A timeout of 0 means no limit, so it stays 0 and no other becomes 0. */
+static void shorten_timeout(const struct command_spec *spec, struct slice *words, int count,
+                            int64_t waited_ms, char room[NUM_INT64_CHARS_MAX + 8]) {
+    int64_t ms;
+    double seconds;
+    if (spec->route_kind == ROUTE_KIND_BLOCK_OPTION) {
+        int at = block_option_at(words, count);
+        if (at == 0 || !num_parse_int64(words[at].ptr, words[at].len, &ms) || ms <= 0) return;
+        words[at] = (struct slice){room, num_format_int64(room, ms > waited_ms ? ms - waited_ms : 1)};
+        return;
+    }
+    int at = seconds_at(spec, count);
+    if (!num_parse_double(words[at].ptr, words[at].len, &seconds) || !(seconds > 0 && seconds < SECONDS_MAX))
+        return;
+    ms = (int64_t)(seconds * 1000) - waited_ms;
+    if (ms < 2) ms = 2; /* 0.001 may be rounded down to 0 */
+    snprintf(room, NUM_INT64_CHARS_MAX + 8, "%lld.%03d", (long long)(ms / 1000), (int)(ms % 1000));
+    words[at] = slice_of(room);
+}
+
+void blocked_resume_text(struct backend *b, const struct request *r, struct buf *out) {
+    struct buf sent = {0};
+    char room[NUM_INT64_CHARS_MAX + 8];
+    int count = 0;
+    backend_read_back(b, r, &sent);
+    struct slice *words =
+        r->spec->id == CMD_XREAD ? blocked_split_words(buf_slice(&b->message), &count) : NULL;
+    if (words == NULL || !slice_is(words[0], "xread")) {
+        mem_free(words);
+        words = blocked_split_words(buf_slice(&sent), &count);
+    }
+    if (words) {
+        shorten_timeout(r->spec, words, count, (io_now_us(b->upstream->thread->io) - r->sent_us) / 1000,
+                        room);
+        backend_append_words(out, words, count);
+    } else {
+        buf_append_slice(out, buf_slice(&sent));
+    }
+    mem_free(words);
+    buf_deinit(&sent);
+}

@@ -1,0 +1,407 @@
+/* Handles MOVED, ASK, READONLY and lost connections for clients' requests. The probe (probe.h) is resent
+ * at once for the first few redirects, then with backoff (retry.c). A request that has to wait is parked
+ * with a copy of its bytes. Requests on private connections take no part in probing: their client has
+ * nothing queued behind them, and they may block forever. */
+#include "proxy/clients/routing/redirect.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "proxy/clients/private.h"
+#include "proxy/clients/routing/blocked.h"
+#include "proxy/clients/routing/probe.h"
+#include "proxy/clients/routing/reads.h"
+#include "proxy/servers/tracking/tracking_conns.h"
+#include <stdio.h>
+
+#define HOPS_MAX   5      /* redirects that are followed without a pause */
+#define BLOCKED_US 100000 /* a blocking command that took this long has waited at its rightful server */
+
+/* A request that waits to be resent. It is in no backend's queue, but keeps REQUEST_SENT so that it is not
+ * freed. */
+struct parked {
+    struct retry retry;
+    struct request *request;
+    uint16_t slot;
+    int db;
+    uint64_t conns_id;
+    unsigned tries; /* attempts to reach a primary */
+    uint8_t proto;
+    bool is_private;
+    bool waits;                     /* waits for a failover, not for the slot's new owner */
+    struct credentials *as;         /* held; the user that its connection logs in as */
+    char at[TOPOLOGY_TEXT_MAX + 1]; /* its destination; "": the slot's owner */
+    struct buf text;
+};
+
+static struct clients *clients_of(const struct thread *t) {
+    return t->members[CREW_CLIENTS];
+}
+
+/* --- parsing redirects --- */
+
+/* Extracts the slot and the address from "-MOVED 3999 127.0.0.1:6381\r\n". */
+static bool parse(struct slice line, uint16_t *slot, struct slice *address) {
+    const char *space = memchr(line.ptr, ' ', line.len);
+    if (space == NULL || line.len < 4) return false;
+    const char *end = line.ptr + line.len - 2, *second = memchr(space + 1, ' ', (size_t)(end - space - 1));
+    int64_t number;
+    if (second == NULL || !num_parse_int64(space + 1, (size_t)(second - space - 1), &number)) return false;
+    if (number < 0 || number >= SLOTS_COUNT) return false;
+    *slot = (uint16_t)number;
+    *address = (struct slice){second + 1, (size_t)(end - second - 1)};
+    return true;
+}
+
+static bool begins_with(const struct buf *reply, const char *word) {
+    size_t len = strlen(word);
+    return reply->len > len && memcmp(reply->ptr, word, len) == 0;
+}
+
+/* Writes "host:port" to `at`. A missing or unknown ("?") host means the host of the server that replied. */
+bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *slot,
+                   char at[TOPOLOGY_TEXT_MAX + 1]) {
+    struct slice address;
+    if (!begins_with(reply, "-MOVED ") && !begins_with(reply, "-ASK ")) return false;
+    if (!parse(buf_slice(reply), slot, &address) || address.len == 0 || address.len > TOPOLOGY_TEXT_MAX)
+        return false;
+    bool unknown = address.ptr[0] == '?';
+    if (!unknown && address.ptr[0] != ':') {
+        snprintf(at, TOPOLOGY_TEXT_MAX + 1, "%.*s", (int)address.len, address.ptr);
+        return true;
+    }
+    const char *port = strrchr(b->upstream->at, ':');
+    int host = port ? (int)(port - b->upstream->at) : 0;
+    return snprintf(at, TOPOLOGY_TEXT_MAX + 1, "%.*s%.*s", host, b->upstream->at,
+                    (int)(address.len - unknown), address.ptr + unknown) <= TOPOLOGY_TEXT_MAX;
+}
+
+bool redirect_explain_crossslot(const struct servers *s, struct buf *reply) {
+    if (!begins_with(reply, "-CROSSSLOT ")) return false;
+    bool needs_one_slot = begins_with(reply, "-CROSSSLOT Keys in request don't hash to the same slot");
+    buf_clear(reply);
+    buf_printf(reply, "-%s\r\n",
+               needs_one_slot
+                   ? "CROSSSLOT Keys in request don't hash to the same slot, which this shard's server "
+                     "requires. Give them a common {tag}, or upgrade it to the proxy's release of Torc"
+                   : s->router.kind->apart);
+    return true;
+}
+
+/* --- resending --- */
+
+static void give_up(struct thread *t, struct request *r, uint16_t slot) {
+    request_fail(t, r, "TRYAGAIN slot %d has had no owner for %lld ms: its servers point at each other", slot,
+                 (long long)((io_now_us(t->io) - r->moved_us) / 1000));
+}
+
+static void fail_down(struct thread *t, struct request *r, uint16_t slot, const struct upstream *to) {
+    if (to)
+        request_fail(t, r, "CLUSTERDOWN slot %d is at %s, which is down: %s", slot, to->at, to->down_why);
+    else
+        request_fail(t, r, "CLUSTERDOWN Hash slot not served");
+}
+
+/* Returns the connection for the resend, or NULL if the server is down or a private request's client has
+ * left. */
+static struct backend *next_backend(const struct request *r, struct upstream *to, bool is_private, int db,
+                                    uint8_t proto, uint64_t conns_id, struct credentials *as) {
+    if (!is_private) return backend_for_client(to, db, proto, conns_id, as);
+    return r->client ? private_follow(r->client, to) : NULL;
+}
+
+/* Resends a parked request, or fails it. A probe whose client has left is failed too, which resumes the
+ * requests that wait for it. */
+static void resend(struct thread *t, struct retry *retry) {
+    struct parked *p = LIST_OWNER(retry, struct parked, retry);
+    struct servers *s = t->members[CREW_SERVERS];
+    struct request *r = p->request;
+    must(r->flags & REQUEST_SENT);
+    bool late = !t->closing && retry_is_over(t, r->moved_us);
+    struct upstream *to = NULL;
+    uint32_t place = s->map->is_pool ? r->place : p->slot; /* a position on a ring is wider than a slot */
+    if (r->done && !t->closing && !late) to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, place);
+    struct backend *b = to ? next_backend(r, to, p->is_private, p->db, p->proto, p->conns_id, p->as) : NULL;
+    if (b == NULL && to && p->waits) {
+        retry_after(t, retry, p->tries++, resend);
+        return;
+    }
+    if (b) {
+        backend_send(b, r, p->text.ptr, p->text.len);
+    } else {
+        if (late && !p->waits)
+            give_up(t, r, p->slot);
+        else
+            fail_down(t, r, p->slot, late ? servers_owner(s, place) : to);
+        request_let_go(t, r);
+    }
+    buf_deinit(&p->text);
+    credentials_return(&p->as);
+    mem_free_sized(p, sizeof(*p));
+}
+
+/* The bytes to resend. A blocking command that was redirected goes on waiting where it stopped. */
+static void read_for_resend(struct backend *b, const struct request *r, bool redirected, struct buf *text) {
+    if (redirected && backend_blocks(b, r))
+        blocked_resume_text(b, r, text);
+    else
+        backend_read_back(b, r, text);
+}
+
+/* Takes a request off `b` for a later resend. If `at` is NULL it will go to the slot's owner at that time. */
+static struct retry *park(struct backend *b, struct request *r, uint16_t slot, const char *at) {
+    struct parked *p = mem_zalloc(sizeof(*p));
+    p->request = r;
+    p->retry.serial = r->serial;
+    p->slot = slot;
+    p->db = b->db;
+    p->proto = b->proto;
+    p->conns_id = b->conns_id;
+    p->is_private = b->is_private;
+    p->as = credentials_hold(b->credentials);
+    if (at) memcpy(p->at, at, strlen(at));
+    read_for_resend(b, r, at != NULL, &p->text);
+    buf_clear(&r->reply);
+    return &p->retry;
+}
+
+/* --- probing --- */
+
+void redirect_probe_done(struct thread *t, struct request *r) {
+    struct clients *c = clients_of(t);
+    bool is_error = r->reply.len && r->reply.ptr[0] == '-';
+    if (r->flags & REQUEST_PROBES)
+        probe_end(c, r->place, r->serial, !is_error);
+    else if (!is_error && r->client && r->client->own && !t->closing)
+        probe_report_owner(c, r->place, r->client->own->upstream->at);
+}
+
+/* Returns true if `r` was parked behind an older probe. Otherwise a MOVED makes `r` the probe. */
+static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, const char *at, bool moved) {
+    struct clients *c = clients_of(b->upstream->thread);
+    if (r->place == REQUEST_NO_PLACE) return false;
+    bool is_about_place = slot == r->place; /* otherwise the server has other pins than the proxy */
+    if (b->is_private) {
+        if (moved)
+            r->flags = is_about_place ? r->flags | REQUEST_LEARNS_OWNER : r->flags & ~REQUEST_LEARNS_OWNER;
+        return false;
+    }
+    if (probe_is_older(c, r->place, r->serial)) {
+        probe_wait(c, r->place, park(b, r, slot, NULL), resend);
+        return true;
+    }
+    if (!moved) return false; /* ASK redirects one request; the slot keeps its owner */
+    r->flags |= REQUEST_PROBES;
+    probe_begin(c, r->place, r->serial, is_about_place ? at : "");
+    return false;
+}
+
+/* --- requests whose slots have parted in a move --- */
+
+static bool may_go_across(const struct request *r) {
+    return r->client && r->flags & REQUEST_RUNS_ALONE && begins_with(&r->reply, "-" REDIRECT_PARTED) &&
+           topology_is_deployment(r->client->servers->map);
+}
+
+/* Nothing of its client is behind it, so it can take another route without changing the order. */
+static void go_across(struct backend *b, struct request *r) {
+    struct client *c = r->client;
+    struct buf text = {0};
+    bool blocks = backend_blocks(b, r);
+    read_for_resend(b, r, true, &text);
+    if (r->flags & REQUEST_PROBES) probe_end(c->clients, r->place, r->serial, false);
+    r->flags &= (uint16_t) ~(REQUEST_SENT | REQUEST_PROBES | REQUEST_LEARNS_OWNER);
+    r->flags |= REQUEST_PARTS;
+    buf_clear(&r->reply);
+    if (blocks) private_idle(c);
+    (blocks ? c->clients->hooks->block_across : c->clients->hooks->run_across)(r, buf_slice(&text));
+    buf_deinit(&text);
+}
+
+/* --- redirects --- */
+
+static bool waits_for_primary(struct backend *b, struct request *r);
+
+bool redirect_refused(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    struct servers *s = t->members[CREW_SERVERS];
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    uint16_t slot;
+    if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) {
+        r->moved_us = 0; /* earlier redirects belong to an earlier change */
+        r->redirects = 0;
+    }
+    if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
+        return waits_for_primary(b, r); /* the server was just demoted */
+    if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
+    if (may_go_across(r)) {
+        go_across(b, r);
+        return true;
+    }
+    if (redirect_explain_crossslot(s, &r->reply) || !redirect_read(b, &r->reply, &slot, at)) return false;
+    bool moved = begins_with(&r->reply, "-MOVED ");
+    struct upstream *to = servers_at(s, at);
+    if (to == NULL) return false;
+    memcpy(at, to->at, sizeof(at)); /* use the map's spelling of the address */
+    t->stats.moved++;
+    tracking_conns_note_redirect(s, b->conns_id);
+    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
+    if (r->redirects < UINT8_MAX) r->redirects++;
+    if (retry_is_over(t, r->moved_us)) {
+        give_up(t, r, slot);
+        return false;
+    }
+    if (wait_for_probe(b, r, slot, at, moved)) return true;
+    if (r->redirects > HOPS_MAX) {
+        retry_after(t, park(b, r, slot, at), r->redirects - HOPS_MAX, resend);
+        return true;
+    }
+    struct buf text = {0};
+    read_for_resend(b, r, true, &text);
+    struct backend *next = next_backend(r, to, b->is_private, b->db, b->proto, b->conns_id, b->credentials);
+    if (next) {
+        if (!moved) backend_send_words(next, request_new(t, NULL, request_ignore, NULL), &SLICE("ASKING"), 1);
+        buf_clear(&r->reply);
+        backend_send(next, r, text.ptr, text.len);
+    } else {
+        fail_down(t, r, slot, to);
+    }
+    buf_deinit(&text);
+    return next != NULL;
+}
+
+/* --- waiting for a failover --- */
+
+bool redirect_may_wait(const struct servers *s, uint32_t place) {
+    uint16_t shard = place == REQUEST_NO_PLACE ? TOPOLOGY_NONE : router_owner(&s->router, place);
+    return shard != TOPOLOGY_NONE && s->map->shards[shard].group;
+}
+
+/* One request retries as the probe, and the others resume when it has been answered. */
+static void hold(struct thread *t, struct parked *p) {
+    struct clients *c = clients_of(t);
+    struct request *r = p->request;
+    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
+    p->waits = true;
+    if (probe_is_older(c, r->place, r->serial)) {
+        probe_wait(c, r->place, &p->retry, resend);
+        return;
+    }
+    r->flags |= REQUEST_PROBES;
+    probe_begin(c, r->place, r->serial, "");
+    retry_after(t, &p->retry, r->redirects++, resend);
+}
+
+void redirect_hold(const struct client *c, struct request *r, struct slice text) {
+    struct thread *t = c->thread;
+    struct parked *p = mem_zalloc(sizeof(*p));
+    p->request = r;
+    p->retry.serial = r->serial;
+    p->slot = (uint16_t)r->place;
+    p->db = c->db;
+    p->proto = c->out.writer.proto;
+    p->conns_id = c->conns_id;
+    p->as = credentials_hold(client_credentials(c));
+    buf_append_slice(&p->text, text);
+    r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
+    hold(t, p);
+}
+
+/* The command starts again, and so does its timeout. */
+static bool block_at_next_primary(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    if (!backend_blocks(b, r) || r->client == NULL) return false;
+    struct parked *p = LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry);
+    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
+    if (r->redirects < UINT8_MAX) r->redirects++;
+    p->waits = true;
+    retry_after(t, &p->retry, r->redirects - 1u, resend);
+    return true;
+}
+
+static bool waits_for_primary(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    if (t->closing || !redirect_may_wait(t->members[CREW_SERVERS], r->place)) return false;
+    if (r->moved_us && retry_is_over(t, r->moved_us)) return false;
+    if (b->is_private) return block_at_next_primary(b, r);
+    hold(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
+    return true;
+}
+
+struct retry *redirect_detain(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    struct clients *c = clients_of(t);
+    if (b->is_private || probe_pending(c, r->place)) return NULL;
+    r->moved_us = io_now_us(t->io);
+    r->flags |= REQUEST_PROBES;
+    probe_begin(c, r->place, r->serial, "");
+    return park(b, r, (uint16_t)r->place, NULL);
+}
+
+void redirect_resume(struct thread *t, struct retry *detained) {
+    resend(t, detained);
+}
+
+/* A read can be retried elsewhere. Any other request is retried only if none of its bytes were sent. */
+bool redirect_lost(struct backend *b, struct request *r) {
+    if (b->retired && backend_blocks(b, r) && (r->spec->flags & COMMAND_READONLY) &&
+        !(r->flags & REQUEST_PASSING)) {
+        r->moved_us = 0;
+        return waits_for_primary(b, r);
+    }
+    return reads_ask_other(b, r) || (r->text_at >= b->out.given && waits_for_primary(b, r));
+}
+
+static void writes(struct request *r, uint64_t bit) {
+    if (r->client) r->client->wrote |= bit;
+}
+
+const struct request_ops redirect_ops = {redirect_refused, redirect_lost, writes, redirect_probe_done};
+
+/* --- finding a slot's owner without a client --- */
+
+static void writes_nothing(struct request *r, uint64_t bit) {}
+
+static const struct request_ops find_owner_ops = {redirect_refused, redirect_lost, writes_nothing,
+                                                  redirect_probe_done};
+
+void redirect_find_owner(struct clients *c, struct slice name) {
+    uint32_t place = router_place(&c->servers->router, name);
+    struct upstream *u = servers_owner(c->servers, place);
+    struct backend *b = u ? backend_shared(u, 0, 2) : NULL;
+    if (b == NULL) return;
+    struct request *r = request_new(c->thread, NULL, request_ignore, NULL);
+    r->place = place;
+    r->ops = &find_owner_ops;
+    backend_send_words(b, r, (struct slice[]){SLICE("EXISTS"), name}, 2);
+}
+
+void redirect_find_key_owner(struct clients *c, int db, struct slice key) {
+    redirect_send(c, request_new(c->thread, NULL, request_ignore, NULL), db, 0,
+                  (struct slice[]){SLICE("EXISTS"), key}, 2);
+}
+
+void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_id, const struct slice *words,
+                   int count) {
+    redirect_send_in(c, r, db, 2, conns_id, words, count);
+}
+
+void redirect_send_in(struct clients *c, struct request *r, int db, uint8_t proto, uint64_t conns_id,
+                      const struct slice *words, int count) {
+    r->place = router_key_place(&c->servers->router, db, words[1]);
+    r->ops = &find_owner_ops;
+    struct upstream *u = c->thread->closing ? NULL : servers_owner(c->servers, r->place);
+    struct backend *b = u ? backend_for_client(u, db, proto, conns_id, NULL) : NULL;
+    if (b) {
+        backend_send_words(b, r, words, count);
+        return;
+    }
+    struct parked *p = mem_alloc(sizeof(*p));
+    *p = (struct parked){.retry.serial = r->serial,
+                         .request = r,
+                         .slot = (uint16_t)r->place,
+                         .db = db,
+                         .proto = proto,
+                         .conns_id = conns_id};
+    backend_append_words(&p->text, words, count);
+    r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
+    hold(c->thread, p);
+}

@@ -1,0 +1,144 @@
+/* A search starts when EVALSHA gets NOSCRIPT, at most once per request. It collects the replies to SCRIPT
+ * SHOW, loads the first body found, and resumes the parked request whether or not that succeeded. */
+#include "proxy/clients/routing/scripts.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "proxy/clients/routing/redirect.h"
+
+struct search {
+    struct thread *thread;
+    struct retry *parked; /* the EVALSHA to resend afterwards; NULL: its client got NOSCRIPT */
+    void (*resume)(struct thread *t, struct retry *parked);
+    uint32_t place;
+    unsigned left;   /* replies to SCRIPT SHOW that are outstanding */
+    struct buf text; /* the first reply that has the script's body */
+};
+
+static void end_search(struct search *s) {
+    if (s->parked) s->resume(s->thread, s->parked);
+    buf_deinit(&s->text);
+    mem_free_sized(s, sizeof(*s));
+}
+
+static void on_script_loaded(struct request *r) {
+    end_search(r->owner);
+}
+
+/* Loads the script on the place's current owner, which may have changed during the search. */
+static void load(struct search *s) {
+    struct upstream *u = servers_owner(s->thread->members[CREW_SERVERS], s->place);
+    struct backend *b = u && !s->thread->closing ? backend_shared(u, 0, 2) : NULL;
+    const char *at = s->text.ptr;
+    struct resp_token text;
+    if (b == NULL || s->text.len == 0 || !resp_token_next(&at, at + s->text.len, &text)) {
+        end_search(s);
+        return;
+    }
+    backend_send_words(b, request_new(s->thread, NULL, on_script_loaded, s),
+                       (struct slice[]){SLICE("SCRIPT"), SLICE("LOAD"), text.text}, 3);
+}
+
+static void on_script_shown(struct request *r) {
+    struct search *s = r->owner;
+    must(s->left > 0);
+    if (s->text.len == 0 && r->reply.len && r->reply.ptr[0] == '$') {
+        s->text = r->reply;
+        r->reply = (struct buf){0};
+    }
+    if (--s->left == 0) load(s);
+}
+
+/* The SHA1 digest is the second word of the request. */
+static bool read_digest(struct slice text, struct slice *digest) {
+    struct resp_token head, word;
+    const char *at = text.ptr, *end = at + text.len;
+    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &word) ||
+        !resp_token_next(&at, end, &word))
+        return false;
+    *digest = word.text;
+    return true;
+}
+
+static void ask(struct search *s, struct upstream *u, struct slice digest) {
+    struct backend *b = backend_shared(u, 0, 2);
+    if (b == NULL) return;
+    s->left++;
+    backend_send_words(b, request_new(s->thread, NULL, on_script_shown, s),
+                       (struct slice[]){SLICE("SCRIPT"), SLICE("SHOW"), digest}, 3);
+}
+
+/* The caller has one count in `left`, which keeps the search alive until it is set up. */
+static struct search *ask_others(struct thread *t, struct slice text, uint32_t place,
+                                 const struct upstream *lacking) {
+    struct servers *servers = t->members[CREW_SERVERS];
+    struct slice digest;
+    struct search *s = mem_alloc(sizeof(*s));
+    *s = (struct search){.thread = t, .place = place, .left = 1};
+    if (!read_digest(text, &digest)) return s;
+    TOPOLOGY_FOR(shard, servers->map) {
+        struct upstream *u = servers_upstream(servers, shard);
+        if (u != lacking) ask(s, u, digest);
+    }
+    return s;
+}
+
+void scripts_fetch(struct thread *t, struct slice text, uint32_t place, struct retry *retry,
+                   void (*run)(struct thread *t, struct retry *retry)) {
+    struct search *s = ask_others(t, text, place, servers_owner(t->members[CREW_SERVERS], place));
+    s->parked = retry;
+    s->resume = run;
+    if (--s->left == 0) load(s);
+}
+
+/* Starts a search if the reply is NOSCRIPT. Returns true if `r` was parked and will be resent. */
+static bool begin_search(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    struct servers *servers = t->members[CREW_SERVERS];
+    static const char refusal[] = "-NOSCRIPT ";
+    if (r->reply.len < sizeof(refusal) || memcmp(r->reply.ptr, refusal, sizeof(refusal) - 1) != 0)
+        return false;
+    if (r->flags & REQUEST_SCRIPT_SEARCHED || r->place == REQUEST_NO_PLACE || servers->map->is_pool ||
+        t->closing)
+        return false;
+    struct buf text = {0};
+    r->flags |= REQUEST_SCRIPT_SEARCHED;
+    backend_read_back(b, r, &text);
+    struct search *s = ask_others(t, buf_slice(&text), r->place, b->upstream);
+    buf_deinit(&text);
+    s->resume = redirect_resume;
+    if (s->left > 1 && r->next == NULL && r->client) s->parked = redirect_detain(b, r);
+    bool waits = s->parked != NULL;
+    if (--s->left == 0) load(s);
+    return waits;
+}
+
+static bool refused(struct backend *b, struct request *r) {
+    return begin_search(b, r) || redirect_refused(b, r);
+}
+
+static void writes(struct request *r, uint64_t bit) {
+    redirect_ops.writes(r, bit);
+}
+
+const struct request_ops scripts_ops = {refused, redirect_lost, writes, redirect_probe_done};
+
+bool scripts_applies(const struct command_spec *spec) {
+    return spec->id == CMD_EVALSHA || spec->id == CMD_EVALSHA_RO;
+}
+
+bool scripts_runs(const struct command_spec *spec) {
+    return spec->id == CMD_EVAL || spec->id == CMD_EVAL_RO || scripts_applies(spec) ||
+           spec->id == CMD_FCALL || spec->id == CMD_FCALL_RO;
+}
+
+void scripts_note_debug_mode(struct client *c, struct slice mode) {
+    if (slice_is(mode, "yes") || slice_is(mode, "sync")) c->flags |= CLIENT_WANTS_DEBUGGER;
+    if (slice_is(mode, "no")) c->flags &= ~(uint32_t)CLIENT_WANTS_DEBUGGER;
+}
+
+const char *scripts_debug_error(const struct command_spec *spec) {
+    if (spec->id != CMD_EVAL && spec->id != CMD_EVAL_RO && !scripts_applies(spec)) return NULL;
+    return "ERR The script was not run, because the proxy has no debugger. Use redis-cli --ldb-sync-mode on "
+           "a "
+           "test server, or send SCRIPT DEBUG NO";
+}

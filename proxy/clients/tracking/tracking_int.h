@@ -1,0 +1,61 @@
+/* State and functions that are shared by the tracking*.c files. */
+#ifndef TORC_PROXY_TRACKING_INT_H
+#define TORC_PROXY_TRACKING_INT_H
+
+#include "common/tracking/readers.h"
+#include "proxy/clients/tracking/tracking.h"
+#include "proxy/servers/tracking/tracking_conns.h"
+
+#define TRACKING_PARTS 64 /* partitions of the key table; a slot lies in exactly one */
+
+struct tracker {
+    struct link all;
+    struct client *client;
+    struct tracking_mode mode;
+    struct tracking_conns *conns; /* its own set, with NOLOOP; else NULL */
+    bool is_on;                   /* CLIENT TRACKING ON has been answered with OK */
+    bool finds_target;            /* its REDIRECT target is being looked up */
+    bool cache_is_empty;          /* it got a full invalidation and has read nothing since */
+    struct request *whole;        /* the CLIENT TRACKING in progress, or NULL; at most one */
+    struct tracking_request pending;
+    struct slice *prefixes; /* owned; the prefixes of `pending` */
+};
+
+struct tracking {
+    struct clients *clients;
+    struct thread *thread;
+    struct servers *servers;
+    struct map_listener listener;
+    struct tracking_conns *reads; /* shared by all without BCAST or NOLOOP; NULL until needed */
+    struct readers_table keys[TRACKING_PARTS];
+    struct readers_pool readers; /* shared by all partitions */
+    unsigned hand;
+    struct link trackers, broadcasts;
+    size_t count;
+    struct map by_id;       /* client id → struct tracker; has `count` entries, as `trackers` has */
+    struct map targets;     /* client id → struct client that is a REDIRECT target */
+    struct link redirected; /* messages for those targets, sent at the end of the turn */
+};
+
+/* --- messages (tracking_messages.c) --- */
+
+/* Sends an invalidation of `keys`, or of everything if `keys` is NULL. A blocked client normally gets it
+ * at once; with `behind` it waits for the pending reply, however long that takes. */
+void tracking_send(struct tracker *to, const struct slice *keys, size_t count, bool behind);
+void tracking_send_all(struct tracker *to);
+/* Looks up the REDIRECT target on its thread. `found` gets the result unless the client has left. */
+void tracking_find_target(struct tracker *t, void (*found)(struct tracker *t, bool is_there));
+void redirected_free(struct tracking *t);
+struct slice tracking_id(const uint64_t *id); /* a client id as a map key */
+
+/* --- BCAST (tracking_prefixes.c) --- */
+
+void prefixes_join(struct tracker *t, const struct slice *prefixes, int count);
+void prefixes_leave(struct tracker *t);
+/* True if the connections for all of the client's prefixes are ready. Sets *refusal if a server has
+ * refused tracking. */
+bool prefixes_are_ready(const struct tracker *t, const char **refusal);
+size_t prefixes_count(const struct tracking *t); /* prefixes with at least one client */
+void trackers_settle(struct tracking *t);        /* tracking.c: answers pending CLIENT TRACKING commands */
+
+#endif

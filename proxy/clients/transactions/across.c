@@ -1,0 +1,363 @@
+/* Each attempt parses the request anew and asks the current map for the coordinator. A request is repeated
+ * only if the server has said that it did not run, or if none of its bytes were sent.
+ *
+ * The coordinator tracks no keys for a caching client. So the proxy first reads each key with EXISTS on the
+ * client's tracking connections: from then on the key's owner reports every change. */
+#include "proxy/clients/transactions/across.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/commands/keys.h"
+#include "common/resp/resp_reply.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/clients/routing/redirect.h"
+#include "proxy/clients/routing/scripts.h"
+#include "proxy/clients/transactions/watches.h"
+#include "proxy/core/retry.h"
+#include "proxy/servers/tracking/tracking_conns.h"
+
+#define PREFIXES_MAX 8 /* different key prefixes that are counted for one request */
+#define TRYAGAIN_US                                                                                          \
+    1500000                 /* a coordinator's earlier TRYAGAIN is not about a lock that it has waited for   \
+                             */
+#define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
+
+struct across {
+    struct across_request request; /* without its text */
+    struct clients *clients;
+    struct buf text;
+    struct buf lengths; /* a size_t for each command in `text` */
+    struct buf error;   /* the reply if there is no further attempt */
+    struct retry retry;
+    struct backend *backend; /* of the attempt in flight, or NULL */
+    int64_t begun_us;
+    unsigned tries, tracked_reads, owner_checks;
+    bool was_sent, has_searched_script, is_script;
+    /* Of the current attempt: */
+    uint16_t coordinator;
+    uint32_t place;   /* of a key at the coordinator */
+    uint64_t written; /* upstream.bit of the shards that it may write to */
+    uint64_t prefixes[PREFIXES_MAX];
+    unsigned prefix_count;
+};
+
+/* --- the keys of a request --- */
+
+typedef void key_visitor(struct across *a, const struct command_spec *spec, struct slice key);
+
+static struct client *client_of(const struct across *a) {
+    return a->request.whole->client;
+}
+
+static uint32_t place_of(const struct across *a, const struct command_spec *spec, struct slice key) {
+    return router_command_place(&a->clients->servers->router, client_of(a)->db, spec, key);
+}
+
+static void visit_command(struct across *a, const struct slice *argv, int argc, key_visitor *visit) {
+    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
+    if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
+    if (spec == NULL) return;
+    struct key_refs keys;
+    key_refs_init(&keys);
+    if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, &keys) == KEYS_OK) {
+        for (int i = 0; i < keys.count; i++)
+            visit(a, spec, argv[keys.refs[i].pos]);
+    } else if (spec->first_key > 0 && spec->first_key < argc) {
+        visit(a, spec, argv[spec->first_key]);
+    }
+    key_refs_deinit(&keys);
+}
+
+/* Also sets a->lengths. */
+static void each_key(struct across *a, key_visitor *visit) {
+    struct resp_parser parser;
+    struct resp_command command;
+    size_t len;
+    resp_parser_init(&parser);
+    parser.bulk_len_max = INT64_MAX; /* the limits were applied when the client sent it */
+    parser.trusted = true;
+    buf_clear(&a->lengths);
+    for (size_t at = 0; at < a->text.len; at += len) {
+        enum resp_result result = resp_parse(&parser, &a->clients->thread->arena, a->text.ptr + at,
+                                             a->text.len - at, &len, &command);
+        must(result == RESP_OK);
+        buf_append(&a->lengths, &len, sizeof(len));
+        visit_command(a, command.argv, (int)command.argc, visit);
+    }
+    resp_parser_deinit(&parser);
+}
+
+/* --- choosing the coordinator --- */
+
+static bool add_shard(struct across *a, uint16_t shard) {
+    const struct topology_shard *shards = a->clients->servers->map->shards;
+    if (shard == TOPOLOGY_NONE || shard == a->coordinator) return false;
+    if (a->coordinator != TOPOLOGY_NONE && strcmp(shards[shard].name, shards[a->coordinator].name) < 0)
+        return false;
+    a->coordinator = shard;
+    return true;
+}
+
+/* Counts the pin that would cover the key, once for each request. */
+static void count_prefix(struct across *a, struct slice key) {
+    if (a->prefix_count == PREFIXES_MAX) return;
+    struct pin pin = pin_suggest(client_of(a)->db, key);
+    struct slice name = pin.db == PIN_NO_DB ? slice_of(pin.name) : SLICE("*");
+    uint64_t hash = upstream_hash(name);
+    for (unsigned i = 0; i < a->prefix_count; i++)
+        if (a->prefixes[i] == hash) return;
+    a->prefixes[a->prefix_count++] = hash;
+    hot_keys_use(&a->clients->across_prefixes, client_of(a)->db, name, hash, 1,
+                 io_now_us(a->clients->thread->io) / 1000);
+}
+
+static void add_key(struct across *a, const struct command_spec *spec, struct slice key) {
+    struct servers *s = a->clients->servers;
+    uint32_t place = place_of(a, spec, key);
+    uint16_t shard = router_owner(&s->router, place);
+    if (add_shard(a, shard)) a->place = place;
+    if (shard != TOPOLOGY_NONE && spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
+        a->written |= servers_upstream(s, shard)->bit;
+    a->is_script |= !a->request.is_multi && (spec->acl & ACL_SCRIPTING);
+    if (!a->request.is_repeat) count_prefix(a, key);
+}
+
+/* If no key has an owner, any server can say so. NULL: there is no shard. */
+static struct upstream *choose_coordinator(struct across *a) {
+    struct servers *s = a->clients->servers;
+    const struct watches *w = a->request.watches;
+    a->coordinator = TOPOLOGY_NONE;
+    each_key(a, add_key);
+    for (unsigned i = 0; w && i < watches_count(w); i++)
+        add_shard(a, watches_shard(w, i, s->map));
+    if (a->coordinator == TOPOLOGY_NONE) a->coordinator = topology_next(s->map, 0);
+    return a->coordinator < s->map->shard_count ? servers_upstream(s, a->coordinator) : NULL;
+}
+
+/* --- ending and repeating --- */
+
+static void finish(struct across *a, struct buf *reply) {
+    a->request.done(a->request.owner, reply);
+    buf_deinit(&a->text);
+    buf_deinit(&a->lengths);
+    buf_deinit(&a->error);
+    mem_free_sized(a, sizeof(*a));
+}
+
+static void set_error(struct across *a, struct slice reply) {
+    buf_clear(&a->error);
+    buf_append_slice(&a->error, reply);
+}
+
+static void attempt(struct across *a);
+
+static void on_retry_due(struct thread *t, struct retry *retry) {
+    struct across *a = LIST_OWNER(retry, struct across, retry);
+    if (retry_is_over(t, a->begun_us) || client_of(a) == NULL || !across_is_possible(client_of(a))) {
+        finish(a, &a->error);
+        return;
+    }
+    t->stats.across_retries++;
+    attempt(a);
+}
+
+static void retry_later(struct across *a) {
+    retry_after(a->clients->thread, &a->retry, a->tries++, on_retry_due);
+}
+
+static void retry_because_down(struct across *a, const struct upstream *u) {
+    buf_clear(&a->error);
+    if (u)
+        buf_printf(&a->error, "-CLUSTERDOWN shard '%s' at %s is down: %s\r\n", u->shard, u->at, u->down_why);
+    else
+        buf_append_str(&a->error, "-CLUSTERDOWN Hash slot not served\r\n");
+    retry_later(a);
+}
+
+static void check_owner(struct across *a, const struct command_spec *spec, struct slice key) {
+    if (a->owner_checks++ < OWNER_CHECKS_MAX && spec->id != CMD_SPUBLISH)
+        redirect_find_key_owner(a->clients, client_of(a)->db, key);
+}
+
+/* The sentinels usually bring the new map in a moment. Asking the servers works without them too. */
+static void retry_because_moved(struct across *a) {
+    set_error(a, SLICE("-TRYAGAIN the proxy and the servers disagree about the shards of these keys. Nothing "
+                       "was executed\r\n"));
+    a->owner_checks = 0;
+    each_key(a, check_owner);
+    retry_later(a);
+}
+
+/* --- the coordinator's reply --- */
+
+/* Also finds the error in the reply to an EXEC that was refused as a whole. */
+static bool has_error(struct slice reply, const char *start) {
+    static const char aborted[] = "-EXECABORT Transaction discarded because of: ";
+    size_t len = strlen(start), at = 1;
+    if (reply.len == 0 || reply.ptr[0] != '-') return false;
+    if (reply.len > sizeof(aborted) && memcmp(reply.ptr, aborted, sizeof(aborted) - 1) == 0)
+        at = sizeof(aborted) - 1;
+    return reply.len >= at + len && memcmp(reply.ptr + at, start, len) == 0;
+}
+
+/* A script may return any error after it has written. */
+static bool may_be_from_script(const struct across *a, const struct request *r) {
+    static const char assurance[] = "Nothing was executed";
+    return a->is_script && !(r->flags & REQUEST_FAILED) &&
+           !memmem(r->reply.ptr, r->reply.len, assurance, sizeof(assurance) - 1);
+}
+
+/* Nothing has run, and the cause should pass soon: a failover, or a new record that not all servers have. */
+static bool is_passing_error(const struct across *a, const struct request *r) {
+    struct slice reply = buf_slice(&r->reply);
+    if (may_be_from_script(a, r)) return false;
+    if (has_error(reply, "TRYAGAIN ")) return io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
+    return has_error(reply, "READONLY ") ||
+           (has_error(reply, "CLUSTERDOWN ") && !has_error(reply, "CLUSTERDOWN Hash slot not served"));
+}
+
+static void on_reply(struct request *r) {
+    struct across *a = r->owner;
+    struct backend *b = a->backend;
+    a->backend = NULL;
+    if (b) backend_give_back(b);
+    if (likely(r->reply.ptr[0] != '-') || client_of(a) == NULL || a->clients->thread->closing) {
+        finish(a, &r->reply);
+    } else if (has_error(buf_slice(&r->reply), REDIRECT_PARTED) ||
+               has_error(buf_slice(&r->reply), "MOVED ")) {
+        retry_because_moved(a);
+    } else if (is_passing_error(a, r)) {
+        set_error(a, buf_slice(&r->reply));
+        retry_later(a);
+    } else if (a->is_script && !a->has_searched_script && has_error(buf_slice(&r->reply), "NOSCRIPT ") &&
+               scripts_applies(a->request.whole->spec)) {
+        a->has_searched_script = true;
+        set_error(a, buf_slice(&r->reply));
+        scripts_fetch(a->clients->thread, buf_slice(&a->text), a->place, &a->retry, on_retry_due);
+    } else {
+        finish(a, &r->reply);
+    }
+}
+
+/* --- sending --- */
+
+static void on_broken(struct backend *b) {
+    ((struct across *)b->owner)->backend = NULL;
+}
+
+static void send_part(struct across *a, struct slice text, void (*done)(struct request *r)) {
+    backend_send(a->backend, request_new(a->clients->thread, NULL, done, a), text.ptr, text.len);
+}
+
+static void send_multi(struct across *a) {
+    const size_t *lengths = (const size_t *)(const void *)a->lengths.ptr;
+    const char *text = a->text.ptr;
+    if (a->request.watches) watches_announce(a->request.watches, a->backend);
+    send_part(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), request_ignore);
+    for (size_t i = 0; i < a->lengths.len / sizeof(*lengths); text += lengths[i++])
+        send_part(a, (struct slice){text, lengths[i]}, request_ignore);
+    send_part(a, SLICE("*1\r\n$4\r\nEXEC\r\n"), on_reply);
+}
+
+static void on_ended_early(struct thread *t, struct retry *retry) {
+    struct across *a = LIST_OWNER(retry, struct across, retry);
+    finish(a, &a->error);
+}
+
+static void end_early(struct across *a) {
+    retry_after(a->clients->thread, &a->retry, 0, on_ended_early);
+}
+
+static void send_to_coordinator(struct across *a) {
+    struct client *c = client_of(a);
+    struct upstream *u = choose_coordinator(a);
+    struct thread *t = c->thread;
+    const struct watches *w = a->request.watches;
+    const struct upstream *unable = u && upstream_cannot_coordinate(u) ? u : w ? watches_unnamed(w) : NULL;
+    buf_clear(&a->error);
+    if (unable) {
+        buf_append_char(&a->error, '-');
+        upstream_explain_crossslot(unable, &a->error);
+        buf_append_str(&a->error, "\r\n");
+    } else if (w && watches_are_lost(w)) {
+        buf_append_str(&a->error, c->out.writer.proto == 3 ? "_\r\n" : "*-1\r\n");
+    }
+    if (a->error.len) {
+        end_early(a);
+        return;
+    }
+    a->backend =
+        u ? backend_coordinating(u, c->db, c->out.writer.proto, client_credentials(c), on_broken) : NULL;
+    if (a->backend == NULL) {
+        retry_because_down(a, u);
+        return;
+    }
+    a->backend->owner = a;
+    c->wrote |= a->written;
+    t->stats.across += !a->was_sent && !a->request.is_repeat;
+    a->was_sent = true;
+    if (a->request.is_multi)
+        send_multi(a);
+    else
+        send_part(a, buf_slice(&a->text), on_reply);
+}
+
+/* --- caching clients --- */
+
+static void on_tracked(struct request *r) {
+    struct across *a = r->owner;
+    if (r->reply.ptr[0] == '-') set_error(a, buf_slice(&r->reply));
+    if (--a->tracked_reads) return;
+    if (client_of(a) == NULL) set_error(a, SLICE("-ERR the client has disconnected\r\n"));
+    if (a->error.len)
+        finish(a, &a->error);
+    else
+        send_to_coordinator(a);
+}
+
+static void track_key(struct across *a, const struct command_spec *spec, struct slice key) {
+    const struct client *c = client_of(a);
+    if (!(spec->flags & COMMAND_READONLY) && !(spec->acl & ACL_SCRIPTING)) return;
+    struct request *r = request_new(c->thread, NULL, on_tracked, a);
+    a->tracked_reads++;
+    redirect_send(a->clients, r, c->db, c->conns_id, (struct slice[]){SLICE("EXISTS"), key}, 2);
+}
+
+static void attempt(struct across *a) {
+    const struct client *c = client_of(a);
+    buf_clear(&a->error);
+    if (unlikely(c->conns_id != 0) && c->waiter == NULL) each_key(a, track_key);
+    if (a->tracked_reads == 0) send_to_coordinator(a);
+}
+
+/* --- starting --- */
+
+void across_start(const struct across_request *request) {
+    struct across *a = mem_zalloc(sizeof(*a));
+    must(request->whole->flags & REQUEST_RUNS_ALONE && request->whole->client->first == request->whole);
+    a->request = *request;
+    a->clients = request->whole->client->clients;
+    a->begun_us = io_now_us(a->clients->thread->io);
+    buf_append_slice(&a->text, request->text);
+    a->request.text = (struct slice){0};
+    attempt(a);
+}
+
+struct run {
+    struct thread *thread;
+    struct request *whole;
+};
+
+static void on_run_done(void *owner, struct buf *reply) {
+    struct run *run = owner;
+    struct buf unused = run->whole->reply;
+    run->whole->reply = *reply;
+    *reply = unused;
+    deferred_finish(run->thread, run->whole);
+    mem_free_sized(run, sizeof(*run));
+}
+
+void across_run(struct request *whole, struct slice text) {
+    struct run *run = mem_alloc(sizeof(*run));
+    *run = (struct run){whole->client->thread, whole};
+    across_start(&(struct across_request){.whole = whole, .text = text, .done = on_run_done, .owner = run});
+}

@@ -1,0 +1,534 @@
+/* While it is queued, a transaction is its client's; from EXEC on it belongs to the request that answers
+ * EXEC, so that a client may pipeline several. What the server says to the queued commands is not passed on,
+ * since the client was told QUEUED long ago; an error among them makes the server abort at EXEC, and that is.
+ */
+#include "proxy/clients/transactions/transaction.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/clients/monitor.h"
+#include "proxy/clients/private.h"
+#include "proxy/clients/routing/probe.h"
+#include "proxy/clients/routing/redirect.h"
+#include "proxy/clients/routing/scripts.h"
+#include "proxy/clients/tracking/tracking.h"
+#include "proxy/clients/transactions/across.h"
+#include "proxy/clients/transactions/watches.h"
+#include "proxy/servers/tracking/tracking_conns.h"
+
+#define TRIES_MAX 3 /* of a transaction whose slot keeps moving, without a pause between them */
+
+struct queued {
+    const struct command_spec *spec;
+    size_t len; /* of its bytes */
+};
+
+struct transaction {
+    struct clients *clients;
+    bool queues, spoiled, watches, writes;
+    bool moved;                     /* a queued command was answered with MOVED */
+    bool parted;                    /* by the server's map, its keys are on several shards */
+    char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
+    bool has_scripts, needs_only_shard;
+    struct places places;  /* of the watched keys and the queued commands */
+    int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
+    struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
+    struct amendments *amendments; /* owned; NULL: none */
+    struct watches *other_watches; /* owned; those that are not on client.own; NULL: none */
+    unsigned selects;
+    int db;
+    uint8_t proto;
+    uint64_t conns_id;
+    struct credentials *as; /* held; the server judges again what EXEC runs */
+    unsigned count, tries;
+    struct buf texts, queued; /* the commands' bytes, and of each a struct queued */
+    struct request *whole;    /* EXEC's, while it is under way */
+    struct retry retry;
+    int64_t begun_us; /* when EXEC came */
+};
+
+static struct transaction *transaction_of(struct client *c) {
+    if (c->transaction == NULL) {
+        c->transaction = mem_zalloc(sizeof(*c->transaction));
+        c->transaction->clients = c->clients;
+        c->transaction->places.first = c->transaction->channel_place = PLACE_NONE;
+    }
+    return c->transaction;
+}
+
+static void transaction_free(struct transaction *t) {
+    buf_deinit(&t->texts);
+    buf_deinit(&t->queued);
+    buf_deinit(&t->crossslot);
+    amendments_destroy(&t->amendments);
+    watches_destroy(&t->other_watches);
+    credentials_return(&t->as);
+    mem_free_sized(t, sizeof(*t));
+}
+
+void transaction_drop(struct client *c) {
+    struct transaction *t = c->transaction;
+    c->transaction = NULL;
+    if (t == NULL) return;
+    if (t->watches) private_drop(c);
+    c->flags &= ~(uint32_t)CLIENT_LOST;
+    transaction_free(t);
+}
+
+bool transaction_active(const struct client *c) {
+    return c->transaction != NULL;
+}
+
+bool transaction_queues(const struct client *c) {
+    return c->transaction && c->transaction->queues;
+}
+
+int transaction_length(const struct client *c) {
+    return transaction_queues(c) ? (int)c->transaction->count : -1;
+}
+
+void transaction_spoil(struct client *c) {
+    c->transaction->spoiled = true;
+}
+
+/* The connection that watched is gone: EXEC answers null, as if a key had changed. */
+static bool is_lost(const struct client *c) {
+    const struct transaction *t = c->transaction;
+    return t->watches && (c->flags & CLIENT_LOST || (t->other_watches && watches_are_lost(t->other_watches)));
+}
+
+void transaction_check_watch(struct client *c) {
+    const struct transaction *t = c->transaction;
+    if (t == NULL || !t->watches || c->own == NULL || t->places.first < 0) return;
+    if (servers_owner(c->servers, (uint32_t)t->places.first) == c->own->upstream) return;
+    private_drop(c);
+    c->flags |= CLIENT_LOST;
+}
+
+static void reply_error(struct client *c, const char *text) {
+    resp_error(client_reply_begin(c), text);
+    client_reply_end(c);
+}
+
+static void reply_ok(struct client *c) {
+    resp_ok(client_reply_begin(c));
+    client_reply_end(c);
+}
+
+/* Adds a command's places to `all`. Returns false, after replying, if they cannot be used together. */
+static bool add_places(struct client *c, struct places *all, struct places more) {
+    const struct router *r = &c->servers->router;
+    struct places sum = {all->first, all->spans || more.spans};
+    if (more.first >= 0) router_add_place(r, &sum, (uint32_t)more.first);
+    if (more.first == PLACE_CROSS) sum.first = PLACE_CROSS;
+    if (sum.first == PLACE_CROSS && !across_is_possible(c)) {
+        reply_error(c, r->kind->apart);
+        return false;
+    }
+    *all = sum;
+    return true;
+}
+
+/* In cluster mode, Torc passes a message on to the subscribers at all shards. */
+static bool publishes_anywhere(struct client *c, const struct command_spec *spec, int64_t place) {
+    if (likely(spec->id != CMD_PUBLISH) || place < 0) return false;
+    const struct upstream *u = servers_owner(c->servers, (uint32_t)place);
+    return u && u->identity.in_cluster;
+}
+
+void transaction_amend_next(struct client *c, amendment_handler *handler, const struct slice *argv,
+                            int argc) {
+    struct transaction *t = c->transaction;
+    if (!t->spoiled) amendments_add(&t->amendments, t->count, handler, argv, argc);
+}
+
+void transaction_need_only_shard(struct client *c) {
+    c->transaction->needs_only_shard = true;
+}
+
+unsigned transaction_selects(const struct client *c) {
+    return c->transaction->selects;
+}
+
+bool transaction_runs_alone(const struct client *c) {
+    const struct transaction *t = c->transaction;
+    return t && (t->places.spans || t->other_watches || t->amendments || t->needs_only_shard ||
+                 t->channel_place >= 0);
+}
+
+bool transaction_writes(const struct client *c) {
+    return c->transaction && c->transaction->writes;
+}
+
+static void keep(struct transaction *t, const struct command_spec *spec, struct slice text) {
+    t->has_scripts |= (spec->acl & ACL_SCRIPTING) != 0;
+    t->selects += spec->id == CMD_SELECT;
+    t->writes |= (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+    buf_append_slice(&t->texts, text);
+    buf_append(&t->queued, &(struct queued){spec, text.len}, sizeof(struct queued));
+    t->count++;
+}
+
+void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
+                       struct places places) {
+    struct transaction *t = transaction_of(c);
+    if (publishes_anywhere(c, spec, places.first)) {
+        if (t->channel_place < 0) t->channel_place = places.first;
+    } else if (!add_places(c, &t->places, places)) {
+        t->spoiled = true;
+        return;
+    }
+    if (t->texts.len + text.len > c->thread->conf->query_limit) {
+        t->spoiled = true;
+        reply_error(c, "ERR the transaction is larger than client-query-buffer-limit");
+        return;
+    }
+    if (!t->spoiled) keep(t, spec, text); /* else none of it will run */
+    resp_simple(client_reply_begin(c), "QUEUED");
+    client_reply_end(c);
+}
+
+/* --- EXEC --- */
+
+static void send_all(struct transaction *t, struct backend *b);
+
+static const struct queued *queued_of(const struct transaction *t) {
+    return (const struct queued *)(const void *)t->queued.ptr;
+}
+
+/* Commands without keys go where those of the first slot go. */
+static uint32_t goes_to(const struct transaction *t) {
+    return t->places.first < 0 ? 0 : (uint32_t)t->places.first;
+}
+
+/* Others wait until it has found the owner. */
+static bool is_probe(const struct transaction *t) {
+    return probe_is(t->clients, goes_to(t), t->retry.serial);
+}
+
+static void finish(struct transaction *t, struct slice reply) {
+    if (unlikely(t->amendments != NULL) && reply.ptr[0] == '*' && reply.ptr[1] != '-') {
+        amendments_apply(&t->amendments, t->clients->thread, t->whole, reply, t->count);
+    } else {
+        buf_append_slice(&t->whole->reply, reply);
+        deferred_finish(t->clients->thread, t->whole);
+    }
+    probe_end(t->clients, goes_to(t), t->retry.serial, reply.ptr[0] == '*');
+    transaction_free(t);
+}
+
+static bool begins_with(const struct buf *reply, const char *word) {
+    size_t len = strlen(word);
+    return reply->len > len && memcmp(reply->ptr, word, len) == 0;
+}
+
+/* Sentinel names another primary soon. */
+static bool may_wait(const struct transaction *t) {
+    return !t->clients->thread->closing && redirect_may_wait(t->clients->servers, goes_to(t));
+}
+
+static void exec_done(struct request *r);
+
+/* Parts do not follow MOVED one by one. */
+static bool part_refused(struct backend *b, struct request *r) {
+    struct transaction *t = r->owner;
+    bool demoted = begins_with(&r->reply, "-READONLY ") ||
+                   begins_with(&r->reply, "-EXECABORT Transaction discarded because of: READONLY ");
+    if (demoted && may_wait(t)) { /* it was primary a moment ago */
+        t->at[0] = '\0';
+        t->moved = true;
+        return false;
+    }
+    const struct servers *s = t->clients->servers;
+    uint16_t slot;
+    if (s->map->is_pool || t->crossslot.len || (t->moved && t->places.spans)) return false;
+    t->parted |= begins_with(&r->reply, "-" REDIRECT_PARTED);
+    if (redirect_explain_crossslot(s, &r->reply)) {
+        buf_append_slice(&t->crossslot, buf_slice(&r->reply));
+    } else if (redirect_read(b, &r->reply, &slot, t->at)) {
+        /* A server that checks each queued command has accepted the first slot, but not this one. */
+        bool parted = t->places.spans && r->done != exec_done && slot != goes_to(t);
+        if (parted) buf_printf(&t->crossslot, "-%s\r\n", s->router.kind->apart);
+        t->moved = !parted;
+    }
+    return false;
+}
+
+static bool part_lost(struct backend *b, struct request *r) {
+    return false;
+}
+
+static const struct request_ops part_ops = {.refused = part_refused, .lost = part_lost};
+
+static void send_again(struct thread *thread, struct retry *retry);
+
+static void await_primary(struct transaction *t) {
+    struct clients *c = t->clients;
+    if (probe_is_older(c, goes_to(t), t->retry.serial)) {
+        probe_wait(c, goes_to(t), &t->retry, send_again);
+        return;
+    }
+    if (!is_probe(t)) probe_begin(c, goes_to(t), t->retry.serial, "");
+    retry_after(c->thread, &t->retry, t->tries++, send_again);
+}
+
+/* To the place's owner of now. */
+static void send_again(struct thread *thread, struct retry *retry) {
+    struct transaction *t = LIST_OWNER(retry, struct transaction, retry);
+    struct servers *s = t->clients->servers;
+    bool late = retry_is_over(thread, t->begun_us) && !thread->closing;
+    if (late && !may_wait(t)) {
+        finish(t, SLICE("-TRYAGAIN the slot of the transaction's keys has no owner: its servers point at "
+                        "each other\r\n"));
+        return;
+    }
+    struct upstream *u = NULL;
+    if (!thread->closing && !late)
+        u = is_probe(t) && t->at[0] ? servers_at(s, t->at) : servers_owner(s, goes_to(t));
+    struct backend *b = u ? backend_for_client(u, t->db, t->proto, t->conns_id, t->as) : NULL;
+    if (b)
+        send_all(t, b);
+    else if (u && may_wait(t))
+        await_primary(t);
+    else
+        finish(t, SLICE("-CLUSTERDOWN the shard of the transaction's keys is down\r\n"));
+}
+
+static void lead(struct transaction *t) {
+    struct thread *thread = t->clients->thread;
+    probe_begin(t->clients, goes_to(t), t->retry.serial, t->at);
+    if (t->tries < TRIES_MAX)
+        send_again(thread, &t->retry);
+    else
+        retry_after(thread, &t->retry, t->tries - TRIES_MAX, send_again);
+}
+
+static void on_across_done(void *owner, struct buf *reply) {
+    finish(owner, buf_slice(reply));
+}
+
+static void send_across(struct transaction *t) {
+    probe_end(t->clients, goes_to(t), t->retry.serial, false);
+    across_start(&(struct across_request){.whole = t->whole,
+                                          .text = buf_slice(&t->texts),
+                                          .is_multi = true,
+                                          .watches = t->other_watches,
+                                          .done = on_across_done,
+                                          .owner = t});
+}
+
+static void finish_as_changed(struct transaction *t) {
+    finish(t, t->proto == 3 ? SLICE("_\r\n") : SLICE("*-1\r\n"));
+}
+
+/* The slots have parted in a move. The refused EXEC has ended the watches, if there were any. */
+static void go_on_parted(struct transaction *t) {
+    if (t->watches)
+        finish_as_changed(t);
+    else if (t->needs_only_shard)
+        finish(t, SLICE("-EXECABORT Transaction discarded because there are several shards now\r\n"));
+    else
+        send_across(t);
+}
+
+/* A queued command, or EXEC itself, met a slot that is somewhere else: the server did nothing. */
+static void exec_done(struct request *r) {
+    struct transaction *t = r->owner;
+    bool moved = t->moved && (begins_with(&r->reply, "-MOVED ") || begins_with(&r->reply, "-ASK ") ||
+                              begins_with(&r->reply, "-EXECABORT"));
+    if (r->flags & REQUEST_FAILED && begins_with(&r->reply, "-CLUSTERDOWN ") && may_wait(t)) {
+        t->at[0] = '\0'; /* EXEC was never sent */
+        moved = true;
+    }
+    if (t->parted && t->places.spans && t->whole->client && across_is_possible(t->whole->client))
+        go_on_parted(t);
+    else if (t->crossslot.len && begins_with(&r->reply, "-EXECABORT"))
+        finish(t, buf_slice(&t->crossslot));
+    else if (!moved)
+        finish(t, buf_slice(&r->reply));
+    else if (t->watches)
+        finish_as_changed(t);
+    else if (probe_is_older(t->clients, goes_to(t), t->retry.serial))
+        probe_wait(t->clients, goes_to(t), &t->retry, send_again);
+    else
+        lead(t);
+}
+
+static struct request *part_new(struct transaction *t, void (*done)(struct request *r)) {
+    struct request *r = request_new(t->clients->thread, NULL, done, t);
+    if (t->places.first >= 0) r->place = (uint32_t)t->places.first;
+    r->ops = &part_ops;
+    return r;
+}
+
+/* Other clients share the connection, so the transaction's last command returns to their database. */
+static void select_again(struct transaction *t, struct backend *b) {
+    char digits[NUM_INT64_CHARS_MAX];
+    backend_send_words(b, part_new(t, request_ignore),
+                       (struct slice[]){SLICE("SELECT"), {digits, num_format_int64(digits, t->db)}}, 2);
+}
+
+static void send_all(struct transaction *t, struct backend *b) {
+    static const char multi[] = "*1\r\n$5\r\nMULTI\r\n", exec[] = "*1\r\n$4\r\nEXEC\r\n";
+    const struct queued *queued = queued_of(t);
+    const char *text = t->texts.ptr;
+    t->tries++;
+    t->moved = t->parted = false;
+    buf_clear(&t->crossslot);
+    if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
+    struct request *first = part_new(t, request_ignore);
+    if (t->places.spans || t->has_scripts) first->flags |= REQUEST_NEEDS_SHARE;
+    backend_send(b, first, multi, sizeof(multi) - 1);
+    for (unsigned i = 0; i < t->count; text += queued[i++].len) {
+        struct request *r = part_new(t, request_ignore);
+        if (unlikely(t->has_scripts) && scripts_runs(queued[i].spec))
+            r->flags |= REQUEST_NEEDS_SHARE | REQUEST_RUNS_SCRIPT;
+        backend_send(b, r, text, queued[i].len);
+    }
+    if (t->selects) select_again(t, b);
+    backend_send(b, part_new(t, exec_done), exec, sizeof(exec) - 1);
+}
+
+/* Shows the queued commands as they run to who watches them, or remembers what they read. */
+static void show_queued(const struct client *c, const struct transaction *t,
+                        void (*show)(const struct client *c, const struct command_spec *spec,
+                                     const struct slice *argv, int argc)) {
+    const struct queued *queued = queued_of(t);
+    const char *text = t->texts.ptr;
+    struct resp_parser parser;
+    struct resp_command command;
+    size_t consumed;
+    resp_parser_init(&parser);
+    parser.bulk_len_max = INT64_MAX; /* it has passed */
+    for (unsigned i = 0; i < t->count; text += queued[i++].len)
+        if (resp_parse(&parser, &c->thread->arena, text, queued[i].len, &consumed, &command) == RESP_OK)
+            show(c, queued[i].spec, command.argv, (int)command.argc);
+    resp_parser_deinit(&parser);
+}
+
+/* Hands the transaction from the client to the request that answers EXEC. */
+static void begin_exec(struct client *c, const struct command_spec *spec) {
+    struct transaction *t = c->transaction;
+    bool alone = transaction_runs_alone(c);
+    c->transaction = NULL;
+    t->db = c->db;
+    t->proto = c->out.writer.proto;
+    t->conns_id = c->conns_id;
+    t->as = credentials_hold(client_credentials(c));
+    t->whole = client_request(c, spec);
+    t->whole->flags |= REQUEST_PARTS | (alone ? REQUEST_RUNS_ALONE : 0);
+    t->retry.serial = t->whole->serial;
+    t->begun_us = io_now_us(c->thread->io);
+    client_queue(c, t->whole, t->texts.len);
+    if (unlikely(monitor_watched(c->clients->monitor))) show_queued(c, t, monitor_show);
+    if (unlikely(c->tracker != NULL)) show_queued(c, t, tracking_read);
+}
+
+static void run_exec(struct client *c, const struct command_spec *spec) {
+    struct transaction *t = c->transaction;
+    if (t == NULL || !t->queues) {
+        reply_error(c, "ERR EXEC without MULTI");
+        return;
+    }
+    t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
+    if (t->places.first == PLACE_NONE) t->places.first = t->channel_place;
+    if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches)) {
+        struct resp_writer *reply = client_reply_begin(c);
+        if (t->spoiled)
+            resp_error(reply, "EXECABORT Transaction discarded because of previous errors.");
+        else if (is_lost(c))
+            resp_null_array(reply);
+        else
+            resp_array(reply, 0);
+        client_reply_end(c);
+        transaction_drop(c);
+        return;
+    }
+    if (unlikely(t->places.first == PLACE_CROSS || t->other_watches)) {
+        begin_exec(c, spec);
+        if (t->watches) watches_take_own(&t->other_watches, c);
+        send_across(t);
+        return;
+    }
+    struct upstream *u = servers_owner(c->servers, goes_to(t));
+    struct backend *b =
+        t->watches ? private_take(c, c->own->upstream)
+        : u        ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c))
+                   : NULL;
+    if (b == NULL && (t->watches || u == NULL || !may_wait(t))) {
+        reply_error(c, "CLUSTERDOWN the shard of the transaction's keys is down");
+        transaction_drop(c);
+        return;
+    }
+    begin_exec(c, spec);
+    if (b)
+        send_all(t, b);
+    else
+        await_primary(t);
+}
+
+/* --- the others --- */
+
+static void run_watch(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
+                      struct places places) {
+    if (transaction_queues(c)) {
+        reply_error(c, "ERR WATCH inside MULTI is not allowed");
+        return;
+    }
+    struct places all = transaction_of(c)->places;
+    if (!add_places(c, &all, places)) return;
+    if (!c->transaction->watches) c->flags &= ~(uint32_t)CLIENT_LOST;
+    if (all.spans && across_is_possible(c)) {
+        c->transaction->watches = true;
+        c->transaction->places = all;
+        watches_add(&c->transaction->other_watches, c, spec, argv, argc);
+        return;
+    }
+    struct upstream *u = places.first < 0 ? NULL : servers_owner(c->servers, (uint32_t)places.first);
+    struct backend *b = u ? private_take(c, u) : NULL;
+    if (b == NULL) {
+        reply_error(c, "CLUSTERDOWN the shard of the watched keys is down");
+        if (!c->transaction->watches) transaction_drop(c);
+        return;
+    }
+    struct transaction *t = transaction_of(c);
+    t->watches = true;
+    t->places = all;
+    struct request *r = client_request(c, spec);
+    r->place = (uint32_t)places.first;
+    if (places.spans) r->flags |= REQUEST_NEEDS_SHARE;
+    client_queue(c, r, 0);
+    backend_send_words(b, r, argv, argc);
+}
+
+static void run_unwatch(struct client *c) {
+    transaction_drop(c);
+    reply_ok(c);
+}
+
+void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
+                     struct places places) {
+    switch (spec->id) {
+    case CMD_MULTI:
+        if (transaction_queues(c)) {
+            reply_error(c, "ERR MULTI calls can not be nested");
+            return;
+        }
+        transaction_of(c)->queues = true;
+        reply_ok(c);
+        break;
+    case CMD_DISCARD:
+        if (!transaction_queues(c)) {
+            reply_error(c, "ERR DISCARD without MULTI");
+            return;
+        }
+        transaction_drop(c);
+        reply_ok(c);
+        break;
+    case CMD_EXEC: run_exec(c, spec); break;
+    case CMD_WATCH: run_watch(c, spec, argv, argc, places); break;
+    default: run_unwatch(c); break;
+    }
+}

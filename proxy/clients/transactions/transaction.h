@@ -1,0 +1,48 @@
+/* MULTI, EXEC, DISCARD, WATCH and UNWATCH, with the keys of any shards.
+ *
+ * The proxy queues a transaction itself and sends it at EXEC in one piece: MULTI, the commands, EXEC. So a
+ * transaction without WATCH needs no connection of its own, and one that met a moved slot, which the server
+ * aborted as a whole, can be sent again to the new owner. WATCH takes a connection of its own until EXEC,
+ * DISCARD or UNWATCH, since the server remembers the watched keys with it.
+ *
+ * A transaction whose keys or watches are on several shards goes to their coordinator (across.h). */
+#ifndef TORC_PROXY_TRANSACTION_H
+#define TORC_PROXY_TRANSACTION_H
+
+#include "proxy/clients/client.h"
+#include "proxy/clients/transactions/amendments.h"
+
+/* True: the client is in MULTI or watches keys. */
+bool transaction_active(const struct client *c);
+/* True: between MULTI and EXEC, so commands are queued. */
+bool transaction_queues(const struct client *c);
+
+/* Gives up the client's private connection if the watched keys have moved to another server. EXEC will then
+ * answer null. */
+void transaction_check_watch(struct client *c);
+
+/* Commands that are queued; -1: it is not in MULTI. */
+int transaction_length(const struct client *c);
+
+/* Queues a command (its bytes are copied). Outside a deployment, its keys must be on the same shard. */
+void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
+                       struct places places);
+/* The reply of the command that is queued next will come from `handler`. */
+void transaction_amend_next(struct client *c, amendment_handler *handler, const struct slice *argv, int argc);
+/* EXEC will abort if there are several shards by then. */
+void transaction_need_only_shard(struct client *c);
+unsigned transaction_selects(const struct client *c); /* how many SELECT are queued */
+/* Whether EXEC must wait for the client's earlier requests, and its later ones for EXEC. */
+bool transaction_runs_alone(const struct client *c);
+bool transaction_writes(const struct client *c); /* some queued command may */
+/* A command of the transaction was refused: EXEC will abort. */
+void transaction_spoil(struct client *c);
+
+/* The five commands. `places` are those of WATCH's keys. */
+void transaction_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
+                     struct places places);
+
+/* Forgets it, with what is watched (RESET, the end of the client). */
+void transaction_drop(struct client *c);
+
+#endif

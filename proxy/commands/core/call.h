@@ -1,0 +1,20 @@
+/* The arguments of a handler for a command that the proxy answers itself. local.c has the table of
+ * handlers. */
+#ifndef TORC_PROXY_CALL_H
+#define TORC_PROXY_CALL_H
+
+#include "proxy/commands/core/commands.h"
+
+struct local_call {
+    struct client *client;
+    struct commands *commands;
+    const struct command_spec *spec;
+    const struct slice *argv; /* borrowed */
+    int argc;
+    struct resp_writer *reply; /* NULL: the handler queues its own reply */
+};
+
+/* Replies with an error. Works also for handlers whose `reply` is NULL. */
+void local_fail(struct local_call *call, const char *text);
+
+#endif

@@ -1,0 +1,102 @@
+/* Each owner of slots gets the command between two CLUSTER INFO, which tell the slots that it shows
+ * (common/slots/slot_digest.h). The replies count if no server's slots changed meanwhile, and if together
+ * they are all slots. Otherwise the command is repeated. The proxy's map cannot decide this, because it may
+ * be older or newer than the servers'.
+ *
+ * For a flush only the state afterwards matters: it waits while a server's slots change hands, and it makes
+ * an unfinished copy fail. */
+#include "proxy/commands/fanout/all_slots.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/slots/slot_digest.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/commands/fanout/gather.h"
+#include "proxy/core/retry.h"
+
+struct attempt {
+    struct retry retry;
+    struct request *whole;
+    struct buf text;
+    int64_t begun_us;
+    unsigned tries;
+};
+
+bool all_slots_applies(const struct client *c, const struct command_spec *spec) {
+    unsigned id = spec->id;
+    return c->servers->map->can_migrate && (id == CMD_KEYS || id == CMD_DBSIZE || id == CMD_RANDOMKEY ||
+                                            id == CMD_FLUSHALL || id == CMD_FLUSHDB);
+}
+
+static bool read_digest(const struct buf *info, uint64_t *digest) {
+    static const char field[] = "cluster_shown_slots_digest:";
+    const char *at = info->len ? memmem(info->ptr, info->len, field, sizeof(field) - 1) : NULL;
+    if (at == NULL) return false;
+    at += sizeof(field) - 1;
+    const char *end = memchr(at, '\r', (size_t)(info->ptr + info->len - at));
+    return end && num_parse_uint64(at, (size_t)(end - at), digest);
+}
+
+/* Errors are passed on. A server that reports no digest is of an older release or not in cluster mode, so its
+ * slots do not move. */
+static bool must_repeat(const struct gather *g) {
+    uint64_t sum = 0, before, after;
+    bool changed = false;
+    for (unsigned i = 0; i < g->part_count; i++) {
+        if (merge_is_error(&g->parts[i].reply) || !read_digest(&g->parts[g->part_count + i].reply, &before) ||
+            !read_digest(&g->parts[2 * g->part_count + i].reply, &after))
+            return false;
+        changed |= before != after;
+        sum += after;
+    }
+    return sum != slot_digest_below(SLOTS_COUNT) || (changed && !(g->whole->spec->flags & COMMAND_WRITE));
+}
+
+static void end_attempt(struct attempt *a) {
+    if (a->whole->client) a->whole->client->flags &= ~(uint32_t)CLIENT_RUNS_ALONE;
+    buf_deinit(&a->text);
+    mem_free_sized(a, sizeof(*a));
+}
+
+static bool answered(struct gather *g);
+
+static void send_attempt(struct attempt *a) {
+    gather_owners_checked(a->whole, buf_slice(&a->text), SLICE("*2\r\n$7\r\nCLUSTER\r\n$4\r\nINFO\r\n"),
+                          answered, a);
+}
+
+static void repeat(struct thread *t, struct retry *retry) {
+    struct attempt *a = LIST_OWNER(retry, struct attempt, retry);
+    struct request *whole = a->whole;
+    if (whole->client && !retry_is_over(t, a->begun_us) && whole->client->servers->map->can_migrate) {
+        send_attempt(a);
+        return;
+    }
+    buf_append_str(&whole->reply,
+                   "-TRYAGAIN the servers and the proxy disagree about the owners of some slots, "
+                   "so the command did not reach all keys\r\n");
+    end_attempt(a);
+    deferred_finish(t, whole);
+}
+
+static bool answered(struct gather *g) {
+    struct attempt *a = g->owner;
+    struct thread *t = g->clients->thread;
+    if (a->whole->client && !t->closing && must_repeat(g)) {
+        if (a->tries == 0) a->begun_us = io_now_us(t->io);
+        retry_after(t, &a->retry, a->tries++, repeat);
+        return false;
+    }
+    if (a->whole->client) gather_merge(g, &a->whole->reply);
+    end_attempt(a);
+    return true;
+}
+
+void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text) {
+    struct attempt *a = mem_zalloc(sizeof(*a));
+    a->whole = deferred_create(c, spec);
+    buf_append_slice(&a->text, text);
+    c->flags |= CLIENT_RUNS_ALONE;
+    c->thread->stats.everywhere++;
+    send_attempt(a);
+}

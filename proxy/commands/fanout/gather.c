@@ -1,0 +1,366 @@
+/* A part is a request without a client whose `done` puts its reply into the gather; the last one merges. When
+ * the client goes meanwhile, the whole stays until its parts are in. */
+#include "proxy/commands/fanout/gather.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/clients/private.h"
+#include "proxy/clients/routing/fresh_reads.h"
+#include "proxy/clients/routing/reads.h"
+#include "proxy/clients/routing/redirect.h"
+#include "proxy/clients/routing/scripts.h"
+#include "proxy/commands/fanout/copy_request.h"
+#include "proxy/servers/tracking/tracking_conns.h"
+#include <stdlib.h>
+
+static struct gather *gather_for(struct clients *clients, struct request *whole, unsigned part_count) {
+    struct gather *g = mem_zalloc(sizeof(*g) + part_count * sizeof(*g->parts));
+    g->clients = clients;
+    g->left = g->part_count = part_count;
+    g->whole = whole;
+    return g;
+}
+
+static struct gather *gather_new(struct client *c, const struct command_spec *spec, unsigned part_count,
+                                 size_t cost) {
+    struct request *whole = client_request(c, spec);
+    whole->flags |= REQUEST_PARTS;
+    client_queue(c, whole, cost);
+    return gather_for(c->clients, whole, part_count);
+}
+
+/* RANDOMKEY is not always of the same shard. */
+static struct merge merge_of(const struct gather *g) {
+    bool random = g->whole->spec->id == CMD_RANDOMKEY;
+    return (struct merge){.spec = g->whole->spec,
+                          .parts = g->parts,
+                          .part_count = g->part_count,
+                          .positions = g->positions,
+                          .begin = random ? thread_random(g->clients->thread) % g->part_count : 0};
+}
+
+void gather_merge(const struct gather *g, struct buf *out) {
+    struct merge m = merge_of(g);
+    merge_replies(&m, out);
+}
+
+bool gather_digest(struct gather *g) {
+    struct merge m = merge_of(g);
+    merge_digests(&m, &g->whole->reply);
+    return true;
+}
+
+static void finish(struct gather *g) {
+    struct request *whole = g->whole;
+    bool over = true;
+    if (g->finished)
+        over = g->finished(g);
+    else if (whole->client)
+        gather_merge(g, &whole->reply);
+    for (unsigned i = 0; i < g->part_count + g->check_count; i++)
+        buf_deinit(&g->parts[i].reply);
+    mem_free(g->positions);
+    struct thread *t = g->clients->thread;
+    mem_free(g);
+    if (over) deferred_finish(t, whole);
+}
+
+static void part_done(struct request *r) {
+    struct gather *g = r->owner;
+    g->parts[r->part].reply = r->reply;
+    r->reply = (struct buf){0};
+    if (--g->left == 0) finish(g);
+}
+
+static void part_writes(struct request *r, uint64_t bit) {
+    const struct gather *g = r->owner;
+    if (g->whole->client) g->whole->client->wrote |= bit;
+}
+
+static const struct request_ops part_ops = {redirect_refused, redirect_lost, part_writes,
+                                            redirect_probe_done};
+
+static struct request *part_new(struct gather *g, unsigned index, uint32_t place) {
+    struct request *r = request_new(g->clients->thread, g->whole->spec, part_done, g);
+    r->ops = &part_ops;
+    if (unlikely(r->spec->acl & ACL_SCRIPTING) && place != REQUEST_NO_PLACE)
+        r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(r->spec) ? REQUEST_RUNS_SCRIPT : 0);
+    r->part = index;
+    r->place = place;
+    return r;
+}
+
+/* The part is answered with that. */
+static void part_refuse(struct thread *t, struct request *part, const struct upstream *u) {
+    if (u)
+        request_fail(t, part, "CLUSTERDOWN shard '%s' at %s is down: %s", u->shard, u->at, u->down_why);
+    else
+        request_fail(t, part, "CLUSTERDOWN Hash slot not served");
+    t->stats.refused_down++;
+    request_release(t, part);
+}
+
+/* It waits for another primary. */
+static void part_hold(const struct client *c, struct request *part, const struct slice *words, int count) {
+    struct buf text = {0};
+    backend_append_words(&text, words, count);
+    redirect_hold(c, part, buf_slice(&text));
+    buf_deinit(&text);
+}
+
+/* The server of the part; NULL: it is down, and the part was answered with that. */
+static struct backend *part_backend(const struct client *c, struct request *part, struct upstream *u) {
+    struct backend *b =
+        u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c)) : NULL;
+    if (b == NULL) part_refuse(c->thread, part, u);
+    return b;
+}
+
+/* --- copies --- */
+
+static bool copies_done(struct gather *g) {
+    buf_append_slice(&g->whole->reply, buf_slice(&g->parts[0].reply));
+    return true;
+}
+
+void gather_copies(struct client *c, const struct command_spec *spec, const struct slice *words, int count,
+                   uint32_t place) {
+    size_t cost = 0;
+    for (int i = 0; i < count; i++)
+        cost += words[i].len;
+    struct gather *g = gather_new(c, spec, 1, cost);
+    g->finished = copies_done;
+    copy_request_run(c, part_new(g, 0, place), words, count);
+}
+
+/* --- by group --- */
+
+static int compare(const void *a, const void *b) {
+    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
+    return (left > right) - (left < right);
+}
+
+void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
+                  const uint32_t *places, struct split_keys keys, size_t cost) {
+    struct thread *t = c->thread;
+    const struct router *router = &c->servers->router;
+    unsigned key_count = keys.count, step = keys.step, part_count = 0;
+    uint64_t *order =
+        mem_alloc(key_count * sizeof(*order)); /* group and index: parts side by side, keys in order */
+    for (unsigned i = 0; i < key_count; i++)
+        order[i] = (uint64_t)router_group(router, places[i]) << 32 | i;
+    qsort(order, key_count, sizeof(*order), compare);
+    for (unsigned i = 0; i < key_count; i++)
+        part_count += i == 0 || order[i] >> 32 != order[i - 1] >> 32;
+
+    struct gather *g = gather_new(c, spec, part_count, cost);
+    if (fresh_reads_apply(c)) fresh_reads_split(g->whole);
+    g->positions = mem_alloc(key_count * sizeof(*g->positions));
+    struct slice *words = mem_alloc((size_t)argc * sizeof(*words));
+    memcpy(words, argv, keys.first * sizeof(*words));
+    for (unsigned at = 0, part = 0; at < key_count; part++) {
+        uint64_t group = order[at] >> 32;
+        uint32_t place = places[(uint32_t)order[at]];
+        int count = (int)keys.first;
+        g->parts[part].first = at;
+        for (; at < key_count && order[at] >> 32 == group; at++) {
+            unsigned key = (uint32_t)order[at];
+            g->positions[at] = key;
+            for (unsigned i = 0; i < step; i++)
+                words[count++] = argv[keys.first + key * step + i];
+        }
+        g->parts[part].count = at - g->parts[part].first;
+        char digits[NUM_INT64_CHARS_MAX];
+        if (keys.counted) words[1] = (struct slice){digits, num_format_uint64(digits, g->parts[part].count)};
+        for (unsigned i = keys.first + key_count * step; i < (unsigned)argc; i++)
+            words[count++] = argv[i];
+        if (unlikely(router->copies > 1) && copy_request_is_needed(c, spec, place)) {
+            copy_request_run(c, part_new(g, part, place), words, count);
+            continue;
+        }
+        struct request *r = part_new(g, part, place);
+        struct upstream *u;
+        struct backend *b =
+            fresh_reads_apply(c) ? fresh_reads_route(g->whole, r, &u) : reads_backend(c, spec, place, &u);
+        if (b)
+            backend_send_words(b, r, words, count);
+        else if (u && redirect_may_wait(c->servers, place))
+            part_hold(c, r, words, count);
+        else
+            part_refuse(t, r, u);
+    }
+    mem_free(words);
+    mem_free(order);
+    t->stats.split++;
+}
+
+/* --- to all --- */
+
+/* `whole` is NULL if the request is not queued yet. */
+static void ask_all(struct client *c, const struct command_spec *spec, struct request *whole,
+                    struct slice text, bool (*finished)(struct gather *g), void *owner) {
+    struct thread *t = c->thread;
+    struct servers *s = c->servers;
+    bool all = spec->flags & COMMAND_WRITE; /* what was not flushed, say, comes back with its server */
+    unsigned count = 0, part = 0;
+    TOPOLOGY_FOR(shard, s->map) count += all || !servers_left_out(s, shard);
+    if (count == 0) { /* each says why it is left out */
+        all = true;
+        count = topology_shards(s->map);
+    }
+    struct gather *g =
+        whole ? gather_for(c->clients, whole, count) : gather_new(c, spec, count, text.len * count);
+    g->finished = finished;
+    g->owner = owner;
+    TOPOLOGY_FOR(shard, s->map) {
+        if (!all && servers_left_out(s, shard)) continue;
+        struct request *r = part_new(g, part++, REQUEST_NO_PLACE);
+        struct backend *b = part_backend(c, r, servers_upstream(s, shard));
+        if (b) backend_send(b, r, text.ptr, text.len);
+    }
+    t->stats.everywhere++;
+}
+
+void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
+                       bool (*finished)(struct gather *g), void *owner) {
+    ask_all(c, spec, NULL, text, finished, owner);
+}
+
+void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
+                     void *owner) {
+    ask_all(whole->client, whole->spec, whole, text, finished, owner);
+}
+
+void gather_owners_checked(struct request *whole, struct slice text, struct slice check,
+                           bool (*finished)(struct gather *g), void *owner) {
+    struct client *c = whole->client;
+    const struct topology *map = c->servers->map;
+    bool owns[TOPOLOGY_SHARDS_MAX] = {false};
+    unsigned count = 0, part = 0;
+    must(map->can_migrate);
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        owns[map->owner[slot]] = true;
+    TOPOLOGY_FOR(shard, map) count += owns[shard];
+    struct gather *g = gather_for(c->clients, whole, 3 * count);
+    g->part_count = count;
+    g->check_count = 2 * count;
+    g->finished = finished;
+    g->owner = owner;
+    TOPOLOGY_FOR(shard, map) {
+        if (!owns[shard]) continue;
+        const unsigned order[] = {count + part, part, 2 * count + part};
+        for (unsigned i = 0; i < 3; i++) {
+            struct slice command = order[i] == part ? text : check;
+            struct request *r = part_new(g, order[i], REQUEST_NO_PLACE);
+            struct backend *b = part_backend(c, r, servers_upstream(c->servers, shard));
+            if (b) backend_send(b, r, command.ptr, command.len);
+        }
+        part++;
+    }
+}
+
+void gather_first_shard(struct client *c, const struct command_spec *spec, struct slice text,
+                        bool (*finished)(struct gather *g), void *owner) {
+    struct gather *g = gather_new(c, spec, 1, text.len);
+    struct request *r = part_new(g, 0, REQUEST_NO_PLACE);
+    struct upstream *u = NULL;
+    g->finished = finished;
+    g->owner = owner;
+    c->flags |= CLIENT_WAITS;
+    TOPOLOGY_FOR(shard, c->servers->map) {
+        u = servers_upstream(c->servers, shard);
+        struct backend *b = private_open(c, u);
+        if (b == NULL) continue;
+        backend_send(b, r, text.ptr, text.len);
+        return;
+    }
+    part_refuse(c->thread, r, u);
+}
+
+/* --- WAIT --- */
+
+void gather_end_wait(struct client *c) {
+    c->flags &= ~(uint32_t)CLIENT_WAITS;
+    private_end_wait(c, false);
+}
+
+/* The connections go back; those of a client that went away were closed with it. */
+static bool waited(struct gather *g) {
+    struct client *c = g->whole->client;
+    if (c == NULL) return true;
+    gather_end_wait(c);
+    gather_merge(g, &g->whole->reply);
+    return true;
+}
+
+/* All that the client wrote is answered by now (dispatch.c), and a server waits for what it had written up to
+ * the connection's last command: that is the ECHO. (PING would be refused while the server cannot save, and a
+ * refused command marks nothing.) */
+static void ask_alone(struct gather *g, struct client *c, unsigned part, uint16_t shard, struct slice text) {
+    struct upstream *u = servers_upstream(c->servers, shard);
+    struct request *r = part_new(g, part, REQUEST_NO_PLACE);
+    struct backend *b = private_open(c, u);
+    if (b == NULL) {
+        part_refuse(c->thread, r, u);
+        return;
+    }
+    backend_send_words(b, request_new(c->thread, NULL, request_ignore, NULL),
+                       (struct slice[]){SLICE("ECHO"), SLICE("")}, 2);
+    backend_send(b, r, text.ptr, text.len);
+}
+
+void gather_wait(struct client *c, const struct command_spec *spec, struct slice text) {
+    struct thread *t = c->thread;
+    const struct topology *map = c->servers->map;
+    uint64_t wrote = c->wrote;
+    unsigned count = 0, part = 0;
+    TOPOLOGY_FOR(shard, map) count += (wrote >> shard % 64) & 1;
+    if (count == 0) {
+        wrote = UINT64_MAX;
+        count = topology_shards(map);
+    }
+    struct gather *g = gather_new(c, spec, count, text.len * count);
+    g->finished = waited;
+    c->flags |= CLIENT_WAITS;
+    TOPOLOGY_FOR(shard, map)
+    if (wrote >> shard % 64 & 1) ask_alone(g, c, part++, shard, text);
+    t->stats.everywhere++;
+}
+
+void gather_one_more(struct request *whole, uint16_t shard, const struct slice *words, int count,
+                     bool (*finished)(struct gather *g), void *owner) {
+    struct client *c = whole->client;
+    struct gather *g = gather_for(c->clients, whole, 1);
+    g->parts[0].first = shard;
+    g->finished = finished;
+    g->owner = owner;
+    struct request *r = part_new(g, 0, REQUEST_NO_PLACE);
+    struct backend *b = part_backend(c, r, servers_upstream(c->servers, shard));
+    if (b) backend_send_words(b, r, words, count);
+}
+
+void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
+                       bool (*finished)(struct gather *g), void *owner) {
+    struct client *c = whole->client;
+    struct gather *g = gather_for(c->clients, whole, 1);
+    g->finished = finished;
+    g->owner = owner;
+    struct request *r = part_new(g, 0, place);
+    struct upstream *u = servers_owner(c->servers, place);
+    struct backend *b =
+        u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c)) : NULL;
+    if (b)
+        backend_send_words(b, r, words, count);
+    else if (u && redirect_may_wait(c->servers, place))
+        part_hold(c, r, words, count);
+    else
+        part_refuse(c->thread, r, u);
+}
+
+void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_t shard,
+                      const struct slice *words, int count) {
+    struct request *whole = deferred_create(c, spec);
+    gather_one_more(whole, shard, words, count, NULL, NULL);
+}

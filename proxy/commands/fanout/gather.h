@@ -1,0 +1,76 @@
+/* One command that goes to several servers, and one reply out of theirs.
+ *
+ *      MGET a b c d ─► slot 1: MGET a c ─┐
+ *                   └► slot 7: MGET b d ─┴─► merge: [a, b, c, d]
+ *
+ * What the parts are is told by the command's declaration: split by group (router.h), or the same bytes for
+ * every shard; how replies become one, by its routing kind. */
+#ifndef TORC_PROXY_GATHER_H
+#define TORC_PROXY_GATHER_H
+
+#include "proxy/clients/client.h"
+#include "proxy/commands/fanout/merge.h"
+
+struct gather {
+    /* Instead of merging, once all parts are there. True: whole->reply is the reply; false: whoever it hands
+     * `whole` to calls deferred_finish. NULL: they are merged by their kind. */
+    bool (*finished)(struct gather *g);
+    void *owner; /* of `finished` */
+    struct clients *clients;
+    struct request *whole;
+    unsigned left, part_count;
+    unsigned check_count; /* further parts behind those, which are not merged */
+    uint32_t *positions;  /* owned; where the elements of the parts stand in the whole reply; NULL: nowhere */
+    struct merge_part parts[];
+};
+
+/* Where the keys of a command that is split stand: `count` of them from argv[first] on, each with `step` - 1
+ * arguments behind it. If `counted`, the argument before them is their number. What follows them goes into
+ * every part. */
+struct split_keys {
+    unsigned first, step, count;
+    bool counted;
+};
+
+/* Both queue a request of the client. `places[i]` is the place of the i-th key (router.h); they are of
+ * several groups; `cost` as in client_queue. */
+void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
+                  const uint32_t *places, struct split_keys keys, size_t cost);
+void gather_all_shards(struct client *c, const struct command_spec *spec, struct slice text,
+                       bool (*finished)(struct gather *g), void *owner);
+
+/* WAIT and its like: asks the shards that the client wrote to (all, if it wrote nothing), each on a
+ * connection of the client's own. It blocks, and nobody else is behind it. */
+void gather_wait(struct client *c, const struct command_spec *spec, struct slice text);
+/* Queues a command for the copies of a place, or a flush for all servers (copy_request.h). */
+void gather_copies(struct client *c, const struct command_spec *spec, const struct slice *words, int count,
+                   uint32_t place);
+
+void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_t shard,
+                      const struct slice *words, int count);
+
+/* The same for a request of a client that is there, deferred already, with `finished` as above. */
+void gather_one_more(struct request *whole, uint16_t shard, const struct slice *words, int count,
+                     bool (*finished)(struct gather *g), void *owner);
+/* To the owner of a place. It follows redirects in order, and waits for a failover. */
+void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
+                       bool (*finished)(struct gather *g), void *owner);
+/* To each shard that owns slots, with the command `check` before and after it on the same connection. For
+ * part i, their replies are parts part_count + i and 2 * part_count + i. */
+void gather_owners_checked(struct request *whole, struct slice text, struct slice check,
+                           bool (*finished)(struct gather *g), void *owner);
+void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
+                     void *owner);
+
+/* Asks the first shard that is up, on a connection of the client's own. The client waits as in WAIT, until
+ * `finished` calls gather_end_wait. */
+void gather_first_shard(struct client *c, const struct command_spec *spec, struct slice text,
+                        bool (*finished)(struct gather *g), void *owner);
+void gather_end_wait(struct client *c);
+
+/* A gather's `finished` for DEBUG DIGEST. */
+bool gather_digest(struct gather *g);
+/* Writes one reply for those of all parts. */
+void gather_merge(const struct gather *g, struct buf *out);
+
+#endif

@@ -1,0 +1,113 @@
+/* Adjusts the servers' replies by the proxy's subscriber counts. A PUBLISH count of 0 is left alone: the
+ * server delivered nothing (our subscriptions may be reconnecting), so none of our clients got the message
+ * either. */
+#include "proxy/commands/fanout/publish.h"
+#include "commands/command_ids.h"
+#include "common/base/map.h"
+#include "common/base/num.h"
+#include "common/resp/resp_reply.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/clients/pubsub/subscriber_counts.h"
+
+static bool read_int(const struct buf *reply, int64_t *out) {
+    return reply->len > 3 && reply->ptr[0] == ':' && num_parse_int64(reply->ptr + 1, reply->len - 3, out);
+}
+
+static bool published(struct gather *g) {
+    const struct buf *reply = &g->parts[0].reply;
+    int64_t count;
+    if (read_int(reply, &count))
+        buf_printf(&g->whole->reply, ":%lld\r\n",
+                   (long long)(count ? count + (int64_t)(intptr_t)g->owner : 0));
+    else
+        buf_append_slice(&g->whole->reply, buf_slice(reply));
+    return true;
+}
+
+bool publish_take(struct client *c, const struct command_spec *spec, uint32_t place, const struct slice *argv,
+                  int argc) {
+    int64_t more = subscriber_counts_hidden(c->clients->subscriber_counts, spec->id == CMD_SPUBLISH, argv[1]);
+    if (more == 0) return false;
+    gather_place_more(deferred_create(c, spec), place, argv, argc, published, (void *)(intptr_t)more);
+    return true;
+}
+
+/* --- PUBSUB --- */
+
+/* Removes duplicate names: a keyspace notification channel is subscribed on every server. */
+static void merge_names(const struct gather *g, struct buf *out) {
+    struct map seen;
+    struct buf names = {0};
+    size_t count = 0;
+    map_init(&seen, (uint64_t)(uintptr_t)g);
+    for (unsigned i = 0; i < g->part_count; i++) {
+        const char *at = g->parts[i].reply.ptr, *end = at + g->parts[i].reply.len;
+        struct resp_token head, name;
+        if (!resp_token_next(&at, end, &head) || head.type != '*') continue;
+        for (int64_t k = 0; k < head.count; k++) {
+            const char *start = at;
+            if (!resp_token_next(&at, end, &name)) break;
+            if (map_put(&seen, name.text, &seen)) continue;
+            buf_append(&names, start, (size_t)(at - start));
+            count++;
+        }
+    }
+    buf_printf(out, "*%zu\r\n", count);
+    buf_append_slice(out, buf_slice(&names));
+    buf_deinit(&names);
+    map_deinit(&seen);
+}
+
+/* Servers count patterns but do not list them, so no union can be formed. The largest count is exact as
+ * long as all pattern subscribers subscribe on every server. */
+static void merge_patterns(const struct gather *g, struct buf *out) {
+    int64_t most = (int64_t)subscriber_counts_names(g->clients->subscriber_counts, 'p'), count;
+    for (unsigned i = 0; i < g->part_count; i++)
+        if (read_int(&g->parts[i].reply, &count) && count > most) most = count;
+    buf_printf(out, ":%lld\r\n", (long long)most);
+}
+
+static void merge_counts(const struct gather *g, bool sharded, struct buf *out) {
+    struct buf sums = {0};
+    gather_merge(g, &sums);
+    const char *at = sums.ptr, *end = at + sums.len;
+    struct resp_token head, name, count;
+    bool ok = resp_token_next(&at, end, &head) && head.type == '*';
+    if (ok) buf_append(out, sums.ptr, (size_t)(at - sums.ptr));
+    for (int64_t i = 0; ok && i + 1 < head.count; i += 2) {
+        const char *start = at;
+        ok = resp_token_next(&at, end, &name);
+        if (ok) buf_append(out, start, (size_t)(at - start));
+        ok = ok && resp_token_next(&at, end, &count);
+        if (!ok) break;
+        struct subscriber_sum ours =
+            subscriber_counts_get(g->clients->subscriber_counts, sharded ? 's' : 'c', name.text);
+        bool everywhere = !sharded && subscriber_counts_is_event(name.text);
+        int64_t others = count.count - ours.threads * (everywhere ? g->part_count : 1);
+        buf_printf(out, ":%lld\r\n", (long long)((others > 0 ? others : 0) + ours.clients));
+    }
+    if (!ok) {
+        buf_clear(out);
+        buf_append_slice(out, buf_slice(&sums));
+    }
+    buf_deinit(&sums);
+}
+
+bool publish_merge(struct gather *g) {
+    struct buf *out = &g->whole->reply;
+    if (g->whole->client == NULL) return true;
+    for (unsigned i = 0; i < g->part_count; i++) {
+        const struct buf *reply = &g->parts[i].reply;
+        if (reply->len && reply->ptr[0] != '-') continue;
+        buf_append_slice(out, buf_slice(reply));
+        return true;
+    }
+    switch (g->whole->spec->id) {
+    case CMD_PUBSUB_CHANNELS:
+    case CMD_PUBSUB_SHARDCHANNELS: merge_names(g, out); break;
+    case CMD_PUBSUB_NUMPAT: merge_patterns(g, out); break;
+    case CMD_PUBSUB_NUMSUB: merge_counts(g, false, out); break;
+    default: merge_counts(g, true, out); break;
+    }
+    return true;
+}

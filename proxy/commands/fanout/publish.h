@@ -1,0 +1,14 @@
+/* PUBLISH and PUBSUB, with counts corrected to clients (clients/pubsub/subscriber_counts.h). */
+#ifndef TORC_PROXY_PUBLISH_H
+#define TORC_PROXY_PUBLISH_H
+
+#include "proxy/commands/fanout/gather.h"
+
+/* Sends PUBLISH or SPUBLISH to the owner of `place` and corrects its reply. Returns false, without
+ * sending, if no correction is needed. */
+bool publish_take(struct client *c, const struct command_spec *spec, uint32_t place, const struct slice *argv,
+                  int argc);
+/* The gather's `finished` callback for PUBSUB CHANNELS, NUMSUB, NUMPAT and their sharded forms. */
+bool publish_merge(struct gather *g);
+
+#endif

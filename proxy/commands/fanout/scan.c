@@ -1,0 +1,231 @@
+/* The cursor carries the whole state, so any proxy can go on with it. Both of its forms are below 2^53, which
+ * JavaScript can hold.
+ *
+ *      by slot    │ 1 │ position (26 bits) │ fingerprint (12) │ slot (14) │
+ *      by shard   │ 0 │ fallback (1) │ cursor of the server (37 bits) │ mark (4) │ shard (10) │
+ *
+ * Once slots have begun to move, the scan goes by slot, with CLUSTERSCAN. That is routed and redirected like
+ * a key, so each slot is read from its owner of the moment. The server starts a slot anew if the fingerprint
+ * is not its own. A scan by shard from before the first move begins again. Until then cursors keep the form
+ * that older proxies understand. If a server refuses CLUSTERSCAN, the scan begins again by shard, with the
+ * fallback bit set so that it stays that way.
+ *
+ * A server's cursor is below the number of its buckets. When a server is through, the next shard begins with
+ * cursor 0; after the last one the answer is 0. A shard that had nothing at all is passed over in the same
+ * call. What SCAN guarantees holds shard by shard, so it holds for all.
+ *
+ * A shard keeps its number whatever becomes of its servers. But a cursor means something to the server alone
+ * that gave it: the mark is of its address, and where another one is primary now, the shard begins anew. Some
+ * keys come twice then, and none is missed. */
+#include "proxy/commands/fanout/scan.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/resp/resp_reply.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/commands/fanout/gather.h"
+#include <stdio.h>
+
+#define SHARD_BITS       10
+#define MARK_BITS        4
+#define CURSOR_BITS      37
+#define FALLBACK         ((uint64_t)1 << (SHARD_BITS + MARK_BITS + CURSOR_BITS))
+#define SLOT_BITS        14
+#define FINGERPRINT_BITS 12
+#define POSITION_BITS    26
+#define BY_SLOT          ((uint64_t)1 << (SLOT_BITS + FINGERPRINT_BITS + POSITION_BITS))
+#define EMPTY_RANGES_MAX 32
+_Static_assert(TOPOLOGY_SHARDS_MAX <= 1 << SHARD_BITS, "a cursor names any shard");
+
+struct scan {
+    struct slice *words; /* owned, with their bytes; the cursor's is replaced */
+    int count;
+    bool is_fallback;
+    unsigned empty_ranges; /* passed over in this call */
+};
+
+static void scan_free(struct scan *scan) {
+    mem_free(scan->words);
+    mem_free_sized(scan, sizeof(*scan));
+}
+
+/* `keys` is the rest of a server's reply. */
+static void write_reply(struct buf *out, uint64_t cursor, struct slice keys) {
+    char text[NUM_INT64_CHARS_MAX];
+    size_t len = num_format_uint64(text, cursor);
+    buf_printf(out, "*2\r\n$%zu\r\n%.*s\r\n", len, (int)len, text);
+    buf_append_slice(out, keys);
+}
+
+/* --- by shard --- */
+
+static bool answered(struct gather *g);
+
+static void ask(struct request *whole, struct scan *scan, uint16_t shard, uint64_t position) {
+    char text[NUM_INT64_CHARS_MAX];
+    scan->words[0] = SLICE("SCAN");
+    scan->words[1] = (struct slice){text, num_format_uint64(text, position)};
+    gather_one_more(whole, shard, scan->words, scan->count, answered, scan);
+}
+
+static uint64_t mark_of(struct servers *s, uint16_t shard) {
+    return servers_upstream(s, shard)->name_hash & ((1 << MARK_BITS) - 1);
+}
+
+/* The shard is through and had nothing: the next one may have. */
+static bool is_barren(const struct buf *reply) {
+    return reply->len == 15 && memcmp(reply->ptr, "*2\r\n$1\r\n0\r\n*0\r\n", 15) == 0;
+}
+
+/* The shard's reply with our cursor in it. False: it is no reply to SCAN. */
+static bool translate(struct servers *s, const struct merge_part *part, bool is_fallback, struct buf *out) {
+    const char *at = part->reply.ptr, *end = at + part->reply.len;
+    struct resp_token head, cursor;
+    uint64_t position, shard = part->first;
+    if (!resp_token_next(&at, end, &head) || head.type != '*' || head.count != 2) return false;
+    if (!resp_token_next(&at, end, &cursor) || !num_parse_uint64(cursor.text.ptr, cursor.text.len, &position))
+        return false;
+    if (position >> CURSOR_BITS) return false;
+    uint64_t next = servers_next(s, (unsigned)shard + 1);
+    if (next == s->map->shard_count) next = 0;
+    if (position && shard < s->map->shard_count && s->map->shards[shard].name)
+        next = position << (MARK_BITS + SHARD_BITS) | mark_of(s, (uint16_t)shard) << SHARD_BITS | shard;
+    write_reply(out, next && is_fallback ? next | FALLBACK : next, (struct slice){at, (size_t)(end - at)});
+    return true;
+}
+
+static bool answered(struct gather *g) {
+    struct scan *scan = g->owner;
+    struct request *whole = g->whole;
+    struct servers *s = g->clients->servers;
+    const struct merge_part *part = &g->parts[0];
+    uint16_t next = servers_next(s, part->first + 1);
+    if (whole->client && is_barren(&part->reply) && next < s->map->shard_count) {
+        ask(whole, scan, next, 0);
+        return false;
+    }
+    if (merge_is_error(&part->reply))
+        buf_append_slice(&whole->reply, buf_slice(&part->reply));
+    else if (!translate(s, part, scan->is_fallback, &whole->reply))
+        buf_append_str(&whole->reply, "-ERR the shard's reply is none to SCAN\r\n");
+    scan_free(scan);
+    return true;
+}
+
+/* --- by slot --- */
+
+static bool slot_answered(struct gather *g);
+
+static void ask_slot(struct request *whole, struct scan *scan, uint64_t cursor) {
+    char tag[SLOTS_TAG_CHARS + 1], text[64];
+    unsigned slot = cursor % SLOTS_COUNT, fingerprint = cursor >> SLOT_BITS & ((1 << FINGERPRINT_BITS) - 1);
+    snprintf(text, sizeof(text), "%03x-{%s}-%llu", fingerprint, slots_tag_for(slot, tag),
+             (unsigned long long)(cursor % BY_SLOT >> (SLOT_BITS + FINGERPRINT_BITS)));
+    scan->words[0] = SLICE("CLUSTERSCAN");
+    scan->words[1] = slice_of(text);
+    gather_place_more(whole, slot, scan->words, scan->count, slot_answered, scan);
+}
+
+/* Converts "0" or "fingerprint-{tag}-position". */
+static bool read_slot_cursor(struct slice text, uint64_t *cursor) {
+    static const char digits[] = "0123456789abcdef";
+    uint64_t position, fingerprint = 0;
+    *cursor = 0;
+    if (slice_eq(text, SLICE("0"))) return true;
+    const char *dash = text.len > FINGERPRINT_BITS / 4 ? memrchr(text.ptr, '-', text.len) : NULL;
+    if (dash == NULL || !num_parse_uint64(dash + 1, (size_t)(text.ptr + text.len - dash - 1), &position) ||
+        position >> POSITION_BITS)
+        return false;
+    for (unsigned i = 0; position && i < FINGERPRINT_BITS / 4; i++) {
+        const char *digit = memchr(digits, text.ptr[i], 16);
+        if (digit == NULL) return false;
+        fingerprint = fingerprint << 4 | (uint64_t)(digit - digits);
+    }
+    *cursor = BY_SLOT | (position << FINGERPRINT_BITS | fingerprint) << SLOT_BITS | slots_of_key(text);
+    return true;
+}
+
+static bool lacks_clusterscan(struct slice reply) {
+    return resp_is_error(reply, "ERR unknown") || resp_is_error(reply, "NOPERM") ||
+           resp_is_error(reply, "ERR This instance has cluster support disabled");
+}
+
+static bool slot_answered(struct gather *g) {
+    struct scan *scan = g->owner;
+    struct request *whole = g->whole;
+    struct servers *s = g->clients->servers;
+    const struct buf *reply = &g->parts[0].reply;
+    const char *at = reply->ptr, *end = at + reply->len;
+    struct resp_token head, text;
+    uint64_t cursor;
+    bool may_ask = whole->client && !g->clients->thread->closing && servers_next(s, 0) < s->map->shard_count;
+    if (may_ask && lacks_clusterscan(buf_slice(reply))) {
+        scan->is_fallback = true;
+        ask(whole, scan, servers_next(s, 0), 0);
+        return false;
+    }
+    if (merge_is_error(reply)) {
+        buf_append_slice(&whole->reply, buf_slice(reply));
+    } else if (!resp_token_next(&at, end, &head) || head.type != '*' || head.count != 2 ||
+               !resp_token_next(&at, end, &text) || !read_slot_cursor(text.text, &cursor)) {
+        buf_append_str(&whole->reply, "-ERR the shard's reply to CLUSTERSCAN is not valid\r\n");
+    } else {
+        struct slice keys = {at, (size_t)(end - at)};
+        /* A range of slots had no keys, and the next one is at another shard. */
+        if (may_ask && cursor && cursor % BY_SLOT < SLOTS_COUNT && slice_eq(keys, SLICE("*0\r\n")) &&
+            servers_owner(s, cursor % SLOTS_COUNT) != servers_owner(s, (cursor - 1) % SLOTS_COUNT) &&
+            ++scan->empty_ranges < EMPTY_RANGES_MAX) {
+            ask_slot(whole, scan, cursor);
+            return false;
+        }
+        write_reply(&whole->reply, cursor, keys);
+    }
+    scan_free(scan);
+    return true;
+}
+
+/* SLOT is an option of CLUSTERSCAN only. SCAN's own error is wanted for it. */
+static bool goes_by_slot(const struct topology *map, uint64_t cursor, const struct slice *argv, int argc) {
+    for (int i = 2; i < argc; i += 2)
+        if (slice_is(argv[i], "slot")) return false;
+    if (cursor / BY_SLOT == 1) return !map->is_pool;
+    return map->can_migrate && map->has_migrated && cursor < FALLBACK;
+}
+
+/* --- the command --- */
+
+static struct scan *scan_create(const struct slice *argv, int argc) {
+    struct scan *scan = mem_zalloc(sizeof(*scan));
+    scan->count = argc;
+    scan->words = slices_copy(argv, argc);
+    return scan;
+}
+
+void scan_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
+    struct servers *s = c->servers;
+    uint64_t cursor;
+    if (!num_parse_uint64(argv[1].ptr, argv[1].len, &cursor)) {
+        resp_error(client_reply_begin(c), "ERR invalid cursor");
+        client_reply_end(c);
+        return;
+    }
+    if (goes_by_slot(s->map, cursor, argv, argc)) {
+        ask_slot(deferred_create(c, spec), scan_create(argv, argc), cursor & BY_SLOT ? cursor : 0);
+        return;
+    }
+    unsigned shard = cursor & ((1 << SHARD_BITS) - 1);
+    uint64_t mark = cursor >> SHARD_BITS & ((1 << MARK_BITS) - 1),
+             position = (cursor & ~FALLBACK) >> (MARK_BITS + SHARD_BITS);
+    uint16_t asked = servers_next(s, shard);
+    if (asked >= s->map->shard_count) { /* of a map that is gone: it ends here */
+        struct resp_writer *reply = client_reply_begin(c);
+        resp_array(reply, 2);
+        resp_bulk_cstr(reply, "0");
+        resp_array(reply, 0);
+        client_reply_end(c);
+        return;
+    }
+    if (asked != shard || mark != mark_of(s, asked)) position = 0;
+    struct scan *scan = scan_create(argv, argc);
+    scan->is_fallback = cursor & FALLBACK;
+    ask(deferred_create(c, spec), scan, asked, position);
+}

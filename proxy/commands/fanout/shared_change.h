@@ -1,0 +1,20 @@
+/* ACL SETUSER, ACL DELUSER and CONFIG SET, which concern every member of a deployment.
+ *
+ *      the map comes from Torc's sentinels ─► GUARD SHARE … to one primary ─► its reply
+ *                     │                                └─ it cannot share ─┐
+ *                     └─ any other map ────────────────────────────────────┴─► the plain command to all shards
+ *
+ * The primary replies once the other members have the change, so the request takes a private connection. */
+#ifndef TORC_PROXY_SHARED_CHANGE_H
+#define TORC_PROXY_SHARED_CHANGE_H
+
+#include "proxy/commands/fanout/gather.h"
+
+/* Whether this command is sent with GUARD SHARE. It must then wait for the client's earlier requests. */
+bool shared_change_applies(const struct client *c, const struct command_spec *spec);
+/* Used like gather_all_shards, which it falls back to. An option that holds a clear-text password is refused
+ * in a deployment that shares, unless `logins_to_primaries` is set. */
+void shared_change_send(struct client *c, const struct command_spec *spec, struct slice text,
+                        bool logins_to_primaries, bool (*finished)(struct gather *g), void *owner);
+
+#endif

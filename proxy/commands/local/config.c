@@ -1,0 +1,517 @@
+/* A CONFIG that concerns both sides asks the shards first, in one go; when all of them agree the config
+ * context does its part. So an error of a server leaves the proxy as it was. */
+#include "proxy/commands/local/config.h"
+#include "commands/command_ids.h"
+#include "common/base/glob.h"
+#include "common/base/log.h"
+#include "common/base/mem.h"
+#include "common/base/version.h"
+#include "common/resp/resp_reply.h"
+#include "proxy/cache/hot_cache.h"
+#include "proxy/clients/clients.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/commands/fanout/gather.h"
+#include "proxy/commands/fanout/shared_change.h"
+#include "proxy/commands/stats/metrics.h"
+#include "proxy/servers/backend.h"
+#include "proxy/servers/map/publisher.h"
+#include "proxy/topology/map_lines.h"
+#include "proxy/users/access.h"
+
+#define FILES_US 1000000 /* between two looks at certificates */
+
+/* --- what came of a change goes to all threads: settings first, then the map --- */
+
+static void take_settings(struct commands *c, struct proxy_settings *fresh) {
+    thread_set(c->thread, fresh);
+    servers_set(c->servers);
+    access_set(c->clients);
+    clients_set(c->clients);
+    hot_cache_set(c->clients);
+}
+
+struct change {
+    struct proposal proposal;
+    struct topology *map; /* owned, until it is applied */
+    void (*done)(void *owner);
+    void *owner;
+};
+
+static bool apply(struct proposal *p, struct topology **next) {
+    struct change *change = LIST_OWNER(p, struct change, proposal);
+    const struct topology *old = *next;
+    topology_follow(change->map, old);
+    *next = change->map;
+    change->map = NULL;
+    topology_return(&old);
+    return true;
+}
+
+static void known(struct proposal *p) {
+    struct change *change = LIST_OWNER(p, struct change, proposal);
+    const struct topology *unused = change->map;
+    topology_return(&unused);
+    if (change->done) change->done(change->owner);
+    mem_free_sized(change, sizeof(*change));
+}
+
+/* `done` (NULL: nobody waits) is called when all threads have it. */
+static void propose_map(struct servers *s, const struct topology *configured, void (*done)(void *owner),
+                        void *owner) {
+    struct change *change = mem_zalloc(sizeof(*change));
+    change->proposal.apply = apply;
+    change->proposal.known = known;
+    change->map = topology_copy(configured);
+    change->done = done;
+    change->owner = owner;
+    publisher_propose(s, &change->proposal);
+}
+
+struct job {
+    struct crew_call call;
+    struct request *whole;
+    uint16_t id; /* of the command */
+    uint8_t proto;
+    bool hides_passwords; /* the client gave no password, and must not learn one that the servers accept */
+    struct slice *words;  /* owned, with their bytes: patterns, or names and values, for the config context */
+    int count;
+    struct buf shards;            /* what a server said */
+    struct buf reply;             /* what the config context said */
+    struct buf map;               /* and of the map's options */
+    bool remaps;                  /* the map is another one */
+    struct proxy_settings *fresh; /* held; NULL: nothing changed */
+};
+
+static void job_free(struct job *job) {
+    mem_free(job->words);
+    buf_deinit(&job->shards);
+    buf_deinit(&job->reply);
+    buf_deinit(&job->map);
+    proxy_settings_return(&job->fresh);
+    mem_free_sized(job, sizeof(*job));
+}
+
+static struct job *job_new(const struct client *c, const struct command_spec *spec, const struct slice *words,
+                           int count) {
+    struct job *job = mem_zalloc(sizeof(*job));
+    job->id = spec->id;
+    job->proto = c->out.writer.proto;
+    job->hides_passwords = c->thread->conf->server_password && access_is_anonymous(c);
+    job->words = slices_copy(words, count);
+    job->count = count;
+    return job;
+}
+
+/* --- at the config context --- */
+
+static void set_failed(struct resp_writer *reply, struct slice name, const char *why) {
+    resp_errorf(reply, "ERR CONFIG SET failed (possibly related to argument '%.*s') - %s",
+                (int)(name.len < 128 ? name.len : 128), name.ptr, why);
+}
+
+/* Puts the pairs that make the map before the others. Their number in words; -1: one is there twice. */
+static int map_pairs_first(struct slice *words, int count) {
+    int first = 0;
+    for (int i = 0; i < count; i += 2) {
+        if (!map_lines_known(words[i])) continue;
+        for (int k = 0; k < first; k += 2)
+            if (words[k].len == words[i].len && strncasecmp(words[k].ptr, words[i].ptr, words[k].len) == 0)
+                return -1;
+        struct slice name = words[i], value = words[i + 1];
+        memmove(words + first + 2, words + first, (size_t)(i - first) * sizeof(*words));
+        words[first] = name;
+        words[first + 1] = value;
+        first += 2;
+    }
+    return first;
+}
+
+/* All or nothing: the map is made first, which changes nothing yet. */
+static void config_ctx_set(struct config_context *config_ctx, struct job *job, struct resp_writer *reply) {
+    struct slice about = job->words[0];
+    struct conf_error err = {{0}};
+    uint32_t errors = reply->error_count;
+    int of_map = map_pairs_first(job->words, job->count);
+    if (of_map < 0) {
+        set_failed(reply, about, "duplicate parameter");
+        return;
+    }
+    const struct topology *was = config_ctx->options->map, *fresh = NULL;
+    if (of_map) {
+        struct proxy_options next = *config_ctx->options;
+        fresh = next.map = map_lines_set(was, job->words, of_map, &about, &err);
+        if (fresh == NULL || !proxy_options_check(&next, &err)) {
+            set_failed(reply, about, err.text);
+            topology_return(&fresh);
+            return;
+        }
+    }
+    if (job->count > of_map)
+        conf_set(config_ctx->conf, job->words + of_map, job->count - of_map, (struct conf_caller){0}, reply);
+    else
+        resp_ok(reply);
+    if (reply->error_count != errors) {
+        topology_return(&fresh);
+        return;
+    }
+    if (fresh) {
+        config_ctx->options->map = (struct topology *)(uintptr_t)fresh;
+        config_ctx->options->map_was_set = job->remaps = true;
+        log_notice(config_ctx->log, "CONFIG SET has changed the map: %u shards own %u slots",
+                   topology_shards(fresh), topology_slots_owned(fresh));
+        topology_return(&was);
+    }
+    proxy_options_apply_log(config_ctx->options, config_ctx->log);
+    job->fresh = proxy_settings_take(config_ctx->options);
+}
+
+/* The options that make the map, as far as they are asked for. */
+static void config_ctx_get_map(const struct config_context *config_ctx, const struct job *job,
+                               struct resp_writer *reply) {
+    struct resp_deferred header = resp_deferred(reply);
+    size_t pairs = 0;
+    for (size_t i = 0; map_lines_name(i); i++) {
+        const char *name = map_lines_name(i);
+        struct buf value = {0};
+        bool asked = false;
+        for (int k = 0; k < job->count; k++)
+            asked = asked || glob_match(job->words[k].ptr, job->words[k].len, name, strlen(name), true);
+        if (!asked) continue;
+        map_lines_print(config_ctx->options->map, name, "", " ", &value);
+        resp_bulk_cstr(reply, name);
+        resp_bulk(reply, buf_cstr(&value), value.len ? value.len - 1 : 0);
+        buf_deinit(&value);
+        pairs++;
+    }
+    resp_deferred_fill(reply, header, RESP_MAP, pairs);
+}
+
+static void ask_config_ctx(struct commands *c, struct job *job) {
+    struct config_context *config_ctx = c->config_ctx;
+    struct resp_writer reply;
+    resp_writer_init(&reply, &c->thread->pool);
+    reply.proto = job->proto;
+    if (job->id == CMD_CONFIG_RESETSTAT)
+        resp_ok(&reply);
+    else if (config_ctx == NULL)
+        resp_error(&reply, "ERR this proxy's configuration cannot be reached");
+    else if (job->id == CMD_CONFIG_GET)
+        conf_get_reply(config_ctx->conf, job->words, job->count, &reply);
+    else if (job->id == CMD_CONFIG_SET)
+        config_ctx_set(config_ctx, job, &reply);
+    else
+        conf_rewrite(config_ctx->conf, config_ctx->files, false, &reply);
+    resp_writer_move(&reply, &job->reply);
+    if (job->id == CMD_CONFIG_GET && config_ctx) config_ctx_get_map(config_ctx, job, &reply);
+    resp_writer_move(&reply, &job->map);
+    resp_writer_deinit(&reply);
+}
+
+static bool visit(void *member, struct crew_call *call) {
+    struct commands *c = member;
+    struct job *job = LIST_OWNER(call, struct job, call);
+    if (job->id == CMD_CONFIG_RESETSTAT) metrics_reset(c);
+    if (c->thread->index == 0) ask_config_ctx(c, job);
+    if (job->fresh) take_settings(c, job->fresh);
+    return true;
+}
+
+static bool is_password_option(struct slice name) {
+    static const char *const names[] = {
+        "server-password",   "sentinel-password",       "requirepass", "masterauth", "primaryauth",
+        "tls-key-file-pass", "tls-client-key-file-pass"};
+    for (size_t i = 0; i < CONF_COUNT(names); i++)
+        if (slice_is(name, names[i])) return true;
+    return false;
+}
+
+/* The config context's pairs, then those of the servers whose names the proxy does not own. */
+static void merge_pairs(const struct job *job, struct buf *out) {
+    const struct buf *parts[] = {&job->reply, &job->map, &job->shards};
+    struct buf body = {0};
+    uint64_t pairs = 0;
+    for (unsigned i = 0; i < 3; i++) {
+        struct resp_token head, name;
+        if (parts[i]->len == 0) continue;
+        const char *at = parts[i]->ptr, *end = at + parts[i]->len;
+        if (!resp_token_next(&at, end, &head) || !strchr("*%", head.type)) continue;
+        for (int64_t k = 0; k + 1 < head.count; k += 2) {
+            const char *start = at;
+            if (!resp_token_next(&at, end, &name) || !strchr("+$", name.type)) break;
+            const char *value = at;
+            if (!resp_value_skip(&at, end)) break;
+            if (parts[i] == &job->shards && proxy_option_known(name.text)) continue;
+            bool hidden = job->hides_passwords && is_password_option(name.text);
+            buf_append(&body, start, (size_t)((hidden ? value : at) - start));
+            if (hidden) buf_append_str(&body, "$0\r\n\r\n");
+            pairs++;
+        }
+    }
+    buf_printf(out, job->proto == 3 ? "%%%llu\r\n" : "*%llu\r\n",
+               (unsigned long long)(job->proto == 3 ? pairs : pairs * 2));
+    buf_append_slice(out, buf_slice(&body));
+    buf_deinit(&body);
+}
+
+static void finish(void *owner) {
+    struct job *job = owner;
+    struct thread *t = job->call.origin;
+    if (job->id == CMD_CONFIG_GET)
+        merge_pairs(job, &job->whole->reply);
+    else
+        buf_append_slice(&job->whole->reply, buf_slice(&job->reply));
+    deferred_finish(t, job->whole);
+    job_free(job);
+}
+
+static void done(struct crew_call *call) {
+    struct job *job = LIST_OWNER(call, struct job, call);
+    if (job->remaps && !call->origin->closing)
+        propose_map(call->origin->members[CREW_SERVERS], job->fresh->o.map, finish, job);
+    else
+        finish(job);
+}
+
+static void to_config_ctx(struct thread *t, struct job *job) {
+    job->call.to = CREW_COMMANDS;
+    job->call.visit = visit;
+    job->call.done = done;
+    crew_start(t, &job->call, 0,
+               job->id == CMD_CONFIG_SET || job->id == CMD_CONFIG_RESETSTAT ? t->crew->count : 1);
+}
+
+/* --- both sides --- */
+
+/* The shards have answered. Of GET one answer is enough, and none is no harm; the others want all of them. */
+static bool shards_answered(struct gather *g) {
+    struct job *job = g->owner;
+    job->whole = g->whole;
+    unsigned refused = 0;
+    for (unsigned i = 0; i < g->part_count; i++) {
+        struct buf *reply = &g->parts[i].reply;
+        bool error = reply->len == 0 || reply->ptr[0] == '-';
+        refused += error;
+        if (job->id != CMD_CONFIG_GET || error || job->shards.len) continue;
+        job->shards = *reply;
+        *reply = (struct buf){0};
+    }
+    if (job->id != CMD_CONFIG_GET && refused) {
+        gather_merge(g, &g->whole->reply);
+        job_free(job);
+        return true;
+    }
+    if (g->clients->thread->closing) {
+        job_free(job);
+        return true;
+    }
+    to_config_ctx(g->clients->thread, job);
+    return false;
+}
+
+static void ask_both(struct client *c, const struct command_spec *spec, const struct slice *foreign,
+                     int count, struct job *job) {
+    struct buf text = {0};
+    if (count == 0 && spec->id != CMD_CONFIG_RESETSTAT) {
+        job->whole = deferred_create(c, spec);
+        to_config_ctx(c->thread, job);
+        return;
+    }
+    struct slice *words = mem_alloc(((size_t)count + 2) * sizeof(*words));
+    words[0] = SLICE("CONFIG");
+    words[1] = spec->id == CMD_CONFIG_GET   ? SLICE("GET")
+               : spec->id == CMD_CONFIG_SET ? SLICE("SET")
+                                            : SLICE("RESETSTAT");
+    if (count) memcpy(words + 2, foreign, (size_t)count * sizeof(*words));
+    backend_append_words(&text, words, count + 2);
+    bool own = job != NULL;
+    shared_change_send(c, spec, buf_slice(&text), false, own ? shards_answered : NULL, job);
+    mem_free(words);
+    buf_deinit(&text);
+}
+
+static bool is_pattern(struct slice word) {
+    for (size_t i = 0; i < word.len; i++)
+        if (strchr("*?[\\", word.ptr[i])) return true;
+    return false;
+}
+
+/* A pattern concerns both; a name its owner. */
+static void run_get(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
+    struct slice *foreign = mem_alloc((size_t)argc * sizeof(*foreign));
+    int count = 0;
+    for (int i = 2; i < argc; i++)
+        if (is_pattern(argv[i]) || !proxy_option_known(argv[i])) foreign[count++] = argv[i];
+    ask_both(c, spec, foreign, count, job_new(c, spec, argv + 2, argc - 2));
+    mem_free(foreign);
+}
+
+static void run_set(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
+    struct slice *own = mem_alloc(2 * (size_t)argc * sizeof(*own)), *foreign = own + argc;
+    int own_count = 0, count = 0;
+    if (argc % 2) {
+        resp_error(client_reply_begin(c), "ERR wrong number of arguments for 'config|set' command");
+        client_reply_end(c);
+        mem_free(own);
+        return;
+    }
+    for (int i = 2; i < argc; i += 2) {
+        struct slice *to = proxy_option_known(argv[i]) ? own + own_count : foreign + count;
+        to[0] = argv[i];
+        to[1] = argv[i + 1];
+        *(to == own + own_count ? &own_count : &count) += 2;
+    }
+    ask_both(c, spec, foreign, count, own_count ? job_new(c, spec, own, own_count) : NULL);
+    mem_free(own);
+}
+
+/* --- servers alone --- */
+
+/* How many words at the end say so; 0: none. */
+static int shard_words(const struct command_spec *spec, const struct slice *argv, int argc) {
+    if (spec->parent != CMD_CONFIG || argc < 3) return 0;
+    bool set = spec->id == CMD_CONFIG_SET; /* its names and values are in pairs */
+    if (slice_is(argv[argc - 1], "SHARD") && (!set || argc % 2 == 1))
+        return argc == 3 && spec->arity == -3 ? 0 : 1;
+    int least = spec->arity < 0 ? -spec->arity : spec->arity; /* words before it */
+    if (argc < least + 2 || !slice_is(argv[argc - 2], "SHARD") || (set && argc % 2)) return 0;
+    struct slice name = argv[argc - 1]; /* or the value of the option of that name, which has several words */
+    return set && (name.len == 0 || memchr(name.ptr, ' ', name.len)) ? 0 : 2;
+}
+
+bool config_is_for_shards(const struct command_spec *spec, const struct slice *argv, int argc) {
+    return shard_words(spec, argv, argc) > 0;
+}
+
+static void ask_shards(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
+                       const struct slice *name) {
+    struct buf text = {0};
+    if (name) {
+        uint16_t shard = topology_shard_named(c->servers->map, *name);
+        if (shard == TOPOLOGY_NONE) {
+            resp_errorf(client_reply_begin(c), "ERR there is no shard '%.*s'",
+                        (int)(name->len < TOPOLOGY_NAME_MAX ? name->len : TOPOLOGY_NAME_MAX), name->ptr);
+            client_reply_end(c);
+            return;
+        }
+        gather_one_shard(c, spec, shard, argv, argc);
+        return;
+    }
+    backend_append_words(&text, argv, argc);
+    shared_change_send(c, spec, buf_slice(&text), true, NULL, NULL);
+    buf_deinit(&text);
+}
+
+void config_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
+    int extra = shard_words(spec, argv, argc);
+    if (extra) {
+        ask_shards(c, spec, argv, argc - extra, extra == 2 ? &argv[argc - 1] : NULL);
+        return;
+    }
+    switch (spec->id) {
+    case CMD_CONFIG_GET: run_get(c, spec, argv, argc); break;
+    case CMD_CONFIG_SET: run_set(c, spec, argv, argc); break;
+    default: ask_both(c, spec, NULL, 0, job_new(c, spec, NULL, 0)); break;
+    }
+}
+
+/* --- loaded again --- */
+
+struct reload {
+    struct crew_call call;
+    struct proxy_settings *fresh;
+    bool remaps;
+};
+
+static bool reload_visit(void *member, struct crew_call *call) {
+    struct commands *c = member;
+    if (!c->thread->closing) take_settings(c, LIST_OWNER(call, struct reload, call)->fresh);
+    return true;
+}
+
+static void reload_done(struct crew_call *call) {
+    struct reload *reload = LIST_OWNER(call, struct reload, call);
+    if (!call->origin->closing && reload->remaps)
+        propose_map(call->origin->members[CREW_SERVERS], reload->fresh->o.map, NULL, NULL);
+    proxy_settings_return(&reload->fresh);
+    mem_free_sized(reload, sizeof(*reload));
+}
+
+/* All threads take the options as they are now, and the map that was configured. */
+static void spread(struct commands *c, bool remaps) {
+    struct reload *reload = mem_zalloc(sizeof(*reload));
+    reload->fresh = proxy_settings_take(c->config_ctx->options);
+    reload->remaps = remaps;
+    reload->call.to = CREW_COMMANDS;
+    reload->call.visit = reload_visit;
+    reload->call.done = reload_done;
+    crew_start(c->thread, &reload->call, 0, c->thread->crew->count);
+}
+
+void config_tend(struct commands *c, int64_t now_us) {
+    if (c->config_ctx == NULL || now_us - c->files_us < FILES_US) return;
+    c->files_us = now_us;
+    if (tls_look_at_files(&c->config_ctx->options->tls)) spread(c, false);
+}
+
+/* Takes over what the file says; the map is moved. */
+static void take_over(struct config_context *config_ctx, struct conf *loaded, struct proxy_options *options) {
+    struct topology *map = config_ctx->options->map;
+    struct conf_error err;
+    struct buf was = {0}, is = {0};
+    tls_begin_changes(&config_ctx->options->tls);
+    for (size_t i = 0; proxy_option_at(i); i++) {
+        const struct conf_option *option = proxy_option_at(i);
+        buf_clear(&was);
+        buf_clear(&is);
+        if (!conf_print(config_ctx->conf, option->name, &was) || !conf_print(loaded, option->name, &is))
+            continue;
+        if (slice_eq(buf_slice(&was), buf_slice(&is))) continue;
+        if (option->flags & CONF_IMMUTABLE)
+            log_warning(config_ctx->log, "The option '%s' changes with a restart only (SIGUSR2)",
+                        option->name);
+        else if (!conf_assign(config_ctx->conf, option->name, buf_cstr(&is), &err))
+            log_warning(config_ctx->log, "The option '%s' stays as it was: %s", option->name, err.text);
+        else
+            log_notice(config_ctx->log, "The option '%s' has changed", option->name);
+    }
+    if (!tls_end_changes(&config_ctx->options->tls, &err))
+        log_warning(config_ctx->log, "TLS goes on with the certificates from before: %s", err.text);
+    config_ctx->options->maxclients = proxy_options_clients(config_ctx->options->maxclients);
+    config_ctx->options->map = options->map;
+    config_ctx->options->map_was_set = false;
+    options->map = map;
+    proxy_options_apply_log(config_ctx->options, config_ctx->log);
+    buf_deinit(&was);
+    buf_deinit(&is);
+}
+
+void config_reload(struct commands *c) {
+    struct config_context *config_ctx = c->config_ctx;
+    struct proxy_options options = {0};
+    struct buf message = {0};
+    struct conf_error err;
+    struct conf *conf = conf_create("Torc " TORC_VERSION, config_ctx->log);
+    proxy_options_register(&options, conf);
+    if (!conf_load(conf, config_ctx->files, config_ctx->argc, config_ctx->argv, &message)) {
+        log_warning(config_ctx->log, "The configuration was not loaded again: %s", buf_cstr(&message));
+    } else if (!proxy_options_check(&options, &err)) {
+        log_warning(config_ctx->log, "The configuration was not loaded again: %s", err.text);
+    } else if (options.map->is_pool != config_ctx->options->map->is_pool) {
+        log_warning(config_ctx->log,
+                    "The configuration was not loaded again: slots become a pool, or a pool slots, "
+                    "with a restart only (SIGUSR2)");
+    } else {
+        take_over(config_ctx, conf, &options);
+        const struct topology *map = config_ctx->options->map;
+        if (map->is_pool)
+            log_notice(config_ctx->log, "The configuration was loaded again: a pool of %u servers",
+                       topology_shards(map));
+        else
+            log_notice(config_ctx->log, "The configuration was loaded again: %u shards own %u slots",
+                       topology_shards(map), topology_slots_owned(map));
+        spread(c, true);
+    }
+    buf_deinit(&message);
+    proxy_options_deinit(&options);
+    conf_destroy(&conf);
+}

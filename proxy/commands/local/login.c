@@ -1,0 +1,115 @@
+/* A login is attempted at most twice: first against the current user table and, if that fails, again after
+ * the table has been refreshed. Only the last attempt replies with an error and is logged. */
+#include "proxy/commands/local/login.h"
+#include "common/base/mem.h"
+#include "common/connection/login.h"
+#include "proxy/clients/deferred.h"
+#include "proxy/users/access.h"
+#include "proxy/users/acl_poller.h"
+
+/* One attempt at AUTH or HELLO. */
+struct login {
+    struct client *client;
+    const struct slice *argv;
+    int argc;
+    bool is_last; /* the user table has just been refreshed */
+};
+
+/* Replies and returns true, or returns false without any effect if the user table must be refreshed first. */
+typedef bool attempt(const struct login *l, struct resp_writer *w);
+
+static bool refuse(struct resp_writer *w, const char *error) {
+    resp_error(w, error);
+    return true;
+}
+
+/* Returns false if the login failed. *undecided is then set if a refreshed user table could still accept
+ * it. */
+static bool log_in(const struct login *l, struct slice name, struct slice password, bool *undecided) {
+    if (access_login(l->client, name, password)) return true;
+    *undecided = !l->is_last && access_asks_servers(l->client, name);
+    if (!*undecided) access_note_failed_login(l->client, l->argv[0], name);
+    return false;
+}
+
+static bool auth(const struct login *l, struct resp_writer *w) {
+    struct login_args args;
+    bool undecided = false;
+    if (!auth_parse(&args, l->argv, l->argc, access_needs_no_password(l->client), w)) return true;
+    if (!log_in(l, args.user, args.password, &undecided)) return !undecided && refuse(w, ERR_WRONG_PASSWORD);
+    resp_ok(w);
+    return true;
+}
+
+static bool hello(const struct login *l, struct resp_writer *w) {
+    struct client *c = l->client;
+    struct login_args args;
+    bool undecided = false;
+    if (!hello_parse(&args, l->argv, l->argc, w)) return true;
+    if (args.proto == 3 && servers_refuse_resp3(c->servers))
+        return refuse(w, "NOPROTO unsupported protocol version: HELLO is an unknown command to the servers");
+    if (args.has_login && !log_in(l, args.user, args.password, &undecided))
+        return !undecided && refuse(w, ERR_WRONG_PASSWORD);
+    if (client_needs_auth(c)) return refuse(w, ERR_HELLO_NEEDS_AUTH);
+    if (args.has_name) client_name_set(&c->names, args.name);
+    c->out.writer.proto = w->proto = args.proto;
+    hello_reply(w, c->id, "standalone", "master", NULL);
+    return true;
+}
+
+/* --- retrying after a refresh of the user table --- */
+
+struct pending {
+    struct acl_poller_wait wait;
+    struct request *whole;
+    struct slice *argv; /* owned, bytes included; wiped before it is freed */
+    int argc;
+    size_t bytes;
+    attempt *run;
+};
+
+static void known(struct acl_poller_wait *wait) {
+    struct pending *p = LIST_OWNER(wait, struct pending, wait);
+    struct thread *t = wait->call.origin;
+    struct client *c = p->whole->client;
+    if (c) {
+        struct login l = {c, p->argv, p->argc, true};
+        c->flags &= ~(uint32_t)CLIENT_ACL_PENDING;
+        (void)p->run(&l, deferred_begin(t, p->whole));
+        deferred_end(t, p->whole);
+    }
+    deferred_finish(t, p->whole);
+    explicit_bzero(p->argv, p->bytes);
+    mem_free(p->argv);
+    mem_free_sized(p, sizeof(*p));
+}
+
+static void run_login(struct local_call *call, attempt *run) {
+    struct client *c = call->client;
+    struct login l = {c, call->argv, call->argc, false};
+    if (run(&l, client_reply_begin(c))) {
+        c->clients->commands[call->spec->id].calls++;
+        client_reply_end(c);
+        return;
+    }
+    struct pending *p = mem_zalloc(sizeof(*p));
+    p->whole = deferred_create(c, call->spec);
+    p->argv = slices_copy(call->argv, call->argc);
+    p->argc = call->argc;
+    p->bytes = (size_t)call->argc * sizeof(*p->argv);
+    for (int i = 0; i < call->argc; i++)
+        p->bytes += call->argv[i].len;
+    p->run = run;
+    p->wait.why = ACL_POLLER_LOGIN_FAILED;
+    p->wait.known = known;
+    c->flags |= CLIENT_ACL_PENDING;
+    acl_poller_refresh(c->clients, &p->wait);
+}
+
+void login_auth(struct local_call *call) {
+    run_login(call, auth);
+}
+
+void login_hello(struct local_call *call) {
+    run_login(call, hello);
+}

@@ -1,0 +1,346 @@
+/* A record of the proxy's deployment that is newer than the last is proposed to the publisher as a whole map,
+ * and saved to the map file. A record of another deployment is ignored, except at start: the deployment may
+ * have been made anew while the map file stayed. */
+#include "proxy/servers/map/deployment.h"
+#include "common/base/mem.h"
+#include "common/record/record.h"
+#include "common/resp/resp_reply.h"
+#include "proxy/servers/backend.h"
+#include "proxy/servers/map/map_file.h"
+#include "proxy/servers/map/publisher.h"
+#include <stdio.h>
+
+#define WARN_AGAIN_US 60000000
+
+struct deployment {
+    struct servers *servers;
+    struct record last; /* the last proposed record */
+    struct buf last_text;
+    struct map_file file;
+    bool only_from_file; /* no configured sentinel has confirmed the deployment of `last` since the start */
+    /* While `only_from_file`: the head of a record of another deployment, and a bit for each configured
+     * sentinel that has reported that deployment. */
+    struct record other;
+    uint32_t reporters;
+    int64_t warned_us;
+};
+
+bool deployment_wanted(const struct deployment *d) {
+    const struct proxy_options *o = d->servers->thread->conf;
+    return o->sentinels && o->map->shard_count == 0;
+}
+
+/* --- from a record to a map --- */
+
+struct record_proposal {
+    struct proposal proposal;
+    struct record record;
+    struct logger *log;
+};
+
+static void put_address(const char *host, uint16_t port, char out[TOPOLOGY_TEXT_MAX + 1]) {
+    snprintf(out, TOPOLOGY_TEXT_MAX + 1, strchr(host, ':') ? "[%.*s]:%u" : "%.*s:%u", TOPOLOGY_TEXT_MAX - 8,
+             host, port);
+}
+
+/* A group without slots holds unrelated data, or none yet. Commands such as FLUSHALL must not reach it, and
+ * its failure must not concern the proxy's clients. The target of a move is served from the start, so that
+ * subscriptions, tracking and new scripts are there before the first key is. */
+static bool is_served(const struct record *r, unsigned group) {
+    const struct record_group *g = &r->groups[group];
+    if (r->owner == NULL) return group == 0;
+    return g->slots || g->release_version ||
+           (r->move.state == MOVE_COPY && strcmp(r->move.target, g->name) == 0);
+}
+
+static void put_slots(const struct record *r, unsigned group, struct buf *out) {
+    if (r->owner == NULL) {
+        buf_append_str(out, "0-16383");
+        return;
+    }
+    for (unsigned slot = 0, last; slot < SLOTS_COUNT; slot = last + 1) {
+        last = slot;
+        if (r->owner[slot] != group) continue;
+        while (last + 1 < SLOTS_COUNT && r->owner[last + 1] == group)
+            last++;
+        buf_printf(out, "%s%u-%u", out->len ? "," : "", slot, last);
+    }
+}
+
+static void set_identities(struct topology_shard *shard, const struct record_group *g) {
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    shard->epoch = g->epoch;
+    memcpy(shard->run, g->run, sizeof(shard->run));
+    memcpy(shard->primary.member, g->primary, sizeof(shard->primary.member));
+    for (unsigned i = 0; i < g->member_count; i++) {
+        put_address(g->members[i].host, g->members[i].port, at);
+        for (unsigned k = 0; k < shard->replica_count; k++)
+            if (strcmp(shard->replica[k].at, at) == 0)
+                memcpy(shard->replica[k].member, g->members[i].id, sizeof(g->members[i].id));
+    }
+}
+
+static void set_members(struct topology *map, const struct record_group *g) {
+    char primary[TOPOLOGY_TEXT_MAX + 1], at[TOPOLOGY_REPLICAS_MAX][TOPOLOGY_TEXT_MAX + 1];
+    const char *replicas[TOPOLOGY_REPLICAS_MAX];
+    const struct record_member *primary_member = record_primary(g);
+    uint16_t number = topology_shard_named(map, slice_of(g->name));
+    unsigned count = 0;
+    if (number == TOPOLOGY_NONE) return;
+    put_address(primary_member->host, primary_member->port, primary);
+    for (unsigned i = 0; i < g->member_count && count < TOPOLOGY_REPLICAS_MAX; i++) {
+        if (&g->members[i] == primary_member || g->members[i].away) continue;
+        put_address(g->members[i].host, g->members[i].port, at[count]);
+        replicas[count] = at[count];
+        count++;
+    }
+    topology_set_group(map, g->name, primary, replicas, count);
+    set_identities(&map->shards[number], g);
+}
+
+static struct topology *map_of(const struct record *r, struct conf_error *err) {
+    struct topology *map = topology_create();
+    const struct topology *held = map;
+    map->deployment = r->deployment;
+    map->pins = r->pins;
+    for (unsigned i = 0; i < r->group_count; i++) {
+        const struct record_group *g = &r->groups[i];
+        char group[TOPOLOGY_NAME_MAX + 2];
+        struct buf slots = {0};
+        if (!is_served(r, i)) continue;
+        snprintf(group, sizeof(group), "@%s", g->name);
+        put_slots(r, i, &slots);
+        bool ok = topology_add_shard(map, slice_of(g->name), slice_of(group), buf_slice(&slots), err);
+        buf_deinit(&slots);
+        if (!ok) {
+            topology_return(&held);
+            return NULL;
+        }
+        set_members(map, g);
+    }
+    return map;
+}
+
+static void set_move(struct topology *map, const struct record *r) {
+    map->can_migrate = r->owner && topology_slots_owned(map) == SLOTS_COUNT;
+    map->has_migrated = r->move.state != MOVE_NONE;
+    map->copy_target = topology_shard_named(map, slice_of(r->move.target));
+    if (r->move.state == MOVE_COPY && map->copy_target != TOPOLOGY_NONE) map->copied = r->move.slots;
+}
+
+static bool apply(struct proposal *p, struct topology **next) {
+    struct record_proposal *record_proposal = LIST_OWNER(p, struct record_proposal, proposal);
+    struct conf_error err;
+    struct topology *map = map_of(&record_proposal->record, &err);
+    if (map == NULL) {
+        log_warning(record_proposal->log, "The sentinels' record of version %llu is not a valid map: %s",
+                    (unsigned long long)record_proposal->record.version, err.text);
+        return false;
+    }
+    const struct topology *old = *next;
+    topology_follow(map, old);
+    for (unsigned i = 0; i < record_proposal->record.group_count;
+         i++) /* topology_follow may have restored older members */
+        set_members(map, &record_proposal->record.groups[i]);
+    set_move(map, &record_proposal->record);
+    topology_return(&old);
+    *next = map;
+    return true;
+}
+
+static void known(struct proposal *p) {
+    struct record_proposal *record_proposal = LIST_OWNER(p, struct record_proposal, proposal);
+    record_deinit(&record_proposal->record);
+    mem_free_sized(record_proposal, sizeof(*record_proposal));
+}
+
+/* Takes over the contents of `r`, which was parsed from `text`. */
+static void propose(struct deployment *d, struct record *r, struct slice text) {
+    struct thread *t = d->servers->thread;
+    struct record_proposal *record_proposal = mem_zalloc(sizeof(*record_proposal));
+    struct buf unused = {0};
+    record_proposal->proposal.apply = apply;
+    record_proposal->proposal.known = known;
+    record_proposal->log = t->log;
+    record_proposal->record = *r;
+    if (d->last.version == 0) log_notice(t->log, "The sentinels report %u groups of servers", r->group_count);
+    if (r->owner == NULL && r->group_count > 1 && r->group_count != d->last.group_count)
+        log_notice(t->log, "No group owns slots, so the proxy serves only the first one, '%s'",
+                   r->groups[0].name);
+    *r = (struct record){0};
+    bool parsed = record_parse(&d->last, text, &unused);
+    must(parsed);
+    buf_clear(&d->last_text);
+    buf_append_slice(&d->last_text, text);
+    publisher_propose(d->servers, &record_proposal->proposal);
+}
+
+static bool parse(const struct deployment *d, struct record *r, struct slice text) {
+    struct buf why = {0};
+    bool ok = record_parse(r, text, &why);
+    if (!ok) log_warning(d->servers->thread->log, "The sentinels' record cannot be read: %s", buf_cstr(&why));
+    buf_deinit(&why);
+    return ok;
+}
+
+static void open_file(struct deployment *d) {
+    struct buf text = {0};
+    struct record r = {0};
+    map_file_open(&d->file, d->servers->thread, &text);
+    d->only_from_file = text.len && parse(d, &r, buf_slice(&text));
+    if (d->only_from_file) propose(d, &r, buf_slice(&text));
+    buf_deinit(&text);
+}
+
+/* --- records of other deployments --- */
+
+/* A record of an older release has no id, and all its sentinels may have been replaced since. */
+static bool is_related(const struct record *a, const struct record *b) {
+    if (record_same_deployment(a, b)) return true;
+    for (unsigned i = 0; !(a->deployment && b->deployment) && i < a->group_count; i++)
+        if (record_group_of(b, slice_of(a->groups[i].primary))) return true;
+    return false;
+}
+
+static bool has_address(const struct record *r, const struct upstream *u) {
+    for (unsigned i = 0; i < r->group_count; i++)
+        if (record_member_at(&r->groups[i], u->lookup.host, u->lookup.port)) return true;
+    return false;
+}
+
+struct witnesses {
+    unsigned agree, object;
+};
+
+/* A server that is down or has no record counts as neither. One that has not answered yet objects. */
+static void ask_server(struct upstream *u, const struct record *r, struct witnesses *w) {
+    backend_shared_anyway(u, 0, 2); /* the handshake fills u->identity */
+    if (!u->identity.answered) {
+        w->object += u->failures == 0;
+    } else if (!u->identity.has_guard || u->identity.member[0]) {
+        bool agrees = u->identity.has_guard ? record_group_of(r, slice_of(u->identity.member)) != NULL
+                                            : has_address(r, u);
+        w->agree += agrees;
+        w->object += !agrees;
+    }
+}
+
+/* Whether the servers of the stored map are members of `r` now. */
+static bool servers_confirm(struct deployment *d, const struct record *r) {
+    struct witnesses w = {0};
+    TOPOLOGY_FOR(i, d->servers->map) {
+        struct upstream *u = servers_upstream(d->servers, i);
+        ask_server(u, r, &w);
+        for (unsigned k = 0; k < u->replica_count; k++)
+            ask_server(u->replicas[k], r, &w);
+    }
+    return w.object == 0 && (w.agree > 0 || d->last.group_count == 0);
+}
+
+/* Notes that a configured sentinel has reported `r`. Returns whether most of them have by now. */
+static bool sentinels_confirm(struct deployment *d, const struct record *r, unsigned position) {
+    const char *rest = d->servers->thread->conf->sentinels;
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    unsigned count = 0;
+    if (!record_same_deployment(r, &d->other)) d->reporters = 0;
+    d->other.deployment = r->deployment;
+    d->other.sentinel_count = r->sentinel_count;
+    memcpy(d->other.sentinels, r->sentinels, sizeof(r->sentinels));
+    d->reporters |= 1u << (position % 32);
+    while (proxy_options_next_sentinel(&rest, at))
+        count++;
+    return (unsigned)__builtin_popcount(d->reporters) > count / 2;
+}
+
+/* Decides about a record of another deployment that a configured sentinel has sent. */
+static bool may_switch(struct deployment *d, const struct record *r, unsigned position) {
+    struct thread *t = d->servers->thread;
+    int64_t now_us = io_now_us(t->io);
+    if (d->only_from_file && sentinels_confirm(d, r, position) && servers_confirm(d, r)) {
+        log_warning(t->log, "The sentinels and the servers belong to a new deployment, so %s is replaced",
+                    d->file.path.ptr);
+        return true;
+    }
+    if (d->warned_us == 0 || now_us - d->warned_us > WARN_AGAIN_US) {
+        d->warned_us = now_us;
+        log_warning(
+            t->log,
+            "A configured sentinel belongs to the deployment %016llx, but this proxy serves %016llx. To "
+            "change to that one, stop the proxy, remove its 'sentinels-map' file and start it again",
+            (unsigned long long)r->deployment, (unsigned long long)d->last.deployment);
+    }
+    return false;
+}
+
+/* --- querying sentinels --- */
+
+/* An address that only the record names may belong to another deployment by now, so its answer counts only if
+ * it is related to the last record. */
+static void consider(struct deployment *d, struct slice text, unsigned position) {
+    struct record r = {0};
+    bool is_known = !d->only_from_file && slice_eq(text, buf_slice(&d->last_text));
+    if (is_known || text.len == 0 || !parse(d, &r, text)) return;
+    bool related = is_related(&d->last, &r);
+    bool takes = related ? record_compare(&r, &d->last) > 0
+                         : position && (d->last.version == 0 || may_switch(d, &r, position));
+    bool confirms = position && (related || takes);
+    /* An equal record is saved once, so that the file names the sentinels that are configured now. */
+    if (takes || (confirms && d->only_from_file && record_compare(&r, &d->last) == 0)) {
+        propose(d, &r, text);
+        map_file_save(&d->file, text);
+    }
+    if (confirms) d->only_from_file = false;
+    record_deinit(&r);
+}
+
+static void on_record(struct request *r) {
+    struct deployment *d = r->owner;
+    struct resp_token text;
+    const char *at = r->reply.ptr;
+    if (d->servers->thread->closing || r->reply.len == 0 || !deployment_wanted(d)) return;
+    if (!resp_token_next(&at, r->reply.ptr + r->reply.len, &text)) return;
+    if (text.type == '$' && !text.null) consider(d, text.text, r->part);
+    if (text.type == '-' && d->last.version == 0)
+        log_verbose(d->servers->thread->log,
+                    "A sentinel returned no record: %.*s. Redis Sentinel has none; with it, configure the "
+                    "shards",
+                    slice_shown(text.text), text.text.ptr);
+}
+
+void deployment_ask(struct deployment *d, struct backend *b, unsigned position) {
+    struct request *r = request_new(d->servers->thread, NULL, on_record, d);
+    if (d->file.thread == NULL) open_file(d); /* the option `sentinels` was set after the start */
+    r->part = position;
+    backend_send_words(b, r, (struct slice[]){SLICE("SENTINEL"), SLICE("RECORD")}, 2);
+}
+
+void deployment_add_sentinels(const struct deployment *d, struct buf *list) {
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    for (unsigned i = 0; i < d->last.sentinel_count; i++) {
+        put_address(d->last.sentinels[i].host, d->last.sentinels[i].port, at);
+        buf_printf(list, ",%s", at);
+    }
+}
+
+/* --- lifecycle --- */
+
+struct deployment *deployment_create(struct servers *s) {
+    struct deployment *d = mem_zalloc(sizeof(*d));
+    d->servers = s;
+    if (deployment_wanted(d)) open_file(d);
+    return d;
+}
+
+bool deployment_drained(const struct deployment *d) {
+    return !d->file.writes;
+}
+
+void deployment_destroy(struct deployment **deployment) {
+    struct deployment *d = *deployment;
+    *deployment = NULL;
+    if (d == NULL) return;
+    map_file_deinit(&d->file);
+    record_deinit(&d->last);
+    buf_deinit(&d->last_text);
+    mem_free_sized(d, sizeof(*d));
+}

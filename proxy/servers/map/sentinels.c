@@ -1,0 +1,376 @@
+/* Polls the sentinels, and subscribes to their events in order to poll again at once. Each sentinel is an
+ * upstream like any server, with the same DNS lookup, connection handling and handshake. */
+#include "proxy/servers/map/sentinels.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/resp/resp_reply.h"
+#include "proxy/servers/backend.h"
+#include "proxy/servers/map/deployment.h"
+#include "proxy/servers/map/publisher.h"
+#include <stdio.h>
+
+#define SENTINELS_MAX 16
+#define ASK_US        1000000
+#define REPORT_TTL_US 10000000 /* older reports are ignored */
+
+/* What one sentinel reports about one group. */
+struct report {
+    char group[TOPOLOGY_NAME_MAX + 1];
+    uint64_t epoch;
+    int64_t received_us;
+    char primary[TOPOLOGY_TEXT_MAX + 1];
+    unsigned replica_count;
+    char replicas[TOPOLOGY_REPLICAS_MAX][TOPOLOGY_TEXT_MAX + 1];
+};
+
+struct sentinel {
+    struct sentinels *all;
+    struct upstream *upstream;
+    struct report *reports; /* owned; its latest report of each group */
+    unsigned report_count;
+};
+
+struct group {
+    char name[TOPOLOGY_NAME_MAX + 1];
+    uint64_t epoch; /* config-epoch of the last accepted report */
+};
+
+struct sentinels {
+    struct servers *servers;
+    struct sentinel *of[SENTINELS_MAX];
+    unsigned count;
+    struct upstream *leaving[SENTINELS_MAX];
+    unsigned leaving_count;
+    struct group *groups; /* owned */
+    unsigned group_count;
+    int64_t asked_us;
+    struct deployment *deployment;
+};
+
+/* --- accepting reports into the map --- */
+
+struct report_proposal {
+    struct proposal proposal;
+    struct report report;
+};
+
+static bool apply(struct proposal *p, struct topology **next) {
+    const struct report_proposal *report_proposal = LIST_OWNER(p, struct report_proposal, proposal);
+    const char *replicas[TOPOLOGY_REPLICAS_MAX];
+    for (unsigned i = 0; i < report_proposal->report.replica_count; i++)
+        replicas[i] = report_proposal->report.replicas[i];
+    return topology_set_group(*next, report_proposal->report.group, report_proposal->report.primary, replicas,
+                              report_proposal->report.replica_count);
+}
+
+static void known(struct proposal *p) {
+    struct report_proposal *report_proposal = LIST_OWNER(p, struct report_proposal, proposal);
+    mem_free_sized(report_proposal, sizeof(*report_proposal));
+}
+
+/* True if more than half of all sentinels agree on this older report, and none reports the known epoch or
+ * a newer one. */
+static bool majority_was_reset(const struct sentinels *all, const struct report *report, uint64_t known,
+                               int64_t now_us) {
+    unsigned agree = 0;
+    for (unsigned i = 0; i < all->count; i++)
+        for (unsigned k = 0; k < all->of[i]->report_count; k++) {
+            const struct report *w = &all->of[i]->reports[k];
+            if (now_us - w->received_us > REPORT_TTL_US || strcmp(w->group, report->group) != 0) continue;
+            if (w->epoch >= known) return false;
+            agree += w->epoch == report->epoch && strcmp(w->primary, report->primary) == 0;
+        }
+    return agree > all->count / 2;
+}
+
+static void accept_report(struct sentinels *all, const struct report *report) {
+    struct group *group = all->groups;
+    int64_t now_us = io_now_us(all->servers->thread->io);
+    while (group < all->groups + all->group_count && strcmp(group->name, report->group) != 0)
+        group++;
+    if (group == all->groups + all->group_count) return; /* the group has left the map */
+    if (report->epoch < group->epoch && !majority_was_reset(all, report, group->epoch, now_us)) return;
+    group->epoch = report->epoch;
+    struct report_proposal *report_proposal = mem_zalloc(sizeof(*report_proposal));
+    report_proposal->proposal.apply = apply;
+    report_proposal->proposal.known = known;
+    report_proposal->report = *report;
+    publisher_propose(all->servers, &report_proposal->proposal);
+}
+
+/* --- polling --- */
+
+/* Three pipelined commands that ask one sentinel about one group. The address needs its own command:
+ * during a failover MASTER shows the new epoch with the old primary, while GET-MASTER-ADDR-BY-NAME has the
+ * new primary. */
+struct query {
+    struct sentinel *of;
+    struct report report;
+    bool has_epoch;
+};
+
+/* Returns the value of a field in a flat list of names and values, or "". */
+static struct slice field(const char *at, const char *end, int64_t count, const char *name) {
+    struct resp_token key, value;
+    for (int64_t i = 0; i + 1 < count; i += 2) {
+        if (!resp_token_next(&at, end, &key) || !resp_token_next(&at, end, &value)) break;
+        if (slice_eq(key.text, slice_of(name))) return value.text;
+    }
+    return SLICE("");
+}
+
+/* `ip` is a host name if the sentinel has announce-hostnames. */
+static bool put_address(struct slice ip, struct slice port, char out[TOPOLOGY_TEXT_MAX + 1]) {
+    if (ip.len == 0 || port.len == 0 || ip.len + port.len + 3 > TOPOLOGY_TEXT_MAX) return false;
+    bool v6 = memchr(ip.ptr, ':', ip.len) != NULL;
+    snprintf(out, TOPOLOGY_TEXT_MAX + 1, v6 ? "[%.*s]:%.*s" : "%.*s:%.*s", (int)ip.len, ip.ptr, (int)port.len,
+             port.ptr);
+    return true;
+}
+
+static bool open_reply(const struct request *r, const char **at, const char **end, struct resp_token *head) {
+    *at = r->reply.ptr;
+    *end = *at + r->reply.len;
+    return r->reply.len && resp_token_next(at, *end, head) && strchr("*%", head->type) && !head->null;
+}
+
+static void on_epoch(struct request *r) {
+    struct query *q = r->owner;
+    const char *at, *end;
+    struct resp_token head;
+    if (!open_reply(r, &at, &end, &head)) return; /* an error: the sentinel does not know the group */
+    struct slice epoch = field(at, end, head.count, "config-epoch");
+    q->has_epoch = num_parse_uint64(epoch.ptr, epoch.len, &q->report.epoch);
+}
+
+static void on_address(struct request *r) {
+    struct query *q = r->owner;
+    const char *at, *end;
+    struct resp_token head, ip, port;
+    if (open_reply(r, &at, &end, &head) && resp_token_next(&at, end, &ip) && resp_token_next(&at, end, &port))
+        put_address(ip.text, port.text, q->report.primary);
+}
+
+static void read_replicas(const struct request *r, struct report *report) {
+    const char *at, *end;
+    struct resp_token head, one;
+    if (!open_reply(r, &at, &end, &head)) return;
+    for (int64_t i = 0; i < head.count && report->replica_count < TOPOLOGY_REPLICAS_MAX; i++) {
+        const char *inside = at;
+        char *to = report->replicas[report->replica_count];
+        if (!resp_token_next(&inside, end, &one) || !resp_value_skip(&at, end)) break;
+        if (slice_eq(field(inside, at, one.count, "replica-announced"), SLICE("0"))) continue;
+        if (put_address(field(inside, at, one.count, "ip"), field(inside, at, one.count, "port"), to) &&
+            strcmp(to, report->primary) != 0)
+            report->replica_count++;
+    }
+}
+
+static void keep(struct sentinel *of, const struct report *report) {
+    unsigned i = 0;
+    while (i < of->report_count && strcmp(of->reports[i].group, report->group) != 0)
+        i++;
+    if (i == of->report_count)
+        of->reports = mem_realloc(of->reports, ++of->report_count * sizeof(*of->reports));
+    of->reports[i] = *report;
+}
+
+static void on_replicas(struct request *r) {
+    struct query *q = r->owner;
+    struct thread *t = q->of->upstream->thread;
+    if (q->has_epoch && q->report.primary[0] && !t->closing && !q->of->upstream->closing) {
+        read_replicas(r, &q->report);
+        q->report.received_us = io_now_us(t->io);
+        keep(q->of, &q->report);
+        accept_report(q->of->all, &q->report);
+    }
+    mem_free_sized(q, sizeof(*q));
+}
+
+static void ask(struct sentinel *of, const char *group) {
+    static const struct {
+        const char *subcommand;
+        void (*done)(struct request *r);
+    } parts[] = {{"MASTER", on_epoch}, {"GET-MASTER-ADDR-BY-NAME", on_address}, {"REPLICAS", on_replicas}};
+    struct backend *b = backend_shared(of->upstream, 0, 2);
+    if (b == NULL) return;
+    struct query *q = mem_zalloc(sizeof(*q));
+    q->of = of;
+    snprintf(q->report.group, sizeof(q->report.group), "%s", group);
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
+        backend_send_words(
+            b, request_new(of->upstream->thread, NULL, parts[i].done, q),
+            (struct slice[]){SLICE("SENTINEL"), slice_of(parts[i].subcommand), slice_of(group)}, 3);
+}
+
+/* Returns the place of an address in a list, from 1, or 0 if it is not there. */
+static unsigned position_in(const char *sentinels, const char *at) {
+    char one[TOPOLOGY_TEXT_MAX + 1];
+    for (unsigned position = 1; proxy_options_next_sentinel(&sentinels, one); position++)
+        if (strcmp(one, at) == 0) return position;
+    return 0;
+}
+
+static void ask_for_record(struct sentinel *of) {
+    struct upstream *u = of->upstream;
+    struct backend *b = backend_shared(u, 0, 2);
+    if (b) deployment_ask(of->all->deployment, b, position_in(u->thread->conf->sentinels, u->at));
+}
+
+/* If the map comes from the record, per-group reports are not used: a lagging sentinel could roll the map
+ * back. */
+static void ask_all(struct sentinels *all) {
+    all->asked_us = io_now_us(all->servers->thread->io);
+    for (unsigned i = 0; i < all->count; i++)
+        if (deployment_wanted(all->deployment))
+            ask_for_record(all->of[i]);
+        else
+            for (unsigned k = 0; k < all->group_count; k++)
+                ask(all->of[i], all->groups[k].name);
+}
+
+/* --- events --- */
+
+static void pushed(struct backend *b, struct slice message) {
+    struct sentinels *all = ((struct servers *)b->upstream->thread->members[CREW_SERVERS])->sentinels;
+    const char *at = message.ptr, *end = at + message.len;
+    struct resp_token head, what;
+    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return;
+    if (slice_eq(what.text, SLICE("message")) && !b->upstream->thread->closing) ask_all(all);
+}
+
+static void push_conn_lost(struct backend *b) {
+    if (b->upstream->push_conn == b) b->upstream->push_conn = NULL;
+}
+
+static void listen_to(struct sentinel *of) {
+    struct upstream *u = of->upstream;
+    if (u->push_conn) return;
+    u->push_conn = backend_for_pushes(u, pushed, push_conn_lost);
+    if (u->push_conn == NULL) return;
+    backend_write_words(u->push_conn,
+                        (struct slice[]){SLICE("SUBSCRIBE"), SLICE("+switch-master"), SLICE("+slave"),
+                                         SLICE("+record"), SLICE("+pins")},
+                        5);
+    backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
+}
+
+/* --- the list of sentinels --- */
+
+static bool is_known(const struct sentinels *all, const char *at) {
+    for (unsigned i = 0; i < all->count; i++)
+        if (strcmp(all->of[i]->upstream->at, at) == 0) return true;
+    return false;
+}
+
+/* Closes a sentinel's connections. Its upstream stays in `leaving` until they have drained. */
+static void remove_sentinel(struct sentinels *all, unsigned i) {
+    struct sentinel *of = all->of[i];
+    must(all->leaving_count < SENTINELS_MAX);
+    backends_close(of->upstream);
+    all->leaving[all->leaving_count++] = of->upstream;
+    mem_free(of->reports);
+    mem_free_sized(of, sizeof(*of));
+    all->of[i] = all->of[--all->count];
+}
+
+static void take_sentinels(struct sentinels *all, const char *rest) {
+    struct thread *t = all->servers->thread;
+    char at[TOPOLOGY_TEXT_MAX + 1];
+    for (unsigned i = 0; i < all->count && all->leaving_count < SENTINELS_MAX;)
+        if (position_in(rest, all->of[i]->upstream->at))
+            i++;
+        else
+            remove_sentinel(all, i);
+    while (all->count < SENTINELS_MAX && proxy_options_next_sentinel(&rest, at)) {
+        if (at[0] == '\0' || is_known(all, at)) continue;
+        struct sentinel *of = all->of[all->count++] = mem_zalloc(sizeof(*of));
+        of->all = all;
+        of->upstream = upstream_create(t, &all->servers->traffic, at, "");
+        of->upstream->is_sentinel = true;
+    }
+    for (unsigned i = 0; i < all->leaving_count;)
+        if (backends_drained(all->leaving[i])) {
+            upstream_destroy(&all->leaving[i]);
+            all->leaving[i] = all->leaving[--all->leaving_count];
+        } else {
+            i++;
+        }
+}
+
+static void choose_sentinels(struct sentinels *all) {
+    const char *configured = all->servers->thread->conf->sentinels;
+    bool by_record = deployment_wanted(all->deployment);
+    struct buf list = {0};
+    if (configured && (by_record || all->group_count)) buf_append_str(&list, configured);
+    if (by_record) deployment_add_sentinels(all->deployment, &list);
+    take_sentinels(all, buf_cstr(&list));
+    buf_deinit(&list);
+}
+
+static void take_groups(struct sentinels *all) {
+    const struct topology *map = all->servers->map;
+    struct group *fresh = mem_zalloc((map->shard_count + 1) * sizeof(*fresh));
+    unsigned count = 0;
+    TOPOLOGY_FOR(i, map) {
+        if (map->shards[i].group == NULL) continue;
+        snprintf(fresh[count].name, sizeof(fresh[count].name), "%s", map->shards[i].group);
+        for (unsigned k = 0; k < all->group_count; k++)
+            if (strcmp(all->groups[k].name, fresh[count].name) == 0)
+                fresh[count].epoch = all->groups[k].epoch;
+        count++;
+    }
+    mem_free(all->groups);
+    all->groups = fresh;
+    all->group_count = count;
+}
+
+void sentinels_tend(struct sentinels *all, int64_t now_us) {
+    if (all == NULL) return;
+    for (unsigned i = 0; i < all->count; i++)
+        backends_expire(all->of[i]->upstream, now_us);
+    if (all->asked_us && now_us - all->asked_us < ASK_US) return;
+    take_groups(all);
+    choose_sentinels(all);
+    for (unsigned i = 0; i < all->count; i++)
+        listen_to(all->of[i]);
+    ask_all(all);
+}
+
+/* --- lifecycle --- */
+
+struct sentinels *sentinels_create(struct servers *s) {
+    struct sentinels *all = mem_zalloc(sizeof(*all));
+    all->servers = s;
+    all->deployment = deployment_create(s);
+    return s->sentinels = all;
+}
+
+void sentinels_close(struct sentinels *all) {
+    for (unsigned i = 0; all && i < all->count; i++)
+        backends_close(all->of[i]->upstream);
+}
+
+bool sentinels_drained(const struct sentinels *all) {
+    for (unsigned i = 0; all && i < all->count; i++)
+        if (!backends_drained(all->of[i]->upstream)) return false;
+    for (unsigned i = 0; all && i < all->leaving_count; i++)
+        if (!backends_drained(all->leaving[i])) return false;
+    return all == NULL || deployment_drained(all->deployment);
+}
+
+void sentinels_destroy(struct sentinels **sentinels) {
+    struct sentinels *all = *sentinels;
+    *sentinels = NULL;
+    if (all == NULL) return;
+    for (unsigned i = 0; i < all->count; i++) {
+        upstream_destroy(&all->of[i]->upstream);
+        mem_free(all->of[i]->reports);
+        mem_free_sized(all->of[i], sizeof(*all->of[i]));
+    }
+    for (unsigned i = 0; i < all->leaving_count; i++)
+        upstream_destroy(&all->leaving[i]);
+    mem_free(all->groups);
+    deployment_destroy(&all->deployment);
+    mem_free_sized(all, sizeof(*all));
+}
