@@ -4,7 +4,7 @@
 
 #include "common/conf/conf.h"
 #include "server/exec/options.h"
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 
 struct io;
 

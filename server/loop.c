@@ -34,12 +34,12 @@
 #include "common/base/run_samples.h"
 #include "common/metrics/latency.h"
 #include "server/exec/exec.h"
-#include "server/keyspace/compactor.h"
-#include "server/keyspace/evict.h"
-#include "server/keyspace/expire.h"
+#include "server/keyspace/background/compactor.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/background/expire.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/reaper.h"
-#include "server/keyspace/task.h"
+#include "server/keyspace/request/task.h"
 #include "server/keyspace/walk.h"
 
 #define LONG_TURN_US           5000

@@ -7,7 +7,7 @@
 #include "common/base/clock.h"
 #include "common/io/io_file.h"
 #include "common/io/io_job.h"
-#include "server/keyspace/expire.h"
+#include "server/keyspace/background/expire.h"
 #include "server/server_int.h"
 
 #define SAMPLE_US          100000

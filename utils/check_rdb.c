@@ -11,11 +11,11 @@
 #include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_records.h"
-#include "server/persist/rdb_skim.h"
-#include "server/persist/rdb_version.h"
-#include "server/types/value.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_skim.h"
+#include "server/rdb/rdb_version.h"
+#include "server/value/rdb_records.h"
+#include "server/value/value.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

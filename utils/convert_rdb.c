@@ -7,10 +7,10 @@
  * The copy has no replication id and no origin: it is a data set of its own. */
 #include "utils/convert_rdb.h"
 #include "common/base/crc.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_records.h"
-#include "server/persist/rdb_version.h"
-#include "server/persist/rdb_write.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_version.h"
+#include "server/value/rdb_records.h"
+#include "server/value/rdb_write.h"
 #include "utils/check_rdb.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -6,7 +6,7 @@
 #ifndef TORC_UTILS_SALVAGE_H
 #define TORC_UTILS_SALVAGE_H
 
-#include "server/persist/aof_reader.h"
+#include "server/persist/aof/aof_reader.h"
 
 struct salvage {
     const struct aof_source *from; /* borrowed */

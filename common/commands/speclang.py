@@ -1,4 +1,4 @@
-"""Reads common/commands/spec/*.cmd into Command objects. README.md teaches the language.
+"""Reads .cmd files into Command objects. README.md teaches the language.
 
 Every complaint names file and line and is collected, so that one run shows all of them.
 """
@@ -73,17 +73,12 @@ class Reader:
     def error(self, where, text):
         self.errors.append("%s: error: %s" % (where, text))
 
-    def read(self, folder):
-        found = sorted(f for f in os.listdir(folder) if f.endswith(".cmd"))
-        for name in found:
-            if name[:-4] not in FAMILIES:
-                self.error(os.path.join(folder, name), "not a family; speclang.py lists them")
-        for family in FAMILIES:
-            path = os.path.join(folder, family + ".cmd")
-            if not os.path.exists(path):
-                self.error(path, "missing")
-            else:
-                self.read_file(path)
+    def read(self, *folders):
+        """Reads the files of FAMILIES in that order, and then all others."""
+        paths = [os.path.join(folder, name) for folder in folders for name in sorted(os.listdir(folder)) if name.endswith(".cmd")]
+        rank = {family + ".cmd": i for i, family in enumerate(FAMILIES)}
+        for path in sorted(paths, key=lambda path: rank.get(os.path.basename(path), len(rank))):
+            self.read_file(path)
         self.link()
         return self.commands
 

@@ -4,7 +4,7 @@
 #define TORC_CTL_LIBRARY_SURVEY_H
 
 #include "ctl/transfer/shards.h"
-#include "server/persist/libraries.h"
+#include "server/persist/files/libraries.h"
 
 /* A zero-initialised survey is empty. */
 struct library_survey {

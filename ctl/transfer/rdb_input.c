@@ -1,11 +1,11 @@
-/* The parsing is the server's (server/persist/rdb_records.h). This file buffers for it, filters the keys and
+/* The parsing is the server's (server/value/rdb_records.h). This file buffers for it, filters the keys and
  * verifies the file's checksum. */
 #include "ctl/transfer/rdb_input.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/script_store.h"
-#include "server/types/value.h"
+#include "server/persist/files/script_store.h"
+#include "server/rdb/rdb_format.h"
+#include "server/value/value.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>

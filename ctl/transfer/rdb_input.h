@@ -5,7 +5,7 @@
 
 #include "common/slots/pins.h"
 #include "ctl/core/ctl.h"
-#include "server/persist/rdb_records.h"
+#include "server/value/rdb_records.h"
 
 /* Each function may be NULL. It borrows its arguments, and calls ctl_error before it returns false. */
 struct key_sink {

@@ -5,7 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "ctl/transfer/cross_slot.h"
-#include "server/persist/script_store.h"
+#include "server/persist/files/script_store.h"
 
 #define NAME_SHOWN_MAX 64
 

@@ -7,8 +7,8 @@
 #include "common/base/mem.h"
 #include "common/base/sha1.h"
 #include "server/observe/digest.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/stream_group.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/stream/stream_group.h"
 
 #define SLOTS_SHOWN_MAX 5
 

@@ -7,8 +7,8 @@
 #include "ctl/transfer/readiness.h"
 #include "ctl/transfer/values.h"
 #include "server/script/function_dump.h"
-#include "server/types/string.h"
-#include "server/types/value.h"
+#include "server/types/string/string.h"
+#include "server/value/value.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -11,11 +11,11 @@
 #include "ctl/transfer/values.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/persist/aof_base.h"
+#include "server/persist/aof/aof_base.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/types/stream_group.h"
-#include "server/types/string.h"
+#include "server/rdb/rdb_format.h"
+#include "server/types/stream/stream_group.h"
+#include "server/types/string/string.h"
 #include <stdio.h>
 
 #define SMALL_BYTES_MAX        ((size_t)128 << 10) /* of a value in memory */

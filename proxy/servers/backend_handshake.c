@@ -60,7 +60,8 @@ static void on_share_told(struct request *r) {
 }
 
 /* Tells the server that this is a proxy, its pins, and whether there are other shards (enum key_share in
- * server/keyspace/session.h). Only requests that depend on it cause this. Other servers ignore or reject it.
+ * server/keyspace/request/session.h). Only requests that depend on it cause this. Other servers ignore or
+ * reject it.
  */
 static void tell_share(struct backend *b) {
     struct upstream *u = b->upstream;

@@ -15,7 +15,7 @@
 #include "common/record/record.h"
 #include "common/slots/slot_digest.h"
 #include "server/cluster/cluster_int.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/watch.h"
 
 struct cluster *cluster_create(struct conf *conf) {
     struct cluster *c = mem_zalloc(sizeof(*c));

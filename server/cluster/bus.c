@@ -3,7 +3,7 @@
  * tls-cluster changes, a link is replaced as soon as all its messages are answered, so that none is lost. */
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
-#include "server/persist/aof_format.h"
+#include "server/persist/files/aof_format.h"
 #include "server/persist/migrate_link.h"
 #include <string.h>
 

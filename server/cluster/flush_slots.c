@@ -6,7 +6,7 @@
  * which every replica understands. */
 #include "common/slots/slot_set.h"
 #include "server/cluster/cluster_int.h"
-#include "server/keyspace/keys.h"
+#include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
 
 #define UNLINK_KEYS_MAX 128 /* in one record */

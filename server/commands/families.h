@@ -2,7 +2,7 @@
 #ifndef TORC_COMMANDS_FAMILIES_H
 #define TORC_COMMANDS_FAMILIES_H
 
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 
 extern const struct command_binding generic_bindings[];
 extern const struct command_binding expire_bindings[];

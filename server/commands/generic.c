@@ -1,10 +1,10 @@
 /* Commands on keys whatever they hold: deleting, renaming, copying, moving, and whole databases. */
 #include "commands/command_ids.h"
 #include "server/commands/families.h"
-#include "server/commands/journal.h"
+#include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
-#include "server/keyspace/keys.h"
-#include "server/types/value.h"
+#include "server/keyspace/request/keys.h"
+#include "server/value/value.h"
 
 #define RANDOM_DRAWS_MAX 1000
 

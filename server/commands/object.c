@@ -3,8 +3,8 @@
 #include "common/commands/describe.h"
 #include "server/commands/families.h"
 #include "server/keyspace/access.h"
-#include "server/keyspace/keys.h"
-#include "server/types/string.h"
+#include "server/keyspace/request/keys.h"
+#include "server/types/string/string.h"
 
 #define SWITCHING                                                                                            \
     "Please note that when switching between policies at runtime LRU and LFU data will take some time to "   \

@@ -8,9 +8,9 @@
 #include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
-#include "server/keyspace/task.h"
-#include "server/types/value.h"
+#include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/task.h"
+#include "server/value/value.h"
 
 #define KEYS_AT_ONCE_MAX  5000 /* keys that KEYS looks at without giving the loop back */
 #define SCAN_BUCKETS_EACH 10   /* SCAN gives up after so many empty steps per element asked for */

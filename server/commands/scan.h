@@ -2,7 +2,7 @@
 #ifndef TORC_COMMANDS_SCAN_H
 #define TORC_COMMANDS_SCAN_H
 
-#include "server/commands/scan_options.h"
+#include "server/commands/support/scan_options.h"
 
 struct scan_found {
     struct entry **entries; /* owned */

@@ -18,13 +18,13 @@
 #include "common/base/num.h"
 #include "common/slots/slots.h"
 #include "server/commands/families.h"
-#include "server/commands/journal.h"
-#include "server/commands/list_common.h"
-#include "server/keyspace/unit.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/set.h"
-#include "server/types/string.h"
-#include "server/types/zset.h"
+#include "server/commands/support/journal.h"
+#include "server/keyspace/request/unit.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/list/commands/list_common.h"
+#include "server/types/set/set.h"
+#include "server/types/string/string.h"
+#include "server/types/zset/zset.h"
 #include <stdlib.h>
 
 struct request {

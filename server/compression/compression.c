@@ -23,7 +23,7 @@
 #include "common/conf/conf.h"
 #include "common/io/io.h"
 #include "server/acl/acl.h"
-#include "server/keyspace/evict.h"
+#include "server/keyspace/background/evict.h"
 
 #define PERIOD_US           10000000
 #define LIFETIME_PERIODS    8640 /* of a dictionary: a day */

@@ -2,7 +2,7 @@
  * block of its own that refers only to the dictionary and to itself. */
 #include "server/compression/encoder.h"
 #include "common/base/mem.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 #define LZ4_HC_STATIC_LINKING_ONLY /* for LZ4_attach_HC_dictionary; the library is linked statically */
 #include <lz4hc.h>
 

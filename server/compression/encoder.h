@@ -2,7 +2,7 @@
 #ifndef TORC_COMPRESSION_ENCODER_H
 #define TORC_COMPRESSION_ENCODER_H
 
-#include "server/types/compressed.h"
+#include "server/types/string/compressed.h"
 
 struct value_encoder;
 

@@ -1,6 +1,6 @@
 /* See survey.h. Every key has the same chance, also those of hidden slots: they take memory too. */
 #include "server/compression/survey.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 
 /* Sets *key_count to the keys of all databases. Returns NULL if there are none. */
 static struct database *draw_database(struct keyspace *ks, size_t *key_count) {

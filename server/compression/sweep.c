@@ -7,7 +7,7 @@
  * A table that grows or shrinks meanwhile may show an entry twice or not at all; the next sweep makes up for
  * it. */
 #include "server/compression/sweep.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 
 /* Returns the entry in its new form, or NULL if it stays as it is. */
 static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {

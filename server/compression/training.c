@@ -5,7 +5,7 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/io/io_job.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 #define ZDICT_STATIC_LINKING_ONLY /* for the trainer's parameters; the library is linked statically */
 #include <zdict.h>
 

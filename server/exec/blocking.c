@@ -10,7 +10,7 @@
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
 #include "server/exec/exec_int.h"
-#include "server/keyspace/waiting.h"
+#include "server/keyspace/request/waiting.h"
 #include <stdio.h>
 
 /* The session has its answer. That may tell of whatever woke it, so it waits for the same journal position.

@@ -1,7 +1,7 @@
 /* See commit_gate.h. */
 #include "server/exec/commit_gate.h"
 #include "common/base/mem.h"
-#include "server/keyspace/session.h"
+#include "server/keyspace/request/session.h"
 
 static struct commit_gate_cell *cell_of(const struct commit_gate *gate, uint64_t hash) {
     return &gate->cells[hash % COMMIT_GATE_CELLS];

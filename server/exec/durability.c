@@ -7,7 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/keyspace.h"
-#include "server/keyspace/session.h"
+#include "server/keyspace/request/session.h"
 
 #define REPLICA_LINES (((1u << PROMISE_LINES) - 1) & ~(1u << PROMISE_SYNCED))
 

@@ -10,9 +10,9 @@
 #include "server/exec/exec_int.h"
 #include "server/exec/options.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/task.h"
-#include "server/keyspace/waiting.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/task.h"
+#include "server/keyspace/request/waiting.h"
+#include "server/keyspace/request/watch.h"
 #include <stdio.h>
 
 /* --- life --- */

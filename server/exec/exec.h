@@ -16,7 +16,7 @@
 #include "common/metrics/info.h"
 #include "server/exec/commit_gate.h"
 #include "server/exec/durability.h"
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 
 struct exec;
 struct histogram;

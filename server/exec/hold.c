@@ -12,8 +12,8 @@
  */
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
-#include "server/keyspace/waiting.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/waiting.h"
+#include "server/keyspace/request/watch.h"
 
 #define KEPT (SESSION_REPLICA | SESSION_PRIMARY)
 

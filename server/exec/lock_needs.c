@@ -4,7 +4,7 @@
 #include "common/base/num.h"
 #include "common/commands/keys.h"
 #include "server/exec/exec.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/watch.h"
 
 #define KEPT_KEYS 1024 /* of room for the next request's */
 

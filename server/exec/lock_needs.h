@@ -1,4 +1,4 @@
-/* Which locks of transactions across shards (server/keyspace/txn_records.h) a request has to wait for:
+/* Which locks of transactions across shards (server/keyspace/state/txn_records.h) a request has to wait for:
  *
  *      a command                   those of its keys
  *      EXEC                        those of its commands, and of its watched keys
@@ -7,8 +7,8 @@
 #ifndef TORC_EXEC_LOCK_NEEDS_H
 #define TORC_EXEC_LOCK_NEEDS_H
 
-#include "server/keyspace/call.h"
-#include "server/keyspace/txn_records.h"
+#include "server/keyspace/request/call.h"
+#include "server/keyspace/state/txn_records.h"
 
 /* Zero-initialised, it needs nothing. */
 struct lock_needs {

@@ -7,8 +7,8 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/exec/exec_int.h"
-#include "server/keyspace/keys.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/watch.h"
 
 struct queued {
     const struct command_spec *spec;

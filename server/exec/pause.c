@@ -8,7 +8,7 @@
  * that wait for keys are not tried again meanwhile if they would be held; all keys count as changed when the
  * pause ends. Pauses that overlap become one: the stricter of both, until the later of their ends. */
 #include "server/exec/exec_int.h"
-#include "server/keyspace/waiting.h"
+#include "server/keyspace/request/waiting.h"
 
 void pause_init(struct pause *p) {
     *p = (struct pause){0};

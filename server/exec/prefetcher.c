@@ -13,7 +13,7 @@
 #include "server/exec/prefetcher.h"
 #include "common/base/clock.h"
 #include "common/base/panic.h"
-#include "server/types/entry.h"
+#include "server/value/entry.h"
 
 #define STEP_KEYS      6
 #define LINE_BYTES     64

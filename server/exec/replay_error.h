@@ -7,7 +7,7 @@
 #define TORC_EXEC_REPLAY_ERROR_H
 
 #include "common/base/log.h"
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 
 #define REPLAY_NAME_CHARS 64
 

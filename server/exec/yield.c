@@ -14,7 +14,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/exec/exec_int.h"
-#include "server/keyspace/waiting.h"
+#include "server/keyspace/request/waiting.h"
 
 void yield_init(struct yield_state *y) {
     *y = (struct yield_state){0};

@@ -22,7 +22,7 @@
 #include "common/record/server_rules.h"
 #include "common/resp/resp_parser.h"
 #include "server/guard/lease.h"
-#include "server/persist/aof_format.h"
+#include "server/persist/files/aof_format.h"
 #include <stdio.h>
 #include <string.h>
 

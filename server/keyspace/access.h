@@ -4,7 +4,7 @@
 #define TORC_KEYSPACE_ACCESS_H
 
 #include "server/keyspace/keyspace.h"
-#include "server/types/entry.h"
+#include "server/value/entry.h"
 
 void access_init_entry(struct keyspace *ks, struct entry *e); /* of a new key */
 void access_touch_lfu(struct keyspace *ks, struct entry *e);

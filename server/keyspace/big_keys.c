@@ -14,7 +14,7 @@
  * colliding places cost a measurement, never an error. */
 #include "server/keyspace/big_keys.h"
 #include "common/base/mem.h"
-#include "server/types/value.h"
+#include "server/value/value.h"
 #include <stdlib.h>
 
 #define SAMPLES       5

@@ -13,9 +13,9 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/walk.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/stream.h"
-#include "server/types/value.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/stream/stream.h"
+#include "server/value/value.h"
 
 #define SAMPLED_ENTRIES 32 /* to guess what all of them take */
 #define SAMPLED_PARTS   4  /* of a large one */

@@ -9,7 +9,7 @@
 #include "server/ds/table.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/slot_index.h"
-#include "server/types/entry.h"
+#include "server/value/entry.h"
 
 struct slot_set;
 

@@ -2,9 +2,9 @@
 #include "server/keyspace/keyspace.h"
 #include "common/base/crc.h"
 #include "common/base/panic.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/evict.h"
 #include "server/keyspace/reaper.h"
 
 void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct mem_account *account,

@@ -19,8 +19,8 @@
 #include "common/base/rng.h"
 #include "common/base/slice.h"
 #include "common/slots/pins.h"
-#include "server/keyspace/txn_records.h"
-#include "server/keyspace/unit.h"
+#include "server/keyspace/request/unit.h"
+#include "server/keyspace/state/txn_records.h"
 #include <stdint.h>
 
 struct candidates;

@@ -1,8 +1,8 @@
 /* See options.h. */
 #include "server/keyspace/options.h"
 #include "common/conf/conf_types.h"
-#include "server/keyspace/evict.h"
-#include "server/types/stream_idmp.h"
+#include "server/keyspace/background/evict.h"
+#include "server/types/stream/stream_idmp.h"
 #include <limits.h>
 
 static const struct conf_choice policies[] = {

@@ -11,7 +11,7 @@
 #include "common/base/panic.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/database.h"
-#include "server/types/value.h"
+#include "server/value/value.h"
 
 #define BYTES_SAMPLES 16
 #define JOB_BUDGET    100000 /* a few milliseconds of freeing */

@@ -3,10 +3,10 @@
 #define TORC_KEYSPACE_RULES_H
 
 #include "server/keyspace/keyspace.h"
-#include "server/types/hash.h"
-#include "server/types/list.h"
-#include "server/types/set.h"
-#include "server/types/zset.h"
+#include "server/types/hash/hash.h"
+#include "server/types/list/list.h"
+#include "server/types/set/set.h"
+#include "server/types/zset/zset.h"
 
 static inline struct hash_rules keyspace_hash_rules(const struct keyspace *ks) {
     return (struct hash_rules){

@@ -16,8 +16,8 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/reaper.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/value.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/value/value.h"
 
 #define KEPT_SAMPLES 8
 #define TRIM_STEPS   4 /* as much work as visiting a bucket */

@@ -9,7 +9,7 @@
 #define TORC_KEYSPACE_WALK_H
 
 #include "server/keyspace/database.h"
-#include "server/types/value_walk.h"
+#include "server/value/value_walk.h"
 
 /* A large value on its way to the sink, with what was true of it at the beginning. */
 struct walk_value {

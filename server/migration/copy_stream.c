@@ -2,7 +2,7 @@
 #include "server/migration/copy_stream.h"
 #include "common/base/panic.h"
 #include "server/keyspace/database.h"
-#include "server/persist/aof_format.h"
+#include "server/persist/files/aof_format.h"
 
 const struct command_spec *copy_stream_command(const struct slice *argv, int argc) {
     const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);

@@ -13,9 +13,9 @@
 #include "server/keyspace/database.h"
 #include "server/migration/copy_stream.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/types/string.h"
-#include "server/types/value.h"
+#include "server/rdb/rdb_format.h"
+#include "server/types/string/string.h"
+#include "server/value/value.h"
 #include <stdarg.h>
 #include <stdio.h>
 

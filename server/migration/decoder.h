@@ -3,9 +3,9 @@
 #define TORC_MIGRATION_DECODER_H
 
 #include "common/resp/resp_parser.h"
-#include "server/keyspace/slot_drop.h"
+#include "server/keyspace/background/slot_drop.h"
 #include "server/migration/parts.h"
-#include "server/persist/rdb_records.h"
+#include "server/value/rdb_records.h"
 
 struct decoder {
     const struct migration_parts *parts; /* borrowed, as are the slots */

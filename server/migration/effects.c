@@ -12,8 +12,8 @@
 #include "common/commands/keys.h"
 #include "server/keyspace/database.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/types/list.h"
+#include "server/rdb/rdb_format.h"
+#include "server/types/list/list.h"
 
 struct splitter {
     struct keyspace *keyspace;

@@ -13,10 +13,10 @@
 #include "common/base/panic.h"
 #include "server/ds/pack.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_write.h"
-#include "server/persist/snapshot.h"
-#include "server/types/stream.h"
+#include "server/persist/snapshot/snapshot.h"
+#include "server/rdb/rdb_format.h"
+#include "server/types/stream/stream.h"
+#include "server/value/rdb_write.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -4,8 +4,8 @@
 
 #include "server/keyspace/walk.h"
 #include "server/migration/copy_stream.h"
-#include "server/persist/aof_base.h"
-#include "server/persist/rdb_out.h"
+#include "server/persist/aof/aof_base.h"
+#include "server/rdb/rdb_out.h"
 
 struct encoder {
     struct keyspace *keyspace; /* borrowed, as is the queue */

@@ -18,7 +18,7 @@
 #include "server/migration/copies.h"
 #include "server/migration/effects.h"
 #include "server/migration/encoder.h"
-#include "server/types/value.h"
+#include "server/value/value.h"
 #include <stdio.h>
 
 #define WORK_US     600  /* no further slot is begun after this */

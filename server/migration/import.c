@@ -5,7 +5,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/record/move_rules.h"
-#include "server/keyspace/evict.h"
+#include "server/keyspace/background/evict.h"
 #include "server/repl/replica/memory_limit.h"
 #include <inttypes.h>
 #include <stdarg.h>

@@ -2,12 +2,12 @@
  *
  * migration_update runs before the requests of each turn and after each slice of work, so no command ever
  * sees a record without its effects. It is idempotent. What must outlast this process is in the data set's
- * mark (server/keyspace/move_mark.h); everything else here is rebuilt from the record and the mark. */
+ * mark (server/keyspace/state/move_mark.h); everything else here is rebuilt from the record and the mark. */
 #include "server/migration/migration.h"
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
 #include "common/record/move.h"
-#include "server/keyspace/move_mark.h"
+#include "server/keyspace/state/move_mark.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -8,7 +8,7 @@
 #ifndef TORC_MIGRATION_PINNING_H
 #define TORC_MIGRATION_PINNING_H
 
-#include "server/keyspace/data_pins.h"
+#include "server/keyspace/state/data_pins.h"
 #include "server/migration/parts.h"
 
 struct pinning {

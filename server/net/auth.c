@@ -1,6 +1,6 @@
 /* Who a client is: AUTH, HELLO and RESET. Users are server/acl's. */
 #include "common/connection/login.h"
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 #include "server/net/net_int.h"
 
 struct slice net_password(const struct net *net) {

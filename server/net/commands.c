@@ -1,8 +1,8 @@
 /* Small commands of a connection, and the table of all that net binds. */
 #include "commands/command_ids.h"
-#include "server/keyspace/call.h"
-#include "server/keyspace/data_pins.h"
-#include "server/keyspace/move_mark.h"
+#include "server/keyspace/request/call.h"
+#include "server/keyspace/state/data_pins.h"
+#include "server/keyspace/state/move_mark.h"
 #include "server/net/net_int.h"
 
 /* RESP2 subscribers get an array, which they cannot take for a message. */

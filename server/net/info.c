@@ -1,7 +1,7 @@
 /* INFO clients, the connection part of INFO stats, and what happens ten times a second: rates, idle clients,
  * soft limits. */
 #include "common/base/num.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/watch.h"
 #include "server/net/net_int.h"
 #include <string.h>
 

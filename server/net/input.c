@@ -19,7 +19,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/net/net_int.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 #include <stdio.h>
 #include <string.h>
 

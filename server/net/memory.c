@@ -13,7 +13,7 @@
  * is being closed for one is not counted any more. */
 #include "common/base/mem.h"
 #include "server/keyspace/keyspace.h"
-#include "server/keyspace/waiting.h"
+#include "server/keyspace/request/waiting.h"
 #include "server/net/net_int.h"
 #include "server/tracking/tracking.h"
 #include <string.h>

@@ -10,12 +10,12 @@
 #include "common/base/panic.h"
 #include "common/base/sha1.h"
 #include "server/keyspace/database.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/list.h"
-#include "server/types/set.h"
-#include "server/types/stream.h"
-#include "server/types/string.h"
-#include "server/types/zset.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/list/list.h"
+#include "server/types/set/set.h"
+#include "server/types/stream/stream.h"
+#include "server/types/string/string.h"
+#include "server/types/zset/zset.h"
 #include <inttypes.h>
 #include <stdio.h>
 

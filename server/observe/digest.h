@@ -4,7 +4,7 @@
 #define TORC_OBSERVE_DIGEST_H
 
 #include "server/keyspace/keyspace.h"
-#include "server/types/entry.h"
+#include "server/value/entry.h"
 
 #define DIGEST_BYTES 20
 

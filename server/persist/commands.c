@@ -2,10 +2,10 @@
 #include "commands/command_ids.h"
 #include "common/io/io.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/load.h"
 #include "server/persist/migrate.h"
 #include "server/persist/persist_int.h"
-#include "server/persist/snapshot.h"
+#include "server/persist/snapshot/load.h"
+#include "server/persist/snapshot/snapshot.h"
 
 #define ERR_SAVING "ERR Background save already in progress"
 #define ERR_REWRITING                                                                                        \

@@ -5,7 +5,7 @@
 #define TORC_PERSIST_DUMP_H
 
 #include "common/base/buf.h"
-#include "server/persist/rdb_build.h"
+#include "server/value/rdb_build.h"
 
 /* Appends the value, of the lowest version from `version` on that carries it. */
 void dump_write(const struct entry *e, int version, bool compress, struct buf *out);

@@ -13,8 +13,8 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "server/keyspace/keys.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/watch.h"
 #include "server/persist/dump.h"
 #include "server/persist/migrate_link.h"
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* The options of persistence. */
 #include "server/persist/persist.h"
-#include "server/persist/rdb_format.h"
+#include "server/rdb/rdb_format.h"
 #include <limits.h>
 #include <string.h>
 

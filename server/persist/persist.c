@@ -9,16 +9,16 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/io/io_file.h"
-#include "server/keyspace/data_pins.h"
-#include "server/keyspace/keys.h"
-#include "server/keyspace/move_mark.h"
+#include "server/keyspace/request/keys.h"
+#include "server/keyspace/state/data_pins.h"
+#include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/load.h"
+#include "server/persist/files/stray_files.h"
 #include "server/persist/migrate.h"
 #include "server/persist/persist_int.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/snapshot.h"
-#include "server/persist/stray_files.h"
+#include "server/persist/snapshot/load.h"
+#include "server/persist/snapshot/snapshot.h"
+#include "server/rdb/rdb_format.h"
 #include <errno.h>
 
 #define RETRY_US         5000000    /* after a BGSAVE that failed */

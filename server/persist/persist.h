@@ -9,11 +9,11 @@
 #include "common/metrics/info.h"
 #include "server/exec/exec.h"
 #include "server/persist/backpressure.h"
-#include "server/persist/file_locks.h"
-#include "server/persist/libraries.h"
-#include "server/persist/origin.h"
-#include "server/persist/script_store.h"
-#include "server/persist/stream_point.h"
+#include "server/persist/files/file_locks.h"
+#include "server/persist/files/libraries.h"
+#include "server/persist/files/origin.h"
+#include "server/persist/files/script_store.h"
+#include "server/persist/files/stream_point.h"
 
 struct io;
 struct load;

@@ -5,7 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/base/glob.h"
 #include "common/commands/describe.h"
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 #include "server/pubsub/pubsub_int.h"
 
 static size_t shown_count(const struct session *s, enum pubsub_kind kind) {

@@ -13,7 +13,7 @@
 #include "common/conf/conf.h"
 #include "common/metrics/info.h"
 #include "server/exec/exec.h"
-#include "server/keyspace/session.h"
+#include "server/keyspace/request/session.h"
 #include <stdint.h>
 
 struct pubsub;

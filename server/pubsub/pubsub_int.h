@@ -4,7 +4,7 @@
 
 #include "common/base/list.h"
 #include "common/base/map.h"
-#include "server/keyspace/unit.h"
+#include "server/keyspace/request/unit.h"
 #include "server/pubsub/pubsub.h"
 
 /* A name with subscribers: gone with the last of them. */

@@ -4,7 +4,7 @@
 #define TORC_REPL_REPL_H
 
 #include "common/metrics/info.h"
-#include "server/persist/aof.h"
+#include "server/persist/aof/aof.h"
 #include "server/repl/core/options.h"
 #include "server/repl/failover.h"
 #include "server/repl/primary/full_sync.h"
@@ -72,7 +72,7 @@ void repl_promises_changed(struct repl *r);
 /* Call each turn, before the requests. Executes what the primary sent, for about `budget_us` at most. */
 void repl_run(struct repl *r, int64_t budget_us);
 bool repl_has_work(const struct repl *r);
-/* Whether a connected replica takes scripts from the stream (server/persist/script_store.h). `owner` is
+/* Whether a connected replica takes scripts from the stream (server/persist/files/script_store.h). `owner` is
  * the struct repl. */
 bool repl_replicates_scripts(const void *owner);
 /* Call each turn, after the requests and before replies are sent. Sends new writes to the replicas and

@@ -9,9 +9,9 @@
 #include "common/commands/describe.h"
 #include "server/keyspace/database.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
+#include "server/rdb/rdb_format.h"
 #include "server/repl/repl.h"
-#include "server/types/value.h"
+#include "server/value/value.h"
 
 #define REPAIR_BYTES_MAX ((size_t)1 << 20)
 #define MEMORY_SAMPLES   16

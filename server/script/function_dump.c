@@ -1,10 +1,10 @@
 /* The payload format: (RDB_FUNCTION opcode, library text)*, a 2-byte RDB version, an 8-byte CRC-64. */
 #include "server/script/function_dump.h"
 #include "common/base/crc.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_in.h"
-#include "server/persist/rdb_out.h"
-#include "server/persist/rdb_version.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_in.h"
+#include "server/rdb/rdb_out.h"
+#include "server/rdb/rdb_version.h"
 
 void function_dump_write(const struct libraries *libraries, struct buf *out) {
     struct rdb_out rdb = {.unmarked = true};

@@ -3,7 +3,7 @@
 #ifndef TORC_SCRIPT_FUNCTION_DUMP_H
 #define TORC_SCRIPT_FUNCTION_DUMP_H
 
-#include "server/persist/libraries.h"
+#include "server/persist/files/libraries.h"
 
 void function_dump_write(const struct libraries *libraries, struct buf *out);
 /* Adds the payload's libraries. On failure appends the reason to *error and returns false. */

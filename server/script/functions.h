@@ -8,7 +8,7 @@
 #define TORC_SCRIPT_FUNCTIONS_H
 
 #include "common/base/map.h"
-#include "server/persist/libraries.h"
+#include "server/persist/files/libraries.h"
 #include "server/script/run/run.h"
 
 struct library {

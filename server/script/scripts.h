@@ -4,7 +4,7 @@
 
 #include "common/conf/conf.h"
 #include "common/metrics/info.h"
-#include "server/persist/script_store.h"
+#include "server/persist/files/script_store.h"
 #include "server/script/eval.h"
 #include "server/script/functions.h"
 #include "server/script/run/run.h"

@@ -6,7 +6,7 @@
 #include "common/base/map.h"
 #include "common/tracking/mode.h"
 #include "common/tracking/readers.h"
-#include "server/keyspace/unit.h"
+#include "server/keyspace/request/unit.h"
 #include "server/tracking/tracking.h"
 
 #define TRACKING_TABLES 256 /* sharded by key hash, so that each can be resized within a turn */

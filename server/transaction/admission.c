@@ -4,7 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/exec/inner.h"
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/watch.h"
 #include "server/transaction/message.h"
 #include <inttypes.h>
 

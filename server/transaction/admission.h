@@ -6,7 +6,7 @@
 #ifndef TORC_TRANSACTION_ADMISSION_H
 #define TORC_TRANSACTION_ADMISSION_H
 
-#include "server/keyspace/txn_records.h"
+#include "server/keyspace/state/txn_records.h"
 #include "server/transaction/parts.h"
 
 /* Keys with names of their own. Zero-initialised is empty. */

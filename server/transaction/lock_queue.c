@@ -11,9 +11,9 @@
 #include "server/transaction/lock_queue.h"
 #include "common/base/panic.h"
 #include "server/exec/lock_needs.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/evict.h"
-#include "server/keyspace/waiting.h"
+#include "server/keyspace/request/waiting.h"
 #include "server/migration/parts.h"
 #include <inttypes.h>
 

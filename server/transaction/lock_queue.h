@@ -1,4 +1,4 @@
-/* Everything that waits for locks (server/keyspace/txn_records.h), in order of arrival: the commands of
+/* Everything that waits for locks (server/keyspace/state/txn_records.h), in order of arrival: the commands of
  * clients, and the steps of transactions.
  *
  *      lock_queue_enter ─► waits for locks, earlier waiters, moves, pauses ─► turn(LOCK_GRANTED)
@@ -10,7 +10,7 @@
 #ifndef TORC_TRANSACTION_LOCK_QUEUE_H
 #define TORC_TRANSACTION_LOCK_QUEUE_H
 
-#include "server/keyspace/txn_records.h"
+#include "server/keyspace/state/txn_records.h"
 
 /* A lock of this age makes its waiters fail with TRYAGAIN. The lock itself never times out. */
 #define LOCK_STUCK_MS TXN_STUCK_MS

@@ -10,9 +10,9 @@
 #include "common/base/num.h"
 #include "server/keyspace/rules.h"
 #include "server/transaction/fields.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/stream_group.h"
-#include "server/types/string.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/stream/stream_group.h"
+#include "server/types/string/string.h"
 
 #define ELEMENTS_MAX UINT32_MAX /* so that sums cannot overflow */
 

@@ -4,7 +4,7 @@
 
 #include "common/commands/keys.h"
 #include "server/keyspace/keyspace.h"
-#include "server/types/entry.h"
+#include "server/value/entry.h"
 
 /* A command with its database. */
 struct words {

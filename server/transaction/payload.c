@@ -5,8 +5,8 @@
 #include "server/transaction/payload.h"
 #include "common/base/crc.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/types/string.h"
+#include "server/rdb/rdb_format.h"
+#include "server/types/string/string.h"
 
 #define SMALL_EFFORT  64 /* of value_effort */
 #define STEP_ELEMENTS 128

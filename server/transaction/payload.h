@@ -2,8 +2,8 @@
 #ifndef TORC_TRANSACTION_PAYLOAD_H
 #define TORC_TRANSACTION_PAYLOAD_H
 
-#include "server/persist/rdb_out.h"
-#include "server/persist/rdb_read.h"
+#include "server/rdb/rdb_out.h"
+#include "server/value/rdb_read.h"
 
 /* What a payload does not say, and OBJECT ENCODING shows. Commit records store these numbers. */
 enum payload_form {

@@ -9,7 +9,7 @@
 #ifndef TORC_TRANSACTION_SAFE_H
 #define TORC_TRANSACTION_SAFE_H
 
-#include "server/keyspace/txn_records.h"
+#include "server/keyspace/state/txn_records.h"
 
 struct safe_waits; /* `struct server` has it; the server starts, updates and stops it */
 

@@ -20,7 +20,7 @@
 #define TORC_TRANSACTION_WORK_H
 
 #include "server/exec/exec.h"
-#include "server/keyspace/txn_records.h"
+#include "server/keyspace/state/txn_records.h"
 
 /* --- the server's side of all work --- */
 

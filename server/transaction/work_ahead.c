@@ -9,10 +9,10 @@
  * would. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "server/commands/zset_algebra.h"
 #include "server/keyspace/reaper.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
+#include "server/types/zset/commands/zset_algebra.h"
 
 #define ITEMS_PER_STEP 16 /* small values that are loaded, or steps that are looked at */
 

@@ -10,13 +10,13 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "server/keyspace/keys.h"
+#include "server/keyspace/request/keys.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
+#include "server/rdb/rdb_format.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
-#include "server/types/list.h"
-#include "server/types/string.h"
+#include "server/types/list/list.h"
+#include "server/types/string/string.h"
 
 #define SHOWN_BYTES_MAX 64
 

@@ -1,9 +1,9 @@
 /* The coordinator goes through the commands in their order. It checks the user's rights for each, runs the
  * steps whose place is here, and appends the others to the writes of their participants. */
 #include "common/base/panic.h"
-#include "server/commands/stream_common.h"
-#include "server/keyspace/keys.h"
+#include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
+#include "server/types/stream/commands/stream_common.h"
 
 /* A borrowed key that is due must expire once: here, before a command at its participant meets it. */
 static void expire_borrowed_keys(struct work *w, const struct work_step *step) {

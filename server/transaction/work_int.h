@@ -3,8 +3,8 @@
 #define TORC_TRANSACTION_WORK_INT_H
 
 #include "server/exec/inner.h"
-#include "server/keyspace/borrowed.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/borrowed.h"
 #include "server/transaction/fields.h"
 #include "server/transaction/needs.h"
 #include "server/transaction/work.h"

@@ -4,7 +4,7 @@
 #include "server/keyspace/access.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 
 #define KEYS_PER_STEP       16
 #define MEMORY_SAMPLES      8

@@ -3,9 +3,9 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/keyspace/borrowed.h"
-#include "server/keyspace/keys.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/request/borrowed.h"
+#include "server/keyspace/request/keys.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
 

@@ -18,7 +18,7 @@
 #include "server/transfer/transfer.h"
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
-#include "server/keyspace/evict.h"
+#include "server/keyspace/background/evict.h"
 #include "server/persist/persist.h"
 #include "server/repl/primary/replicas.h"
 #include "server/shared/options.h"

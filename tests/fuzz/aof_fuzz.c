@@ -2,8 +2,8 @@
  * and the same fault ends it; what the first input byte damages in a sound file is either harmless or told.
  */
 #include "common/base/panic.h"
-#include "server/persist/aof_manifest.h"
-#include "server/persist/aof_reader.h"
+#include "server/persist/aof/aof_manifest.h"
+#include "server/persist/aof/aof_reader.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,14 +9,14 @@
 #include "common/base/panic.h"
 #include "server/observe/digest.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_read.h"
-#include "server/persist/rdb_records.h"
-#include "server/persist/rdb_skim.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/stream_group.h"
-#include "server/types/string.h"
-#include "server/types/value.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_skim.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/stream/stream_group.h"
+#include "server/types/string/string.h"
+#include "server/value/rdb_read.h"
+#include "server/value/rdb_records.h"
+#include "server/value/value.h"
 #include <math.h>
 #include <stdlib.h>
 

@@ -6,9 +6,9 @@
 #include "common/base/panic.h"
 #include "server/observe/digest.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/types/value.h"
-#include "server/types/value_walk.h"
+#include "server/rdb/rdb_format.h"
+#include "server/value/value.h"
+#include "server/value/value_walk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -13,11 +13,11 @@
 #include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/persist/dump.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_out.h"
-#include "server/persist/rdb_stream.h"
-#include "server/types/stream_walk.h"
-#include "server/types/value_walk.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_out.h"
+#include "server/types/stream/rdb_stream.h"
+#include "server/types/stream/stream_walk.h"
+#include "server/value/value_walk.h"
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /* Compression in a simulated server, with its real periods: the same seed gives the same history. */
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 #include "tests/sim/machine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

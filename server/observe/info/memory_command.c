@@ -5,14 +5,14 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
+#include "server/keyspace/background/compactor.h"
 #include "server/keyspace/big_keys.h"
-#include "server/keyspace/compactor.h"
-#include "server/keyspace/keys.h"
 #include "server/keyspace/reaper.h"
-#include "server/keyspace/task.h"
+#include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/task.h"
 #include "server/observe/info/memory_report.h"
 #include "server/script/scripts.h"
-#include "server/types/value.h"
+#include "server/value/value.h"
 #include <stdio.h>
 
 #define SAMPLES_DEFAULT 5

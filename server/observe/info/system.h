@@ -10,10 +10,10 @@
 #include "common/metrics/info.h"
 #include "common/metrics/rate.h"
 #include "server/exec/exec.h"
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 #include "server/observe/process/memory_watch.h"
 #include "server/observe/process/shutdown_drain.h"
-#include "server/persist/aof.h"
+#include "server/persist/aof/aof.h"
 #include "server/persist/persist.h"
 #include "server/repl/repl.h"
 

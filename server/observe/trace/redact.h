@@ -4,7 +4,7 @@
 #define TORC_OBSERVE_REDACT_H
 
 #include "common/conf/conf.h"
-#include "server/keyspace/call.h"
+#include "server/keyspace/request/call.h"
 
 #define REDACTED "(redacted)"
 

@@ -10,7 +10,7 @@
 #include "server/repl/core/repl_stream.h"
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
-#include "server/persist/aof_format.h"
+#include "server/persist/files/aof_format.h"
 #include <stdio.h>
 #include <string.h>
 

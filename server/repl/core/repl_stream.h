@@ -4,7 +4,7 @@
 #define TORC_REPL_STREAM_H
 
 #include "server/keyspace/keyspace.h"
-#include "server/persist/stream_point.h"
+#include "server/persist/files/stream_point.h"
 #include "server/repl/core/backlog.h"
 
 struct repl_stream {

@@ -24,7 +24,7 @@
 #include "common/base/panic.h"
 #include "common/io/io_stream.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/rdb_format.h"
+#include "server/rdb/rdb_format.h"
 #include "server/repl/primary/shared_chunk.h"
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
 
 #include "server/persist/backpressure.h"
 #include "server/persist/persist.h"
-#include "server/persist/snapshot.h"
+#include "server/persist/snapshot/snapshot.h"
 #include "server/repl/primary/catch_up.h"
 #include "server/repl/primary/replicas.h"
 #include "server/repl/primary/spool.h"

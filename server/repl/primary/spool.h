@@ -4,7 +4,7 @@
 #define TORC_REPL_SPOOL_H
 
 #include "common/base/buf.h"
-#include "server/persist/snapshot.h"
+#include "server/persist/snapshot/snapshot.h"
 
 struct spool;
 

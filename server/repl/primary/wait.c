@@ -7,7 +7,7 @@
 #include "server/repl/primary/wait.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "server/keyspace/block.h"
+#include "server/keyspace/request/block.h"
 
 static const char no_replica[] = " cannot be used with replica instances. Please also note that writes to "
                                  "replicas are just local and are not "

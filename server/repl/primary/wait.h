@@ -3,7 +3,7 @@
 #define TORC_REPL_WAIT_H
 
 #include "server/exec/exec.h"
-#include "server/persist/aof.h"
+#include "server/persist/aof/aof.h"
 #include "server/repl/primary/replicas.h"
 
 struct waits_parts {

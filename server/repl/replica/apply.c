@@ -13,7 +13,7 @@
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
 #include "server/keyspace/database.h"
-#include "server/persist/script_store.h"
+#include "server/persist/files/script_store.h"
 #include "server/repl/core/options.h"
 #include <stdio.h>
 

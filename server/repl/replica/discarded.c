@@ -8,7 +8,7 @@
  * and each second while there are files, since an operator deletes them to dismiss the notice. */
 #include "server/repl/replica/discarded.h"
 #include "common/base/mem.h"
-#include "server/persist/snapshot.h"
+#include "server/persist/snapshot/snapshot.h"
 #include <stdio.h>
 #include <string.h>
 

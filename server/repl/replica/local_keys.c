@@ -2,8 +2,8 @@
  * expired keys are deleted, and keys that are gone or have lost their TTL leave the set. */
 #include "server/repl/replica/local_keys.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/keys.h"
-#include "server/types/hash_deadlines.h"
+#include "server/keyspace/request/keys.h"
+#include "server/types/hash/hash_deadlines.h"
 
 static struct slice name_of(struct slice known) {
     return (struct slice){known.ptr + sizeof(int), known.len - sizeof(int)};

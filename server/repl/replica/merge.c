@@ -13,7 +13,7 @@
 #include "common/base/panic.h"
 #include "common/io/io.h"
 #include "common/record/hash_tree.h"
-#include "server/keyspace/keys.h"
+#include "server/keyspace/request/keys.h"
 #include "server/repl/verify/digester.h"
 
 #define LEAVES_AT_ONCE 16384

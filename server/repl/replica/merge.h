@@ -2,7 +2,7 @@
 #ifndef TORC_REPL_MERGE_H
 #define TORC_REPL_MERGE_H
 
-#include "server/keyspace/shadow.h"
+#include "server/keyspace/background/shadow.h"
 #include "server/persist/persist.h"
 
 struct merge;

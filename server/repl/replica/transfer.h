@@ -2,7 +2,7 @@
 #ifndef TORC_REPL_TRANSFER_H
 #define TORC_REPL_TRANSFER_H
 
-#include "server/persist/rdb_receiver.h"
+#include "server/persist/snapshot/rdb_receiver.h"
 #include "server/repl/core/backlog.h"
 
 enum transfer_state {

@@ -8,7 +8,7 @@
  * and open the next at once. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/persist/aof_format.h"
+#include "server/persist/files/aof_format.h"
 #include "server/repl/replica/uplink_int.h"
 #include <stdio.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
-#include "server/persist/aof_format.h"
+#include "server/persist/files/aof_format.h"
 #include "server/repl/replica/uplink_int.h"
 #include <stdio.h>
 #include <string.h>

@@ -11,12 +11,12 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/ds/pack.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/list.h"
-#include "server/types/set.h"
-#include "server/types/stream_group.h"
-#include "server/types/string.h"
-#include "server/types/zset.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/list/list.h"
+#include "server/types/set/set.h"
+#include "server/types/stream/stream_group.h"
+#include "server/types/string/string.h"
+#include "server/types/zset/zset.h"
 
 #define HLL_CACHE_AT   8
 #define HLL_HEADER_END 16

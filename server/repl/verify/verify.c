@@ -12,7 +12,7 @@
 #include "common/base/mem.h"
 #include "common/io/io.h"
 #include "common/record/hash_tree.h"
-#include "server/keyspace/move_mark.h"
+#include "server/keyspace/state/move_mark.h"
 #include "server/repl/verify/digester.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #include "server/script/run/lib_redis.h"
 #include "common/base/sha1.h"
 #include "common/base/version.h"
-#include "server/keyspace/unit.h"
+#include "server/keyspace/request/unit.h"
 #include "server/script/lib/libraries.h"
 #include "server/script/run/convert.h"
 #include "server/script/run/run.h"

@@ -4,7 +4,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/keyspace/database.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/operator.h"
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #include "common/base/num.h"
 #include "server/guard/guard_int.h"
 #include "server/keyspace/database.h"
-#include "server/types/zset.h"
+#include "server/types/zset/zset.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/operator.h"
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #include "tests/sim/failover/sessions.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/keyspace/move_mark.h"
+#include "server/keyspace/state/move_mark.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/plans.h"

@@ -4,7 +4,7 @@
 #include "common/base/mem.h"
 #include "server/keyspace/database.h"
 #include "server/observe/digest.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 #include "tests/sim/replication/planted.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

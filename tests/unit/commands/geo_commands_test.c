@@ -1,7 +1,7 @@
 /* The geo commands: replies in both protocols, both forms, events, counts of changes, the journal. */
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
-#include "server/types/zset.h"
+#include "server/keyspace/request/keys.h"
+#include "server/types/zset/zset.h"
 #include "tests/unit/commands/command_fixture.h"
 
 #define PALERMO "13.361389 38.115556 Palermo"

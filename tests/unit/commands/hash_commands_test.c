@@ -1,7 +1,7 @@
 /* The hash commands: replies in both protocols, both forms, events, counts of changes, the journal. */
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
-#include "server/types/hash.h"
+#include "server/keyspace/request/keys.h"
+#include "server/types/hash/hash.h"
 #include "tests/unit/commands/command_fixture.h"
 #include "tests/unit/commands/visit_checks.h"
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* Field TTLs: replies, errors, what readers find, what is told, in both forms and with a clock that is moved
  * by hand. */
 #include "server/commands/families.h"
+#include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/expire.h"
-#include "server/types/hash.h"
+#include "server/types/hash/hash.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
 #include <string.h>

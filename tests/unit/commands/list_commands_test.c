@@ -1,6 +1,6 @@
 /* The commands on lists: replies in both protocols, both forms, events, counts of changes, the journal. */
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
+#include "server/keyspace/request/keys.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
 #include <string.h>

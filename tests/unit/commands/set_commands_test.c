@@ -1,7 +1,7 @@
 /* The set commands: replies in both protocols, all forms, events, counts of changes, the journal. */
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
-#include "server/types/set.h"
+#include "server/keyspace/request/keys.h"
+#include "server/types/set/set.h"
 #include "tests/unit/commands/command_fixture.h"
 #include "tests/unit/commands/visit_checks.h"
 #include <stdio.h>

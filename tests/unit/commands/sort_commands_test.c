@@ -1,6 +1,6 @@
 /* SORT: against a model for orders and limits, by hand for patterns, errors, events and what is stored. */
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
+#include "server/keyspace/request/keys.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* The commands on streams: replies, errors, events, counts of changes, and what the journal gets. Ids are
  * given, or the test knows the time. */
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
-#include "server/types/stream_group.h"
+#include "server/keyspace/request/keys.h"
+#include "server/types/stream/stream_group.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
 #include <stdlib.h>

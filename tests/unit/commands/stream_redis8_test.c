@@ -1,13 +1,13 @@
 /* What Redis 8 added to the commands on streams: replies, errors, events, what the journal gets, and the new
  * state in payloads. tests/interop/test_streams.py compares random commands with Redis itself. */
 #include "server/commands/families.h"
-#include "server/keyspace/expire.h"
-#include "server/keyspace/keys.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_read.h"
-#include "server/persist/rdb_skim.h"
-#include "server/persist/rdb_write.h"
-#include "server/types/stream_group.h"
+#include "server/keyspace/background/expire.h"
+#include "server/keyspace/request/keys.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_skim.h"
+#include "server/types/stream/stream_group.h"
+#include "server/value/rdb_read.h"
+#include "server/value/rdb_write.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* The commands on sorted sets: replies in both protocols, both forms, events, counts of changes, the journal.
  */
 #include "server/commands/families.h"
-#include "server/keyspace/keys.h"
-#include "server/types/zset.h"
+#include "server/keyspace/request/keys.h"
+#include "server/types/zset/zset.h"
 #include "tests/unit/commands/command_fixture.h"
 #include "tests/unit/commands/visit_checks.h"
 #include <stdio.h>

@@ -4,7 +4,7 @@
  */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/keyspace/waiting.h"
+#include "server/keyspace/request/waiting.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

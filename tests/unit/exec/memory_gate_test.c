@@ -1,6 +1,6 @@
 /* How much a command evicts while memory is far over the limit. No clock is read, so keys alone bound it. */
 #include "server/exec/memory_gate.h"
-#include "server/keyspace/evict.h"
+#include "server/keyspace/background/evict.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* CLIENT PAUSE: who is held, until when, and what stands still meanwhile. */
 #include "common/base/mem.h"
-#include "server/keyspace/evict.h"
-#include "server/keyspace/expire.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/background/expire.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

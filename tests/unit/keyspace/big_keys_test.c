@@ -1,8 +1,8 @@
 /* The largest keys against a plain walk over all of them. */
 #include "server/commands/families.h"
 #include "server/keyspace/big_keys.h"
-#include "server/keyspace/keys.h"
-#include "server/types/value.h"
+#include "server/keyspace/request/keys.h"
+#include "server/value/value.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
 

@@ -1,10 +1,10 @@
 /* Eviction: what each policy prefers, held against the order of all keys, and what candidates that were used,
  * deleted or emptied away meanwhile must not do. */
 #include "server/keyspace/access.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/evict.h"
-#include "server/keyspace/keys.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"

@@ -1,8 +1,8 @@
 /* Expiry against a model: random deadlines, changes, flushes, swaps and steps of time. What is due is gone
  * for every command at once, to the millisecond; its memory is back once expire_step has nothing left to do
  * (but for the 64 ms that a unit of the index lasts); each death is told once. */
+#include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/expire.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* What the keyspace does for slot moves: moving slots keep their keys, hidden slots are dropped in slices, a
  * walk covers one slot, and the mark travels in the journal. */
-#include "server/keyspace/evict.h"
-#include "server/keyspace/expire.h"
-#include "server/keyspace/move_mark.h"
-#include "server/keyspace/slot_drop.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/background/expire.h"
+#include "server/keyspace/background/slot_drop.h"
+#include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/walk.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"

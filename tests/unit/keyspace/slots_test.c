@@ -1,9 +1,9 @@
 /* A keyspace with a table per slot, against one without: the same commands, the same replies; and what the
  * index over slots says, against the tables themselves. */
 #include "common/slots/slots.h"
+#include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/expire.h"
-#include "server/types/hash_deadlines.h"
+#include "server/types/hash/hash_deadlines.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

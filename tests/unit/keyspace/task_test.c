@@ -2,7 +2,7 @@
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/task.h"
+#include "server/keyspace/request/task.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

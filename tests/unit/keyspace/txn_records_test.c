@@ -1,8 +1,8 @@
 /* Locks and commit records: their text, their way through the journal and a full sync, and what a lock keeps
  * from happening to its key. */
-#include "server/keyspace/evict.h"
-#include "server/keyspace/expire.h"
-#include "server/keyspace/shadow.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/background/expire.h"
+#include "server/keyspace/background/shadow.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* WATCH against a model: EXEC answers null exactly when a watched key changed since, in any way (written,
  * deleted, expired, flushed, swapped away or in), and never for reads or for other keys. */
-#include "server/keyspace/watch.h"
+#include "server/keyspace/request/watch.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

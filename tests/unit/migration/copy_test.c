@@ -3,7 +3,7 @@
 #include "server/migration/decoder.h"
 #include "server/migration/encoder.h"
 #include "server/observe/digest.h"
-#include "server/persist/aof_format.h"
+#include "server/persist/files/aof_format.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 

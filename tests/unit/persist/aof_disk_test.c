@@ -2,7 +2,7 @@
  * say what is true, everything else goes on, and all ends by itself. Whole servers with the append-only file,
  * in a simulated world. */
 #include "common/base/panic.h"
-#include "server/persist/aof.h"
+#include "server/persist/aof/aof.h"
 #include "tests/unit/support/test.h"
 #include "tests/unit/support/world.h"
 #include <errno.h>

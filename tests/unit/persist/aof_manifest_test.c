@@ -1,5 +1,5 @@
 /* The manifest: what Redis 7 writes is read, and written again byte by byte; what is wrong has its reason. */
-#include "server/persist/aof_manifest.h"
+#include "server/persist/aof/aof_manifest.h"
 #include "tests/unit/support/test.h"
 
 static void expect_round_trip(const char *text) {

@@ -6,7 +6,7 @@
 #include "common/base/mem.h"
 #include "common/io/sim.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/aof.h"
+#include "server/persist/aof/aof.h"
 #include "server/persist/persist.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"

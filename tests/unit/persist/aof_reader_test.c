@@ -1,5 +1,5 @@
 /* The reader of append-only files: sound ones, whatever way they are fed, and thousands of damaged ones. */
-#include "server/persist/aof_reader.h"
+#include "server/persist/aof/aof_reader.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 #include <stdlib.h>

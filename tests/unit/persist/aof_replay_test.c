@@ -3,8 +3,8 @@
 #include "common/base/mem.h"
 #include "server/keyspace/database.h"
 #include "server/observe/digest.h"
-#include "server/persist/aof_base.h"
-#include "server/persist/aof_reader.h"
+#include "server/persist/aof/aof_base.h"
+#include "server/persist/aof/aof_reader.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

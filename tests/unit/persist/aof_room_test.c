@@ -3,8 +3,8 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/io/sim.h"
-#include "server/persist/aof_reader.h"
-#include "server/persist/journal.h"
+#include "server/persist/aof/aof_reader.h"
+#include "server/persist/aof/journal.h"
 #include "tests/unit/support/test.h"
 #include <errno.h>
 #include <fcntl.h>

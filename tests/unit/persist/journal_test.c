@@ -1,6 +1,6 @@
 /* The header lines of journal groups, which are all that a restart can rely on. */
 #include "common/io/sim.h"
-#include "server/persist/journal.h"
+#include "server/persist/aof/journal.h"
 #include "tests/unit/support/test.h"
 #include <fcntl.h>
 

@@ -1,4 +1,4 @@
-/* See old_forms.h; the layouts are drawn in server/persist/legacy.c and rdb_format.h. */
+/* See old_forms.h; the layouts are drawn in server/rdb/legacy.c and rdb_format.h. */
 #include "tests/unit/persist/old_forms.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"

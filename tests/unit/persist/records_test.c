@@ -1,8 +1,8 @@
 /* Whole files: every kind of record, in pieces; and files that end too early or hold what cannot be read. */
 #include "common/base/mem.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/rdb_records.h"
-#include "server/types/string.h"
+#include "server/rdb/rdb_format.h"
+#include "server/types/string/string.h"
+#include "server/value/rdb_records.h"
 #include "tests/unit/persist/old_forms.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>

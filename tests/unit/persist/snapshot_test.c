@@ -8,9 +8,9 @@
 #include "common/io/io_file.h"
 #include "common/io/sim.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/load.h"
-#include "server/persist/rdb_format.h"
-#include "server/persist/snapshot.h"
+#include "server/persist/snapshot/load.h"
+#include "server/persist/snapshot/snapshot.h"
+#include "server/rdb/rdb_format.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <errno.h>

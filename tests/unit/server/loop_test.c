@@ -1,7 +1,7 @@
 /* Which stages share a turn, and how long compaction's slices are. Turns begin in the past, so a slow machine
  * changes no result. */
 #include "common/base/clock.h"
-#include "server/keyspace/compactor.h"
+#include "server/keyspace/background/compactor.h"
 #include "server/loop.h"
 #include "tests/unit/support/test.h"
 

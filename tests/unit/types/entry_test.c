@@ -2,7 +2,7 @@
 #include "common/base/slab.h"
 #include "server/ds/intset.h"
 #include "server/ds/listpack.h"
-#include "server/types/entry.h"
+#include "server/value/entry.h"
 #include "tests/unit/support/test.h"
 
 static struct mem_account account, *outer;

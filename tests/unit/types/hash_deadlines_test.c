@@ -2,8 +2,8 @@
  * change from one to the other, with due fields taken out in pieces of any size or not at all. */
 #include "common/base/num.h"
 #include "common/base/slab.h"
-#include "server/types/hash_deadlines.h"
-#include "server/types/hash_item.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/hash/hash_item.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 

@@ -1,8 +1,8 @@
 /* Hashes against an array of fields, in both forms and across the change from one to the other. */
 #include "common/base/num.h"
 #include "common/base/slab.h"
-#include "server/types/hash.h"
-#include "server/types/hash_item.h"
+#include "server/types/hash/hash.h"
+#include "server/types/hash/hash_item.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 

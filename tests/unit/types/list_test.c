@@ -2,7 +2,7 @@
  * and when a quicklist becomes a listpack again. */
 #include "common/base/mem.h"
 #include "server/ds/listpack.h"
-#include "server/types/list.h"
+#include "server/types/list/list.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 #include <stdlib.h>

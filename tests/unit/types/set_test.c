@@ -2,8 +2,8 @@
 #include "common/base/num.h"
 #include "common/base/slab.h"
 #include "server/ds/intset.h"
-#include "server/types/set.h"
-#include "server/types/set_member.h"
+#include "server/types/set/set.h"
+#include "server/types/set/set_member.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
  * byte. */
 #include "common/base/slab.h"
 #include "server/ds/listpack.h"
-#include "server/types/stream_group.h"
+#include "server/types/stream/stream_group.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 #include <stdlib.h>

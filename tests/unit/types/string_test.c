@@ -1,7 +1,7 @@
 /* String entries against a model: a byte buffer and what OBJECT ENCODING would say. */
 #include "common/base/num.h"
 #include "common/base/slab.h"
-#include "server/types/string.h"
+#include "server/types/string/string.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>
 

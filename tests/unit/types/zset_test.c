@@ -1,8 +1,8 @@
 /* Sorted sets against a sorted array: both forms, the limits between them, ranges, draws, copies. */
 #include "common/base/mem.h"
 #include "server/ds/listpack.h"
-#include "server/types/zset.h"
-#include "server/types/zset_build.h"
+#include "server/types/zset/zset.h"
+#include "server/types/zset/zset_build.h"
 #include "tests/unit/support/test.h"
 #include <math.h>
 #include <stdio.h>

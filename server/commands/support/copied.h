@@ -1,0 +1,12 @@
+/* Whether a command repeats what another server has accepted. */
+#ifndef TORC_COMMANDS_COPIED_H
+#define TORC_COMMANDS_COPIED_H
+
+#include "server/keyspace/request/call.h"
+
+/* It comes from a primary, an append-only file, a restore or an import. */
+static inline bool call_is_copied(const struct call *call) {
+    return (call->flags & CALL_REPLAYED) || (call->session->flags & SESSION_IMPORTS);
+}
+
+#endif

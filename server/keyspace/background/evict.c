@@ -1,0 +1,374 @@
+/* Approximate order by sampling, with a memory.
+ *
+ *      sample ──► samples keys drawn ──► candidates, the best of all that were drawn ──► the best of them
+ * goes
+ *
+ * Each eviction draws `maxmemory-samples` keys from every database that has candidates. Those that are better
+ * than the worst candidate take its place, so that a good one which loses against a better one is not
+ * forgotten: what goes is the best of hundreds of keys and not of five. A policy's score says how good:
+ * longest unused (LRU) or unchanged (LRM), latest used (MRU), least frequently used (LFU; of equals, longest
+ * unused), next to die (TTL). Scores do not change while time passes, only when a key is used. A candidate is
+ * kept by the hash of its name: when its turn comes it is looked up, and passed over if it was used
+ * meanwhile, or is gone. Random policies need none of this.
+ *
+ * What the reaper, or a snapshot before it, has not freed yet counts as free, or one large value would drag
+ * many small ones with it. */
+#include "server/keyspace/background/evict.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "common/base/prefetch.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/database.h"
+#include "server/keyspace/reaper.h"
+#include "server/keyspace/request/keys.h"
+#include "server/keyspace/walk.h"
+
+#define SLICE_KEYS     1
+#define DRAWS_MAX      8  /* per sample, to find a key with a deadline among those without */
+#define BUCKETS_MAX    64 /* that the index of deadlines names, to find one in where few keys have one */
+#define CANDIDATES_MAX 32
+#define SAMPLE_GROUP   16
+#define SAMPLES_MAX    64  /* the limit of Redis 8; Redis 7 accepts more, so the option does too */
+#define TRIES_MAX      8   /* rounds of drawing until one is as good as it looked */
+#define GROWTH_SHARE   128 /* of maxmemory: by so much the excess may grow before eviction loses ground */
+
+/* Read anew each time: any write may add a block of a megabyte to the stream. */
+static size_t unsent_bytes(const struct keyspace *ks) {
+    if (ks->stream_bytes == NULL || *ks->stream_bytes <= *ks->backlog_bytes) return 0;
+    return *ks->stream_bytes - *ks->backlog_bytes;
+}
+
+size_t evict_uncounted_bytes(const struct keyspace *ks) {
+    return reaper_pending_bytes(ks->reaper) + walk_kept_bytes(ks->walk) + walk_copied_bytes(ks->walk) +
+           ks->leaving_bytes + ks->told_bytes + ks->journal_bytes + ks->move_bytes + ks->compression_bytes +
+           unsent_bytes(ks);
+}
+
+uint64_t evict_excess(const struct keyspace *ks) {
+    if (ks->conf.maxmemory == 0 || ks->unlimited) return 0;
+    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks);
+    if (used < 0 || (uint64_t)used <= ks->conf.maxmemory) return 0;
+    return (uint64_t)used - ks->conf.maxmemory;
+}
+
+/* How readily an entry goes; the greatest score loses. */
+static uint64_t score_of(const struct keyspace *ks, const struct entry *e) {
+    int policy = ks->conf.maxmemory_policy;
+    if (policy & EVICT_LFU)
+        return (uint64_t)(255 - access_frequency(ks, e)) << 32 | (UINT32_MAX - access_lfu_minute(ks, e));
+    uint64_t used_s = (uint64_t)((ks->now_ms - access_idle_ms(ks, e)) / 1000);
+    if (policy & EVICT_LRU) return UINT64_MAX - used_s;
+    if (policy & EVICT_MRU) return used_s;
+    return UINT64_MAX - (uint64_t)entry_deadline(e); /* volatile-ttl */
+}
+
+static bool is_random(int policy) {
+    return policy == EVICT_ALLKEYS_RANDOM || policy == EVICT_VOLATILE_RANDOM;
+}
+
+static bool is_candidate(const struct keyspace *ks, const struct entry *e) {
+    return !(ks->conf.maxmemory_policy & EVICT_VOLATILE) || entry_expires(e);
+}
+
+/* --- drawing --- */
+
+/* The next place from `from` on, and from the beginning after the last, where something has a deadline; there
+ * is one. */
+static size_t next_with_deadline(const struct deadlines *d, size_t from) {
+    size_t at = deadlines_due_from(d, UINT32_MAX - 1, from);
+    if (at == SIZE_MAX) at = deadlines_first_due(d, UINT32_MAX - 1);
+    must(at != SIZE_MAX);
+    return at;
+}
+
+struct expiring {
+    struct rng *rng;
+    struct entry *drawn;
+    unsigned count;
+    bool time_matters; /* to something there, if only to a field */
+};
+
+static void draw_if_expiring(void *arg, void *item) {
+    struct expiring *x = arg;
+    x->time_matters |= entry_time_matters(item);
+    if (entry_expires(item) && rng_below(x->rng, ++x->count) == 0) x->drawn = item;
+}
+
+/* Led by the index of deadlines, which is told of buckets that have none any more. */
+static struct entry *draw_expiring(struct keyspace *ks, struct keytable *kt) {
+    size_t from = rng_below(&ks->rng, kt->table.buckets.count);
+    for (int i = 0; i < BUCKETS_MAX && kt->expiring; i++) {
+        struct expiring x = {.rng = &ks->rng};
+        size_t bucket = next_with_deadline(kt->table.deadlines, from);
+        table_each_in_bucket(&kt->table, bucket, draw_if_expiring, &x);
+        if (x.drawn) return x.drawn;
+        if (!x.time_matters) deadlines_set(kt->table.deadlines, bucket, UINT32_MAX);
+        from = bucket + 1;
+    }
+    return NULL;
+}
+
+static struct entry *draw_candidate(struct keyspace *ks, struct keytable *kt) {
+    for (int i = 0; i < DRAWS_MAX; i++) {
+        struct entry *e = table_random(&kt->table, &ks->rng);
+        if (e == NULL || is_candidate(ks, e)) return e;
+    }
+    return draw_expiring(ks, kt);
+}
+
+static struct entry *unless_locked(const struct database *db, struct entry *e) {
+    return e && keyspace_key_is_locked(db->keyspace, db->number, entry_key(e)) ? NULL : e;
+}
+
+static struct entry *draw(struct keyspace *ks, const struct database *db, struct keytable *kt) {
+    if (keyspace_slot_is_moving(ks, (size_t)(kt - db->tables))) return NULL;
+    return unless_locked(db, draw_candidate(ks, kt));
+}
+
+/* A table to draw from: with slots, one that has candidates, as far as a few looks find one. The index over
+ * slots is told of those where nothing has a deadline any more. */
+static struct keytable *draw_table(struct keyspace *ks, struct database *db) {
+    struct keytable *kt = database_draw_table(db);
+    if (!(ks->conf.maxmemory_policy & EVICT_VOLATILE)) return kt;
+    for (int i = 0; i < BUCKETS_MAX && kt->expiring == 0; i++) {
+        size_t slot = (size_t)(kt - db->tables);
+        if (!keytable_has_deadlines(kt)) deadlines_set(&db->slots->due, slot, UINT32_MAX);
+        kt = &db->tables[next_with_deadline(&db->slots->due, slot + 1)];
+    }
+    return kt;
+}
+
+/* Whether the policy finds keys in a database. */
+static bool has_candidates(const struct keyspace *ks, const struct database *db) {
+    if (db == NULL) return false;
+    return (ks->conf.maxmemory_policy & EVICT_VOLATILE ? database_expiring(db) : database_count(db)) > 0;
+}
+
+static bool all_candidates_move(const struct keyspace *ks, const struct database *db) {
+    bool expiring = ks->conf.maxmemory_policy & EVICT_VOLATILE;
+    if (ks->slots_moving == NULL) return false;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (db->slots->counts[slot] && !slot_set_has(ks->slots_moving, slot) &&
+            (!expiring || db->tables[slot].expiring))
+            return false;
+    return true;
+}
+
+static bool all_candidates_are_locked(const struct keyspace *ks, struct database *db) {
+    size_t count = ks->conf.maxmemory_policy & EVICT_VOLATILE ? database_expiring(db) : database_count(db);
+    if (count > ks->txn.locked_keys.count) return false;
+    size_t cursor = 0;
+    struct slice name;
+    void *locks;
+    while (count && map_next(&ks->txn.locked_keys, &cursor, &name, &locks)) {
+        const struct entry *e = database_find(db, name, hash_slice(&ks->secret, name)).entry;
+        count -= e && is_candidate(ks, e) && keyspace_key_is_locked(ks, db->number, name);
+    }
+    return count == 0;
+}
+
+static bool any_candidates(const struct keyspace *ks) {
+    for (int d = 0; d < ks->conf.databases; d++) {
+        struct database *db = ks->databases[d];
+        if (has_candidates(ks, db) && !all_candidates_move(ks, db) && !all_candidates_are_locked(ks, db))
+            return true;
+    }
+    return false;
+}
+
+/* --- candidates --- */
+
+struct candidate {
+    uint64_t score, hash;
+    int database;
+    uint32_t table;
+};
+
+struct candidates {
+    int policy; /* that the scores are of */
+    unsigned count;
+    struct candidate list[CANDIDATES_MAX]; /* ascending: the best is the last */
+};
+
+/* The candidates, forgotten if the policy is another by now. */
+static struct candidates *candidates_of(struct keyspace *ks) {
+    if (ks->candidates == NULL) ks->candidates = mem_zalloc(sizeof(*ks->candidates));
+    if (ks->candidates->policy != ks->conf.maxmemory_policy) ks->candidates->count = 0;
+    ks->candidates->policy = ks->conf.maxmemory_policy;
+    return ks->candidates;
+}
+
+void evict_deinit(struct keyspace *ks) {
+    if (ks->candidates) mem_free_sized(ks->candidates, sizeof(*ks->candidates));
+    ks->candidates = NULL;
+}
+
+/* Whether one of that score would be kept. */
+static bool wants(const struct candidates *c, uint64_t score) {
+    return c->count < CANDIDATES_MAX || score > c->list[0].score;
+}
+
+static void remember(struct candidates *c, const struct candidate *new) {
+    for (unsigned i = 0; i < c->count; i++)
+        if (c->list[i].hash == new->hash) return; /* if it was used, that shows when its turn comes */
+    unsigned at = c->count;
+    while (at > 0 && c->list[at - 1].score > new->score)
+        at--;
+    if (c->count < CANDIDATES_MAX) {
+        memmove(c->list + at + 1, c->list + at, (c->count++ - at) * sizeof(*c->list));
+    } else {
+        at--;
+        memmove(c->list, c->list + 1, at * sizeof(*c->list));
+    }
+    c->list[at] = *new;
+}
+
+/* Draws up to SAMPLE_GROUP keys of a database; the entries are on their way before the first is looked at. */
+static void sample_group(struct keyspace *ks, struct candidates *c, struct database *db, int count) {
+    struct entry *drawn[SAMPLE_GROUP];
+    struct keytable *from[SAMPLE_GROUP];
+    for (int i = 0; i < count; i++) {
+        from[i] = draw_table(ks, db);
+        drawn[i] = draw(ks, db, from[i]);
+        if (drawn[i]) prefetch(drawn[i]);
+    }
+    for (int i = 0; i < count; i++) {
+        if (drawn[i] == NULL) continue;
+        uint64_t score = score_of(ks, drawn[i]);
+        if (!wants(c, score)) continue;
+        remember(c, &(struct candidate){score, hash_slice(&ks->secret, entry_key(drawn[i])), db->index,
+                                        (uint32_t)(from[i] - db->tables)});
+    }
+}
+
+static void sample(struct keyspace *ks, struct candidates *c) {
+    int samples = ks->conf.maxmemory_samples < SAMPLES_MAX ? ks->conf.maxmemory_samples : SAMPLES_MAX;
+    for (int d = 0; d < ks->conf.databases; d++) {
+        struct database *db = ks->databases[d];
+        if (!has_candidates(ks, db)) continue;
+        for (int left = samples; left > 0; left -= SAMPLE_GROUP)
+            sample_group(ks, c, db, left < SAMPLE_GROUP ? left : SAMPLE_GROUP);
+    }
+}
+
+struct hash_wanted {
+    const struct hash_secret *secret;
+    uint64_t hash;
+};
+
+static bool has_hash(const void *item, const void *key) {
+    const struct hash_wanted *wanted = key;
+    return hash_slice(wanted->secret, entry_key(item)) == wanted->hash;
+}
+
+/* The entry of a candidate, if it is still there and as good as it was. */
+static struct entry *look_up(struct keyspace *ks, const struct candidate *c) {
+    struct database *db = ks->databases[c->database];
+    struct hash_wanted wanted = {&ks->secret, c->hash};
+    struct table_pos pos;
+    if (keyspace_slot_is_moving(ks, c->table)) return NULL;
+    struct entry *e = table_find(&db->tables[c->table].table, c->hash, has_hash, &wanted, &pos);
+    return e && is_candidate(ks, e) && score_of(ks, e) >= c->score ? unless_locked(db, e) : NULL;
+}
+
+/* --- evicting --- */
+
+struct victim {
+    struct database *db;
+    struct entry *entry;
+};
+
+static bool choose_random(struct keyspace *ks, struct victim *victim) {
+    uint64_t total = 0;
+    victim->entry = NULL;
+    for (int d = 0; d < ks->conf.databases; d++) {
+        struct database *db = ks->databases[d];
+        if (!has_candidates(ks, db)) continue;
+        struct entry *e = draw(ks, db, draw_table(ks, db));
+        if (e == NULL) continue;
+        uint64_t count = database_count(db);
+        total += count;
+        if (rng_below(&ks->rng, total) < count) *victim = (struct victim){db, e};
+    }
+    return victim->entry != NULL;
+}
+
+static bool choose(struct keyspace *ks, struct victim *victim) {
+    if (is_random(ks->conf.maxmemory_policy)) return choose_random(ks, victim);
+    struct candidates *c = candidates_of(ks);
+    for (int tries = 0; tries < TRIES_MAX; tries++) {
+        sample(ks, c);
+        while (c->count > 0) {
+            const struct candidate *best = &c->list[--c->count];
+            struct entry *e = look_up(ks, best);
+            if (e == NULL) continue;
+            *victim = (struct victim){ks->databases[best->database], e};
+            return true;
+        }
+    }
+    return false;
+}
+
+static void evict(struct keyspace *ks, const struct victim *victim) {
+    struct slice name = entry_key(victim->entry);
+    struct key_ref ref;
+    uint64_t hash = hash_slice(&ks->secret, name);
+    key_open_at(ks, victim->db, name, hash, &ref);
+    if (key_entry(&ref) == NULL) return; /* it was due, and went as such */
+    key_evict(ks, &ref);
+}
+
+void evict_note_excess(struct keyspace *ks, bool over) {
+    struct keyspace_stats *st = &ks->stats;
+    if (likely(over == (st->exceeded_since_ms != 0))) return;
+    if (!over) st->exceeded_ms += evict_exceeded_ms(ks);
+    st->exceeded_since_ms = over ? ks->now_ms : 0;
+}
+
+int64_t evict_exceeded_ms(const struct keyspace *ks) {
+    int64_t since_ms = ks->stats.exceeded_since_ms;
+    return since_ms && since_ms < ks->now_ms ? ks->now_ms - since_ms : 0;
+}
+
+static enum evict_result make_room(struct keyspace *ks, const size_t *leaving_bytes, size_t keys_max) {
+    if (evict_excess(ks) <= (leaving_bytes ? *leaving_bytes : 0)) return EVICT_ROOM;
+    if (ks->conf.maxmemory_policy == EVICT_NONE || keyspace_imports(ks)) return EVICT_FAILED;
+    struct victim victim;
+    while (keys_max--) {
+        if (choose(ks, &victim))
+            evict(ks, &victim);
+        else /* there may be some that are hard to find, among many that lost their deadlines */
+            return any_candidates(ks) ? EVICT_GOES_ON : EVICT_FAILED;
+        if (evict_excess(ks) <= (leaving_bytes ? *leaving_bytes : 0)) return EVICT_ROOM;
+    }
+    return EVICT_GOES_ON;
+}
+
+enum evict_result evict_make_room(struct keyspace *ks, const size_t *leaving_bytes, size_t keys_max) {
+    enum evict_result result = make_room(ks, leaving_bytes, keys_max);
+    evict_note_excess(ks, result != EVICT_ROOM);
+    return result;
+}
+
+void evict_ask(struct keyspace *ks) {
+    bool over = evict_excess(ks) > 0;
+    evict_note_excess(ks, over);
+    ks->evicting = over && ks->conf.maxmemory_policy != EVICT_NONE && !keyspace_imports(ks);
+}
+
+bool evict_step(struct keyspace *ks) {
+    if (ks->paused) return false;
+    if (ks->evicting) ks->evicting = make_room(ks, ks->fresh_bytes, SLICE_KEYS) == EVICT_GOES_ON;
+    if (!ks->evicting) evict_note_excess(ks, evict_excess(ks) > 0);
+    return ks->evicting;
+}
+
+bool evict_loses_ground(struct keyspace *ks) {
+    if (likely(!ks->evicting) || ks->paused) {
+        ks->least_excess = UINT64_MAX;
+        return false;
+    }
+    uint64_t excess = evict_excess(ks);
+    if (excess < ks->least_excess) ks->least_excess = excess;
+    return excess - ks->least_excess > ks->conf.maxmemory / GROWTH_SHARE;
+}

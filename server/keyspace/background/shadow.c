@@ -1,0 +1,159 @@
+/* The shadow keyspace (see shadow.h).
+ *
+ * Shadow database i has the index `databases` + i, which no client can select. Modules that keep state by
+ * database index (big_keys.h) can thus tell it from the served database i. shadow_serve swaps both the
+ * contents and that state. */
+#include "server/keyspace/background/shadow.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "server/keyspace/big_keys.h"
+#include "server/keyspace/database.h"
+#include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/waiting.h"
+#include "server/keyspace/request/watch.h"
+#include "server/keyspace/state/data_pins.h"
+#include "server/keyspace/state/move_mark.h"
+
+struct shadow {
+    struct keyspace *keyspace;
+    struct move_mark mark;
+    struct pins pins;
+    struct buf txn_records; /* the length and the text of each */
+    int count;
+    int merge_db; /* where shadow_merge_step goes on */
+    uint32_t merge_table;
+    uint64_t merge_cursor;
+    struct database *databases[]; /* owned; NULL: not used yet */
+};
+
+struct shadow *shadow_create(struct keyspace *ks) {
+    size_t bytes = (size_t)ks->conf.databases * sizeof(struct database *);
+    struct shadow *shadow = mem_zalloc(sizeof(*shadow) + bytes);
+    shadow->keyspace = ks;
+    shadow->count = ks->conf.databases;
+    return shadow;
+}
+
+struct database *shadow_database(struct shadow *shadow, int64_t index) {
+    if (index < 0 || index >= shadow->count) return NULL;
+    struct database **db = &shadow->databases[index];
+    if (*db) return *db;
+    *db = database_create(shadow->keyspace, shadow->count + (int)index);
+    (*db)->number = (int)index;
+    (*db)->pins = &shadow->pins;
+    return *db;
+}
+
+struct move_mark *shadow_move_mark(struct shadow *shadow) {
+    return &shadow->mark;
+}
+
+struct pins *shadow_pins(struct shadow *shadow) {
+    return &shadow->pins;
+}
+
+void shadow_add_txn_record(struct shadow *shadow, struct slice text) {
+    buf_append(&shadow->txn_records, &text.len, sizeof(text.len));
+    buf_append_slice(&shadow->txn_records, text);
+}
+
+static void serve_txn_records(const struct shadow *shadow) {
+    txn_records_clear(shadow->keyspace);
+    for (size_t at = 0, len; at < shadow->txn_records.len; at += sizeof(len) + len) {
+        memcpy(&len, shadow->txn_records.ptr + at, sizeof(len));
+        txn_records_load(shadow->keyspace, (struct slice){shadow->txn_records.ptr + at + sizeof(len), len});
+    }
+}
+
+size_t shadow_count(const struct shadow *shadow) {
+    size_t count = 0;
+    for (int i = 0; i < shadow->count; i++)
+        if (shadow->databases[i]) count += database_count(shadow->databases[i]);
+    return count;
+}
+
+void shadow_discard(struct shadow **shadow) {
+    for (int i = 0; i < (*shadow)->count; i++) {
+        struct database *db = (*shadow)->databases[i];
+        if (db == NULL) continue;
+        database_empty(db);
+        database_destroy(&db);
+    }
+    buf_deinit(&(*shadow)->txn_records);
+    mem_free(*shadow);
+    *shadow = NULL;
+}
+
+void shadow_serve(struct shadow **shadow) {
+    struct keyspace *ks = (*shadow)->keyspace;
+    must((*shadow)->count == ks->conf.databases);
+    key_flush_all(ks);
+    data_pins_set(ks, &(*shadow)->pins);
+    for (int i = 0; i < (*shadow)->count; i++) {
+        struct database *fresh = (*shadow)->databases[i];
+        if (fresh == NULL) continue;
+        struct database *db = keyspace_database(ks, i);
+        must(database_count(db) == 0); /* the result must hold no key of the old data */
+        big_keys_swapped(ks->big_keys, db->index, fresh->index);
+        database_swap(db, fresh);
+    }
+    move_mark_set(ks, &(*shadow)->mark);
+    serve_txn_records(*shadow);
+    waiting_all_changed(ks);
+    shadow_discard(shadow);
+}
+
+/* --- merging --- */
+
+static void collect(void *entries, void *entry) {
+    buf_append(entries, &entry, sizeof(entry));
+}
+
+static void move_entry(struct database *from, struct database *to, struct entry *entry) {
+    struct keyspace *ks = to->keyspace;
+    struct slice name = entry_key(entry);
+    uint64_t hash = hash_slice(&ks->secret, name);
+    struct entry_at at = database_find(from, name, hash);
+    if (at.entry == NULL) return; /* a scan may name an entry twice */
+    database_remove(from, hash, at);
+    if (database_find(to, name, hash).entry) key_drop(ks, to, name);
+    database_insert(to, hash, entry);
+}
+
+static void merge_some(struct shadow *shadow, struct database *from) {
+    struct buf entries = {0};
+    while (from->tables[shadow->merge_table].table.count == 0) {
+        shadow->merge_table++;
+        shadow->merge_cursor = 0;
+    }
+    shadow->merge_cursor =
+        table_scan(&from->tables[shadow->merge_table].table, shadow->merge_cursor, collect, &entries);
+    for (size_t at = 0; at < entries.len; at += sizeof(void *)) {
+        void *entry;
+        memcpy(&entry, entries.ptr + at, sizeof(entry));
+        move_entry(from, keyspace_database(shadow->keyspace, from->number), entry);
+    }
+    buf_deinit(&entries);
+}
+
+static bool any_key(void *owner, struct slice name) {
+    return true;
+}
+
+bool shadow_merge_step(struct shadow **shadow) {
+    struct shadow *s = *shadow;
+    struct keyspace *ks = s->keyspace;
+    for (; s->merge_db < s->count; s->merge_db++, s->merge_table = 0) {
+        struct database *from = s->databases[s->merge_db];
+        if (from == NULL || database_count(from) == 0) continue;
+        merge_some(s, from);
+        return true;
+    }
+    move_mark_set(ks, &s->mark);
+    serve_txn_records(s);
+    watch_keys_lost(ks, any_key, NULL);
+    unit_emptied(ks);
+    waiting_all_changed(ks);
+    shadow_discard(shadow);
+    return false;
+}

@@ -1,0 +1,35 @@
+/* Keys of other shards, while the coordinator of a transaction runs commands on copies of them
+ * (server/transaction/work.h). The copies are in databases of their own, which no snapshot, expiry cycle or
+ * scan sees. Handlers notice nothing: keys.h finds them there, and the write unit hands their journal records
+ * and events to the transaction. */
+#ifndef TORC_KEYSPACE_BORROWED_H
+#define TORC_KEYSPACE_BORROWED_H
+
+#include "server/keyspace/request/unit.h"
+
+struct entry;
+
+struct borrowed_keys {
+    void *owner;
+    /* The database that has this key of `db`: one from database_create_borrowed, or `db` itself. */
+    struct database *(*database_of)(void *owner, struct database *db, struct slice key);
+    /* These see every record and every event. True: it is not for this server's journal or observers.
+     * `changed` is false for an event that WATCH does not notice. */
+    bool (*take_record)(void *owner, int db_index, const struct slice *argv, int argc);
+    bool (*take_change)(void *owner, const struct change *change, bool changed);
+    /* Why a script may not run this command, or NULL. */
+    const char *(*refusal)(void *owner, const struct call *call);
+    /* Whether a script's command takes data to another shard, although it needs no memory on one server. */
+    bool (*moves_data)(void *owner, const struct call *call);
+    bool owner_is_full; /* a shard that has lent keys is over its maxmemory */
+    /* The running command's result was computed ahead. Its handler takes it, and clears `has_result`. */
+    bool has_result;
+    struct entry *result; /* NULL: it is empty */
+};
+
+/* Between commands; `keys` is borrowed until the call with NULL. */
+void unit_set_borrowed(struct keyspace *ks, struct borrowed_keys *keys);
+/* Tells this server's observers what take_change got on another one. */
+void unit_repeat_change(struct keyspace *ks, const struct change *change, bool changed);
+
+#endif

@@ -1,0 +1,474 @@
+/* Finding, opening and replacing keys.
+ *
+ * Every change of an entry passes key_open (directly or through key_open_name), so the snapshot's pre-image
+ * has one hook, here. Every insertion and removal passes key_store, key_take and key_delete, so deadlines,
+ * accounting and the reaper do too. */
+#include "server/keyspace/request/keys.h"
+#include "common/base/panic.h"
+#include "common/slots/slot_set.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/big_keys.h"
+#include "server/keyspace/reaper.h"
+#include "server/keyspace/request/borrowed.h"
+#include "server/keyspace/request/waiting.h"
+#include "server/keyspace/request/watch.h"
+#include "server/keyspace/walk.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/types/stream/stream.h"
+#include "server/types/string/string.h"
+#include "server/value/value.h"
+
+#define FIELDS_EFFORT     64 /* buckets of a hash that are looked at when it is accessed */
+#define RECORD_FIELDS_MAX 64 /* in one HDEL of the journal */
+
+static void free_detached(struct keyspace *ks, struct entry *e) {
+    enum value_encoding encoding = entry_encoding(e);
+    if (unlikely(encoding == ENC_COMPRESSED))
+        value_free(e);
+    else if (likely(encoding != ENC_TREE && encoding != ENC_HEAP))
+        entry_free_shell(e);
+    else if (unlikely(ks->walk != NULL) && walk_keeps(ks->walk, e))
+        return;
+    else
+        reaper_dispose(ks->reaper, e);
+}
+
+static void before_change(struct keyspace *ks, struct database *db, struct slice name, struct entry_at at) {
+    if (unlikely(ks->walk != NULL) && db->index != DATABASE_BORROWED)
+        walk_before_change(ks->walk, database_table(db, name), at);
+}
+
+static struct database *database_of(const struct keyspace *ks, struct database *db, struct slice name) {
+    return likely(ks->borrowed == NULL) ? db : ks->borrowed->database_of(ks->borrowed->owner, db, name);
+}
+
+/* --- expiry --- */
+
+/* The server deletes an entry by itself: the journal gets a DEL of its own, before whatever the command under
+ * way did. That counts as no change: a cache that only expires and evicts has nothing worth a save. */
+static void delete_unasked(struct keyspace *ks, struct database *db, struct entry_at at, uint64_t hash,
+                           bool unlink, uint32_t class, const char *event) {
+    struct slice name = entry_key(at.entry);
+    struct slice del[2] = {unlink ? SLICE("UNLINK") : SLICE("DEL"), name};
+    unit_journal_before(ks, db, del, 2);
+    unit_event(ks, db, name, class, event);
+    waiting_key_changed(ks, db, name);
+    database_remove(db, hash, at);
+}
+
+void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, uint64_t hash) {
+    before_change(ks, db, entry_key(at.entry), at);
+    ks->stats.expired_keys++;
+    delete_unasked(ks, db, at, hash, ks->conf.lazyfree_lazy_expire, NOTIFY_EXPIRED, "expired");
+    if (unlikely(ks->watched.count)) watch_key_expired(ks, db, entry_key(at.entry));
+    free_detached(ks, at.entry);
+}
+
+void key_evict(struct keyspace *ks, struct key_ref *ref) {
+    ks->stats.evicted_keys++;
+    delete_unasked(ks, ref->db, ref->at, ref->hash, ks->conf.lazyfree_lazy_eviction, NOTIFY_EVICTED,
+                   "evicted");
+    if (unlikely(ks->watched.count)) watch_key_changed(ks, ref->db, entry_key(ref->at.entry));
+    free_detached(ks, ref->at.entry);
+    ref->at.entry = NULL;
+}
+
+void key_drop(struct keyspace *ks, struct database *db, struct slice name) {
+    uint64_t hash = hash_slice(&ks->secret, name);
+    struct entry_at at = database_find(db, name, hash);
+    must(at.entry);
+    before_change(ks, db, name, at);
+    database_remove(db, hash, at);
+    free_detached(ks, at.entry);
+}
+
+/* --- expiry of fields --- */
+
+struct gone_fields {
+    struct keyspace *keyspace;
+    struct database *db;
+    struct slice key;
+    struct buf bytes; /* of the fields noted */
+    size_t ends[RECORD_FIELDS_MAX], count;
+};
+
+static void journal_gone(struct gone_fields *g) {
+    struct slice record[2 + RECORD_FIELDS_MAX] = {SLICE("HDEL"), g->key};
+    for (size_t i = 0, from = 0; i < g->count; from = g->ends[i++])
+        record[2 + i] = (struct slice){g->bytes.ptr + from, g->ends[i] - from};
+    if (g->count) unit_journal_before(g->keyspace, g->db, record, (int)(2 + g->count));
+    g->count = 0;
+    buf_clear(&g->bytes);
+}
+
+static void note_gone(void *arg, struct slice field) {
+    struct gone_fields *g = arg;
+    unit_subkey(&g->keyspace->unit, field);
+    if (g->keyspace->unit.journal == NULL) return;
+    buf_append_slice(&g->bytes, field);
+    g->ends[g->count++] = g->bytes.len;
+    if (g->count == RECORD_FIELDS_MAX) journal_gone(g);
+}
+
+bool key_expire_fields(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
+                       bool exact, size_t effort) {
+    before_change(ks, db, entry_key(at->entry), *at);
+    struct gone_fields gone = {.keyspace = ks, .db = db, .key = entry_key(at->entry)};
+    int64_t before = hash_next_deadline(at->entry);
+    size_t count = 0;
+    bool more;
+    struct entry *e = hash_expire(at->entry, ks->now_ms, exact, effort, note_gone, &gone, &count, &more);
+    if (e != at->entry) table_replace(at->pos, e);
+    at->entry = e;
+    gone.key = entry_key(e);
+    journal_gone(&gone);
+    buf_deinit(&gone.bytes);
+    database_fields_changed(db, gone.key, hash, before, hash_next_deadline(e));
+    if (count == 0) return more;
+
+    ks->stats.expired_subkeys += count;
+    unit_event(ks, db, gone.key, NOTIFY_HASH, "hexpired");
+    unit_event(ks, db, gone.key, NOTIFY_EXPIRED, NULL); /* for client caches, as when a key expires */
+    if (unlikely(ks->watched.count)) watch_key_changed(ks, db, gone.key);
+    if (hash_count(e)) return more;
+    unit_event(ks, db, gone.key, NOTIFY_GENERIC, "del");
+    database_remove(db, hash, *at);
+    free_detached(ks, e);
+    *at = (struct entry_at){NULL, {NULL, 0}};
+    return false;
+}
+
+void key_expire_stream_ids(struct keyspace *ks, struct database *db, struct entry_at at, size_t effort) {
+    before_change(ks, db, entry_key(at.entry), at);
+    stream_idmp_expire(stream_of(at.entry)->idmp, ks->now_ms, effort);
+}
+
+/* What is left of an entry with deadlines; a due one is deleted on the way where this server is the one to do
+ * so. A read leaves it where it is while everything is paused. */
+static void expire_if_due(struct keyspace *ks, struct key_ref *ref, bool to_read) {
+    if (!ks->expire_on_access) return;
+    bool deletes =
+        !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, ref->db->number, ref->name));
+    if (entry_due(ref->at.entry, ks->now_ms)) {
+        if (deletes) key_expire(ks, ref->db, ref->at, ref->hash);
+        ref->at = (struct entry_at){NULL, {NULL, 0}};
+    } else if (hash_maybe_due(ref->at.entry, ks->now_ms)) {
+        key_expire_fields(ks, ref->db, &ref->at, ref->hash, true, deletes ? FIELDS_EFFORT : 0);
+        if (!deletes && hash_count(ref->at.entry) == 0) ref->at = (struct entry_at){NULL, {NULL, 0}};
+    }
+}
+
+/* --- finding --- */
+
+/* `slot` is the key's as call_slot tells it. */
+static void find_alive(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash, int slot,
+                       bool to_read, struct key_ref *ref) {
+    db = database_of(ks, db, name);
+    bool known = slot != SLOT_UNKNOWN && db->table_count > 1 && db->pins->count == 0;
+    ref->name = name;
+    ref->hash = hash;
+    ref->db = db;
+    ref->at = keytable_find(known ? &db->tables[slot] : database_table(db, name), name, hash);
+    if (ref->at.entry && entry_time_matters(ref->at.entry)) expire_if_due(ks, ref, to_read);
+}
+
+/* The common case, without a call: the batch has hashed argv[arg], and its entry is alive or absent. False:
+ * find_alive has to decide. */
+static inline __attribute__((always_inline)) bool find_quickly(const struct call *call, int arg,
+                                                               struct key_ref *ref) {
+    const struct keyspace *ks = call->keyspace;
+    const struct key_hashes *known = &call->hashes;
+    struct database *db = call->db;
+    const struct keytable *kt = db->tables;
+    unsigned index = key_hashes_index(known, arg);
+    if (unlikely(index >= known->count || ks->borrowed)) return false;
+    if (db->table_count > 1) {
+        if (unlikely(known->slot == NULL || db->pins->count)) return false;
+        kt += known->slot[index];
+    }
+    struct slice name = call->argv[arg];
+    uint64_t hash = known->hash[index];
+    struct table_pos pos = {NULL, 0};
+    struct entry *e = table_guess_at(&kt->table, hash, &pos);
+    if (e && unlikely(!entry_has_key(e, &name) || entry_due(e, ks->now_ms) || entry_fields_expire(e)))
+        return false;
+    ref->name = name;
+    ref->hash = hash;
+    ref->db = db;
+    ref->at.entry = e;
+    ref->at.pos.bucket = pos.bucket;
+    ref->at.pos.slot = pos.slot;
+    return true;
+}
+
+static inline void touch(const struct call *call, struct entry *e) {
+    if (e && likely(!(call->session->flags & SESSION_NO_TOUCH))) access_touch(call->keyspace, e);
+}
+
+/* --- reading --- */
+
+static inline __attribute__((always_inline)) const struct entry *
+note_read(struct call *call, const struct key_ref *ref, unsigned access) {
+    struct keyspace *ks = call->keyspace;
+    if (ref->at.entry == NULL) {
+        if (access & KEY_NO_STATS) return NULL;
+        ks->stats.misses++;
+        unit_event(ks, ref->db, ref->name, NOTIFY_KEY_MISS, "keymiss");
+        return NULL;
+    }
+    if (!(access & KEY_NO_STATS)) ks->stats.hits++;
+    if (!(access & KEY_NO_TOUCH)) touch(call, ref->at.entry);
+    return ref->at.entry;
+}
+
+static const struct entry *read_at(struct call *call, struct database *db, struct slice name, uint64_t hash,
+                                   int slot, unsigned access) {
+    struct key_ref ref;
+    find_alive(call->keyspace, db, name, hash, slot, true, &ref);
+    return note_read(call, &ref, access);
+}
+
+static __attribute__((noinline)) const struct entry *read_argument(struct call *call, int arg,
+                                                                   unsigned access) {
+    return read_at(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), access);
+}
+
+const struct entry *key_read(struct call *call, int arg, unsigned access) {
+    struct key_ref ref;
+    return likely(find_quickly(call, arg, &ref)) ? note_read(call, &ref, access)
+                                                 : read_argument(call, arg, access);
+}
+
+const struct entry *key_read_name(struct call *call, struct database *db, struct slice name,
+                                  unsigned access) {
+    return read_at(call, db, name, hash_slice(&call->keyspace->secret, name), SLOT_UNKNOWN, access);
+}
+
+const struct entry *key_decompress(struct call *call, int arg, const struct entry *entry) {
+    if (entry_encoding(entry) != ENC_COMPRESSED) return entry;
+    struct entry_at at = database_find(call->db, call->argv[arg], call_hash(call, arg));
+    must(at.entry == entry);
+    table_replace(at.pos, string_decompress(at.entry));
+    return table_item(at.pos);
+}
+
+bool key_met_due(struct call *call, const struct entry *entry) {
+    struct keyspace *ks = call->keyspace;
+    if (!entry_due(entry, call->now_ms)) return false;
+    if (ks->expire_on_access && keyspace_deletes_expired(ks) &&
+        !keyspace_keeps_key(ks, call->db->number, entry_key(entry))) {
+        uint64_t hash = hash_slice(&ks->secret, entry_key(entry));
+        key_expire(ks, call->db, database_find(call->db, entry_key(entry), hash), hash);
+    }
+    return true;
+}
+
+static bool has_type(struct call *call, const struct entry *e, enum value_type type) {
+    if (e == NULL || likely(entry_type(e) == type)) return true;
+    resp_error(call->reply, ERR_WRONG_TYPE);
+    return false;
+}
+
+bool key_read_typed(struct call *call, int arg, enum value_type type, const struct entry **out) {
+    *out = key_read(call, arg, KEY_TOUCH);
+    return has_type(call, *out, type);
+}
+
+/* --- opening --- */
+
+static void open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash, int slot,
+                    struct key_ref *ref) {
+    find_alive(ks, db, name, hash, slot, false, ref);
+    if (ref->at.entry) before_change(ks, ref->db, name, ref->at);
+}
+
+void key_open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
+                 struct key_ref *ref) {
+    open_at(ks, db, name, hash, SLOT_UNKNOWN, ref);
+}
+
+static void open_and_touch(struct call *call, struct database *db, struct slice name, uint64_t hash, int slot,
+                           struct key_ref *ref) {
+    open_at(call->keyspace, db, name, hash, slot, ref);
+    touch(call, ref->at.entry);
+}
+
+static __attribute__((noinline)) void open_argument(struct call *call, int arg, struct key_ref *ref) {
+    open_and_touch(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), ref);
+}
+
+void key_open(struct call *call, int arg, struct key_ref *ref) {
+    if (likely(call->keyspace->walk == NULL && find_quickly(call, arg, ref)))
+        touch(call, ref->at.entry);
+    else
+        open_argument(call, arg, ref);
+}
+
+bool key_open_typed(struct call *call, int arg, enum value_type type, struct key_ref *ref) {
+    key_open(call, arg, ref);
+    return has_type(call, ref->at.entry, type);
+}
+
+void key_open_name(struct call *call, struct database *db, struct slice name, struct key_ref *ref) {
+    open_and_touch(call, db, name, hash_slice(&call->keyspace->secret, name), SLOT_UNKNOWN, ref);
+}
+
+/* --- changing --- */
+
+void key_store(struct call *call, struct key_ref *ref, struct entry *entry) {
+    struct keyspace *ks = call->keyspace;
+    struct entry *old = ref->at.entry;
+    if (old == NULL) {
+        access_init_entry(ks, entry);
+        ref->at.pos = database_insert(ref->db, ref->hash, entry);
+        ref->at.entry = entry;
+        unit_event(ks, ref->db, ref->name, NOTIFY_NEW, "new");
+        return;
+    }
+    if (ks->conf.maxmemory_policy & EVICT_LFU)
+        entry_set_access(entry, entry_access(old));
+    else
+        access_init_entry(ks, entry);
+    key_moved(ref, entry);
+    big_keys_changed(ks, ref->db->index, ref->name, ref->hash, entry);
+    database_deadline_changed(ref->db, ref->name, ref->hash, entry_deadline(old), entry_deadline(entry));
+    database_fields_changed(ref->db, ref->name, ref->hash, hash_next_deadline(old),
+                            hash_next_deadline(entry));
+    if (unlikely((old->flags | entry->flags) & ENTRY_STREAM_FLAGS))
+        database_stream_changed(ref->db, ref->hash, old->flags, entry);
+    free_detached(ks, old);
+}
+
+void key_moved(struct key_ref *ref, struct entry *entry) {
+    if (entry == ref->at.entry) return;
+    table_replace(ref->at.pos, entry);
+    ref->at.entry = entry;
+}
+
+struct entry *key_take(struct call *call, struct key_ref *ref) {
+    struct entry *e = ref->at.entry;
+    database_remove(ref->db, ref->hash, ref->at);
+    ref->at.entry = NULL;
+    return e;
+}
+
+void key_delete(struct call *call, struct key_ref *ref) {
+    free_detached(call->keyspace, key_take(call, ref));
+}
+
+void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms) {
+    int64_t before = entry_deadline(ref->at.entry);
+    key_moved(ref, entry_set_deadline(ref->at.entry, deadline_ms));
+    database_deadline_changed(ref->db, ref->name, ref->hash, before, deadline_ms);
+}
+
+void key_fields_changed(struct key_ref *ref, int64_t before) {
+    database_fields_changed(ref->db, ref->name, ref->hash, before, hash_next_deadline(ref->at.entry));
+}
+
+void key_stream_changed(const struct key_ref *ref) {
+    struct entry *e = ref->at.entry;
+    uint8_t before = e->flags;
+    e->flags = (uint8_t)((before & ~ENTRY_STREAM_FLAGS) | stream_entry_flags(stream_of(e)));
+    database_stream_changed(ref->db, ref->hash, before, e);
+}
+
+void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const char *event) {
+    access_changed(call->keyspace, ref->at.entry);
+    big_keys_changed(call->keyspace, ref->db->index, ref->name, ref->hash, ref->at.entry);
+    unit_changed(call->keyspace, ref->db, ref->name, class, event);
+}
+
+void key_changed_name(struct call *call, struct database *db, struct slice name, uint32_t class,
+                      const char *event) {
+    unit_changed(call->keyspace, db, name, class, event);
+}
+
+void key_changed_more(struct call *call, uint64_t more) {
+    call->keyspace->unit.dirty += more;
+}
+
+void key_changed_by(struct call *call, struct key_ref *ref, uint32_t class, const char *event, size_t count) {
+    key_changed(call, ref, class, event);
+    key_changed_more(call, count - 1);
+}
+
+void key_lost(struct call *call, struct key_ref *ref, uint32_t class, const char *event, size_t count,
+              bool emptied) {
+    if (emptied) key_delete(call, ref);
+    key_changed_by(call, ref, class, event, count);
+    if (emptied) unit_event(call->keyspace, ref->db, ref->name, NOTIFY_GENERIC, "del");
+}
+
+void key_store_result(struct call *call, int arg, struct entry *result, uint32_t class, const char *event,
+                      size_t count) {
+    struct key_ref ref;
+    key_open(call, arg, &ref);
+    if (result) {
+        if (key_entry(&ref)) key_overwritten(call, &ref, entry_type(key_entry(&ref)), entry_type(result));
+        key_store(call, &ref, result);
+        key_changed_by(call, &ref, class, event, count);
+    } else if (key_entry(&ref)) {
+        key_delete(call, &ref);
+        key_changed(call, &ref, NOTIFY_GENERIC, "del");
+    }
+}
+
+/* --- whole databases --- */
+
+size_t key_flush_database(struct keyspace *ks, struct database *db) {
+    if (ks->watched.count) watch_database_replaced(ks, db, NULL);
+    if (ks->waiting.key_count) waiting_database_changed(ks, db);
+    if (ks->compressor) ks->compressor->flushed(ks->compressor->owner, db);
+    unit_emptied(ks);
+    return database_empty(db);
+}
+
+struct flushed_slots {
+    const struct pins *pins;
+    const struct slot_set *slots;
+};
+
+static bool is_in_slots(void *arg, struct slice name) {
+    const struct flushed_slots *flushed = arg;
+    return pins_may_be_in(flushed->pins, name, flushed->slots);
+}
+
+size_t key_flush_slots(struct keyspace *ks, const struct slot_set *slots) {
+    size_t count = 0, shown = 0;
+    for (int i = 0; i < ks->databases_end; i++) {
+        struct database *db = ks->databases[i];
+        if (db == NULL) continue;
+        size_t shown_before = database_shown_count(db);
+        count += database_empty_slots(db, slots);
+        shown += shown_before - database_shown_count(db);
+        if (ks->waiting.key_count) waiting_database_changed(ks, db);
+    }
+    if (shown == 0) return count; /* watchers and caches lost the hidden keys when they were hidden */
+    watch_keys_lost(ks, is_in_slots, &(struct flushed_slots){&ks->pins, slots});
+    unit_emptied(ks);
+    return count;
+}
+
+size_t key_flush_all(struct keyspace *ks) {
+    size_t count = 0;
+    if (ks->walk) walk_before_flush_all(ks->walk);
+    for (int i = 0; i < ks->conf.databases; i++)
+        if (ks->databases[i]) count += key_flush_database(ks, ks->databases[i]);
+    return count;
+}
+
+void key_swap_databases(struct keyspace *ks, struct database *a, struct database *b) {
+    if (a == b) return;
+    if (ks->watched.count) {
+        watch_database_replaced(ks, a, b);
+        watch_database_replaced(ks, b, a);
+    }
+    if (ks->waiting.key_count) {
+        waiting_database_changed(ks, a);
+        waiting_database_changed(ks, b);
+    }
+    unit_emptied(ks);
+    big_keys_swapped(ks->big_keys, a->index, b->index);
+    database_swap(a, b);
+}

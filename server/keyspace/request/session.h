@@ -1,0 +1,142 @@
+/* A session: who is talking, to which database, in which protocol, and where the replies go.
+ *
+ * A connection embeds one; a script, a replica's stream or a test has one without a connection. Everything
+ * above the keyspace is handed a session, never a socket. The `flags` say what dispatch must look at before
+ * it runs a command; when SESSION_ATTENTION bits are clear, it runs it at once. */
+#ifndef TORC_KEYSPACE_SESSION_H
+#define TORC_KEYSPACE_SESSION_H
+
+#include "common/base/list.h"
+#include "common/resp/resp_writer.h"
+#include <stdint.h>
+
+struct call;
+struct database;
+struct session;
+
+enum session_flags {
+    SESSION_NEEDS_AUTH = 1u << 0, /* nothing but AUTH, HELLO, QUIT, RESET until it has authenticated */
+    SESSION_MULTI = 1u << 1,      /* commands are queued */
+    SESSION_DIRTY_EXEC = 1u << 2, /* a queued command was refused: EXEC aborts */
+    SESSION_DIRTY_CAS = 1u << 3,  /* a watched key changed: EXEC answers null */
+    SESSION_BLOCKED = 1u << 4,    /* a command of it has not answered yet: further ones wait */
+    SESSION_SUBSCRIBED = 1u << 5, /* has subscriptions (RESP2: only the pub/sub commands) */
+    SESSION_CLOSE_AFTER_REPLY = 1u << 6,
+    SESSION_CLOSE_NOW = 1u << 7,       /* nothing more is run or sent */
+    SESSION_REPLY_OFF = 1u << 8,       /* CLIENT REPLY OFF */
+    SESSION_REPLY_SKIP_NEXT = 1u << 9, /* CLIENT REPLY SKIP: the command after this one is silent */
+    SESSION_REPLY_SKIP = 1u << 10,     /* … which is this one */
+    SESSION_MONITOR = 1u << 11,
+    SESSION_REPLICA = 1u << 12,
+    SESSION_PRIMARY = 1u << 13,  /* the stream of our primary: no replies, no gates */
+    SESSION_INTERNAL = 1u << 14, /* script, loader, test: no connection behind it */
+    SESSION_NO_EVICT = 1u << 15,
+    SESSION_NO_TOUCH = 1u << 16,
+    SESSION_UNIX = 1u << 17,
+    SESSION_READONLY = 1u << 18, /* READONLY: a replica serves its reads instead of redirecting them */
+    SESSION_PAUSED = 1u << 19,   /* waits for CLIENT PAUSE or a hold to end */
+    SESSION_GATED = 1u << 20,    /* replies are held back by the commit gate */
+    SESSION_HELD =
+        1u
+        << 21, /* a request of it stayed undone: those behind it wait too, until its owner feeds it again */
+    SESSION_LOCAL = 1u << 22, /* from this machine: may use what `local` allows */
+    SESSION_PUSHES_WAIT =
+        1u << 23,            /* messages came for it while its own command ran: output_pending appends them */
+    SESSION_PEER = 1u << 24, /* a sentinel or another server, which has asked for no data */
+    SESSION_RESTRICTED = 1u << 25,    /* its user may not do everything */
+    SESSION_TRACKS = 1u << 26,        /* it is told when what it read changes */
+    SESSION_WANTS_DRY_RUN = 1u << 27, /* sent SCRIPT DEBUG YES: its EVAL commands are rejected */
+    SESSION_REDIRECTS = 1u << 28,     /* sent CLIENT CAPA redirect: a replica names its primary to it */
+    SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
+    SESSION_IMPORTS = 1u << 30, /* sent CLIENT IMPORT-SOURCE ON: in import mode, no key is expired for it */
+};
+/* Sent CLIENT CAPA torc-coordinate: its requests may have keys of other shards. Too large for an enum. */
+#define SESSION_COORDINATES (1u << 31)
+#define SESSION_ATTENTION                                                                                    \
+    (SESSION_NEEDS_AUTH | SESSION_MULTI | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_CLOSE_AFTER_REPLY | \
+     SESSION_CLOSE_NOW | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_REPLY_SKIP |                  \
+     SESSION_MONITOR | SESSION_REPLICA | SESSION_PRIMARY | SESSION_INTERNAL | SESSION_PAUSED |               \
+     SESSION_HELD | SESSION_PEER | SESSION_RESTRICTED | SESSION_IMPORTS)
+
+/* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also
+ * lets the session's requests span the slots of one shard. */
+enum key_share {
+    KEY_SHARE_UNKNOWN, /* a direct client */
+    KEY_SHARE_ALL,     /* this is the only shard */
+    KEY_SHARE_BY_TAG,  /* there are others, and keys with the same {tag} are on the same one */
+    KEY_SHARE_BY_NAME, /* there are others, in a pool that has other tags or none */
+};
+
+/* What the owner of a session does for those who write to it or end it. All optional for internal sessions.
+ */
+struct session_ops {
+    /* Output was written outside of a command of this session: send it at the end of the turn. Also called by
+     * dispatch after a command that left SESSION_PUSHES_WAIT. */
+    void (*output_pending)(struct session *s);
+    /* The session shall be closed (CLIENT KILL, output limits): now, or once its replies are sent. */
+    void (*close)(struct session *s, bool after_reply);
+    /* The session is no longer blocked or paused: what it sent meanwhile can run. */
+    void (*resume)(struct session *s);
+    /* Called while a long reply is written: closes the session if its output exceeds its limit. */
+    void (*check_output_limit)(struct session *s);
+    /* A replayed command, also one inside EXEC, has just replied with an error. */
+    void (*command_failed)(const struct call *call);
+};
+
+/* An argument that was received into memory of its own, ready to be a string's, too. */
+struct large_arg {
+    struct large_arg *next;
+    struct heap_string *heap; /* server/types/string/string.h; held until the command is over */
+};
+
+struct multi_state;     /* server/exec/multi.c */
+struct pubsub_member;   /* server/pubsub */
+struct blocked_state;   /* server/keyspace/request/waiting.h */
+struct acl_user;        /* server/acl */
+struct replica;         /* server/repl */
+struct durability_wait; /* server/exec/durability.h */
+
+struct session {
+    uint32_t flags;
+    int32_t db_index;
+    struct database *db;      /* selected; borrowed from the keyspace */
+    struct resp_writer reply; /* RESP version and all that is not sent yet */
+    uint64_t id;
+    const struct session_ops *ops;
+    struct large_arg *large;                 /* of the command under way; owned by the session's owner */
+    const struct command_spec *last_command; /* for CLIENT LIST: as it was sent, run or not; NULL: unknown */
+    uint64_t wait_position;    /* of the journal, behind the last command of this session; 0: none yet */
+    uint64_t stream_position;  /* the same of the stream that replicas follow */
+    uint64_t gate_position;    /* replies wait until the journal is safe up to here; 0: nothing to wait for */
+    struct multi_state *multi; /* owned by exec; NULL outside MULTI */
+    struct link paused;        /* on exec's list while SESSION_PAUSED */
+    struct link watches;       /* keys watched, owned by keyspace/watch */
+    size_t watch_bytes : 62;   /* memory that they take */
+    size_t key_share : 2;      /* enum key_share */
+    struct pubsub_member *pubsub;            /* owned by pubsub; NULL without subscriptions */
+    struct blocked_state *blocked;           /* owned by keyspace/waiting; NULL: it waits for no key */
+    const struct acl_user *user;             /* borrowed; NULL: no rights are checked */
+    struct durability_wait *durability_wait; /* owned: what its replies wait for besides; NULL: nothing */
+    struct replica *replica;                 /* owned by repl; NULL: it never said that it replicates */
+};
+
+/* pool is borrowed. The session starts in `db`, RESP2, with `flags`. */
+void session_init(struct session *s, uint64_t id, struct database *db, struct resp_pool *pool,
+                  const struct session_ops *ops, uint32_t flags);
+/* Whoever holds state for it (multi, watch, pubsub, blocked) must have let go before. */
+void session_deinit(struct session *s);
+
+static inline void session_output_pending(struct session *s) {
+    if (s->ops && s->ops->output_pending) s->ops->output_pending(s);
+}
+/* A command that left its session blocked, and waits for no key, has written its reply behind `before`: the
+ * reply leaves, unless CLIENT REPLY silenced the command, and the session goes on. */
+void session_answered(struct session *s, struct resp_mark before);
+static inline void session_close(struct session *s, bool after_reply) {
+    if (s->ops && s->ops->close)
+        s->ops->close(s, after_reply);
+    else
+        s->flags |= after_reply ? SESSION_CLOSE_AFTER_REPLY : SESSION_CLOSE_NOW;
+}
+
+#endif

@@ -1,0 +1,659 @@
+/* See snapshot.h.
+ *
+ * The file is one stream of records. While a large value has its turn in it, records of small ones, taken
+ * because they are about to change, go into a second stream, which follows when the large one is complete;
+ * elements of other large values wait in a buffer beside each until its turn. (Lists, streams and strings
+ * come in their order; only a stream's groups may be early, and follow its head.)
+ *
+ *      main:      │ key │ key │ large: head, early elements, element, element …  │ key …
+ *      deferred:                          │ key │ key │ ─────────────────────────┘
+ *
+ * What waits is cut into chunks, too: one buffer would be copied each time it grows, at a hundred megabytes
+ * in a very long turn.
+ *
+ * Each stream remembers the database that its last record was in. Full chunks of `main` go to the helper, one
+ * job at a time; the file is the job's while one is out. */
+#include "server/persist/snapshot/snapshot.h"
+#include "common/base/crc.h"
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "common/io/io_file.h"
+#include "common/io/io_job.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/state/move_mark.h"
+#include "server/keyspace/walk.h"
+#include "server/persist/files/script_store.h"
+#include "server/persist/snapshot/snapshot_file.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_version.h"
+#include "server/types/stream/rdb_stream.h"
+#include "server/types/string/string.h"
+#include "server/value/rdb_write.h"
+#include <stdio.h>
+
+#define CHUNK_BYTES  (256 << 10)
+#define CHUNK_SLACK  (4 << 10) /* of the last record of a chunk, mostly */
+#define JOB_CHUNKS   32        /* freeing more at once would be a long turn */
+#define PIECE_CHUNKS 2         /* the same for a target, which sends while the next are made */
+#define SPARES_MAX   16        /* chunks that are kept to be filled again */
+#define QUEUE_BYTES                                                                                          \
+    (8 << 20) /* while so much waits for the helper (or less, by the conf), the walk rests                   \
+               */
+#define NO_DATABASE (-1)
+
+struct chunk {
+    struct chunk *next;
+    struct rdb_out out;
+};
+
+struct track {
+    struct rdb_out out;
+    int db; /* of the last record */
+};
+
+/* What has to wait for its place. */
+struct pieces {
+    struct chunk *first, **end; /* full ones, owned; end: of the last, if there is one */
+    struct rdb_out last;
+};
+
+struct snapshot {
+    struct io_job job; /* first: jobs come back by it */
+    struct snapshot_conf conf;
+    struct walk_sink sink;
+    struct track main;
+    struct pieces deferred;
+    int deferred_db;
+    const struct walk_value *turn;
+    struct chunk *queue, **queue_end; /* owned; for the next job */
+    struct chunk *out_chunks;         /* of the job that is out */
+    struct chunk *spares;             /* owned; empty, with their room */
+    unsigned spare_count;
+    size_t queued_bytes;     /* of both */
+    bool job_out, returning; /* a job is out; its end is being looked at */
+    bool over, committed, cleaned;
+    struct snapshot_file file;
+    struct buf piece; /* for the target: owned, the job's while one is out */
+    char error[256];
+    size_t keys, keys_total;
+    struct io_timer rest; /* for tests: until the next key */
+    int64_t rest_until_us;
+    void (*done)(void *owner, const char *error);
+    void *owner;
+};
+
+/* --- chunks --- */
+
+static void next_job(struct snapshot *s);
+
+static void enqueue(struct snapshot *s, const struct rdb_out *out) {
+    struct chunk *chunk = mem_alloc(sizeof(*chunk));
+    *chunk = (struct chunk){.out = *out};
+    *s->queue_end = chunk;
+    s->queue_end = &chunk->next;
+    s->queued_bytes += out->bytes.len;
+}
+
+static struct rdb_out empty_out(const struct snapshot *s) {
+    return (struct rdb_out){.unmarked = !s->conf.compress};
+}
+
+/* With room for a whole chunk: growing up to it would copy each twice, and touch fresh pages for each. */
+static struct rdb_out roomy_out(struct snapshot *s) {
+    struct rdb_out out = empty_out(s);
+    struct chunk *spare = s->spares;
+    if (spare) {
+        out = spare->out;
+        s->spares = spare->next;
+        s->spare_count--;
+        mem_free(spare);
+    }
+    buf_reserve(&out.bytes, CHUNK_BYTES + CHUNK_SLACK);
+    return out;
+}
+
+static void note_length(struct snapshot *s, const struct rdb_out *out) {
+    int64_t bytes = (int64_t)out->bytes.cap;
+    if (bytes > 2 * CHUNK_BYTES && s->conf.longest && bytes > *s->conf.longest) *s->conf.longest = bytes;
+}
+
+/* What the main stream holds becomes a chunk. */
+static void push(struct snapshot *s) {
+    if (s->main.out.bytes.len == 0) return;
+    note_length(s, &s->main.out);
+    enqueue(s, &s->main.out);
+    s->main.out = roomy_out(s);
+    next_job(s);
+}
+
+static void push_if_full(struct snapshot *s) {
+    if (s->main.out.bytes.len >= CHUNK_BYTES) push(s);
+}
+
+static void pieces_cut(struct snapshot *s, struct pieces *p) {
+    if (p->last.bytes.len < CHUNK_BYTES) return;
+    note_length(s, &p->last);
+    struct chunk *chunk = mem_alloc(sizeof(*chunk));
+    *chunk = (struct chunk){.out = p->last};
+    *(p->first ? p->end : &p->first) = chunk;
+    p->end = &chunk->next;
+    p->last = empty_out(s);
+}
+
+/* Their turn has come: they go to the main stream, without being copied. */
+static void splice(struct snapshot *s, struct pieces *p) {
+    push(s);
+    for (const struct chunk *chunk = p->first; chunk; chunk = chunk->next)
+        s->queued_bytes += chunk->out.bytes.len;
+    if (p->first) {
+        *s->queue_end = p->first;
+        s->queue_end = p->end;
+    }
+    if (p->last.bytes.len)
+        enqueue(s, &p->last);
+    else
+        rdb_out_deinit(&p->last);
+    *p = (struct pieces){.last = empty_out(s)};
+    next_job(s);
+}
+
+static void free_chunks(struct chunk *chunk) {
+    while (chunk) {
+        struct chunk *next = chunk->next;
+        rdb_out_deinit(&chunk->out);
+        mem_free(chunk);
+        chunk = next;
+    }
+}
+
+static void pieces_free(struct pieces *p) {
+    free_chunks(p->first);
+    rdb_out_deinit(&p->last);
+}
+
+static bool is_spare(const struct snapshot *s, const struct chunk *chunk) {
+    size_t cap = chunk->out.bytes.cap;
+    bool room = s->spare_count < SPARES_MAX && (s->spare_count + 1) * CHUNK_BYTES <= s->conf.queue_bytes / 2;
+    return room && cap >= CHUNK_BYTES && cap < 2 * CHUNK_BYTES && !s->over;
+}
+
+/* Of the queue, or of a job that is back. */
+static void free_queued(struct snapshot *s, struct chunk *chunk) {
+    for (struct chunk *next; chunk; chunk = next) {
+        next = chunk->next;
+        s->queued_bytes -= chunk->out.bytes.len;
+        bool spare = is_spare(s, chunk);
+        chunk->next = spare ? s->spares : NULL;
+        if (!spare) {
+            free_chunks(chunk);
+            continue;
+        }
+        rdb_out_clear(&chunk->out);
+        s->spares = chunk;
+        s->spare_count++;
+    }
+}
+
+/* --- records --- */
+
+void snapshot_put_key_head(struct rdb_out *to, const struct keyspace *ks, int64_t deadline_ms,
+                           const struct entry *use, uint8_t type, struct slice key) {
+    if (deadline_ms != ENTRY_NO_DEADLINE) {
+        rdb_put_byte(to, RDB_EXPIRE_MS);
+        rdb_put_u64(to, (uint64_t)deadline_ms);
+    }
+    if (ks->conf.maxmemory_policy & EVICT_LRU) {
+        rdb_put_byte(to, RDB_IDLE);
+        rdb_put_length(to, (uint64_t)(access_idle_ms(ks, use) / 1000));
+    } else if (ks->conf.maxmemory_policy & EVICT_LFU) {
+        rdb_put_byte(to, RDB_FREQ);
+        rdb_put_byte(to, (uint8_t)access_frequency(ks, use));
+    }
+    rdb_put_byte(to, type);
+    rdb_put_string(to, key);
+}
+
+/* `last_db` is that of the record before it in the same stream. */
+static void put_head(struct snapshot *s, struct rdb_out *to, int *last_db, int db, int64_t deadline_ms,
+                     const struct entry *use, uint8_t type, struct slice key) {
+    if (*last_db != db) {
+        rdb_put_byte(to, RDB_SELECT_DB);
+        rdb_put_length(to, (uint64_t)db);
+        *last_db = db;
+    }
+    snapshot_put_key_head(to, s->conf.keyspace, deadline_ms, use, type, key);
+}
+
+static int key_delay_us(const struct snapshot *s) {
+    return s->conf.key_delay_us ? *s->conf.key_delay_us : 0;
+}
+
+static void key_written(struct snapshot *s) {
+    s->keys++;
+    if (key_delay_us(s) <= 0) return;
+    s->rest_until_us = io_now_us(s->conf.io) + key_delay_us(s);
+    io_timer_set(s->conf.io, &s->rest, s->rest_until_us);
+}
+
+/* A chunk that grows beyond its room would be copied, and hold twice as much. */
+static void push_if_it_would_grow(struct snapshot *s, const struct entry *e) {
+    size_t len = entry_type(e) == VALUE_STRING ? string_len(e) : entry_size(e);
+    const struct buf *bytes = &s->main.out.bytes;
+    if (len > CHUNK_SLACK && bytes->len && len + CHUNK_SLACK > bytes->cap - bytes->len) push(s);
+}
+
+static void sink_entry(void *owner, int db_index, const struct entry *e) {
+    struct snapshot *s = owner;
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    if (s->turn == NULL) push_if_it_would_grow(s, e);
+    struct rdb_out *to = s->turn ? &s->deferred.last : &s->main.out;
+    int *last_db = s->turn ? &s->deferred_db : &s->main.db;
+    put_head(s, to, last_db, db_index, entry_deadline(e), e, rdb_type_of(e, s->conf.version), entry_key(e));
+    rdb_put_value(to, e, s->conf.version);
+    key_written(s);
+    if (s->turn)
+        pieces_cut(s, &s->deferred);
+    else
+        push_if_full(s);
+    mem_account_enter(outer);
+}
+
+static bool is_dated(const struct walk_value *v) {
+    return v->type == VALUE_HASH && v->next_deadline_ms != ENTRY_NO_DEADLINE;
+}
+
+static uint8_t large_type(const struct snapshot *s, const struct walk_value *v) {
+    switch (v->type) {
+    case VALUE_STRING: return RDB_STRING;
+    case VALUE_LIST: return RDB_LIST_QUICKLIST_2;
+    case VALUE_SET: return RDB_SET;
+    case VALUE_ZSET: return RDB_ZSET_2;
+    case VALUE_STREAM: return rdb_stream_type(v->walk.nodes.entry_flags, s->conf.version);
+    default: return is_dated(v) ? rdb_dated_hash_type(s->conf.version) : RDB_HASH;
+    }
+}
+
+/* What was told before the value's turn. */
+static void put_early(struct snapshot *s, struct walk_value *v) {
+    if (v->sink_data == NULL) return;
+    splice(s, v->sink_data);
+    mem_free(v->sink_data);
+    v->sink_data = NULL;
+}
+
+/* A string that is to be compressed is one. */
+static bool is_in_one_chunk(const struct walk_value *v) {
+    return v->type == VALUE_STRING && v->count <= RDB_COMPRESS_MAX;
+}
+
+static void sink_begin(void *owner, struct walk_value *v) {
+    struct snapshot *s = owner;
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    struct entry use = {0};
+    must(s->turn == NULL);
+    s->turn = v;
+    entry_set_access(&use, v->access);
+    put_head(s, &s->main.out, &s->main.db, v->db_index, v->deadline_ms, &use, large_type(s, v), v->key);
+    if (large_type(s, v) == RDB_HASH_FIELD_TTLS) rdb_put_u64(&s->main.out, (uint64_t)v->next_deadline_ms);
+    if (v->type == VALUE_STRING)
+        rdb_put_string_head(&s->main.out, v->count, is_in_one_chunk(v));
+    else
+        rdb_put_length(&s->main.out, v->count);
+    if (v->type != VALUE_STREAM) put_early(s, v);
+    mem_account_enter(outer);
+}
+
+static struct pieces *early_elements(struct snapshot *s, struct walk_value *v) {
+    if (v->sink_data == NULL) {
+        struct pieces *early = mem_zalloc(sizeof(*early));
+        early->last = empty_out(s);
+        v->sink_data = early;
+    }
+    return v->sink_data;
+}
+
+static void put_member(const struct snapshot *s, const struct walk_value *v, struct rdb_out *to,
+                       const struct value_element *element) {
+    if (is_dated(v)) {
+        struct rdb_dated_fields fields = {to, rdb_dated_hash_type(s->conf.version), v->next_deadline_ms};
+        rdb_put_dated_field(&fields, element->name, element->value, element->deadline_ms);
+        return;
+    }
+    rdb_put_string(to, element->name);
+    if (v->type == VALUE_HASH) rdb_put_string(to, element->value);
+    if (v->type == VALUE_ZSET) rdb_put_double(to, element->score);
+}
+
+static void put_part(struct snapshot *s, struct walk_value *v, struct rdb_out *to,
+                     const struct value_element *element) {
+    if (element->group) {
+        rdb_put_stream_group(to, element->group, large_type(s, v));
+    } else if (element->idmp) {
+        rdb_put_stream_idmp(to, element->idmp, large_type(s, v));
+    } else if (element->head) {
+        rdb_put_stream_head(to, element->head);
+        put_early(s, v);
+    } else {
+        rdb_put_stream_node(to, element->id, element->name);
+    }
+}
+
+static void sink_element(void *owner, struct walk_value *v, const struct value_element *element) {
+    struct snapshot *s = owner;
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    /* A group that changes while its stream's nodes are being written must wait for the head, too. */
+    bool turn = v == s->turn && (element->group == NULL || v->walk.nodes.head_told);
+    struct rdb_out *to = turn ? &s->main.out : &early_elements(s, v)->last;
+    switch (v->type) {
+    case VALUE_STRING: buf_append_slice(&to->bytes, element->name); break;
+    case VALUE_LIST: rdb_put_pack(to, element->pack); break;
+    case VALUE_STREAM: put_part(s, v, to, element); break;
+    default: put_member(s, v, to, element);
+    }
+    if (!turn)
+        pieces_cut(s, v->sink_data);
+    else if (!is_in_one_chunk(v))
+        push_if_full(s);
+    mem_account_enter(outer);
+}
+
+static void sink_finish(void *owner, struct walk_value *v) {
+    struct snapshot *s = owner;
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    must(s->turn == v);
+    s->turn = NULL;
+    if (s->deferred_db != NO_DATABASE) {
+        splice(s, &s->deferred);
+        s->main.db = s->deferred_db;
+        s->deferred_db = NO_DATABASE;
+    }
+    key_written(s);
+    push_if_full(s);
+    mem_account_enter(outer);
+}
+
+static void sink_forget(void *owner, struct walk_value *v) {
+    struct snapshot *s = owner;
+    if (v->sink_data == NULL) return;
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    pieces_free(v->sink_data);
+    mem_free(v->sink_data);
+    v->sink_data = NULL;
+    mem_account_enter(outer);
+}
+
+static bool sink_ready(void *owner) {
+    const struct snapshot *s = owner;
+    const struct snapshot_target *target = s->conf.target;
+    return s->queued_bytes < s->conf.queue_bytes && (target == NULL || target->ready(target->owner)) &&
+           (key_delay_us(s) <= 0 || s->rest_until_us <= io_now_us(s->conf.io));
+}
+
+static void sink_flushed(void *owner) {
+    snapshot_abort(owner, "the data was flushed");
+}
+
+static void sink_end(void *owner, const char *aborted) {
+    struct snapshot *s = owner;
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    s->over = true;
+    if (aborted) {
+        snprintf(s->error, sizeof(s->error), "%s", aborted);
+        free_queued(s, s->queue);
+        s->queue = NULL;
+        s->queue_end = &s->queue;
+        rdb_out_clear(&s->main.out);
+    } else {
+        rdb_put_byte(&s->main.out, RDB_EOF);
+        push(s);
+    }
+    mem_account_enter(outer);
+    next_job(s);
+}
+
+/* --- the helper's part --- */
+
+static void pack_piece(struct snapshot *s, const struct rdb_out *out) {
+    size_t before = s->piece.len;
+    if (out->mark_count)
+        rdb_pack(out, &s->piece);
+    else
+        buf_append_slice(&s->piece, buf_slice(&out->bytes));
+    if (s->file.checksum) s->file.crc = crc64(s->file.crc, s->piece.ptr + before, s->piece.len - before);
+}
+
+static void work_append(struct io_job *job) {
+    struct snapshot *s = (struct snapshot *)job;
+    for (const struct chunk *chunk = s->out_chunks; chunk; chunk = chunk->next)
+        if (s->conf.target)
+            pack_piece(s, &chunk->out);
+        else
+            snapshot_file_append(&s->file, &chunk->out);
+}
+
+static void work_commit(struct io_job *job) {
+    struct snapshot *s = (struct snapshot *)job;
+    if (s->conf.target)
+        buf_append(&s->piece, &s->file.crc, sizeof(s->file.crc));
+    else
+        snapshot_file_commit(&s->file);
+}
+
+static void work_discard(struct io_job *job) {
+    struct snapshot *s = (struct snapshot *)job;
+    if (s->conf.target == NULL) snapshot_file_discard(&s->file);
+}
+
+static void destroy(struct snapshot *s) {
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    io_timer_cancel(s->conf.io, &s->rest);
+    rdb_out_deinit(&s->main.out);
+    free_chunks(s->spares);
+    pieces_free(&s->deferred);
+    buf_deinit(&s->piece);
+    snapshot_file_deinit(&s->file);
+    mem_free(s);
+    mem_account_enter(outer);
+}
+
+static void job_done(struct io_job *job) {
+    struct snapshot *s = (struct snapshot *)job;
+    struct mem_account *outer = mem_account_enter(s->conf.account);
+    free_queued(s, s->out_chunks);
+    s->out_chunks = NULL;
+    mem_account_enter(outer); /* what the target allocates, such as reply buffers, is not the snapshot's */
+    if (s->piece.len && s->error[0] == 0) s->conf.target->take(s->conf.target->owner, &s->piece);
+    mem_account_enter(s->conf.account);
+    buf_deinit(&s->piece);
+    mem_account_enter(outer);
+    s->job_out = false;
+    if (s->file.error[0] && s->error[0] == 0) {
+        snprintf(s->error, sizeof(s->error), "%s", s->file.error);
+        s->returning = true;
+        if (!s->over) walk_abort(s->conf.keyspace, s->error);
+        s->returning = false;
+    }
+    next_job(s);
+}
+
+static void submit(struct snapshot *s, enum io_lane lane, void (*work)(struct io_job *job)) {
+    s->job_out = true;
+    io_job_submit_charged(s->conf.io, &s->job, s->conf.account, lane, work, job_done);
+}
+
+/* Whatever is to be done next, unless a job is out. */
+static void next_job(struct snapshot *s) {
+    if (s->job_out || s->returning) return;
+    if (s->queue) {
+        struct chunk *last = s->out_chunks = s->queue;
+        for (int i = 1; i < (s->conf.target ? PIECE_CHUNKS : JOB_CHUNKS) && last->next; i++)
+            last = last->next;
+        s->queue = last->next;
+        last->next = NULL;
+        if (s->queue == NULL) s->queue_end = &s->queue;
+        submit(s, IO_LANE_CPU, work_append);
+    } else if (s->over && s->error[0] && !s->cleaned) {
+        s->cleaned = true;
+        submit(s, IO_LANE_DISK, work_discard);
+    } else if (s->over && !s->error[0] && !s->committed) {
+        s->committed = true;
+        submit(s, IO_LANE_DISK, work_commit);
+    } else if (s->over) {
+        void (*done)(void *, const char *) = s->done;
+        void *done_owner = s->owner;
+        char error[sizeof(s->error)];
+        memcpy(error, s->error, sizeof(error));
+        if (s->conf.known) *s->conf.known = s->file.known;
+        destroy(s);
+        done(done_owner, error[0] ? error : NULL);
+    }
+}
+
+/* --- beginning and end --- */
+
+static void put_aux(struct snapshot *s, const char *name, struct slice value) {
+    rdb_put_byte(&s->main.out, RDB_AUX);
+    rdb_put_string(&s->main.out, slice_of(name));
+    rdb_put_string(&s->main.out, value);
+}
+
+static void put_aux_int(struct snapshot *s, const char *name, int64_t value) {
+    char digits[NUM_INT64_CHARS_MAX];
+    put_aux(s, name, (struct slice){digits, num_format_int64(digits, value)});
+}
+
+static void put_script(void *snapshot, struct slice text, bool loaded) {
+    put_aux(snapshot, loaded ? SCRIPT_LOADED_AUX : SCRIPT_EVAL_AUX, text);
+}
+
+static void put_txn_record(void *snapshot, struct slice text) {
+    put_aux(snapshot, TXN_RECORDS_AUX, text);
+}
+
+static void put_header(struct snapshot *s) {
+    const struct keyspace *ks = s->conf.keyspace;
+    rdb_put_header(&s->main.out.bytes, s->conf.version);
+    put_aux(s, "redis-ver", slice_of(s->conf.redis_version));
+    put_aux_int(s, "redis-bits", (int64_t)sizeof(void *) * 8);
+    put_aux_int(s, "ctime", ks->now_ms / 1000);
+    put_aux_int(s, "used-mem", ks->account->used);
+    if (s->conf.point.id[0]) {
+        put_aux_int(s, "repl-stream-db", s->conf.point.db < 0 ? 0 : s->conf.point.db);
+        put_aux(s, "repl-id", slice_of(s->conf.point.id));
+        put_aux_int(s, "repl-offset", (int64_t)s->conf.point.offset);
+    }
+    put_aux_int(s, "aof-base", s->conf.aof_base);
+    struct buf origin = {0};
+    origin_print(&s->conf.origin, &origin);
+    put_aux(s, ORIGIN_AUX, buf_slice(&origin));
+    buf_deinit(&origin);
+    if (ks->pins.count) {
+        struct buf pins = {0};
+        pins_print(&ks->pins, &pins);
+        put_aux(s, PINS_AUX, buf_slice(&pins));
+        buf_deinit(&pins);
+    }
+    if (!move_mark_is_empty(&ks->move_mark)) {
+        struct buf mark = {0};
+        move_mark_print(&ks->move_mark, &mark);
+        put_aux(s, MOVE_MARK_AUX, buf_slice(&mark));
+        buf_deinit(&mark);
+    }
+    txn_records_save(ks, false, put_txn_record, s);
+    if (s->conf.scripts && s->conf.scripts->owner)
+        s->conf.scripts->each(s->conf.scripts->owner, put_script, s);
+    for (size_t i = 0; i < s->conf.function_count; i++) {
+        rdb_put_byte(&s->main.out, RDB_FUNCTION);
+        rdb_put_string(&s->main.out, s->conf.functions[i]);
+    }
+    for (int i = 0; i < ks->conf.databases; i++) {
+        const struct database *db = ks->databases[i];
+        if (db == NULL || database_count(db) == 0) continue;
+        rdb_put_byte(&s->main.out, RDB_SELECT_DB);
+        rdb_put_length(&s->main.out, (uint64_t)i);
+        rdb_put_byte(&s->main.out, RDB_RESIZE_DB);
+        rdb_put_length(&s->main.out, database_count(db));
+        rdb_put_length(&s->main.out, database_expiring(db));
+        s->main.db = i;
+    }
+}
+
+/* The lowest version that carries all that there is. */
+static int version_needed(const struct keyspace *ks, int version) {
+    for (int i = 0; i < ks->conf.databases && version < RDB_VERSION_FIELD_TTLS; i++)
+        if (ks->databases[i] && database_fields_expiring(ks->databases[i])) version = RDB_VERSION_FIELD_TTLS;
+    for (int i = 0; i < ks->conf.databases; i++)
+        if (ks->databases[i]) version = rdb_stream_version(database_stream_flags(ks->databases[i]), version);
+    return version;
+}
+
+static void rested(struct io_timer *timer) {
+    /* Nothing but a turn of the loop was wanted. */
+}
+
+struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
+                                void (*done)(void *owner, const char *error), void *owner) {
+    struct mem_account *outer = mem_account_enter(conf->account);
+    struct snapshot *s = mem_zalloc(sizeof(*s));
+    s->conf = *conf;
+    if (conf->queue_bytes == 0 || conf->queue_bytes > QUEUE_BYTES) s->conf.queue_bytes = QUEUE_BYTES;
+    if (s->conf.queue_bytes < CHUNK_BYTES) s->conf.queue_bytes = CHUNK_BYTES;
+    s->conf.version = version_needed(conf->keyspace, conf->version);
+    s->done = done;
+    s->owner = owner;
+    s->queue_end = &s->queue;
+    s->main = (struct track){.out = empty_out(s), .db = NO_DATABASE};
+    s->deferred.last = empty_out(s);
+    s->deferred_db = NO_DATABASE;
+    s->keys_total = keyspace_count(conf->keyspace);
+    io_timer_init(&s->rest, rested);
+    snapshot_file_init(&s->file, conf->io, conf->target ? "" : conf->folder, conf->target ? "" : conf->name);
+    s->file.checksum = conf->checksum;
+    s->file.sync_early = conf->sync_early;
+    s->file.makes_folder = conf->aof_base;
+    s->file.lock_holder = conf->lock_holder;
+    s->file.log = conf->log;
+    s->file.origin = conf->origin;
+    s->file.keeps_others = conf->known;
+    if (conf->known) s->file.known = *conf->known;
+    put_header(s);
+    mem_account_enter(outer);
+    s->sink = (struct walk_sink){.owner = s,
+                                 .pieces = WALK_ALL,
+                                 .entry = sink_entry,
+                                 .begin = sink_begin,
+                                 .element = sink_element,
+                                 .finish = sink_finish,
+                                 .forget = sink_forget,
+                                 .ready = sink_ready,
+                                 .flushed = conf->aof_base ? NULL : sink_flushed,
+                                 .end = sink_end};
+    bool begun = walk_begin(conf->keyspace, &s->sink);
+    must(begun);
+    mem_account_enter(conf->account);
+    enqueue(s, &s->main.out); /* a file that cannot be made ends it now, not behind the first full chunk */
+    s->main.out = empty_out(s);
+    next_job(s);
+    mem_account_enter(outer);
+    return s;
+}
+
+bool snapshot_abort(struct snapshot *s, const char *reason) {
+    if (s->over) return false;
+    walk_abort(s->conf.keyspace, reason);
+    return true;
+}
+
+void snapshot_hurry(struct snapshot *s) {
+    s->conf.key_delay_us = 0;
+    s->rest_until_us = 0;
+}
+
+void snapshot_unlink(const struct snapshot *s) {
+    if (s->conf.target == NULL) io_disk_unlink(s->conf.io, s->file.temp);
+}
+
+size_t snapshot_keys(const struct snapshot *s, size_t *total) {
+    *total = s->keys_total;
+    return s->keys;
+}

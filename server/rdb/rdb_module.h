@@ -1,0 +1,37 @@
+/* What modules leave in an RDB file. Torc has no modules, so it accepts only records that carry no data.
+ *
+ *      value      RDB_MODULE_2 | key | module id | items
+ *      aux        RDB_MODULE_AUX | module id | an item that says when it was saved | items
+ *      metadata   RDB_KEY_METADATA | count | per class: class id (4, LE), items        before the key's type
+ *      items      per item: its kind (a length) and a number or string | RDB_ITEM_END */
+#ifndef TORC_PERSIST_RDB_MODULE_H
+#define TORC_PERSIST_RDB_MODULE_H
+
+#include "server/rdb/rdb_in.h"
+
+enum rdb_module_item {
+    RDB_ITEM_END,
+    RDB_ITEM_SIGNED,   /* a length */
+    RDB_ITEM_UNSIGNED, /* a length */
+    RDB_ITEM_FLOAT,    /* 4 bytes */
+    RDB_ITEM_DOUBLE,   /* 8 bytes */
+    RDB_ITEM_STRING,
+};
+
+#define RDB_METADATA_NAME_CHARS 4
+
+/* Each of these starts behind the opcode, or behind the key. */
+
+/* Reads the module id and fails, with the module's name in the reason. */
+bool rdb_refuse_module_value(struct rdb_in *in);
+/* Passes over the record if it carries no data, and else fails with RDB_UNSUPPORTED. */
+bool rdb_read_module_aux(struct rdb_in *in);
+/* Passes over the record. `lost` becomes the name of a class that has data and does not declare it optional,
+ * or empty. */
+bool rdb_read_key_metadata(struct rdb_in *in, char lost[RDB_METADATA_NAME_CHARS + 1]);
+/* Fails with RDB_UNSUPPORTED because of that class. */
+bool rdb_refuse_key_metadata(struct rdb_in *in, const char *name);
+/* Passes over items up to their end. */
+bool rdb_skip_module_items(struct rdb_in *in);
+
+#endif

@@ -1,0 +1,265 @@
+/* XINFO: what is known of a stream, its groups and their consumers.
+ *
+ * radix-tree-keys and radix-tree-nodes tell of Redis's tree: the listpacks that hold the entries, and the
+ * nodes that find them there.
+ *
+ * Fields that Redis 7.2 does not have appear only where the stream uses the feature that they describe. */
+#include "commands/command_ids.h"
+#include "common/commands/describe.h"
+#include "server/commands/families.h"
+#include "server/types/stream/commands/stream_common.h"
+
+#define FULL_COUNT 10
+
+/* --- pieces --- */
+
+static void answer_field_int(struct resp_writer *w, const char *name, int64_t value) {
+    resp_bulk_cstr(w, name);
+    resp_int(w, value);
+}
+
+static void answer_field_id(struct resp_writer *w, const char *name, struct stream_id id) {
+    resp_bulk_cstr(w, name);
+    stream_answer_id(w, id);
+}
+
+static void answer_field_name(struct resp_writer *w, struct slice name) {
+    resp_bulk_cstr(w, "name");
+    resp_bulk_slice(w, name);
+}
+
+/* entries-read and lag, which may be unknown. */
+static void answer_progress(struct resp_writer *w, const struct stream *s, const struct stream_group *g) {
+    resp_bulk_cstr(w, "entries-read");
+    if (g->entries_read == STREAM_READ_UNKNOWN)
+        resp_null(w);
+    else
+        resp_int(w, g->entries_read);
+    int64_t lag;
+    resp_bulk_cstr(w, "lag");
+    if (stream_group_lag(s, g, &lag))
+        resp_int(w, lag);
+    else
+        resp_null(w);
+}
+
+/* --- GROUPS and CONSUMERS --- */
+
+static const struct stream *read_stream(struct call *call) {
+    const struct stream *s;
+    if (!stream_read_arg(call, 2, &s)) return NULL;
+    if (s == NULL) resp_error(call->reply, ERR_NO_KEY);
+    return s;
+}
+
+static void cmd_xinfo_groups(struct call *call) {
+    const struct stream *s = read_stream(call);
+    if (s == NULL) return;
+    struct resp_writer *w = call->reply;
+    resp_array(w, s->groups.count);
+    struct name_cursor groups;
+    name_cursor_begin(&groups, &s->groups);
+    const struct stream_group *g;
+    while ((g = name_cursor_next(&groups))) {
+        resp_map(w, 6);
+        answer_field_name(w, stream_group_name(g));
+        answer_field_int(w, "consumers", (int64_t)g->consumers.count);
+        answer_field_int(w, "pending", (int64_t)g->pending.count);
+        answer_field_id(w, "last-delivered-id", g->last_id);
+        answer_progress(w, s, g);
+    }
+}
+
+static void cmd_xinfo_consumers(struct call *call) {
+    const struct stream *s = read_stream(call);
+    if (s == NULL) return;
+    struct resp_writer *w = call->reply;
+    const struct stream_group *g = stream_group_find(s, call->argv[3]);
+    if (g == NULL) {
+        resp_errorf(w, "NOGROUP No such consumer group '%.*s' for key name '%.*s'",
+                    slice_shown(call->argv[3]), call->argv[3].ptr, slice_shown(call->argv[2]),
+                    call->argv[2].ptr);
+        return;
+    }
+    resp_array(w, g->consumers.count);
+    struct name_cursor consumers;
+    name_cursor_begin(&consumers, &g->consumers);
+    const struct stream_consumer *c;
+    while ((c = name_cursor_next(&consumers))) {
+        resp_map(w, 4);
+        answer_field_name(w, stream_consumer_name(c));
+        answer_field_int(w, "pending", (int64_t)c->pending.count);
+        answer_field_int(w, "idle", stream_idle_ms(call, c->seen_ms));
+        answer_field_int(w, "inactive", c->active_ms == -1 ? -1 : stream_idle_ms(call, c->active_ms));
+    }
+}
+
+/* --- STREAM --- */
+
+static void answer_first_or_last(struct resp_writer *w, const char *name, const struct stream *s, bool last) {
+    struct stream_range r;
+    resp_bulk_cstr(w, name);
+    stream_range_begin(&r, s, STREAM_ID_MIN, STREAM_ID_MAX, last);
+    if (stream_range_next(&r))
+        stream_answer_entry(w, &r);
+    else
+        resp_null(w);
+}
+
+/* How many nodes Redis's radix tree has for these ids. Its keys are the 16 bytes of an id, and a node is
+ * where they part, where one ends, or all that lies between two such places:
+ *
+ *      0000018f a1b2c3d4 0000000000000000       "0000018f a1b2c3" ─┬─ (d4) ── "0000000000000000" ── end
+ *      0000018f a1b2c3e0 0000000000000000                          └─ (e0) ── "0000000000000000" ── end
+ *
+ * The ids come in order, so one path is enough: a bit for each byte before which it parts from others. */
+static unsigned common_bytes(struct stream_id a, struct stream_id b) {
+    if (a.ms != b.ms) return (unsigned)__builtin_clzll(a.ms ^ b.ms) / 8;
+    return 8 + (unsigned)__builtin_clzll(a.seq ^ b.seq) / 8;
+}
+
+/* The nodes between the partings of a path, from byte `at` to its end. */
+static int64_t runs_behind(uint32_t partings, unsigned at) {
+    int64_t runs = 0;
+    for (unsigned next = at; next <= 16; next++) {
+        if (next < 16 && !(partings >> next & 1)) continue;
+        runs += next > at;
+        at = next + 1;
+    }
+    return runs;
+}
+
+static int64_t radix_nodes(const struct id_tree *ids) {
+    struct id_cursor c;
+    if (!id_cursor_seek(&c, ids, STREAM_ID_MIN)) return 1;
+    int64_t nodes = 1;
+    uint32_t partings = 0;
+    for (struct stream_id before = c.id; id_cursor_next(&c); before = c.id) {
+        unsigned same = common_bytes(before, c.id);
+        nodes += 1 + !(partings >> same & 1) + runs_behind(partings, same + 1);
+        partings = (partings & ((1u << same) - 1)) | 1u << same;
+    }
+    return nodes + runs_behind(partings, 0);
+}
+
+static void answer_idmp(struct resp_writer *w, const struct stream_idmp *idmp) {
+    answer_field_int(w, "idmp-duration", idmp->summary.settings.duration_s);
+    answer_field_int(w, "idmp-maxsize", idmp->summary.settings.size_max);
+    answer_field_int(w, "pids-tracked", (int64_t)idmp->producers.count);
+    answer_field_int(w, "iids-tracked", (int64_t)idmp->deadlines.count);
+    answer_field_int(w, "iids-added", (int64_t)idmp->summary.added);
+    answer_field_int(w, "iids-duplicates", (int64_t)idmp->summary.duplicates);
+}
+
+/* Begins the map of either form, in which `more` fields follow. */
+static void answer_common(struct resp_writer *w, const struct stream *s, size_t more) {
+    resp_map(w, 7 + (s->idmp ? 6 : 0) + more);
+    answer_field_int(w, "length", (int64_t)s->length);
+    answer_field_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
+    answer_field_int(w, "radix-tree-nodes", radix_nodes(&s->nodes));
+    answer_field_id(w, "last-generated-id", s->last_id);
+    answer_field_id(w, "max-deleted-entry-id", s->max_deleted_id);
+    answer_field_int(w, "entries-added", (int64_t)s->entries_added);
+    answer_field_id(w, "recorded-first-entry-id", s->first_id);
+    if (s->idmp) answer_idmp(w, s->idmp);
+}
+
+/* The first ids of what is pending with the group, or with the one consumer `of`. */
+static void answer_pending(struct resp_writer *w, const struct stream_group *g,
+                           const struct stream_consumer *of, uint64_t count) {
+    const struct id_tree *ids = of ? &of->pending : &g->pending;
+    if (count == 0 || count > ids->count) count = ids->count;
+    answer_field_int(w, "pel-count", (int64_t)ids->count);
+    if (!of && stream_group_released(g))
+        answer_field_int(w, "nacked-count", (int64_t)stream_group_released(g));
+    resp_bulk_cstr(w, "pending");
+    resp_array(w, count);
+    struct id_cursor at;
+    for (bool more = id_cursor_seek(&at, ids, STREAM_ID_MIN); more && count;
+         more = id_cursor_next(&at), count--) {
+        const struct stream_nack *nack = of ? stream_nack_find(g, at.id) : at.value;
+        resp_array(w, of ? 3 : 4);
+        stream_answer_id(w, at.id);
+        if (!of) resp_bulk_slice(w, stream_nack_owner(nack));
+        resp_int(w, nack->delivered_ms);
+        resp_int(w, (int64_t)nack->deliveries);
+    }
+}
+
+static void answer_group(struct resp_writer *w, const struct stream *s, const struct stream_group *g,
+                         uint64_t count) {
+    resp_map(w, stream_group_released(g) ? 8 : 7);
+    answer_field_name(w, stream_group_name(g));
+    answer_field_id(w, "last-delivered-id", g->last_id);
+    answer_progress(w, s, g);
+    answer_pending(w, g, NULL, count);
+    resp_bulk_cstr(w, "consumers");
+    resp_array(w, g->consumers.count);
+    struct name_cursor consumers;
+    name_cursor_begin(&consumers, &g->consumers);
+    const struct stream_consumer *c;
+    while ((c = name_cursor_next(&consumers))) {
+        resp_map(w, 5);
+        answer_field_name(w, stream_consumer_name(c));
+        answer_field_int(w, "seen-time", c->seen_ms);
+        answer_field_int(w, "active-time", c->active_ms);
+        answer_pending(w, g, c, count);
+    }
+}
+
+static void answer_full(struct resp_writer *w, const struct stream *s, uint64_t count) {
+    answer_common(w, s, 2);
+    resp_bulk_cstr(w, "entries");
+    struct stream_range r;
+    stream_range_begin(&r, s, STREAM_ID_MIN, STREAM_ID_MAX, false);
+    if (stream_range_next(&r))
+        stream_answer_range(w, &r, count);
+    else
+        resp_array(w, 0);
+    resp_bulk_cstr(w, "groups");
+    resp_array(w, s->groups.count);
+    struct name_cursor groups;
+    name_cursor_begin(&groups, &s->groups);
+    const struct stream_group *g;
+    while ((g = name_cursor_next(&groups)))
+        answer_group(w, s, g, count);
+}
+
+static void cmd_xinfo_stream(struct call *call) {
+    const struct stream *s = read_stream(call);
+    if (s == NULL) return;
+    bool full = call->argc > 3;
+    int64_t count = FULL_COUNT;
+    if (full) {
+        bool known = slice_is(call->argv[3], "full") &&
+                     (call->argc == 4 || (call->argc == 6 && slice_is(call->argv[4], "count")));
+        if (!known) {
+            call_error_subcommand(call);
+            return;
+        }
+        if (call->argc == 6 && !call_int64(call, 5, &count)) return;
+        if (count < 0) count = FULL_COUNT;
+    }
+
+    struct resp_writer *w = call->reply;
+    if (full) {
+        answer_full(w, s, (uint64_t)count);
+        return;
+    }
+    answer_common(w, s, 3);
+    answer_field_int(w, "groups", (int64_t)s->groups.count);
+    answer_first_or_last(w, "first-entry", s, false);
+    answer_first_or_last(w, "last-entry", s, true);
+}
+
+static void cmd_xinfo_help(struct call *call) {
+    describe_help(call->reply, call->argv[0], command_by_id(CMD_XINFO));
+}
+
+const struct command_binding stream_info_bindings[] = {
+    {CMD_XINFO_STREAM, cmd_xinfo_stream},
+    {CMD_XINFO_GROUPS, cmd_xinfo_groups},
+    {CMD_XINFO_CONSUMERS, cmd_xinfo_consumers},
+    {CMD_XINFO_HELP, cmd_xinfo_help},
+    COMMAND_BINDINGS_END,
+};

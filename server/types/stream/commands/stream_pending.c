@@ -1,0 +1,473 @@
+/* XPENDING, XCLAIM, XAUTOCLAIM and XNACK: what was given out and not acknowledged, taking it over, and
+ * releasing it.
+ *
+ * Whoever claims an entry that is no more in the stream finds its id gone from what is pending. Both are
+ * journaled id by id as XCLAIM: applied to an entry that is gone, that removes the id, too.
+ *
+ * No older command can leave an entry without a consumer, so XNACK is journaled as it is. */
+#include "commands/command_ids.h"
+#include "server/commands/families.h"
+#include "server/commands/support/copied.h"
+#include "server/types/stream/commands/stream_common.h"
+#include <limits.h>
+
+/* A released entry is idle enough for every purpose. */
+static bool is_idle(const struct call *call, const struct stream_nack *nack, int64_t idle_min_ms) {
+    return nack->consumer == NULL || stream_idle_ms(call, nack->delivered_ms) >= idle_min_ms;
+}
+
+/* --- XPENDING --- */
+
+struct pending_request {
+    bool details;
+    int64_t idle_min_ms; /* 0: any */
+    struct stream_id start, end;
+    int64_t count;
+    bool of_consumer;
+    struct slice consumer;
+};
+
+static bool parse_pending(struct call *call, struct pending_request *r) {
+    *r = (struct pending_request){.details = call->argc > 3};
+    int first = 3;
+    if (!r->details) return true;
+    bool fits = call->argc >= 6 && call->argc <= 9;
+    if (fits && slice_is(call->argv[3], "idle")) {
+        if (!call_int64(call, 4, &r->idle_min_ms)) return false;
+        first = 5;
+        fits = call->argc >= 8;
+    }
+    if (!fits) {
+        resp_error(call->reply, ERR_SYNTAX);
+        return false;
+    }
+    r->of_consumer = call->argc > first + 3; /* what stands behind it is ignored, as by Redis */
+    if (r->of_consumer) r->consumer = call->argv[first + 3];
+    return call_int64(call, first + 2, &r->count) && stream_start_arg(call, first, &r->start) &&
+           stream_end_arg(call, first + 1, &r->end);
+}
+
+static void answer_summary(struct resp_writer *w, const struct stream_group *g) {
+    resp_array(w, 4);
+    resp_int(w, (int64_t)g->pending.count);
+    struct stream_id first, last;
+    if (!id_tree_first(&g->pending, &first) || !id_tree_last(&g->pending, &last)) {
+        resp_null(w);
+        resp_null(w);
+        resp_null_array(w);
+        return;
+    }
+    stream_answer_id(w, first);
+    stream_answer_id(w, last);
+    struct resp_deferred header = resp_deferred(w);
+    size_t busy = 0;
+    struct name_cursor consumers;
+    name_cursor_begin(&consumers, &g->consumers);
+    const struct stream_consumer *c;
+    while ((c = name_cursor_next(&consumers))) {
+        if (c->pending.count == 0) continue;
+        resp_array(w, 2);
+        resp_bulk_slice(w, stream_consumer_name(c));
+        resp_bulk_int(w, (int64_t)c->pending.count);
+        busy++;
+    }
+    resp_deferred_fill(w, header, RESP_ARRAY, busy);
+}
+
+static void answer_details(struct call *call, const struct stream_group *g, const struct pending_request *r) {
+    const struct id_tree *ids = &g->pending;
+    if (r->of_consumer) {
+        const struct stream_consumer *c = stream_consumer_find(g, r->consumer);
+        if (c == NULL) {
+            resp_array(call->reply, 0);
+            return;
+        }
+        ids = &c->pending;
+    }
+    struct resp_deferred header = resp_deferred(call->reply);
+    int64_t answered = 0;
+    struct id_cursor at;
+    bool more = r->count > 0 && id_cursor_seek(&at, ids, r->start);
+    for (; more && answered < r->count && !stream_id_less(r->end, at.id); more = id_cursor_next(&at)) {
+        const struct stream_nack *nack = r->of_consumer ? stream_nack_find(g, at.id) : at.value;
+        if (!is_idle(call, nack, r->idle_min_ms)) continue;
+        resp_array(call->reply, 4);
+        stream_answer_id(call->reply, at.id);
+        resp_bulk_slice(call->reply, stream_nack_owner(nack));
+        resp_int(call->reply, nack->consumer ? stream_idle_ms(call, nack->delivered_ms) : -1);
+        resp_int(call->reply, (int64_t)nack->deliveries);
+        answered++;
+    }
+    resp_deferred_fill(call->reply, header, RESP_ARRAY, (size_t)answered);
+}
+
+static void cmd_xpending(struct call *call) {
+    struct pending_request r;
+    if (!parse_pending(call, &r)) return;
+    const struct stream *s;
+    if (!stream_read_arg(call, 1, &s)) return;
+    const struct stream_group *g = s ? stream_group_find(s, call->argv[2]) : NULL;
+    if (g == NULL)
+        stream_error_no_group(call);
+    else if (r.details)
+        answer_details(call, g, &r);
+    else
+        answer_summary(call->reply, g);
+}
+
+/* --- taking over --- */
+
+struct claim_request {
+    struct key_ref ref;
+    const struct stream *stream;
+    struct stream_group *group;
+    struct stream_consumer *consumer;
+    bool consumer_made;
+    int64_t idle_min_ms;
+    int64_t delivered_ms; /* what the claimed get */
+    int64_t deliveries;   /* that too; -1: one more than they had */
+    bool force, just_id;
+    struct stream_id last_id; /* XCLAIM: where the group moves to, if that is ahead */
+    uint64_t journaled;       /* records */
+    bool took_over;           /* so that a record names the consumer */
+};
+
+static bool parse_idle_min(struct call *call, struct claim_request *r, const char *error) {
+    if (!call_int64_msg(call, 4, &r->idle_min_ms, error)) return false;
+    if (r->idle_min_ms < 0) r->idle_min_ms = 0;
+    return true;
+}
+
+/* Opens the stream, which was read before, and finds the group; false: an error was replied. */
+static bool open_read_group(struct call *call, struct claim_request *r) {
+    if (!key_open_typed(call, 1, VALUE_STREAM, &r->ref)) return false;
+    r->stream = key_entry(&r->ref) ? stream_of(key_entry(&r->ref)) : NULL;
+    r->group = r->stream ? stream_group_open(r->stream, call->argv[2]) : NULL;
+    if (r->group) return true;
+    stream_error_no_group(call);
+    return false;
+}
+
+/* The same, and the reading. */
+static bool open_group(struct call *call, struct claim_request *r) {
+    const struct stream *s;
+    return stream_read_arg(call, 1, &s) && open_read_group(call, r);
+}
+
+/* The entry is gone: so is its id, if it was pending. */
+static void forget(struct call *call, struct claim_request *r, struct stream_id id,
+                   struct stream_nack *nack) {
+    if (nack->consumer) {
+        stream_journal_claim(call, r->ref.name, r->group, id, nack);
+        r->journaled++;
+    } else { /* XCLAIM needs a consumer */
+        struct stream_id_text text;
+        stream_id_format(&text, id);
+        unit_journal(
+            call, (struct slice[]){SLICE("XACK"), r->ref.name, stream_group_name(r->group), text.slice}, 4);
+    }
+    stream_nack_remove(r->group, id);
+    stream_group_changed(call, &r->ref, NULL);
+}
+
+/* Gives a pending id to the consumer. */
+static void take_over(struct call *call, struct claim_request *r, struct stream_id id,
+                      struct stream_nack *nack) {
+    stream_nack_assign(nack, id, r->consumer);
+    stream_nack_set_time(r->group, id, nack, r->delivered_ms);
+    if (r->deliveries >= 0)
+        nack->deliveries = (uint64_t)r->deliveries;
+    else if (!r->just_id)
+        stream_nack_count_delivery(nack);
+    r->consumer->active_ms = call->now_ms;
+    stream_journal_claim(call, r->ref.name, r->group, id, nack);
+    r->journaled++;
+    r->took_over = true;
+    stream_group_changed(call, &r->ref, NULL);
+}
+
+static void answer_claimed(struct call *call, const struct claim_request *r, struct stream_id id) {
+    if (r->just_id)
+        stream_answer_id(call->reply, id);
+    else
+        stream_answer_one(call->reply, r->stream, id);
+}
+
+static void claim_end(struct call *call, const struct claim_request *r) {
+    if (r->consumer_made && !r->took_over) stream_journal_consumer(call, r->ref.name, r->group, r->consumer);
+    if (r->took_over) stream_wake_claimers(call, &r->ref, r->group);
+}
+
+/* --- XCLAIM --- */
+
+/* The options behind the ids, from `arg` on. */
+static bool parse_claim_options(struct call *call, struct claim_request *r, int arg) {
+    for (int i = arg; i < call->argc; i++) {
+        struct slice word = call->argv[i];
+        bool more = i + 1 < call->argc;
+        if (slice_is(word, "force")) {
+            r->force = true;
+        } else if (slice_is(word, "justid")) {
+            r->just_id = true;
+        } else if (more && slice_is(word, "idle")) {
+            if (!call_int64_msg(call, ++i, &r->delivered_ms, "ERR Invalid IDLE option argument for XCLAIM"))
+                return false;
+            if (__builtin_sub_overflow(call->now_ms, r->delivered_ms, &r->delivered_ms))
+                r->delivered_ms = call->now_ms; /* only what is less than nothing overflows */
+        } else if (more && slice_is(word, "time")) {
+            if (!call_int64_msg(call, ++i, &r->delivered_ms, "ERR Invalid TIME option argument for XCLAIM"))
+                return false;
+        } else if (more && slice_is(word, "retrycount")) {
+            if (!call_int64_msg(call, ++i, &r->deliveries,
+                                "ERR Invalid RETRYCOUNT option argument for XCLAIM"))
+                return false;
+        } else if (more && slice_is(word, "lastid")) {
+            if (!stream_id_arg(call, ++i, &r->last_id)) return false;
+        } else {
+            resp_errorf(call->reply, "ERR Unrecognized XCLAIM option '%.*s'", slice_shown(word), word.ptr);
+            return false;
+        }
+    }
+    /* nothing was delivered in the future */
+    if (r->delivered_ms < 0 || r->delivered_ms > call->now_ms) r->delivered_ms = call->now_ms;
+    return true;
+}
+
+static bool claim_one(struct call *call, struct claim_request *r, struct stream_id id) {
+    struct stream_nack *nack = stream_nack_find(r->group, id);
+    if (!stream_has(r->stream, id)) {
+        if (nack) forget(call, r, id, nack);
+        return false;
+    }
+    if (nack == NULL) {
+        if (!r->force) return false;
+        nack = stream_nack_deliver(r->group, id, r->consumer, call->now_ms);
+    } else if (!is_idle(call, nack, r->idle_min_ms)) {
+        return false;
+    }
+    take_over(call, r, id, nack);
+    answer_claimed(call, r, id);
+    return true;
+}
+
+/* Whether `id` is the entry that the group would read next. */
+static bool is_next_entry(const struct claim_request *r, struct stream_id id) {
+    struct stream_range range;
+    stream_range_begin(&range, r->stream, r->group->last_id, id, false);
+    while (stream_range_next(&range))
+        if (!stream_id_eq(range.entry.id, r->group->last_id)) return stream_id_eq(range.entry.id, id);
+    return false;
+}
+
+/* Redis 7.2 propagates XREADGROUP only as an XCLAIM of each entry, with the entry as LASTID, and its own
+ * replicas lose count of the entries read. Here such a claim counts as the read that it stands for. */
+static void move_group(const struct call *call, struct claim_request *r) {
+    struct stream_id id;
+    if (call_is_copied(call) && r->force && stream_id_parse(call->argv[5], 0, &id) &&
+        stream_id_eq(id, r->last_id) && is_next_entry(r, id))
+        stream_group_advance(r->stream, r->group, id);
+    else
+        r->group->last_id = r->last_id;
+}
+
+static void cmd_xclaim(struct call *call) {
+    struct claim_request r = {.delivered_ms = -1, .deliveries = -1};
+    if (!open_group(call, &r) || !parse_idle_min(call, &r, "ERR Invalid min-idle-time argument for XCLAIM"))
+        return;
+    int ids_end = 5;
+    struct stream_id id;
+    while (ids_end < call->argc && stream_id_parse(call->argv[ids_end], 0, &id))
+        ids_end++;
+    if (!parse_claim_options(call, &r, ids_end)) return;
+
+    unit_journal_none(call);
+    bool moved = stream_id_less(r.group->last_id, r.last_id);
+    if (moved) move_group(call, &r);
+    r.consumer = stream_consumer_take(call, &r.ref, r.group, call->argv[3], &r.consumer_made);
+    struct resp_deferred header = resp_deferred(call->reply);
+    size_t claimed = 0;
+    for (int i = 5; i < ids_end; i++) {
+        stream_id_parse(call->argv[i], 0, &id);
+        claimed += claim_one(call, &r, id);
+    }
+    resp_deferred_fill(call->reply, header, RESP_ARRAY, claimed);
+
+    /* The records of the claims carry the position, but a claim of that very entry looks like a read. */
+    if (moved && (r.journaled == 0 || stream_nack_find(r.group, r.last_id))) {
+        stream_journal_position(call, r.ref.name, r.group);
+        stream_group_changed(call, &r.ref, NULL);
+    }
+    claim_end(call, &r);
+}
+
+/* --- XAUTOCLAIM --- */
+
+#define AUTOCLAIM_COUNT    100
+#define AUTOCLAIM_ATTEMPTS 10 /* for each that is asked for */
+
+struct autoclaim {
+    struct stream_id start;
+    int64_t count;
+    struct stream_id_list claimed;
+    struct stream_id_list gone; /* their entries are no more */
+};
+
+static bool parse_autoclaim(struct call *call, struct claim_request *r, struct autoclaim *a) {
+    if (!parse_idle_min(call, r, "ERR Invalid min-idle-time argument for XAUTOCLAIM") ||
+        !stream_start_arg(call, 5, &a->start))
+        return false;
+    for (int i = 6; i < call->argc; i++) {
+        if (slice_is(call->argv[i], "justid")) {
+            r->just_id = true;
+        } else if (slice_is(call->argv[i], "count") && i + 1 < call->argc) {
+            int64_t max = INT64_MAX / (int64_t)sizeof(struct stream_id);
+            if (!call_int64_range(call, ++i, 1, max, &a->count, "ERR COUNT must be > 0")) return false;
+        } else {
+            resp_error(call->reply, ERR_SYNTAX);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Goes through what is pending from a->start on; returns where to go on, 0-0 at the end. */
+static struct stream_id autoclaim(struct call *call, struct claim_request *r, struct autoclaim *a) {
+    int64_t left = a->count, attempts;
+    if (__builtin_mul_overflow(a->count, AUTOCLAIM_ATTEMPTS, &attempts)) attempts = INT64_MAX;
+    struct id_cursor at;
+    bool more = id_cursor_seek(&at, &r->group->pending, a->start);
+    while (more && left > 0 && attempts-- > 0) {
+        struct stream_id id = at.id;
+        struct stream_nack *nack = at.value;
+        if (!stream_has(r->stream, id)) {
+            forget(call, r, id, nack);
+            stream_id_list_add(&a->gone, id);
+            left--;
+            more = id_cursor_seek(&at, &r->group->pending, id); /* the tree has changed */
+            continue;
+        }
+        if (is_idle(call, nack, r->idle_min_ms)) {
+            take_over(call, r, id, nack);
+            stream_id_list_add(&a->claimed, id);
+            left--;
+        }
+        more = id_cursor_next(&at);
+    }
+    return more ? at.id : STREAM_ID_MIN;
+}
+
+static void cmd_xautoclaim(struct call *call) {
+    struct claim_request r = {.delivered_ms = call->now_ms, .deliveries = -1};
+    struct autoclaim a = {.count = AUTOCLAIM_COUNT};
+    key_read(call, 1, 0); /* counts, with its events, before the arguments are looked at */
+    if (!parse_autoclaim(call, &r, &a) || !open_read_group(call, &r)) return;
+
+    unit_journal_none(call);
+    r.consumer = stream_consumer_take(call, &r.ref, r.group, call->argv[3], &r.consumer_made);
+    struct stream_id next = autoclaim(call, &r, &a);
+    claim_end(call, &r);
+
+    resp_array(call->reply, 3);
+    stream_answer_id(call->reply, next);
+    resp_array(call->reply, a.claimed.count);
+    for (size_t i = 0; i < a.claimed.count; i++)
+        answer_claimed(call, &r, a.claimed.ids[i]);
+    resp_array(call->reply, a.gone.count);
+    for (size_t i = 0; i < a.gone.count; i++)
+        stream_answer_id(call->reply, a.gone.ids[i]);
+    stream_id_list_deinit(&a.claimed);
+    stream_id_list_deinit(&a.gone);
+}
+
+/* --- XNACK --- */
+
+struct release_request {
+    enum {
+        RELEASE_SILENT,
+        RELEASE_FAIL,
+        RELEASE_FATAL
+    } mode;                 /* the delivery count falls, stays, or is the most */
+    int first_id, id_count; /* arguments */
+    int64_t deliveries;     /* RETRYCOUNT; -1: as the mode says */
+    bool force;
+};
+
+/* The option at `*i`; moves on to its last argument. */
+static bool parse_release_option(struct call *call, struct release_request *r, int *i) {
+    struct slice word = call->argv[*i];
+    bool more = *i + 1 < call->argc;
+    const char *error = NULL;
+    if (slice_is(word, "force")) {
+        r->force = true;
+    } else if (more && slice_is(word, "retrycount")) {
+        if (!call_int64(call, ++*i, &r->deliveries)) return false;
+        if (r->deliveries < 0) error = "ERR Invalid RETRYCOUNT value, must be >= 0";
+    } else if (more && slice_is(word, "ids")) {
+        int64_t count;
+        if (!call_int64_range(call, ++*i, 1, INT_MAX, &count, "ERR numids must be a positive integer"))
+            return false;
+        r->first_id = *i + 1;
+        r->id_count = (int)count;
+        if (count > call->argc - r->first_id)
+            error = "ERR number of IDs doesn't match numids";
+        else
+            *i += r->id_count;
+    } else {
+        resp_errorf(call->reply, "ERR Unrecognized XNACK option '%.*s'", slice_shown(word), word.ptr);
+        return false;
+    }
+    if (error) resp_error(call->reply, error);
+    return error == NULL;
+}
+
+static bool parse_release(struct call *call, struct release_request *r) {
+    *r = (struct release_request){.mode = RELEASE_FAIL, .deliveries = -1};
+    if (slice_is(call->argv[3], "silent")) {
+        r->mode = RELEASE_SILENT;
+    } else if (slice_is(call->argv[3], "fatal")) {
+        r->mode = RELEASE_FATAL;
+    } else if (!slice_is(call->argv[3], "fail")) {
+        resp_error(call->reply, "ERR mode must be SILENT, FAIL, or FATAL");
+        return false;
+    }
+    for (int i = 4; i < call->argc; i++)
+        if (!parse_release_option(call, r, &i)) return false;
+    if (r->id_count) return stream_ids_valid(call, r->first_id, r->id_count);
+    resp_error(call->reply, "ERR syntax error, expected IDS keyword");
+    return false;
+}
+
+static uint64_t deliveries_after_release(const struct release_request *r, uint64_t before) {
+    if (r->deliveries >= 0) return (uint64_t)r->deliveries;
+    if (r->mode == RELEASE_FATAL) return STREAM_DELIVERIES_FATAL;
+    return r->mode == RELEASE_SILENT && before ? before - 1 : before;
+}
+
+static void cmd_xnack(struct call *call) {
+    struct claim_request target = {0};
+    struct release_request r;
+    if (!open_read_group(call, &target) || !parse_release(call, &r)) return;
+
+    uint64_t released = 0;
+    for (int i = 0; i < r.id_count; i++) {
+        struct stream_id id;
+        stream_id_parse(call->argv[r.first_id + i], 0, &id);
+        if (!stream_nack_find(target.group, id) && !(r.force && stream_has(target.stream, id))) continue;
+        struct stream_nack *nack = stream_nack_release(target.group, id);
+        nack->deliveries = deliveries_after_release(&r, nack->deliveries);
+        released++;
+    }
+    if (released) {
+        key_changed_more(call, released - 1);
+        stream_group_changed(call, &target.ref, NULL);
+        key_stream_changed(&target.ref);
+        stream_wake_claimers(call, &target.ref, target.group);
+    }
+
+    resp_int(call->reply, (int64_t)released);
+}
+
+const struct command_binding stream_pending_bindings[] = {
+    {CMD_XPENDING, cmd_xpending}, {CMD_XCLAIM, cmd_xclaim}, {CMD_XAUTOCLAIM, cmd_xautoclaim},
+    {CMD_XNACK, cmd_xnack},       COMMAND_BINDINGS_END,
+};
