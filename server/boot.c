@@ -232,8 +232,9 @@ static void start_migration(struct server *s) {
                                     .measured = s->loop.measured};
     migration_start(&s->migration, &parts);
     if (!s->keyspace.conf.slotted) return;
-    s->lock_queue = lock_queue_create(&s->migration.parts);
-    s->safe_waits = safe_waits_create(&s->migration.parts);
+    s->lock_queue =
+        lock_queue_create(&(struct lock_queue_parts){s->io, &s->keyspace, s->exec, &s->persist, &s->guard});
+    s->safe_waits = safe_waits_create(s->io, &s->guard);
     lock_queue_set_commit_hold(s->lock_queue, data_transfer_holds_commits, &s->transfer);
     lock_queue_register_info(s->lock_queue, &s->info);
 }

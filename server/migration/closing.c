@@ -20,8 +20,8 @@ static const struct txn_record *record_in_the_way(const struct migration_parts *
 static bool is_safe(const struct migration_parts *parts, struct write_point point) {
     if (!parts->keyspace->txn.was_journaled && record_acks(parts->guard->group) == 0) return true;
     uint32_t promised = exec_durability(parts->exec)->active;
-    copies_ask_for_safety(parts, point, promised);
-    return copies_are_safe(parts, point, promised);
+    safety_ask(parts->guard, point, promised);
+    return safety_is_reached(parts->guard, point, promised);
 }
 
 /* If the disk or the replicas stand still, frozen slots would only wait for the move's timeout. */
@@ -30,7 +30,7 @@ static bool journal_keeps_up(struct closing *c, const struct migration_parts *pa
     int64_t now_us = io_now_us(parts->io);
     if (c->caught_up_id != id) {
         c->caught_up_id = id;
-        c->caught_up_at = copies_present_point(parts);
+        c->caught_up_at = safety_present_point(parts->guard);
         c->caught_up_us = now_us;
     }
     if (is_safe(parts, c->caught_up_at)) return true;

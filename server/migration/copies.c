@@ -2,8 +2,7 @@
 #include "server/migration/copies.h"
 #include <stdio.h>
 
-#define SILENT_US      2000000 /* replicas acknowledge every second */
-#define PATIENCE_US    1000000 /* without `acks`, a transaction waits so long for a silent replica */
+#define SILENT_US      2000000               /* replicas acknowledge every second */
 #define QUORUM_LAG_MAX ((uint64_t)256 << 10) /* what a replica applies in a few milliseconds */
 
 static unsigned acks_of(const struct migration_parts *parts) {
@@ -12,12 +11,6 @@ static unsigned acks_of(const struct migration_parts *parts) {
 
 static struct journal *journal_of(const struct migration_parts *parts) {
     return parts->aof->state == AOF_ON ? &parts->aof->journal : NULL;
-}
-
-struct write_point copies_present_point(const struct migration_parts *parts) {
-    const struct journal *journal = journal_of(parts);
-    return (struct write_point){parts->repl->stream.applied, journal ? journal->appended : 0,
-                                parts->persist->begun};
 }
 
 static bool answers(const struct migration_parts *parts, const struct replica *replica) {
@@ -89,71 +82,6 @@ bool copies_survive_restart(const struct migration_parts *parts, struct write_po
     if (persist->conf.save.count == 0 || persist->saved > point.snapshots) return true;
     persist_save_after(persist, point.snapshots);
     return false;
-}
-
-/* --- safe for a transaction --- */
-
-/* A failed disk suspends the commit gate, which lets clients' replies pass. Its position stays behind. */
-static bool is_safe_in_file(const struct migration_parts *parts, struct write_point point) {
-    const struct commit_gate *gate = exec_commit_gate(parts->exec);
-    return !gate->promised || gate->safe >= point.journal_position;
-}
-
-static bool lacks_promised_sync(const struct migration_parts *parts, struct write_point point,
-                                uint32_t promised) {
-    const struct journal *journal = journal_of(parts);
-    return (promised >> PROMISE_SYNCED & 1) && journal && journal->synced < point.journal_position;
-}
-
-static unsigned promised_replicas(const struct migration_parts *parts, uint32_t promised) {
-    unsigned count = acks_of(parts);
-    promised |= exec_durability(parts->exec)->all;
-    for (unsigned n = count + 1; n <= PROMISE_REPLICAS_MAX; n++)
-        if (promised >> promise_replicas((int)n) & 1) count = n;
-    return count;
-}
-
-static bool has_promotable_member(const struct record_group *g) {
-    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        if (record_ack_counts(g, m)) return true;
-    return false;
-}
-
-/* An idle replica acknowledges only once a second, so a linked one must have left a request unanswered. */
-static bool replicas_are_silent(const struct migration_parts *parts) {
-    const struct replicas *r = &parts->repl->replicas;
-    if (io_now_us(parts->io) - r->counted_ack_us < PATIENCE_US) return false;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        bool overdue = replica->asked && io_elapsed_us(parts->io) - replica->asked_us >= PATIENCE_US;
-        if (replica_counts_in_quorum(r, replica) && !overdue) return false;
-    }
-    return true;
-}
-
-static bool is_safe_on_replicas(const struct migration_parts *parts, struct write_point point,
-                                uint32_t promised) {
-    const struct replicas *r = &parts->repl->replicas;
-    unsigned required = promised_replicas(parts, promised), count = 0;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        count += replica->acked >= point.stream_offset && replica_counts_in_quorum(r, replica);
-    }
-    if (required) return count >= required;
-    return count > 0 || !has_promotable_member(parts->guard->group) || replicas_are_silent(parts);
-}
-
-bool copies_are_safe(const struct migration_parts *parts, struct write_point point, uint32_t promised) {
-    return is_safe_in_file(parts, point) && !lacks_promised_sync(parts, point, promised) &&
-           is_safe_on_replicas(parts, point, promised);
-}
-
-void copies_ask_for_safety(const struct migration_parts *parts, struct write_point point, uint32_t promised) {
-    struct replicas *r = &parts->repl->replicas;
-    if (lacks_promised_sync(parts, point, promised))
-        journal_ask_sync(journal_of(parts), point.journal_position);
-    bool asked = r->getack_offset >= point.stream_offset && r->getack_offset <= parts->repl->stream.applied;
-    if (!asked && !is_safe_on_replicas(parts, point, promised)) replicas_request_acks(r);
 }
 
 /* --- reports --- */

@@ -5,15 +5,8 @@
 #ifndef TORC_MIGRATION_COPIES_H
 #define TORC_MIGRATION_COPIES_H
 
+#include "server/guard/safety.h"
 #include "server/migration/parts.h"
-
-/* A point in this server's history of writes. */
-struct write_point {
-    uint64_t stream_offset, journal_position;
-    uint64_t snapshots; /* how many had begun; only a later one has everything */
-};
-
-struct write_point copies_present_point(const struct migration_parts *parts);
 
 /* These say whether a copy has everything up to `point`. If not, they ask for it. */
 bool copies_on_linked_replicas(const struct migration_parts *parts, struct write_point point);
@@ -23,12 +16,6 @@ bool copies_survive_failover(const struct migration_parts *parts, struct write_p
 bool copies_in_journal(const struct migration_parts *parts, struct write_point point);
 /* The file that a restart loads: the append-only file, or else the snapshot if there are save points. */
 bool copies_survive_restart(const struct migration_parts *parts, struct write_point point);
-
-/* Whether everything up to `point` is safe for a transaction across shards (server/transaction/safe.h).
- * `promised` is a bit set of further promises (enum promise_line). The second function asks for what is
- * missing. */
-bool copies_are_safe(const struct migration_parts *parts, struct write_point point, uint32_t promised);
-void copies_ask_for_safety(const struct migration_parts *parts, struct write_point point, uint32_t promised);
 
 /* A member that copies_survive_failover needs, and that is not linked or does not answer; or NULL. */
 const struct record_member *copies_absent_replica(const struct migration_parts *parts);

@@ -338,7 +338,7 @@ void import_begin(struct import *im) {
     im->state = IMPORT_CLEARING;
     im->move = guard->record.move;
     im->source_epoch = source_group(im)->epoch;
-    im->began_at = copies_present_point(im->parts);
+    im->began_at = safety_present_point(guard);
     im->drop = (struct slot_drop){0};
     im->source_has_more = im->has_end = false;
     im->idle_rounds = 0;

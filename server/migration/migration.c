@@ -42,7 +42,7 @@ static bool may_write(const struct migration *m) {
 static void write_mark(struct migration *m, const struct move_mark *mark) {
     move_mark_write(m->parts.keyspace, mark);
     unit_end(m->parts.keyspace, NULL);
-    m->marked = copies_present_point(&m->parts);
+    m->marked = safety_present_point(m->parts.guard);
 }
 
 /* --- holding commands --- */
@@ -185,7 +185,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
                                        dropped && copies_on_linked_replicas(&m->parts, m->marked) && saved};
     struct move_source_step step = move_source_step(&g->record, g->group, &in);
     m->may_send = step.may_send;
-    if (step.frozen_id != m->frozen_id) m->closing.frozen_at = copies_present_point(&m->parts);
+    if (step.frozen_id != m->frozen_id) m->closing.frozen_at = safety_present_point(m->parts.guard);
     m->frozen_id = step.frozen_id;
     bool frozen = step.phase == PHASE_FROZEN;
     closing_apply(&m->closing, &m->parts, frozen);
@@ -348,7 +348,7 @@ static void send_report(struct migration *m) {
 
 static void update_primary(struct migration *m) {
     const struct guard *g = m->parts.guard;
-    if (m->epoch != g->epoch + 1) m->marked = copies_present_point(&m->parts);
+    if (m->epoch != g->epoch + 1) m->marked = safety_present_point(m->parts.guard);
     m->epoch = g->epoch + 1;
     /* A higher version comes from the files of another deployment. */
     if (m->parts.keyspace->move_mark.record_version > g->record.version && may_write(m))

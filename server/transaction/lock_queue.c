@@ -11,10 +11,10 @@
 #include "server/transaction/lock_queue.h"
 #include "common/base/panic.h"
 #include "server/exec/lock_needs.h"
+#include "server/guard/guard.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/waiting.h"
-#include "server/migration/parts.h"
 #include <inttypes.h>
 
 #define CLAIM_BITS      16384
@@ -39,7 +39,7 @@ struct claims {
 };
 
 struct lock_queue {
-    const struct migration_parts *parts;
+    struct lock_queue_parts parts;
     struct keyspace *keyspace;
     struct link waiters;
     struct link cursor;  /* among the waiters, during a scan */
@@ -61,7 +61,7 @@ struct lock_queue {
 
 /* The epoch plus one, or 0 if this server is not the primary. */
 static uint64_t primary_epoch(const struct lock_queue *q) {
-    return guard_is_primary(q->parts->guard) ? q->parts->guard->epoch + 1 : 0;
+    return guard_is_primary(q->parts.guard) ? q->parts.guard->epoch + 1 : 0;
 }
 
 /* --- waiters --- */
@@ -126,7 +126,7 @@ static void forget_session(void *owner, struct session *s) {
 }
 
 static void set_recheck(struct lock_queue *q) {
-    struct io *io = q->parts->io;
+    struct io *io = q->parts.io;
     if (!io_timer_is_set(&q->recheck)) io_timer_set(io, &q->recheck, io_now_us(io) + RECHECK_US);
 }
 
@@ -185,7 +185,7 @@ static bool is_claimed(const struct lock_queue *q, const struct lock_request *r)
 /* --- what else makes a request wait --- */
 
 static bool data_stands_still(const struct lock_queue *q) {
-    return q->keyspace->paused || persist_replaces_data(q->parts->persist) || exec_holds_all(q->parts->exec);
+    return q->keyspace->paused || persist_replaces_data(q->parts.persist) || exec_holds_all(q->parts.exec);
 }
 
 /* The source of a move holds its slots until it has dropped their keys. Their requests must learn at once
@@ -201,7 +201,7 @@ static bool key_is_held(const struct lock_queue *q, const struct txn_key *key, e
     if (purpose == LOCK_TO_PREPARE && ks->txn.closed_slots &&
         slot_set_has(ks->txn.closed_slots, slot_of(q, key)))
         return true;
-    return exec_holds_key(q->parts->exec, db, key->name);
+    return exec_holds_key(q->parts.exec, db, key->name);
 }
 
 static bool commits_are_held(const struct lock_queue *q) {
@@ -270,7 +270,7 @@ static void serve_blocked(struct lock_queue *q) {
         q->hold.skipped_blocked = false;
         waiting_all_changed(q->keyspace);
     }
-    if (waiting_ready(q->keyspace)) exec_run_due(q->parts->exec);
+    if (waiting_ready(q->keyspace)) exec_run_due(q->parts.exec);
 }
 
 /* Callbacks may add and remove any waiter, so a cursor in the list keeps the place. */
@@ -290,7 +290,7 @@ static void scan(struct lock_queue *q) {
             visit_request(q, w);
         else
             visit_session(q, w);
-        if (exec_has_yielded(q->parts->exec)) {
+        if (exec_has_yielded(q->parts.exec)) {
             q->scan_wanted = true;
             break;
         }
@@ -323,7 +323,7 @@ bool lock_queue_has_work(const struct lock_queue *q) {
 }
 
 void lock_queue_update(struct lock_queue *q) {
-    if (lock_queue_has_work(q) && !exec_has_yielded(q->parts->exec)) scan(q);
+    if (lock_queue_has_work(q) && !exec_has_yielded(q->parts.exec)) scan(q);
 }
 
 /* --- setup --- */
@@ -336,9 +336,9 @@ static bool never(void *owner) {
     return false;
 }
 
-struct lock_queue *lock_queue_create(const struct migration_parts *parts) {
+struct lock_queue *lock_queue_create(const struct lock_queue_parts *parts) {
     struct lock_queue *q = mem_zalloc(sizeof(*q));
-    q->parts = parts;
+    q->parts = *parts;
     q->keyspace = parts->keyspace;
     q->turn = 1;
     list_init(&q->waiters);
@@ -357,7 +357,7 @@ void lock_queue_destroy(struct lock_queue **queue) {
     if (q == NULL) return;
     while (!list_empty(&q->waiters))
         remove_waiter(q, LIST_OWNER(q->waiters.next, struct lock_waiter, link));
-    io_timer_cancel(q->parts->io, &q->recheck);
+    io_timer_cancel(q->parts.io, &q->recheck);
     lock_needs_deinit(&q->needs);
     map_deinit(&q->sessions);
     mem_free(q);

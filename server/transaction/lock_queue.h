@@ -56,10 +56,18 @@ void lock_queue_leave(struct lock_queue *q, struct lock_request *request);
 /* For backups: while `active` says so, coordinators get no turn to execute. */
 void lock_queue_set_commit_hold(struct lock_queue *q, bool (*active)(void *owner), void *owner);
 
-/* For the server, in cluster mode. `parts` is borrowed. Destroy the queue after exec; it accepts NULL. */
+/* All borrowed. */
+struct lock_queue_parts {
+    struct io *io;
+    struct keyspace *keyspace;
+    struct exec *exec;
+    const struct persist *persist;
+    const struct guard *guard;
+};
+
+/* For the server, in cluster mode. Destroy the queue after exec; it accepts NULL. */
 struct info_registry;
-struct migration_parts;
-struct lock_queue *lock_queue_create(const struct migration_parts *parts);
+struct lock_queue *lock_queue_create(const struct lock_queue_parts *parts);
 void lock_queue_destroy(struct lock_queue **q);
 void lock_queue_register_info(struct lock_queue *q, struct info_registry *registry);
 /* Call before the requests of a turn. */

@@ -1,13 +1,13 @@
-/* The waits are a list, which each turn checks against the replicas and the files while it is not empty.
- * server/migration/copies.c decides what is safe, because a slot move waits for the same. */
+/* The waits are a list, which each turn checks against the replicas and the files while it is not empty. */
 #include "server/transaction/safe.h"
 #include "common/base/panic.h"
-#include "server/migration/copies.h"
+#include "server/guard/safety.h"
 
 #define RECHECK_US 50000 /* the silence of replicas is no event */
 
 struct safe_waits {
-    const struct migration_parts *parts;
+    struct io *io;
+    const struct guard *guard;
     struct link all;
     bool must_ask; /* for acknowledgements or a sync, since a wait has begun */
     struct io_timer recheck;
@@ -15,12 +15,12 @@ struct safe_waits {
 
 void safe_wait_begin(struct safe_waits *waits, struct safe_wait *wait, const struct txn_key *keys,
                      size_t key_count) {
-    const struct migration_parts *parts = waits->parts;
-    const struct promise_index *promises = &exec_durability(parts->exec)->index;
-    must(!wait->waiting && !parts->keyspace->unit.in_exec);
-    struct write_point point = copies_present_point(parts);
+    const struct guard *g = waits->guard;
+    const struct promise_index *promises = &exec_durability(g->parts.exec)->index;
+    must(!wait->waiting && !g->parts.keyspace->unit.in_exec);
+    struct write_point point = safety_present_point(g);
     wait->waiting = waits->must_ask = true;
-    wait->epoch = guard_is_primary(parts->guard) ? parts->guard->epoch : UINT64_MAX;
+    wait->epoch = guard_is_primary(g) ? g->epoch : UINT64_MAX;
     wait->stream_offset = point.stream_offset;
     wait->journal_position = point.journal_position;
     wait->promised = 0;
@@ -40,11 +40,11 @@ static struct write_point point_of(const struct safe_wait *wait) {
 }
 
 static bool is_in_epoch(const struct safe_waits *waits, const struct safe_wait *wait) {
-    return guard_is_primary(waits->parts->guard) && waits->parts->guard->epoch == wait->epoch;
+    return guard_is_primary(waits->guard) && waits->guard->epoch == wait->epoch;
 }
 
 static bool is_over(const struct safe_waits *waits, const struct safe_wait *wait) {
-    return !is_in_epoch(waits, wait) || copies_are_safe(waits->parts, point_of(wait), wait->promised);
+    return !is_in_epoch(waits, wait) || safety_is_reached(waits->guard, point_of(wait), wait->promised);
 }
 
 bool safe_waits_have_work(const struct safe_waits *waits) {
@@ -72,12 +72,12 @@ void safe_waits_update(struct safe_waits *waits) {
 }
 
 void safe_waits_ask(struct safe_waits *waits) {
-    struct io *io = waits->parts->io;
+    struct io *io = waits->io;
     waits->must_ask = false;
     if (list_empty(&waits->all)) return;
     LIST_FOR(at, next, &waits->all) {
         const struct safe_wait *wait = LIST_OWNER(at, struct safe_wait, link);
-        if (is_in_epoch(waits, wait)) copies_ask_for_safety(waits->parts, point_of(wait), wait->promised);
+        if (is_in_epoch(waits, wait)) safety_ask(waits->guard, point_of(wait), wait->promised);
     }
     if (!io_timer_is_set(&waits->recheck)) io_timer_set(io, &waits->recheck, io_now_us(io) + RECHECK_US);
 }
@@ -85,9 +85,10 @@ void safe_waits_ask(struct safe_waits *waits) {
 /* The turn that follows checks the waits. */
 static void on_recheck(struct io_timer *timer) {}
 
-struct safe_waits *safe_waits_create(const struct migration_parts *parts) {
+struct safe_waits *safe_waits_create(struct io *io, const struct guard *guard) {
     struct safe_waits *waits = mem_zalloc(sizeof(*waits));
-    waits->parts = parts;
+    waits->io = io;
+    waits->guard = guard;
     list_init(&waits->all);
     io_timer_init(&waits->recheck, on_recheck);
     return waits;
@@ -97,7 +98,7 @@ void safe_waits_destroy(struct safe_waits **waits) {
     if (*waits == NULL) return;
     while (!list_empty(&(*waits)->all))
         safe_wait_cancel(LIST_OWNER((*waits)->all.next, struct safe_wait, link));
-    io_timer_cancel((*waits)->parts->io, &(*waits)->recheck);
+    io_timer_cancel((*waits)->io, &(*waits)->recheck);
     mem_free(*waits);
     *waits = NULL;
 }

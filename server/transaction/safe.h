@@ -1,11 +1,4 @@
-/* Waits until everything that this primary has journaled so far is safe, which means all of these:
- *
- *      with an append-only file    it is written, or synced, as `appendfsync` says
- *      with `acks` or min-replicas-ack     that many replicas have acknowledged it
- *      otherwise, with replicas    one that can be promoted has, unless none has answered for a second
- *      with a `promise` for a key  that promise is kept
- *
- * Unlike a client's reply, such a wait is ended by no timeout and no disk failure. */
+/* Waits until everything that this primary has journaled so far is safe (server/guard/safety.h). */
 #ifndef TORC_TRANSACTION_SAFE_H
 #define TORC_TRANSACTION_SAFE_H
 
@@ -34,9 +27,10 @@ void safe_wait_begin(struct safe_waits *waits, struct safe_wait *wait, const str
 /* Does nothing if it is not waiting. */
 void safe_wait_cancel(struct safe_wait *wait);
 
-/* For the server, in cluster mode. `parts` is borrowed. Destroying accepts NULL. */
-struct migration_parts;
-struct safe_waits *safe_waits_create(const struct migration_parts *parts);
+/* For the server, in cluster mode. The arguments are borrowed. Destroying accepts NULL. */
+struct guard;
+struct io;
+struct safe_waits *safe_waits_create(struct io *io, const struct guard *guard);
 void safe_waits_destroy(struct safe_waits **waits);
 /* Ends the waits that are over. */
 void safe_waits_update(struct safe_waits *waits);

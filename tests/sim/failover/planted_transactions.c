@@ -24,9 +24,8 @@ WRAP(void, safe_wait_begin, struct safe_waits *waits, struct safe_wait *wait, co
     skips_next_wait = PLANT_NONE;
 }
 
-WRAP(bool, copies_are_safe, const struct migration_parts *parts, struct write_point point,
-     uint32_t promised) {
-    return point.stream_offset == UINT64_MAX || __real_copies_are_safe(parts, point, promised);
+WRAP(bool, safety_is_reached, const struct guard *g, struct write_point point, uint32_t promised) {
+    return point.stream_offset == UINT64_MAX || __real_safety_is_reached(g, point, promised);
 }
 
 /* --- rules 2 and 11: the order of the shards, and what may share a batch --- */

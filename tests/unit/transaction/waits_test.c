@@ -46,20 +46,20 @@ static int up(void **state) {
     struct io *io = io_create(&(struct io_config){.engine = IO_ENGINE_SIM, .world = f->sim}, error);
     engine_init_slotted(&f->e);
     f->ks = &f->e.keyspace;
-    f->parts = (struct migration_parts){.io = io,
-                                        .keyspace = f->ks,
-                                        .exec = f->e.exec,
-                                        .persist = &f->persist,
-                                        .aof = &f->aof,
-                                        .repl = &f->repl,
-                                        .guard = &f->guard};
+    f->parts = (struct migration_parts){.io = io, .keyspace = f->ks, .exec = f->e.exec, .guard = &f->guard};
+    f->guard.parts = (struct guard_parts){.io = io,
+                                          .exec = f->e.exec,
+                                          .keyspace = f->ks,
+                                          .repl = &f->repl,
+                                          .persist = &f->persist,
+                                          .aof = &f->aof};
     f->guard.state = GUARD_PRIMARY;
     f->guard.group = &f->group;
     f->group.slots = 100;
     list_init(&f->repl.replicas.all);
     f->repl.replicas.parts.stream = &f->repl.stream;
-    f->queue = lock_queue_create(&f->parts);
-    f->waits = safe_waits_create(&f->parts);
+    f->queue = lock_queue_create(&(struct lock_queue_parts){io, f->ks, f->e.exec, &f->persist, &f->guard});
+    f->waits = safe_waits_create(io, &f->guard);
     session_init(&f->client, 77, keyspace_database(f->ks, 0), &f->e.pool, NULL, 0);
     lock_queue_turn_begin(f->queue);
     return 0;
