@@ -56,6 +56,28 @@ static void begin(struct controller *c, struct watched_group *w, enum failover_k
     mem_free(observed);
 }
 
+/* Whether a Torc server has not yet reported that it has begun the record's epoch. */
+static bool is_in_earlier_epoch(const struct watched_member *m, const struct record_group *g) {
+    return m->observed.guarded && m->observed.epoch < g->epoch;
+}
+
+/* Whether a caught-up replica could take over now. If `target` is given, only that one counts. Right after
+ * a promotion none can: a handover would mistake the new primary, last seen as a replica, for a dead one. */
+static bool has_candidate(const struct controller *c, const struct watched_group *w, const char *target) {
+    const struct record_group *g = watch_record_group(c, w);
+    const struct watched_member *p = watch_primary(c, w);
+    enum member_state state = p->observed.state;
+    bool serves = !p->down && p->observed.guarded && state != MEMBER_FENCED && state != MEMBER_FREE;
+    if (serves && is_in_earlier_epoch(p, g)) return false;
+    for (unsigned i = 0; i < w->member_count; i++) {
+        const struct watched_member *m = w->members[i];
+        if (m == p || m->down || m->observed.state != MEMBER_FOLLOWING) continue;
+        if (serves && is_in_earlier_epoch(m, g)) continue;
+        if (target ? strcmp(m->id, target) == 0 : m->observed.priority > 0) return true;
+    }
+    return false;
+}
+
 /* Since when the group has needed a failover, or 0 if it needs none. */
 static int64_t needed_since_us(const struct controller *c, const struct watched_group *w) {
     const struct watched_member *p = watch_primary(c, w);
@@ -81,6 +103,21 @@ static void proposed(void *arg, const char *why_not) { /* the next record shows 
 
 /* --- actions --- */
 
+/* A change of the group aborts its failover, and the sentinels make such changes themselves. A requested
+ * handover then begins again: its primary may have stopped, and would only be confirmed a second later. */
+static void finish(struct controller *c, struct watched_group *w, const struct failover_out *out) {
+    const struct record_group *g = watch_record_group(c, w);
+    const char *target = out->to[0] ? out->to : NULL;
+    bool again = out->handover && w->manual && out->epoch == g->epoch + 1 && register_is_member(c->reg) &&
+                 !watch_primary(c, w)->down && has_candidate(c, w, target);
+    if (out->why) c->ops->event(c->owner, "-failover-abort", g, record_primary(g), out->why);
+    coordinator_end(w);
+    back_off(c, w);
+    if (!again) return;
+    w->manual = true;
+    begin(c, w, FAILOVER_PLANNED, target);
+}
+
 static void step(struct controller *c, struct watched_group *w, const struct failover_out *out) {
     const struct record_group *g = watch_record_group(c, w);
     const struct record_member *m = record_member(g, slice_of(out->to));
@@ -100,11 +137,7 @@ static void step(struct controller *c, struct watched_group *w, const struct fai
         change_queue_add(c, promote, proposed, p, PEER_WAIT_US);
         break;
     }
-    case FAILOVER_OUT_END:
-        if (out->why) c->ops->event(c->owner, "-failover-abort", g, record_primary(g), out->why);
-        coordinator_end(w);
-        back_off(c, w);
-        break;
+    case FAILOVER_OUT_END: finish(c, w, out); break;
     }
 }
 
@@ -167,17 +200,6 @@ void controller_member_detached(struct controller *c, const char *member_id,
 }
 
 /* --- operator requests --- */
-
-/* Whether a caught-up replica could take over now. If `target` is given, only that one counts. */
-static bool has_candidate(const struct controller *c, const struct watched_group *w, const char *target) {
-    const struct watched_member *p = watch_primary(c, w);
-    for (unsigned i = 0; i < w->member_count; i++) {
-        const struct watched_member *m = w->members[i];
-        if (m == p || m->down || m->observed.state != MEMBER_FOLLOWING) continue;
-        if (target ? strcmp(m->id, target) == 0 : m->observed.priority > 0) return true;
-    }
-    return false;
-}
 
 static bool has_live_replica(const struct controller *c, const struct watched_group *w) {
     for (unsigned i = 0; i < w->member_count; i++)

@@ -409,9 +409,16 @@ static bool is_awaited(const struct failover *f, const struct failover_member *m
     return false;
 }
 
+static bool is_handover(const struct failover *f) {
+    return f->kind == FAILOVER_PLANNED && !f->forced;
+}
+
 static void schedule_requests(struct failover *f, int64_t now_us) {
-    /* Other sentinels take a hung primary for healthy, and would confirm it. Each request holds them off. */
-    bool insists = f->forced && f->phase < PHASE_PROPOSE && now_us < f->began_us + LONG_WAIT_US;
+    /* The other sentinels see a primary that is up, though it may hang or hand over, and would confirm it a
+     * second after they fenced. Each request holds them off. */
+    bool slow_handover = is_handover(f) && now_us >= f->began_us + RETRY_US;
+    bool insists =
+        (f->forced || slow_handover) && f->phase < PHASE_PROPOSE && now_us < f->began_us + LONG_WAIT_US;
     for (unsigned i = 0; i < f->sentinel_count; i++)
         f->sentinels[i].request_due = insists || (f->phase <= PHASE_FENCE && !f->sentinels[i].fenced);
     for (unsigned i = 0; i < f->member_count; i++)
@@ -569,6 +576,8 @@ bool failover_next(struct failover *f, struct failover_out *out) {
     if (!f->end_due) return false;
     f->end_due = false;
     out->kind = FAILOVER_OUT_END;
+    out->handover = is_handover(f);
+    memcpy(out->to, f->target, sizeof(out->to));
     return true;
 }
 

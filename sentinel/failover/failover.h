@@ -12,7 +12,8 @@
  *
  * A planned handover first informs a majority of sentinels and then asks the primary to fence its own
  * epoch. That stops the primary for good, so there is no lease to wait for. A replica that has its entire
- * replication stream is then promoted.
+ * replication stream is then promoted. If a change of the group aborts the handover, the caller begins it
+ * again on the new record.
  *
  * A forced failover of a primary that still sends heartbeats begins as a handover, which loses nothing. If
  * the primary hangs, it goes on without the primary.
@@ -43,6 +44,7 @@ struct failover_out {
     uint64_t epoch;
     struct record_promotion promotion;
     const char *why; /* END: why it was aborted, or NULL if the record has a later epoch */
+    bool handover;   /* END: it was a planned handover, to member `to` or to any if that is "" */
 };
 
 /* Starts a failover. `configuration_since_us` comes from register_configuration_since. `observed` has one

@@ -125,8 +125,68 @@ static void a_handover_loses_no_write(void **state) {
     assert_true(worst_us < 200000);
 }
 
+static bool request_handover(struct deployment *d) {
+    struct buf why = {0};
+    bool accepted =
+        controller_failover(d->sentinels[0].controller, "group", FAILOVER_PLANNED, NULL, d->now_us, &why);
+    buf_deinit(&why);
+    return accepted;
+}
+
+static bool tolerate_stalls(void *arg, struct record *r, struct buf *why) {
+    return record_set(r, "group", "down-after-milliseconds", "10000", why);
+}
+
 static void changed(void *arg, const char *why_not) {
     assert_null(why_not);
+}
+
+/* Three sentinels and two servers, in which only a handover can move the primary. */
+static struct deployment *begin_tolerant(uint64_t seed) {
+    struct deployment *d = deployment_begin(seed, 3, 2, 0);
+    d->expects_no_loss = true;
+    controller_change(d->sentinels[0].controller, tolerate_stalls, changed, NULL, 1000000, d->now_us);
+    deployment_run(d, 500000);
+    return d;
+}
+
+/* The other sentinels have fenced, and must not confirm the primary before the two seconds are over. */
+static void a_handover_waits_two_seconds_for_a_replica(void **state) {
+    for (int64_t pause_us = 1700000; pause_us <= 2700000; pause_us += 1000000) {
+        struct deployment *d = begin_tolerant(1);
+        int before = deployment_primary(d);
+        deployment_pause(d, 3 + (before == 0), pause_us);
+        assert_true(request_handover(d));
+        deployment_run(d, 4000000);
+        assert_int_equal(deployment_primary(d) != before, pause_us < 2000000);
+        check_and_end(d, 1);
+    }
+}
+
+static void a_handover_outlasts_a_change_of_its_group(void **state) {
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        struct deployment *d = begin_tolerant(seed);
+        int before = deployment_primary(d);
+        deployment_pause(d, 3 + (before == 0), 300000);
+        assert_true(request_handover(d));
+        deployment_set_acks(d, seed % 3, 1);
+        deployment_run(d, 1000000);
+        assert_int_not_equal(deployment_primary(d), before);
+        check_and_end(d, seed);
+    }
+}
+
+/* Right after a promotion, the members' reports are still from the epoch before. */
+static void handovers_follow_each_other_without_a_pause(void **state) {
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        struct deployment *d = deployment_begin(seed, 3, 3, 0);
+        d->expects_no_loss = true;
+        for (int64_t end_us = d->now_us + 3000000; d->now_us < end_us; deployment_run(d, 200))
+            request_handover(d);
+        deployment_run(d, 500000);
+        assert_true(d->longest_gap_us < 200000);
+        check_and_end(d, seed);
+    }
 }
 
 static bool wait_as_usual(void *arg, struct record *r, struct buf *why) {
@@ -543,6 +603,9 @@ int main(void) {
         cmocka_unit_test(a_dead_primary_is_replaced),
         cmocka_unit_test(repeated_failovers_do_not_slow_down),
         cmocka_unit_test(a_handover_loses_no_write),
+        cmocka_unit_test(a_handover_waits_two_seconds_for_a_replica),
+        cmocka_unit_test(a_handover_outlasts_a_change_of_its_group),
+        cmocka_unit_test(handovers_follow_each_other_without_a_pause),
         cmocka_unit_test(slow_disks_only_delay_a_failover),
         cmocka_unit_test(a_surplus_sentinel_is_dropped_while_it_is_silent),
         cmocka_unit_test(a_wiped_sentinel_replaces_its_old_id),
