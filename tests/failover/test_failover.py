@@ -29,27 +29,15 @@ def test_killed_primary_is_replaced(deployment):
     assert old.client().role()[0] == b"slave"
 
 
-def count_during_handovers(deployment):
+@pytest.mark.parametrize("acks", [pytest.param(0, marks=pytest.mark.quick), 1], ids="acks={}".format)
+def test_planned_handover_is_invisible_to_clients(deployment, acks):
+    """SENTINEL FAILOVER causes no error, and every write is applied exactly once."""
+    deployment.set_acks(acks)
     with Counters(deployment) as counters:
         for _ in range(3 * ROUNDS):
             deployment.hand_over()
             counters.wait_for_progress()
-            deployment.wait_until_healthy()
-    return counters
-
-
-@pytest.mark.quick
-def test_planned_handover_loses_no_acknowledged_write(deployment):
-    """This holds even with acks 0. Errors are not judged: on a stalled machine the old primary may disconnect the proxy while a
-    command is in flight."""
-    count_during_handovers(deployment).assert_nothing_lost()
-
-
-@pytest.mark.parametrize("acks", [0, 1], ids="acks={}".format)
-def test_planned_handover_is_invisible_to_clients(deployment, acks):
-    """SENTINEL FAILOVER causes no error, and every write is applied exactly once."""
-    deployment.set_acks(acks)
-    count_during_handovers(deployment).assert_undisturbed()
+    counters.assert_undisturbed()
     deployment.set_acks(0)
 
 

@@ -158,8 +158,7 @@ class Deployment:
         return True
 
     def is_bootstrapped(self):
-        """All sentinels have the same record, with the run id of every Torc primary. That id is recorded last, and a change of the
-        record would abort a handover."""
+        """All sentinels have the same record, with the run id of every Torc primary. That id is recorded last."""
         records = [Record(sentinel.run("SENTINEL", "RECORD")) for sentinel in self.sentinels]
         return (len({record.text for record in records}) == 1 and self.is_healthy() and
                 all(records[0].groups[name].run_id or not servers[0].is_torc for name, servers in self.groups.items()))
@@ -218,16 +217,12 @@ class Deployment:
         wait_until(accepted, "a replica can take over")
 
     def hand_over(self, group=GROUP):
-        """A planned handover. Returns the new primary. Sentinels abort a handover that stalls, and confirm the old primary
-        under a new epoch; a tolerant deployment then asks again."""
-        old = self.primary(group)
-        for _ in range(5 if self.tolerant else 1):
-            epoch = self.epoch(group)
-            self.request_handover(group)
-            wait_until(lambda before=epoch: self.epoch(group) > before, "the handover has ended")
-            if self.primary(group) is not old:
-                return self.wait_for_failover(old)
-        raise AssertionError("the handover was aborted")
+        """A planned handover, which must succeed. Returns the new primary."""
+        old, epoch = self.primary(group), self.epoch(group)
+        self.request_handover(group)
+        wait_until(lambda: self.epoch(group) > epoch, "the handover has ended")
+        assert self.primary(group) is not old, "the handover was aborted"
+        return self.wait_for_failover(old)
 
     def set_acks(self, count, group=GROUP):
         """Returns when the primary acknowledges only writes that `count` replicas have."""
