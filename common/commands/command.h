@@ -214,6 +214,7 @@ struct command_spec {
     int8_t key_single;     /* see command_key_single() in keys.h */
     uint8_t feature_level; /* enum feature_level: what a peer needs to apply it */
     const struct command_docs *docs;
+    const struct command_across *across; /* across.h; NULL only in a command of command_declare_own */
 };
 
 /* The top-level command of this name, in any case; NULL: there is none. Borrows name. */

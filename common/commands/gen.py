@@ -17,6 +17,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, HERE)
 sys.dont_write_bytecode = True
+import across  # noqa: E402
 import perfect_hash  # noqa: E402
 import speclang  # noqa: E402
 import syntax  # noqa: E402
@@ -105,9 +106,11 @@ class Table:
     """command_table.c, piece by piece."""
 
     def __init__(self, commands, top_count):
-        self.out = [HEADER, '#include "commands/command_ids.h"\n#include "common/commands/command_int.h"\n#include <stddef.h>\n']
+        self.out = [HEADER, '#include "commands/command_ids.h"\n#include "common/commands/across.h"\n'
+                            '#include "common/commands/command_int.h"\n#include <stddef.h>\n']
         for c in commands:
             self.cold(c)
+        self.out.append("static const struct command_across plain_across;")
         self.out.append("const struct command_spec command_specs[CMD_COUNT] = {")
         for c in commands:
             self.spec(c)
@@ -157,12 +160,12 @@ class Table:
     def spec(self, c):
         low = ident(c).lower()
         route, kind = c.route
-        self.out.append("    {%s, %s, CMD_%s, %d, %d, %d, %d, %d, %d, ROUTE_%s, ROUTE_KIND_%s, %d, KEY_EXTRACTOR_%s, %s, %s, %s, %d, %d, %d, %d, &docs_%s}," % (
+        self.out.append("    {%s, %s, CMD_%s, %d, %d, %d, %d, %d, %d, ROUTE_%s, ROUTE_KIND_%s, %d, KEY_EXTRACTOR_%s, %s, %s, %s, %d, %d, %d, %d, &docs_%s, %s}," % (
             bits("COMMAND_", c.flags), bits("ACL_", c.acl), ident(c), c.arity, len(c.name), *c.legacy, len(c.keys),
             route.upper().replace("-", "_"), (kind or "none").upper().replace("-", "_"), c.status,
             c.extractor.upper(), "keys_" + low if c.keys else "NULL", c_string(c.name),
             "CMD_" + ident_of_container(c) if c.container else "COMMAND_NO_PARENT", c.sub_first if c.subs else 0,
-            len(c.subs), c.key_single, c.level, low))
+            len(c.subs), c.key_single, c.level, low, across.c_pointer(c)))
 
     def hash(self, commands):
         names = []

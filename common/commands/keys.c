@@ -35,7 +35,7 @@ void key_refs_deinit(struct key_refs *out) {
     key_refs_init(out);
 }
 
-static void add(struct key_refs *out, int pos, unsigned flags) {
+static void add(struct key_refs *out, int pos, unsigned flags, int key_spec) {
     if (out->count == out->capacity) {
         size_t bytes = (size_t)out->capacity * sizeof(*out->refs);
         if (out->refs == out->inline_refs) {
@@ -46,7 +46,7 @@ static void add(struct key_refs *out, int pos, unsigned flags) {
         }
         out->capacity *= 2;
     }
-    out->refs[out->count++] = (struct key_position){pos, (uint16_t)flags};
+    out->refs[out->count++] = (struct key_position){pos, (uint16_t)flags, (uint8_t)key_spec};
 }
 
 /* The number at the head of an argument, however it goes on: the handler is who complains. false: none that
@@ -78,21 +78,22 @@ static int find_keyword(const struct command_key_spec *spec, const struct slice 
 
 /* An option with one key may come again, as in STORE a STORE b. The last one counts, but none shall pass that
  * nobody looked at. */
-static void add_repeated(const struct command_key_spec *spec, const struct slice *argv, int argc, int from,
-                         struct key_refs *out) {
+static void add_repeated(const struct command_key_spec *spec, int index, const struct slice *argv, int argc,
+                         int from, struct key_refs *out) {
     for (int i = from; i < argc - 1; i++)
-        if (slice_is(argv[i], spec->keyword)) add(out, ++i, spec->flags);
+        if (slice_is(argv[i], spec->keyword)) add(out, ++i, spec->flags, index);
 }
 
 /* Adds the keys of one spec. false: the command does not fit it. */
-static bool add_by_spec(const struct command_key_spec *spec, const struct slice *argv, int argc,
+static bool add_by_spec(const struct command_key_spec *spec, int index, const struct slice *argv, int argc,
                         struct key_refs *out) {
     int first = spec->at;
     if (spec->begin == KEY_BEGIN_KEYWORD) {
         int keyword = find_keyword(spec, argv, argc);
         if (keyword == 0) return true;
         first = keyword + 1;
-        if (spec->find == KEY_FIND_RANGE && spec->last == 0) add_repeated(spec, argv, argc, first + 1, out);
+        if (spec->find == KEY_FIND_RANGE && spec->last == 0)
+            add_repeated(spec, index, argv, argc, first + 1, out);
     }
     int last;
     if (spec->find == KEY_FIND_RANGE) {
@@ -112,7 +113,7 @@ static bool add_by_spec(const struct command_key_spec *spec, const struct slice 
     }
     if (first >= argc || last >= argc || last < first) return false;
     for (int i = first; i <= last; i += spec->step)
-        add(out, i, spec->flags);
+        add(out, i, spec->flags, index);
     return true;
 }
 
@@ -127,8 +128,8 @@ static void extract_sort(const struct command_spec *spec, const struct slice *ar
         else if (slice_is(argv[i], "store") && i + 1 < argc)
             destination = i + 1;
     }
-    add(out, 1, KEY_RO | KEY_ACCESS);
-    if (destination) add(out, destination, KEY_OW | KEY_UPDATE);
+    add(out, 1, KEY_RO | KEY_ACCESS, 0);
+    if (destination) add(out, destination, KEY_OW | KEY_UPDATE, 2);
 }
 
 static bool extract_migrate(const struct command_spec *spec, const struct slice *argv, int argc,
@@ -142,11 +143,11 @@ static bool extract_migrate(const struct command_spec *spec, const struct slice 
         } else if (slice_is(argv[i], "keys") && i + 1 < argc) {
             if (argv[3].len > 0) return false;
             for (int k = i + 1; k < argc; k++)
-                add(out, k, flags);
+                add(out, k, flags, 1);
             return true;
         }
     }
-    add(out, 3, flags);
+    add(out, 3, flags, 0);
     return true;
 }
 
@@ -161,11 +162,11 @@ static void extract_set(const struct slice *argv, int argc, struct key_refs *out
         if (slice_is(argv[i], "get")) flags = KEY_RW | KEY_ACCESS | KEY_UPDATE;
         if ((flags & KEY_OW) && is_comparison(argv[i])) flags = KEY_RW | KEY_UPDATE;
     }
-    add(out, 1, flags);
+    add(out, 1, flags, 0);
 }
 
 static void extract_delex(const struct slice *argv, int argc, struct key_refs *out) {
-    add(out, 1, (argc > 2 && is_comparison(argv[2]) ? KEY_RW : KEY_RM) | KEY_DELETE);
+    add(out, 1, (argc > 2 && is_comparison(argv[2]) ? KEY_RW : KEY_RM) | KEY_DELETE, 0);
 }
 
 static void extract_bitfield(const struct slice *argv, int argc, struct key_refs *out) {
@@ -181,7 +182,7 @@ static void extract_bitfield(const struct slice *argv, int argc, struct key_refs
             break;
         }
     }
-    add(out, 1, flags);
+    add(out, 1, flags, 0);
 }
 
 static bool extract(const struct command_spec *spec, const struct slice *argv, int argc, unsigned options,
@@ -199,7 +200,7 @@ static bool extract(const struct command_spec *spec, const struct slice *argv, i
         if (key->begin == KEY_BEGIN_UNKNOWN ||
             ((key->flags & KEY_NOT_KEY) && !(options & KEYS_WITH_NOT_KEYS)))
             continue;
-        if (!add_by_spec(key, argv, argc, out)) return false;
+        if (!add_by_spec(key, i, argv, argc, out)) return false;
     }
     return true;
 }

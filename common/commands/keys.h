@@ -11,8 +11,9 @@
 #include "common/commands/command.h"
 
 struct key_position {
-    int pos;        /* index into argv */
-    uint16_t flags; /* enum key_flag */
+    int pos;          /* index into argv */
+    uint16_t flags;   /* enum key_flag */
+    uint8_t key_spec; /* index of the spec that it belongs to */
 };
 
 /* Room for a few keys inside, beyond them on the heap; init before the first use, deinit when done.

@@ -5,6 +5,7 @@ Every complaint names file and line and is collected, so that one run shows all 
 import os
 import re
 
+import across
 import reply_schema
 
 FAMILIES = ("generic string bitmap hash list set sorted_set stream geo hyperloglog pubsub transactions "
@@ -56,6 +57,7 @@ class Command:
         self.syscmd = False
         self.level = 0
         self.extractor = "none"
+        self.across = across.Across()
         self.subs = []
 
     @property
@@ -143,6 +145,12 @@ class Reader:
         return [w for w in words if w in self.words[kind]]
 
     def attribute(self, where, word, rest, block):
+        if word in across.PARSERS:
+            try:
+                across.PARSERS[word](self.command, " ".join([rest] + [line.strip() for _, line in block]))
+            except across.Mistake as e:
+                self.error(where, str(e))
+            return
         handler = getattr(self, "do_" + word.replace("-", "_"), None)
         if handler is None:
             self.error(where, "unknown attribute %r" % word)
@@ -334,6 +342,9 @@ class Reader:
                 self.error(c.where, "%s has no `%s`" % (c.name, k))
             if c.summary and len(c.summary) > 100:
                 self.error(c.where, "summary longer than 100 characters")
+        for c in self.commands:
+            for mistake in across.mistakes(c, self.by_name):
+                self.error(c.where, "%s: %s" % (c.name, mistake))
 
     def derive(self, c):
         f = set(c.flags)

@@ -15,7 +15,7 @@
  * asks this server to coordinate, keys of other shards pass too, and server/transaction takes the request. */
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
-#include "common/commands/keys.h"
+#include "common/commands/across.h"
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/database.h"
 #include <stdio.h>
@@ -64,7 +64,7 @@ static bool is_about_channels(unsigned id) {
 }
 
 bool cluster_pins_apply(const struct command_spec *spec) {
-    return !is_about_channels(spec->id) && spec->id != CMD_CLUSTERSCAN;
+    return !command_has_slot_without_key(spec);
 }
 
 static unsigned slot_of(const struct database *db, const struct command_spec *spec, struct slice key) {
@@ -131,12 +131,7 @@ int cluster_slot_of(const struct database *db, const struct command_spec *spec, 
                     int argc) {
     int at = command_key_single(spec);
     if (likely(at > 0)) return (int)slot_of(db, spec, argv[at]);
-    if (!may_have_keys(spec)) {
-        bool changes_keys = (spec->flags & COMMAND_WRITE) && !(spec->acl & ACL_SCRIPTING);
-        if (spec->id == CMD_TRIMSLOTS)
-            return CLUSTER_NO_SLOT; /* it refuses slots that are served or moving */
-        return changes_keys ? CLUSTER_ALL_SLOTS : CLUSTER_NO_SLOT;
-    }
+    if (!may_have_keys(spec)) return spec->across->writes_all_keys ? CLUSTER_ALL_SLOTS : CLUSTER_NO_SLOT;
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, &keys) != KEYS_OK)

@@ -2,6 +2,7 @@
 #ifndef TORC_COMMANDS_FAMILIES_H
 #define TORC_COMMANDS_FAMILIES_H
 
+#include "server/commands/support/helpers.h"
 #include "server/keyspace/request/call.h"
 
 extern const struct command_binding generic_bindings[];
@@ -63,5 +64,8 @@ extern const struct command_binding stream_idempotent_bindings[];
         list_pop_bindings, stream_bindings, stream_range_bindings, stream_read_bindings,                     \
         stream_group_bindings, stream_pending_bindings, stream_info_bindings, stream_delete_bindings,        \
         stream_idempotent_bindings
+
+extern const struct command_helpers zset_algebra_helpers[], stream_read_helpers[];
+#define COMMAND_HELPERS zset_algebra_helpers, stream_read_helpers
 
 #endif

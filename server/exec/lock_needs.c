@@ -2,7 +2,7 @@
 #include "server/exec/lock_needs.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "common/commands/keys.h"
+#include "common/commands/across.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/request/watch.h"
 
@@ -23,66 +23,42 @@ static void need_slot(struct lock_needs *needs, unsigned slot) {
 
 /* A command as it will run. */
 struct command {
-    const struct pins *pins;
-    int db;
-    const struct command_spec *spec;
-    const struct slice *argv;
-    int argc;
+    struct lock_needs *needs;
+    const struct keyspace *keyspace;
+    struct command_words words;
 };
 
-static bool is_sort(const struct command_spec *spec) {
-    return spec->id == CMD_SORT || spec->id == CMD_SORT_RO;
-}
-
-static void need_patterns(struct lock_needs *needs, const struct command *c) {
-    for (int i = 3; i < c->argc; i++) {
-        struct slice pattern = c->argv[i];
-        const char *star = memchr(pattern.ptr, '*', pattern.len);
-        if (star == NULL || !(slice_is(c->argv[i - 1], "by") || slice_is(c->argv[i - 1], "get"))) continue;
-        int slot =
-            pins_slot_of_start(c->pins, c->db, (struct slice){pattern.ptr, (size_t)(star - pattern.ptr)});
-        if (slot < 0)
-            needs->all = true;
-        else
-            need_slot(needs, (unsigned)slot);
-    }
-}
-
-static bool may_change_any_key(const struct command *c) {
-    switch (c->spec->id) {
-    case CMD_FLUSHALL:
-    case CMD_FLUSHDB:
-    case CMD_SWAPDB:
-    case CMD_CLUSTER_FLUSHSLOT: return true;
-    case CMD_DEBUG:
-        return slice_is(c->argv[1], "reload") || slice_is(c->argv[1], "loadaof") ||
-               slice_is(c->argv[1], "populate");
-    default: return false;
-    }
-}
-
-static void need_argument(struct lock_needs *needs, const struct command *c, int at) {
-    unsigned id = c->spec->id;
-    if (c->spec->acl & ACL_SCRIPTING)
-        need_slot(needs, pins_slot(c->pins, c->db, c->argv[at]));
+static void need_pattern(const struct command *c, struct slice pattern) {
+    pattern.len = (size_t)((const char *)memchr(pattern.ptr, '*', pattern.len) - pattern.ptr);
+    int slot = pins_slot_of_start(&c->keyspace->pins, c->words.db, pattern);
+    if (slot < 0)
+        c->needs->all = true;
     else
-        need_key(needs, id == CMD_MOVE || id == CMD_COPY ? TXN_ANY_DB : c->db, c->argv[at]);
+        need_slot(c->needs, (unsigned)slot);
 }
 
-static void need_command(struct lock_needs *needs, const struct command *c) {
-    const struct command_spec *spec = c->spec;
-    needs->all |= may_change_any_key(c);
-    if ((spec->key_spec_count == 0 && !spec->extractor) || (spec->flags & COMMAND_PUBSUB)) return;
-    if (is_sort(spec)) need_patterns(needs, c);
-    struct key_refs keys;
-    key_refs_init(&keys);
-    if (command_keys(spec, c->argv, c->argc, &keys) == KEYS_OK) {
-        for (int i = 0; i < keys.count; i++)
-            need_argument(needs, c, keys.refs[i].pos);
-    } else if (spec->first_key > 0 && spec->first_key < c->argc) {
-        need_argument(needs, c, spec->first_key); /* PFMERGE with a destination alone */
-    }
-    key_refs_deinit(&keys);
+static bool may_change_any_key(const struct command_words *c) {
+    if (c->spec->id != CMD_DEBUG) return c->spec->across->writes_all_keys;
+    return slice_is(c->argv[1], "reload") || slice_is(c->argv[1], "loadaof") ||
+           slice_is(c->argv[1], "populate");
+}
+
+static void need_use(void *owner, const struct key_use *use) {
+    const struct command *c = owner;
+    const struct command_spec *spec = c->words.spec;
+    struct slice name = c->words.argv[use->arg];
+    if (spec->acl & ACL_SCRIPTING)
+        need_slot(c->needs, pins_slot(&c->keyspace->pins, use->db, name));
+    else
+        need_key(c->needs, spec->across->database_at ? TXN_ANY_DB : use->db, name);
+}
+
+static void need_command(struct command *c) {
+    const struct command_words *words = &c->words;
+    c->needs->all |= may_change_any_key(words);
+    for (int at = 0; (at = command_next_pattern(words->spec, words->argv, words->argc, at)) != 0;)
+        need_pattern(c, words->argv[at]);
+    command_each_key(words, c->keyspace->conf.databases, need_use, c);
 }
 
 static bool need_watched_key(const void *needs, int db, struct slice name) {
@@ -91,29 +67,30 @@ static bool need_watched_key(const void *needs, int db, struct slice name) {
 }
 
 /* A watched key may belong to a transaction that has committed, and is not applied here yet. */
-static void need_transaction(struct lock_needs *needs, const struct call *call, struct command *c) {
+static void need_transaction(const struct call *call, struct command *c) {
     const struct session *s = call->session;
+    struct command_words *words = &c->words;
     if (s->flags & (SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS)) return;
     for (size_t i = 0; i < session_multi_count(s); i++) {
         int64_t db;
-        c->spec = session_multi_at(s, i, &c->argv, &c->argc);
-        need_command(needs, c);
-        if (c->spec->id == CMD_SELECT && num_parse_int64(c->argv[1].ptr, c->argv[1].len, &db) && db >= 0 &&
-            db < call->keyspace->conf.databases)
-            c->db = (int)db;
+        words->spec = session_multi_at(s, i, &words->argv, &words->argc);
+        need_command(c);
+        if (words->spec->id == CMD_SELECT && num_parse_int64(words->argv[1].ptr, words->argv[1].len, &db) &&
+            db >= 0 && db < call->keyspace->conf.databases)
+            words->db = (int)db;
     }
-    watch_any(s, need_watched_key, needs);
+    watch_any(s, need_watched_key, c->needs);
 }
 
 void lock_needs_of(struct lock_needs *needs, const struct call *call) {
-    struct command c = {&call->keyspace->pins, call->db->number, call->spec, call->argv, call->argc};
+    struct command c = {needs, call->keyspace, {call->spec, call->argv, call->argc, call->db->number}};
     if (needs->slots || needs->names || needs->key_cap > KEPT_KEYS) lock_needs_deinit(needs);
     needs->key_count = 0;
     needs->all = false;
     if (call->spec->id == CMD_EXEC)
-        need_transaction(needs, call, &c);
+        need_transaction(call, &c);
     else
-        need_command(needs, &c);
+        need_command(&c);
 }
 
 void lock_needs_keep(struct lock_needs *needs) {

@@ -3,7 +3,7 @@
 #ifndef TORC_MIGRATION_EFFECTS_H
 #define TORC_MIGRATION_EFFECTS_H
 
-#include "common/commands/command.h"
+#include "common/commands/across.h"
 #include "server/keyspace/keyspace.h"
 
 struct effects_sink {
@@ -16,7 +16,6 @@ struct effects_sink {
 bool effects_span_slots(const struct database *db, const struct command_spec *spec, const struct slice *argv,
                         int argc);
 /* Call right after the command has run, because the records are made from the keys as they are now. */
-void effects_split(struct keyspace *ks, int db_index, const struct command_spec *spec,
-                   const struct slice *argv, int argc, const struct effects_sink *sink);
+void effects_split(struct keyspace *ks, const struct command_words *record, const struct effects_sink *sink);
 
 #endif

@@ -169,7 +169,7 @@ void export_take_record(struct export *x, int slot, int db_index, const struct c
     if (slot == CLUSTER_ALL_SLOTS)
         x->error = "a database of the source was flushed or swapped during the copy";
     else if (effects_span_slots(keyspace_database(x->parts->keyspace, db_index), spec, argv, argc))
-        effects_split(x->parts->keyspace, db_index, spec, argv, argc,
+        effects_split(x->parts->keyspace, &(struct command_words){spec, argv, argc, db_index},
                       &(struct effects_sink){x, wants_slot, forward});
     else if (is_forwarded(x, (unsigned)slot))
         forward(x, (unsigned)slot, db_index, argv, argc);

@@ -3,8 +3,8 @@
  * here, the pins are written at once (see pinning.h). */
 #include "server/migration/pinning.h"
 #include "commands/command_ids.h"
+#include "common/commands/across.h"
 #include "common/commands/databases.h"
-#include "common/commands/keys.h"
 #include "common/record/words.h"
 #include "server/keyspace/database.h"
 #include <stdio.h>
@@ -22,8 +22,8 @@ static bool changes_slot(const struct pinning *p, const struct database *db, str
 static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
                           const struct slice *argv, int argc) {
     const struct pinning *p = owner;
-    bool crosses_databases = spec->id == CMD_MOVE || spec->id == CMD_COPY, held = false;
-    if (crosses_databases && pins_may_differ(db->pins, &p->wanted, SLICE(""))) return true;
+    bool held = false;
+    if (spec->across->database_at && pins_may_differ(db->pins, &p->wanted, SLICE(""))) return true;
     if (spec->id == CMD_SWAPDB) return true;
     if (spec->id == CMD_DEBUG) return slice_is(argv[1], "populate");
     if (!cluster_pins_apply(spec) || (spec->key_spec_count == 0 && !spec->extractor)) return false;

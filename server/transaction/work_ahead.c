@@ -1,18 +1,16 @@
 /* What a coordinator does in steps before it executes, while all keys are locked:
  *
  *      1. It loads the borrowed values.
- *      2. It computes large results of ZUNIONSTORE, ZINTERSTORE and ZDIFFSTORE whose inputs no earlier
- * command changes, and writes their payloads.
- *      3. It writes the payloads of its own large values that RENAME, COPY or MOVE take to another shard.
+ *      2. It computes large results, such as that of ZUNIONSTORE, and writes their payloads. The command must
+ *         have `result_steps`, and no earlier command may change its inputs.
+ *      3. It writes the payloads of its own large values that a command copies to another shard.
  *
  * The execution then only hands pointers and ready bytes around. It does anything else at once, as one server
  * would. */
-#include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "server/keyspace/reaper.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
-#include "server/types/zset/commands/zset_algebra.h"
 
 #define ITEMS_PER_STEP 16 /* small values that are loaded, or steps that are looked at */
 
@@ -22,7 +20,8 @@ struct work_ahead {
     int64_t deadline_ms; /* of the value that is being read, as is its entry_access */
     uint32_t access;
     struct payload_reader reader;
-    struct zset_algebra *algebra;
+    const struct result_steps *result_steps;
+    void *computing; /* their state; owned; NULL: no result is being computed */
     bool writing;
     struct payload_writer writer;
     struct fields unread[]; /* of each part's values */
@@ -72,16 +71,12 @@ static const struct entry *value_of(const struct work *w, const struct work_key 
     return e && !entry_due(e, w->now_ms ? w->now_ms : w->context->keyspace->now_ms) ? e : NULL;
 }
 
-static bool is_set_or_zset(const struct entry *e) {
-    return entry_type(e) == VALUE_SET || entry_type(e) == VALUE_ZSET;
-}
-
 static const struct entry *input_at(void *owner, int arg) {
     const struct work *w = owner;
-    const struct words *words = &w->steps[w->ahead->step].words;
+    const struct command_words *words = &w->steps[w->ahead->step].words;
     const struct work_key *key = work_find_key(w, words->db, words->argv[arg]);
     const struct entry *e = key ? value_of(w, key) : NULL;
-    return e && is_set_or_zset(e) ? e : NULL;
+    return e && w->ahead->result_steps->accepts(e) ? e : NULL;
 }
 
 static bool has_large_settled_inputs(const struct work *w, const struct work_step *step) {
@@ -89,7 +84,7 @@ static bool has_large_settled_inputs(const struct work *w, const struct work_ste
     for (size_t i = 1; i < step->use_count; i++) {
         const struct work_key *key = work_key_of(w, step, i);
         const struct entry *e = value_of(w, key);
-        if (key->written || (e && !is_set_or_zset(e))) return false;
+        if (key->written || (e && !w->ahead->result_steps->accepts(e))) return false;
         large |= e && !payload_is_small(e);
     }
     return large;
@@ -100,8 +95,13 @@ static void begin_result(struct work *w, const struct work_step *step) {
     if (!has_large_settled_inputs(w, step)) return;
     if (w->now_ms == 0) w->now_ms = w->context->keyspace->now_ms;
     work_prepare_call(w->context, &call, &step->words);
-    w->ahead->algebra = zset_algebra_begin(&call, input_at, w);
+    w->ahead->computing = w->ahead->result_steps->begin(&call, input_at, w);
     resp_writer_deinit(call.reply); /* the execution replies any error again */
+}
+
+static void stop_computing(struct work_ahead *a) {
+    if (a->computing) a->result_steps->destroy(a->computing);
+    a->computing = NULL;
 }
 
 static bool sends_large_own_value(const struct work *w, const struct work_step *step) {
@@ -113,16 +113,11 @@ static bool sends_large_own_value(const struct work *w, const struct work_step *
 static void begin_step(struct work *w, const struct work_step *step) {
     w->ahead->writer = (struct payload_writer){0};
     if (!step->spans) return;
-    switch (step->words.spec->id) {
-    case CMD_ZUNIONSTORE:
-    case CMD_ZINTERSTORE:
-    case CMD_ZDIFFSTORE: begin_result(w, step); break;
-    case CMD_RENAME:
-    case CMD_RENAMENX:
-    case CMD_COPY:
-    case CMD_MOVE: w->ahead->writing = sends_large_own_value(w, step); break;
-    default: break;
-    }
+    w->ahead->result_steps = work_helpers_of(step->words.spec)->result_steps;
+    if (w->ahead->result_steps)
+        begin_result(w, step);
+    else if (step->words.spec->across->copies_value)
+        w->ahead->writing = sends_large_own_value(w, step);
 }
 
 static void write_payload(struct work *w, struct work_step *step) {
@@ -138,16 +133,16 @@ static void write_payload(struct work *w, struct work_step *step) {
 /* Returns true when nothing more is to be done for this step. */
 static bool prepare_step(struct work *w, struct work_step *step) {
     struct work_ahead *a = w->ahead;
-    if (a->algebra) {
-        step->has_result = zset_algebra_step(a->algebra, &step->result);
-        if (step->has_result) zset_algebra_destroy(&a->algebra);
+    if (a->computing) {
+        step->has_result = a->result_steps->step(a->computing, &step->result);
+        if (step->has_result) stop_computing(a);
         a->writing = step->result != NULL;
     } else if (a->writing) {
         write_payload(w, step);
     } else {
         begin_step(w, step);
     }
-    if (a->algebra || a->writing) return false;
+    if (a->computing || a->writing) return false;
     for (size_t i = 0; i < step->use_count; i++)
         work_key_of(w, step, i)->written |= w->uses[step->first_use + i].use.writes;
     return true;
@@ -163,7 +158,7 @@ static void begin(struct work *w) {
 
 static void end(struct work *w) {
     if (w->ahead == NULL) return;
-    if (w->ahead->algebra) zset_algebra_destroy(&w->ahead->algebra);
+    stop_computing(w->ahead);
     payload_reader_deinit(&w->ahead->reader);
     mem_free(w->ahead);
     w->ahead = NULL;

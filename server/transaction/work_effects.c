@@ -1,22 +1,14 @@
 /* Every journal record and event of the coordinator's commands passes through here. A record whose keys are
- * on one shard goes to that shard as it is. Any other is split, because no server has all its keys:
- *
- *      LMOVE a b LEFT RIGHT    ─►  LPOP a              RPUSH b <element>
- *      SMOVE a b m             ─►  SREM a m            SADD b m
- *      RENAME a b              ─►  UNLINK a            the new value of b
- *      SUNIONSTORE c a b       ─►  the new value of c
+ * on one shard goes to that shard as it is. Any other is split as its command declares
+ * (command_split_effect), because no server has all its keys.
  *
  * Events travel apart from the records, so they keep the names that the original command gave them. */
-#include "commands/command_ids.h"
-#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
 #include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
-#include "server/types/list/list.h"
-#include "server/types/string/string.h"
 
 #define SHOWN_BYTES_MAX 64
 
@@ -67,7 +59,7 @@ static bool take_change(void *owner, const struct change *change, bool changed) 
 
 /* --- the effect on one key --- */
 
-void work_put_command(struct buf *writes, const struct words *command) {
+void work_put_command(struct buf *writes, const struct command_words *command) {
     fields_put_number(writes, (uint64_t)command->db);
     fields_put_bytes(writes, slice_of(command->spec->name));
     fields_put_number(writes, (uint64_t)command->argc);
@@ -75,7 +67,7 @@ void work_put_command(struct buf *writes, const struct words *command) {
         fields_put_bytes(writes, command->argv[i]);
 }
 
-static void send_record(struct work *w, size_t part, const struct words *record) {
+static void send_record(struct work *w, size_t part, const struct command_words *record) {
     struct buf *writes = &w->shards[part].part.writes;
     fields_put_number(writes, WRITE_REPLAY);
     work_put_command(writes, record);
@@ -85,8 +77,9 @@ static void put_record(struct work *w, const struct work_key *key, const struct 
     if (key->part == OWN_PART)
         unit_journal_before(w->context->keyspace, home_of(w, key), argv, argc);
     else
-        send_record(w, key->part,
-                    &(struct words){command_lookup(argv[0].ptr, argv[0].len), argv, argc, key->id.db});
+        send_record(
+            w, key->part,
+            &(struct command_words){command_lookup(argv[0].ptr, argv[0].len), argv, argc, key->id.db});
 }
 
 static void put_payload(struct work *w, const struct work_key *key, const struct entry *e,
@@ -105,19 +98,10 @@ static void put_payload(struct work *w, const struct work_key *key, const struct
     fields_put_bytes(writes, payload);
 }
 
-static void put_string(struct work *w, const struct work_key *key, const struct entry *e) {
-    char digits[NUM_INT64_CHARS_MAX], scratch[STRING_VIEW_CHARS];
-    struct slice deadline = {digits, num_format_int64(digits, entry_deadline(e))};
-    const struct slice set[] = {SLICE("SET"), key->id.name, string_view(e, scratch), SLICE("PXAT"), deadline};
-    put_record(w, key, set, entry_expires(e) ? 5 : 3);
-}
-
 static void put_value(struct work *w, const struct work_key *key) {
     const struct entry *e = value_of(w, key);
     if (e == NULL) {
         put_record(w, key, (struct slice[]){SLICE("UNLINK"), key->id.name}, 2);
-    } else if (entry_type(e) == VALUE_STRING && key->part == OWN_PART) {
-        put_string(w, key, e);
     } else if (key->payload.len) {
         put_payload(w, key, e, key->payload);
     } else {
@@ -133,10 +117,14 @@ static void put_value(struct work *w, const struct work_key *key) {
 /* What the keys of one record have in common. */
 struct record {
     struct work_effects *effects;
-    struct words words;
+    struct command_words words;
     struct work_key *first, *second;
-    bool spans;
+    bool spans, stores;
 };
+
+static void each_key(struct record *r, void (*visit)(void *record, const struct key_use *use)) {
+    command_each_key(&r->words, r->effects->work->context->keyspace->conf.databases, visit, r);
+}
 
 static struct work_key *key_of(const struct record *r, const struct key_use *use) {
     return work_find_key(r->effects->work, use->db, r->words.argv[use->arg]);
@@ -150,33 +138,23 @@ static void note_key(void *owner, const struct key_use *use) {
         r->first = key;
     else if (r->second == NULL)
         r->second = key;
+    r->stores |= use->stores;
     r->spans |= key->part != r->first->part;
 }
 
 static void forget_payload(void *owner, const struct key_use *use) {
     struct work_key *key = key_of(owner, use);
-    if (key && use->writes) key->payload = (struct slice){0};
+    if (key && use->writes && use->need->kind != NEED_DEADLINE) key->payload = (struct slice){0};
 }
 
 /* A payload that is known follows its value, so that the value need not be written again. */
 static void update_payloads(struct record *r) {
     const struct work_effects *fx = r->effects;
-    unsigned id = r->words.spec->id;
-    if (id == CMD_PEXPIREAT || id == CMD_PERSIST) return;
     struct slice source = r->first->payload;
-    needs_each_key(fx->work->context->keyspace, &r->words, forget_payload, r);
-    if ((id == CMD_RENAME || id == CMD_RENAMENX || id == CMD_COPY || id == CMD_MOVE) && r->second)
-        r->second->payload = source;
+    each_key(r, forget_payload);
+    if (r->words.spec->across->copies_value && r->second) r->second->payload = source;
     if (fx->step->has_result && r->words.spec == fx->step->words.spec)
         r->first->payload = buf_slice(&fx->step->result_payload);
-}
-
-static void put_if_changed(void *owner, const struct key_use *use) {
-    struct record *r = owner;
-    struct work_key *key = key_of(r, use);
-    if (key == NULL || !key->changed) return;
-    key->changed = false;
-    put_value(r->effects->work, key);
 }
 
 static void forget_change(void *owner, const struct key_use *use) {
@@ -184,45 +162,35 @@ static void forget_change(void *owner, const struct key_use *use) {
     if (key) key->changed = false;
 }
 
-static bool copy_element(void *out, struct slice element) {
-    buf_append_slice(out, element);
-    return true;
+static void take_split_record(void *owner, int db, const struct slice *argv, int argc) {
+    struct work *w = ((struct record *)owner)->effects->work;
+    const struct work_key *key = work_find_key(w, db, argv[1]);
+    must(key != NULL);
+    put_record(w, key, argv, argc);
 }
 
-static void split_list_move(const struct record *r, bool from_left, bool to_left) {
+static void take_split_value(void *owner, int db, struct slice name) {
+    const struct record *r = owner;
     struct work *w = r->effects->work;
-    const struct entry *list = value_of(w, r->second);
-    struct buf element = {0};
-    must(list != NULL);
-    list_range(list, to_left ? 0 : list_count(list) - 1, 1, false, copy_element, &element);
-    const struct slice pop[] = {from_left ? SLICE("LPOP") : SLICE("RPOP"), r->first->id.name};
-    const struct slice push[] = {
-        to_left ? SLICE("LPUSH") : SLICE("RPUSH"), r->second->id.name, {buf_cstr(&element), element.len}};
-    put_record(w, r->first, pop, 2);
-    put_record(w, r->second, push, 3);
-    buf_deinit(&element);
+    struct work_key *key = work_find_key(w, db, name);
+    if (key == NULL || !key->changed) return;
+    /* Only `effect values` vouches that the value is no excerpt. */
+    must(r->words.spec->across->effect == EFFECT_VALUES || value_of(w, key) == NULL);
+    key->changed = false;
+    put_value(w, key);
 }
 
 static void split(struct record *r) {
-    struct work *w = r->effects->work;
-    const struct slice *argv = r->words.argv;
     r->effects->splitting = true;
-    switch (r->words.spec->id) {
-    case CMD_LMOVE: split_list_move(r, slice_is(argv[3], "left"), slice_is(argv[4], "left")); break;
-    case CMD_RPOPLPUSH: split_list_move(r, false, true); break;
-    case CMD_SMOVE:
-        put_record(w, r->first, (struct slice[]){SLICE("SREM"), argv[1], argv[3]}, 3);
-        put_record(w, r->second, (struct slice[]){SLICE("SADD"), argv[2], argv[3]}, 3);
-        break;
-    default: needs_each_key(w->context->keyspace, &r->words, put_if_changed, r);
-    }
+    unit_split_record(r->effects->work->context->keyspace, &r->words,
+                      &(struct effect_sink){r, take_split_record, take_split_value});
     r->effects->splitting = false;
 }
 
 /* Some commands journal their result as a SET, which would give it another encoding. */
 static void forward(const struct record *r) {
     struct work *w = r->effects->work;
-    const struct entry *e = r->words.spec->id == CMD_SET ? value_of(w, r->first) : NULL;
+    const struct entry *e = r->words.spec->across->loses_encoding ? value_of(w, r->first) : NULL;
     if (e && payload_form_of(e) != PAYLOAD_USUAL)
         put_value(w, r->first);
     else
@@ -231,19 +199,18 @@ static void forward(const struct record *r) {
 
 static bool take_record(void *owner, int db_index, const struct slice *argv, int argc) {
     struct work_effects *fx = owner;
-    const struct keyspace *ks = fx->work->context->keyspace;
     const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
     if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
     if (spec == NULL || fx->splitting) return false;
     struct record r = {.effects = fx, .words = {spec, argv, argc, db_index}};
-    needs_each_key(ks, &r.words, note_key, &r);
+    each_key(&r, note_key);
     if (r.first == NULL) return false;
     update_payloads(&r);
     if (r.spans)
         split(&r);
     else if (r.first->part != OWN_PART && !fx->step->rehearsed)
         forward(&r);
-    needs_each_key(ks, &r.words, forget_change, &r);
+    each_key(&r, forget_change);
     return r.spans || r.first->part != OWN_PART;
 }
 
@@ -291,22 +258,21 @@ static void check_declared(void *owner, const struct key_use *use) {
 static const char *refusal(void *owner, const struct call *call) {
     struct work_effects *fx = owner;
     const struct keyspace *ks = call->keyspace;
-    struct words words = {call->spec, call->argv, call->argc, call->db->number};
+    struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
     const char *error = needs_refusal(&words);
     if (error) return error;
-    if (call->spec->id == CMD_SPUBLISH && !keyspace_serves_slot(ks, slots_of_key(call->argv[1])))
+    if (command_has_slot_without_key(call->spec) && !keyspace_serves_slot(ks, slots_of_key(call->argv[1])))
         return "ERR not allowed across shards: a script cannot SPUBLISH to another shard's channel";
     buf_clear(&fx->refusal);
-    needs_each_key(ks, &words, check_declared, &(struct key_check){fx, call});
+    command_each_key(&words, ks->conf.databases, check_declared, &(struct key_check){fx, call});
     return fx->refusal.len ? buf_cstr(&fx->refusal) : NULL;
 }
 
 static bool moves_data(void *owner, const struct call *call) {
-    const struct work *w = ((struct work_effects *)owner)->work;
-    if (!needs_is_transfer(call->spec)) return false;
-    const struct work_key *from = work_find_key(w, call->db->number, call->argv[1]);
-    const struct work_key *to = work_find_key(w, call->db->number, call->argv[2]);
-    return from && to && from->part != to->part;
+    struct record r = {.effects = owner, .words = {call->spec, call->argv, call->argc, call->db->number}};
+    if (!(call->spec->flags & COMMAND_WRITE) || (call->spec->flags & COMMAND_DENYOOM)) return false;
+    each_key(&r, note_key);
+    return r.spans && r.stores;
 }
 
 /* --- begin and end --- */

@@ -3,7 +3,6 @@
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
-#include "server/types/stream/commands/stream_common.h"
 
 /* A borrowed key that is due must expire once: here, before a command at its participant meets it. */
 static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
@@ -48,23 +47,22 @@ static void run_step(struct work_effects *fx, struct work_step *step) {
     step->reply_len = replies->len - step->reply_at;
 }
 
-/* Whether one stream's share of an XREADGROUP is going to fail. Its key and id are the last two words. */
-static bool group_read_fails(struct work *w, const struct work_step *step, struct slice group) {
+static bool would_fail(struct work *w, const struct work_step *step) {
+    const struct command_helpers *helpers = work_helpers_of(step->words.spec);
     struct call call;
-    struct stream_id id;
+    must(helpers->would_fail != NULL);
     work_prepare_call(w->context, &call, &step->words);
-    const struct entry *e = key_read(&call, call.argc - 2, KEY_NO_TOUCH | KEY_NO_STATS);
-    struct slice after = stream_id_text(call.argv[call.argc - 1]);
-    return e == NULL || entry_type(e) != VALUE_STREAM || !stream_group_find(stream_of(e), group) ||
-           !(slice_is(after, ">") || stream_id_parse(after, 0, &id));
+    bool fails = helpers->would_fail(&call);
+    resp_writer_deinit(call.reply);
+    return fails;
 }
 
-/* If a share fails, only the first such one runs, for its error. */
-static void check_group_read(struct work_effects *fx, const struct work_command *c) {
+/* If a step would fail, only the first such one runs, for its error. */
+static void check_steps(struct work_effects *fx, const struct work_command *c) {
     struct work_step *steps = &fx->work->steps[c->first_step];
     for (size_t failing = 0; failing < c->step_count; failing++) {
         fx->step = &steps[failing];
-        if (!group_read_fails(fx->work, fx->step, c->group)) continue;
+        if (!would_fail(fx->work, fx->step)) continue;
         for (size_t i = 0; i < c->step_count; i++)
             steps[i].skipped = i != failing;
         break;
@@ -95,7 +93,7 @@ static void execute_command(struct work_effects *fx, struct work_command *c) {
     bool refused = c->cancelled || is_refused(w, c);
     for (size_t i = 0; i < c->step_count; i++)
         steps[i].skipped = refused;
-    if (!refused && c->merge == MERGE_STREAMS && c->group.ptr) check_group_read(fx, c);
+    if (!refused && work_is_checked(c)) check_steps(fx, c);
     for (size_t i = 0; i < c->step_count; i++) {
         fx->step = &steps[i];
         if (steps[i].skipped) continue;

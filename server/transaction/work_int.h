@@ -2,6 +2,7 @@
 #ifndef TORC_TRANSACTION_WORK_INT_H
 #define TORC_TRANSACTION_WORK_INT_H
 
+#include "server/commands/support/helpers.h"
 #include "server/exec/inner.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
@@ -62,7 +63,7 @@ struct work_use {
 
 /* A command, or the share of one key in a command that is split. */
 struct work_step {
-    struct words words;
+    struct command_words words;
     size_t first_use, use_count;
     size_t part;    /* where it runs */
     bool spans;     /* its keys are on several shards */
@@ -75,14 +76,11 @@ struct work_step {
     size_t reply_at, reply_len; /* in its part's replies */
 };
 
-enum merge { MERGE_NONE, MERGE_SUM, MERGE_OK, MERGE_VALUES, MERGE_STREAMS };
-
 struct work_command {
-    struct words words; /* owns argv */
-    enum merge merge;
-    struct slice *split_argv; /* owned: that of all its steps */
+    struct command_words words; /* owns argv */
+    enum split_kind split;      /* SPLIT_NONE: it is one step */
+    struct slice *split_argv;   /* owned: that of all its steps */
     size_t first_step, step_count;
-    struct slice group; /* of an XREADGROUP that is split */
     bool cancelled;
     size_t refusal_at, refusal_len; /* its reply in the coordinator's replies, if the user may not run it */
 };
@@ -126,9 +124,16 @@ static inline struct work_key *work_key_of(const struct work *w, const struct wo
     return &w->keys[w->uses[step->first_use + index].key];
 }
 
+/* Whether the command is split, and none of its steps may run unless all will succeed. */
+static inline bool work_is_checked(const struct work_command *c) {
+    return c->split != SPLIT_NONE && c->words.spec->across->checked_token;
+}
+
 /* --- work_context.c --- */
+/* Never NULL, but its members may be. */
+const struct command_helpers *work_helpers_of(const struct command_spec *spec);
 /* Fills in a call in the context's session. */
-void work_prepare_call(struct work_context *context, struct call *call, const struct words *words);
+void work_prepare_call(struct work_context *context, struct call *call, const struct command_words *words);
 /* Gives the positions that the session's replies would wait for to `to`, or forgets them if that is NULL. */
 void work_hand_over_waits(struct session *from, struct session *to);
 /* Journals a key's new value. */
@@ -153,7 +158,7 @@ void work_effects_begin(struct work_effects *effects, struct work *w);
 void work_effects_end(struct work_effects *effects);
 
 /* Appends the fields that WRITE_RUN and WRITE_REPLAY have in common. */
-void work_put_command(struct buf *writes, const struct words *command);
+void work_put_command(struct buf *writes, const struct command_words *command);
 
 /* --- work_ahead.c --- */
 /* Frees what was loaded and computed. */

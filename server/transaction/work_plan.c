@@ -2,7 +2,7 @@
  *
  *      commands ─► steps ─► keys, by shard ─► from the last step to the first: its place ─► requests
  *
- * MGET, MSET, DEL, XREAD and their kin are split into a step for each key. A step runs at the coordinator if
+ * A command that declares a split, such as MGET, has a step for each key. A step runs at the coordinator if
  * it is a script, if its keys are on several shards, or if it writes a key that a later step needs there. Any
  * other step runs on the shard of its keys. A participant gets its steps and the effects of the coordinator's
  * steps in their order, so each of them finds the keys as it would on one server. */
@@ -24,7 +24,7 @@ static void *grow(void *array, size_t count, size_t size) {
 struct planner {
     struct work *work;
     const struct work_map *map;
-    const struct words *words; /* whose keys are being added */
+    const struct command_words *words; /* whose keys are being added */
     const char *error;
 };
 
@@ -77,64 +77,56 @@ static bool is_script(const struct command_spec *spec) {
     return (spec->acl & ACL_SCRIPTING) && spec->key_spec_count;
 }
 
-static const struct work_step *add_step(struct planner *p, const struct words *words) {
+static const struct work_step *add_step(struct planner *p, const struct command_words *words) {
     struct work *w = p->work;
     struct work_step step = {.words = *words, .first_use = w->use_count};
     p->words = words;
-    needs_each_key(w->context->keyspace, words, add_use, p);
+    command_each_key(words, w->context->keyspace->conf.databases, add_use, p);
     step.use_count = w->use_count - step.first_use;
     if (step.use_count) step.part = work_key_of(w, &step, 0)->part;
-    if (words->spec->id == CMD_SPUBLISH) step.part = part_of_slot(p, slots_of_key(words->argv[1]));
+    if (command_has_slot_without_key(words->spec) && words->argc > 1)
+        step.part = part_of_slot(p, slots_of_key(words->argv[1]));
     for (size_t i = 1; i < step.use_count; i++)
         step.spans |= work_key_of(w, &step, i)->part != step.part;
     *APPEND(w->steps, w->step_count) = step;
     return &w->steps[w->step_count - 1];
 }
 
-/* How a command is split. Each step has the first `head` words, then `width` words of its own, which are
- * `distance` apart in the command. */
+/* Where the words of each key are in a command that is split:
+ *
+ *      MSET  a 1  b 2              XREAD STREAMS  a b  0 0
+ *      stride 2, distance 1        stride 1, distance 2
+ *
+ * Each step has the words before `first`, `width` words of its key, and those from `end` on. */
 struct split {
-    enum merge merge;
-    int head, width, distance;
+    int first, end, count;
+    int width, stride, distance;
 };
 
-static struct split split_of_stream_read(struct work_command *c) {
-    const struct slice *argv = c->words.argv;
-    int argc = c->words.argc, at = 1;
-    while (at < argc && !slice_is(argv[at], "streams")) {
-        bool names_group = slice_is(argv[at], "group");
-        if (names_group && at + 1 < argc && c->words.spec->id == CMD_XREADGROUP) c->group = argv[at + 1];
-        at += names_group ? 3 : slice_is(argv[at], "noack") ? 1 : 2;
-    }
-    int left = argc - at - 1;
-    return (struct split){left > 0 && left % 2 == 0 ? MERGE_STREAMS : MERGE_NONE, at + 1, 2, left / 2};
-}
-
-static struct split split_of(struct work_command *c) {
-    switch (c->words.spec->id) {
-    case CMD_DEL:
-    case CMD_UNLINK:
-    case CMD_EXISTS:
-    case CMD_TOUCH: return (struct split){MERGE_SUM, 1, 1, 1};
-    case CMD_MGET: return (struct split){MERGE_VALUES, 1, 1, 1};
-    case CMD_MSET: return (struct split){c->words.argc % 2 ? MERGE_OK : MERGE_NONE, 1, 2, 1};
-    case CMD_XREAD:
-    case CMD_XREADGROUP: return split_of_stream_read(c);
-    default: return (struct split){.merge = MERGE_NONE};
-    }
+/* Returns false if the command is not split, or its words do not fit. */
+static bool find_split(const struct work *w, const struct work_step *step, struct split *split) {
+    const struct command_spec *spec = step->words.spec;
+    if (!step->spans || spec->across->split == SPLIT_NONE) return false;
+    const struct command_key_spec *keys = &spec->key_specs[0];
+    int first = w->uses[step->first_use].use.arg, count = (int)step->use_count;
+    int width = keys->limit > 1 ? keys->limit : keys->step;
+    *split =
+        (struct split){first, first + count * width, count, width, keys->step, keys->limit > 1 ? count : 1};
+    return split->end == step->words.argc + keys->last + 1;
 }
 
 static void add_split_steps(struct planner *p, struct work_command *c, struct split split) {
-    int count = (c->words.argc - split.head) / split.width, argc = split.head + split.width;
-    struct slice *argv = c->split_argv = mem_alloc((size_t)count * (size_t)argc * sizeof(*argv));
-    for (int i = 0; i < count; i++, argv += argc) {
-        int first = split.head + (split.merge == MERGE_STREAMS ? i : i * split.width);
-        memcpy(argv, c->words.argv, (size_t)split.head * sizeof(*argv));
+    const struct slice *given = c->words.argv;
+    int tail = c->words.argc - split.end, argc = split.first + split.width + tail;
+    struct slice *argv = c->split_argv = mem_alloc((size_t)split.count * (size_t)argc * sizeof(*argv));
+    for (int i = 0; i < split.count; i++, argv += argc) {
+        memcpy(argv, given, (size_t)split.first * sizeof(*argv));
         for (int k = 0; k < split.width; k++)
-            argv[split.head + k] = c->words.argv[first + k * split.distance];
-        add_step(p, &(struct words){c->words.spec, argv, argc, c->words.db});
+            argv[split.first + k] = given[split.first + i * split.stride + k * split.distance];
+        memcpy(argv + argc - tail, given + split.end, (size_t)tail * sizeof(*argv));
+        add_step(p, &(struct command_words){c->words.spec, argv, argc, c->words.db});
     }
-    c->merge = split.merge;
+    c->split = c->words.spec->across->split;
 }
 
 static const struct slice *copy_arguments(const struct slice *argv, int argc) {
@@ -165,8 +157,8 @@ static void add_command(struct planner *p, const struct command_spec *spec, cons
     const char *refusal = needs_refusal(&c->words);
     if (refusal) p->error = refusal;
     if (spec->id == CMD_SELECT) follow_select(w, argv[1]);
-    struct split split = add_step(p, &c->words)->spans ? split_of(c) : (struct split){.merge = MERGE_NONE};
-    if (split.merge != MERGE_NONE) {
+    struct split split;
+    if (find_split(w, add_step(p, &c->words), &split)) {
         w->use_count = w->steps[--w->step_count].first_use;
         add_split_steps(p, c, split);
     }
@@ -175,22 +167,19 @@ static void add_command(struct planner *p, const struct command_spec *spec, cons
 
 /* --- places --- */
 
-static bool keeps_stream_groups(const struct command_spec *spec) {
-    return (spec->acl & ACL_STREAM) && spec->parent != CMD_XGROUP;
-}
-
+/* A key that is borrowed but not used is only asked for a member (borrow_checked_members). */
 static bool writes_borrowed_key(const struct work *w, const struct work_step *step) {
     for (size_t i = 0; i < step->use_count; i++) {
         const struct work_key *key = work_key_of(w, step, i);
         if (!w->uses[step->first_use + i].use.writes || !key->borrowed) continue;
-        if (key->used || !keeps_stream_groups(step->words.spec)) return true;
+        if (key->used || !step->words.spec->across->keeps_members) return true;
     }
     return false;
 }
 
 static void place_step(struct work *w, struct work_step *step) {
     if (!step->spans && !is_script(step->words.spec) && !writes_borrowed_key(w, step)) return;
-    step->rehearsed = needs_is_push(step->words.spec);
+    step->rehearsed = step->words.spec->across->reply_needs_value;
     if (!step->rehearsed) step->part = OWN_PART;
     for (size_t i = 0; i < step->use_count; i++) {
         struct work_key *key = work_key_of(w, step, i);
@@ -200,13 +189,18 @@ static void place_step(struct work *w, struct work_step *step) {
     }
 }
 
-/* XREADGROUP changes no stream unless all of them have the group, so the coordinator asks for that. */
-static void borrow_groups(struct work *w, const struct work_command *c) {
-    for (size_t i = c->first_step; i < c->first_step + c->step_count; i++) {
-        struct work_key *key = w->steps[i].use_count ? work_key_of(w, &w->steps[i], 0) : NULL;
+/* XREADGROUP changes no stream unless all of them have the group, so the coordinator asks for that. A word
+ * that only looks like the token adds a name, which does no harm. */
+static void borrow_checked_members(struct work *w, const struct work_command *c) {
+    const struct slice *argv = c->words.argv;
+    for (const struct work_step *step = &w->steps[c->first_step];
+         step < &w->steps[c->first_step + c->step_count]; step++) {
+        struct work_key *key = step->use_count ? work_key_of(w, step, 0) : NULL;
         if (key == NULL || key->part == OWN_PART) continue;
         key->borrowed = true;
-        fields_put_bytes(&key->needs.names, c->group);
+        for (int i = 2; i < w->uses[step->first_use].use.arg; i++)
+            if (slice_is(argv[i - 1], c->words.spec->across->checked_token))
+                fields_put_bytes(&key->needs.names, argv[i]);
     }
 }
 
@@ -215,7 +209,7 @@ static void place_commands(struct work *w) {
         const struct work_command *c = &w->commands[i];
         for (size_t k = c->step_count; k-- > 0;)
             place_step(w, &w->steps[c->first_step + k]);
-        if (c->merge == MERGE_STREAMS && c->group.ptr) borrow_groups(w, c);
+        if (work_is_checked(c)) borrow_checked_members(w, c);
     }
 }
 
@@ -251,10 +245,12 @@ static void collect_flags(struct work *w, const struct call *call) {
         all |= flags;
         w->scripts |= is_script(step->words.spec);
         if (step->use_count == 0) w->shards[step->part].part.command_flags |= flags;
-        for (size_t k = 0; k < step->use_count; k++)
-            w->shards[work_key_of(w, step, k)->part].part.command_flags |= flags;
-        if (step->spans && needs_is_transfer(step->words.spec))
-            w->shards[work_key_of(w, step, 1)->part].part.command_flags |= COMMAND_DENYOOM;
+        for (size_t k = 0; k < step->use_count; k++) {
+            /* RENAME needs no memory on one server, but does on the shard that gets the value. */
+            bool gets_data = step->spans && w->uses[step->first_use + k].use.stores;
+            w->shards[work_key_of(w, step, k)->part].part.command_flags |=
+                flags | (gets_data ? COMMAND_DENYOOM : 0);
+        }
         if (has_unknown_flags(step, call)) mark_script_shards(w, step);
     }
     w->read_only = !(all & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
@@ -321,15 +317,11 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
 /* --- equal pops --- */
 
 bool work_is_pop(const struct work *w) {
-    if (w->is_exec) return false;
-    const struct command_spec *spec = w->commands[0].words.spec;
-    if (spec->flags & COMMAND_BLOCKING) return !(spec->acl & ACL_STREAM);
-    return spec->id == CMD_LMOVE || spec->id == CMD_RPOPLPUSH || spec->id == CMD_LMPOP ||
-           spec->id == CMD_ZMPOP;
+    return !w->is_exec && w->commands[0].words.spec->across->pops;
 }
 
 bool work_is_same_pop(const struct work *a, const struct work *b) {
-    const struct words *x = &a->commands[0].words, *y = &b->commands[0].words;
+    const struct command_words *x = &a->commands[0].words, *y = &b->commands[0].words;
     if (x->spec != y->spec || x->argc != y->argc || x->db != y->db) return false;
     for (int i = 1; i < x->argc; i++)
         if (!slice_eq(x->argv[i], y->argv[i])) return false;
@@ -338,7 +330,7 @@ bool work_is_same_pop(const struct work *a, const struct work *b) {
 
 /* A pop is one step, and its repetitions add no key, so no map is needed. */
 void work_repeat(struct work *w, size_t times) {
-    struct words pop = w->commands[0].words;
+    struct command_words pop = w->commands[0].words;
     if (times == 1 && w->command_count == 1) return;
     must(work_is_pop(w) && w->commands[0].step_count == 1);
     while (w->command_count > 1)

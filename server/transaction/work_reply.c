@@ -39,12 +39,12 @@ static int64_t number_of(struct slice reply) {
     return line_len > 3 && num_parse_int64(reply.ptr + 1, line_len - 3, &number) && number > 0 ? number : 0;
 }
 
-static void write_header(struct resp_writer *out, enum merge merge, int64_t sum) {
-    switch (merge) {
-    case MERGE_SUM: resp_int(out, sum); break;
-    case MERGE_OK: resp_ok(out); break;
-    case MERGE_VALUES: resp_array(out, (size_t)sum); break;
-    case MERGE_STREAMS:
+static void write_header(struct resp_writer *out, enum split_kind split, int64_t sum) {
+    switch (split) {
+    case SPLIT_SUM: resp_int(out, sum); break;
+    case SPLIT_OK: resp_ok(out); break;
+    case SPLIT_GATHER: resp_array(out, (size_t)sum); break;
+    case SPLIT_KEYED:
         if (sum == 0)
             resp_null_array(out);
         else if (out->proto == 3)
@@ -52,7 +52,7 @@ static void write_header(struct resp_writer *out, enum merge merge, int64_t sum)
         else
             resp_array(out, (size_t)sum);
         break;
-    case MERGE_NONE: break;
+    case SPLIT_NONE: break;
     }
 }
 
@@ -66,13 +66,13 @@ static void write_reply(const struct work *w, const struct work_command *c, stru
     for (size_t i = 0; i < c->step_count; i++) {
         if (steps[i].skipped) continue;
         struct slice reply = reply_of(w, &steps[i]);
-        if (c->merge == MERGE_NONE || reply.ptr[0] == '-') {
+        if (c->split == SPLIT_NONE || reply.ptr[0] == '-') {
             resp_raw(out, reply.ptr, reply.len);
             return;
         }
         sum += number_of(reply);
     }
-    write_header(out, c->merge, sum);
+    write_header(out, c->split, sum);
     for (size_t i = 0; i < c->step_count; i++) {
         struct slice body = steps[i].skipped ? SLICE("") : body_of(reply_of(w, &steps[i]));
         if (body.len) resp_raw(out, body.ptr, body.len);

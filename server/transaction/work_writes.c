@@ -1,6 +1,5 @@
 /* A participant reads its writes (enum write_op) twice. The first pass checks them and builds the values that
  * they carry, in steps. The second applies them, at once and without a way to fail. */
-#include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/reaper.h"
@@ -29,7 +28,7 @@ struct op {
     int64_t time_ms; /* the time, or a deadline */
     uint8_t proto;
     bool no_touch, changed;
-    struct words command;
+    struct command_words command;
     struct txn_key key;
     enum payload_form form;
     struct slice payload, event, subkeys;
@@ -60,12 +59,12 @@ static int read_database(const struct work_writes *ws, struct fields *in) {
     return (int)fields_number(in, (uint64_t)ws->context->keyspace->conf.databases - 1);
 }
 
-static bool is_data_command(const struct words *c) {
+static bool is_data_command(const struct command_words *c) {
     return c->spec && command_arity_ok(c->spec, c->argc) && c->spec->key_spec_count &&
            !(c->spec->acl & (ACL_SCRIPTING | ACL_TRANSACTION)) && needs_refusal(c) == NULL;
 }
 
-static void read_command(struct work_writes *ws, struct fields *in, struct words *c) {
+static void read_command(struct work_writes *ws, struct fields *in, struct command_words *c) {
     c->db = read_database(ws, in);
     struct slice name = fields_bytes(in);
     size_t argc = fields_number(in, in->rest.len < INT32_MAX ? in->rest.len : INT32_MAX);

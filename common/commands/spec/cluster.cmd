@@ -501,6 +501,7 @@ CLUSTERSCAN -2
   tips        nondeterministic_output request_policy:special response_policy:special
   complexity  O(1) for every call, O(N) for a complete iteration over N keys
   route       refused
+  across      refused
   args
     cursor string
     pattern? pattern MATCH
@@ -537,6 +538,7 @@ TRIMSLOTS -5
   acl         keyspace dangerous
   complexity  O(S) where S is the number of slots; memory is freed in the background
   route       refused
+  across      keeps_keys
   args
     ranges block RANGES
       numranges integer

@@ -362,6 +362,7 @@ ECHO 2
   flags       loading stale fast
   complexity  O(1)
   route       local
+  across      allowed
   args
     message string
   reply       bulk
@@ -393,6 +394,7 @@ PING -1
   tips        request_policy:all_shards response_policy:all_succeeded
   complexity  O(1)
   route       local
+  across      allowed
   args
     message? string
   reply       simple | bulk | resp2 [bulk "pong", bulk]
@@ -423,6 +425,7 @@ SELECT 2
   flags       loading stale fast
   complexity  O(1)
   route       local
+  across      allowed
   args
     index integer
   reply       simple "OK"

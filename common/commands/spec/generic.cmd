@@ -11,6 +11,9 @@ COPY -3
   key         RO access at 1
   key         OW update at 2
   route       one-slot
+  effect      values
+  database    after DB from 3
+  across      copies_value
   args
     source key @0
     destination key @1
@@ -29,7 +32,9 @@ DEL -2
               the number of elements in the list, set, sorted set or hash. Removing a single key
               that holds a string value is O(1).
   key         RM delete at 1 to -1
+  needs       nothing
   route       split:sum
+  effect      values
   args
     key+ key @0
   reply       int >=0
@@ -71,6 +76,7 @@ EXPIRE -3
   complexity  O(1)
   history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
   key         RW update at 1
+  needs       deadline
   route       one-slot
   args
     key key @0
@@ -90,6 +96,7 @@ EXPIREAT -3
   complexity  O(1)
   history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
   key         RW update at 1
+  needs       deadline
   route       one-slot
   args
     key key @0
@@ -145,6 +152,8 @@ MIGRATE -6
   key         RW access delete incomplete after KEYS from -2 to -1
   extract     migrate
   route       refused
+  effect      rewritten
+  across      refused
   args
     host string
     port integer
@@ -171,6 +180,8 @@ MOVE 3
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  database    at 2
+  across      copies_value
   args
     key key @0
     db integer
@@ -250,6 +261,7 @@ PERSIST 2
   flags       write fast
   complexity  O(1)
   key         RW update at 1
+  needs       deadline
   route       one-slot
   args
     key key @0
@@ -263,6 +275,7 @@ PEXPIRE -3
   complexity  O(1)
   history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
   key         RW update at 1
+  needs       deadline
   route       one-slot
   args
     key key @0
@@ -282,6 +295,7 @@ PEXPIREAT -3
   complexity  O(1)
   history     7.0.0 Added options: `NX`, `XX`, `GT` and `LT`.
   key         RW update at 1
+  needs       deadline
   route       one-slot
   args
     key key @0
@@ -338,6 +352,8 @@ RENAME 3
   key         RW access delete at 1
   key         OW update at 2
   route       one-slot
+  effect      values
+  across      copies_value
   args
     key key @0
     newkey key @1
@@ -354,6 +370,8 @@ RENAMENX 3
   key         RW access delete at 1
   key         OW insert at 2
   route       one-slot
+  effect      values
+  across      copies_value
   args
     key key @0
     newkey key @1
@@ -419,6 +437,7 @@ SORT -2
               anywhere in the argument array
   extract     sort
   route       one-slot
+  effect      values
   args
     key key @0
     by-pattern? pattern BY @1 shown=pattern
@@ -508,7 +527,9 @@ UNLINK -2
               different thread in order to reclaim memory, where N is the number of allocations the
               deleted objects where composed of.
   key         RM delete at 1 to -1
+  needs       nothing
   route       split:sum
+  effect      values
   args
     key+ key @0
   reply       int >=0

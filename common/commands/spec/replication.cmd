@@ -260,6 +260,7 @@ WAIT 3
   tips        request_policy:all_shards response_policy:agg_min
   complexity  O(1)
   route       private:wait
+  across      allowed
   args
     numreplicas integer
     timeout integer

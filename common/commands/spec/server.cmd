@@ -352,6 +352,7 @@ CONFIG GET -3
   complexity  O(N) when N is the number of configuration parameters provided
   history     7.0.0 Added the ability to pass multiple pattern parameters in one call
   route       all-shards:any
+  across      allowed
   args
     parameter+ string
   reply       map of bulk -> bulk

@@ -4,9 +4,8 @@
  * The coordinator tracks no keys for a caching client. So the proxy first reads each key with EXISTS on the
  * client's tracking connections: from then on the key's owner reports every change. */
 #include "proxy/clients/transactions/across.h"
-#include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/commands/keys.h"
+#include "common/commands/across.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/routing/redirect.h"
@@ -174,7 +173,7 @@ static void retry_because_down(struct across *a, const struct upstream *u) {
 }
 
 static void check_owner(struct across *a, const struct command_spec *spec, struct slice key) {
-    if (a->owner_checks++ < OWNER_CHECKS_MAX && spec->id != CMD_SPUBLISH)
+    if (a->owner_checks++ < OWNER_CHECKS_MAX && !command_has_slot_without_key(spec))
         redirect_find_key_owner(a->clients, client_of(a)->db, key);
 }
 

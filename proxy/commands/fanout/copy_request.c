@@ -14,6 +14,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/commands/across.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/commands/fanout/merge.h"
 #include "proxy/servers/tracking/tracking_conns.h"
@@ -58,12 +59,7 @@ bool copy_request_flushes(const struct command_spec *spec) {
 }
 
 bool copy_request_has_patterns(const struct command_spec *spec, const struct slice *argv, int argc) {
-    if (spec->id != CMD_SORT && spec->id != CMD_SORT_RO) return false;
-    for (int i = 3; i < argc; i++)
-        if ((slice_is(argv[i - 1], "by") || slice_is(argv[i - 1], "get")) && argv[i].len &&
-            memchr(argv[i].ptr, '*', argv[i].len))
-            return true;
-    return false;
+    return command_next_pattern(spec, argv, argc, 0) != 0;
 }
 
 bool copy_request_is_needed(const struct client *c, const struct command_spec *spec, uint32_t place) {
@@ -78,24 +74,11 @@ bool copy_request_is_needed(const struct client *c, const struct command_spec *s
     return false;
 }
 
-static int db_in(struct slice word) {
-    int64_t db;
-    return num_parse_int64(word.ptr, word.len, &db) && db >= 0 && db <= INT32_MAX ? (int)db : -1;
-}
-
-/* The database that MOVE or COPY writes to, or -1. */
-static int other_db(const struct command_spec *spec, const struct slice *argv, int argc) {
-    int db = spec->id == CMD_MOVE ? db_in(argv[2]) : -1;
-    for (int i = 3; spec->id == CMD_COPY && i + 1 < argc; i++)
-        if (slice_is(argv[i], "db")) db = db_in(argv[++i]);
-    return db;
-}
-
 struct hint_keys copy_request_keys(const struct client *c, const struct command_spec *spec,
                                    const struct slice *argv, int argc) {
     struct key_refs *refs = &commands_of(c)->keys;
     if (command_keys(spec, argv, argc, refs) != KEYS_OK || refs->count == 0) return (struct hint_keys){0};
-    int other = other_db(spec, argv, argc);
+    int other = command_other_database(spec, argv, argc);
     unsigned named = (unsigned)refs->count, count = named + (other >= 0);
     struct buf bytes = {0};
     buf_reserve(&bytes, count * sizeof(struct slice));
@@ -376,7 +359,8 @@ static void run_flush(struct client *c, struct request *part, const struct slice
     unsigned i = 0;
     q->dbs = q->spec->id == CMD_FLUSHALL  ? HINTS_ALL_DBS
              : q->spec->id == CMD_FLUSHDB ? hints_db_bit(c->db)
-                                          : hints_db_bit(db_in(argv[1])) | hints_db_bit(db_in(argv[2]));
+                                          : hints_db_bit(command_database_number(argv[1])) |
+                                                hints_db_bit(command_database_number(argv[2]));
     hints_write_begins(c->thread, q->keys);
     TOPOLOGY_FOR(shard, c->servers->map) {
         struct backend *b = connect_copy(q, c, i, shard);

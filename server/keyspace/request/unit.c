@@ -10,6 +10,7 @@
 #include "server/keyspace/request/unit.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/commands/across.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/call.h"
@@ -199,6 +200,21 @@ void unit_journal_words(struct call *call, int argc, ...) {
     unit_journal(call, argv, argc);
 }
 
+void unit_note_element(struct keyspace *ks, struct slice element) {
+    struct unit *u = &ks->unit;
+    if (likely(u->tap == NULL && ks->borrowed == NULL)) return;
+    buf_clear(&u->element);
+    buf_append_slice(&u->element, element);
+    u->has_element = true;
+}
+
+void unit_split_record(struct keyspace *ks, const struct command_words *record,
+                       const struct effect_sink *sink) {
+    struct unit *u = &ks->unit;
+    struct slice element = u->element.len ? buf_slice(&u->element) : SLICE("");
+    command_split_effect(record, ks->conf.databases, u->has_element ? &element : NULL, sink);
+}
+
 void unit_journal_none(struct call *call) {
     call->keyspace->unit.replaced = true;
 }
@@ -352,6 +368,8 @@ void unit_end(struct keyspace *ks, struct call *call) {
         if (together) unit_exec_end(ks);
         buf_recycle(&u->records);
         u->record_count = 0;
+        if (unlikely(u->has_element)) buf_deinit(&u->element);
+        u->has_element = false;
     }
     u->replaced = false;
     u->dirty = 0;
@@ -378,6 +396,7 @@ void unit_deinit(struct keyspace *ks) {
     buf_deinit(&ks->unit.keys);
     buf_deinit(&ks->unit.subkeys);
     buf_deinit(&ks->unit.records);
+    buf_deinit(&ks->unit.element);
     buf_deinit(&ks->unit.held);
     mem_free(ks->unit.changes);
     memset(&ks->unit, 0, sizeof(ks->unit));

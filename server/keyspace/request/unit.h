@@ -13,7 +13,9 @@
 #include <stdint.h>
 
 struct call;
+struct command_words;
 struct database;
+struct effect_sink;
 struct keyspace;
 
 /* Classes of keyspace events; the letters of notify-keyspace-events. */
@@ -93,6 +95,8 @@ struct unit {
     /* what replaces the command's own text in the journal: argument counts and arguments, flattened */
     struct buf records;
     uint32_t record_count;
+    struct buf element; /* unit_note_element */
+    bool has_element;
     bool replaced;                   /* unit_journal_none or _replace was called */
     bool not_to_file, not_to_stream; /* unit_route */
     struct buf held; /* records of an EXEC that wait for a second one, or, `patient`, for its end */
@@ -139,6 +143,12 @@ static inline void unit_outdated(struct keyspace *ks, struct database *db, struc
 /* The journal gets this instead of the command as it was sent (several calls: several records). */
 void unit_journal(struct call *call, const struct slice *argv, int argc);
 void unit_journal_words(struct call *call, int argc, ...); /* argc terminated strings */
+/* Notes the `$element` of the command's `effect` lines (common/commands/README.md). It is copied if the
+ * record may have to be split by key. */
+void unit_note_element(struct keyspace *ks, struct slice element);
+/* For the tap and for borrowed keys, while they take the record: splits it by key (command_split_effect). */
+void unit_split_record(struct keyspace *ks, const struct command_words *record,
+                       const struct effect_sink *sink);
 /* The journal gets nothing of this command. */
 void unit_journal_none(struct call *call);
 /* A record beside the command, before it (deletion of an expired key). */

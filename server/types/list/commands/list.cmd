@@ -8,8 +8,11 @@ BLMOVE 6
   flags       write denyoom blocking
   complexity  O(1)
   key         RW access delete at 1
+  needs       end LEFT at 3
   key         RW insert at 2
+  needs       nothing
   route       private:blocking
+  effect      rewritten
   args
     source key @0
     destination key @1
@@ -30,7 +33,9 @@ BLMPOP -5
   complexity  O(N+M) where N is the number of provided keys and M is the number of elements
               returned.
   key         RW access delete at 2 count 0 first 1
+  needs       end LEFT at keys+1 count at keys+3
   route       private:blocking
+  effect      rewritten
   args
     timeout double
     numkeys integer
@@ -49,7 +54,9 @@ BLPOP -3
   complexity  O(N) where N is the number of provided keys.
   history     6.0.0 `timeout` is interpreted as a double instead of an integer.
   key         RW access delete at 1 to -2
+  needs       first
   route       private:blocking
+  effect      rewritten
   args
     key+ key @0
     timeout double
@@ -63,7 +70,9 @@ BRPOP -3
   complexity  O(N) where N is the number of provided keys.
   history     6.0.0 `timeout` is interpreted as a double instead of an integer.
   key         RW access delete at 1 to -2
+  needs       last
   route       private:blocking
+  effect      rewritten
   args
     key+ key @0
     timeout double
@@ -78,8 +87,11 @@ BRPOPLPUSH 4
   history     6.0.0 `timeout` is interpreted as a double instead of an integer.
   deprecated  6.2.0 `BLMOVE` with the `RIGHT` and `LEFT` arguments
   key         RW access delete at 1
+  needs       last
   key         RW insert at 2
+  needs       nothing
   route       private:blocking
+  effect      rewritten
   args
     source key @0
     destination key @1
@@ -138,8 +150,14 @@ LMOVE 5
   flags       write denyoom
   complexity  O(1)
   key         RW access delete at 1
+  needs       end LEFT at 3
   key         RW insert at 2
+  needs       nothing
   route       one-slot
+  effect      LPOP $1 if $3 is LEFT
+  effect      RPOP $1 if $3 is RIGHT
+  effect      LPUSH $2 $element if $4 is LEFT
+  effect      RPUSH $2 $element if $4 is RIGHT
   args
     source key @0
     destination key @1
@@ -159,7 +177,9 @@ LMPOP -4
   complexity  O(N+M) where N is the number of provided keys and M is the number of elements
               returned.
   key         RW access delete at 1 count 0 first 1
+  needs       end LEFT at keys+1 count at keys+3
   route       one-slot
+  effect      rewritten
   args
     numkeys integer
     key+ key @0
@@ -177,6 +197,7 @@ LPOP -2
   complexity  O(N) where N is the number of elements returned
   history     6.2.0 Added the `count` argument.
   key         RW access delete at 1
+  needs       first count at 2
   route       one-slot
   args
     key key @0
@@ -210,7 +231,9 @@ LPUSH -3
               multiple arguments.
   history     2.4.0 Accepts multiple `element` arguments.
   key         RW insert at 1
+  needs       nothing
   route       one-slot
+  across      reply_needs_value
   args
     key key @0
     element+ string
@@ -225,7 +248,9 @@ LPUSHX -3
               multiple arguments.
   history     4.0.0 Accepts multiple `element` arguments.
   key         RW insert at 1
+  needs       nothing
   route       one-slot
+  across      reply_needs_value
   args
     key key @0
     element+ string
@@ -298,6 +323,7 @@ RPOP -2
   complexity  O(N) where N is the number of elements returned
   history     6.2.0 Added the `count` argument.
   key         RW access delete at 1
+  needs       last count at 2
   route       one-slot
   args
     key key @0
@@ -312,8 +338,12 @@ RPOPLPUSH 3
   complexity  O(1)
   deprecated  6.2.0 `LMOVE` with the `RIGHT` and `LEFT` arguments
   key         RW access delete at 1
+  needs       last
   key         RW insert at 2
+  needs       nothing
   route       one-slot
+  effect      RPOP $1
+  effect      LPUSH $2 $element
   args
     source key @0
     destination key @1
@@ -328,7 +358,9 @@ RPUSH -3
               multiple arguments.
   history     2.4.0 Accepts multiple `element` arguments.
   key         RW insert at 1
+  needs       nothing
   route       one-slot
+  across      reply_needs_value
   args
     key key @0
     element+ string
@@ -343,7 +375,9 @@ RPUSHX -3
               multiple arguments.
   history     4.0.0 Accepts multiple `element` arguments.
   key         RW insert at 1
+  needs       nothing
   route       one-slot
+  across      reply_needs_value
   args
     key key @0
     element+ string

@@ -191,6 +191,7 @@ static enum moved move(struct call *call, bool from_left, bool to_left) {
         rotate(call, &from, m.value, from_left, to_left);
     else
         move_between(call, &from, &to, m.value, from_left, to_left);
+    unit_note_element(call->keyspace, m.value);
     resp_bulk_slice(call->reply, m.value);
     if (m.value.ptr != m.room) mem_free_sized((char *)m.value.ptr, m.value.len);
     return MOVED;

@@ -10,6 +10,7 @@ SADD -3
               multiple arguments.
   history     2.4.0 Accepts multiple `member` arguments.
   key         RW insert at 1
+  needs       members from 2
   route       one-slot
   args
     key key @0
@@ -50,6 +51,7 @@ SDIFFSTORE -3
   key         OW update at 1
   key         RO access at 2 to -1
   route       one-slot
+  effect      values
   args
     destination key @0
     key+ key @1
@@ -92,8 +94,10 @@ SINTERSTORE -3
   complexity  O(N*M) worst case where N is the cardinality of the smallest set and M is the number
               of sets.
   key         RW update at 1
+  needs       nothing
   key         RO access at 2 to -1
   route       one-slot
+  effect      values
   args
     destination key @0
     key+ key @1
@@ -145,8 +149,12 @@ SMOVE 4
   flags       write fast
   complexity  O(1)
   key         RW access delete at 1
+  needs       members from 3
   key         RW insert at 2
+  needs       members from 3
   route       one-slot
+  effect      SREM $1 $3
+  effect      SADD $2 $3
   args
     source key @0
     destination key @1
@@ -193,6 +201,7 @@ SREM -3
   complexity  O(N) where N is the number of members to be removed.
   history     2.4.0 Accepts multiple `member` arguments.
   key         RW delete at 1
+  needs       members from 2
   route       one-slot
   args
     key key @0
@@ -238,6 +247,7 @@ SUNIONSTORE -3
   key         OW update at 1
   key         RO access at 2 to -1
   route       one-slot
+  effect      values
   args
     destination key @0
     key+ key @1

@@ -9,6 +9,7 @@ XACK -4
   complexity  O(1) for each message ID processed.
   key         RW update at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     group string
@@ -23,6 +24,7 @@ XACKDEL -6
   complexity  O(1) for each id, and for each group under DELREF and ACKED.
   key         RW update delete at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     group string
@@ -49,6 +51,7 @@ XADD -5
   key         RW update at 1
   note        UPDATE instead of INSERT because of the optional trimming feature
   route       one-slot
+  across      keeps_members
   args
     key key @0
     nomkstream? token NOMKSTREAM since=6.2.0
@@ -89,6 +92,7 @@ XAUTOCLAIM -6
               cleared from the PEL
   key         RW delete at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     group string
@@ -107,6 +111,7 @@ XCFGSET -2
   complexity  O(1)
   key         RW update at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     idmp-duration? integer IDMP-DURATION
@@ -122,6 +127,7 @@ XCLAIM -6
   complexity  O(log N) with N being the number of messages in the PEL of the consumer group.
   key         RW update at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     group string
@@ -144,6 +150,7 @@ XDEL -3
   complexity  O(1) for each single item to delete in the stream, regardless of the stream size.
   key         RW delete at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     id+ string
@@ -157,6 +164,7 @@ XDELEX -5
   complexity  O(1) for each id, and for each group under DELREF and ACKED.
   key         RW delete at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     condition? oneof
@@ -269,6 +277,7 @@ XIDMPRECORD 5
   complexity  O(1)
   key         RW update at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     pid string
@@ -369,6 +378,7 @@ XNACK -7
   complexity  O(1) for each id.
   key         RW update at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     group string
@@ -433,6 +443,7 @@ XREAD -4
   flags       readonly blocking
   key         RO access after STREAMS from 1 to -1 limit 2
   route       private:block-option
+  split       keyed
   args
     count? integer COUNT
     milliseconds? integer BLOCK
@@ -453,6 +464,9 @@ XREADGROUP -7
               order to serve the N clients blocked on the stream getting new data.
   key         RO access after STREAMS from 4 to -1 limit 2
   route       private:block-option
+  split       keyed checks GROUP
+  effect      rewritten
+  across      keeps_members
   args
     group-block block GROUP
       group string
@@ -494,6 +508,7 @@ XSETID -3
   history     7.0.0 Added the `entries_added` and `max_deleted_entry_id` arguments.
   key         RW update at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     last-id string
@@ -514,6 +529,7 @@ XTRIM -4
   history     8.2.0 Added the `KEEPREF`, `DELREF` and `ACKED` options.
   key         RW delete at 1
   route       one-slot
+  across      keeps_members
   args
     key key @0
     trim block

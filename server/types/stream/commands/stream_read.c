@@ -433,6 +433,25 @@ static void cmd_xreadgroup(struct call *call) {
     read_streams(call, &r);
 }
 
+/* Unlike check_streams, it neither touches the keys nor counts them as hits. */
+static bool group_read_would_fail(struct call *call) {
+    struct read_request r = {.grouped = true};
+    if (!parse_read_options(call, &r)) return true;
+    for (int key = r.first_key; key < r.first_key + r.streams; key++) {
+        const struct entry *e = key_read(call, key, KEY_NO_TOUCH | KEY_NO_STATS);
+        struct stream_id after;
+        if (e == NULL || entry_type(e) != VALUE_STREAM || !stream_group_find(stream_of(e), r.group) ||
+            !parse_after(call, &r, key + r.streams, stream_of(e), &after))
+            return true;
+    }
+    return false;
+}
+
+const struct command_helpers stream_read_helpers[] = {
+    {CMD_XREADGROUP, .would_fail = group_read_would_fail},
+    COMMAND_HELPERS_END,
+};
+
 const struct command_binding stream_read_bindings[] = {
     {CMD_XREAD, cmd_xread},
     {CMD_XREADGROUP, cmd_xreadgroup},

@@ -78,6 +78,7 @@ BITOP -4
   key         OW update at 2
   key         RO access at 3 to -1
   route       one-slot
+  effect      values
   args
     operation oneof
       and token AND

@@ -53,6 +53,7 @@ PFMERGE -2
   key         RW access insert at 1
   key         RO access at 2 to -1
   route       one-slot
+  effect      values
   args
     destkey key @0
     sourcekey* key @1

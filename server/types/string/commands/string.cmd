@@ -260,6 +260,7 @@ MSET -3
   complexity  O(N) where N is the number of keys to set.
   key         OW update at 1 to -1 step 2
   route       split:ok
+  effect      values
   args
     data+ block
       key key @0
@@ -275,6 +276,7 @@ MSETEX -4
   complexity  O(N) where N is the number of keys to set.
   key         OW update at 1 count 0 first 1 step 2
   route       split:min
+  effect      values
   args
     numkeys integer
     data+ block
@@ -299,6 +301,7 @@ MSETNX -3
   complexity  O(N) where N is the number of keys to set.
   key         OW insert at 1 to -1 step 2
   route       one-slot
+  effect      values
   args
     data+ block
       key key @0
@@ -335,6 +338,7 @@ SET -3
   note        RW and ACCESS due to the optional `GET` argument
   extract     set
   route       one-slot
+  across      loses_encoding
   args
     key key @0
     value string
@@ -437,6 +441,7 @@ RATELIMIT -6
   complexity  O(N) where N is the number of limits, at most 16.
   key         RW access update at 1 count 0 first 1 step 4
   route       one-slot
+  effect      values
   args
     numkeys integer
     limits+ block

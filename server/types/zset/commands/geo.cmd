@@ -81,6 +81,7 @@ GEORADIUS -6
   key         OW update after STORE from 6
   key         OW update after STOREDIST from 6
   route       one-slot
+  effect      values
   args
     key key @0
     longitude double
@@ -150,6 +151,7 @@ GEORADIUSBYMEMBER -5
   key         OW update after STORE from 5
   key         OW update after STOREDIST from 5
   route       one-slot
+  effect      values
   args
     key key @0
     member string
@@ -263,6 +265,7 @@ GEOSEARCHSTORE -8
   key         OW update at 1
   key         RO access at 2
   route       one-slot
+  effect      values
   args
     destination key @0
     source key @1

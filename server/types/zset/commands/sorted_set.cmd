@@ -9,7 +9,9 @@ BZMPOP -5
   complexity  O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of
               elements in the sorted set, and M being the number of elements popped.
   key         RW access delete at 2 count 0 first 1
+  needs       end MIN at keys+1 count at keys+3
   route       private:blocking
+  effect      rewritten
   args
     timeout double
     numkeys integer
@@ -28,7 +30,9 @@ BZPOPMAX -3
   complexity  O(log(N)) with N being the number of elements in the sorted set.
   history     6.0.0 `timeout` is interpreted as a double instead of an integer.
   key         RW access delete at 1 to -2
+  needs       last
   route       private:blocking
+  effect      rewritten
   args
     key+ key @0
     timeout double
@@ -42,7 +46,9 @@ BZPOPMIN -3
   complexity  O(log(N)) with N being the number of elements in the sorted set.
   history     6.0.0 `timeout` is interpreted as a double instead of an integer.
   key         RW access delete at 1 to -2
+  needs       first
   route       private:blocking
+  effect      rewritten
   args
     key+ key @0
     timeout double
@@ -125,6 +131,7 @@ ZDIFFSTORE -4
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
+  effect      values
   args
     destination key @0
     numkeys integer
@@ -195,6 +202,7 @@ ZINTERSTORE -4
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
+  effect      values
   args
     destination key @0
     numkeys integer
@@ -229,7 +237,9 @@ ZMPOP -4
   complexity  O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of
               elements in the sorted set, and M being the number of elements popped.
   key         RW access delete at 1 count 0 first 1
+  needs       end MIN at keys+1 count at keys+3
   route       one-slot
+  effect      rewritten
   args
     numkeys integer
     key+ key @0
@@ -260,6 +270,7 @@ ZPOPMAX -2
   complexity  O(log(N)*M) with N being the number of elements in the sorted set, and M being the
               number of elements popped.
   key         RW access delete at 1
+  needs       last count at 2
   route       one-slot
   args
     key key @0
@@ -274,6 +285,7 @@ ZPOPMIN -2
   complexity  O(log(N)*M) with N being the number of elements in the sorted set, and M being the
               number of elements popped.
   key         RW access delete at 1
+  needs       first count at 2
   route       one-slot
   args
     key key @0
@@ -372,6 +384,7 @@ ZRANGESTORE -5
   key         OW update at 1
   key         RO access at 2
   route       one-slot
+  effect      values
   args
     dst key @0
     src key @1
@@ -599,6 +612,7 @@ ZUNIONSTORE -4
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
+  effect      values
   args
     destination key @0
     numkeys integer

@@ -8,7 +8,6 @@
  * bits: so it is what Redis does. A union finds members that it has seen in a table. An intersection goes
  * over the smallest input and asks the others; a difference goes over the first and asks the others, the
  * largest first. */
-#include "server/types/zset/commands/zset_algebra.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -201,7 +200,7 @@ static size_t run(struct request *r, struct zset_build *build) {
 struct zset_algebra {
     struct request request;
     struct slice key; /* of the result */
-    zset_algebra_input *input;
+    result_input *input;
     void *owner;
     size_t visited, next; /* inputs to go over, and the one whose turn it is */
     uint64_t cursor;      /* in that one */
@@ -214,7 +213,18 @@ static void find_inputs(struct zset_algebra *a) {
         a->request.inputs[i].e = a->input(a->owner, a->request.inputs[i].arg);
 }
 
-struct zset_algebra *zset_algebra_begin(struct call *call, zset_algebra_input *input, void *owner) {
+static bool is_input(const struct entry *e) {
+    return entry_type(e) == VALUE_SET || entry_type(e) == VALUE_ZSET;
+}
+
+static void destroy_steps(void *state) {
+    struct zset_algebra *a = state;
+    zset_build_deinit(&a->build);
+    mem_free(a->request.inputs);
+    mem_free(a);
+}
+
+static void *begin_steps(struct call *call, result_input *input, void *owner) {
     unsigned id = call->spec->id;
     enum operation operation = id == CMD_ZUNIONSTORE   ? UNION
                                : id == CMD_ZINTERSTORE ? INTERSECTION
@@ -228,7 +238,7 @@ struct zset_algebra *zset_algebra_begin(struct call *call, zset_algebra_input *i
         .rules = zset_rules_of(call)};
     zset_build_init(&a->build, &a->rules, true);
     if (!parse(call, &a->request)) {
-        zset_algebra_destroy(&a);
+        destroy_steps(a);
         return NULL;
     }
     find_inputs(a);
@@ -236,7 +246,8 @@ struct zset_algebra *zset_algebra_begin(struct call *call, zset_algebra_input *i
     return a;
 }
 
-bool zset_algebra_step(struct zset_algebra *a, struct entry **result) {
+static bool take_step(void *state, struct entry **result) {
+    struct zset_algebra *a = state;
     struct request *r = &a->request;
     if (a->next == a->visited) {
         bool empty = a->build.count == 0;
@@ -250,12 +261,7 @@ bool zset_algebra_step(struct zset_algebra *a, struct entry **result) {
     return false;
 }
 
-void zset_algebra_destroy(struct zset_algebra **a) {
-    zset_build_deinit(&(*a)->build);
-    mem_free((*a)->request.inputs);
-    mem_free(*a);
-    *a = NULL;
-}
+static const struct result_steps result_steps = {is_input, begin_steps, take_step, destroy_steps};
 
 /* --- the commands --- */
 
@@ -329,4 +335,11 @@ const struct command_binding zset_algebra_bindings[] = {
     {CMD_ZINTER, cmd_zinter},         {CMD_ZINTERSTORE, cmd_zinterstore},
     {CMD_ZINTERCARD, cmd_zintercard}, {CMD_ZDIFF, cmd_zdiff},
     {CMD_ZDIFFSTORE, cmd_zdiffstore}, COMMAND_BINDINGS_END,
+};
+
+const struct command_helpers zset_algebra_helpers[] = {
+    {CMD_ZUNIONSTORE, .result_steps = &result_steps},
+    {CMD_ZINTERSTORE, .result_steps = &result_steps},
+    {CMD_ZDIFFSTORE, .result_steps = &result_steps},
+    COMMAND_HELPERS_END,
 };

@@ -1,0 +1,36 @@
+/* Optional functions of a command, with which the coordinator of a transaction across shards prepares it
+ * while its keys are locked (server/keyspace/request/borrowed.h). A family exports an array of them, which
+ * ends with COMMAND_HELPERS_END, and lists it in families.h. */
+#ifndef TORC_COMMANDS_HELPERS_H
+#define TORC_COMMANDS_HELPERS_H
+
+#include "server/keyspace/request/call.h"
+
+struct entry;
+
+/* Returns the value of the key argv[arg], or NULL. It is asked again in each step, because an entry may move,
+ * but the value stays the same. */
+typedef const struct entry *result_input(void *owner, int arg);
+
+/* Computes in steps what a command stores in its first key. The handler then finds it in `borrowed_keys`. */
+struct result_steps {
+    bool (*accepts)(const struct entry *input);
+    /* Reads the arguments, which stay borrowed. Returns NULL if they are wrong; the error was replied then.
+     */
+    void *(*begin)(struct call *call, result_input *input, void *owner);
+    /* Returns true at the end. *result is then the caller's; NULL if it is empty. */
+    bool (*step)(void *state, struct entry **result);
+    void (*destroy)(void *state);
+};
+
+struct command_helpers {
+    int id; /* enum command_id */
+    const struct result_steps *result_steps;
+    /* Required by `split … checks`. Whether the handler would reply an error. It changes nothing, and what it
+     * replies is discarded. */
+    bool (*would_fail)(struct call *call);
+};
+#define COMMAND_HELPERS_END                                                                                  \
+    { .id = -1 }
+
+#endif
