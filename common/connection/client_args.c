@@ -2,22 +2,23 @@
 #include "common/connection/client_args.h"
 #include "common/base/num.h"
 
-void client_run_switch(uint32_t *flags, uint32_t flag, const struct slice *argv, struct resp_writer *w) {
+uint64_t client_run_switch(uint64_t flags, uint64_t flag, const struct slice *argv, struct resp_writer *w) {
     bool on = slice_is(argv[2], "on");
     if (!on && !slice_is(argv[2], "off")) {
         resp_error(w, CLIENT_ERR_SYNTAX);
-        return;
+        return flags;
     }
-    *flags = on ? *flags | flag : *flags & ~flag;
     resp_ok(w);
+    return on ? flags | flag : flags & ~flag;
 }
 
 /* Unknown capabilities are accepted, so that a newer client can announce them to any server. */
-void client_run_capa(uint32_t *flags, uint32_t redirect_flag, const struct slice *argv, int argc,
-                     struct resp_writer *w) {
+uint64_t client_run_capa(uint64_t flags, uint64_t redirect_flag, const struct slice *argv, int argc,
+                         struct resp_writer *w) {
     for (int i = 2; i < argc; i++)
-        if (slice_is(argv[i], "redirect")) *flags |= redirect_flag;
+        if (slice_is(argv[i], "redirect")) flags |= redirect_flag;
     resp_ok(w);
+    return flags;
 }
 
 bool client_parse_reply(enum reply_mode *mode, const struct slice *argv, struct resp_writer *w) {

@@ -12,11 +12,11 @@ static inline bool client_args_fail(struct resp_writer *w, const char *error) {
     return false;
 }
 
-/* NO-EVICT, NO-TOUCH and IMPORT-SOURCE: sets or clears `flag` in *flags, and writes the reply. */
-void client_run_switch(uint32_t *flags, uint32_t flag, const struct slice *argv, struct resp_writer *w);
-/* CAPA: sets `redirect_flag` in *flags if the client names that capability, and writes the reply. */
-void client_run_capa(uint32_t *flags, uint32_t redirect_flag, const struct slice *argv, int argc,
-                     struct resp_writer *w);
+/* NO-EVICT, NO-TOUCH and IMPORT-SOURCE: returns `flags` with `flag` set or cleared, and writes the reply. */
+uint64_t client_run_switch(uint64_t flags, uint64_t flag, const struct slice *argv, struct resp_writer *w);
+/* CAPA: returns `flags`, with `redirect_flag` if the client names that capability, and writes the reply. */
+uint64_t client_run_capa(uint64_t flags, uint64_t redirect_flag, const struct slice *argv, int argc,
+                         struct resp_writer *w);
 
 enum reply_mode { REPLY_MODE_ON, REPLY_MODE_OFF, REPLY_MODE_SKIP };
 bool client_parse_reply(enum reply_mode *mode, const struct slice *argv, struct resp_writer *w);

@@ -67,7 +67,7 @@ void client_command_run(struct call *call, const struct command_spec *sub) {
     struct client *c = call->client;
     switch (sub->id) {
     case CMD_CLIENT_CAPA:
-        client_run_capa(&c->flags, CLIENT_REDIRECTS, call->argv, call->argc, call->reply);
+        c->flags = (uint32_t)client_run_capa(c->flags, CLIENT_REDIRECTS, call->argv, call->argc, call->reply);
         break;
     case CMD_CLIENT_GETNAME: client_run_getname(&c->names, call->reply); break;
     case CMD_CLIENT_ID: resp_int(call->reply, (int64_t)c->id); break;

@@ -9,7 +9,7 @@
 static void set_user(struct session *s, const struct acl_user *user) {
     s->user = user;
     if (user->unrestricted)
-        s->flags &= ~(uint32_t)SESSION_RESTRICTED;
+        s->flags &= ~(uint64_t)SESSION_RESTRICTED;
     else
         s->flags |= SESSION_RESTRICTED;
 }
@@ -21,7 +21,7 @@ bool acl_needs_no_password(const struct acl *acl) {
 void acl_reset_session(const struct acl *acl, struct session *s) {
     set_user(s, acl->registry.first);
     if (acl_registry_is_open(&acl->registry))
-        s->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
+        s->flags &= ~(uint64_t)SESSION_NEEDS_AUTH;
     else
         s->flags |= SESSION_NEEDS_AUTH;
 }
@@ -30,7 +30,7 @@ bool acl_login(struct acl *acl, const struct call *call, struct slice name, stru
     const struct acl_user *user = acl_registry_login(&acl->registry, name, password);
     if (user) {
         set_user(call->session, user);
-        call->session->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
+        call->session->flags &= ~(uint64_t)SESSION_NEEDS_AUTH;
         return true;
     }
     acl_note_denial(acl, call, DENIED_AUTH, call->argv[0], name);
@@ -42,7 +42,7 @@ void acl_login_by_certificate(struct acl *acl, struct session *s, struct slice n
         const struct acl_user *user = acl_find(acl, slice_of(name));
         if (user == NULL || !user->on) continue;
         set_user(s, user);
-        s->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
+        s->flags &= ~(uint64_t)SESSION_NEEDS_AUTH;
         return;
     }
     struct buf client = {0};
@@ -113,7 +113,7 @@ static void follow_change(void *arg, struct session *s) {
 /* The default user no longer needs a password, so sessions that have not logged in are authenticated now. */
 static void authenticate_default(void *arg, struct session *s) {
     const struct acl *acl = arg;
-    if (s->user == acl->registry.first) s->flags &= ~(uint32_t)SESSION_NEEDS_AUTH;
+    if (s->user == acl->registry.first) s->flags &= ~(uint64_t)SESSION_NEEDS_AUTH;
 }
 
 static void each_session(struct acl *acl, void (*visit)(void *arg, struct session *s), void *arg) {
@@ -160,8 +160,8 @@ struct acl *acl_create(struct conf *conf) {
 bool acl_start(struct acl *acl, const struct acl_parts *parts) {
     static const struct acl_registry_ops ops = {changed, ended};
     acl->parts = *parts;
-    acl->rights = (struct exec_rights){acl, acl_check_call, acl_allows};
-    exec_set_rights(parts->exec, &acl->rights);
+    exec_add_hook(parts->exec,
+                  &(struct exec_hook){HOOK_RIGHTS, acl, .admit = acl_admit, .sessions = SESSION_RESTRICTED});
     return acl_registry_start(
         &acl->registry,
         &(struct acl_registry_parts){

@@ -8,7 +8,6 @@
 struct acl {
     struct acl_registry registry;
     struct acl_parts parts;
-    struct exec_rights rights;
     struct buf text;                 /* the error text of the latest denial */
     uint64_t version;                /* raised whenever the users may have changed; never 0 */
     uint64_t digest, digest_version; /* the cache of acl_users_digest */
@@ -21,9 +20,7 @@ struct acl {
 /* Records a denial for ACL LOG and INFO. */
 void acl_note_denial(struct acl *acl, const struct call *call, enum denied reason, struct slice object,
                      struct slice user);
-/* The callbacks of struct exec_rights, for commands of restricted sessions. acl_check_call returns NULL or
- * the error, and records the denial; acl_allows only answers. */
-const char *acl_check_call(void *owner, const struct call *call);
-bool acl_allows(void *owner, const struct call *call);
+/* The hook for commands of restricted sessions. It records a denial, unless the call is a probe. */
+struct exec_verdict acl_admit(void *owner, struct call *call);
 
 #endif

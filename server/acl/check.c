@@ -25,8 +25,7 @@ static struct verdict check(const struct call *call) {
                         session_multi_database(call->session));
 }
 
-const char *acl_check_call(void *owner, const struct call *call) {
-    struct acl *acl = owner;
+static const char *refusal(struct acl *acl, const struct call *call) {
     struct verdict v = check(call);
     bool sorts = call->spec->id == CMD_SORT || call->spec->id == CMD_SORT_RO;
     if (v.denied == DENIED_NOTHING) {
@@ -48,6 +47,7 @@ const char *acl_check_call(void *owner, const struct call *call) {
     return buf_cstr(&acl->text);
 }
 
-bool acl_allows(void *owner, const struct call *call) {
-    return check(call).denied == DENIED_NOTHING;
+struct exec_verdict acl_admit(void *owner, struct call *call) {
+    if (likely(!(call->flags & CALL_PROBE))) return exec_refusal(refusal(owner, call));
+    return check(call).denied == DENIED_NOTHING ? EXEC_PASS : exec_refusal("NOPERM");
 }

@@ -35,10 +35,6 @@ static void published(void *owner, struct slice channel, struct slice message) {
     bus_publish(&((struct cluster *)owner)->bus, channel, message);
 }
 
-static bool always(void *owner) {
-    return true;
-}
-
 static void hide_others(struct cluster *c) {
     uint64_t hidden[SLOTS_COUNT / 64] = {0};
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
@@ -67,9 +63,8 @@ bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     if (!c->conf.enabled) return true;
     must(parts->keyspace->conf.slotted);
     c->started = true;
-    c->gate = (struct exec_gate){
-        .name = "cluster", .owner = c, .verbatim = true, .active = always, .check = cluster_check};
-    exec_add_gate(parts->exec, &c->gate);
+    exec_add_hook(parts->exec,
+                  &(struct exec_hook){HOOK_CLUSTER, c, .admit = cluster_admit, .verbatim = true});
     c->bus.io = parts->io;
     c->bus.log = parts->log;
     c->bus.tls = parts->tls;

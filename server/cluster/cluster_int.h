@@ -35,7 +35,6 @@ struct cluster {
     struct slot_set incoming_slots; /* those that the record's move is copying to this group */
     uint64_t shown_digest;          /* of the slots that are not hidden (common/slots/slot_digest.h) */
     struct bus bus;
-    struct exec_gate gate;
     bool crossing;                      /* see cluster_passed_crossing */
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */
 };
@@ -79,6 +78,8 @@ bool cluster_edit_single_node(struct call *call, struct buf *text);
 
 /* --- gate.c --- */
 const char *cluster_check(void *owner, const struct call *call);
+/* The same as a hook. */
+struct exec_verdict cluster_admit(void *owner, struct call *call);
 /* Whether this server serves the slot, be it as a replica. */
 static inline bool cluster_serves(const struct cluster *c, unsigned slot) {
     return slot_set_has(&c->served, slot);

@@ -28,7 +28,7 @@ static void cmd_readonly(struct call *call) {
 }
 
 static void cmd_readwrite(struct call *call) {
-    call->session->flags &= ~(uint32_t)SESSION_READONLY;
+    call->session->flags &= ~(uint64_t)SESSION_READONLY;
     resp_ok(call->reply);
 }
 

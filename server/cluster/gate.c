@@ -197,7 +197,8 @@ static inline bool slots_are_known(const struct call *call) {
     return call->hashes.all && call->hashes.slot && call->db->pins->count == 0;
 }
 
-static __attribute__((noinline)) const char *check_fully(struct cluster *c, const struct call *call) {
+__attribute__((noinline)) const char *cluster_check(void *owner, const struct call *call) {
+    struct cluster *c = owner;
     struct request_slots slots = {CLUSTER_NO_SLOT, call->session->key_share != KEY_SHARE_UNKNOWN};
     const char *error = NULL;
     if (unlikely(call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA))) return NULL;
@@ -237,11 +238,11 @@ static __attribute__((noinline)) const char *check_fully(struct cluster *c, cons
 }
 
 /* Most requests have one key, in a slot that this primary serves while nothing moves. */
-const char *cluster_check(void *owner, const struct call *call) {
+struct exec_verdict cluster_admit(void *owner, struct call *call) {
     struct cluster *c = owner;
     bool plain = slots_are_known(call) && call->hashes.count == 1 &&
                  cluster_serves(c, call->hashes.slot[0]) && !c->moving && !c->replica && cluster_is_up(c);
-    if (unlikely(!plain)) return check_fully(c, call);
+    if (unlikely(!plain)) return exec_refusal(cluster_check(c, call));
     c->crossing = false;
-    return NULL;
+    return EXEC_PASS;
 }

@@ -36,8 +36,8 @@ static void cmd_exists(struct call *call) {
 
 static void cmd_touch(struct call *call) {
     int64_t there = 0;
-    uint32_t no_touch = call->session->flags & SESSION_NO_TOUCH; /* TOUCH means it all the same */
-    call->session->flags &= ~(uint32_t)SESSION_NO_TOUCH;
+    uint64_t no_touch = call->session->flags & SESSION_NO_TOUCH; /* TOUCH means it all the same */
+    call->session->flags &= ~(uint64_t)SESSION_NO_TOUCH;
     for (int i = 1; i < call->argc; i++)
         there += key_read(call, i, KEY_TOUCH) != NULL;
     call->session->flags |= no_touch;

@@ -41,16 +41,12 @@ static void try_again(void *owner, struct blocked_state *state) {
     if (unlikely(s->flags & SESSION_CLOSE_NOW)) return;
     struct call call;
     begin_again(x, &call, state);
-    if (unlikely(pause_holds(x, &call))) {
-        x->pause.untried = true;
-        return;
-    }
     if (unlikely(hold_skips_blocked(x, &call))) return;
     struct resp_mark mark = resp_mark(call.reply);
     bool silent = is_silent(state);
-    s->flags &= ~(uint32_t)SESSION_BLOCKED;
+    s->flags &= ~(uint64_t)SESSION_BLOCKED;
     x->running = s;
-    exec_pass_and_run(x, &call);
+    exec_run_again(x, &call);
     x->running = NULL;
     if (!(call.flags & CALL_BLOCKED)) answered(x, s, silent, mark);
 }

@@ -2,8 +2,8 @@
  *
  *      net ── exec_batch ──► resolve names, hash keys ─► prefetch, some requests ahead
  *                              │
- *                              └─► for each request: gates (auth, context, registered ones)
- *                                    ─► queue in MULTI, or handler ─► epilogue of the write (unit)
+ *                              └─► for each request: hooks (hook.h), by rank
+ *                                    ─► handler ─► epilogue of the write (unit)
  *                                    ─► statistics ─► commit gate
  *
  * A batch is what all connections sent in one turn. Its requests run in order; those of a session that is
@@ -16,7 +16,7 @@
 #include "common/metrics/info.h"
 #include "server/exec/commit_gate.h"
 #include "server/exec/durability.h"
-#include "server/keyspace/request/call.h"
+#include "server/exec/hook.h"
 
 struct exec;
 struct histogram;
@@ -57,8 +57,8 @@ void exec_check_bound(const struct exec *x);
  * behind it are untouched. */
 size_t exec_batch(struct exec *x, struct exec_request *requests, size_t count, uint64_t until);
 
-/* Runs one command for a session without a connection (tests, loaders, scripts). No gates but the handler's
- * own when `flags` has CALL_REPLAYED. */
+/* Runs one command for a session without a connection (tests, loaders, scripts). With CALL_REPLAYED in
+ * `flags`, it meets only the hooks with `sees_replayed`. */
 void exec_one(struct exec *x, struct session *s, const struct slice *argv, int argc, uint32_t flags);
 
 /* The session of the request under way, NULL between requests. Messages for it wait until its command has
@@ -68,6 +68,8 @@ const struct session *exec_running_session(const struct exec *x);
 /* Lets go of what exec and the keyspace hold for a session that is about to be freed (MULTI queue, watches,
  * tasks). */
 void exec_session_gone(struct exec *x, struct session *s);
+/* `gone` is then called first. */
+void exec_on_session_gone(struct exec *x, void (*gone)(void *owner, struct session *s), void *owner);
 /* What RESET and DISCARD do to a transaction. */
 void exec_session_discard(struct exec *x, struct session *s);
 
@@ -136,118 +138,50 @@ size_t session_multi_bytes(const struct session *s);
 const struct command_spec *session_multi_at(const struct session *s, size_t at, const struct slice **argv,
                                             int *argc);
 
-/* --- gates: reasons not to run a command --- */
+/* --- hooks (hook.h) --- */
 
-/* Asked before a command runs or is queued, in the order of registration. `active` is asked once per batch
- * and after commands that configure; the others are not asked. `check` returns NULL to let it pass, or
- * the error ("OOM command not allowed …"), borrowed until the next call. */
-struct exec_gate {
-    const char *name;
-    void *owner;
-    bool (*active)(void *owner);
-    const char *(*check)(void *owner, const struct call *call);
-    bool verbatim; /* an EXEC that it refuses answers the error as it is, not as the reason of an EXECABORT */
-};
-void exec_add_gate(struct exec *x, const struct exec_gate *gate); /* borrowed for good */
+/* Copies the hook. Its rank must be free. */
+void exec_add_hook(struct exec *x, const struct exec_hook *hook);
+/* The sessions that it holds resume. */
+void exec_remove_hook(struct exec *x, enum hook_rank rank);
+bool exec_hook_is_active(const struct exec *x, enum hook_rank rank);
 
-/* Tells the flags of a command that runs a script, by what the script declares. For gates, as the spec's. */
-void exec_set_script_flags(struct exec *x, uint64_t (*flags)(void *owner, const struct call *call),
-                           void *owner);
-
-/* --- rights: commands that a user may not run --- */
-
-/* Asked about the commands of sessions with SESSION_RESTRICTED: before one runs or is queued, once more when
- * EXEC runs it, and by scripts for each of theirs (call->flags tell which). */
-struct exec_rights {
-    void *owner;
-    /* NULL: it may; or the error, borrowed until the next call. */
-    const char *(*refusal)(void *owner, const struct call *call);
-    bool (*allows)(void *owner, const struct call *call); /* the same, only out of curiosity */
-};
-void exec_set_rights(struct exec *x, const struct exec_rights *rights); /* borrowed for good */
-/* Why the session's user may not run this command; NULL: it may. And only whether it may. */
-const char *exec_refused_right(const struct exec *x, const struct call *call);
+/* For commands that do not pass through dispatch, as those of scripts: the error of the first gate, other
+ * than `except`, that refuses the call, and that gate's rank. NULL if all pass it. */
+const char *exec_ask_gates(const struct exec *x, struct call *call, enum hook_rank except,
+                           enum hook_rank *refuser);
+/* The same of one hook, which may only pass or refuse. */
+const char *exec_ask_hook(const struct exec *x, struct call *call, enum hook_rank rank);
+/* Why the session's user may not run this command, or NULL. The denial is logged. */
+const char *exec_refused_right(const struct exec *x, struct call *call);
+/* The same as a question, which logs nothing. */
 bool exec_has_right(const struct exec *x, const struct call *call);
 
-/* --- holds: writes to some keys, or all that touches data, wait a little --- */
+/* --- holds --- */
 
-/* While one is active, writes that touch a key that it holds wait, as in CLIENT PAUSE, until it is not. */
-struct exec_hold {
-    void *owner;
-    bool (*active)(void *owner); /* asked once per batch, and for each write meanwhile */
-    /* NULL: it holds all commands that read or write data, or tell others of it. */
-    bool (*holds)(void *owner, const struct database *db, struct slice key);
-    /* If set, it replaces `holds`, and is asked about every command: also about reads, about each command of
-     * an EXEC, and about a blocked command before that is tried again. */
-    bool (*holds_command)(void *owner, const struct database *db, const struct command_spec *spec,
-                          const struct slice *argv, int argc);
-    /* If set, it replaces both, and is asked once about a whole request or blocked command. `enqueue` follows
-     * at once for a request. It returns an error to refuse the request, or NULL: then the session is held,
-     * and the owner may resume it before the others (exec_resume_held). */
-    bool (*holds_call)(void *owner, const struct call *call);
-    const char *(*enqueue)(void *owner, const struct call *call);
-    /* exec's: */
-    bool skipped_blocked; /* a blocked command was not tried again */
-    struct link sessions; /* those that are held */
-    struct exec_hold *next;
-};
-void exec_add_hold(struct exec *x, struct exec_hold *hold); /* borrowed until it is removed */
-/* Its sessions resume. */
-void exec_remove_hold(struct exec *x, struct exec_hold *hold);
-/* Does nothing if the session is not held. */
+/* Each of these two can be a hook's `admit`. The first holds all commands that read or write data, the second
+ * all writes that name a key. */
+struct exec_verdict exec_hold_data_access(void *owner, struct call *call);
+struct exec_verdict exec_hold_writes(void *owner, struct call *call);
+/* For an `admit`: holds a write if `holds` selects one of its keys. */
+typedef bool exec_key_test(void *owner, const struct database *db, struct slice key);
+struct exec_verdict exec_hold_writes_to(const struct call *call, exec_key_test *holds, void *owner);
+/* For an `admit`: holds any command that `holds` selects, and an EXEC for its commands or watched keys. */
+typedef bool exec_command_test(void *owner, const struct database *db, const struct command_spec *spec,
+                               const struct slice *argv, int argc);
+struct exec_verdict exec_hold_commands(const struct call *call, exec_command_test *holds, void *owner);
+
+bool exec_has_held(const struct exec *x, enum hook_rank rank); /* any session */
+/* Resumes one session while its hook stays active. Does nothing if the session is not held. */
 void exec_resume_held(struct session *s);
-/* For writes that are no client's request: whether a hold stops all access to data, or a write to this key.
- * Holds with `holds_call` are not asked. */
-bool exec_holds_all(const struct exec *x);
-bool exec_holds_key(const struct exec *x, const struct database *db, struct slice key);
-/* For a gate: whether a hold makes the call wait if all gates let it pass. It meets them again afterwards. */
+/* Makes the blocked commands ready again that were not tried because of this hook. */
+void exec_retry_skipped(struct exec *x, enum hook_rank rank);
+/* For transactions across shards, which wait for locks by themselves: whether another hold stops all access
+ * to data, or a write to this key. */
+bool exec_holds_all(struct exec *x);
+bool exec_holds_key(struct exec *x, struct database *db, struct slice key);
+/* For a gate: whether a hold makes the call wait if all gates pass it. It meets them again afterwards. */
 bool exec_will_hold(const struct exec *x, const struct call *call);
-
-/* --- takeover: requests that are answered elsewhere, and perhaps later --- */
-
-/* Asked about each command of a session with SESSION_COORDINATES that has passed all checks and is not
- * queued. If it returns true, it has replied or blocked the session, and the handler does not run. */
-void exec_set_takeover(struct exec *x, bool (*take)(void *owner, struct call *call), void *owner);
-
-/* --- observers of executed commands: slowlog, monitor, latency --- */
-struct exec_observer {
-    void *owner;
-    bool (*active)(void *owner);                          /* asked as that of gates */
-    void (*before)(void *owner, const struct call *call); /* NULL: not wanted */
-    /* Once it is answered; NULL: not wanted. CALL_AGAIN: it had waited for a key. */
-    void (*after)(void *owner, const struct call *call, int64_t took_us);
-    void (*waits)(void *owner, const struct call *call); /* it begins to wait; NULL: not wanted */
-    /* It was answered with an error instead of being run; its spec may be NULL. NULL: not wanted. */
-    void (*refused)(void *owner, const struct call *call);
-    /* `after` wants only commands that took this long; NULL: all of them. Asked as `active` is. */
-    int64_t (*slower_than_us)(void *owner);
-    /* The session is about to be freed. Told whether active or not; NULL: not wanted. */
-    void (*gone)(void *owner, struct session *s);
-};
-void exec_add_observer(struct exec *x, const struct exec_observer *observer); /* borrowed for good */
-
-/* --- large requests and replies: the command log --- */
-
-/* `large` is called after a command whose reply reaches its limit, or whose request may. The limits are in
- * bytes (negative: none), borrowed, and read when an observer's `active` is. */
-struct exec_size_observer {
-    void *owner;
-    const int64_t *request_limit, *reply_limit;
-    void (*large)(void *owner, const struct call *call);
-};
-void exec_set_size_observer(struct exec *x,
-                            const struct exec_size_observer *observer); /* borrowed for good */
-
-/* --- a sample of the executed commands: hot keys --- */
-
-/* Gets about one in `every` commands, at random distances, after it ran; `weight` is how many it stands for.
- */
-struct exec_sampler {
-    void *owner;
-    unsigned every;
-    void (*sample)(void *owner, const struct call *call, unsigned weight);
-};
-void exec_set_sampler(struct exec *x, const struct exec_sampler *sampler); /* borrowed for good */
 
 /* --- statistics --- */
 struct exec_stats {

@@ -7,11 +7,10 @@
 #include "common/base/map.h"
 #include "common/metrics/histogram.h"
 #include "server/exec/exec.h"
+#include "server/exec/hook_set.h"
 #include "server/exec/prefetcher.h"
 
-#define EXEC_GATES_MAX     16
-#define EXEC_OBSERVERS_MAX 16
-#define GROUP              32 /* requests that are prepared together */
+#define GROUP 32 /* requests that are prepared together */
 
 struct command_stats {
     uint64_t calls, rejected, failed;
@@ -23,21 +22,40 @@ struct command_stats {
 /* pause.c's. */
 struct pause {
     bool active, all; /* all: commands that write nothing are held, too */
-    bool untried;     /* a key became ready for a session whose command would be held */
     int64_t until_ms, all_since_ms;
-    struct link sessions; /* held, in the order in which they came */
+};
+
+struct hook_entry {
+    struct exec_hook hook; /* its rank is HOOK_NONE while the place is free */
+    struct link held;      /* sessions, in order of arrival */
+    struct link switched;  /* on the list of that name, or on none */
+    bool skipped_blocked;  /* a blocked command was not tried again because of it */
+};
+
+/* hooks.c's. */
+struct hooks {
+    struct hook_set for_all; /* those of `unlimited` that were active at the last look */
+    uint64_t session_flags;  /* those whose set in `by_flag` is not empty */
+    struct hook_set by_flag[64];
+    struct hook_set by_command[CMD_COUNT];
+    struct hook_set unlimited; /* have an `admit` for all sessions and commands */
+    struct hook_set always;    /* have no `active` */
+    struct link switched;      /* the entries whose `active` is asked at each look */
+    struct hook_set gates, holds, before_pause, see_replayed, hold_blocked;
+    struct hook_set holding; /* may have held sessions or skipped commands */
+    struct hook_set observers[EXEC_EVENTS];
+    struct hook_entry by_rank[HOOK_RANKS];
 };
 
 /* yield.c's. */
 struct fiber;
 struct yield_state {
-    bool allowed;             /* the event loop calls exec_resume_yielded */
-    bool suspended;           /* a request has yielded */
-    struct fiber *fiber;      /* owned; made with the first script */
-    struct call call;         /* the request's */
-    struct session no_client; /* the session of `call` during exec_run_yielding */
-    struct slice *words;      /* owned: its arguments, while it is suspended */
-    bool listens;             /* it waits for the next request of its session, which is: */
+    bool allowed;        /* the event loop calls exec_resume_yielded */
+    bool suspended;      /* a request has yielded */
+    struct fiber *fiber; /* owned; made with the first script */
+    struct call call;    /* the request's */
+    struct slice *words; /* owned: its arguments, while it is suspended */
+    bool listens;        /* it waits for the next request of its session, which is: */
     const struct slice *heard;
     int heard_count;
 };
@@ -51,35 +69,30 @@ struct exec {
         void *module;
     } handlers[CMD_COUNT];
     uint8_t member_at[CMD_COUNT]; /* where a command names a member or field of its first key; 0: nowhere */
-    bool plain[CMD_COUNT];        /* dispatch has no rule of its own for the command */
+    bool may_script[CMD_COUNT];   /* the command runs a script, or is EXEC */
     struct command_stats stats[CMD_COUNT];
     struct exec_stats totals;
     struct map errors;     /* error code → counter (uint64_t, owned) */
     struct map proxy_pins; /* see proxy_pins.c */
     struct commit_gate gate;
     struct durability durability;
-    uint64_t (*script_flags)(void *owner, const struct call *call); /* NULL: there are no scripts */
-    void *script_flags_owner;
-    bool (*take_over)(void *owner, struct call *call);
-    void *take_over_owner;
-
-    const struct exec_rights *rights; /* borrowed; NULL: everybody may do everything */
-    const struct exec_gate *gates[EXEC_GATES_MAX];
-    const struct exec_observer *observers[EXEC_OBSERVERS_MAX];
-    unsigned gate_count, observer_count;
     struct pause pause;
-    bool still;              /* exec_keep_still */
-    struct exec_hold *holds; /* a list; borrowed */
+    bool still; /* exec_keep_still */
     struct yield_state yield;
-    bool gates_closed; /* some gate is active: looked up once per batch and after commands that configure */
-    bool holding;      /* of those: some hold is */
-    uint32_t active_gates;              /* and which gates are, a bit each */
-    bool observed_before;               /* some observer wants to hear before commands run */
-    const struct exec_sampler *sampler; /* borrowed; NULL: none */
-    uint32_t sample_in;                 /* commands until the next one that is sampled */
-    uint64_t observed_cycles; /* commands that took this long are told to observers; UINT64_MAX: none is */
-    const struct exec_size_observer *size_observer; /* borrowed; NULL: none */
-    uint64_t request_limit, reply_limit;            /* its limits; a negative one is beyond any size */
+    struct session no_client; /* for calls that no client has sent */
+    char error[256];          /* the text of a refusal of checks.c */
+    struct gone_listener {
+        void (*gone)(void *owner, struct session *s);
+        void *owner;
+    } * gone_listeners; /* owned */
+    size_t gone_count;
+
+    /* What the active observers want, as of the last look. */
+    bool observed_before;                /* EXEC_STARTS */
+    uint64_t observed_cycles;            /* commands that took this long; UINT64_MAX: none */
+    uint64_t request_limit, reply_limit; /* EXEC_LARGE; UINT64_MAX: none */
+    uint32_t sample_in;                  /* commands until the next one that is sampled */
+    struct hooks hooks;
 
     const struct session *running; /* whose request it is, NULL between requests */
     const struct call *current;    /* the command under way; of an EXEC, the one that it runs */
@@ -96,24 +109,57 @@ struct exec {
 /* What every call begins with; spec, command_flags and hashes are the caller's to fill in. */
 void exec_begin_call(struct exec *x, struct call *call, struct session *s, const struct slice *argv,
                      int argc);
-/* Runs a command that has passed all gates, with epilogue and statistics. */
+/* Runs a command that has passed all hooks, with epilogue and statistics. */
 void exec_run(struct exec *x, struct call *call);
-/* Asks the gates of a resolved command first. */
-void exec_pass_and_run(struct exec *x, struct call *call);
+/* Runs a blocked command again, unless a hook refuses it by now. */
+void exec_run_again(struct exec *x, struct call *call);
 /* For the commit gate: the journal position behind what this call wrote is known only now. */
 void exec_note_written(struct exec *x, struct call *call);
 void exec_note_written_any(struct exec *x, struct call *call); /* to keys that nobody named */
 /* Counts a command that was answered, and tells observers. `took` is in cycles. */
 void exec_count(struct exec *x, struct call *call, uint64_t took, bool failed);
-/* Looks up which gates and observers are active. */
-void exec_look_at_switches(struct exec *x);
 
-/* Takes the first gate out of a copy of `active_gates` that is not empty. It may have opened meanwhile. */
-static inline const struct exec_gate *exec_next_gate(const struct exec *x, uint32_t *gates) {
-    const struct exec_gate *gate = x->gates[__builtin_ctz(*gates)];
-    *gates &= *gates - 1;
-    return gate;
+/* --- hooks.c --- */
+void hooks_init(struct hooks *h);
+/* Looks up which hooks are active. */
+void exec_look_at_switches(struct exec *x);
+void hooks_notify(const struct exec *x, enum exec_event event, const struct call *call);
+
+static inline const struct exec_hook *hook_at(const struct exec *x, enum hook_rank rank) {
+    return &x->hooks.by_rank[rank].hook;
 }
+
+static inline bool hook_is_active(const struct exec_hook *hook) {
+    return hook->active == NULL || hook->active(hook->owner);
+}
+
+/* The hooks whose `admit` may concern this command of this session. */
+static inline __attribute__((always_inline)) struct hook_set
+hooks_of(const struct exec *x, const struct session *s, const struct command_spec *spec) {
+    const struct hooks *h = &x->hooks;
+    struct hook_set hooks = hook_set_union(h->for_all, h->by_command[spec->id]);
+    for (uint64_t flags = s->flags & h->session_flags; unlikely(flags != 0); flags &= flags - 1)
+        hooks = hook_set_union(hooks, h->by_flag[__builtin_ctzll(flags)]);
+    return hooks;
+}
+
+/* Asks those of `hooks` that are active, by rank, until one does not pass the call. *rank is then that one's.
+ */
+static inline __attribute__((always_inline)) struct exec_verdict
+hooks_ask(const struct exec *x, struct call *call, struct hook_set hooks, enum hook_rank *rank) {
+    while (!hook_set_is_empty(hooks)) {
+        const struct exec_hook *hook = hook_at(x, hook_set_take(&hooks));
+        if (!hook_is_active(hook)) continue;
+        struct exec_verdict verdict = hook->admit(hook->owner, call);
+        if (likely(verdict.action == EXEC_ACTION_PASS)) continue;
+        *rank = hook->rank;
+        return verdict;
+    }
+    return EXEC_PASS;
+}
+
+/* --- checks.c --- */
+void checks_add_hooks(struct exec *x);
 
 /* --- blocking.c --- */
 /* Runs again what waits for keys that became ready. */
@@ -126,10 +172,7 @@ static inline bool call_touches_data(const struct call *call) {
 }
 
 /* --- pause.c --- */
-void pause_init(struct pause *p);
-/* Must this resolved call wait? */
-bool pause_holds(const struct exec *x, const struct call *call);
-void pause_hold(struct exec *x, struct call *call);
+void pause_add_hook(struct exec *x);
 void pause_end_if_over(struct exec *x);
 
 /* --- yield.c --- */
@@ -143,12 +186,16 @@ void yield_deliver_request(struct exec *x, const struct slice *argv, int argc);
 void exec_dispatch(struct exec *x, struct call *call);
 
 /* --- hold.c --- */
-bool hold_active(const struct exec *x);
-/* Whose is it to let this resolved call wait? NULL: it runs. */
-struct exec_hold *hold_of(const struct exec *x, const struct call *call);
+/* Replication never waits, nor does a part of something that is running already. */
+static inline bool call_is_never_held(const struct call *call) {
+    return (call->session->flags & (SESSION_REPLICA | SESSION_PRIMARY)) ||
+           (call->flags & (CALL_IN_EXEC | CALL_REPLAYED));
+}
 /* Whether this blocked call must not be tried again now. It then is when the hold ends. */
 bool hold_skips_blocked(struct exec *x, const struct call *call);
-void hold_session(struct exec_hold *hold, struct session *s);
+void hold_session(struct exec *x, enum hook_rank rank, struct session *s);
+/* Resumes the sessions of this hook, and retries the blocked commands that it skipped. */
+void hold_release(struct exec *x, enum hook_rank rank);
 void hold_end_if_over(struct exec *x);
 
 /* --- rename.c --- */
@@ -177,6 +224,19 @@ void members_prefetch(struct exec *x, const struct exec_request *requests, const
                       size_t count, uint64_t until);
 
 /* --- multi.c --- */
+/* Whether the command is to be queued, not run. */
+static inline bool multi_queues(const struct call *call) {
+    if (!(call->session->flags & SESSION_MULTI) || (call->flags & CALL_IN_EXEC)) return false;
+    switch (call->spec->id) {
+    case CMD_EXEC:
+    case CMD_DISCARD:
+    case CMD_MULTI:
+    case CMD_WATCH:
+    case CMD_QUIT:
+    case CMD_RESET: return false;
+    default: return true;
+    }
+}
 /* Copies the command behind those queued, unless the transaction is spoilt. */
 void multi_queue(struct call *call);
 /* The transaction is over; forgets queue and watches. */

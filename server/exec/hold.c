@@ -1,158 +1,177 @@
-/* Requests that wait until something below them has room again, while all others go on: a snapshot whose
- * buffers are full holds the writes that would put more into them, a journal that is behind its disk all of
- * them.
+/* Requests that a hook holds, and the three ways in which most holds choose them.
  *
- *      dispatch ─► passes all other checks ─► a key is held? ─► SESSION_PAUSED, the request stays undone
- *      no longer active ─► sessions resume in the order in which they were held, and are parsed again
+ *      admit says hold ─► SESSION_PAUSED; the request stays undone, and its connection keeps the bytes
+ *      the hook is inactive or removed ─► its sessions resume in order of arrival, and are parsed again
  *
- * Asked by key, and of writes alone: reads are held only where nobody may be told anything (server/guard),
- * and in slots that are changing their owner (`holds_command`). A transaction is held as a whole, before its
- * EXEC. What waited for a key is not held when it is served: its owner has no bytes of it any more to parse
- * again. Under `holds_command` it stays blocked instead.
- */
+ * A transaction is held as a whole, at its EXEC. A blocked command has no bytes left to parse again, so it
+ * cannot be held. A hook with `holds_blocked` leaves it blocked instead; the others let it run. */
+#include "common/base/panic.h"
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 
-#define KEPT (SESSION_REPLICA | SESSION_PRIMARY)
+/* --- verdicts for the hooks of holds --- */
 
-void exec_add_hold(struct exec *x, struct exec_hold *hold) {
-    list_init(&hold->sessions);
-    hold->next = x->holds;
-    x->holds = hold;
-    /* Its owner may still be setting up, so nothing is asked yet: everything counts as active meanwhile. */
-    x->holding = x->gates_closed = true;
-    x->active_gates = (1u << x->gate_count) - 1;
+struct exec_verdict exec_hold_data_access(void *owner, struct call *call) {
+    return call_touches_data(call) ? EXEC_HOLD : EXEC_PASS;
 }
 
-bool hold_active(const struct exec *x) {
-    for (const struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if (hold->active(hold->owner)) return true;
-    return false;
-}
+struct key_test {
+    exec_key_test *holds; /* NULL: any key */
+    void *owner;
+    const struct database *db;
+};
 
-static bool holds_keys(const struct exec_hold *hold, const struct database *db,
-                       const struct command_spec *spec, const struct slice *argv, int argc) {
+static bool has_held_key(const struct key_test *test, const struct command_spec *spec,
+                         const struct slice *argv, int argc) {
     struct key_refs keys;
     bool held = false;
     key_refs_init(&keys);
     if (command_keys(spec, argv, argc, &keys) == KEYS_OK)
         for (int i = 0; i < keys.count && !held; i++)
-            held = hold->holds(hold->owner, db, argv[keys.refs[i].pos]);
+            held = test->holds == NULL || test->holds(test->owner, test->db, argv[keys.refs[i].pos]);
     key_refs_deinit(&keys);
     return held;
 }
 
-static bool holds_call(const struct exec_hold *hold, const struct call *call) {
-    const struct session *s = call->session;
-    if (call->spec->id != CMD_EXEC) return holds_keys(hold, call->db, call->spec, call->argv, call->argc);
-    for (size_t i = 0; i < session_multi_count(s); i++) {
+struct exec_verdict exec_hold_writes_to(const struct call *call, exec_key_test *holds, void *owner) {
+    const struct key_test test = {holds, owner, call->db};
+    if (!(call->command_flags & COMMAND_WRITE)) return EXEC_PASS;
+    if (call->spec->id != CMD_EXEC)
+        return has_held_key(&test, call->spec, call->argv, call->argc) ? EXEC_HOLD : EXEC_PASS;
+    for (size_t i = 0; i < session_multi_count(call->session); i++) {
         const struct slice *argv;
         int argc;
-        const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
-        if ((spec->flags & COMMAND_WRITE) && holds_keys(hold, call->db, spec, argv, argc)) return true;
+        const struct command_spec *spec = session_multi_at(call->session, i, &argv, &argc);
+        if ((spec->flags & COMMAND_WRITE) && has_held_key(&test, spec, argv, argc)) return EXEC_HOLD;
     }
-    return false;
+    return EXEC_PASS;
 }
 
-struct watch_check {
-    const struct exec_hold *hold;
+struct exec_verdict exec_hold_writes(void *owner, struct call *call) {
+    return exec_hold_writes_to(call, NULL, NULL);
+}
+
+struct watch_test {
+    exec_command_test *holds;
+    void *owner;
     struct keyspace *keyspace;
 };
 
-static bool holds_watched_key(const void *owner, int db_index, struct slice name) {
-    const struct watch_check *check = owner;
-    return check->hold->holds_command(check->hold->owner, keyspace_database(check->keyspace, db_index),
-                                      command_by_id(CMD_WATCH), (struct slice[]){SLICE("WATCH"), name}, 2);
+static bool holds_watched_key(const void *arg, int db_index, struct slice name) {
+    const struct watch_test *test = arg;
+    return test->holds(test->owner, keyspace_database(test->keyspace, db_index), command_by_id(CMD_WATCH),
+                       (struct slice[]){SLICE("WATCH"), name}, 2);
 }
 
 /* EXEC also depends on its watched keys, which their next owner may have changed already. */
-static bool holds_commands_of(const struct exec_hold *hold, const struct call *call) {
+struct exec_verdict exec_hold_commands(const struct call *call, exec_command_test *holds, void *owner) {
     const struct session *s = call->session;
     if (call->spec->id != CMD_EXEC)
-        return hold->holds_command(hold->owner, call->db, call->spec, call->argv, call->argc);
+        return holds(owner, call->db, call->spec, call->argv, call->argc) ? EXEC_HOLD : EXEC_PASS;
     for (size_t i = 0; i < session_multi_count(s); i++) {
         const struct slice *argv;
         int argc;
         const struct command_spec *spec = session_multi_at(s, i, &argv, &argc);
-        if (hold->holds_command(hold->owner, call->db, spec, argv, argc)) return true;
+        if (holds(owner, call->db, spec, argv, argc)) return EXEC_HOLD;
     }
-    return !(s->flags & SESSION_DIRTY_CAS) &&
-           watch_any(s, holds_watched_key, &(struct watch_check){hold, call->keyspace});
+    bool held = !(s->flags & SESSION_DIRTY_CAS) &&
+                watch_any(s, holds_watched_key, &(struct watch_test){holds, owner, call->keyspace});
+    return held ? EXEC_HOLD : EXEC_PASS;
 }
 
-static bool applies(const struct exec_hold *hold, const struct call *call) {
-    if (hold->holds_call) return hold->holds_call(hold->owner, call);
-    if (hold->holds_command) return holds_commands_of(hold, call);
-    if (!call_touches_data(call)) return false;
-    return hold->holds == NULL || ((call->command_flags & COMMAND_WRITE) && holds_call(hold, call));
+/* --- whether a call would be held --- */
+
+/* The first of these hooks that would hold the call, or HOOK_NONE. */
+static enum hook_rank first_holder(const struct exec *x, const struct call *call, struct hook_set hooks) {
+    while (!hook_set_is_empty(hooks)) {
+        const struct exec_hook *hook = hook_at(x, hook_set_take(&hooks));
+        if (likely(!hook_is_active(hook))) continue;
+        struct call probe = *call;
+        probe.flags |= CALL_PROBE;
+        if (hook->admit(hook->owner, &probe).action == EXEC_ACTION_HOLD) return hook->rank;
+    }
+    return HOOK_NONE;
 }
 
-struct exec_hold *hold_of(const struct exec *x, const struct call *call) {
-    if (call->session->flags & KEPT) return NULL;
-    if (call->flags & (CALL_IN_EXEC | CALL_REPLAYED | CALL_AGAIN)) return NULL;
-    for (struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if (hold->active(hold->owner) && applies(hold, call)) return hold;
-    return NULL;
+bool exec_will_hold(const struct exec *x, const struct call *call) {
+    struct hook_set holds = hook_set_intersection(hooks_of(x, call->session, call->spec), x->hooks.holds);
+    if (call_is_never_held(call) || (call->flags & CALL_AGAIN) || multi_queues(call)) return false;
+    return first_holder(x, call, holds) != HOOK_NONE;
 }
 
 bool hold_skips_blocked(struct exec *x, const struct call *call) {
-    for (struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if ((hold->holds_command || hold->holds_call) && hold->active(hold->owner) && applies(hold, call))
-            return hold->skipped_blocked = true;
-    return false;
+    enum hook_rank rank = first_holder(x, call, x->hooks.hold_blocked);
+    if (likely(rank == HOOK_NONE)) return false;
+    x->hooks.by_rank[rank].skipped_blocked = true;
+    hook_set_put(&x->hooks.holding, rank, true);
+    return true;
 }
 
-bool exec_holds_all(const struct exec *x) {
-    for (const struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if (!hold->holds && !hold->holds_command && !hold->holds_call && hold->active(hold->owner))
-            return true;
-    return false;
+/* Asks the holds about a command that stands for the work of a transaction across shards. */
+static bool holds_own_work(struct exec *x, struct call call) {
+    struct hook_set holds = x->hooks.holds;
+    hook_set_put(&holds, HOOK_LOCKS, false);
+    call.session = &x->no_client;
+    call.keyspace = x->keyspace;
+    return first_holder(x, &call, holds) != HOOK_NONE;
 }
 
-static bool holds_write(const struct exec_hold *hold, const struct database *db, struct slice key) {
-    if (hold->holds_command == NULL) return hold->holds == NULL || hold->holds(hold->owner, db, key);
-    return hold->holds_command(hold->owner, db, command_by_id(CMD_DEL), (struct slice[]){SLICE("DEL"), key},
-                               2);
+/* Only a hold of all data access stops a read without keys. */
+bool exec_holds_all(struct exec *x) {
+    return holds_own_work(x, (struct call){.spec = command_by_id(CMD_TIME),
+                                           .argv = &SLICE("TIME"),
+                                           .argc = 1,
+                                           .command_flags = COMMAND_READONLY,
+                                           .db = keyspace_database(x->keyspace, 0)});
 }
 
-bool exec_holds_key(const struct exec *x, const struct database *db, struct slice key) {
-    for (const struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if (!hold->holds_call && hold->active(hold->owner) && holds_write(hold, db, key)) return true;
-    return false;
+bool exec_holds_key(struct exec *x, struct database *db, struct slice key) {
+    return holds_own_work(x, (struct call){.spec = command_by_id(CMD_DEL),
+                                           .argv = (struct slice[]){SLICE("DEL"), key},
+                                           .argc = 2,
+                                           .command_flags = COMMAND_WRITE,
+                                           .db = db});
 }
 
-void hold_session(struct exec_hold *hold, struct session *s) {
+/* --- held sessions --- */
+
+void hold_session(struct exec *x, enum hook_rank rank, struct session *s) {
+    must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
     s->flags |= SESSION_PAUSED;
-    list_append(&hold->sessions, &s->paused);
+    list_append(&x->hooks.by_rank[rank].held, &s->paused);
+    hook_set_put(&x->hooks.holding, rank, true);
+}
+
+bool exec_has_held(const struct exec *x, enum hook_rank rank) {
+    return hook_set_has(x->hooks.holding, rank) && !list_empty(&x->hooks.by_rank[rank].held);
 }
 
 void exec_resume_held(struct session *s) {
     if (!(s->flags & SESSION_PAUSED)) return;
     list_remove(&s->paused);
-    s->flags &= ~(uint32_t)SESSION_PAUSED;
+    s->flags &= ~(uint64_t)SESSION_PAUSED;
     if (s->ops && s->ops->resume) s->ops->resume(s);
 }
 
-static void release(struct exec *x, struct exec_hold *hold) {
-    LIST_FOR(at, next, &hold->sessions) {
+void exec_retry_skipped(struct exec *x, enum hook_rank rank) {
+    struct hook_entry *entry = &x->hooks.by_rank[rank];
+    if (entry->skipped_blocked) waiting_all_changed(x->keyspace);
+    entry->skipped_blocked = false;
+}
+
+void hold_release(struct exec *x, enum hook_rank rank) {
+    hook_set_put(&x->hooks.holding, rank, false);
+    LIST_FOR(at, next, &x->hooks.by_rank[rank].held) {
         exec_resume_held(LIST_OWNER(at, struct session, paused));
     }
-    if (hold->skipped_blocked) waiting_all_changed(x->keyspace);
-    hold->skipped_blocked = false;
+    exec_retry_skipped(x, rank);
 }
 
 void hold_end_if_over(struct exec *x) {
-    for (struct exec_hold *hold = x->holds; hold; hold = hold->next)
-        if ((!list_empty(&hold->sessions) || hold->skipped_blocked) && !hold->active(hold->owner))
-            release(x, hold);
-}
-
-void exec_remove_hold(struct exec *x, struct exec_hold *hold) {
-    struct exec_hold **at = &x->holds;
-    while (*at != hold)
-        at = &(*at)->next;
-    *at = hold->next;
-    release(x, hold);
+    for (struct hook_set left = x->hooks.holding; !hook_set_is_empty(left);) {
+        enum hook_rank rank = hook_set_take(&left);
+        if (!hook_is_active(hook_at(x, rank))) hold_release(x, rank);
+    }
 }

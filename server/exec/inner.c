@@ -188,35 +188,6 @@ void exec_count_taken_over(struct exec *x, struct call *call, int64_t took_us, b
     }
     call->flags = CALL_BLOCKED; /* most of that time did not delay other clients */
     call->command_flags = call->spec->flags & ~(uint64_t)COMMAND_SKIP_SLOWLOG;
-    for (unsigned i = 0; i < x->observer_count; i++) {
-        const struct exec_observer *o = x->observers[i];
-        if (o->slower_than_us && o->active(o->owner) && took_us >= o->slower_than_us(o->owner))
-            o->after(o->owner, call, took_us);
-    }
-}
-
-/* --- gates --- */
-
-static inline bool is_named(const struct exec_gate *gate, const char *name) {
-    return gate->name[0] == name[0] && strcmp(gate->name, name) == 0;
-}
-
-const char *exec_ask_gates(struct exec *x, const struct call *call, const char *except, const char **name) {
-    for (uint32_t gates = x->active_gates; gates;) {
-        const struct exec_gate *gate = exec_next_gate(x, &gates);
-        if (is_named(gate, except) || !gate->active(gate->owner)) continue;
-        const char *error = gate->check(gate->owner, call);
-        if (error == NULL) continue;
-        *name = gate->name;
-        return error;
-    }
-    return NULL;
-}
-
-const char *exec_ask_gate(struct exec *x, const struct call *call, const char *name) {
-    for (uint32_t gates = x->active_gates; gates;) {
-        const struct exec_gate *gate = exec_next_gate(x, &gates);
-        if (is_named(gate, name)) return gate->active(gate->owner) ? gate->check(gate->owner, call) : NULL;
-    }
-    return NULL;
+    call->took_ns = (uint64_t)took_us * 1000;
+    hooks_notify(x, EXEC_SLOW, call);
 }

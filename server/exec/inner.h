@@ -50,10 +50,4 @@ void exec_count_taken_over(struct exec *x, struct call *call, int64_t took_us, b
 /* Makes the replies of `to` wait for everything that those of `from` would have waited for. */
 void exec_transfer_waits(struct session *from, struct session *to);
 
-/* Asks every gate except the one named `except`. Returns the error of the first that rejects the call and
- * sets *name to that gate's name; returns NULL if all accept it. */
-const char *exec_ask_gates(struct exec *x, const struct call *call, const char *except, const char **name);
-/* Asks only the gate called `name`. */
-const char *exec_ask_gate(struct exec *x, const struct call *call, const char *name);
-
 #endif

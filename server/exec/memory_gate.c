@@ -56,15 +56,15 @@ static bool needs_memory(const struct call *call) {
     }
 }
 
-static const char *check(void *owner, const struct call *call) {
+static struct exec_verdict check(void *owner, struct call *call) {
     struct memory_gate *gate = owner;
     struct keyspace *ks = gate->keyspace;
     const size_t *leaving_bytes =
         &call->reply->pool->fresh_bytes; /* grows: who tracks keys is told of those */
-    if (ks->paused) return NULL;
+    if (ks->paused) return EXEC_PASS;
     if (evict_excess(ks) <= *leaving_bytes) {
         evict_note_excess(ks, false);
-        return NULL;
+        return EXEC_PASS;
     }
     uint64_t start = clock_cycles();
     resp_pool_trim(call->reply->pool);
@@ -74,8 +74,8 @@ static const char *check(void *owner, const struct call *call) {
         latency_note(ks->latency, "eviction-cycle",
                      (int64_t)((double)(clock_cycles() - start) / clock_cycles_per_us()));
     if (result != EVICT_ROOM) evict_ask(ks);
-    if (result != EVICT_FAILED || !needs_memory(call)) return NULL;
-    return "OOM command not allowed when used memory > 'maxmemory'.";
+    if (result != EVICT_FAILED || !needs_memory(call)) return EXEC_PASS;
+    return exec_refusal("OOM command not allowed when used memory > 'maxmemory'.");
 }
 
 static bool eviction_loses_ground(void *owner) {
@@ -92,13 +92,13 @@ static bool is_large_write(void *owner, const struct database *db, const struct 
     return bytes >= LARGE_WRITE_BYTES;
 }
 
+static struct exec_verdict hold_large_writes(void *owner, struct call *call) {
+    return exec_hold_commands(call, is_large_write, owner);
+}
+
 void memory_gate_register(struct memory_gate *gate, struct exec *x, struct keyspace *ks, bool measured) {
-    *gate = (struct memory_gate){
-        .gate = {.name = "maxmemory", .owner = gate, .active = limited, .check = check},
-        .hold = {.owner = gate, .active = eviction_loses_ground, .holds_command = is_large_write},
-        .keyspace = ks,
-        .measured = measured,
-    };
-    exec_add_gate(x, &gate->gate);
-    exec_add_hold(x, &gate->hold);
+    *gate = (struct memory_gate){.keyspace = ks, .measured = measured};
+    exec_add_hook(x, &(struct exec_hook){HOOK_MAXMEMORY, gate, limited, .admit = check});
+    exec_add_hook(x, &(struct exec_hook){HOOK_EVICTION_BACKPRESSURE, gate, eviction_loses_ground,
+                                         hold_large_writes, .holds_blocked = true});
 }

@@ -101,7 +101,7 @@ static void free_state(struct multi_state *m) {
 void multi_discard(struct keyspace *ks, struct session *s) {
     if (s->multi) free_state(s->multi);
     s->multi = NULL;
-    s->flags &= ~(uint32_t)(SESSION_MULTI | SESSION_DIRTY_CAS | SESSION_DIRTY_EXEC);
+    s->flags &= ~(uint64_t)(SESSION_MULTI | SESSION_DIRTY_CAS | SESSION_DIRTY_EXEC);
     watch_remove_all(ks, s);
 }
 
@@ -216,7 +216,7 @@ static void cmd_watch(struct call *call) {
 
 static void cmd_unwatch(struct call *call) {
     watch_remove_all(call->keyspace, call->session);
-    call->session->flags &= ~(uint32_t)SESSION_DIRTY_CAS;
+    call->session->flags &= ~(uint64_t)SESSION_DIRTY_CAS;
     resp_ok(call->reply);
 }
 

@@ -104,7 +104,7 @@ bool exec_run_yielding(struct exec *x, void (*work)(void *arg), void *arg) {
         return true;
     }
     if (y->fiber == NULL) y->fiber = fiber_create();
-    y->call = (struct call){.session = &y->no_client};
+    y->call = (struct call){.session = &x->no_client};
     if (likely(fiber_run(y->fiber, work, arg))) return true;
     y->suspended = true;
     exec_look_at_switches(x);
@@ -116,7 +116,7 @@ static bool resume_fiber(struct exec *x) {
     struct yield_state *y = &x->yield;
     struct session *s = y->call.session;
     must(y->suspended && !fiber_inside(y->fiber));
-    s->flags &= ~(uint32_t)SESSION_BLOCKED;
+    s->flags &= ~(uint64_t)SESSION_BLOCKED;
     exec_look_at_switches(x);
     bool done = fiber_resume(y->fiber);
     if (!done) {

@@ -23,10 +23,11 @@ static bool is_fenced_replica(void *owner) {
 }
 
 /* The error begins with LOADING, because client libraries know that prefix and retry. */
-static const char *reject_data_commands(void *owner, const struct call *call) {
-    if (call->command_flags & COMMAND_LOADING) return NULL;
-    if (call->spec->id == CMD_PING && (call->session->flags & SESSION_SUBSCRIBED)) return NULL;
-    return "LOADING this server has restarted, and waits for its sentinels to say whether it is up to date";
+static struct exec_verdict reject_data_commands(void *owner, struct call *call) {
+    if (call->command_flags & COMMAND_LOADING) return EXEC_PASS;
+    if (call->spec->id == CMD_PING && (call->session->flags & SESSION_SUBSCRIBED)) return EXEC_PASS;
+    return exec_refusal(
+        "LOADING this server has restarted, and waits for its sentinels to say whether it is up to date");
 }
 
 static bool holds_commands(void *owner) {
@@ -38,7 +39,7 @@ static void on_dismissal(struct io_timer *timer) {
     struct guard *g = LIST_OWNER(timer, struct guard, dismissal);
     /* Cluster clients are redirected by MOVED instead. */
     if (!repl_is_replica(g->parts.repl) || cluster_enabled(g->parts.cluster)) return;
-    if (list_empty(&g->hold.sessions))
+    if (!exec_has_held(g->parts.exec, HOOK_UNCONFIRMED_PRIMARY))
         g->parts.dismiss(g->parts.owner);
     else /* held commands get their replies first */
         io_timer_set(g->parts.io, timer, io_now_us(g->parts.io) + RETRY_US);
@@ -165,10 +166,6 @@ static bool replica_counts(void *owner, const struct replica *replica) {
     return guard_replica_counts(owner, replica);
 }
 
-static bool never(void *owner) {
-    return false;
-}
-
 /* Nothing to do: waking the loop is enough, because the turn that follows checks the lease and
  * whether the record is confirmed. */
 static void on_renewed(void *owner) {}
@@ -199,15 +196,13 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->heartbeat.owner = g;
     announcer_init(&g->announcer,
                    &(struct announcer_parts){&g->record, &g->heartbeat, &parts->repl->uplink.parts});
-    g->gate = (struct exec_gate){
-        .name = "guard", .owner = g, .active = is_fenced_replica, .check = reject_data_commands};
-    g->hold = (struct exec_hold){.owner = g, .active = holds_commands};
-    g->observer = (struct exec_observer){.owner = g, .active = never, .gone = session_gone};
-    exec_add_gate(parts->exec, &g->gate);
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_FENCED_REPLICA, g, is_fenced_replica,
+                                                   .admit = reject_data_commands});
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_UNCONFIRMED_PRIMARY, g, holds_commands,
+                                                   .admit = exec_hold_data_access});
     stale_data_start(g);
     readiness_add_gate(g);
-    exec_add_hold(parts->exec, &g->hold);
-    exec_add_observer(parts->exec, &g->observer);
+    exec_on_session_gone(parts->exec, session_gone, g);
     parts->repl->replicas.counts = replica_counts;
     parts->repl->replicas.counts_owner = g;
     bool ok = guard_store_open(&g->store, *parts->dir, &error);

@@ -123,9 +123,6 @@ struct guard {
     int64_t last_write_us;    /* last write on its own initiative; limits retries on a failing disk */
     int64_t holding_since_us; /* since when commands have been held; 0: they are not */
     bool unavailable;         /* it serves no clients, and not just for the moment of a failover */
-    struct exec_gate gate, stale_gate, readiness_gate;
-    struct exec_hold hold, stale_hold;
-    struct exec_observer observer;
     struct io_timer dismissal;
     struct heartbeat heartbeat;
     struct announcer announcer;

@@ -33,19 +33,17 @@ static const char *check_ping(const struct guard *g, const struct call *call) {
     return "MASTERDOWN this server holds all commands until its sentinels or replicas confirm its role";
 }
 
-static const char *check(void *owner, const struct call *call) {
+static struct exec_verdict check(void *owner, struct call *call) {
     const struct guard *g = owner;
-    if (call->spec->id == CMD_PING) return check_ping(g, call);
+    if (call->spec->id == CMD_PING) return exec_refusal(check_ping(g, call));
     bool for_primary = (call->session->flags & (SESSION_PROXY | SESSION_READONLY)) == SESSION_PROXY;
     if (likely(!for_primary) || !repl_is_replica(g->parts.repl) || cluster_enabled(g->parts.cluster))
-        return NULL;
+        return EXEC_PASS;
     bool uses_data = call->command_flags & (COMMAND_READONLY | COMMAND_WRITE | COMMAND_MAY_REPLICATE);
-    if (!uses_data || (call->spec->flags & COMMAND_PUBSUB) || (call->flags & CALL_AGAIN)) return NULL;
-    return "READONLY this server is not the primary";
+    if (!uses_data || (call->spec->flags & COMMAND_PUBSUB) || (call->flags & CALL_AGAIN)) return EXEC_PASS;
+    return exec_refusal("READONLY this server is not the primary");
 }
 
 void readiness_add_gate(struct guard *g) {
-    g->readiness_gate =
-        (struct exec_gate){.name = "readiness", .owner = g, .active = is_active, .check = check};
-    exec_add_gate(g->parts.exec, &g->readiness_gate);
+    exec_add_hook(g->parts.exec, &(struct exec_hook){HOOK_READINESS, g, is_active, .admit = check});
 }

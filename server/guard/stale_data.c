@@ -32,23 +32,23 @@ static bool is_active(void *owner) {
 
 /* Client libraries and the proxy retry after LOADING, and look for the new primary after READONLY. The first
  * case also rejects PSYNC, so that no replica copies the empty data set. */
-static const char *check(void *owner, const struct call *call) {
-    if (call->command_flags & COMMAND_LOADING) return NULL;
-    if (call->spec->id == CMD_PING && (call->session->flags & SESSION_SUBSCRIBED)) return NULL;
+static struct exec_verdict check(void *owner, struct call *call) {
+    if (call->command_flags & COMMAND_LOADING) return EXEC_PASS;
+    if (call->spec->id == CMD_PING && (call->session->flags & SESSION_SUBSCRIBED)) return EXEC_PASS;
     if (awaits_first_record(owner))
-        return "LOADING this server has 'sentinel-managed yes' and no record, so it waits for its sentinels";
+        return exec_refusal(
+            "LOADING this server has 'sentinel-managed yes' and no record, so it waits for its sentinels");
     if (!(call->command_flags & (COMMAND_READONLY | COMMAND_WRITE | COMMAND_MAY_REPLICATE)) ||
         (call->spec->flags & COMMAND_PUBSUB))
-        return NULL;
+        return EXEC_PASS;
     const struct guard *g = owner;
     bool is_new = call->session->id >= g->first_replica_session;
-    if (is_new && (g->replaced_us == 0 || holds_new_clients(owner))) return NULL;
-    return "READONLY this server is no longer the primary, and its data may be out of date";
+    if (is_new && (g->replaced_us == 0 || holds_new_clients(owner))) return EXEC_PASS;
+    return exec_refusal("READONLY this server is no longer the primary, and its data may be out of date");
 }
 
 void stale_data_start(struct guard *g) {
-    g->stale_gate = (struct exec_gate){.name = "stale data", .owner = g, .active = is_active, .check = check};
-    exec_add_gate(g->parts.exec, &g->stale_gate);
-    g->stale_hold = (struct exec_hold){.owner = g, .active = holds_new_clients};
-    exec_add_hold(g->parts.exec, &g->stale_hold);
+    exec_add_hook(g->parts.exec, &(struct exec_hook){HOOK_STALE_DATA, g, is_active, .admit = check});
+    exec_add_hook(g->parts.exec, &(struct exec_hook){HOOK_REPLACED_PRIMARY, g, holds_new_clients,
+                                                     .admit = exec_hold_data_access});
 }

@@ -57,7 +57,6 @@ struct export {
     uint64_t keys_total, bytes_total;
     struct map code_sent; /* hashes of the libraries and scripts */
     struct backpressure backpressure;
-    struct exec_hold hold;
     const char *error; /* a constant; NULL: none */
 };
 
@@ -145,6 +144,10 @@ static bool has_backpressure(void *owner) {
 
 static bool would_fill(void *owner, const struct database *db, struct slice key) {
     return is_forwarded(owner, database_slot(db, key));
+}
+
+static struct exec_verdict hold_writes(void *owner, struct call *call) {
+    return exec_hold_writes_to(call, would_fill, owner);
 }
 
 static bool wants_slot(void *owner, unsigned slot) {
@@ -375,8 +378,8 @@ struct export *export_create(const struct migration_parts *parts, const struct m
     copy_digest_init(&x->digest);
     map_init(&x->code_sent, rng_next(&parts->keyspace->rng));
     backpressure_init(&x->backpressure, parts->io);
-    x->hold = (struct exec_hold){.owner = x, .active = has_backpressure, .holds = would_fill};
-    exec_add_hold(parts->exec, &x->hold);
+    exec_add_hook(parts->exec,
+                  &(struct exec_hook){HOOK_EXPORT_BACKPRESSURE, x, has_backpressure, .admit = hold_writes});
     x->keys_total = keyspace_count_slots(parts->keyspace, &move->slots);
     x->bytes_total = estimate_bytes(x);
     resp_array(call->reply, 3);
@@ -395,7 +398,7 @@ void export_fail(struct export *x, const char *reason) {
 
 void export_destroy(struct export **x) {
     export_fail(*x, "the move has ended");
-    exec_remove_hold((*x)->parts->exec, &(*x)->hold);
+    exec_remove_hook((*x)->parts->exec, HOOK_EXPORT_BACKPRESSURE);
     backpressure_deinit(&(*x)->backpressure);
     map_deinit(&(*x)->code_sent);
     mem_free_sized(*x, sizeof(**x));

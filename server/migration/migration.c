@@ -47,10 +47,6 @@ static void write_mark(struct migration *m, const struct move_mark *mark) {
 
 /* --- holding commands --- */
 
-static bool always(void *owner) {
-    return true;
-}
-
 static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
                           const struct slice *argv, int argc) {
     const struct migration *m = owner;
@@ -58,16 +54,25 @@ static bool holds_command(void *owner, const struct database *db, const struct c
     return !m->parts.keyspace->follows || cluster_slot_of(db, spec, argv, argc) != CLUSTER_ALL_SLOTS;
 }
 
+static struct exec_verdict admit(void *owner, struct call *call) {
+    return exec_hold_commands(call, holds_command, owner);
+}
+
+static void add_hold(struct migration *m) {
+    exec_add_hook(m->parts.exec,
+                  &(struct exec_hook){HOOK_MOVING_SLOTS, m, .admit = admit, .holds_blocked = true});
+}
+
 /* Commands that the cluster's gate redirects never reach the hold. So slots that have left hold only FLUSHALL
  * and its kin, and on a replica nothing is held. */
 static void set_moving(struct migration *m, enum cluster_moving moving, uint64_t id) {
     if (moving == CLUSTER_NOT_MOVING) id = 0;
     if (moving == m->moving && id == m->moving_id) return;
-    if (m->moving) exec_remove_hold(m->parts.exec, &m->hold);
+    if (m->moving) exec_remove_hook(m->parts.exec, HOOK_MOVING_SLOTS);
     m->moving = moving;
     m->moving_id = id;
     m->moving_slots = move_of(m)->slots;
-    if (moving) exec_add_hold(m->parts.exec, &m->hold);
+    if (moving) add_hold(m);
     cluster_set_moving(m->parts.cluster, moving, &m->moving_slots);
     keyspace_set_leaving(m->parts.keyspace, moving == CLUSTER_LEAVING ? &m->moving_slots : NULL);
 }
@@ -75,8 +80,8 @@ static void set_moving(struct migration *m, enum cluster_moving moving, uint64_t
 /* With a new record or role, the gate may redirect commands that it let pass before. */
 static void recheck_held_commands(struct migration *m) {
     if (m->moving == CLUSTER_NOT_MOVING) return;
-    exec_remove_hold(m->parts.exec, &m->hold);
-    exec_add_hold(m->parts.exec, &m->hold);
+    exec_remove_hook(m->parts.exec, HOOK_MOVING_SLOTS);
+    add_hold(m);
 }
 
 static void measure_pause(struct migration *m) {
@@ -488,10 +493,6 @@ const struct command_binding migration_bindings[] = {{CMD_CLUSTER_FETCHSLOTS, cm
 
 /* --- start and stop --- */
 
-static bool never(void *owner) {
-    return false;
-}
-
 /* The turn that follows sends the report and checks the timeouts. */
 static void on_tick(struct io_timer *timer) {}
 
@@ -500,10 +501,8 @@ void migration_start(struct migration *m, const struct migration_parts *parts) {
     m->started = true;
     import_init(&m->import, &m->parts);
     pinning_start(&m->pinning, &m->parts);
-    m->hold = (struct exec_hold){.owner = m, .active = always, .holds_command = holds_command};
     m->tap = (struct journal_sink){m, on_record};
-    m->observer = (struct exec_observer){.owner = m, .active = never, .gone = on_session_gone};
-    if (parts->keyspace->conf.slotted) exec_add_observer(parts->exec, &m->observer);
+    if (parts->keyspace->conf.slotted) exec_on_session_gone(parts->exec, on_session_gone, m);
     io_timer_init(&m->tick, on_tick);
     io_timer_init(&m->save, on_save_due);
 }

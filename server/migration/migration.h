@@ -49,12 +49,10 @@ struct migration {
     struct slot_set moving_slots;
     bool pausing; /* commands for the slots wait */
     int64_t pause_began_us;
-    struct exec_hold hold; /* added while `moving` */
 
     struct pinning pinning;
 
     struct journal_sink tap;
-    struct exec_observer observer;
     struct io_timer tick, save;
     struct move_report report; /* the current one */
     enum move_phase reported_phase;

@@ -57,14 +57,14 @@ static const char *check_transaction(const struct pinning *p, const struct call 
     return error;
 }
 
-static const char *check(void *owner, const struct call *call) {
+static struct exec_verdict check(void *owner, struct call *call) {
     const struct pinning *p = owner;
-    if (call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA)) return NULL;
-    if (call->spec->id == CMD_EXEC) return check_transaction(p, call);
+    if (call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA)) return EXEC_PASS;
+    if (call->spec->id == CMD_EXEC) return exec_refusal(check_transaction(p, call));
     if (p->changing && (call->flags & CALL_IN_SCRIPT) &&
         holds_command(owner, call->db, call->spec, call->argv, call->argc))
-        return "TRYAGAIN The script uses undeclared keys whose pin is being changed";
-    return check_databases(p, call, call->spec, call->argv, call->argc);
+        return exec_refusal("TRYAGAIN The script uses undeclared keys whose pin is being changed");
+    return exec_refusal(check_databases(p, call, call->spec, call->argv, call->argc));
 }
 
 /* The databases' pins come first in a set. */
@@ -74,14 +74,14 @@ static bool needs_gate(void *owner) {
     return p->changing || (pins->count && pins->all[0].db != PIN_NO_DB);
 }
 
-static bool always(void *owner) {
-    return true;
+static struct exec_verdict hold_commands(void *owner, struct call *call) {
+    return exec_hold_commands(call, holds_command, owner);
 }
 
 /* --- the search --- */
 
 static void stop(struct pinning *p) {
-    if (p->changing) exec_remove_hold(p->parts->exec, &p->hold);
+    if (p->changing) exec_remove_hook(p->parts->exec, HOOK_CHANGING_PINS);
     p->changing = p->parts->keyspace->pins_changing = false;
 }
 
@@ -92,7 +92,8 @@ static void begin(struct pinning *p, const struct pins *wanted) {
     p->report = (struct pin_report){.verdict = PIN_SEARCHING};
     p->changing = p->parts->keyspace->pins_changing = true;
     p->reported_us = 0;
-    exec_add_hold(p->parts->exec, &p->hold);
+    exec_add_hook(p->parts->exec,
+                  &(struct exec_hook){HOOK_CHANGING_PINS, p, .admit = hold_commands, .holds_blocked = true});
 }
 
 static void note_found_key(struct pinning *p) {
@@ -240,7 +241,6 @@ bool pinning_update(struct pinning *p, bool is_primary) {
 
 void pinning_start(struct pinning *p, const struct migration_parts *parts) {
     p->parts = parts;
-    p->hold = (struct exec_hold){.owner = p, .active = always, .holds_command = holds_command};
-    p->gate = (struct exec_gate){.name = "pins", .owner = p, .active = needs_gate, .check = check};
-    if (parts->keyspace->conf.slotted) exec_add_gate(parts->exec, &p->gate);
+    if (parts->keyspace->conf.slotted)
+        exec_add_hook(parts->exec, &(struct exec_hook){HOOK_PINS, p, needs_gate, .admit = check});
 }

@@ -22,8 +22,6 @@ struct pinning {
     int64_t reported_us;
     struct pins shown; /* the data's pins as clients last saw them */
     uint64_t shown_serial;
-    struct exec_hold hold;
-    struct exec_gate gate;
 };
 
 /* `p` is zero-initialised, and `parts` is borrowed. */

@@ -54,7 +54,7 @@ void cmd_reset(struct call *call) {
     exec_session_discard(net->exec, s);
     pubsub_session_gone(net->parts.pubsub, s);
     tracking_stop(net->parts.tracking, s);
-    s->flags &= ~(uint32_t)(SESSION_MONITOR | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_NO_EVICT |
+    s->flags &= ~(uint64_t)(SESSION_MONITOR | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_NO_EVICT |
                             SESSION_NO_TOUCH | SESSION_READONLY | SESSION_IMPORTS);
     acl_reset_session(net->parts.acl, s);
     s->db = keyspace_database(net->keyspace, 0);

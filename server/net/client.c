@@ -145,7 +145,7 @@ static void note_addresses(struct client *c) {
     if (io_stream_local(&c->stream, &addr)) c->local = io_addr_shorten(&addr);
 }
 
-struct session *client_open(struct net *net, int socket, uint32_t session_flags, struct io_tls_context *tls) {
+struct session *client_open(struct net *net, int socket, uint64_t session_flags, struct io_tls_context *tls) {
     struct client *c = mem_zalloc(sizeof(*c));
     c->magic = CLIENT_MAGIC;
     c->net = net;

@@ -35,7 +35,7 @@ void cmd_client_reply(struct call *call) {
     enum reply_mode mode;
     if (!client_parse_reply(&mode, call->argv, call->reply)) return;
     if (mode == REPLY_MODE_ON) {
-        s->flags &= ~(uint32_t)(SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_REPLY_SKIP);
+        s->flags &= ~(uint64_t)(SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_REPLY_SKIP);
         resp_ok(call->reply);
     } else if (!(s->flags & SESSION_REPLY_OFF)) {
         s->flags |= mode == REPLY_MODE_OFF ? SESSION_REPLY_OFF : SESSION_REPLY_SKIP_NEXT;
@@ -43,11 +43,11 @@ void cmd_client_reply(struct call *call) {
 }
 
 void cmd_client_no_evict(struct call *call) {
-    client_run_switch(&call->session->flags, SESSION_NO_EVICT, call->argv, call->reply);
+    call->session->flags = client_run_switch(call->session->flags, SESSION_NO_EVICT, call->argv, call->reply);
 }
 
 void cmd_client_no_touch(struct call *call) {
-    client_run_switch(&call->session->flags, SESSION_NO_TOUCH, call->argv, call->reply);
+    call->session->flags = client_run_switch(call->session->flags, SESSION_NO_TOUCH, call->argv, call->reply);
 }
 
 /* A proxy sends CLIENT CAPA torc-… <its pins>. Returns false for any other form. */
@@ -71,12 +71,14 @@ void cmd_client_capa(struct call *call) {
     if (take_key_share(call))
         resp_simple(call->reply, "UNDERSTOOD");
     else
-        client_run_capa(&call->session->flags, SESSION_REDIRECTS, call->argv, call->argc, call->reply);
+        call->session->flags =
+            client_run_capa(call->session->flags, SESSION_REDIRECTS, call->argv, call->argc, call->reply);
 }
 
 void cmd_client_import_source(struct call *call) {
     if (keyspace_imports(call->keyspace) || slice_is(call->argv[2], "off"))
-        client_run_switch(&call->session->flags, SESSION_IMPORTS, call->argv, call->reply);
+        call->session->flags =
+            client_run_switch(call->session->flags, SESSION_IMPORTS, call->argv, call->reply);
     else
         resp_error(call->reply, "ERR Server is not in import mode");
 }

@@ -71,7 +71,7 @@ static bool list_step(struct task *task, struct keyspace *ks) {
     struct list_task *l = LIST_OWNER(task, struct list_task, task);
     struct session *s = task->session;
     struct buf line = {0};
-    uint32_t blocked = s->flags & SESSION_BLOCKED;
+    uint64_t blocked = s->flags & SESSION_BLOCKED;
     s->flags &= ~blocked; /* its own line does not say that it waits for its list */
     for (size_t end = l->next + LIST_SLICE; l->next < l->count && l->next < end; l->next++) {
         const struct client *c = client_by_id(l->net, l->ids[l->next]);

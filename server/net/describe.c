@@ -11,7 +11,7 @@ char *client_addr(const struct client *c, bool peer, char *out) {
 /* One letter for each thing that is special about it. */
 static void add_flags(const struct client *c, struct buf *out) {
     static const struct {
-        uint32_t flag;
+        uint64_t flag;
         char letter;
     } letters[] = {
         {SESSION_PRIMARY, 'M'},   {SESSION_SUBSCRIBED, 'P'},
@@ -21,7 +21,7 @@ static void add_flags(const struct client *c, struct buf *out) {
         {SESSION_READONLY, 'r'},  {SESSION_NO_EVICT, 'e'},
         {SESSION_NO_TOUCH, 'T'},  {SESSION_IMPORTS, 'I'},
     };
-    uint32_t flags = c->session.flags;
+    uint64_t flags = c->session.flags;
     size_t before = out->len;
     if (flags & SESSION_REPLICA) buf_append_char(out, flags & SESSION_MONITOR ? 'O' : 'S');
     if ((flags & (SESSION_MONITOR | SESSION_REPLICA)) == SESSION_MONITOR) buf_append_char(out, 'O');

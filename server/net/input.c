@@ -346,7 +346,7 @@ static bool may_run(struct client *c) {
         if (is_clogged(c)) io_stream_recv_pause(&c->stream);
         return false;
     }
-    s->flags &= ~(uint32_t)SESSION_HELD;
+    s->flags &= ~(uint64_t)SESSION_HELD;
     return true;
 }
 

@@ -55,7 +55,7 @@ void net_accept(void *owner, const struct listener *l, int socket) {
         return;
     }
     struct io_addr peer;
-    uint32_t flags = 0;
+    uint64_t flags = 0;
     bool known = !l->is_unix && io_socket_peer(net->io, socket, &peer);
     if (l->is_unix)
         flags = SESSION_UNIX | SESSION_LOCAL;

@@ -110,6 +110,7 @@ struct client {
     uint32_t seg_pos;
     uint32_t run_bytes;  /* input looked at in this batch, for CLIENT LIST */
     uint32_t argv_bytes; /* arguments of its command under way, while that one describes clients */
+    uint8_t kind;        /* enum client_kind, as `memory` was counted */
     struct query *query;
     /* output: chunks given to the stream or waiting for it */
     struct resp_chunk *out_first, *out_last;
@@ -124,7 +125,6 @@ struct client {
     /* its memory as the net's sums know it */
     struct link by_memory; /* in net.memory.buckets, while it may be evicted for it */
     size_t memory;
-    uint8_t kind; /* enum client_kind, as `memory` was counted */
 };
 _Static_assert(sizeof(struct client) <= 640, "an idle client costs less than 1 KiB, its names included");
 
@@ -215,7 +215,7 @@ void net_accept(void *net, const struct listener *l, int socket); /* the listene
 bool net_relisten(struct net *net, struct conf_error *err);
 
 /* --- client.c --- */
-struct session *client_open(struct net *net, int socket, uint32_t session_flags,
+struct session *client_open(struct net *net, int socket, uint64_t session_flags,
                             struct io_tls_context *tls); /* tls NULL: in clear text */
 /* At the next safe moment. `why` goes to the log (verbose), NULL: already said. */
 void client_close_soon(struct client *c, const char *why);

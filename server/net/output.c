@@ -134,7 +134,7 @@ static void free_marks(struct client *c) {
     if (c->marks->marks != c->marks->own) mem_free(c->marks->marks);
     mem_free_sized(c->marks, sizeof(*c->marks));
     c->marks = NULL;
-    c->session.flags &= ~(uint32_t)SESSION_GATED;
+    c->session.flags &= ~(uint64_t)SESSION_GATED;
 }
 
 static bool may_leave(const struct net *net, const struct gate_mark *mark) {
@@ -391,7 +391,7 @@ static bool send_some(struct client *c) {
     }
     if (count == 0) return false;
     c->out_unsent = chunk;
-    const uint32_t more = SESSION_CLOSE_AFTER_REPLY | SESSION_REPLICA; /* a full sync goes on from on_sent */
+    const uint64_t more = SESSION_CLOSE_AFTER_REPLY | SESSION_REPLICA; /* a full sync goes on from on_sent */
     bool last = chunk == NULL && !(c->session.flags & more) && !(c->state & CLIENT_EOF);
     if (likely(last)) /* nothing hangs on its end, so the loop need not be woken for it */
         io_stream_send_lazily(&c->stream, parts, count);

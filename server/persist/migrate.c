@@ -331,7 +331,7 @@ static void delete_key(struct job *j, const struct moving_key *k) {
 static bool delete_taken(struct job *j) {
     bool changed = j->inner.flags & SESSION_DIRTY_CAS, again = false;
     watch_remove_all(j->owner->parts.keyspace, &j->inner);
-    j->inner.flags &= ~(uint32_t)SESSION_DIRTY_CAS;
+    j->inner.flags &= ~(uint64_t)SESSION_DIRTY_CAS;
     for (size_t i = 0; i < j->key_count; i++) {
         struct moving_key *k = &j->keys[i];
         if (!k->sent_now || !k->taken) continue;

@@ -64,10 +64,6 @@ static void session_gone(void *owner, struct session *s) {
     if (p->migrate) migrate_session_gone(p->migrate, s);
 }
 
-static bool never(void *owner) {
-    return false;
-}
-
 static void wait_for_it(struct persist *p, struct call *call) {
     p->waiting = call->session;
     call->session->flags |= SESSION_BLOCKED;
@@ -477,6 +473,10 @@ static bool would_fill(void *owner, const struct database *db, struct slice key)
     return walk_awaits(((struct persist *)owner)->keyspace, db, key);
 }
 
+static struct exec_verdict hold_writes(void *owner, struct call *call) {
+    return exec_hold_writes_to(call, would_fill, owner);
+}
+
 const char *persist_must_end(const struct persist *p) {
     return backpressure_abort_reason(&p->backpressure, persist_buffer_bytes(p), persist_buffer_max(p),
                                      p->longest);
@@ -488,9 +488,9 @@ static bool is_loading(void *owner) {
     return ((const struct persist *)owner)->loading;
 }
 
-static const char *check_loading(void *owner, const struct call *call) {
-    if (call->command_flags & COMMAND_LOADING) return NULL;
-    return "LOADING Redis is loading the dataset in memory";
+static struct exec_verdict check_loading(void *owner, struct call *call) {
+    if (call->command_flags & COMMAND_LOADING) return EXEC_PASS;
+    return exec_refusal("LOADING Redis is loading the dataset in memory");
 }
 
 static bool is_failing(void *owner) {
@@ -498,14 +498,15 @@ static bool is_failing(void *owner) {
     return !p->stats.last_ok && p->conf.stop_writes_on_error && p->conf.save.count > 0;
 }
 
-static const char *check_failing(void *owner, const struct call *call) {
-    if (!(call->command_flags & COMMAND_WRITE) && call->spec->id != CMD_PING) return NULL;
-    return "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. "
-           "Commands that may modify the data set are disabled, because this instance is configured to "
-           "report "
-           "errors during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please "
-           "check "
-           "the logs for details about the RDB error.";
+static struct exec_verdict check_failing(void *owner, struct call *call) {
+    if (!(call->command_flags & COMMAND_WRITE) && call->spec->id != CMD_PING) return EXEC_PASS;
+    return exec_refusal(
+        "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. "
+        "Commands that may modify the data set are disabled, because this instance is configured to "
+        "report "
+        "errors during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please "
+        "check "
+        "the logs for details about the RDB error.");
 }
 
 /* --- beginning and end --- */
@@ -515,16 +516,11 @@ bool persist_start(struct persist *p, struct exec *exec) {
                                       .last_took_s = -1,
                                       .last_save_ms = p->keyspace->now_ms,
                                       .last_save_us = io_now_us(p->io)};
-    p->loading_gate =
-        (struct exec_gate){.name = "loading", .owner = p, .active = is_loading, .check = check_loading};
-    p->failing_gate =
-        (struct exec_gate){.name = "bgsave", .owner = p, .active = is_failing, .check = check_failing};
-    p->observer = (struct exec_observer){.owner = p, .active = never, .gone = session_gone};
-    exec_add_gate(exec, &p->loading_gate);
-    exec_add_gate(exec, &p->failing_gate);
-    p->hold = (struct exec_hold){.owner = p, .active = has_backpressure, .holds = would_fill};
-    exec_add_hold(exec, &p->hold);
-    exec_add_observer(exec, &p->observer);
+    exec_add_hook(exec, &(struct exec_hook){HOOK_LOADING, p, is_loading, .admit = check_loading});
+    exec_add_hook(exec, &(struct exec_hook){HOOK_SNAPSHOT_FAILING, p, is_failing, .admit = check_failing});
+    exec_add_hook(exec,
+                  &(struct exec_hook){HOOK_SNAPSHOT_BACKPRESSURE, p, has_backpressure, .admit = hold_writes});
+    exec_on_session_gone(exec, session_gone, p);
     const struct migrate_parts parts = {
         p->io, p->tls, p->keyspace, exec, &p->conf.rdb_version, &p->conf.rdb_compression};
     p->migrate = migrate_create(&parts);

@@ -106,14 +106,11 @@ struct persist {
     /* A full sync is being read while the old data is served (`async`: a later state of it); one is being
      * sent. */
     bool loading_shadow, loading_async, sending;
-    struct exec_gate loading_gate, failing_gate;
-    struct exec_hold hold;
     struct backpressure backpressure;
     bool too_slow;         /* the snapshot under way ends because the disk does not keep up: no error */
     int64_t not_before_us; /* what was put off for that */
-    struct exec_observer observer;
-    bool loading; /* while it is true most commands are refused */
-    bool failed;  /* the file at the start could not be loaded: the server must not run */
+    bool loading;          /* while it is true most commands are refused */
+    bool failed;           /* the file at the start could not be loaded: the server must not run */
     /* Told when the snapshot of a SHUTDOWN is done, and when the file at the start is loaded. */
     void (*shutdown_done)(void *owner, bool saved);
     void (*started)(void *owner);

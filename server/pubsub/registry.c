@@ -66,7 +66,7 @@ static bool member_is_empty(const struct pubsub_member *m) {
 static void member_release(struct session *s) {
     struct pubsub_member *m = s->pubsub;
     if (m == NULL || !member_is_empty(m)) return;
-    s->flags &= ~(uint32_t)SESSION_SUBSCRIBED;
+    s->flags &= ~(uint64_t)SESSION_SUBSCRIBED;
     if (resp_writer_bytes(&m->waiting)) return; /* pubsub_session_deliver comes back here */
     for (int k = 0; k < PUBSUB_KINDS; k++)
         map_deinit(&m->names[k]);
@@ -136,7 +136,7 @@ void pubsub_session_gone(struct pubsub *ps, struct session *s) {
         while (!list_empty(&m->order[k]))
             drop(ps, k, LIST_OWNER(m->order[k].next, struct subscription, in_member));
     resp_writer_deinit(&m->waiting);
-    s->flags &= ~(uint32_t)SESSION_PUSHES_WAIT;
+    s->flags &= ~(uint64_t)SESSION_PUSHES_WAIT;
     member_release(s);
 }
 
@@ -277,7 +277,7 @@ struct resp_writer *pubsub_confirmations(struct pubsub *ps, struct session *s) {
 }
 
 void pubsub_session_deliver(struct session *s) {
-    s->flags &= ~(uint32_t)SESSION_PUSHES_WAIT;
+    s->flags &= ~(uint64_t)SESSION_PUSHES_WAIT;
     if (s->pubsub == NULL) return;
     resp_writer_splice(&s->reply, &s->pubsub->waiting);
     member_release(s);

@@ -174,11 +174,10 @@ static bool any_replica(void *owner) {
 }
 
 /* A replica may not read or write keys on its replication connection. */
-static const char *check_replica(void *owner, const struct call *call) {
+static struct exec_verdict check_replica(void *owner, struct call *call) {
     struct repl *r = owner;
     struct session *s = call->session;
-    if (!(s->flags & SESSION_REPLICA)) return NULL;
-    if (!(call->command_flags & (COMMAND_WRITE | COMMAND_READONLY))) return NULL;
+    if (!(call->command_flags & (COMMAND_WRITE | COMMAND_READONLY))) return EXEC_PASS;
     struct buf line = {0};
     r->parts.describe(s, &line);
     log_warning(r->parts.log, "Replica generated a reply to command '%s', disconnecting it: %s",
@@ -190,7 +189,7 @@ static const char *check_replica(void *owner, const struct call *call) {
         call->spec->name);
     buf_deinit(&line);
     session_close(s, false);
-    return "ERR Replica can't interact with the keyspace";
+    return exec_refusal("ERR Replica can't interact with the keyspace");
 }
 
 static bool is_read_only(void *owner) {
@@ -198,9 +197,9 @@ static bool is_read_only(void *owner) {
     return repl_is_replica(r) && r->conf.read_only;
 }
 
-static const char *check_read_only(void *owner, const struct call *call) {
-    if (!(call->command_flags & COMMAND_WRITE)) return NULL;
-    return "READONLY You can't write against a read only replica.";
+static struct exec_verdict check_read_only(void *owner, struct call *call) {
+    if (!(call->command_flags & COMMAND_WRITE)) return EXEC_PASS;
+    return exec_refusal("READONLY You can't write against a read only replica.");
 }
 
 static bool is_stale(void *owner) {
@@ -208,9 +207,9 @@ static bool is_stale(void *owner) {
     return repl_is_replica(r) && !r->conf.serves_stale && r->uplink.state != UPLINK_UP;
 }
 
-static const char *check_stale(void *owner, const struct call *call) {
-    if (call->command_flags & COMMAND_STALE) return NULL;
-    return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
+static struct exec_verdict check_stale(void *owner, struct call *call) {
+    if (call->command_flags & COMMAND_STALE) return EXEC_PASS;
+    return exec_refusal("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.");
 }
 
 static bool lacks_replicas(void *owner) {
@@ -219,24 +218,19 @@ static bool lacks_replicas(void *owner) {
     return replicas_good(&r->replicas, r->conf.max_lag_s) < (unsigned)r->conf.min_to_write;
 }
 
-static const char *check_min_replicas(void *owner, const struct call *call) {
-    if (!(call->command_flags & COMMAND_WRITE)) return NULL;
-    return "NOREPLICAS Not enough good replicas to write.";
+static struct exec_verdict check_min_replicas(void *owner, struct call *call) {
+    if (!(call->command_flags & COMMAND_WRITE)) return EXEC_PASS;
+    return exec_refusal("NOREPLICAS Not enough good replicas to write.");
 }
 
 static void add_gates(struct repl *r) {
-    r->replica_gate =
-        (struct exec_gate){.name = "replica", .owner = r, .active = any_replica, .check = check_replica};
-    r->read_only =
-        (struct exec_gate){.name = "read-only", .owner = r, .active = is_read_only, .check = check_read_only};
-    r->stale = (struct exec_gate){.name = "stale", .owner = r, .active = is_stale, .check = check_stale};
-    r->min_replicas = (struct exec_gate){
-        .name = "replicas", .owner = r, .active = lacks_replicas, .check = check_min_replicas};
-    exec_add_gate(r->parts.exec, &r->replica_gate);
-    redirect_start(&r->redirect, r->parts.exec, r->parts.keyspace, &r->uplink);
-    exec_add_gate(r->parts.exec, &r->stale);
-    exec_add_gate(r->parts.exec, &r->min_replicas);
-    exec_add_gate(r->parts.exec, &r->read_only);
+    struct exec *x = r->parts.exec;
+    exec_add_hook(x, &(struct exec_hook){HOOK_REPLICA_CONNECTION, r, any_replica, check_replica,
+                                         .sessions = SESSION_REPLICA});
+    exec_add_hook(x, &(struct exec_hook){HOOK_STALE_REPLICA, r, is_stale, .admit = check_stale});
+    exec_add_hook(x, &(struct exec_hook){HOOK_MIN_REPLICAS, r, lacks_replicas, .admit = check_min_replicas});
+    exec_add_hook(x, &(struct exec_hook){HOOK_READ_ONLY_REPLICA, r, is_read_only, .admit = check_read_only});
+    redirect_start(&r->redirect, x, r->parts.keyspace, &r->uplink);
 }
 
 /* --- callbacks for other modules --- */

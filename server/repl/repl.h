@@ -51,7 +51,6 @@ struct repl {
     struct local_keys local_keys;
     struct failover failover;
     struct verify verify;
-    struct exec_gate replica_gate, read_only, stale, min_replicas; /* gates that reject commands */
     struct redirect redirect;
     struct repl_stats stats;
     bool ready; /* the data has been loaded at startup */

@@ -27,14 +27,17 @@ static bool saves(const struct call *call) {
     return true;
 }
 
-static const char *check_busy(void *owner, const struct call *call) {
+static struct exec_verdict check_busy(void *owner, struct call *call) {
     const struct scripts *s = owner;
-    if ((call->command_flags & COMMAND_ALLOW_BUSY) && !saves(call)) return NULL;
-    return runner_busy_error(&s->runner);
+    if ((call->command_flags & COMMAND_ALLOW_BUSY) && !saves(call)) return EXEC_PASS;
+    return exec_refusal(runner_busy_error(&s->runner));
 }
 
-static uint64_t command_flags(void *owner, const struct call *call) {
-    struct scripts *s = owner;
+static bool is_scripting(const struct command_spec *spec) {
+    return spec->acl & ACL_SCRIPTING;
+}
+
+static uint64_t command_flags(struct scripts *s, const struct call *call) {
     switch (call->spec->id) {
     case CMD_EVAL:
     case CMD_EVAL_RO:
@@ -46,15 +49,21 @@ static uint64_t command_flags(void *owner, const struct call *call) {
     }
 }
 
+/* A script declares by itself whether it writes or needs memory. */
+static struct exec_verdict set_flags(void *owner, struct call *call) {
+    call->command_flags = command_flags(owner, call);
+    return EXEC_PASS;
+}
+
 void scripts_start(struct scripts *s, const struct run_parts *parts, struct libraries *libraries) {
     struct run_parts own = *parts;
     own.threshold_ms = &s->conf.busy_ms;
     runner_init(&s->runner, &own);
     eval_init(&s->eval, &s->runner);
     functions_init(&s->functions, &s->runner, libraries);
-    s->busy = (struct exec_gate){.name = "busy", .owner = s, .active = is_busy, .check = check_busy};
-    exec_add_gate(parts->exec, &s->busy);
-    exec_set_script_flags(parts->exec, command_flags, s);
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_SCRIPT_FLAGS, s, .admit = set_flags,
+                                                   .commands = is_scripting, .sees_replayed = true});
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_BUSY_SCRIPT, s, is_busy, .admit = check_busy});
     if (s->runner.alarm.made) exec_allow_yield(parts->exec);
     s->started = true;
 }

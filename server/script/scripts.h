@@ -16,7 +16,6 @@ struct scripts {
     struct runner runner;
     struct eval eval;
     struct functions functions;
-    struct exec_gate busy;
     bool started;
 };
 

@@ -131,7 +131,7 @@ void shared_start(struct shared *sh, struct exec *exec) {
     sh->exec = exec;
     sh->parts.guard->store.on_written = on_guard_written;
     sh->parts.guard->store.observer = sh;
-    exec_add_observer(exec, &sh->observer);
+    exec_on_session_gone(exec, shared_waiters_session_gone, sh);
     acl_on_load(sh->parts.acl, on_acl_load, sh);
     for (size_t i = 0; i < sh->value.count; i++) {
         struct shared_entry *e = sh->value.entries[i];

@@ -42,7 +42,6 @@ struct shared {
 
     struct link waiters; /* GUARD SHARE commands whose change is still spreading, oldest first */
     struct io_timer timeout;
-    struct exec_observer observer;
 };
 
 /* Reads the file and assigns its options. Call before any module uses its options. On failure it logs the

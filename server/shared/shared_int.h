@@ -17,6 +17,7 @@ void shared_waiters_init(struct shared *sh);
 /* Blocks the session. It gets `reply` (taken) once the change has reached the other members. */
 void shared_waiters_add(struct shared *sh, struct session *s, struct buf *reply);
 void shared_waiters_answer(struct shared *sh);
+void shared_waiters_session_gone(void *owner, struct session *s);
 void shared_waiters_deinit(struct shared *sh);
 
 #endif

@@ -63,7 +63,7 @@ void shared_waiters_answer(struct shared *sh) {
     io_timer_cancel(sh->parts.io, &sh->timeout);
 }
 
-static void on_session_gone(void *owner, struct session *s) {
+void shared_waiters_session_gone(void *owner, struct session *s) {
     struct shared *sh = owner;
     LIST_FOR(at, next, &sh->waiters) {
         struct waiter *w = LIST_OWNER(at, struct waiter, link);
@@ -71,14 +71,9 @@ static void on_session_gone(void *owner, struct session *s) {
     }
 }
 
-static bool never(void *owner) {
-    return false;
-}
-
 void shared_waiters_init(struct shared *sh) {
     list_init(&sh->waiters);
     io_timer_init(&sh->timeout, on_timeout);
-    sh->observer = (struct exec_observer){.owner = sh, .active = never, .gone = on_session_gone};
 }
 
 void shared_waiters_deinit(struct shared *sh) {

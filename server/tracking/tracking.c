@@ -1,4 +1,4 @@
-/* The default tracking mode (see tracking.h). An exec observer records the keys that tracking sessions read,
+/* The default tracking mode (see tracking.h). A hook records the keys that tracking sessions read,
  * and a write-unit observer invalidates keys that change. An invalidation must never land in the middle of a
  * reply, so those for the running session are deferred to the end of the turn. */
 #include "common/base/mem.h"
@@ -120,7 +120,7 @@ static void remember_keys(struct tracking *t, const struct call *call, const str
 }
 
 /* Records the keys that a command read. Reads inside a script are attributed to the script's caller. */
-static void after_command(void *owner, const struct call *call, int64_t took_us) {
+static void after_command(void *owner, const struct call *call) {
     struct tracking *t = owner;
     const struct session *s = call->session;
     if (s->flags & SESSION_INTERNAL) s = exec_running_session(t->parts.exec);
@@ -228,7 +228,7 @@ void tracking_stop(struct tracking *t, struct session *s) {
     struct tracker *tracker = tracker_of(t, s);
     if (tracker == NULL) return;
     map_remove(&t->by_id, id_of(s));
-    s->flags &= ~(uint32_t)SESSION_TRACKS;
+    s->flags &= ~(uint64_t)SESSION_TRACKS;
     prefixes_leave(t, tracker);
     list_remove(&tracker->all);
     list_remove(&tracker->due);
@@ -261,13 +261,12 @@ void tracking_start(struct tracking *t, const struct tracking_parts *parts) {
         readers_init(&t->tables[i], &t->readers, seed);
     map_init(&t->prefixes, rng_next(&parts->keyspace->rng));
     map_init(&t->by_id, rng_next(&parts->keyspace->rng));
-    t->reads = (struct exec_observer){.owner = t,
-                                      .active = is_observed,
-                                      .after = after_command,
-                                      .refused = after_rejection,
-                                      .gone = session_gone};
     t->changes = (struct unit_observer){.owner = t, .changed = changed, .emptied = emptied};
-    exec_add_observer(parts->exec, &t->reads);
+    exec_add_hook(
+        parts->exec,
+        &(struct exec_hook){HOOK_TRACKING, t, is_observed,
+                            .on = {[EXEC_FINISHED] = after_command, [EXEC_REFUSED] = after_rejection}});
+    exec_on_session_gone(parts->exec, session_gone, t);
     unit_observe(parts->keyspace, &t->changes);
 }
 

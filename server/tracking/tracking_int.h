@@ -43,7 +43,6 @@ struct tracking {
     struct link trackers, due_trackers, due_prefixes;
     size_t tracker_count;
     bool flushed; /* the data was flushed, so all clients must drop their caches */
-    struct exec_observer reads;
     struct unit_observer changes;
 };
 

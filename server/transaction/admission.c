@@ -80,7 +80,8 @@ const char *admission_refuses_writes(const struct transaction_parts *parts, bool
                         .keyspace = parts->keyspace,
                         .db = session.db,
                         .now_ms = parts->keyspace->now_ms};
-    const char *gate, *error = exec_ask_gates(parts->exec, &call, "", &gate);
+    enum hook_rank gate;
+    const char *error = exec_ask_gates(parts->exec, &call, HOOK_NONE, &gate);
     session_deinit(&session);
     return error;
 }

@@ -16,25 +16,20 @@ static bool is_active(void *owner) {
     return h->owes_replies && h->parts->guard->state == GUARD_PRIMARY && age_us(h) < HOLD_US;
 }
 
-static bool is_fence(void *owner, const struct call *call) {
-    const struct handover *h = owner;
-    int64_t epoch;
-    return call->spec->id == CMD_GUARD_REFUSE &&
-           num_parse_int64(call->argv[3].ptr, call->argv[3].len, &epoch) &&
-           epoch > (int64_t)h->parts->guard->epoch;
-}
-
-static const char *begin_draining(void *owner, const struct call *call) {
+static struct exec_verdict hold_fence(void *owner, struct call *call) {
     struct handover *h = owner;
-    if (h->began_us == 0) h->began_us = io_now_us(h->parts->io);
-    return NULL;
+    int64_t epoch;
+    bool fences = call->spec->id == CMD_GUARD_REFUSE &&
+                  num_parse_int64(call->argv[3].ptr, call->argv[3].len, &epoch) &&
+                  epoch > (int64_t)h->parts->guard->epoch;
+    if (!fences) return EXEC_PASS;
+    if (h->began_us == 0 && !(call->flags & CALL_PROBE)) h->began_us = io_now_us(h->parts->io);
+    return EXEC_HOLD;
 }
 
 void handover_start(struct handover *h, struct transaction_parts *parts) {
     h->parts = parts;
-    h->hold = (struct exec_hold){
-        .owner = h, .active = is_active, .holds_call = is_fence, .enqueue = begin_draining};
-    exec_add_hold(parts->exec, &h->hold);
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_HANDOVER, h, is_active, .admit = hold_fence});
 }
 
 void handover_update(struct handover *h) {

@@ -11,7 +11,6 @@
 
 struct handover {
     struct transaction_parts *parts;
-    struct exec_hold hold;
     bool owes_replies; /* a transaction was executed or applied here, and its replies have not left */
     int64_t began_us;  /* when GUARD REFUSE was first held; 0: it was not */
 };

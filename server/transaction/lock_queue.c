@@ -53,8 +53,6 @@ struct lock_queue {
     void *commits_owner;
     struct claims claims;
     struct lock_needs needs; /* of the command that is being dispatched */
-    struct exec_hold hold;
-    struct exec_observer observer;
     struct io_timer recheck;
     struct lock_queue_stats stats;
 };
@@ -111,12 +109,6 @@ static bool has_locks(void *owner) {
     return txn_record_count(q->keyspace, TXN_LOCK) && primary_epoch(q);
 }
 
-static bool holds_call(void *owner, const struct call *call) {
-    struct lock_queue *q = owner;
-    lock_needs_of(&q->needs, call);
-    return lock_needs_blocker(&q->needs, q->keyspace) != NULL;
-}
-
 static void forget_session(void *owner, struct session *s) {
     struct lock_queue *q = owner;
     struct lock_waiter *w = map_get(&q->sessions, session_key(&s));
@@ -130,12 +122,15 @@ static void set_recheck(struct lock_queue *q) {
     if (!io_timer_is_set(&q->recheck)) io_timer_set(io, &q->recheck, io_now_us(io) + RECHECK_US);
 }
 
-/* Follows holds_call for the same call. */
-static const char *enqueue_session(void *owner, const struct call *call) {
+static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
     struct lock_queue *q = owner;
-    if (txn_record_is_stuck(q->keyspace, lock_needs_blocker(&q->needs, q->keyspace))) {
+    lock_needs_of(&q->needs, call);
+    const struct txn_record *lock = lock_needs_blocker(&q->needs, q->keyspace);
+    if (lock == NULL) return EXEC_PASS;
+    if (call->flags & CALL_PROBE) return EXEC_HOLD;
+    if (txn_record_is_stuck(q->keyspace, lock)) {
         q->stats.stuck++;
-        return LOCK_STUCK_ERROR;
+        return exec_refusal(LOCK_STUCK_ERROR);
     }
     forget_session(q, call->session);
     struct lock_waiter *w = add_waiter(q);
@@ -146,7 +141,7 @@ static const char *enqueue_session(void *owner, const struct call *call) {
     map_put(&q->sessions, session_key(&w->session), w);
     q->stats.command_waits++;
     set_recheck(q);
-    return NULL;
+    return EXEC_HOLD;
 }
 
 /* --- claims --- */
@@ -196,7 +191,7 @@ static bool has_left(const struct keyspace *ks, unsigned slot) {
 
 static bool key_is_held(const struct lock_queue *q, const struct txn_key *key, enum lock_purpose purpose) {
     struct keyspace *ks = q->keyspace;
-    const struct database *db = keyspace_database(ks, key->db);
+    struct database *db = keyspace_database(ks, key->db);
     if (db == NULL || (ks->slots_moving && has_left(ks, slot_of(q, key)))) return false;
     if (purpose == LOCK_TO_PREPARE && ks->txn.closed_slots &&
         slot_set_has(ks->txn.closed_slots, slot_of(q, key)))
@@ -266,10 +261,7 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
 
 /* Blocked commands get the elements that a transaction has pushed before the next one locks their keys. */
 static void serve_blocked(struct lock_queue *q) {
-    if (q->hold.skipped_blocked && q->seen_releases != q->keyspace->txn.releases) {
-        q->hold.skipped_blocked = false;
-        waiting_all_changed(q->keyspace);
-    }
+    if (q->seen_releases != q->keyspace->txn.releases) exec_retry_skipped(q->parts.exec, HOOK_LOCKS);
     if (waiting_ready(q->keyspace)) exec_run_due(q->parts.exec);
 }
 
@@ -332,10 +324,6 @@ static void on_recheck(struct io_timer *timer) {
     LIST_OWNER(timer, struct lock_queue, recheck)->scan_wanted = true;
 }
 
-static bool never(void *owner) {
-    return false;
-}
-
 struct lock_queue *lock_queue_create(const struct lock_queue_parts *parts) {
     struct lock_queue *q = mem_zalloc(sizeof(*q));
     q->parts = *parts;
@@ -344,11 +332,9 @@ struct lock_queue *lock_queue_create(const struct lock_queue_parts *parts) {
     list_init(&q->waiters);
     map_init(&q->sessions, 0);
     io_timer_init(&q->recheck, on_recheck);
-    q->hold = (struct exec_hold){
-        .owner = q, .active = has_locks, .holds_call = holds_call, .enqueue = enqueue_session};
-    q->observer = (struct exec_observer){.owner = q, .active = never, .gone = forget_session};
-    exec_add_hold(parts->exec, &q->hold);
-    exec_add_observer(parts->exec, &q->observer);
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_LOCKS, q, has_locks, hold_if_locked,
+                                                   .holds_blocked = true, .verbatim = true});
+    exec_on_session_gone(parts->exec, forget_session, q);
     return q;
 }
 

@@ -62,27 +62,27 @@ bool transactions_take_capability(void *transactions, struct call *call) {
 /* EXEC's own handler answers if the transaction is spoilt already. */
 static bool needs_coordinator(const struct transactions *t, const struct connection *c,
                               const struct call *call) {
-    uint32_t state = call->session->flags & (SESSION_MULTI | SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS);
+    uint64_t state = call->session->flags & (SESSION_MULTI | SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS);
     bool crosses = cluster_passed_crossing(t->parts.cluster);
     if (call->spec->id == CMD_EXEC) return state == SESSION_MULTI && (crosses || c->watchers.len);
     return crosses && !(state & SESSION_MULTI);
 }
 
-static bool take_over(void *owner, struct call *call) {
+static struct exec_verdict take_over(void *owner, struct call *call) {
     struct transactions *t = owner;
     struct connection *c = map_get(&t->connections, key_of(call->session));
-    if (c == NULL) return false;
+    if (c == NULL) return EXEC_PASS;
     if (call->spec->id == CMD_MULTI && !(call->session->flags & SESSION_MULTI)) {
         if (c->watchers_used) buf_clear(&c->watchers);
         c->watchers_used = true;
     }
-    if (!needs_coordinator(t, c, call)) return false;
+    if (!needs_coordinator(t, c, call)) return EXEC_PASS;
     struct slice watchers = call->spec->id == CMD_EXEC ? buf_slice(&c->watchers) : SLICE("");
     c->request = request_create(&t->parts, &t->links, call, watchers, t->bytes_max);
-    if (c->request == NULL) return true;
+    if (c->request == NULL) return EXEC_TAKE;
     c->request->handle = &c->request;
     coordinator_add(&t->coordinator, c->request);
-    return true;
+    return EXEC_TAKE;
 }
 
 static void session_gone(void *owner, struct session *s) {
@@ -201,10 +201,6 @@ void transactions_register_options(struct transactions *t, struct conf *conf) {
     conf_register(conf, options, CONF_COUNT(options), t, t);
 }
 
-static bool never(void *owner) {
-    return false;
-}
-
 void transactions_start(struct transactions *t, const struct transaction_parts *parts) {
     t->parts = *parts;
     t->parts.stats = &t->stats;
@@ -220,9 +216,9 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
     handover_start(&t->handover, &t->parts);
     map_init(&t->connections, 0);
     io_timer_init(&t->tick, on_tick);
-    t->observer = (struct exec_observer){.owner = t, .active = never, .gone = session_gone};
-    exec_add_observer(parts->exec, &t->observer);
-    exec_set_takeover(parts->exec, take_over, t);
+    exec_on_session_gone(parts->exec, session_gone, t);
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_COORDINATOR, t, .admit = take_over,
+                                                   .sessions = SESSION_COORDINATES});
 }
 
 bool transactions_stop(struct transactions *t) {

@@ -24,7 +24,6 @@ struct transactions {
     struct participant participant;
     struct handover handover;
     struct map connections; /* session id → the state of a proxy's coordinating connection */
-    struct exec_observer observer;
     struct io_timer tick;
     bool tick_due;
     struct transaction_stats stats;

@@ -116,23 +116,17 @@ static void on_session_gone(void *owner, struct session *s) {
     evict_ask(t->parts.keyspace);
 }
 
-static bool observes_no_commands(void *owner) {
-    return false;
-}
-
 void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts) {
     static const struct command_binding bindings[] = {
         {CMD_TRANSFER_DRAIN, cmd_transfer_drain},     {CMD_TRANSFER_HELP, cmd_transfer_help},
         {CMD_TRANSFER_HOLD, cmd_transfer_hold},       {CMD_TRANSFER_IMPORT, cmd_transfer_import},
         {CMD_TRANSFER_OPTIONS, cmd_transfer_options}, COMMAND_BINDINGS_END,
     };
-    *t = (struct data_transfer){
-        .parts = *parts,
-        .hold = {.owner = t, .active = is_holding},
-        .observer = {.owner = t, .active = observes_no_commands, .gone = on_session_gone}};
+    *t = (struct data_transfer){.parts = *parts};
     io_timer_init(&t->hold_limit, on_hold_limit);
-    exec_add_hold(parts->exec, &t->hold);
-    exec_add_observer(parts->exec, &t->observer);
+    exec_add_hook(parts->exec,
+                  &(struct exec_hook){HOOK_BACKUP, t, is_holding, .admit = exec_hold_data_access});
+    exec_on_session_gone(parts->exec, on_session_gone, t);
     exec_bind(parts->exec, bindings, t);
 }
 

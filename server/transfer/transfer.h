@@ -22,8 +22,6 @@ struct data_transfer {
     bool holds_data;                  /* it has sent HOLD */
     struct session *importer;         /* the session of TRANSFER IMPORT, or NULL */
     struct io_timer hold_limit;
-    struct exec_hold hold;
-    struct exec_observer observer;
 };
 
 /* Also binds the command. */

@@ -108,7 +108,8 @@ static void local_client_setinfo(struct local_call *call) {
 
 /* The proxy follows failovers itself, so it never has to redirect a client. */
 static void local_client_capa(struct local_call *call) {
-    client_run_capa(&call->client->flags, CLIENT_REDIRECTS, call->argv, call->argc, call->reply);
+    call->client->flags =
+        (uint32_t)client_run_capa(call->client->flags, CLIENT_REDIRECTS, call->argv, call->argc, call->reply);
 }
 
 /* --- what is the same everywhere --- */

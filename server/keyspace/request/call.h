@@ -31,6 +31,7 @@ enum call_flags {
     CALL_AGAIN = 1 << 4,      /* it blocked before and is tried once more */
     CALL_IN_SCRIPT = 1 << 5,  /* a script calls it */
     CALL_COUNTED = 1 << 6,    /* set by the handler: it counted the errors that it replied */
+    CALL_PROBE = 1 << 7,      /* a question to a hook: the command will not run */
 };
 
 struct call {

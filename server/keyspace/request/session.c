@@ -5,7 +5,7 @@
 #include "server/keyspace/database.h"
 
 void session_init(struct session *s, uint64_t id, struct database *db, struct resp_pool *pool,
-                  const struct session_ops *ops, uint32_t flags) {
+                  const struct session_ops *ops, uint64_t flags) {
     memset(s, 0, sizeof(*s));
     s->id = id;
     s->db = db;
@@ -26,7 +26,7 @@ void session_deinit(struct session *s) {
 
 void session_answered(struct session *s, struct resp_mark before) {
     if (s->flags & (SESSION_REPLY_OFF | SESSION_REPLY_SKIP)) resp_truncate(&s->reply, before);
-    s->flags &= ~(uint32_t)(SESSION_BLOCKED | SESSION_REPLY_SKIP);
+    s->flags &= ~(uint64_t)(SESSION_BLOCKED | SESSION_REPLY_SKIP);
     session_output_pending(s);
     if (s->ops && s->ops->resume) s->ops->resume(s);
 }

@@ -1,8 +1,8 @@
 /* A session: who is talking, to which database, in which protocol, and where the replies go.
  *
  * A connection embeds one; a script, a replica's stream or a test has one without a connection. Everything
- * above the keyspace is handed a session, never a socket. The `flags` say what dispatch must look at before
- * it runs a command; when SESSION_ATTENTION bits are clear, it runs it at once. */
+ * above the keyspace is handed a session, never a socket. Hooks of dispatch select sessions by their
+ * `flags`. */
 #ifndef TORC_KEYSPACE_SESSION_H
 #define TORC_KEYSPACE_SESSION_H
 
@@ -14,6 +14,7 @@ struct call;
 struct database;
 struct session;
 
+/* There is room for 64, so keep them in a uint64_t, and clear one with `&= ~(uint64_t)FLAG`. */
 enum session_flags {
     SESSION_NEEDS_AUTH = 1u << 0, /* nothing but AUTH, HELLO, QUIT, RESET until it has authenticated */
     SESSION_MULTI = 1u << 1,      /* commands are queued */
@@ -49,14 +50,8 @@ enum session_flags {
     SESSION_REDIRECTS = 1u << 28,     /* sent CLIENT CAPA redirect: a replica names its primary to it */
     SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
     SESSION_IMPORTS = 1u << 30, /* sent CLIENT IMPORT-SOURCE ON: in import mode, no key is expired for it */
+    SESSION_COORDINATES = 1u << 31, /* sent CLIENT CAPA torc-coordinate: may use keys of other shards */
 };
-/* Sent CLIENT CAPA torc-coordinate: its requests may have keys of other shards. Too large for an enum. */
-#define SESSION_COORDINATES (1u << 31)
-#define SESSION_ATTENTION                                                                                    \
-    (SESSION_NEEDS_AUTH | SESSION_MULTI | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_CLOSE_AFTER_REPLY | \
-     SESSION_CLOSE_NOW | SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_REPLY_SKIP |                  \
-     SESSION_MONITOR | SESSION_REPLICA | SESSION_PRIMARY | SESSION_INTERNAL | SESSION_PAUSED |               \
-     SESSION_HELD | SESSION_PEER | SESSION_RESTRICTED | SESSION_IMPORTS)
 
 /* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also
  * lets the session's requests span the slots of one shard. */
@@ -97,7 +92,7 @@ struct replica;         /* server/repl */
 struct durability_wait; /* server/exec/durability.h */
 
 struct session {
-    uint32_t flags;
+    uint64_t flags; /* enum session_flags */
     int32_t db_index;
     struct database *db;      /* selected; borrowed from the keyspace */
     struct resp_writer reply; /* RESP version and all that is not sent yet */
@@ -122,7 +117,7 @@ struct session {
 
 /* pool is borrowed. The session starts in `db`, RESP2, with `flags`. */
 void session_init(struct session *s, uint64_t id, struct database *db, struct resp_pool *pool,
-                  const struct session_ops *ops, uint32_t flags);
+                  const struct session_ops *ops, uint64_t flags);
 /* Whoever holds state for it (multi, watch, pubsub, blocked) must have let go before. */
 void session_deinit(struct session *s);
 

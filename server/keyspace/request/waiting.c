@@ -166,7 +166,7 @@ void waiting_end(struct keyspace *ks, struct session *s) {
     heap_remove(&ks->waiting, state);
     ks->waiting.session_count--;
     s->blocked = NULL;
-    s->flags &= ~(uint32_t)SESSION_BLOCKED;
+    s->flags &= ~(uint64_t)SESSION_BLOCKED;
     mem_free_sized(state, state->bytes);
 }
 

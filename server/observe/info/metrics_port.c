@@ -39,10 +39,6 @@ static const char *why_role_is_unproved(const struct guard *g) {
     }
 }
 
-static bool is_closed(const struct exec_gate *gate) {
-    return gate->active(gate->owner);
-}
-
 /* maxclients does not count: the server still serves its clients, and no other can take its place. */
 static const char *why_not_ready(struct monitoring *m) {
     const struct metrics_port *port = LIST_OWNER(m, struct metrics_port, monitoring);
@@ -51,7 +47,8 @@ static const char *why_not_ready(struct monitoring *m) {
     if (!*port->loaded || sys->persist->loading) return "It is loading its data.";
     if (exec_has_yielded(sys->exec)) return "A script is busy.";
     if (exec_all_paused_ms(sys->exec) > SHORT_PAUSE_MS) return "CLIENT PAUSE holds all commands.";
-    if (is_closed(&sys->persist->failing_gate) || is_closed(&sys->aof->gate))
+    if (exec_hook_is_active(sys->exec, HOOK_SNAPSHOT_FAILING) ||
+        exec_hook_is_active(sys->exec, HOOK_AOF_FAILING))
         return "It refuses writes, because it cannot write to its disk.";
     if (cluster_enabled(sys->cluster) && !cluster_is_up(sys->cluster))
         return "It has no map of the slots, or some slots have no owner.";

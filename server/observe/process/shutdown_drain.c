@@ -8,10 +8,6 @@
 
 #define LINGER_US 200000
 
-static bool never(void *owner) {
-    return false;
-}
-
 static void session_gone(void *owner, struct session *s) {
     struct shutdown_drain *d = owner;
     for (int i = 0; i < d->count; i++)
@@ -19,8 +15,7 @@ static void session_gone(void *owner, struct session *s) {
 }
 
 void shutdown_drain_init(struct shutdown_drain *d) {
-    d->observer = (struct exec_observer){.owner = d, .active = never, .gone = session_gone};
-    exec_add_observer(d->exec, &d->observer);
+    exec_on_session_gone(d->exec, session_gone, d);
 }
 
 void shutdown_drain_deinit(struct shutdown_drain *d) {

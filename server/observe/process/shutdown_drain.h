@@ -24,7 +24,6 @@ struct shutdown_drain {
     unsigned actions;          /* enum shutdown_action, from the first request */
     struct session **sessions; /* the clients that sent SHUTDOWN; each is borrowed */
     int count;
-    struct exec_observer observer;
 };
 
 /* The caller has set the borrowed members. */

@@ -76,7 +76,7 @@ static void count_call(struct hotkeys_session *s, const struct call *call, const
     }
 }
 
-static void after(void *owner, const struct call *call, int64_t took_us) {
+static void after(void *owner, const struct call *call) {
     const struct hotkeys *h = owner;
     struct key_refs keys;
     if (call->flags & CALL_IN_SCRIPT) return;
@@ -104,8 +104,8 @@ static void duration_over(struct io_timer *timer) {
 }
 
 void hotkeys_start(struct hotkeys *h, struct io *io, struct exec *x) {
-    *h = (struct hotkeys){.io = io, .exec = x, .observer = {.owner = h, .active = is_active, .after = after}};
-    exec_add_observer(x, &h->observer);
+    *h = (struct hotkeys){.io = io, .exec = x};
+    exec_add_hook(x, &(struct exec_hook){HOOK_HOTKEYS_SESSION, h, is_active, .on[EXEC_FINISHED] = after});
 }
 
 void hotkeys_deinit(struct hotkeys *h) {

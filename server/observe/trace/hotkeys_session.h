@@ -11,7 +11,6 @@ struct hotkeys_session;
 struct hotkeys {
     struct io *io; /* borrowed, as is exec */
     struct exec *exec;
-    struct exec_observer observer;
     struct hotkeys_session *session; /* owned: the running or the last one; NULL: none */
 };
 

@@ -5,7 +5,7 @@
 #include "common/commands/keys.h"
 #include "server/keyspace/database.h"
 
-static void sample(void *owner, const struct call *call, unsigned weight) {
+static void sample(void *owner, const struct call *call) {
     struct key_sampler *s = owner;
     struct keyspace *ks = call->keyspace;
     struct key_refs keys;
@@ -14,14 +14,14 @@ static void sample(void *owner, const struct call *call, unsigned weight) {
         uint64_t which = rng_below(&ks->rng, (uint64_t)keys.count);
         struct slice name = call->argv[keys.refs[which].pos];
         hot_keys_use(&s->keys, call->db->index, name, hash_slice(&ks->secret, name),
-                     (uint64_t)weight * (uint64_t)keys.count, call->now_ms);
+                     (uint64_t)HOT_KEYS_EVERY * (uint64_t)keys.count, call->now_ms);
     }
     key_refs_deinit(&keys);
 }
 
 void key_sampler_start(struct key_sampler *s, struct exec *x) {
-    *s = (struct key_sampler){.sampler = {.owner = s, .every = HOT_KEYS_EVERY, .sample = sample}};
-    exec_set_sampler(x, &s->sampler);
+    *s = (struct key_sampler){0};
+    exec_add_hook(x, &(struct exec_hook){HOOK_KEY_SAMPLER, s, .on[EXEC_SAMPLED] = sample});
 }
 
 void key_sampler_reset(void *owner) {

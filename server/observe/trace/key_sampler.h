@@ -7,7 +7,6 @@
 
 struct key_sampler {
     struct hot_keys keys;
-    struct exec_sampler sampler;
 };
 
 /* Begins to sample. */

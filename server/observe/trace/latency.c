@@ -62,14 +62,11 @@ static bool is_on(void *owner) {
     return ((const struct latency *)owner)->threshold_ms > 0;
 }
 
-static int64_t slower_than_us(void *owner) {
-    return ((const struct latency *)owner)->sink.threshold_us;
-}
-
-static void after(void *owner, const struct call *call, int64_t took_us) {
+static void after(void *owner, const struct call *call) {
     if (call->flags & CALL_BLOCKED) return; /* it has waited for other shards */
     struct latency *latency = owner;
-    add_sample(latency, call->spec->flags & COMMAND_FAST ? "fast-command" : "command", took_us);
+    add_sample(latency, call->spec->flags & COMMAND_FAST ? "fast-command" : "command",
+               (int64_t)(call->took_ns / 1000));
 }
 
 /* --- life --- */
@@ -96,9 +93,8 @@ void latency_start(struct latency *latency, struct io *io, struct exec *x) {
     latency->io = io;
     latency->exec = x;
     apply_threshold(latency, NULL);
-    latency->observer = (struct exec_observer){
-        .owner = latency, .active = is_on, .after = after, .slower_than_us = slower_than_us};
-    exec_add_observer(x, &latency->observer);
+    exec_add_hook(x, &(struct exec_hook){HOOK_LATENCY_MONITOR, latency, is_on, .on[EXEC_SLOW] = after,
+                                         .slow_us = &latency->sink.threshold_us});
 }
 
 void latency_deinit(struct latency *latency) {

@@ -30,7 +30,6 @@ struct latency {
     struct latency_sink sink;                          /* lent to whoever measures */
     struct latency_series *series[LATENCY_EVENTS_MAX]; /* owned; in order of their first sample */
     unsigned series_count;
-    struct exec_observer observer;
     struct conf *conf; /* borrowed, as are io and exec */
     struct io *io;
     struct exec *exec;

@@ -115,18 +115,15 @@ static void before(void *owner, const struct call *call) {
 }
 
 /* One that had to wait was shown when it began to. */
-static void after(void *owner, const struct call *call, int64_t took_us) {
-    (void)took_us;
+static void after(void *owner, const struct call *call) {
     if (!(call->flags & CALL_AGAIN)) show(owner, call);
 }
 
 /* --- what a watcher may not --- */
 
-static const char *check(void *owner, const struct call *call) {
+static struct exec_verdict check(void *owner, struct call *call) {
     bool touches = call->command_flags & (COMMAND_WRITE | COMMAND_READONLY | COMMAND_MAY_REPLICATE);
-    return touches && (call->session->flags & SESSION_MONITOR)
-               ? "ERR Replica can't interact with the keyspace"
-               : NULL;
+    return touches ? exec_refusal("ERR Replica can't interact with the keyspace") : EXEC_PASS;
 }
 
 /* --- life --- */
@@ -134,11 +131,10 @@ static const char *check(void *owner, const struct call *call) {
 void monitor_start(struct monitor *m, struct conf *conf, struct io *io, struct exec *x) {
     *m = (struct monitor){.conf = conf, .io = io};
     list_init(&m->watchers);
-    m->observer = (struct exec_observer){
-        .owner = m, .active = is_watched, .before = before, .after = after, .waits = show, .gone = gone};
-    m->gate = (struct exec_gate){.name = "monitor", .owner = m, .active = is_watched, .check = check};
-    exec_add_observer(x, &m->observer);
-    exec_add_gate(x, &m->gate);
+    exec_add_hook(x, &(struct exec_hook){
+                         HOOK_MONITOR, m, is_watched, check, .sessions = SESSION_MONITOR,
+                         .on = {[EXEC_STARTS] = before, [EXEC_BLOCKS] = show, [EXEC_FINISHED] = after}});
+    exec_on_session_gone(x, gone, m);
 }
 
 void monitor_deinit(struct monitor *m) {

@@ -12,8 +12,6 @@ struct monitor {
     struct buf line;      /* the one being written; its memory is used again */
     struct conf *conf;    /* borrowed, as is io */
     struct io *io;
-    struct exec_observer observer;
-    struct exec_gate gate;
 };
 
 /* Begins to observe commands. conf and io are borrowed. */

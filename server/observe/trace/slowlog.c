@@ -97,9 +97,10 @@ static void add(struct slowlog *all, enum command_log_type type, const struct ca
     cut(log, log->max_len);
 }
 
-static void after(void *owner, const struct call *call, int64_t took_us) {
+static void after(void *owner, const struct call *call) {
     struct slowlog *log = owner;
     if (call->command_flags & COMMAND_SKIP_SLOWLOG) return;
+    int64_t took_us = (int64_t)(call->took_ns / 1000);
     log->totals.count++;
     log->totals.sum_us += took_us;
     if (took_us > log->totals.max_us) log->totals.max_us = took_us;
@@ -116,14 +117,6 @@ static void large(void *owner, const struct call *call) {
     if (call->spec->flags & COMMAND_SKIP_SLOWLOG || call->flags & (CALL_IN_SCRIPT | CALL_REPLAYED)) return;
     add_if_large(owner, LOG_LARGE_REQUEST, call, call_request_bytes(call));
     add_if_large(owner, LOG_LARGE_REPLY, call, call->reply_bytes);
-}
-
-static int64_t slower_than_us(void *owner) {
-    return ((const struct slowlog *)owner)->logs[LOG_SLOW].threshold;
-}
-
-static bool is_on(void *owner) {
-    return slower_than_us(owner) >= 0;
 }
 
 /* --- life --- */
@@ -154,14 +147,11 @@ void slowlog_init(struct slowlog *log, struct conf *conf) {
 
 void slowlog_start(struct slowlog *log, struct io *io, struct exec *x) {
     log->io = io;
-    log->observer = (struct exec_observer){
-        .owner = log, .active = is_on, .after = after, .slower_than_us = slower_than_us};
-    log->size_observer = (struct exec_size_observer){.owner = log,
-                                                     .request_limit = &log->logs[LOG_LARGE_REQUEST].threshold,
-                                                     .reply_limit = &log->logs[LOG_LARGE_REPLY].threshold,
-                                                     .large = large};
-    exec_add_observer(x, &log->observer);
-    exec_set_size_observer(x, &log->size_observer);
+    exec_add_hook(x, &(struct exec_hook){HOOK_COMMAND_LOG, log,
+                                         .on = {[EXEC_SLOW] = after, [EXEC_LARGE] = large},
+                                         .slow_us = &log->logs[LOG_SLOW].threshold,
+                                         .large_request_bytes = &log->logs[LOG_LARGE_REQUEST].threshold,
+                                         .large_reply_bytes = &log->logs[LOG_LARGE_REPLY].threshold});
 }
 
 void slowlog_deinit(struct slowlog *log) {

@@ -27,8 +27,6 @@ struct slowlog {
     } totals;
     struct conf *conf; /* borrowed, as is io */
     struct io *io;
-    struct exec_observer observer;
-    struct exec_size_observer size_observer;
 };
 
 /* Before loading: declares the options. */

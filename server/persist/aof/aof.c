@@ -223,10 +223,6 @@ static bool hold_is_active(void *owner) {
     return is_behind(owner) && !stands_still(owner);
 }
 
-static bool holds(void *owner, const struct database *db, struct slice key) {
-    return true;
-}
-
 /* --- the gate: no writes while they cannot be kept --- */
 
 static bool gate_active(void *owner) {
@@ -234,11 +230,11 @@ static bool gate_active(void *owner) {
     return a->state == AOF_ON && (is_failing(a) || (is_behind(a) && stands_still(a)));
 }
 
-static const char *gate_check(void *owner, const struct call *call) {
+static struct exec_verdict gate_check(void *owner, struct call *call) {
     struct aof *a = owner;
-    if (!(call->command_flags & COMMAND_WRITE) && call->spec->id != CMD_PING) return NULL;
-    if (is_failing(a)) return a->error;
-    return "MISCONF The disk of the AOF file stands still, and too much waits for it";
+    if (!(call->command_flags & COMMAND_WRITE) && call->spec->id != CMD_PING) return EXEC_PASS;
+    if (is_failing(a)) return exec_refusal(a->error);
+    return exec_refusal("MISCONF The disk of the AOF file stands still, and too much waits for it");
 }
 
 /* --- life --- */
@@ -260,10 +256,9 @@ void aof_init(struct aof *a, const struct aof_parts *parts, struct info_registry
                    a->conf.file_name);
     journal_init(&a->journal, parts->io, &a->events, 0);
     aof_apply_policy(a);
-    a->gate = (struct exec_gate){.name = "aof", .owner = a, .active = gate_active, .check = gate_check};
-    exec_add_gate(parts->exec, &a->gate);
-    a->hold = (struct exec_hold){.owner = a, .active = hold_is_active, .holds = holds};
-    exec_add_hold(parts->exec, &a->hold);
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_AOF_FAILING, a, gate_active, .admit = gate_check});
+    exec_add_hook(parts->exec,
+                  &(struct exec_hook){HOOK_AOF_BACKPRESSURE, a, hold_is_active, .admit = exec_hold_writes});
     io_timer_init(&a->still, on_still);
     if (info) aof_register_info(a, info);
 }

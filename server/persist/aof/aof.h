@@ -92,8 +92,6 @@ struct aof {
     struct aof_watch watch;
     struct journal_events events;
     struct journal_sink sink;
-    struct exec_gate gate;
-    struct exec_hold hold;
     int64_t behind_us; /* since when too much waits for the disk; 0: it does not */
     struct io_timer still;
     enum aof_state state;

@@ -199,10 +199,6 @@ static void update_backpressure(struct full_sync *f) {
     f->any_loading = count_in(f, REPLICA_LOADING) > 0;
 }
 
-static bool holds(void *owner, const struct database *db, struct slice key) {
-    return true;
-}
-
 /* --- start --- */
 
 static void send_length(struct full_sync *f, struct replica *replica, void *arg) {
@@ -374,8 +370,8 @@ void full_sync_init(struct full_sync *f, const struct full_sync_parts *parts, st
     f->parts = *parts;
     f->target = (struct snapshot_target){f, ready, take};
     f->spool_events = (struct spool_events){f, length_known, take, ready, snapshot_done};
-    f->hold = (struct exec_hold){.owner = f, .active = has_backpressure, .holds = holds};
-    exec_add_hold(exec, &f->hold);
+    exec_add_hook(
+        exec, &(struct exec_hook){HOOK_SYNC_BACKPRESSURE, f, has_backpressure, .admit = exec_hold_writes});
     backpressure_init(&f->backpressure, parts->io);
 }
 

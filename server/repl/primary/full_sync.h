@@ -35,7 +35,6 @@ struct full_sync {
     size_t unsent;    /* bytes of snapshot chunks that connections still hold */
     int64_t since_us; /* when the first replica began to wait; 0: none waits */
     bool aborted;
-    struct exec_hold hold;
     struct backpressure backpressure; /* slows down writes while a replica loads */
     bool any_loading;                 /* a replica is in REPLICA_LOADING */
     uint64_t begun;                   /* full syncs started, one per replica */

@@ -34,7 +34,7 @@ static bool may_reply(const struct call *call) {
     }
 }
 
-static void after_command(void *owner, const struct call *call, int64_t took_us) {
+static void after_command(void *owner, const struct call *call) {
     const struct replicas *r = owner;
     struct session *s = call->session;
     if (!(s->flags & SESSION_REPLICA) || (s->flags & SESSION_CLOSE_NOW) || may_reply(call)) return;
@@ -70,9 +70,9 @@ void replicas_init(struct replicas *r, const struct replicas_parts *parts) {
     r->parts = *parts;
     list_init(&r->all);
     r->alone_since_us = io_now_us(parts->io);
-    r->observer =
-        (struct exec_observer){.owner = r, .active = any_replica, .after = after_command, .gone = gone};
-    exec_add_observer(parts->exec, &r->observer);
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_REPLICA_REPLIES, r, any_replica,
+                                                   .on[EXEC_FINISHED] = after_command});
+    exec_on_session_gone(parts->exec, gone, r);
 }
 
 struct replica *replicas_of(struct replicas *r, struct session *s) {

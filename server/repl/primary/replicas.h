@@ -59,8 +59,7 @@ struct replicas_parts {
 struct replicas {
     struct replicas_parts parts; /* all borrowed */
     struct link all;
-    unsigned count; /* replicas past REPLICA_HANDSHAKE */
-    struct exec_observer observer;
+    unsigned count;         /* replicas past REPLICA_HANDSHAKE */
     int64_t alone_since_us; /* when the last replica disconnected */
     int64_t counted_ack_us; /* time of the last ACK that counts towards the quorum, or of the promotion */
     uint64_t getack_offset; /* offset after the latest GETACK */

@@ -140,10 +140,6 @@ void waits_fail_all(struct waits *w, const char *error) {
     }
 }
 
-static bool never(void *owner) {
-    return false;
-}
-
 static void session_gone(void *owner, struct session *s) {
     struct waits *w = owner;
     int at = find(w, s);
@@ -152,8 +148,7 @@ static void session_gone(void *owner, struct session *s) {
 
 void waits_init(struct waits *w, const struct waits_parts *parts) {
     w->parts = *parts;
-    w->observer = (struct exec_observer){.owner = w, .active = never, .gone = session_gone};
-    exec_add_observer(parts->exec, &w->observer);
+    exec_on_session_gone(parts->exec, session_gone, w);
 }
 
 void waits_deinit(struct waits *w) {

@@ -21,7 +21,6 @@ struct waits {
     bool wants_acks;   /* a GETACK is to be sent */
     uint64_t synced;
     bool was_on;
-    struct exec_observer observer;
 };
 
 void waits_init(struct waits *w, const struct waits_parts *parts);

@@ -276,7 +276,7 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
 
 void apply_run(struct apply *a, int64_t budget_us) {
     if (!apply_has_work(a) || (a->session.flags & SESSION_BLOCKED)) return;
-    a->session.flags &= ~(uint32_t)SESSION_HELD;
+    a->session.flags &= ~(uint64_t)SESSION_HELD;
     uint64_t until =
         budget_us ? clock_cycles() + (uint64_t)((double)budget_us * clock_cycles_per_us()) : UINT64_MAX;
     struct batch *batch = mem_alloc(sizeof(*batch));

@@ -10,7 +10,7 @@ static bool has_primary(void *owner) {
 
 const char *redirect_check(void *redirect, const struct call *call) {
     struct redirect *r = redirect;
-    uint32_t flags = call->session->flags;
+    uint64_t flags = call->session->flags;
     if (likely(!(flags & SESSION_REDIRECTS)) || !has_primary(r)) return NULL;
     uint64_t for_primary = flags & SESSION_READONLY ? COMMAND_WRITE : COMMAND_WRITE | COMMAND_READONLY;
     if (!(call->command_flags & for_primary)) return NULL;
@@ -18,11 +18,14 @@ const char *redirect_check(void *redirect, const struct call *call) {
     return r->error;
 }
 
+static struct exec_verdict admit(void *owner, struct call *call) {
+    return exec_refusal(redirect_check(owner, call));
+}
+
 void redirect_start(struct redirect *r, struct exec *x, const struct keyspace *ks,
                     const struct uplink *uplink) {
     if (ks->conf.slotted) return;
     r->uplink = uplink;
-    r->gate = (struct exec_gate){
-        .name = "redirect", .owner = r, .active = has_primary, .check = redirect_check, .verbatim = true};
-    exec_add_gate(x, &r->gate);
+    exec_add_hook(x, &(struct exec_hook){HOOK_REDIRECT, r, .admit = admit, .sessions = SESSION_REDIRECTS,
+                                         .verbatim = true});
 }

@@ -7,11 +7,10 @@
 
 struct redirect {
     const struct uplink *uplink; /* borrowed */
-    struct exec_gate gate;
     char error[320];
 };
 
-/* Registers the gate. It must come before the gates that reject a command on a replica. */
+/* Registers the gate. */
 void redirect_start(struct redirect *r, struct exec *x, const struct keyspace *ks,
                     const struct uplink *uplink);
 /* "REDIRECT host:port" if this call belongs on the primary, else NULL. Valid until the next call. */

@@ -578,13 +578,13 @@ void debugger_switch(struct debugger *d, struct call *call) {
         resp_error(call->reply, "ERR Use SCRIPT DEBUG YES/SYNC/NO");
         return;
     }
-    call->session->flags &= ~(uint32_t)SESSION_WANTS_DRY_RUN;
+    call->session->flags &= ~(uint64_t)SESSION_WANTS_DRY_RUN;
     resp_ok(call->reply);
 }
 
 bool debugger_takes(struct debugger *d, const struct call *call) {
     const struct session *s = call->session;
-    const uint32_t silent = SESSION_REPLY_OFF | SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT;
+    const uint64_t silent = SESSION_REPLY_OFF | SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT;
     if (likely(d->client_count == 0) || (call->flags & CALL_IN_EXEC) || (s->flags & silent)) return false;
     uint64_t *slot = slot_of(d, s->id);
     if (slot == NULL || !exec_may_yield(d->runner->parts.exec)) return false;

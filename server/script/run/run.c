@@ -250,9 +250,9 @@ static const char *check_slot(struct runner *r, const struct call *call) {
 }
 
 /* Maps a gate's error to the text that Redis gives to scripts. */
-static const char *translate(const char *gate, const char *error) {
-    if (strcmp(gate, "stale") == 0) return "Can not execute the command on a stale replica";
-    if (strcmp(gate, "cluster") != 0 || strncmp(error, "TRYAGAIN", 8) == 0) return error;
+static const char *translate(enum hook_rank gate, const char *error) {
+    if (gate == HOOK_STALE_REPLICA) return "Can not execute the command on a stale replica";
+    if (gate != HOOK_CLUSTER || strncmp(error, "TRYAGAIN", 8) == 0) return error;
     if (strncmp(error, "CROSSSLOT", 9) == 0)
         return "Script attempted to access keys that do not hash to the same slot";
     if (strncmp(error, "CLUSTERDOWN", 11) != 0)
@@ -264,13 +264,13 @@ static const char *translate(const char *gate, const char *error) {
 
 /* Most gates can close at any moment, and a script that has written must not be stopped halfway. So it then
  * asks only the gates that keep keys on their shards, and reads off stale data. */
-static const char *ask_gates(const struct runner *r, const struct call *call, const char **gate) {
-    static const char *const lasting[] = {"cluster", "pins", "stale"};
-    const char *error = exec_ask_gates(r->parts.exec, call, "maxmemory", gate);
+static const char *ask_gates(const struct runner *r, struct call *call, enum hook_rank *gate) {
+    static const enum hook_rank lasting[] = {HOOK_CLUSTER, HOOK_PINS, HOOK_STALE_REPLICA};
+    const char *error = exec_ask_gates(r->parts.exec, call, HOOK_MAXMEMORY, gate);
     if (likely(error == NULL) || !r->wrote) return error;
     error = NULL;
     for (size_t i = 0; i < sizeof(lasting) / sizeof(*lasting) && error == NULL; i++)
-        error = exec_ask_gate(r->parts.exec, call, *gate = lasting[i]);
+        error = exec_ask_hook(r->parts.exec, call, *gate = lasting[i]);
     return error;
 }
 
@@ -287,7 +287,7 @@ static bool is_denied(const struct runner *r, const struct command_spec *spec) {
 }
 
 /* Returns why the script may not run this command, or NULL. */
-static const char *rejection_of(struct runner *r, const struct call *call) {
+static const char *rejection_of(struct runner *r, struct call *call) {
     const struct command_spec *spec = call->spec;
     if (spec == NULL || (command_is_container(spec) && call->argc > 1))
         return "Unknown Redis command called from script";
@@ -300,7 +300,8 @@ static const char *rejection_of(struct runner *r, const struct call *call) {
     if (forbidden) return forbidden;
     const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
     if (borrowed && (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL) return forbidden;
-    const char *gate, *error = ask_gates(r, call, &gate);
+    enum hook_rank gate = HOOK_NONE;
+    const char *error = ask_gates(r, call, &gate);
     bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
     if (error) {
         bool elsewhere = strncmp(error, "MOVED", 5) == 0 || strncmp(error, "CROSSSLOT", 9) == 0;
@@ -541,7 +542,7 @@ static const char *cannot_begin(const struct runner *r, const struct call *call,
     if (q->flags & SCRIPT_UNDECLARED) {
         struct call probe = *call;
         probe.command_flags &= ~(uint64_t)COMMAND_STALE;
-        return is_replayed(call) ? NULL : exec_ask_gate(r->parts.exec, &probe, "stale");
+        return is_replayed(call) ? NULL : exec_ask_hook(r->parts.exec, &probe, HOOK_STALE_REPLICA);
     }
     bool proxied = call->session->key_share != KEY_SHARE_UNKNOWN; /* its client sees no cluster */
     if ((q->flags & SCRIPT_NO_CLUSTER) && r->parts.keyspace->conf.slotted && !proxied)
@@ -556,7 +557,7 @@ static bool is_out_of_memory(struct runner *r, const struct call *call) {
     if (r->parts.keyspace->conf.maxmemory == 0 || (call->flags & CALL_REPLAYED)) return false;
     struct call probe = *call;
     probe.command_flags |= COMMAND_DENYOOM;
-    return exec_ask_gate(r->parts.exec, &probe, "maxmemory") != NULL;
+    return exec_ask_hook(r->parts.exec, &probe, HOOK_MAXMEMORY) != NULL;
 }
 
 void run_script(struct runner *r, struct call *call, const struct script_request *q) {

@@ -119,25 +119,20 @@ static void also_with_slots(void **state) {
     compare_with_single_commands(engine_init_slotted);
 }
 
-static bool always(void *owner) {
-    return true;
-}
-
 /* Refuses writes to a tenth of the keys, and counts them. */
-static const char *refuse_some_writes(void *owner, const struct call *call) {
-    if (!(call->command_flags & COMMAND_WRITE) || call->argc < 2) return NULL;
-    if (call->argv[1].ptr[call->argv[1].len - 1] != '7') return NULL;
+static struct exec_verdict refuse_some_writes(void *owner, struct call *call) {
+    if (!(call->command_flags & COMMAND_WRITE) || call->argc < 2) return EXEC_PASS;
+    if (call->argv[1].ptr[call->argv[1].len - 1] != '7') return EXEC_PASS;
     ++*(int *)owner;
-    return "READONLY not this key";
+    return exec_refusal("READONLY not this key");
 }
 
 static int refused_writes;
 
 static void init_with_a_gate(struct engine *e) {
-    static const struct exec_gate gate = {
-        .name = "test", .owner = &refused_writes, .active = always, .check = refuse_some_writes};
     engine_init(e);
-    exec_add_gate(e->exec, &gate);
+    exec_add_hook(e->exec,
+                  &(struct exec_hook){HOOK_READ_ONLY_REPLICA, &refused_writes, .admit = refuse_some_writes});
 }
 
 static void also_with_a_gate(void **state) {

@@ -304,23 +304,19 @@ static void a_woken_one_waits_for_its_wakers_position(void **state) {
 struct witness {
     int before, after;
 };
-static bool always(void *owner) {
-    return true;
-}
 static void saw_before(void *owner, const struct call *call) {
     ((struct witness *)owner)->before += call->session->id >= 10;
 }
-static void saw_after(void *owner, const struct call *call, int64_t took_us) {
+static void saw_after(void *owner, const struct call *call) {
     ((struct witness *)owner)->after += call->session->id >= 10;
 }
 
 static void a_blocked_command_is_told_and_counted_once(void **state) {
     struct rig *r = *state;
     static struct witness w;
-    static struct exec_observer observer; /* for good */
-    observer =
-        (struct exec_observer){.owner = &w, .active = always, .before = saw_before, .after = saw_after};
-    exec_add_observer(r->e.exec, &observer);
+    exec_add_hook(r->e.exec,
+                  &(struct exec_hook){HOOK_MONITOR, &w,
+                                      .on = {[EXEC_STARTS] = saw_before, [EXEC_FINISHED] = saw_after}});
     waits(r, 0, "BZPOPMIN a 0");
     waits(r, 1, "BZPOPMIN b 0.001");
     assert_int_equal(exec_stats(r->e.exec)->commands, 0);

@@ -161,16 +161,16 @@ static bool is_closed(void *owner) {
     return ((struct keeper *)owner)->closed;
 }
 
-static const char *refuse_writes(void *owner, const struct call *call) {
+static struct exec_verdict refuse_writes(void *owner, struct call *call) {
     ((struct keeper *)owner)->asked++;
-    return call->command_flags & COMMAND_WRITE ? "READONLY tested" : NULL;
+    return exec_refusal(call->command_flags & COMMAND_WRITE ? "READONLY tested" : NULL);
 }
 
 static void gates_refuse(void **state) {
     struct rig *r = *state;
     struct keeper keeper = {0};
-    struct exec_gate gate = {.name = "test", .owner = &keeper, .active = is_closed, .check = refuse_writes};
-    exec_add_gate(r->e.exec, &gate);
+    exec_add_hook(r->e.exec,
+                  &(struct exec_hook){HOOK_READ_ONLY_REPLICA, &keeper, is_closed, .admit = refuse_writes});
     assert_string_equal(engine_run(&r->e, "SET a 1"), "+OK\r\n");
     assert_int_equal(keeper.asked, 0);
     engine_run(&r->e, "MULTI");

@@ -55,7 +55,7 @@ static bool runs(struct rig *r, int i, const char *line) {
         at += len + (at[len] == ' ');
     }
     struct exec_request request = {.session = &r->clients[i], .argv = argv, .argc = argc};
-    r->clients[i].flags &= ~(uint32_t)SESSION_HELD; /* its owner parses anew */
+    r->clients[i].flags &= ~(uint64_t)SESSION_HELD; /* its owner parses anew */
     assert_int_equal(exec_batch(r->e.exec, &request, 1, UINT64_MAX), 1);
     assert_int_equal(request.done, !(r->clients[i].flags & SESSION_PAUSED));
     return request.done;
@@ -217,15 +217,19 @@ static void nothing_is_evicted_meanwhile(void **state) {
 static bool hold_is_on(void *owner) {
     return *(bool *)owner;
 }
-static bool holds_k(void *owner, const struct database *db, struct slice key) {
+static bool is_k(void *owner, const struct database *db, struct slice key) {
     return slice_is(key, "k");
+}
+
+static struct exec_verdict holds_k(void *owner, struct call *call) {
+    return exec_hold_writes_to(call, is_k, owner);
 }
 
 static void a_hold_stops_writes_to_its_keys_alone(void **state) {
     struct rig *r = *state;
     bool on = true;
-    struct exec_hold hold = {.owner = &on, .active = hold_is_on, .holds = holds_k};
-    exec_add_hold(r->e.exec, &hold);
+    exec_add_hook(r->e.exec,
+                  &(struct exec_hook){HOOK_SNAPSHOT_BACKPRESSURE, &on, hold_is_on, .admit = holds_k});
     assert_true(runs(r, 0, "SET other 1"));
     assert_true(runs(r, 0, "GET k"));
     assert_true(runs(r, 0, "MULTI"));
@@ -245,17 +249,21 @@ static void a_hold_stops_writes_to_its_keys_alone(void **state) {
     assert_true(runs(r, 1, "MSET other 2 k 2"));
 }
 
-static bool holds_other(void *owner, const struct database *db, struct slice key) {
+static bool is_other(void *owner, const struct database *db, struct slice key) {
     return slice_is(key, "other");
+}
+
+static struct exec_verdict holds_other(void *owner, struct call *call) {
+    return exec_hold_writes_to(call, is_other, owner);
 }
 
 static void of_two_holds_either_is_enough(void **state) {
     struct rig *r = *state;
     bool first = true, second = true;
-    struct exec_hold one = {.owner = &first, .active = hold_is_on, .holds = holds_k};
-    struct exec_hold two = {.owner = &second, .active = hold_is_on, .holds = holds_other};
-    exec_add_hold(r->e.exec, &one);
-    exec_add_hold(r->e.exec, &two);
+    exec_add_hook(r->e.exec,
+                  &(struct exec_hook){HOOK_AOF_BACKPRESSURE, &first, hold_is_on, .admit = holds_k});
+    exec_add_hook(r->e.exec,
+                  &(struct exec_hook){HOOK_SNAPSHOT_BACKPRESSURE, &second, hold_is_on, .admit = holds_other});
     assert_false(runs(r, 0, "SET k 1"));
     assert_false(runs(r, 1, "SET other 1"));
     first = false;
@@ -272,8 +280,8 @@ static void of_two_holds_either_is_enough(void **state) {
 static void who_waited_for_a_key_is_not_held(void **state) {
     struct rig *r = *state;
     bool on = false;
-    struct exec_hold hold = {.owner = &on, .active = hold_is_on, .holds = holds_k};
-    exec_add_hold(r->e.exec, &hold);
+    exec_add_hook(r->e.exec,
+                  &(struct exec_hook){HOOK_SNAPSHOT_BACKPRESSURE, &on, hold_is_on, .admit = holds_k});
     assert_true(runs(r, 0, "BLMOVE other k LEFT LEFT 0"));
     on = true;
     assert_true(runs(r, 1, "RPUSH other a"));

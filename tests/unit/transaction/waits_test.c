@@ -198,7 +198,7 @@ static void a_woken_client_runs_before_the_next_lock(void **state) {
     release(f, &first);
     turn(f);
     assert_true(!is_held(f) && second.outcome == WAITING);
-    f->client.flags &= ~(uint32_t)SESSION_HELD;
+    f->client.flags &= ~(uint64_t)SESSION_HELD;
     turn(f);
     assert_int_equal(second.outcome, LOCK_GRANTED);
 }
