@@ -15,7 +15,7 @@ sys.dont_write_bytecode = True
 shutil.rmtree(pathlib.Path(__file__).parent / "__pycache__", ignore_errors=True)
 pytest.register_assert_rewrite("lib")
 
-from lib import ROOT, Network, PeerMissing, Sandbox, find_peer, javascript, process  # noqa: E402
+from lib import ROOT, Network, PeerMissing, Sandbox, find_peer, javascript, process, releases  # noqa: E402
 
 SEED = os.environ.get("TORC_TEST_SEED") or str(random.randrange(1 << 32))
 LOG_LINES = 30
@@ -105,6 +105,24 @@ def redis8():
 @pytest.fixture(scope="session")
 def valkey():
     return peer_or_skip("valkey")
+
+
+def release_or_skip(folder, variable, command):
+    if variable not in os.environ and not (folder / "torc-server").exists():
+        pytest.skip("%s is missing: `%s` builds it from the git history" % (folder, command))
+    return folder
+
+
+@pytest.fixture(scope="session")
+def released():
+    """The folder with the programs of the last release."""
+    return release_or_skip(releases.LAST_RELEASE, "TORC_RELEASED", "utils/build-released")
+
+
+@pytest.fixture(scope="session")
+def first_release():
+    """The same for release 1592ee1, which has no pins, slot moves or transactions across shards. Mark its tests `soak`."""
+    return release_or_skip(releases.FIRST_RELEASE, "TORC_FIRST_RELEASE", "utils/build-released --first")
 
 
 @pytest.fixture(scope="session")

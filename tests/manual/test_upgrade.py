@@ -1,26 +1,30 @@
-"""Runs docs/operations/upgrade.md as it is printed, between the last release and these programs."""
+"""Runs docs/operations/upgrade.md as it is printed, between earlier releases and these programs."""
+import collections
 import os
 import pathlib
 
 import pytest
 import redis
 
-from lib import ROOT, Counters, Deployment, Operator, page_blocks, wait_until
+from lib import Counters, Deployment, Operator, page_blocks, wait_until
+from lib.scaling import CLUSTER_MODE
+from lib.shards import assert_shards_were_crossed
 
 GROUPS = {"one": 3, "two": 3}
 KEYS = {b"key:%d" % i: b"value %d" % i for i in range(200)}
+Release = collections.namedtuple("Release", "folder is_first upgrade rollback")  # the last two are blocks of the page
 
 
-@pytest.fixture(name="released")
-def released_programs():
-    folder = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve()
-    if not os.environ.get("TORC_RELEASED") and not (folder / "torc-server").exists():
-        pytest.skip("the last release is not in build/released: utils/build-released builds it, and needs the git history")
-    return folder
+@pytest.fixture(params=["last", pytest.param("first", marks=pytest.mark.soak)])
+def old(request):
+    upgrade = page_blocks("upgrade.md", "Upgrade")
+    if request.param == "last":
+        return Release(request.getfixturevalue("released"), False, upgrade, page_blocks("upgrade.md", "Roll back"))
+    return Release(request.getfixturevalue("first_release"), True, upgrade, page_blocks("upgrade.md", "Roll back to release 1592ee1"))
 
 
 def start_released(sandbox, released):
-    """Returns a running deployment of the last release, with acks 1 and KEYS, and its operator."""
+    """Returns a running deployment of that release, with acks 1 and KEYS, and its operator."""
     deployment = Deployment(sandbox, GROUPS, use_ctl=True, tolerant=True,
                             server_options=["--cluster-enabled", "yes", "--appendonly", "yes"])
     operator = Operator.of(deployment)
@@ -49,20 +53,22 @@ def load(deployment, prefix):
     return Counters(deployment, 4, prefix, pause_s=0.002)
 
 
-def test_upgrade_and_rollback_disturb_no_client(sandbox, released):
+def test_upgrade_and_rollback_disturb_no_client(sandbox, old):
     """Clients see no error but the one that the page names, all members keep their ids, and shared settings survive."""
-    deployment, operator = start_released(sandbox, released)
+    deployment, operator = start_released(sandbox, old.folder)
     ids = deployment.record().ids()
     with load(deployment, "old:") as old_clients:
-        operator.follow(*page_blocks("upgrade.md", "Upgrade"))
+        operator.follow(*old.upgrade)
         assert_all_run(deployment, sandbox.build)
         deployment.ctl_program = sandbox.program("torc-ctl")
-        assert all(server.info("replication")["sentinel_managed"] == 1 for server in deployment.servers)
+        if old.is_first:
+            operator.follow(*page_blocks("upgrade.md", "Upgrade from release 1592ee1"))
+            assert all(server.info("replication")["sentinel_managed"] == 1 for server in deployment.servers)
         wait_until(lambda: deployment.ctl("--yes", "user", "set", "shop", "on", ">secret", "+@all").status == 0, "the user is shared")
         deployment.order("config", "set", "maxmemory-samples", 9)
         with load(deployment, "new:") as new_clients:
-            operator.follow(*page_blocks("upgrade.md", "Roll back"))
-            assert_all_run(deployment, released)
+            operator.follow(*old.rollback)
+            assert_all_run(deployment, old.folder)
             old_clients.wait_for_progress()
             new_clients.wait_for_progress()
     old_clients.assert_nothing_lost()
@@ -77,9 +83,9 @@ def test_upgrade_and_rollback_disturb_no_client(sandbox, released):
         assert server.client(username="shop", password="secret").config_get("maxmemory-samples") == {"maxmemory-samples": "9"}
 
 
-def test_any_order_with_crashes_of_primaries(sandbox, released, rng):
+def test_any_order_with_crashes_of_primaries(sandbox, old, rng):
     """The processes change release in a random order, and a primary is killed twice on the way there and twice on the way back."""
-    deployment, operator = start_released(sandbox, released)
+    deployment, operator = start_released(sandbox, old.folder)
 
     def change_release(blocks):
         steps = [(block, host) for block in blocks for host in operator.hosts_for(block)]
@@ -99,21 +105,40 @@ def test_any_order_with_crashes_of_primaries(sandbox, released, rng):
         newest_clients.assert_nothing_lost()
 
     with load(deployment, "old:") as counters:
-        change_release(page_blocks("upgrade.md", "Upgrade")[:3])
+        change_release(old.upgrade)
         assert_all_run(deployment, sandbox.build)
-        change_release(page_blocks("upgrade.md", "Roll back"))
-        assert_all_run(deployment, released)
+        change_release(old.rollback)
+        assert_all_run(deployment, old.folder)
         counters.wait_for_progress()
     counters.assert_nothing_lost()
     assert_has_keys(deployment)
 
 
-def test_stopped_deployment_starts_on_the_other_release(sandbox, released, rng):
+@pytest.mark.parametrize("old_group", ["one", "two"])
+def test_transactions_and_slot_moves_between_releases(sandbox, released, old_group):
+    """One shard's primary runs the last release, and so does the other shard's replica."""
+    deployment = Deployment(sandbox, {"one": 2, "two": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    for name, (primary, replica) in deployment.groups.items():
+        (primary if name == old_group else replica).program = released / "torc-server"
+    client = deployment.start(replicate=False).proxy.client()
+    fill(client, "moved")
+    assert client.msetnx(KEYS)
+    assert_shards_were_crossed(deployment)
+    before = {key: (client.type(key), client.pexpiretime(key)) for key in client.keys()}
+    for target, slots in (("two", "0-8191"), ("one", "1-16383")):
+        deployment.order("move", target, slots)
+    for group in deployment.groups:
+        deployment.hand_over(group)
+    assert {key: (client.type(key), client.pexpiretime(key)) for key in client.keys()} == before
+    assert_has_keys(deployment)
+
+
+def test_stopped_deployment_starts_on_the_other_release(sandbox, old, rng):
     """All processes stop, and start in a random order on the other release, with their data and their ids."""
-    deployment, _ = start_released(sandbox, released)
+    deployment, _ = start_released(sandbox, old.folder)
     ids = deployment.record().ids()
     nodes = [deployment.proxy, *deployment.sentinels, *deployment.servers]
-    for programs in (sandbox.build, released):
+    for programs in (sandbox.build, old.folder):
         for node in nodes:
             assert node.stop() == 0
         for node in rng.sample(nodes, len(nodes)):
@@ -151,10 +176,10 @@ def contents(server):
 
 
 @pytest.mark.parametrize("appendonly", ["no", "yes"])
-def test_each_release_reads_the_files_of_the_other(sandbox, released, appendonly):
+def test_each_release_reads_the_files_of_the_other(sandbox, old, appendonly):
     """An RDB file, or an AOF with its base, goes from the old release to the new one and back, and gains data each time."""
-    server = sandbox.server("--appendonly", appendonly, program=released / "torc-server")
-    for prefix, programs in (("old", sandbox.build), ("new", released)):
+    server = sandbox.server("--appendonly", appendonly, program=old.folder / "torc-server")
+    for prefix, programs in (("old", sandbox.build), ("new", old.folder)):
         fill(server.client(), prefix + "_base")
         if appendonly == "yes":
             server.client().bgrewriteaof()
@@ -168,10 +193,11 @@ def test_each_release_reads_the_files_of_the_other(sandbox, released, appendonly
         assert contents(server.start()) == before
 
 
-def test_slots_do_not_move_beside_the_last_release(sandbox, released):
+@pytest.mark.soak
+def test_slots_do_not_move_beside_the_first_release(sandbox, first_release):
     deployment = Deployment(sandbox, {"one": 1, "two": 1}, use_ctl=True, tolerant=True, server_options=["--cluster-enabled", "yes"])
     old_server, old_sentinel = deployment.servers[1], deployment.sentinels[2]
-    old_server.program, old_sentinel.program = released / "torc-server", released / "torc-sentinel"
+    old_server.program, old_sentinel.program = first_release / "torc-server", first_release / "torc-sentinel"
     deployment.start(replicate=False)
 
     def refusal():

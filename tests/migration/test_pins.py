@@ -1,7 +1,5 @@
 """Pins in deployments of real processes. No key may ever be hidden."""
 import json
-import os
-import pathlib
 import shutil
 import threading
 
@@ -357,26 +355,24 @@ def test_a_member_that_is_down_refuses(sandbox):
     assert deployment.proxy.client().set("bull:1", 1)
 
 
-def test_the_last_release_refuses(sandbox):
-    released = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve()
-    if not (released / "torc-server").exists():
-        pytest.skip("the last release is not in build/released: utils/build-released builds it")
+@pytest.mark.soak
+def test_the_first_release_refuses(sandbox, first_release):
     deployment = start_cluster(sandbox, ("one",))
     proxy = sandbox.proxy("--sentinels", deployment.sentinel_addresses(), start=False)
-    proxy.program = released / "torc-proxy"
+    proxy.program = first_release / "torc-proxy"
     proxy.start()
     wait_until(lambda: all("sub=3" in str(sentinel.connect().run("CLIENT", "LIST")) for sentinel in deployment.sentinels),
                "the proxy has subscribed")
     assert "a proxy runs a release without pins" in refusal(deployment, "pin", "bull:*")
     proxy.stop()
-    member = sandbox.server(*CLUSTER_MODE, program=released / "torc-server")
+    member = sandbox.server(*CLUSTER_MODE, program=first_release / "torc-server")
     ctl(deployment, "--yes", "add", "one", member.address)
     output = refusal(deployment, "pin", "bull:*")
     assert member.address in output and "release without pins" in output
 
     ctl(deployment, "--yes", "remove", "one", member.address)
     ctl(deployment, "pin", "bull:*")
-    member = sandbox.server(*CLUSTER_MODE, program=released / "torc-server")
+    member = sandbox.server(*CLUSTER_MODE, program=first_release / "torc-server")
     assert "needs a release with pins" in refusal(deployment, "--yes", "add", "one", member.address)
     deployment.sentinel().execute_command("SENTINEL", "ADD", "one", member.host, member.port)
     wait_until(lambda: member.address + " of one ignores pins" in deployment.ctl("check").output, "check reports it")

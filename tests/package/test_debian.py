@@ -1,6 +1,4 @@
 """The package's whole life in a fresh Debian system that systemd has booted, beside Debian's Redis."""
-import os
-import pathlib
 import re
 import shutil
 
@@ -8,6 +6,7 @@ import pytest
 
 from lib import ROOT, Certificates, page_blocks
 from lib.debian_tree import output
+from lib.releases import FIRST_RELEASE
 
 UNITS = ["torc-%s%s.service" % (kind, instance) for kind in ("server", "sentinel", "proxy") for instance in ("", "@one")]
 PROGRAMS = ["torc-server", "torc-sentinel", "torc-proxy", "torc-ctl", "torc-check"]
@@ -161,8 +160,8 @@ def test_errors_in_the_configuration_are_shown(machine):
 
 def test_upgrades_keep_the_data(machine):
     """First from release 1592ee1, which had no package, and then from one version of the package to the next."""
-    output(ROOT / "utils/build-released")
-    machine.add(pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released") / "torc-server", "/usr/local/bin")
+    output(ROOT / "utils/build-released", "--first")
+    machine.add(FIRST_RELEASE / "torc-server", "/usr/local/bin")
     machine.run("""
         mkdir /etc/torc /var/lib/torc
         printf '%s\\n' 'dir /var/lib/torc' 'appendonly yes' 'maxmemory 123mb' > /etc/torc/redis.conf

@@ -1,11 +1,9 @@
 """Through the proxy, keys of one shard work together whatever their slots, and no script sees a part for the whole."""
 import itertools
-import os
-import pathlib
 
 import pytest
 
-from lib import ROOT, Deployment, wait_until
+from lib import Deployment, wait_until
 from lib.moves import slot_of
 from lib.proxy_clients import pipeline
 from lib.resp import ReplyError, replies
@@ -140,11 +138,9 @@ def test_the_proxy_can_refuse_scripts_on_servers_that_do_not_check_them(sandbox,
     assert sandbox.proxy("--shard", "only", redis.address, "0-16383", *options).connect().run("EVAL", incr, 1, B) == 1
 
 
-def test_servers_of_the_last_release_refuse_several_slots_whole(sandbox):
-    released = (pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released") / "torc-server").resolve()
-    if not released.exists():
-        pytest.skip("the last release is not built: see tests/README.md")
-    deployment = deploy(sandbox, {"one": 1, "two": 1}, server_program=str(released))
+@pytest.mark.soak
+def test_servers_of_the_first_release_refuse_several_slots_whole(sandbox, first_release):
+    deployment = deploy(sandbox, {"one": 1, "two": 1}, server_program=first_release / "torc-server")
     c = deployment.proxy.connect()
     for commands in ([("MSETNX", A, 1, B, 2)], [("MULTI",), ("SET", A, 1), ("SET", B, 2), ("EXEC",)],
                      [("MULTI",), ("MSET", A, 1, B, 2), ("EXEC",)], [("BLPOP", A, B, 1)]):

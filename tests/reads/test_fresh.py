@@ -1,13 +1,11 @@
 """read-policy fresh and read-max-lag, with real servers."""
 import contextlib
 import itertools
-import os
-import pathlib
 import random
 
 import pytest
 
-from lib import ROOT, ReplyError, wait_until
+from lib import ReplyError, wait_until
 from lib.moves import slot_of, start_move, wait_for_plan
 from lib.proxy_clients import pipeline, running
 from lib.scaling import start_cluster
@@ -181,11 +179,9 @@ def test_valkey_is_read_at_the_primary(sandbox, valkey):
     assert_only_the_primary_is_read(sandbox, valkey.server)
 
 
-def test_the_last_release_is_read_at_the_primary(sandbox):
-    released = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve() / "torc-server"
-    if not released.exists():
-        pytest.skip("the last release is not built; see tests/README.md")
-    assert_only_the_primary_is_read(sandbox, str(released))
+@pytest.mark.soak
+def test_the_first_release_is_read_at_the_primary(sandbox, first_release):
+    assert_only_the_primary_is_read(sandbox, first_release / "torc-server")
 
 
 @pytest.mark.parametrize("scope", ["client", "proxy"])

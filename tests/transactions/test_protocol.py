@@ -1,10 +1,8 @@
 """Single steps of the two-phase commit, with real processes. A transaction over the shards a, b and c is coordinated by c, which
 asks a first. CLIENT PAUSE stops a participant from locking or applying, and so holds the transaction at a chosen step."""
-import os
-import pathlib
 
 import pytest
-from lib import ROOT, Certificates, Deployment, ReplyError, wait_until
+from lib import Certificates, Deployment, ReplyError, wait_until
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
@@ -151,18 +149,12 @@ def test_equal_pops_share_a_batch(sandbox):
     assert count(shards.c, "transaction_batches") - count(shards.c, "transaction_retries") < 4
 
 
-def released_server():
-    released = pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released").resolve() / "torc-server"
-    if not released.exists():
-        pytest.skip("the last release is not in build/released: utils/build-released builds it")
-    return released
-
-
+@pytest.mark.soak
 @pytest.mark.parametrize("group", ["a", "b"], ids=["participant", "coordinator"])
-def test_a_replica_of_the_last_release(sandbox, group):
+def test_a_replica_of_the_first_release(sandbox, first_release, group):
     deployment = Deployment(sandbox, {"a": 1, "b": 1, group: 2}, use_ctl=True, tolerant=True, server_options=["--cluster-enabled", "yes"])
     replica = deployment.groups[group][1]
-    current, replica.program = replica.program, str(released_server())
+    current, replica.program = replica.program, first_release / "torc-server"
     deployment.start(replicate=False)
     c, x, y = deployment.proxy.connect(), key_on(deployment, "a"), key_on(deployment, "b")
     with pytest.raises(ReplyError, match="^CROSSSLOT .* Upgrade all replicas"):
@@ -175,10 +167,10 @@ def test_a_replica_of_the_last_release(sandbox, group):
     assert c.run("MSETNX", x, 1, y, 1) == 1
 
 
-def test_a_participant_of_the_last_release(sandbox):
-    released = released_server()
+@pytest.mark.soak
+def test_a_participant_of_the_first_release(sandbox, first_release):
     deployment = Deployment(sandbox, {"a": 1, "b": 1}, use_ctl=True, tolerant=True, server_options=["--cluster-enabled", "yes"])
-    deployment.groups["a"][0].program = str(released)
+    deployment.groups["a"][0].program = first_release / "torc-server"
     deployment.start(replicate=False)
     with pytest.raises(ReplyError, match="^CROSSSLOT .* shard a does not support transactions across shards. Upgrade"):
         deployment.proxy.connect().run("MSETNX", key_on(deployment, "a"), 1, key_on(deployment, "b"), 1)

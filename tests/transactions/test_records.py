@@ -4,7 +4,6 @@ The group "one" is the participant, and "two" coordinates. A transfer stands sti
 back: it has committed in memory, and cannot send COMMIT yet."""
 import contextlib
 import os
-import pathlib
 import shutil
 import threading
 
@@ -185,19 +184,16 @@ def test_a_large_commit_record_survives_a_full_sync_and_a_promotion(sandbox):
     assert participant.client().get("{b}large") == value
 
 
-@pytest.fixture(params=["redis", "last release"])
+@pytest.fixture(params=["redis", pytest.param("first release", marks=pytest.mark.soak)])
 def other_program(request):
     if request.param == "redis":
         return request.getfixturevalue("redis7").server
-    released = (pathlib.Path(os.environ.get("TORC_RELEASED") or ROOT / "build/released") / "torc-server").resolve()
-    if not released.exists():
-        pytest.skip("the last release is not in build/released: utils/build-released builds it")
-    return str(released)
+    return request.getfixturevalue("first_release") / "torc-server"
 
 
 def test_other_servers_accept_the_stream_and_the_files(sandbox, other_program):
     """Their replicas sync while the records exist, and follow the transfer to its end. Redis also follows a second one from its
-    start; a replica of the last release would make its primary refuse that."""
+    start; a replica of the first release would make its primary refuse that."""
     def value_in(kind, name, key):
         reader = sandbox.server(*(AOF if kind == "appendonlydir" else ()), program=other_program, start=False)
         (shutil.copytree if kind == "appendonlydir" else shutil.copy)(primaries[name].folder / kind, reader.folder / kind)
