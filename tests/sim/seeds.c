@@ -8,12 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define PROGRESS_WORLDS 500 /* between two progress lines */
 #define JOBS_MAX        64
-#define TIMEOUT_S       300 /* for one world, which normally takes a few seconds */
+#define CPU_LIMIT_S     300 /* for one world, which normally takes a few seconds */
 
 static uint64_t env_number(const char *name, uint64_t otherwise) {
     const char *text = getenv(name);
@@ -48,7 +49,8 @@ static void start(struct run *r, seeds_world world, int variant, uint64_t seed, 
         signal(signo, SIG_DFL); /* cmocka's handlers would catch a crash */
     setenv("CMOCKA_TEST_ABORT", "1",
            1); /* or a failed assertion would run the remaining tests in the child */
-    alarm(TIMEOUT_S);
+    /* Not a limit on the clock: a simulation runs at the lowest priority, and may wait long for a core. */
+    setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_LIMIT_S, CPU_LIMIT_S + 1});
     if (quiet) discard_output();
     world(seed, variant, r->result);
     fflush(NULL);
