@@ -4,7 +4,9 @@ import time
 
 import redis
 
-from .wait import TIMEOUT_S, wait_until
+from .wait import ROUNDS, TIMEOUT_S, wait_until
+
+PAUSE_S = 0.002 if ROUNDS == 1 else 0  # without a pause the counters take a whole core, which only long runs have
 
 
 class Counter(threading.Thread):
@@ -48,7 +50,7 @@ class Counters:
     With a `prefix` for their keys, the counters leave all other data alone. Each waits pause_s between two increments.
     client_options, such as a user's login, are those of redis.Redis."""
 
-    def __init__(self, deployment, count=8, prefix="", pause_s=0, **client_options):
+    def __init__(self, deployment, count=8, prefix="", pause_s=PAUSE_S, **client_options):
         self.deployment, self.prefix = deployment, prefix
         client = deployment.proxy.client(**client_options)
         self.threads = [Counter(client, "%scount:%d" % (prefix, i), pause_s) for i in range(count)]

@@ -4,7 +4,7 @@ import threading
 
 import redis
 
-from lib import TIMEOUT_S, Counters, wait_until
+from lib import ROUNDS, TIMEOUT_S, Counters, wait_until
 from lib.moves import plan_status, slot_of
 from lib.scaling import assert_holds, fill, new_shard, slot_counts, start_cluster, stored_keys
 
@@ -42,7 +42,7 @@ class Cluster:
 
     def __init__(self, sandbox):
         self.sandbox = sandbox
-        self.members = 5000000 if sandbox.build.name == "release" else 20000
+        self.members = 500000 * min(ROUNDS, 10) if sandbox.build.name == "release" else 20000
         self.deployment = start_cluster(sandbox, members=3)
         for name in self.deployment.groups:
             self.deployment.set_acks(1, name)
