@@ -301,13 +301,13 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 	@utils/test-all $(STEPS)
 
 .PHONY: test-full
-test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers
-	@deps/install build test applications browser released
+test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers; under 30 minutes
+	@deps/install build test applications browser
 	@WERROR=yes utils/test-all --full $(STEPS)
 
 .PHONY: test-package
 test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root and the package mirror
-	@deps/install build test package test-package
+	@deps/install build test released package test-package
 	@pytest-3 tests/package $(ARGS)
 
 .PHONY: unit
@@ -344,8 +344,8 @@ fuzz: ## every fuzzer for FUZZ_SECONDS (default 60) each, with clang's libFuzzer
 	@utils/run-fuzz --seconds "$(or $(FUZZ_SECONDS),60)" --only "$(ONLY)" build/fuzz
 
 .PHONY: soak
-soak: ## the long runs: many seeds, long fuzzing, repeated Tcl tests (about two hours)
-	@deps/install build test arm64
+soak: ## the long runs: many seeds, planted bugs, long fuzzing, tests of test tools, the first release (hours)
+	@deps/install build test released arm64
 	@utils/test-all --soak $(STEPS)
 
 .PHONY: cov

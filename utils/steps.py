@@ -4,6 +4,7 @@ Steps start in the order of their list, as soon as the builds that they need are
 import enum
 import glob
 import os
+import re
 from dataclasses import dataclass
 from typing import Optional
 
@@ -14,9 +15,14 @@ HOUR = 3600
 
 
 class Kind(enum.Enum):
-    COMPUTES = enum.auto()  # never looks at a clock, so it runs at the lowest priority, beside all other steps
-    WAITS = enum.auto()     # drives real processes and mostly waits: a few such steps run side by side
-    ALONE = enum.auto()     # drives real processes and needs the machine: only steps that compute run beside it
+    """Steps that compute run beside all others. The other kinds never run together, so that no lease expires for lack of a core."""
+    COMPUTES = enum.auto()  # never looks at a clock, so it runs at the lowest priority
+    WAITS = enum.auto()     # drives real processes and mostly waits; it may depend on leases and timeouts
+    BUSY = enum.auto()      # drives real processes and keeps a core busy; it must tolerate another such step
+    ALONE = enum.auto()     # drives real processes and needs the machine
+
+
+AT_ONCE = {Kind.WAITS: 5, Kind.BUSY: 2, Kind.ALONE: 1}
 
 
 @dataclass(frozen=True)
@@ -49,24 +55,44 @@ def waits(name: str, command: str, needs: tuple[str, ...], tool: Optional[str] =
     return Step(name, Kind.WAITS, 900, command, needs, tool)
 
 
+def busy(name: str, command: str, needs: tuple[str, ...], tool: Optional[str] = None) -> Step:
+    return Step(name, Kind.BUSY, 900, command, needs, tool)
+
+
 def alone(name: str, command: str, needs: tuple[str, ...], timeout_s: int = 600, tool: Optional[str] = None,
           writes: Optional[str] = None) -> Step:
     return Step(name, Kind.ALONE, timeout_s, command, needs, tool, 1, writes)
 
 
-def tcl(folder: str, engine: str, more: str = "", timeout_s: int = 600) -> Step:
+def tcl(folder: str, engine: str, more: str = "", timeout_s: int = 600, kind: Kind = Kind.ALONE) -> Step:
     command = "tests/tcl/run --quiet --server build/%s/torc-server --engine %s %s" % (folder, engine, more)
-    return alone("tcl-%s-%s" % (folder, engine), command.strip(), ("build-" + folder,), timeout_s)
+    return Step("tcl-%s-%s" % (folder, engine), kind, timeout_s, command.strip(), ("build-" + folder,))
 
 
 def simulation(name: str, settings: str, arguments: str, needs: tuple[str, ...], cores: int = 1) -> Step:
     return computes(name, "env %s utils/run-cmocka --timeout %d %s" % (settings, HOUR, arguments), needs, HOUR + 60, cores)
 
 
-PROGRAMS, DEBUG, ASAN, RELEASE = ("build-programs",), ("build-debug",), ("build-asan",), ("build-release",)
+PROGRAMS, UNITS, SIMS = ("build-programs",), ("build-units",), ("build-sims",)
+ASAN, RELEASE = ("build-asan",), ("build-release",)
 NPM, RELEASED = ("build-npm",), ("build-released",)
 PEERS = ("build-peers",)
 REDIS = "redis-server"
+NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the soak searches for them
+
+# The build step behind each fixture of tests/conftest.py that needs one.
+FIXTURE_NEEDS = {"peer|redis7|redis8|valkey": PEERS, "npm_packages": NPM, "released": RELEASED}
+# Steps of pytest_files(), by the beginning of their names.
+BUSY_FILES = ("matrix", "applications", "compression", "differential", "memory", "scaling-grow", "view-browser")
+LONG_FILES = ("matrix", "migration", "failover", "transactions", "manual-upgrade")
+
+
+def fixture_needs(path: str) -> tuple[str, ...]:
+    """A file uses a fixture if it names it among a function's parameters, or in quotes."""
+    with open(os.path.join(ROOT, path), encoding="utf-8") as file:
+        text = file.read()
+    return tuple(step for names, needs in FIXTURE_NEEDS.items() for step in needs
+                 if re.search(r'def \w+\([^)]*\b({0})\b|"({0})"'.format(names), text))
 
 
 def pytest_files() -> list[Step]:
@@ -74,19 +100,20 @@ def pytest_files() -> list[Step]:
     steps = []
     for path in sorted(glob.glob("tests/*/test_*.py", root_dir=ROOT)):
         folder, subject = path.split("/")[1], os.path.basename(path)[len("test_"):-len(".py")]
-        # test_sentinel.py runs twice, in steps of its own, and `make test-package` runs tests/package.
-        if path != "tests/interop/test_sentinel.py" and folder != "package":
-            needs = RELEASE + PEERS + (RELEASED if subject in ("upgrade", "one_shard") else ())
-            steps.append(waits(folder if subject == folder else folder + "-" + subject, "pytest-3 " + path, needs))
-    return steps
+        if folder == "package":  # `make test-package` runs it
+            continue
+        name = folder if subject == folder else folder + "-" + subject
+        options, programs = (" --build build/debug", PROGRAMS) if folder == "matrix" else ("", RELEASE)
+        make_step = busy if name.startswith(BUSY_FILES) else waits
+        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + fixture_needs(path)))
+    return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))
 
 
 BUILD_PROGRAMS = build("programs", "debug", "programs")
-BUILD_DEBUG = build("debug", "debug", "unit-programs sim-programs")
+BUILD_SIMS = build("sims", "debug", "sim-programs")
 BUILD_RELEASE = build("release", "release", "programs build/release/differential")
-BUILD_ASAN = build("asan", "asan", "unit-programs sim-programs programs")
-BUILD_FUZZ = build("fuzz", "fuzz", "fuzz-programs", tool="clang")
-BUILD_RELEASED = computes("build-released", "utils/build-released", cores=CORES)
+BUILD_FUZZ_QUICK = build("fuzz-quick", "fuzz", "OUT=build/fuzz-quick CFLAGS=-O0 fuzz-programs", tool="clang")  # in half the time
+BUILD_RELEASED = computes("build-released", "utils/build-released", timeout_s=HOUR, cores=CORES)
 BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
 BUILD_PEERS = Step("build-peers", Kind.WAITS, 600, "deps/peers")
 
@@ -100,38 +127,34 @@ TEST = [
     waits("quick-crash", "tests/crash/run --server build/debug/torc-server --rounds 3", PROGRAMS),
     waits("quick-clients", "tests/interop/run --server build/debug/torc-server", PROGRAMS + NPM),
     waits("commands", "tests/unit/commands/compare_with_redis.py --start build/debug/torc-server", PROGRAMS, REDIS),
-    BUILD_DEBUG,
-    waits("unit", "utils/run-cmocka build/debug/tests/unit", DEBUG),
+    build("units", "debug", "unit-programs"),
+    waits("unit", "utils/run-cmocka build/debug/tests/unit", UNITS),
+    BUILD_SIMS,
     computes("check", "utils/check"),
     computes("spec-language", "tests/unit/commands/speclang_test.py"),
     computes("reply-schemas", "tests/unit/commands/reply_schema_test.py"),
-    simulation("quick-sim", "TORC_SIM_SEEDS=3 TORC_TEST_SKIP=*planted*",  # the exhaustive searches are in sim-sentinel
-               "--without sentinel/failover_test --without sentinel/register_test build/debug/tests/sim", DEBUG, 2),
-    computes("lint", "make -s --no-print-directory BUILD=debug lint-added", DEBUG, cores=2, writes="debug"),
+    simulation("quick-sim", "TORC_SIM_SEEDS=3 " + NO_PLANTS,  # the exhaustive searches are in sim-sentinel
+               "--without sentinel/failover_test --without sentinel/register_test build/debug/tests/sim", SIMS, 2),
+    computes("lint", "make -s --no-print-directory BUILD=debug lint-added", SIMS, cores=2, writes="debug"),
 ]
 
-# All the other tests: the release build, sanitizers, more seeds, planted bugs, fuzzers, and every test with real processes.
+# All the other tests, in under 30 minutes on two cores. Processor time is the limit here too, and builds take a third of it.
+# The builds stand in the order in which other steps need them, and the longest steps of each kind stand first.
 TEST_FULL = [
     BUILD_RELEASE,
     BUILD_NPM,
     BUILD_PEERS,
     BUILD_RELEASED,
-    BUILD_DEBUG,
-    BUILD_ASAN,
-    waits("commands-release", "tests/unit/commands/compare_with_redis.py --start build/release/torc-server", RELEASE, REDIS),
-    tcl("release", "epoll", "--seed 2"),
-    alone("differential", "tests/differential/run", RELEASE, writes="release"),
-    alone("differential-selftest", "tests/differential/selftest", RELEASE, writes="release"),
-    waits("interop", "tests/interop/run --server build/release/torc-server", RELEASE + NPM),
+    BUILD_PROGRAMS,
+    build("asan", "asan", "unit-programs programs build/asan/tests/sim/failover/failover_test"),
+    BUILD_FUZZ_QUICK,
+    BUILD_SIMS,
+    waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
+    *pytest_files(),
     waits("interop-cluster", "tests/interop/cluster/run --server build/release/torc-server", RELEASE + NPM),
     waits("interop-proxy", "tests/interop/plain", RELEASE + NPM),
-    waits("interop-proxy-redis", "tests/interop/plain --server redis-server", RELEASE + NPM, REDIS),
-    waits("interop-sentinel", "pytest-3 tests/interop/test_sentinel.py --server redis-server", RELEASE, REDIS),
-    waits("interop-sentinel-torc", "pytest-3 tests/interop/test_sentinel.py", RELEASE, REDIS),
     waits("interop-encrypted", "pytest-3 tests/interop/encrypted", RELEASE + NPM, REDIS),
     waits("interop-guided", "pytest-3 tests/interop/guided", RELEASE + NPM),
-    waits("interop-guided-redis", "pytest-3 tests/interop/guided --server /usr/bin/redis-server", RELEASE + NPM, REDIS),
-    *pytest_files(),
     waits("exchange", "tests/interop/exchange/run --server build/release/torc-server", RELEASE, REDIS),
     waits("exchange-aof", "tests/interop/exchange/aof --server build/release/torc-server", RELEASE, REDIS),
     *(waits("%s-%s" % (name, peer), "tests/interop/exchange/%s --peer %s" % (script, peer), RELEASE + PEERS)
@@ -139,34 +162,46 @@ TEST_FULL = [
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     waits("exchange-peers", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py",
           RELEASE + PEERS),
-    waits("proxy", "tests/proxy/run", RELEASE, tool=REDIS),
-    waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
-    alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
-    alone("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
-    waits("crash", "tests/crash/run --rounds 33", RELEASE),
-    alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),
-    alone("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),
+    tcl("release", "epoll", "--seed 2", kind=Kind.BUSY),
+    busy("differential", "env TORC_DIFFERENTIAL=build/release/differential tests/differential/run", RELEASE),
+    busy("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
+    busy("crash", "tests/crash/run --rounds 10", RELEASE),
+    busy("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
+    busy("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),
+    busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
+    busy("fuzz", "utils/run-fuzz --same --percent 10 build/fuzz-quick", ("build-fuzz-quick",), "clang"),
     tcl("asan", "io_uring", "--seed 1"),
-    waits("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
-    waits("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
-    waits("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
-    waits("memory-large-writes-asan", "pytest-3 tests/memory/test_large_writes.py --build build/asan", ASAN),
-    BUILD_FUZZ,
-    simulation("sim-failover", "TORC_SIM_SEEDS=40 TORC_SIM_JOBS=2", "build/debug/tests/sim/failover", DEBUG, 2),
-    simulation("sim-replication", "TORC_SIM_SEEDS=100 TORC_SIM_JOBS=2", "--only replication_test build/debug/tests/sim", DEBUG, 2),
-    simulation("sim-sentinel", "", "build/debug/tests/sim/sentinel", DEBUG, 2),
-    simulation("sim-proxy", "", "build/debug/tests/sim/proxy", DEBUG),
-    simulation("sim", "", "build/asan/tests/sim", ASAN, 2),
-    computes("fuzz", "utils/run-fuzz --same build/fuzz", ("build-fuzz",), HOUR, 2, "clang"),
+    alone("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
+    simulation("sim-sentinel", "TORC_SIM_SEEDS=3 " + NO_PLANTS, "build/debug/tests/sim/sentinel", SIMS),
+    simulation("sim-failover", "TORC_SIM_SEEDS=10 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/failover", SIMS),
+    simulation("sim-failover-asan", "", "--only failover_test build/asan/tests/sim/failover", ASAN),
+    simulation("sim-replication", "TORC_SIM_SEEDS=20 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
+    simulation("sim-proxy", NO_PLANTS, "build/debug/tests/sim/proxy", SIMS),
 ]
 
 FOREIGN = "build/foreign/aarch64-linux-gnu/usr/lib/aarch64-linux-gnu"
 QEMU = "qemu-aarch64"
 
+# The long runs, the tests of test tools, and second runs of tests with another build or server.
 SOAK = [
-    BUILD_ASAN,
     BUILD_RELEASE,
-    BUILD_DEBUG,
+    BUILD_NPM,
+    BUILD_PEERS,
+    computes("build-first-release", "utils/build-released --first", timeout_s=HOUR, cores=CORES),
+    build("asan", "asan", "unit-programs sim-programs programs"),
+    BUILD_SIMS,
+    alone("marked", "pytest-3 tests -m soak", RELEASE + PEERS + ("build-first-release",), HOUR),
+    alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),
+    alone("differential-selftest", "tests/differential/selftest", RELEASE, writes="release"),
+    waits("commands-release", "tests/unit/commands/compare_with_redis.py --start build/release/torc-server", RELEASE, REDIS),
+    waits("interop-release", "tests/interop/run --server build/release/torc-server", RELEASE + NPM),
+    waits("interop-proxy-redis", "tests/interop/plain --server redis-server", RELEASE + NPM, REDIS),
+    waits("interop-guided-redis", "pytest-3 tests/interop/guided --server /usr/bin/redis-server", RELEASE + NPM, REDIS),
+    waits("proxy-release", "tests/proxy/run", RELEASE, REDIS),
+    alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
+    alone("memory-large-writes-asan", "pytest-3 tests/memory/test_large_writes.py --build build/asan", ASAN),
+    alone("scaling", "env TORC_TEST_ROUNDS=10 pytest-3 tests/scaling/test_grow_and_shrink.py", RELEASE, HOUR),
+    simulation("sim-asan", "", "build/asan/tests/sim", ASAN, 2),
     alone("unit-asan", "env TORC_TEST_ROUNDS=100 utils/run-cmocka --timeout 1800 build/asan/tests/unit", ASAN, HOUR),
     tcl("asan", "io_uring", timeout_s=HOUR),
     tcl("asan", "epoll", timeout_s=HOUR),
@@ -180,16 +215,17 @@ SOAK = [
     alone("proxy-suite", "tests/proxy/suite", RELEASE, HOUR),
     alone("differential", "env TORC_TEST_ROUNDS=100 tests/differential/run", RELEASE, HOUR, writes="release"),
     alone("sim", "env TORC_SIM_SEEDS=1000 utils/run-cmocka --timeout 3000 --only sim_test build/asan/tests/sim", ASAN, HOUR),
-    alone("sim-proxy", "env TORC_SIM_SEEDS=2000 utils/run-cmocka --timeout 3000 build/debug/tests/sim/proxy", DEBUG, HOUR),
+    alone("sim-proxy", "env TORC_SIM_SEEDS=2000 utils/run-cmocka --timeout 3000 build/debug/tests/sim/proxy", SIMS, HOUR),
     alone("sim-replication", "env TORC_SIM_SEEDS=1700 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
-          "--only replication_test build/debug/tests/sim", DEBUG, HOUR),
-    alone("sim-sentinel", "env TORC_SIM_SEEDS=10000 utils/run-cmocka --timeout 3500 build/debug/tests/sim/sentinel", DEBUG, HOUR),
+          "--only replication_test build/debug/tests/sim", SIMS, HOUR),
+    alone("sim-sentinel", "env TORC_SIM_SEEDS=10000 utils/run-cmocka --timeout 3500 build/debug/tests/sim/sentinel", SIMS, HOUR),
     alone("sim-failover", "env TORC_SIM_SEEDS=1500 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
-          "build/debug/tests/sim/failover", DEBUG, HOUR),
+          "build/debug/tests/sim/failover", SIMS, HOUR),
     computes("build-foreign", "deps/foreign arm64", tool=QEMU),
     build("arm64", "arm64", "programs unit-programs", ("build-foreign",), QEMU),
     alone("unit-arm64", "env QEMU_LD_PREFIX=/usr/aarch64-linux-gnu QEMU_SET_ENV=LD_LIBRARY_PATH=%s utils/run-cmocka "
           "--timeout 1800 --emulator %s build/arm64/tests/unit" % (FOREIGN, QEMU), ("build-arm64",), 2 * HOUR, QEMU),
-    BUILD_FUZZ,
+    build("fuzz", "fuzz", "fuzz-programs", tool="clang"),
+    alone("fuzz-same", "utils/run-fuzz --same build/fuzz", ("build-fuzz",), HOUR, "clang"),
     alone("fuzz", "utils/run-fuzz --seconds 900 build/fuzz", ("build-fuzz",), 3 * HOUR, "clang"),
 ]
