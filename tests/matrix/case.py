@@ -1,0 +1,265 @@
+"""One case of the matrix: all rows take one path, under some conditions.
+
+    fill the source ─► path ─► check ─► restart ─► lagging replica ─► failover ─► writes ─► check
+                        │                 └──── each only as a condition, with a check ────┘
+                        └─ calls begin() just before the data leaves, and meanwhile() while it is on its way
+
+A check compares the destination's primary and replica with the model, and looks at their memory and their change feed."""
+import enum
+import random
+from collections.abc import Callable, Collection, Sequence
+from typing import Optional
+
+from lib import Sandbox, wait_until
+from lib.nodes import Node, Server
+from lib.process import Process
+
+from . import groups, registry
+from .client import Client, Fault
+from .dataset import CLOCK_SLACK_MS, PREFIX, Dataset, Life, now_ms
+from .groups import Group
+from .row import FAR_MS
+
+
+class Condition(enum.Enum):
+    COMPRESSED = "compressed"  # memory is nearly full, and the data fits only because it is compressed
+    FULL = "full"              # memory is nearly full, and compression is off
+    EXPIRING = "expiring"      # keys and parts of values expire on the way
+    WRITES = "writes"          # every row is written on the way
+    RESTRICTED = "restricted"  # clients, servers and tools log in as users with few rights
+    RESTART = "restart"        # the destination crashes afterwards
+    LAGGING = "lagging"        # the destination's replica falls behind, and is read
+    FAILOVER = "failover"      # the destination's replica takes over
+
+
+FILLERS = 1300  # keys of a row that compresses: just enough for a dictionary
+FILLERS_COMPRESSED = 4500
+FULL_SHARE = 0.8  # of maxmemory that the source's data takes; the rest is for writes and replication
+ROUNDS_MAX = 20  # of writes in one call of meanwhile()
+PASSWORD = "secret"
+USERS = {
+    "default": ("nopass", "+@all", "&*", "~probe"),  # for the test's own control, and for sentinels
+    "app": (">" + PASSWORD, "+@all", "-@admin", "~%s*" % PREFIX.decode()),
+    "member": (">" + PASSWORD, "+psync", "+replconf", "+ping", "+cluster|fetchslots", "+cluster|transaction"),
+    "importer": (">" + PASSWORD, "+psync", "+replconf", "+ping", "+info", "+cluster|nodes"),
+    "operator": (">" + PASSWORD, "+@all", "&*", "~*"),
+}
+
+
+class Case:
+    """`program` and `env` replace the servers' program and add to their environment."""
+
+    def __init__(self, sandbox: Sandbox, rng: random.Random, conditions: Collection[Condition], program: Optional[str] = None,
+                 env: Optional[dict[str, str]] = None) -> None:
+        self.sandbox, self.rng, self.conditions, self.program = sandbox, rng, conditions, program
+        self.is_debug = registry.is_debug(sandbox.build)
+        self.env = {"TORC_CHECK_FEED": "1", **(env or {})}
+        self.rows = registry.find_rows(self.is_debug)
+        self.servers: list[Server] = []
+        self.maxmemory = 0
+        self.data: Dataset = None  # what the destination must hold in the end
+        self.writer: Callable[[], Client] = None  # connects to where clients write during the path
+
+    def run(self, path: Callable[["Case"], Group]) -> None:
+        try:
+            self.follow(path)
+        except Fault:
+            for server in self.servers:
+                if server.is_running():
+                    check_no_eviction(server)  # the likely cause
+            raise
+
+    def follow(self, path: Callable[["Case"], Group]) -> None:
+        group = path(self)
+        self.check(group, "after the path")
+        if Condition.RESTART in self.conditions:
+            group.restart(lambda server: self.check_server(server, "after a restart"))
+        if Condition.LAGGING in self.conditions:
+            self.read_lagging_replica(group)
+            self.check(group, "after the replica has lagged")
+        if Condition.FAILOVER in self.conditions:
+            group.settle().fail_over()
+        with self.client(group.primary) as client:
+            self.data.change(client)
+        self.check(group, "at the end", reads_all=True)
+        for server in self.servers:
+            if server.is_running() and server not in group.servers:
+                self.check_feed(server, "at the end")
+
+    # --- servers and clients ---
+
+    def options(self) -> list:
+        """Those of all servers. A write never waits for a snapshot that a path holds."""
+        options = [word for words in dict.fromkeys(row.options for row in self.rows) for word in words]
+        options += ["--snapshot-buffer-max", "1gb", "--maxmemory", self.maxmemory, "--shutdown-timeout", 0]
+        if Condition.COMPRESSED in self.conditions:
+            options += ["--maxmemory-policy", "allkeys-lru"]
+        if Condition.RESTART in self.conditions:
+            options += ["--appendonly", "yes", "--auto-aof-rewrite-percentage", 0]
+        if Condition.RESTRICTED in self.conditions:
+            options += [word for name, rules in USERS.items() for word in ("--user", name, "on", *rules)]
+            options += ["--masteruser", "member", "--masterauth", PASSWORD, "--string-compression", "yes"]
+        return options + (["--string-compression", "no"] if Condition.FULL in self.conditions else [])
+
+    def server(self, *options: object, start: bool = True) -> Server:
+        server = self.sandbox.server(*self.options(), *options, program=self.program, env=self.env, start=False)
+        self.servers.append(server)
+        return groups.start(server) if start else server
+
+    def group(self, *options: object) -> Group:
+        """An empty primary and its replica."""
+        return self.with_replica(self.server(*options), *options).settle()
+
+    def with_replica(self, primary: Server, *options: object) -> Group:
+        return Group(primary, self.server(*options)).connect()
+
+    def login(self, user: str) -> tuple[str, ...]:
+        """Its name and password; nothing unless users are restricted."""
+        return (user, PASSWORD) if Condition.RESTRICTED in self.conditions else ()
+
+    def client(self, node: Node) -> Client:
+        return Client(node, self.login("app"))
+
+    def ctl_login(self) -> tuple[str, ...]:
+        return ("--server-user", "operator", "--server-password", PASSWORD) if self.login("operator") else ()
+
+    def start_ctl(self, *words: object) -> Process:
+        return self.sandbox.spawn("ctl", self.sandbox.program("torc-ctl"), "--yes", *self.ctl_login(), *words)
+
+    def finish(self, tool: Process) -> None:
+        """Waits for torc-ctl, which must succeed."""
+        if tool.wait():
+            raise Fault("torc-ctl fails: " + tool.log_tail(3))
+
+    # --- what paths call ---
+
+    def fill(self, source: Server, tags: Sequence[str] = ("a",)) -> Server:
+        """Creates all keys on the source, and waits for their compression. Where memory is to be nearly full, all servers
+        then get the maxmemory that makes it so."""
+        self.data = self.new_dataset(tags)
+        self.write_all(source)
+        if Condition.COMPRESSED in self.conditions or Condition.FULL in self.conditions:
+            memory = source.info("memory")
+            self.maxmemory = int(counted_memory(memory) / FULL_SHARE)
+            plain_bytes = counted_memory(memory) + memory["compression_saved"]
+            assert Condition.FULL in self.conditions or plain_bytes > 1.5 * self.maxmemory, "the data would fit anyway"
+            for server in self.servers:
+                set_maxmemory(server, self.maxmemory)
+        return source
+
+    def new_dataset(self, tags: Sequence[str] = ("a",)) -> Dataset:
+        lives = [life for life in Life if life is not Life.BRIEF or Condition.EXPIRING in self.conditions]
+        return Dataset(self.rows, lives, FILLERS_COMPRESSED if Condition.COMPRESSED in self.conditions else FILLERS, tags, self.rng)
+
+    def write_all(self, server: Server) -> None:
+        """A client creates all keys. New strings take their full size until a sweep, so maxmemory is lifted until then."""
+        self.writer = lambda: self.client(server)
+        set_maxmemory(server, 0)
+        with self.writer() as client:
+            self.data.create(client)
+            self.data.check_encodings(client)
+        if Condition.FULL not in self.conditions:
+            count = sum(key.row.compresses for key in self.data.keys)
+            groups.set_compression_period(server, 10)
+            wait_until(lambda: server.info("memory")["compression_strings"] >= count, server.name + " has compressed the strings")
+            groups.set_compression_period(server)
+        set_maxmemory(server, self.maxmemory)
+
+    def begin(self) -> None:
+        """The data is about to leave."""
+        if Condition.EXPIRING in self.conditions:
+            with self.writer() as client:
+                self.data.expire_soon(client)
+
+    def meanwhile(self, is_over: Callable[[], object] = lambda: True, data: Optional[Dataset] = None) -> None:
+        """The data is on its way. Writes and expiry happen at least once, and go on until is_over(). `data` is the source's
+        model, if the destination does not get these writes."""
+        data = data or self.data
+        with self.writer() as client:
+            for count in range(ROUNDS_MAX if Condition.WRITES in self.conditions else 0):
+                data.change(client)
+                data.wait_for_deadlines()
+                if count and is_over():
+                    return
+        data.wait_for_deadlines()
+        wait_until(is_over, "the data has arrived")
+
+    # --- the lagging replica ---
+
+    def read_lagging_replica(self, group: Group) -> None:
+        """Deadlines are renewed and keys are written while the replica hears nothing. It is read after the old deadlines.
+        If a busy machine delays the renewal beyond them, that is repeated with new values and more time."""
+        for ttl_ms in (300 << doubling for doubling in range(8)):
+            with self.client(group.settle().primary) as client:
+                self.data.change(client)  # creates expired keys now, which would overflow the backlog later
+                deadline_ms = now_ms() + ttl_ms
+                self.data.expire_at(client, deadline_ms)
+                group.settle()
+                stale = self.data.frozen()
+                stale.last_deadline_ms = deadline_ms
+                syncs = group.primary.info("stats")["sync_full"]
+                with group.link_cut():
+                    self.data.expire_at(client, FAR_MS)
+                    is_renewed = now_ms() < deadline_ms - CLOCK_SLACK_MS
+                    if is_renewed:
+                        self.data.change(client)
+                        self.check_server(group.replica, "while it lags", stale)
+                if is_renewed:
+                    assert group.settle().primary.info("stats")["sync_full"] == syncs, "a full sync would hide what the reads did"
+                    return
+                for key in self.data.active:
+                    client.run(key.db, [("DEL", key.name)])
+                self.data.create(client, self.data.active)
+        raise AssertionError("no renewal came in time")
+
+    # --- checks ---
+
+    def check(self, group: Group, when: str, reads_all: bool = False) -> None:
+        for server in group.settle().servers:
+            self.check_server(server, when, reads_all=reads_all)
+
+    def check_server(self, server: Server, when: str, data: Optional[Dataset] = None, reads_all: bool = False) -> None:
+        self.check_memory(server, when)
+        with self.client(server) as client:
+            client.ask(0, [("READONLY",)])  # an error without cluster mode
+            (data or self.data).compare(client, when, reads_all)
+        self.check_feed(server, when)
+
+    def check_memory(self, server: Server, when: str) -> None:
+        """The data must fit without eviction, also on a replica, which may be promoted at any moment. What a server does not
+        count while it compresses must go by itself."""
+        def fits() -> bool:
+            info = server.info("memory")
+            check_no_eviction(server)
+            if counted_memory(info) > self.maxmemory:
+                raise Fault("the data does not fit %s %s: it takes %d KB of %d" % (
+                    server.name, when, counted_memory(info) >> 10, self.maxmemory >> 10))
+            return info["used_memory"] < 1.5 * self.maxmemory
+
+        if self.maxmemory:
+            wait_until(fits, server.name + " has compressed its data")
+
+    def check_feed(self, server: Server, when: str) -> None:
+        if self.is_debug:
+            with Client(server) as client:
+                reply = client.ask(0, [("DEBUG", "FEED-CHECK")])[0]
+            if reply != b"OK" and "unknown subcommand" not in reply.lower():
+                raise Fault("%s, the change feed of %s is wrong: %s" % (when, server.name, reply))
+
+
+def counted_memory(info: dict) -> int:
+    """What counts towards maxmemory."""
+    return info["used_memory"] - info["mem_not_counted_for_evict"]
+
+
+def check_no_eviction(server: Server) -> None:
+    evicted = server.info("stats")["evicted_keys"]
+    if evicted:
+        raise Fault("the data does not fit %s: it has evicted %d keys" % (server.name, evicted))
+
+
+def set_maxmemory(server: Server, limit: int) -> None:
+    """Now and after a restart."""
+    server.options += ["--maxmemory", limit]
+    if server.is_running():
+        server.run("CONFIG", "SET", "maxmemory", limit)

@@ -1,0 +1,111 @@
+"""Paths from a primary to its replica."""
+import contextlib
+from collections.abc import Iterator
+
+from lib import wait_until
+from lib.repair import named_keys
+from lib.repair import verify as run_verify
+
+from ..case import Case
+from ..client import Client, Fault
+from ..dataset import PREFIX, Life
+from ..groups import Group
+from . import walks_held
+
+
+def stream(case: Case) -> Group:
+    """The data is written twice, because the replica needs its maxmemory before the first key. It applies the last writes
+    only when their deadlines have passed."""
+    case.fill(case.server()).stop()
+    group = case.group()
+    case.write_all(group.primary)
+    with group.replica.paused():
+        case.begin()
+        case.meanwhile()
+    assert group.settle().primary.info("stats")["sync_full"] == 1
+    return group
+
+
+def full_sync(case: Case) -> Group:
+    primary = case.fill(case.server())
+    group = Group(primary, case.server())
+    case.begin()
+    with walks_held(primary):
+        group.connect()
+        wait_until(lambda: primary.info("persistence")["rdb_bgsave_in_progress"], "the full sync has begun")
+        case.meanwhile()
+    case.meanwhile(lambda: group.replica.follows(primary))
+    return group
+
+
+def catch_up(case: Case) -> Group:
+    """The replica misses a change of each row, and the backlog does not reach back to it."""
+    options = ("--repl-catch-up-min-keys", 100)
+    group = case.with_replica(case.fill(case.server(*options)), *options).settle()
+    primary = group.primary
+    with walks_held(primary):
+        with group.link_cut(), case.client(primary) as client:
+            case.data.change(client)
+            primary.run("CONFIG", "SET", "repl-backlog-size", 16384)
+            for _ in range(8):
+                client.run(0, [("SET", PREFIX, bytes(65536)), ("DEL", PREFIX)])
+            primary.run("CONFIG", "SET", "repl-backlog-size", "1mb")
+            case.begin()
+        wait_until(lambda: "Catch-up: sending" in primary.log(), "the catch-up has begun")
+        case.meanwhile()
+    case.meanwhile(lambda: group.replica.follows(primary))
+    stats = primary.info("stats")
+    assert (stats["sync_full"], stats["sync_catch_up"]) == (1, 1)
+    return group
+
+
+@contextlib.contextmanager
+def behind_the_primary(case: Case, group: Group) -> Iterator[Client]:
+    """A client that writes to the replica."""
+    group.replica.run("CONFIG", "SET", "replica-read-only", "no")
+    with case.client(group.replica) as client:
+        yield client
+    group.replica.run("CONFIG", "SET", "replica-read-only", "yes")
+
+
+def run_repair(case: Case, group: Group) -> None:
+    """The keys must come in the replication stream, and not by another sync."""
+    syncs = group.primary.info("stats")["sync_full"]
+    tool = case.start_ctl("--server", group.primary.address, "verify", "--repair")
+    case.meanwhile(lambda: not tool.is_running())
+    case.finish(tool)
+    assert group.primary.info("stats")["sync_full"] == syncs, "the repair was a full sync"
+
+
+def repair(case: Case) -> Group:
+    """The replica has lost all keys."""
+    group = case.with_replica(case.fill(case.server())).settle()
+    with behind_the_primary(case, group) as client:
+        for batch in case.data.batches():
+            client.run(batch[0].db, [("DEL", *(key.name for key in batch))])
+    case.begin()
+    run_repair(case, group)
+    return group
+
+
+def verify(case: Case) -> Group:
+    """The digests are equal where the values are, however each server stores them. They notice each row's change on the
+    replica, and a change of its deadline."""
+    group = case.with_replica(case.fill(case.server())).settle()
+    case.begin()
+    tool = case.start_ctl("--server", group.primary.address, "verify")
+    case.meanwhile(lambda: not tool.is_running())
+    case.finish(tool)
+
+    altered = [key for key in case.data.frozen().active if key.life is not Life.BRIEF]
+    group.settle()
+    with behind_the_primary(case, group) as client:
+        for key in altered:
+            client.run(key.db, [("PEXPIREAT", key.name, key.deadline_ms + 1)] if key.life is Life.TIMED
+                       else key.value.change(key.name, case.rng))
+    named = named_keys(run_verify(case.sandbox, group.primary, *case.ctl_login())[1])
+    expected = {("differs", key.db, key.name.decode()) for key in altered}
+    if named != expected:
+        raise Fault("verify misses %s, and wrongly names %s" % (sorted(expected - named), sorted(named - expected)))
+    run_repair(case, group)
+    return group

@@ -1,0 +1,72 @@
+"""Paths through torc-ctl."""
+import signal
+
+from lib import wait_until
+from lib.nodes import Server
+from lib.process import Process
+
+from .. import groups
+from ..case import Case, Condition
+from ..groups import Group
+from . import freeze, walks_held
+
+SAVE_POINTS = ("--appendonly", "no", "--save", "3600 1")
+
+
+def wait_for_snapshot(case: Case, tool: Process, source: Server) -> None:
+    wait_until(lambda: not tool.is_running() or source.info("persistence")["rdb_bgsave_in_progress"], "the snapshot has begun")
+    if not tool.is_running():
+        case.finish(tool)
+
+
+def back_up(case: Case) -> str:
+    """Returns the backup's folder."""
+    source, folder = case.fill(case.server()), str(case.sandbox.folder / "backup")
+    groups.wait_for_files(source)
+    case.begin()
+    source_data = freeze(case)
+    with walks_held(source):
+        tool = case.start_ctl("--server", source.address, "backup", folder)
+        wait_for_snapshot(case, tool, source)
+        case.meanwhile(data=source_data)
+    case.meanwhile(lambda: not tool.is_running(), source_data)
+    case.finish(tool)
+    return folder
+
+
+def backup_restore(case: Case) -> Group:
+    """A destination that is to crash has only snapshots, as by default. Those of an import have an append-only file."""
+    folder = back_up(case)
+    group = case.group(*(SAVE_POINTS if Condition.RESTART in case.conditions else ()))
+    case.finish(case.start_ctl("--server", group.primary.address, "restore", folder, "--data-only"))
+    return group
+
+
+def import_file(case: Case) -> Group:
+    folder = back_up(case)
+    group = case.group()
+    case.finish(case.start_ctl("--server", group.primary.address, "import", folder + "/shard-1.rdb"))
+    return group
+
+
+def import_server(case: Case) -> Group:
+    """Writes come during the copy, and while the import follows. The cutover is repeated while keys still expire."""
+    source = case.fill(case.server())
+    group = case.group()
+    login = case.login("importer")
+    groups.wait_for_files(source)
+    case.begin()
+    with walks_held(source):
+        tool = case.start_ctl("--server", group.primary.address, "import", source.address,
+                              *(("--source-user", login[0], "--source-password", login[1]) if login else ()))
+        wait_for_snapshot(case, tool, source)
+        case.meanwhile()
+    case.meanwhile(lambda: not tool.is_running() or "Following the source" in tool.log())
+    refusals = 0
+    while tool.is_running():
+        assert refusals < 10, tool.log()
+        tool.signal(signal.SIGUSR1)
+        wait_until(lambda n=refusals: not tool.is_running() or tool.log().count("still gets writes") > n, "the cutover has ended")
+        refusals += 1
+    case.finish(tool)
+    return group
