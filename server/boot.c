@@ -192,7 +192,6 @@ static void start_scripts(struct server *s, bool measured) {
                               .pool = &s->pool,
                               .measured = measured};
     scripts_start(&s->scripts, &parts, &s->persist.functions);
-    s->persist.scripts = scripts_store(&s->scripts);
     s->scripts.eval.replicates = repl_replicates_scripts;
     s->scripts.eval.replicates_owner = &s->repl;
     s->system.scripts = &s->scripts;

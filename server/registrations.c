@@ -3,6 +3,9 @@
 #include "server/commands/families.h"
 #include "server/exec/options.h"
 #include "server/keyspace/options.h"
+#include "server/keyspace/state/data_pins.h"
+#include "server/keyspace/state/move_mark.h"
+#include "server/keyspace/state/txn_records.h"
 #include "server/observe/info/info_sections.h"
 #include "server/server_int.h"
 
@@ -66,6 +69,17 @@ static void bind_commands(struct server *s) {
     exec_check_bound(s->exec);
 }
 
+/* Files hold the kinds in this order. The pins come before the locks, whose slots depend on them. */
+static void register_state(struct server *s) {
+    struct keyspace *ks = &s->keyspace;
+    state_register(ks, &persist_functions_state, &s->persist);
+    state_register(ks, &data_pins_state, ks);
+    state_register(ks, &move_mark_state, ks);
+    state_register(ks, &txn_records_state, ks);
+    state_register(ks, &eval_loaded_state, &s->scripts.eval);
+    state_register(ks, &eval_cached_state, &s->scripts.eval);
+}
+
 static void reset_exec(void *exec) {
     exec_reset_stats(exec);
 }
@@ -124,5 +138,6 @@ void server_register_modules(struct server *s) {
     guard_register_info(&s->guard, &s->info);
     config_on_resetstat(&s->config, repl_reset_stats, &s->repl);
     memory_gate_register(&s->memory_gate, s->exec, &s->keyspace, s->loop.measured);
+    register_state(s);
     bind_commands(s);
 }

@@ -8,6 +8,7 @@
 #include "common/io/io_file.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/background/expire.h"
+#include "server/keyspace/state/txn_records.h"
 #include "server/server_int.h"
 
 #define SAMPLE_US          100000

@@ -27,14 +27,15 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
     list_init(&ks->tasks);
     map_init(&ks->watched, rng_next(&ks->rng));
     waiting_init(&ks->waiting);
-    txn_records_init(&ks->txn, ks->watched.seed);
+    txn_table_init(&ks->txn, ks->watched.seed);
     keyspace_set_now(ks, now_ms);
 }
 
 void keyspace_deinit(struct keyspace *ks) {
     must(ks->walk == NULL);
     waiting_deinit(&ks->waiting);
-    txn_records_deinit(ks);
+    txn_table_deinit(&ks->txn);
+    mem_free(ks->states);
     for (int i = 0; i < ks->conf.databases; i++)
         if (ks->databases[i]) database_destroy(&ks->databases[i]);
     mem_free(ks->databases);

@@ -20,7 +20,7 @@
 #include "common/base/slice.h"
 #include "common/slots/pins.h"
 #include "server/keyspace/request/unit.h"
-#include "server/keyspace/state/txn_records.h"
+#include "server/keyspace/txn_table.h"
 #include <stdint.h>
 
 struct candidates;
@@ -31,6 +31,7 @@ struct call;
 struct io;
 struct latency_sink;
 struct reaper;
+struct state_entry;
 struct table_pos;
 struct walk;
 
@@ -176,7 +177,9 @@ struct keyspace {
     const struct keyspace_compressor *compressor; /* borrowed; NULL: none */
     struct slot_set slots_leaving;                /* see keyspace_set_leaving */
     struct move_mark move_mark;
-    struct txn_records txn;
+    struct txn_table txn;
+    struct state_entry *states; /* owned: the registry of state that is not keys (state/registry.h) */
+    size_t state_count;
     bool pins_changing;   /* other shards may have other pins already */
     uint64_t pins_serial; /* grows when the pins are replaced */
     struct pins pins;     /* see data_pins.h */
@@ -230,7 +233,7 @@ static inline bool keyspace_has_locks(const struct keyspace *ks) {
     return __builtin_expect(ks->txn.locked_keys.count != 0, 0);
 }
 static inline bool keyspace_key_is_locked(const struct keyspace *ks, int db, struct slice key) {
-    return keyspace_has_locks(ks) && txn_lock_of(ks, db, key) != NULL;
+    return keyspace_has_locks(ks) && txn_table_lock_of(&ks->txn, db, key) != NULL;
 }
 /* Whether the key must stay although it is due. */
 static inline bool keyspace_keeps_key(const struct keyspace *ks, int db, struct slice key) {

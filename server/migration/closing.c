@@ -1,5 +1,6 @@
 /* Decides from the keyspace's records, and tells the lock queue through the keyspace (see closing.h). */
 #include "server/migration/closing.h"
+#include "server/keyspace/state/txn_records.h"
 #include <stdio.h>
 
 static bool moves_last_slots(const struct migration_parts *parts) {
@@ -59,7 +60,7 @@ bool closing_update(struct closing *c, const struct migration_parts *parts, bool
 }
 
 void closing_apply(struct closing *c, const struct migration_parts *parts, bool frozen) {
-    struct txn_records *txn = &parts->keyspace->txn;
+    struct txn_table *txn = &parts->keyspace->txn;
     txn->closed_slots = c->move_id ? &c->slots : NULL;
     txn->commits_closed = (c->move_id || frozen) && moves_last_slots(parts);
 }

@@ -4,8 +4,7 @@
  *      #keys <db> <slot> <keys in that table> <RDB records>    keys with small values, in bulk
  *      SELECT, and any write command                           pieces of large values; writes during the copy
  *      #drop <slot>                                            the slot will be sent again
- *      #library <text>                                         a function library
- *      #script <text> <1 if by SCRIPT LOAD, else 0>            a cached script
+ *      #library <text>, #script <text> <1 or 0>, …             state that is not keys (copy_state.h)
  *
  * Each record leaves the target's keyspace valid, so the target can journal it and take snapshots at any
  * time.
@@ -26,10 +25,8 @@
 #include "common/slots/slot_set.h"
 #include "server/keyspace/keyspace.h"
 
-#define COPY_KEYS    "#keys"
-#define COPY_DROP    "#drop"
-#define COPY_LIBRARY "#library"
-#define COPY_SCRIPT  "#script"
+#define COPY_KEYS "#keys"
+#define COPY_DROP "#drop"
 
 #define COPY_CHUNK_BYTES ((size_t)128 << 10)
 

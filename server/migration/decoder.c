@@ -11,6 +11,7 @@
 #include "common/commands/keys.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/database.h"
+#include "server/migration/copy_state.h"
 #include "server/migration/copy_stream.h"
 #include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
@@ -158,19 +159,18 @@ static bool is_allowed(const struct decoder *d, const struct slice *argv, int ar
     return spec->id == CMD_SELECT || (copy_stream_carries(spec) && stays_in_slots(d, spec, argv, argc));
 }
 
-/* --- functions and scripts --- */
+/* --- state that is not keys --- */
 
-static bool apply_library(struct decoder *d, struct slice text) {
-    struct slice known = libraries_find(&d->parts->persist->functions, text);
-    if (known.ptr && (slice_eq(known, text) || !d->replaces_libraries)) return true;
-    return run(d, (struct slice[]){SLICE("FUNCTION"), SLICE("LOAD"), SLICE("REPLACE"), text}, 4);
-}
-
-static bool apply_script(struct decoder *d, struct slice text, bool loaded) {
-    const struct script_store *scripts = &d->parts->persist->scripts;
-    if (loaded) return run(d, (struct slice[]){SLICE("SCRIPT"), SLICE("LOAD"), text}, 3);
-    if (scripts->owner) scripts->take(scripts->owner, text, false);
-    return true;
+static bool apply_state(struct decoder *d, const struct state_entry *entry, struct slice text) {
+    const struct state_kind *kind = entry->kind;
+    if (kind->accepts && !kind->accepts(entry->owner, text, d->is_new_shard)) return true;
+    struct slice argv[STATE_WORDS_MAX];
+    struct buf room = {0};
+    int argc = state_command(kind, text, argv, &room);
+    if (argc == 0) state_load(entry, text);
+    bool applied = argc == 0 || run(d, argv, argc);
+    buf_deinit(&room);
+    return applied;
 }
 
 /* --- the stream --- */
@@ -178,8 +178,8 @@ static bool apply_script(struct decoder *d, struct slice text, bool loaded) {
 static bool apply(struct decoder *d, const struct slice *argv, int argc) {
     if (argc == 5 && slice_is(argv[0], COPY_KEYS)) return apply_keys(d, argv);
     if (argc == 2 && slice_is(argv[0], COPY_DROP)) return begin_drop(d, argv[1]);
-    if (argc == 2 && slice_is(argv[0], COPY_LIBRARY)) return apply_library(d, argv[1]);
-    if (argc == 3 && slice_is(argv[0], COPY_SCRIPT)) return apply_script(d, argv[1], slice_is(argv[2], "1"));
+    const struct state_entry *state = copy_state_entry(d->parts->keyspace, argv, argc);
+    if (state) return apply_state(d, state, argv[1]);
     if (is_allowed(d, argv, argc)) return run(d, argv, argc);
     return fail(
         d, "the source sent '%.*s', which the target does not know or accept: do both run the same release?",
@@ -217,9 +217,8 @@ void decoder_add(struct decoder *d, struct slice bytes) {
 }
 
 void decoder_init(struct decoder *d, const struct migration_parts *parts, const struct slot_set *slots,
-                  bool replaces_libraries) {
-    *d = (struct decoder){
-        .parts = parts, .slots = slots, .replaces_libraries = replaces_libraries, .starved = true};
+                  bool is_new_shard) {
+    *d = (struct decoder){.parts = parts, .slots = slots, .is_new_shard = is_new_shard, .starved = true};
     resp_parser_init(&d->parser);
     d->parser.bulk_len_max = INT64_MAX;
     resp_arena_init(&d->arena);

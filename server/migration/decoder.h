@@ -10,8 +10,8 @@
 struct decoder {
     const struct migration_parts *parts; /* borrowed, as are the slots */
     const struct slot_set *slots;
-    bool replaces_libraries; /* otherwise a library that exists here is kept */
-    struct buf input;        /* [at, len) is not applied yet */
+    bool is_new_shard; /* the target has had no slots before this move */
+    struct buf input;  /* [at, len) is not applied yet */
     size_t at;
     bool starved;     /* there is nothing to do until more input comes */
     uint64_t applied; /* the stream's offset at `at` */
@@ -33,7 +33,7 @@ struct decoder {
 
 /* `d` must not move afterwards. */
 void decoder_init(struct decoder *d, const struct migration_parts *parts, const struct slot_set *slots,
-                  bool replaces_libraries);
+                  bool is_new_shard);
 void decoder_deinit(struct decoder *d);
 void decoder_add(struct decoder *d, struct slice bytes);
 static inline size_t decoder_waiting(const struct decoder *d) {

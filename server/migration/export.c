@@ -16,6 +16,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/big_keys.h"
 #include "server/migration/copies.h"
+#include "server/migration/copy_state.h"
 #include "server/migration/effects.h"
 #include "server/migration/encoder.h"
 #include "server/value/value.h"
@@ -55,7 +56,7 @@ struct export {
     uint64_t charged;     /* its count after the last slice of work */
     int64_t allowed_us;   /* when that was last raised */
     uint64_t keys_total, bytes_total;
-    struct map code_sent; /* hashes of the libraries and scripts */
+    struct map state_sent; /* see copy_state_put */
     struct backpressure backpressure;
     const char *error; /* a constant; NULL: none */
 };
@@ -178,29 +179,6 @@ void export_take_record(struct export *x, int slot, int db_index, const struct c
         forward(x, (unsigned)slot, db_index, argv, argc);
 }
 
-/* --- functions and scripts --- */
-
-static bool is_new_code(struct export *x, struct slice text, uint64_t kind) {
-    uint64_t key[] = {hash_slice(&x->parts->keyspace->secret, text), kind};
-    return map_put(&x->code_sent, (struct slice){(const char *)key, sizeof(key)}, x) == NULL;
-}
-
-static void put_script(void *arg, struct slice text, bool loaded) {
-    struct export *x = arg;
-    if (is_new_code(x, text, loaded))
-        copy_queue_put(&x->queue, (struct slice[]){SLICE(COPY_SCRIPT), text, slice_of(loaded ? "1" : "0")},
-                       3);
-}
-
-/* Called after the last slot, so that the target compiles before the freeze, and again at the freeze. */
-static void put_new_code(struct export *x) {
-    const struct persist *p = x->parts->persist;
-    for (size_t i = 0; i < p->functions.count; i++)
-        if (is_new_code(x, p->functions.list[i], 2))
-            copy_queue_put(&x->queue, (struct slice[]){SLICE(COPY_LIBRARY), p->functions.list[i]}, 2);
-    if (p->scripts.owner) p->scripts.each(p->scripts.owner, put_script, x);
-}
-
 /* --- copying --- */
 
 /* What the encoder took between two slices are keys that clients were about to change. Like the writes, they
@@ -243,7 +221,8 @@ static void end_slot(struct export *x) {
     copy_queue_splice(&x->queue, &x->deferred);
     x->slot = slot_set_next(&x->move.slots, x->slot + 1);
     if (x->slot < SLOTS_COUNT) return;
-    put_new_code(x);
+    /* Now, so that the target compiles functions and scripts before the freeze. What is new then follows. */
+    copy_state_put(x->parts->keyspace, &x->state_sent, &x->queue);
     x->copy_end = x->sent + copy_queue_bytes(&x->queue);
 }
 
@@ -327,7 +306,7 @@ bool export_is_caught_up(const struct export *x) {
 
 void export_finish(struct export *x) {
     if (x->finished || x->error || x->slot < SLOTS_COUNT) return;
-    put_new_code(x);
+    copy_state_put(x->parts->keyspace, &x->state_sent, &x->queue);
     x->finished = true;
 }
 
@@ -376,7 +355,7 @@ struct export *export_create(const struct migration_parts *parts, const struct m
     copy_queue_init(&x->deferred);
     encoder_init(&x->encoder, parts->keyspace, &x->queue);
     copy_digest_init(&x->digest);
-    map_init(&x->code_sent, rng_next(&parts->keyspace->rng));
+    map_init(&x->state_sent, rng_next(&parts->keyspace->rng));
     backpressure_init(&x->backpressure, parts->io);
     exec_add_hook(parts->exec,
                   &(struct exec_hook){HOOK_EXPORT_BACKPRESSURE, x, has_backpressure, .admit = hold_writes});
@@ -400,7 +379,7 @@ void export_destroy(struct export **x) {
     export_fail(*x, "the move has ended");
     exec_remove_hook((*x)->parts->exec, HOOK_EXPORT_BACKPRESSURE);
     backpressure_deinit(&(*x)->backpressure);
-    map_deinit(&(*x)->code_sent);
+    map_deinit(&(*x)->state_sent);
     mem_free_sized(*x, sizeof(**x));
     *x = NULL;
 }

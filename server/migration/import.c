@@ -344,7 +344,6 @@ void import_begin(struct import *im) {
     im->idle_rounds = 0;
     im->keys_total = im->bytes_total = im->journaled = 0;
     im->reason[0] = 0;
-    /* A shard without slots of its own has missed the commands that changed the libraries elsewhere. */
     unsigned arrived = im->move.state == MOVE_COPY ? 0 : slot_set_count(&im->move.slots);
     decoder_init(&im->decoder, im->parts, &im->move.slots, guard->group->slots <= arrived);
     copy_digest_init(&im->digest);

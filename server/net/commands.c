@@ -1,8 +1,7 @@
 /* Small commands of a connection, and the table of all that net binds. */
 #include "commands/command_ids.h"
 #include "server/keyspace/request/call.h"
-#include "server/keyspace/state/data_pins.h"
-#include "server/keyspace/state/move_mark.h"
+#include "server/keyspace/state/registry.h"
 #include "server/net/net_int.h"
 
 /* RESP2 subscribers get an array, which they cannot take for a message. */
@@ -16,11 +15,8 @@ static void cmd_ping(struct call *call) {
         resp_bulk_cstr(call->reply, "pong");
         resp_bulk_slice(call->reply, call->argc == 2 ? call->argv[1] : SLICE(""));
     } else if (call->argc == 2) {
-        if (call->flags & CALL_REPLAYED) {
-            move_mark_replay(call->keyspace, call->argv[1]);
-            txn_records_replay(call->keyspace, call->argv[1]);
-            data_pins_replay(call->keyspace, call->argv[1], call->session->flags & SESSION_PRIMARY);
-        }
+        if (call->flags & CALL_REPLAYED)
+            state_replay(call->keyspace, call->argv[1], call->session->flags & SESSION_PRIMARY);
         resp_bulk_slice(call->reply, call->argv[1]);
     } else {
         resp_simple(call->reply, "PONG");

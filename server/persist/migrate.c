@@ -15,6 +15,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/watch.h"
+#include "server/keyspace/state/txn_records.h"
 #include "server/persist/dump.h"
 #include "server/persist/migrate_link.h"
 #include <stdio.h>

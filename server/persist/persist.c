@@ -10,8 +10,6 @@
 #include "common/base/version.h"
 #include "common/io/io_file.h"
 #include "server/keyspace/request/keys.h"
-#include "server/keyspace/state/data_pins.h"
-#include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/files/stray_files.h"
 #include "server/persist/migrate.h"
@@ -69,33 +67,43 @@ static void wait_for_it(struct persist *p, struct call *call) {
     call->session->flags |= SESSION_BLOCKED;
 }
 
-/* --- loading --- */
+/* --- function libraries --- */
 
-void persist_keep_function(struct persist *p, struct slice library) {
-    libraries_add(&p->functions, library);
+static void each_function(void *persist, state_visitor *visit, void *arg) {
+    const struct persist *p = persist;
+    for (size_t i = 0; i < p->functions.count; i++)
+        visit(arg, &persist_functions_state, p->functions.list[i]);
 }
 
-void persist_keep_arrived(void *persist, struct slice library) {
+static void load_function(void *persist, struct slice library) {
     struct persist *p = persist;
-    libraries_add(&p->arrived, library);
-}
-
-void persist_forget_arrived(struct persist *p) {
-    libraries_clear(&p->arrived);
-}
-
-void persist_take_arrived(struct persist *p) {
-    libraries_take(&p->functions, &p->arrived);
-}
-
-static void keep_function(void *owner, struct slice library) {
-    struct persist *p = owner;
     p->reload.clash |= libraries_add(&p->functions, library) && !p->reload.merge;
 }
 
-void persist_forget_functions(struct persist *p) {
-    libraries_clear(&p->functions);
+static void clear_functions(void *persist) {
+    libraries_clear(&((struct persist *)persist)->functions);
 }
+
+/* A shard that has had slots keeps its own version of a library. */
+static bool accepts_function(void *persist, struct slice library, bool is_new_shard) {
+    struct slice known = libraries_find(&((const struct persist *)persist)->functions, library);
+    return known.ptr == NULL || (is_new_shard && !slice_eq(known, library));
+}
+
+const struct state_kind persist_functions_state = {
+    .name = "functions",
+    .each = each_function,
+    .is_rdb_function = true,
+    .load = load_function,
+    .clear = clear_functions,
+    .digest_name = "functions",
+    .command = {"FUNCTION", "LOAD", "REPLACE"},
+    .copy_record = "#library",
+    .accepts = accepts_function,
+    .removal = {"FUNCTION", "FLUSH"},
+};
+
+/* --- loading --- */
 
 void persist_note_loaded(struct persist *p, const struct load_result *r) {
     log_notice(p->log, "Done loading RDB, keys loaded: %llu, keys expired: %llu, empty keys skipped: %llu.",
@@ -138,10 +146,7 @@ static void begin_load(struct persist *p, bool merge,
                              .merge = merge,
                              .alone = done == loaded_at_start,
                              .key_delay_us = &p->conf.key_load_delay_us,
-                             .function = keep_function,
-                             .scripts = &p->scripts,
                              .expired = merge || done != loaded_at_start ? NULL : key_expired};
-    if (done == loaded_at_start || p->reload.flush) persist_forget_functions(p);
     p->loading = true;
     p->load = load_begin(&conf, done, p);
     mem_free(path);
@@ -190,9 +195,7 @@ static void begin_reload(struct persist *p) {
     p->loading = true; /* what is emptied now is no change that the file has to follow */
     if (p->reload.flush) {
         key_flush_all(p->keyspace);
-        move_mark_set(p->keyspace, NULL);
-        txn_records_clear(p->keyspace);
-        data_pins_set(p->keyspace, NULL);
+        state_clear(p->keyspace);
     }
     begin_load(p, p->reload.merge, reloaded);
 }
@@ -339,9 +342,6 @@ void persist_snapshot_conf(struct persist *p, struct snapshot_conf *conf) {
                                    .keyspace = p->keyspace,
                                    .account = &p->buffers,
                                    .longest = &p->longest,
-                                   .functions = p->functions.list,
-                                   .function_count = p->functions.count,
-                                   .scripts = &p->scripts,
                                    .redis_version = REDIS_VERSION,
                                    .origin = p->origin,
                                    .log = p->log,
@@ -569,8 +569,7 @@ void persist_deinit(struct persist *p) {
     persist_let_go(p);
     file_locks_deinit(&p->locks);
     mem_free(p->emptiers);
-    persist_forget_functions(p);
-    persist_forget_arrived(p);
+    libraries_clear(&p->functions);
 }
 
 bool persist_saves_at_shutdown(const struct persist *p) {

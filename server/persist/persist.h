@@ -8,11 +8,11 @@
 #include "common/conf/conf_types.h"
 #include "common/metrics/info.h"
 #include "server/exec/exec.h"
+#include "server/keyspace/state/registry.h"
 #include "server/persist/backpressure.h"
 #include "server/persist/files/file_locks.h"
 #include "server/persist/files/libraries.h"
 #include "server/persist/files/origin.h"
-#include "server/persist/files/script_store.h"
 #include "server/persist/files/stream_point.h"
 
 struct io;
@@ -100,9 +100,7 @@ struct persist {
     uint64_t dirty_at_epoch;
     uint64_t forgiven; /* changes before FLUSHALL: the snapshot under way owes its emptiness, not them */
     struct persist_stats stats;
-    struct script_store scripts; /* set at boot; without an owner there are none */
-    struct libraries functions;  /* of the data that is served */
-    struct libraries arrived;    /* of a full sync that is not complete */
+    struct libraries functions;
     /* A full sync is being read while the old data is served (`async`: a later state of it); one is being
      * sent. */
     bool loading_shadow, loading_async, sending;
@@ -162,14 +160,7 @@ void persist_hold(struct persist *p, enum persist_holder who, bool held);
 int64_t persist_buffer_max(const struct persist *p);
 /* The bytes that its buffers take now, copies of what changed meanwhile included. */
 int64_t persist_buffer_bytes(const struct persist *p);
-/* … and loaded like a file of this module: a function library is kept; what was loaded is logged and counted.
- */
-void persist_keep_function(struct persist *p, struct slice library);
-void persist_forget_functions(struct persist *p);
-/* Of a full sync: libraries come before anybody knows whether the rest will. */
-void persist_keep_arrived(void *persist, struct slice library);
-void persist_forget_arrived(struct persist *p);
-void persist_take_arrived(struct persist *p); /* in the place of those that there were */
+/* Logs and counts what was loaded. */
 void persist_note_loaded(struct persist *p, const struct load_result *result);
 /* Ends what is under way; true when nothing is left. Called until then. */
 bool persist_close(struct persist *p);
@@ -186,6 +177,9 @@ void persist_reload(struct persist *p, struct call *call, bool save, struct pers
 
 void persist_register_info(struct persist *p, struct info_registry *registry);
 void persist_reset_stats(void *persist); /* for CONFIG RESETSTAT */
+
+/* Function libraries. Its owner is the persist. */
+extern const struct state_kind persist_functions_state;
 
 /* DUMP RESTORE MIGRATE SAVE BGSAVE LASTSAVE; module: the persist. */
 extern const struct command_binding dump_bindings[];

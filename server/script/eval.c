@@ -290,12 +290,12 @@ static void cmd_eval(struct call *call) {
 }
 
 /* Writes the command only to the append-only file: a Redis replica does not expect it. */
-static void keep_in_file(struct call *call) {
+static void keep_in_file(struct keyspace *ks, struct database *db, const struct slice *argv, int argc) {
     /* So that this extra record does not cause a MULTI in the replication stream. */
-    unit_hold(call->keyspace);
-    unit_route(call->keyspace, true, false);
-    unit_journal_before(call->keyspace, call->db, call->argv, call->argc);
-    unit_route(call->keyspace, true, true);
+    unit_hold(ks);
+    unit_route(ks, true, false);
+    unit_journal_before(ks, db, argv, argc);
+    unit_route(ks, true, true);
 }
 
 static void send_to_replicas(const struct eval *e, const struct call *call) {
@@ -310,14 +310,17 @@ static void send_to_replicas(const struct eval *e, const struct call *call) {
     buf_deinit(&message);
 }
 
+static bool is_loaded(const struct eval_script *s) {
+    return s && !list_linked(&s->used);
+}
+
 static void cmd_script_load(struct call *call) {
     struct buf error = {0};
     struct eval *e = call->module;
-    const struct eval_script *known = find_digest_of(e, call->argv[2]);
-    bool kept = known && !list_linked(&known->used);
+    bool kept = is_loaded(find_digest_of(e, call->argv[2]));
     const struct eval_script *s = eval_load(e, call->argv[2], true, &error);
     if (s && !kept) {
-        keep_in_file(call);
+        keep_in_file(call->keyspace, call->db, call->argv, call->argc);
         send_to_replicas(e, call);
     }
     if (s)
@@ -350,7 +353,7 @@ static void cmd_script_flush(struct call *call) {
         return;
     }
     const struct eval *e = call->module;
-    if (e->scripts.count) keep_in_file(call);
+    if (e->scripts.count) keep_in_file(call->keyspace, call->db, call->argv, call->argc);
     eval_flush(call->module);
     resp_ok(call->reply);
 }
@@ -382,4 +385,67 @@ const struct command_binding eval_bindings[] = {
     {CMD_SCRIPT_DEBUG, cmd_script_debug},
     {CMD_SCRIPT_HELP, cmd_script_help},
     COMMAND_BINDINGS_END,
+};
+
+/* --- scripts as state that is saved and copied --- */
+
+static void each_script(const struct eval *e, bool loaded, state_visitor *visit, void *arg) {
+    struct slice digest;
+    void *script;
+    for (size_t cursor = 0; map_next(&e->scripts, &cursor, &digest, &script);)
+        if (is_loaded(script) == loaded)
+            visit(arg, loaded ? &eval_loaded_state : &eval_cached_state,
+                  ((const struct eval_script *)script)->text);
+}
+
+static void each_loaded(void *eval, state_visitor *visit, void *arg) {
+    each_script(eval, true, visit, arg);
+}
+
+static void each_cached(void *eval, state_visitor *visit, void *arg) {
+    each_script(eval, false, visit, arg);
+}
+
+static bool take_script(struct eval *e, struct slice text, bool loaded) {
+    struct buf error = {0};
+    bool compiled = eval_load(e, text, loaded, &error) != NULL;
+    if (!compiled)
+        log_warning(e->runner->parts.log, "A script from the loaded data failed to compile: %s",
+                    buf_cstr(&error));
+    buf_deinit(&error);
+    return compiled;
+}
+
+static void take_loaded(void *eval, struct slice text) {
+    take_script(eval, text, true);
+}
+
+static void take_cached(void *eval, struct slice text) {
+    take_script(eval, text, false);
+}
+
+static void replay_loaded(void *eval, struct slice text, bool from_primary) {
+    struct eval *e = eval;
+    struct keyspace *ks = e->runner->parts.keyspace;
+    if (!is_loaded(find_digest_of(e, text)) && take_script(e, text, true))
+        keep_in_file(ks, keyspace_database(ks, 0), (struct slice[]){SLICE("SCRIPT"), SLICE("LOAD"), text}, 3);
+}
+
+const struct state_kind eval_loaded_state = {
+    .name = SCRIPT_LOADED_AUX,
+    .each = each_loaded,
+    .load = take_loaded,
+    .replay = replay_loaded,
+    .command = {"SCRIPT", "LOAD"},
+    .not_in_aof_base = true,
+    .copy_record = "#script",
+    .copy_suffix = "1",
+};
+
+const struct state_kind eval_cached_state = {
+    .name = SCRIPT_EVAL_AUX,
+    .each = each_cached,
+    .load = take_cached,
+    .copy_record = "#script",
+    .copy_suffix = "0",
 };

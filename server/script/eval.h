@@ -8,6 +8,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "common/base/sha1.h"
+#include "server/keyspace/state/registry.h"
 #include "server/script/run/debugger.h"
 #include "server/script/run/run.h"
 
@@ -50,6 +51,9 @@ uint64_t eval_command_flags(struct eval *e, const struct call *call);
 /* Compiles and caches a script; with `keep` it is never evicted. On failure returns NULL and appends the
  * reason to *error, unless `error` is NULL. */
 struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, struct buf *error);
+
+/* Scripts from SCRIPT LOAD, and those that only EVAL has run. Their owner is the eval. */
+extern const struct state_kind eval_loaded_state, eval_cached_state;
 
 extern const struct command_binding eval_bindings[]; /* module: the eval */
 

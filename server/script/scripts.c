@@ -1,4 +1,4 @@
-/* Connects scripting to the server: the option, the BUSY gate, snapshots and memory statistics. See
+/* Connects scripting to the server: the option, the BUSY gate and memory statistics. See
  * scripts.h. */
 #include "server/script/scripts.h"
 #include "commands/command_ids.h"
@@ -79,28 +79,6 @@ void scripts_deinit(struct scripts *s) {
     functions_deinit(&s->functions);
     runner_deinit(&s->runner);
     s->started = false;
-}
-
-static void take_script(void *owner, struct slice text, bool loaded) {
-    struct scripts *s = owner;
-    struct buf error = {0};
-    if (eval_load(&s->eval, text, loaded, &error) == NULL)
-        log_warning(s->runner.parts.log, "A script from the loaded data failed to compile: %s",
-                    buf_cstr(&error));
-    buf_deinit(&error);
-}
-
-static void each_script(void *owner, void (*take)(void *arg, struct slice text, bool loaded), void *arg) {
-    const struct scripts *s = owner;
-    struct slice digest;
-    void *script;
-    for (size_t cursor = 0; map_next(&s->eval.scripts, &cursor, &digest, &script);)
-        take(arg, ((const struct eval_script *)script)->text,
-             !list_linked(&((const struct eval_script *)script)->used));
-}
-
-struct script_store scripts_store(struct scripts *s) {
-    return (struct script_store){.owner = s, .each = each_script, .take = take_script};
 }
 
 void scripts_abandon(struct scripts *s) {

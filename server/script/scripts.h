@@ -4,7 +4,6 @@
 
 #include "common/conf/conf.h"
 #include "common/metrics/info.h"
-#include "server/persist/files/script_store.h"
 #include "server/script/eval.h"
 #include "server/script/functions.h"
 #include "server/script/run/run.h"
@@ -24,9 +23,6 @@ void scripts_register_options(struct scripts *s, struct conf *conf);
 void scripts_start(struct scripts *s, const struct run_parts *parts, struct libraries *libraries);
 void scripts_bind(struct scripts *s, struct exec *exec);
 void scripts_deinit(struct scripts *s); /* harmless if it was not started */
-
-/* The interface through which snapshots save and restore EVAL scripts. */
-struct script_store scripts_store(struct scripts *s);
 
 /* For shutdown: kills a yielded script. None of its writes are kept. */
 void scripts_abandon(struct scripts *s);

@@ -19,6 +19,7 @@
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/state/txn_records.h"
 #include "server/persist/persist.h"
 #include "server/repl/primary/replicas.h"
 #include "server/shared/options.h"

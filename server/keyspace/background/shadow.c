@@ -11,14 +11,11 @@
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
-#include "server/keyspace/state/data_pins.h"
-#include "server/keyspace/state/move_mark.h"
 
 struct shadow {
     struct keyspace *keyspace;
-    struct move_mark mark;
     struct pins pins;
-    struct buf txn_records; /* the length and the text of each */
+    struct buf *states; /* owned; for each entry of the registry, the length and the text of each item */
     int count;
     int merge_db; /* where shadow_merge_step goes on */
     uint32_t merge_table;
@@ -30,6 +27,7 @@ struct shadow *shadow_create(struct keyspace *ks) {
     size_t bytes = (size_t)ks->conf.databases * sizeof(struct database *);
     struct shadow *shadow = mem_zalloc(sizeof(*shadow) + bytes);
     shadow->keyspace = ks;
+    shadow->states = mem_zalloc((ks->state_count + 1) * sizeof(*shadow->states));
     shadow->count = ks->conf.databases;
     return shadow;
 }
@@ -44,25 +42,44 @@ struct database *shadow_database(struct shadow *shadow, int64_t index) {
     return *db;
 }
 
-struct move_mark *shadow_move_mark(struct shadow *shadow) {
-    return &shadow->mark;
-}
-
 struct pins *shadow_pins(struct shadow *shadow) {
     return &shadow->pins;
 }
 
-void shadow_add_txn_record(struct shadow *shadow, struct slice text) {
-    buf_append(&shadow->txn_records, &text.len, sizeof(text.len));
-    buf_append_slice(&shadow->txn_records, text);
+static void append_item(void *items, const struct state_kind *kind, struct slice text) {
+    buf_append(items, &text.len, sizeof(text.len));
+    buf_append_slice(items, text);
 }
 
-static void serve_txn_records(const struct shadow *shadow) {
-    txn_records_clear(shadow->keyspace);
-    for (size_t at = 0, len; at < shadow->txn_records.len; at += sizeof(len) + len) {
-        memcpy(&len, shadow->txn_records.ptr + at, sizeof(len));
-        txn_records_load(shadow->keyspace, (struct slice){shadow->txn_records.ptr + at + sizeof(len), len});
+void shadow_add_state(struct shadow *shadow, const struct state_entry *entry, struct slice text) {
+    if (entry == NULL || entry->kind->clear == NULL)
+        state_load(entry, text);
+    else if (entry->kind->stage == NULL || entry->kind->stage(shadow, text))
+        append_item(&shadow->states[entry - shadow->keyspace->states], entry->kind, text);
+}
+
+static bool holds_exactly(const struct state_entry *entry, const struct buf *items) {
+    struct buf held = {0};
+    entry->kind->each(entry->owner, append_item, &held);
+    bool same = held.len == items->len && (held.len == 0 || memcmp(held.ptr, items->ptr, held.len) == 0);
+    buf_deinit(&held);
+    return same;
+}
+
+/* A kind that has not changed is left alone: clearing the pins, for one, would sort the keys that a merge
+ * keeps. */
+static void serve_state(const struct shadow *shadow) {
+    const struct keyspace *ks = shadow->keyspace;
+    STATE_FOR(entry, ks) {
+        const struct buf *items = &shadow->states[entry - ks->states];
+        if (entry->kind->clear == NULL || holds_exactly(entry, items)) continue;
+        entry->kind->clear(entry->owner);
+        for (size_t at = 0, len; at < items->len; at += sizeof(len) + len) {
+            memcpy(&len, items->ptr + at, sizeof(len));
+            state_load(entry, (struct slice){items->ptr + at + sizeof(len), len});
+        }
     }
+    must(pins_equal(&ks->pins, &shadow->pins));
 }
 
 size_t shadow_count(const struct shadow *shadow) {
@@ -79,7 +96,9 @@ void shadow_discard(struct shadow **shadow) {
         database_empty(db);
         database_destroy(&db);
     }
-    buf_deinit(&(*shadow)->txn_records);
+    for (size_t i = 0; i < (*shadow)->keyspace->state_count; i++)
+        buf_deinit(&(*shadow)->states[i]);
+    mem_free((*shadow)->states);
     mem_free(*shadow);
     *shadow = NULL;
 }
@@ -88,7 +107,7 @@ void shadow_serve(struct shadow **shadow) {
     struct keyspace *ks = (*shadow)->keyspace;
     must((*shadow)->count == ks->conf.databases);
     key_flush_all(ks);
-    data_pins_set(ks, &(*shadow)->pins);
+    serve_state(*shadow);
     for (int i = 0; i < (*shadow)->count; i++) {
         struct database *fresh = (*shadow)->databases[i];
         if (fresh == NULL) continue;
@@ -97,8 +116,6 @@ void shadow_serve(struct shadow **shadow) {
         big_keys_swapped(ks->big_keys, db->index, fresh->index);
         database_swap(db, fresh);
     }
-    move_mark_set(ks, &(*shadow)->mark);
-    serve_txn_records(*shadow);
     waiting_all_changed(ks);
     shadow_discard(shadow);
 }
@@ -149,8 +166,7 @@ bool shadow_merge_step(struct shadow **shadow) {
         merge_some(s, from);
         return true;
     }
-    move_mark_set(ks, &s->mark);
-    serve_txn_records(s);
+    serve_state(s);
     watch_keys_lost(ks, any_key, NULL);
     unit_emptied(ks);
     waiting_all_changed(ks);

@@ -4,23 +4,22 @@
 #ifndef TORC_KEYSPACE_SHADOW_H
 #define TORC_KEYSPACE_SHADOW_H
 
-#include "server/keyspace/keyspace.h"
+#include "server/keyspace/state/registry.h"
 
 struct shadow;
 
 struct shadow *shadow_create(struct keyspace *ks);
 /* Returns the database with this index (borrowed), creating it on first use; NULL if out of range. */
 struct database *shadow_database(struct shadow *shadow, int64_t index);
-/* The mark that comes with its data; borrowed. */
-struct move_mark *shadow_move_mark(struct shadow *shadow);
-/* The same for its pins, which must be set before its first key. */
+/* The pins that sort its keys; borrowed. They must be set before its first key. */
 struct pins *shadow_pins(struct shadow *shadow);
-/* Copies the aux field of a lock or a commit record that comes with its data. */
-void shadow_add_txn_record(struct shadow *shadow, struct slice text);
+/* Copies an item of the state that comes with its data. An item of a cache is loaded at once. Does nothing if
+ * `entry` is NULL. */
+void shadow_add_state(struct shadow *shadow, const struct state_entry *entry, struct slice text);
 /* Empties the served databases as FLUSHALL does, and serves the shadow's data instead. Takes the shadow. */
 void shadow_serve(struct shadow **shadow);
 /* Moves a few keys into the served databases, which keep their other keys, and returns true. When none is
- * left, it also serves the shadow's mark and records, takes the shadow, and returns false. Nothing is
+ * left, it also serves the shadow's state, takes the shadow, and returns false. Nothing is
  * journaled. The shadow's pins must be those of the keyspace. */
 bool shadow_merge_step(struct shadow **shadow);
 /* Destroys the shadow; the reaper frees its keys in the background. */

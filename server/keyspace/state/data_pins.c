@@ -2,11 +2,11 @@
  * out of one table and puts it into another, as RENAME does, so a running snapshot is not disturbed. */
 #include "server/keyspace/state/data_pins.h"
 #include "common/base/mem.h"
+#include "server/keyspace/background/shadow.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/walk.h"
 
-#define MESSAGE_PREFIX PINS_AUX " "
-#define STEP_BUCKETS   16
+#define STEP_BUCKETS 16
 
 /* --- misplaced keys --- */
 
@@ -102,23 +102,13 @@ static size_t replace(struct keyspace *ks, const struct pins *pins, bool sort) {
 
 /* --- files and the journal --- */
 
-void data_pins_set(struct keyspace *ks, const struct pins *pins) {
-    replace(ks, pins ? pins : &(struct pins){0}, true);
-}
-
-void data_pins_print_message(const struct pins *pins, bool sort, struct buf *out) {
-    buf_printf(out, MESSAGE_PREFIX "%d ", sort);
-    pins_print(pins, out);
-}
-
 size_t data_pins_write(struct keyspace *ks, const struct pins *pins, bool sort) {
-    struct buf message = {0};
+    struct buf text = {0};
     size_t sorted = replace(ks, pins, sort);
-    data_pins_print_message(pins, sort, &message);
-    unit_journal_before(ks, keyspace_database(ks, 0), (struct slice[]){SLICE("PING"), buf_slice(&message)},
-                        2);
-    ks->dirty++;
-    buf_deinit(&message);
+    buf_printf(&text, "%d ", sort);
+    pins_print(pins, &text);
+    state_journal(ks, &data_pins_state, buf_slice(&text));
+    buf_deinit(&text);
     return sorted;
 }
 
@@ -131,14 +121,45 @@ static bool parse(struct pins *pins, struct slice text) {
 
 /* Files may hold keys that the writer of the message did not have, such as those that an older release has
  * added. So only a replica relies on `sort`, because it must not pause. */
-void data_pins_replay(struct keyspace *ks, struct slice message, bool from_primary) {
-    const size_t flag_at = strlen(MESSAGE_PREFIX), text_at = flag_at + 2;
+static void replay(void *keyspace, struct slice text, bool from_primary) {
     struct pins pins;
-    if (message.len < text_at || memcmp(message.ptr, MESSAGE_PREFIX, flag_at) != 0) return;
-    if (parse(&pins, (struct slice){message.ptr + text_at, message.len - text_at}))
-        data_pins_write(ks, &pins, !from_primary || message.ptr[flag_at] != '0');
+    if (text.len >= 2 && parse(&pins, (struct slice){text.ptr + 2, text.len - 2}))
+        data_pins_write(keyspace, &pins, !from_primary || text.ptr[0] != '0');
 }
 
-bool data_pins_read_aux(struct pins *pins, struct slice name, struct slice value) {
-    return slice_eq(name, SLICE(PINS_AUX)) && parse(pins, value);
+static void each(void *keyspace, state_visitor *visit, void *arg) {
+    const struct keyspace *ks = keyspace;
+    struct buf text = {0};
+    if (ks->pins.count == 0) return;
+    pins_print(&ks->pins, &text);
+    visit(arg, &data_pins_state, buf_slice(&text));
+    buf_deinit(&text);
 }
+
+static void load(void *keyspace, struct slice text) {
+    struct pins pins;
+    if (parse(&pins, text)) replace(keyspace, &pins, true);
+}
+
+static void clear(void *keyspace) {
+    replace(keyspace, &(struct pins){0}, true);
+}
+
+/* A shadow's keys are never sorted again, so pins that follow a key are ignored. */
+static bool stage(struct shadow *shadow, struct slice text) {
+    struct pins pins;
+    if (shadow_count(shadow) > 0 || !parse(&pins, text)) return false;
+    *shadow_pins(shadow) = pins;
+    return true;
+}
+
+const struct state_kind data_pins_state = {
+    .name = PINS_AUX,
+    .each = each,
+    .load = load,
+    .clear = clear,
+    .stage = stage,
+    .digest_name = "pins",
+    .replay = replay,
+    .message_head = "1 ",
+};

@@ -7,19 +7,14 @@
 #ifndef TORC_KEYSPACE_DATA_PINS_H
 #define TORC_KEYSPACE_DATA_PINS_H
 
-#include "server/keyspace/keyspace.h"
+#include "server/keyspace/state/registry.h"
 
-/* Replaces the pins for data that is loaded, and sorts any keys that are there. NULL: no pins. */
-void data_pins_set(struct keyspace *ks, const struct pins *pins);
-/* Replaces and journals them. Without `sort`, no key may be misplaced. Returns the number of keys that it
- * has sorted. The caller ends the unit. */
+/* Its owner is the keyspace. */
+extern const struct state_kind data_pins_state;
+
+/* Replaces the pins and journals them. Without `sort`, no key may be misplaced. Returns the number of keys
+ * that it has sorted. The caller ends the unit. */
 size_t data_pins_write(struct keyspace *ks, const struct pins *pins, bool sort);
-/* Appends the argument of the PING that carries them. */
-void data_pins_print_message(const struct pins *pins, bool sort, struct buf *out);
-/* Takes the argument of a replayed PING, and writes the pins if it carries some. */
-void data_pins_replay(struct keyspace *ks, struct slice message, bool from_primary);
-/* Returns false unless this aux field of a snapshot holds pins. */
-bool data_pins_read_aux(struct pins *pins, struct slice name, struct slice value);
 
 /* A search for a misplaced key, hidden or not. Zero-initialised, it is at its beginning. */
 struct pins_search {

@@ -3,18 +3,11 @@
 #include "common/base/num.h"
 #include <inttypes.h>
 
-#define MESSAGE_PREFIX MOVE_MARK_AUX " "
-
-void move_mark_print(const struct move_mark *mark, struct buf *out) {
+static void print(const struct move_mark *mark, struct buf *out) {
     if (mark->record_version) buf_printf(out, "v%" PRIu64 " ", mark->record_version);
     buf_printf(out, "%" PRIu64 " %d %" PRIu64 " %" PRIu64 " ", mark->copy_id, mark->complete, mark->live_id,
                mark->dropped_id);
     slot_set_print(&mark->slots, ',', out);
-}
-
-void move_mark_print_message(const struct move_mark *mark, struct buf *out) {
-    buf_append_str(out, MESSAGE_PREFIX);
-    move_mark_print(mark, out);
 }
 
 /* Reads a number and the space after it. */
@@ -27,7 +20,8 @@ static bool take_number(struct slice *text, uint64_t *out) {
     return true;
 }
 
-bool move_mark_parse(struct move_mark *mark, struct slice text) {
+/* Leaves *mark unchanged if the text is not a mark. */
+static bool parse(struct move_mark *mark, struct slice text) {
     struct move_mark read = {.record_version = 0};
     uint64_t complete;
     if (text.len && text.ptr[0] == 'v') {
@@ -49,24 +43,41 @@ void move_mark_set(struct keyspace *ks, const struct move_mark *mark) {
 }
 
 void move_mark_write(struct keyspace *ks, const struct move_mark *mark) {
-    struct buf message = {0};
+    struct buf text = {0};
     move_mark_set(ks, mark);
-    move_mark_print_message(&ks->move_mark, &message);
-    const struct slice words[] = {SLICE("PING"), buf_slice(&message)};
-    unit_journal_before(ks, keyspace_database(ks, 0), words, 2);
-    ks->dirty++;
-    buf_deinit(&message);
+    print(&ks->move_mark, &text);
+    state_journal(ks, &move_mark_state, buf_slice(&text));
+    buf_deinit(&text);
 }
 
-void move_mark_replay(struct keyspace *ks, struct slice message) {
-    const struct slice prefix = SLICE(MESSAGE_PREFIX);
-    struct move_mark mark;
-    if (message.len < prefix.len || memcmp(message.ptr, prefix.ptr, prefix.len) != 0) return;
-    if (move_mark_parse(&mark, (struct slice){message.ptr + prefix.len, message.len - prefix.len}))
-        move_mark_write(ks, &mark);
+static void each(void *keyspace, state_visitor *visit, void *arg) {
+    const struct keyspace *ks = keyspace;
+    struct buf text = {0};
+    if (move_mark_is_empty(&ks->move_mark)) return;
+    print(&ks->move_mark, &text);
+    visit(arg, &move_mark_state, buf_slice(&text));
+    buf_deinit(&text);
 }
 
-void move_mark_read_aux(struct keyspace *ks, struct slice name, struct slice value) {
+static void load(void *keyspace, struct slice text) {
     struct move_mark mark;
-    if (slice_eq(name, SLICE(MOVE_MARK_AUX)) && move_mark_parse(&mark, value)) move_mark_set(ks, &mark);
+    if (parse(&mark, text)) move_mark_set(keyspace, &mark);
 }
+
+static void clear(void *keyspace) {
+    move_mark_set(keyspace, NULL);
+}
+
+static void replay(void *keyspace, struct slice text, bool from_primary) {
+    struct move_mark mark;
+    if (parse(&mark, text)) move_mark_write(keyspace, &mark);
+}
+
+const struct state_kind move_mark_state = {
+    .name = "torc-move",
+    .each = each,
+    .load = load,
+    .clear = clear,
+    .digest_name = "move_mark",
+    .replay = replay,
+};

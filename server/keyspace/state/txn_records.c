@@ -1,41 +1,10 @@
-/* The records of transactions, their indexes and their text (see txn_records.h).
- *
- *      one allocation:  | txn_record | keys | locked_key for each | id, payload, names |
- *
- * A map by name leads to the chain of the locks on keys of that name, which are in different databases. */
+/* The text of the records of transactions, and their way into the journal (see txn_records.h). */
 #include "server/keyspace/state/txn_records.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "server/keyspace/keyspace.h"
-
-#define MESSAGE_PREFIX TXN_RECORDS_AUX " "
-#define KEPT_MAP_SLOTS 4096
-
-struct locked_key {
-    struct locked_key *next;
-    const struct txn_record *lock;
-    int db;
-    unsigned slot;
-};
 
 static const char *const add_words[] = {[TXN_LOCK] = "lock ", [TXN_COMMIT] = "commit "};
 static const char *const drop_words[] = {[TXN_LOCK] = "unlock ", [TXN_COMMIT] = "forget "};
-
-void txn_records_init(struct txn_records *t, uint64_t seed) {
-    *t = (struct txn_records){0};
-    map_init(&t->locked_keys, seed);
-    for (int kind = 0; kind < TXN_RECORD_KINDS; kind++) {
-        list_init(&t->lists[kind]);
-        map_init(&t->ids[kind], seed);
-    }
-}
-
-void txn_records_deinit(struct keyspace *ks) {
-    txn_records_clear(ks);
-    map_deinit(&ks->txn.locked_keys);
-    for (int kind = 0; kind < TXN_RECORD_KINDS; kind++)
-        map_deinit(&ks->txn.ids[kind]);
-}
 
 /* --- queries --- */
 
@@ -55,19 +24,12 @@ size_t txn_record_count(const struct keyspace *ks, enum txn_record_kind kind) {
 }
 
 const struct txn_record *txn_lock_of(const struct keyspace *ks, int db, struct slice key) {
-    for (const struct locked_key *k = map_get(&ks->txn.locked_keys, key); k; k = k->next)
-        if (k->db == db || db == TXN_ANY_DB) return k->lock;
-    return NULL;
-}
-
-static struct locked_key *locked_keys_of(const struct txn_record *lock) {
-    return (struct locked_key *)(lock->keys + lock->key_count);
+    return txn_table_lock_of(&ks->txn, db, key);
 }
 
 const struct txn_record *txn_oldest_lock_in(const struct keyspace *ks, const struct slot_set *slots) {
     TXN_RECORDS_FOR(lock, ks, TXN_LOCK) {
-        for (size_t i = 0; i < lock->key_count; i++)
-            if (slot_set_has(slots, locked_keys_of(lock)[i].slot)) return lock;
+        if (txn_lock_is_in(lock, slots)) return lock;
     }
     return NULL;
 }
@@ -83,73 +45,18 @@ void txn_records_clock_was_set(struct keyspace *ks, int64_t by_ms) {
         }
 }
 
-/* --- adding and removing --- */
-
-static void index_key(struct keyspace *ks, const struct txn_record *lock, size_t i) {
-    struct txn_records *t = &ks->txn;
-    const struct txn_key *key = &lock->keys[i];
-    struct locked_key *k = &locked_keys_of(lock)[i];
-    *k = (struct locked_key){.lock = lock, .db = key->db, .slot = pins_slot(&ks->pins, key->db, key->name)};
-    k->next = map_put(&t->locked_keys, key->name, k);
-}
-
-static void unindex_key(struct txn_records *t, const struct txn_record *lock, size_t i) {
-    struct slice name = lock->keys[i].name;
-    struct locked_key *k = &locked_keys_of(lock)[i], *first = map_remove(&t->locked_keys, name),
-                      **at = &first;
-    while (*at != k)
-        at = &(*at)->next;
-    *at = k->next;
-    if (first) map_put(&t->locked_keys, name, first);
-}
-
-static struct slice copy_to(char **at, struct slice bytes) {
-    struct slice copy = {*at, bytes.len};
-    if (bytes.len) memcpy(*at, bytes.ptr, bytes.len);
-    *at += bytes.len;
-    return copy;
-}
+/* --- writing --- */
 
 static struct txn_record *add(struct keyspace *ks, enum txn_record_kind kind, struct slice id,
                               struct slice payload, const struct txn_key *keys, size_t key_count) {
-    size_t head = sizeof(struct txn_record) + key_count * (sizeof(*keys) + sizeof(struct locked_key));
-    size_t bytes = id.len + payload.len;
-    for (size_t i = 0; i < key_count; i++)
-        bytes += keys[i].name.len;
-    struct txn_record *r = mem_alloc(head + bytes);
-    char *at = (char *)r + head;
-    *r = (struct txn_record){.kind = kind, .journaled = true, .since_ms = ks->now_ms, .key_count = key_count};
-    r->id = copy_to(&at, id);
-    r->payload = copy_to(&at, payload);
-    for (size_t i = 0; i < key_count; i++) {
-        r->keys[i] = (struct txn_key){keys[i].db, copy_to(&at, keys[i].name)};
-        index_key(ks, r, i);
-    }
-    list_append(&ks->txn.lists[kind], &r->link);
-    const void *same_id = map_put(&ks->txn.ids[kind], id, r);
-    must(same_id == NULL);
-    return r;
+    const struct txn_record head = {.kind = kind,
+                                    .journaled = true,
+                                    .since_ms = ks->now_ms,
+                                    .id = id,
+                                    .payload = payload,
+                                    .key_count = key_count};
+    return txn_table_add(&ks->txn, &ks->pins, &head, keys);
 }
-
-static void remove_record(struct keyspace *ks, const struct txn_record *record) {
-    struct txn_records *t = &ks->txn;
-    struct txn_record *r = map_remove(&t->ids[record->kind], record->id);
-    must(r == record);
-    for (size_t i = r->key_count; i-- > 0;) /* a name that is repeated is then first in its chain */
-        unindex_key(t, r, i);
-    if (t->locked_keys.cap > KEPT_MAP_SLOTS) map_shrink(&t->locked_keys);
-    t->releases += r->kind == TXN_LOCK;
-    list_remove(&r->link);
-    mem_free(r);
-}
-
-void txn_records_clear(struct keyspace *ks) {
-    for (enum txn_record_kind kind = 0; kind < TXN_RECORD_KINDS; kind++)
-        while (txn_record_count(ks, kind))
-            remove_record(ks, txn_record_next(ks, kind, NULL));
-}
-
-/* --- writing --- */
 
 static void put_field(struct buf *out, struct slice bytes) {
     char digits[NUM_INT64_CHARS_MAX];
@@ -174,15 +81,13 @@ static void print_record(const struct txn_record *r, struct buf *out) {
     }
 }
 
-static void journal_message(struct keyspace *ks, struct slice message) {
-    unit_journal_before(ks, keyspace_database(ks, 0), (struct slice[]){SLICE("PING"), message}, 2);
+static void journal_message(struct keyspace *ks, struct slice text) {
+    state_journal(ks, &txn_records_state, text);
     ks->txn.was_journaled = true;
-    ks->dirty++;
 }
 
 static void journal_change(struct keyspace *ks, const struct txn_record *r, bool dropped) {
     struct buf message = {0};
-    buf_append_str(&message, MESSAGE_PREFIX);
     if (dropped) {
         buf_append_str(&message, drop_words[r->kind]);
         put_field(&message, r->id);
@@ -211,19 +116,18 @@ const struct txn_record *txn_commit(struct keyspace *ks, struct slice id, struct
 
 void txn_record_drop(struct keyspace *ks, const struct txn_record *record) {
     if (record->journaled) journal_change(ks, record, true);
-    remove_record(ks, record);
+    txn_table_remove(&ks->txn, record);
 }
 
-void txn_records_save(const struct keyspace *ks, bool as_messages,
-                      void (*put)(void *owner, struct slice text), void *owner) {
+static void each_record(void *keyspace, state_visitor *visit, void *arg) {
+    const struct keyspace *ks = keyspace;
     struct buf text = {0};
     for (enum txn_record_kind kind = 0; kind < TXN_RECORD_KINDS; kind++) {
         TXN_RECORDS_FOR(r, ks, kind) {
             if (!r->journaled) continue;
             buf_clear(&text);
-            if (as_messages) buf_append_str(&text, MESSAGE_PREFIX);
             print_record(r, &text);
-            put(owner, buf_slice(&text));
+            visit(arg, &txn_records_state, buf_slice(&text));
         }
     }
     buf_deinit(&text);
@@ -264,7 +168,7 @@ static bool take_keys(struct slice text, struct buf *keys) {
 
 static void remove_id(struct keyspace *ks, enum txn_record_kind kind, struct slice id) {
     const struct txn_record *record = txn_record_find(ks, kind, id);
-    if (record) remove_record(ks, record);
+    if (record) txn_table_remove(&ks->txn, record);
 }
 
 /* A record replaces one with the same id, which a file that is merged into the data may bring. */
@@ -282,7 +186,8 @@ static bool load_record(struct keyspace *ks, enum txn_record_kind kind, struct s
     return ok;
 }
 
-bool txn_records_load(struct keyspace *ks, struct slice text) {
+/* Returns false, and changes nothing, if the text is no record. */
+static bool apply(struct keyspace *ks, struct slice text) {
     struct slice id;
     if (!ks->conf.slotted) return false;
     for (enum txn_record_kind kind = 0; kind < TXN_RECORD_KINDS; kind++) {
@@ -295,7 +200,23 @@ bool txn_records_load(struct keyspace *ks, struct slice text) {
     return false;
 }
 
-void txn_records_replay(struct keyspace *ks, struct slice message) {
-    struct slice text = message;
-    if (take_prefix(&text, MESSAGE_PREFIX) && txn_records_load(ks, text)) journal_message(ks, message);
+static void load(void *keyspace, struct slice text) {
+    apply(keyspace, text);
 }
+
+static void replay(void *keyspace, struct slice text, bool from_primary) {
+    if (apply(keyspace, text)) journal_message(keyspace, text);
+}
+
+static void clear(void *keyspace) {
+    txn_table_clear(&((struct keyspace *)keyspace)->txn);
+}
+
+const struct state_kind txn_records_state = {
+    .name = "torc-txn",
+    .each = each_record,
+    .load = load,
+    .clear = clear,
+    .digest_name = "transactions",
+    .replay = replay,
+};

@@ -12,52 +12,12 @@
 #ifndef TORC_KEYSPACE_TXN_RECORDS_H
 #define TORC_KEYSPACE_TXN_RECORDS_H
 
-#include "common/base/buf.h"
-#include "common/base/list.h"
-#include "common/base/map.h"
-#include "common/base/slice.h"
-#include <stdbool.h>
-#include <stdint.h>
+#include "server/keyspace/state/registry.h"
 
-struct keyspace;
-struct slot_set;
+#define TXN_STUCK_MS 2000 /* a record of this age belongs to a transaction that makes no progress */
 
-#define TXN_RECORDS_AUX "torc-txn"
-#define TXN_STUCK_MS    2000 /* a record of this age belongs to a transaction that makes no progress */
-#define TXN_ANY_DB      (-1) /* for txn_lock_of */
-
-struct txn_key {
-    int db;
-    struct slice name;
-};
-
-enum txn_record_kind { TXN_LOCK, TXN_COMMIT, TXN_RECORD_KINDS };
-
-/* Read-only for its users. Do not keep a pointer beyond the turn, but look the id up again: a replica's
- * stream and a full sync replace records. */
-struct txn_record {
-    struct link link; /* in the list of its kind, oldest first */
-    enum txn_record_kind kind;
-    bool journaled;   /* false: a lock in memory only, which ends with this server's role as primary */
-    int64_t since_ms; /* when this process wrote, replayed or loaded it */
-    struct slice id, payload;
-    size_t key_count; /* 0 in a commit record */
-    struct txn_key keys[];
-};
-
-/* Part of the keyspace. */
-struct txn_records {
-    struct link lists[TXN_RECORD_KINDS];
-    struct map ids[TXN_RECORD_KINDS];
-    struct map locked_keys;
-    uint64_t releases;  /* of locks, so far */
-    bool was_journaled; /* this process has written or replayed a record */
-    /* Borrowed; NULL: none. A slot move waits for the locks in these slots, so no further one is granted. */
-    const struct slot_set *closed_slots;
-    bool commits_closed; /* the group is giving away its last slots, so it coordinates nothing further */
-};
-void txn_records_init(struct txn_records *t, uint64_t seed);
-void txn_records_deinit(struct keyspace *ks);
+/* Its owner is the keyspace. A server without cluster mode ignores records. */
+extern const struct state_kind txn_records_state;
 
 /* Locks the keys under a new id. None of them may be locked, so call it in a turn that the lock queue has
  * granted. A key may be named twice. Everything is copied. The caller ends the unit (unit_end). */
@@ -86,17 +46,5 @@ size_t txn_record_count(const struct keyspace *ks, enum txn_record_kind kind);
 bool txn_record_is_stuck(const struct keyspace *ks, const struct txn_record *record);
 /* The wall clock was set forwards by so much. The records keep their ages. */
 void txn_records_clock_was_set(struct keyspace *ks, int64_t by_ms);
-
-/* --- files and replication. A server without cluster mode ignores records. --- */
-
-/* Calls `put` for each journaled record, with the value of its aux field or the argument of its PING. */
-void txn_records_save(const struct keyspace *ks, bool as_messages,
-                      void (*put)(void *owner, struct slice text), void *owner);
-/* Takes the value of an aux field. Returns false, and changes nothing, if it is no record. */
-bool txn_records_load(struct keyspace *ks, struct slice text);
-/* Takes the argument of a replayed PING. If that is a record, applies and journals it. */
-void txn_records_replay(struct keyspace *ks, struct slice message);
-/* For data that is about to be replaced. Journals nothing. */
-void txn_records_clear(struct keyspace *ks);
 
 #endif

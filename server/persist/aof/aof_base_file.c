@@ -7,8 +7,7 @@
 #include "server/persist/aof/aof_base_file.h"
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
-#include "server/keyspace/state/data_pins.h"
-#include "server/keyspace/state/move_mark.h"
+#include "server/keyspace/state/registry.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/aof/aof_base.h"
 #include "server/persist/aof/aof_files.h"
@@ -255,8 +254,12 @@ static void rested(struct io_timer *timer) {
     /* Nothing but a turn of the loop was wanted. */
 }
 
-static void put_message(void *file, struct slice message) {
-    aof_put_command(&((struct aof_base_file *)file)->open, (struct slice[]){SLICE("PING"), message}, 2);
+static void put_state(void *file, const struct state_kind *kind, struct slice text) {
+    struct slice argv[STATE_WORDS_MAX];
+    struct buf room = {0};
+    int argc = kind->not_in_aof_base ? 0 : state_command(kind, text, argv, &room);
+    if (argc) aof_put_command(&((struct aof_base_file *)file)->open, argv, argc);
+    buf_deinit(&room);
 }
 
 struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
@@ -269,23 +272,7 @@ struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
     b->done = done;
     b->owner = owner;
     io_timer_init(&b->rest, rested);
-    for (size_t i = 0; i < conf->functions->count; i++) {
-        struct slice load[4] = {SLICE("FUNCTION"), SLICE("LOAD"), SLICE("REPLACE"), conf->functions->list[i]};
-        aof_put_command(&b->open, load, 4);
-    }
-    if (conf->keyspace->pins.count) {
-        struct buf message = {0};
-        data_pins_print_message(&conf->keyspace->pins, true, &message);
-        put_message(b, buf_slice(&message));
-        buf_deinit(&message);
-    }
-    if (!move_mark_is_empty(&conf->keyspace->move_mark)) {
-        struct buf message = {0};
-        move_mark_print_message(&conf->keyspace->move_mark, &message);
-        put_message(b, buf_slice(&message));
-        buf_deinit(&message);
-    }
-    txn_records_save(conf->keyspace, true, put_message, b);
+    state_each(conf->keyspace, put_state, b);
     mem_account_enter(outer);
     b->sink = (struct walk_sink){.owner = b,
                                  .pieces = WALK_TABLES,

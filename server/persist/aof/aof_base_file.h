@@ -8,7 +8,6 @@
 
 #include "common/base/mem.h"
 #include "server/keyspace/keyspace.h"
-#include "server/persist/files/libraries.h"
 #include "server/persist/files/origin.h"
 
 struct aof_base_file;
@@ -18,13 +17,12 @@ struct aof_base_conf {
     struct io *io; /* borrowed, as are the next four */
     struct keyspace *keyspace;
     struct mem_account *account;
-    int64_t *longest;                  /* as that of struct snapshot_conf */
-    const struct aof_place *place;     /* its folder is made, if it is not there */
-    const char *name;                  /* of the file; copied */
-    uint64_t position;                 /* of the journal, at the beginning of the walk */
-    struct origin origin;              /* of the data */
-    const struct libraries *functions; /* borrowed during aof_base_begin */
-    int64_t time_s;                    /* annotates the beginning with this time; 0: not */
+    int64_t *longest;              /* as that of struct snapshot_conf */
+    const struct aof_place *place; /* its folder is made, if it is not there */
+    const char *name;              /* of the file; copied */
+    uint64_t position;             /* of the journal, at the beginning of the walk */
+    struct origin origin;          /* of the data */
+    int64_t time_s;                /* annotates the beginning with this time; 0: not */
     bool sync_early;
     const int *key_delay_us; /* borrowed; for tests: a rest after each key */
 };

@@ -15,6 +15,7 @@
 #include "common/commands/names.h"
 #include "server/exec/replay_error.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/state/registry.h"
 #include "server/persist/aof/aof_reader.h"
 #include "server/persist/persist.h"
 #include "server/persist/snapshot/load.h"
@@ -97,7 +98,7 @@ struct aof_load *aof_load_create(struct aof *a, const struct aof_manifest *m) {
     for (int i = 0; i < m->incr_count; i++)
         add(l, m->incrs[i].name, false);
     l->room = mem_alloc(PIECE);
-    persist_forget_functions(a->parts.persist);
+    state_clear(a->parts.keyspace);
     session_init(&l->session, 0, keyspace_database(a->parts.keyspace, 0), a->parts.pool, &session_ops,
                  SESSION_INTERNAL);
     uint64_t total = 0;
@@ -371,7 +372,7 @@ static bool belongs_there(const struct command_spec *spec) {
     case CMD_MULTI:
     case CMD_EXEC:
     case CMD_DISCARD:
-    case CMD_PING:        /* it may carry a move mark */
+    case CMD_PING:        /* it may carry state that is not keys */
     case CMD_SCRIPT_LOAD: /* until Redis 6 scripts themselves were written, and what they need */
     case CMD_SCRIPT_FLUSH: return true;
     default: return spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE);
@@ -498,11 +499,6 @@ static enum aof_load_state read_commands(struct aof_load *l) {
 
 /* --- files --- */
 
-static void keep_function(void *owner, struct slice library) {
-    struct aof_load *l = owner;
-    persist_keep_function(l->aof->parts.persist, library);
-}
-
 /* Damage in the RDB part: nothing in it can be found again. */
 static void pass_over_rdb(struct aof_load *l, const struct load_result *r) {
     log_warning(log_of(l),
@@ -572,9 +568,7 @@ static void begin_rdb(struct aof_load *l) {
                              .checksum = parts->persist->conf.rdb_checksum,
                              .aof_base = true,
                              .alone = true,
-                             .key_delay_us = &parts->persist->conf.key_load_delay_us,
-                             .function = keep_function,
-                             .scripts = &l->aof->parts.persist->scripts};
+                             .key_delay_us = &parts->persist->conf.key_load_delay_us};
     log_notice(log_of(l), l->files[l->at].base ? "Reading RDB base file on AOF loading..."
                                                : "Reading RDB preamble from AOF file...");
     l->rdb = load_begin(&conf, rdb_loaded, l);

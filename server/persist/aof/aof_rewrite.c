@@ -311,7 +311,6 @@ static void begin_commands(struct aof_rewrite *w) {
                                  .name = w->temp,
                                  .position = a->journal.appended,
                                  .origin = a->parts.persist->origin,
-                                 .functions = &a->parts.persist->functions,
                                  .time_s = a->conf.timestamps ? a->parts.keyspace->now_ms / 1000 : 0,
                                  .sync_early = a->conf.incremental_fsync,
                                  .key_delay_us = &a->parts.persist->conf.key_save_delay_us};

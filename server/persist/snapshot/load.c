@@ -16,9 +16,7 @@
 #include "common/io/io_file.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/state/data_pins.h"
-#include "server/keyspace/state/move_mark.h"
-#include "server/persist/files/script_store.h"
+#include "server/keyspace/state/registry.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_records.h"
 #include "server/value/value.h"
@@ -222,11 +220,7 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     int64_t number = 0;
     bool is_number = num_parse_int64(value.ptr, value.len, &number);
     stream_point_read(&l->result.point, name, value);
-    script_store_read(l->conf.scripts, name, value);
-    move_mark_read_aux(l->conf.keyspace, name, value);
-    if (slice_is(name, TXN_RECORDS_AUX)) txn_records_load(l->conf.keyspace, value);
-    struct pins pins;
-    if (data_pins_read_aux(&pins, name, value)) data_pins_set(l->conf.keyspace, &pins);
+    state_load(state_of_aux(l->conf.keyspace, name), value);
     if (slice_is(name, "redis-ver") || slice_is(name, "valkey-ver"))
         log_notice(l->conf.log, "Loading RDB produced by version %.*s", value.len < 64 ? (int)value.len : 64,
                    value.ptr);
@@ -243,7 +237,7 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
 static bool sink_function(void *owner, struct slice library, struct rdb_in *in) {
     struct load *l = owner;
     l->result.functions++;
-    l->conf.function(l->owner, library);
+    state_load(state_of_rdb_function(l->conf.keyspace), library);
     return true;
 }
 

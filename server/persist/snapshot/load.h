@@ -25,9 +25,6 @@ struct load_conf {
     bool aof_base; /* commands may follow: they go on behind result.end, and keys that are due are kept, since
                       the commands know no better */
     const int *key_delay_us; /* borrowed; for tests: a rest after each key */
-    /* A function library of the file: borrowed during the call. */
-    void (*function)(void *owner, struct slice library);
-    const struct script_store *scripts; /* borrowed; NULL: they are passed over */
     /* A key that was due, and is not there now; NULL: nobody asks. `owner` is that of `done`. */
     void (*expired)(void *owner, int db_index, struct slice key);
 };

@@ -14,9 +14,6 @@
 #include "common/base/panic.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/state/data_pins.h"
-#include "server/keyspace/state/move_mark.h"
-#include "server/persist/files/script_store.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_records.h"
 #include "server/value/value.h"
@@ -85,15 +82,12 @@ static void sink_aux(void *owner, struct slice name, struct slice value) {
     bool is_number = num_parse_int64(value.ptr, value.len, &number);
     if (slice_is(name, "used-mem") && is_number && number > 0) r->used_mem = (uint64_t)number;
     stream_point_read(&r->point, name, value);
-    script_store_read(r->conf.scripts, name, value);
-    if (slice_is(name, MOVE_MARK_AUX)) move_mark_parse(shadow_move_mark(r->shadow), value);
-    if (slice_is(name, TXN_RECORDS_AUX)) shadow_add_txn_record(r->shadow, value);
-    if (shadow_count(r->shadow) == 0) data_pins_read_aux(shadow_pins(r->shadow), name, value);
+    shadow_add_state(r->shadow, state_of_aux(r->conf.keyspace, name), value);
 }
 
 static bool sink_function(void *owner, struct slice library, struct rdb_in *in) {
     struct rdb_receiver *r = owner;
-    r->conf.function(r->conf.owner, library);
+    shadow_add_state(r->shadow, state_of_rdb_function(r->conf.keyspace), library);
     return true;
 }
 

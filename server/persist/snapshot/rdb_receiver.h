@@ -20,10 +20,6 @@ struct rdb_receiver_conf {
     struct logger *log;
     bool checksum;           /* verify the checksum */
     const int *key_delay_us; /* borrowed; for tests: a delay after each key */
-    /* Called for each function library; the text is borrowed during the call. */
-    void (*function)(void *owner, struct slice library);
-    const struct script_store *scripts; /* borrowed; NULL: scripts are ignored */
-    void *owner;
 };
 
 enum rdb_receiver_state { RDB_RECEIVER_MORE, RDB_RECEIVER_STARVED, RDB_RECEIVER_DONE, RDB_RECEIVER_FAILED };

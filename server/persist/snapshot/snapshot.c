@@ -20,9 +20,8 @@
 #include "common/io/io_file.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/access.h"
-#include "server/keyspace/state/move_mark.h"
+#include "server/keyspace/state/registry.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/files/script_store.h"
 #include "server/persist/snapshot/snapshot_file.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
@@ -522,12 +521,14 @@ static void put_aux_int(struct snapshot *s, const char *name, int64_t value) {
     put_aux(s, name, (struct slice){digits, num_format_int64(digits, value)});
 }
 
-static void put_script(void *snapshot, struct slice text, bool loaded) {
-    put_aux(snapshot, loaded ? SCRIPT_LOADED_AUX : SCRIPT_EVAL_AUX, text);
+static void put_state_aux(void *snapshot, const struct state_kind *kind, struct slice text) {
+    if (!kind->is_rdb_function) put_aux(snapshot, kind->name, text);
 }
 
-static void put_txn_record(void *snapshot, struct slice text) {
-    put_aux(snapshot, TXN_RECORDS_AUX, text);
+static void put_function(void *snapshot, const struct state_kind *kind, struct slice text) {
+    struct snapshot *s = snapshot;
+    rdb_put_byte(&s->main.out, RDB_FUNCTION);
+    rdb_put_string(&s->main.out, text);
 }
 
 static void put_header(struct snapshot *s) {
@@ -547,25 +548,9 @@ static void put_header(struct snapshot *s) {
     origin_print(&s->conf.origin, &origin);
     put_aux(s, ORIGIN_AUX, buf_slice(&origin));
     buf_deinit(&origin);
-    if (ks->pins.count) {
-        struct buf pins = {0};
-        pins_print(&ks->pins, &pins);
-        put_aux(s, PINS_AUX, buf_slice(&pins));
-        buf_deinit(&pins);
-    }
-    if (!move_mark_is_empty(&ks->move_mark)) {
-        struct buf mark = {0};
-        move_mark_print(&ks->move_mark, &mark);
-        put_aux(s, MOVE_MARK_AUX, buf_slice(&mark));
-        buf_deinit(&mark);
-    }
-    txn_records_save(ks, false, put_txn_record, s);
-    if (s->conf.scripts && s->conf.scripts->owner)
-        s->conf.scripts->each(s->conf.scripts->owner, put_script, s);
-    for (size_t i = 0; i < s->conf.function_count; i++) {
-        rdb_put_byte(&s->main.out, RDB_FUNCTION);
-        rdb_put_string(&s->main.out, s->conf.functions[i]);
-    }
+    state_each(ks, put_state_aux, s);
+    const struct state_entry *functions = state_of_rdb_function(ks);
+    if (functions) functions->kind->each(functions->owner, put_function, s);
     for (int i = 0; i < ks->conf.databases; i++) {
         const struct database *db = ks->databases[i];
         if (db == NULL || database_count(db) == 0) continue;

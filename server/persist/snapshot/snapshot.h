@@ -33,9 +33,6 @@ struct snapshot_conf {
     struct keyspace *keyspace;
     struct mem_account *account;
     int64_t *longest; /* borrowed, or NULL: raised to the memory of a record that is longer than any buffer */
-    const struct slice *functions; /* borrowed during snapshot_begin: libraries to be kept */
-    size_t function_count;
-    const struct script_store *scripts;   /* borrowed during snapshot_begin */
     const char *folder, *name;            /* copied */
     const struct snapshot_target *target; /* borrowed; NULL: it goes into that file */
     struct stream_point point;

@@ -13,7 +13,6 @@
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
 #include "server/keyspace/database.h"
-#include "server/persist/files/script_store.h"
 #include "server/repl/core/options.h"
 #include <stdio.h>
 
@@ -114,7 +113,6 @@ struct batch {
     size_t count;
     char name[STREAM_ID_LEN + 1]; /* the replication id that the last request sets; "": none */
     struct slice marker;          /* argument of the last request, if it begins a verification */
-    struct slice script[3];       /* arguments of the last request, if it carries a script */
 };
 
 /* Recognises "PING <id>", the first entry that a primary writes in a new epoch. All earlier entries belong
@@ -123,18 +121,6 @@ static bool sets_replication_id(const struct resp_command *command, char *name) 
     if (command->argc != 2 || !slice_is(command->argv[0], "ping")) return false;
     if (command->argv[1].len != STREAM_ID_LEN || stream_epoch_of(command->argv[1]) == 0) return false;
     memcpy(name, command->argv[1].ptr, STREAM_ID_LEN);
-    return true;
-}
-
-/* Recognises a PING that carries a script, and turns it into SCRIPT LOAD. */
-static bool carries_script(const struct resp_command *command, struct slice words[3]) {
-    const struct slice mark = SLICE(SCRIPT_MESSAGE);
-    if (command->argc != 2 || !slice_is(command->argv[0], "ping")) return false;
-    struct slice text = command->argv[1];
-    if (text.len < mark.len || memcmp(text.ptr, mark.ptr, mark.len) != 0) return false;
-    words[0] = SLICE("SCRIPT");
-    words[1] = SLICE("LOAD");
-    words[2] = (struct slice){text.ptr + mark.len, text.len - mark.len};
     return true;
 }
 
@@ -200,11 +186,6 @@ static void parse_batch(struct apply *a, struct batch *batch) {
         if (unlikely(sets_replication_id(&command, batch->name))) return;
         if (unlikely(is_verify_marker(&command))) {
             batch->marker = command.argv[1];
-            return;
-        }
-        if (unlikely(carries_script(&command, batch->script))) {
-            batch->requests[batch->count - 1].argv = batch->script;
-            batch->requests[batch->count - 1].argc = 3;
             return;
         }
     }

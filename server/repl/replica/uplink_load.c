@@ -11,8 +11,6 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
-#include "server/keyspace/state/data_pins.h"
-#include "server/keyspace/state/move_mark.h"
 #include "server/persist/files/aof_format.h"
 #include "server/repl/primary/catch_up.h"
 #include "server/repl/replica/memory_limit.h"
@@ -40,17 +38,13 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     struct rdb_receiver_conf conf = {.keyspace = parts->keyspace,
                                      .log = parts->log,
                                      .checksum = parts->persist->conf.rdb_checksum,
-                                     .key_delay_us = &parts->persist->conf.key_load_delay_us,
-                                     .function = persist_keep_arrived,
-                                     .scripts = &parts->persist->scripts,
-                                     .owner = parts->persist};
+                                     .key_delay_us = &parts->persist->conf.key_load_delay_us};
     uplink_set_state(u, UPLINK_LOADING);
     u->load_has_work = u->memory_checked = u->awaits_save = false;
     if (may_discard_writes(u, id, offset))
         discarded_request(&u->discarded);
     else
         discarded_cancel(&u->discarded);
-    persist_forget_arrived(parts->persist);
     transfer_begin(&u->transfer, &conf, offset, parts->stream->backlog.size, &parts->stream->memory);
     if (u->merge && !u->difference_follows) merge_destroy(&u->merge);
     if (u->merge) u->transfer.selection_max = merge_selection_bytes(u->merge);
@@ -130,7 +124,6 @@ static void finish_full_sync(struct uplink *u) {
     log_notice(parts->log, "MASTER <-> REPLICA sync: Finished with success, %llu keys",
                (unsigned long long)rdb_receiver_keys(t->receiver));
     u->keys_loaded = rdb_receiver_keys(t->receiver);
-    persist_take_arrived(parts->persist);
     if (u->merge) {
         merge_destroy(&u->merge);
     } else {
@@ -279,9 +272,7 @@ static void check_memory(struct uplink *u) {
             (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
     u->old_data_dropped = parts->persist->loading = true;
     key_flush_all(parts->keyspace);
-    move_mark_set(parts->keyspace, NULL);
-    txn_records_clear(parts->keyspace);
-    data_pins_set(parts->keyspace, NULL);
+    state_clear(parts->keyspace);
     repl_stream_reset_id(parts->stream);
     replicas_disconnect(parts->replicas);
 }

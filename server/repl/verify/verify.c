@@ -10,9 +10,9 @@
  * A run that cannot have the walk, or has to give it up, fails and says why. torc-ctl then begins another. */
 #include "server/repl/verify/verify.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/io/io.h"
 #include "common/record/hash_tree.h"
-#include "server/keyspace/state/move_mark.h"
 #include "server/repl/verify/digester.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -60,26 +60,26 @@ static void on_end(void *owner, const char *aborted) {
     if (run->error == NULL) run->error = aborted;
 }
 
-static void add_extra(struct verify_run *run, int extra, struct slice text) {
-    run->extras[extra] += XXH3_64bits_withSeed(text.ptr, text.len, run->digester.seed);
+static uint64_t hash_text(const struct verify_run *run, struct slice text) {
+    return XXH3_64bits_withSeed(text.ptr, text.len, run->digester.seed);
 }
 
-static void add_txn_record(void *run, struct slice text) {
-    add_extra(run, HASH_TREE_TRANSACTIONS, text);
+static void add_item(void *owner, const struct state_kind *kind, struct slice text) {
+    struct verify_run *run = owner;
+    int extra = 0;
+    while (extra < HASH_TREE_EXTRAS && strcmp(hash_tree_extra_name(extra), kind->digest_name) != 0)
+        extra++;
+    must(extra < HASH_TREE_EXTRAS);
+    run->extras[extra] += hash_text(run, text);
 }
 
-static void hash_extras(struct verify_run *run, const struct persist *p) {
-    const struct keyspace *ks = p->keyspace;
-    struct buf text = {0};
-    for (size_t i = 0; i < p->functions.count; i++)
-        add_extra(run, HASH_TREE_FUNCTIONS, p->functions.list[i]);
-    txn_records_save(ks, false, add_txn_record, run);
-    if (ks->pins.count) pins_print(&ks->pins, &text);
-    add_extra(run, HASH_TREE_PINS, buf_slice(&text));
-    buf_clear(&text);
-    if (!move_mark_is_empty(&ks->move_mark)) move_mark_print(&ks->move_mark, &text);
-    add_extra(run, HASH_TREE_MOVE_MARK, buf_slice(&text));
-    buf_deinit(&text);
+static void hash_extras(struct verify_run *run, const struct keyspace *ks) {
+    STATE_FOR(entry, ks) {
+        if (entry->kind->digest_name) entry->kind->each(entry->owner, add_item, run);
+    }
+    /* All releases must agree: these two count as an empty text while they are absent. */
+    if (run->extras[HASH_TREE_PINS] == 0) run->extras[HASH_TREE_PINS] = hash_text(run, SLICE(""));
+    if (run->extras[HASH_TREE_MOVE_MARK] == 0) run->extras[HASH_TREE_MOVE_MARK] = hash_text(run, SLICE(""));
 }
 
 /* --- the life of a run --- */
@@ -130,7 +130,7 @@ void verify_begin(struct verify *v, struct slice marker) {
     run->keys_total = keyspace_count(v->persist->keyspace);
     run->digester =
         (struct digester){.seed = strtoull(run->id, NULL, 16), .owner = run, .key = on_key, .end = on_end};
-    hash_extras(run, v->persist);
+    hash_extras(run, v->persist->keyspace);
     digester_begin(&run->digester, v->persist->keyspace);
 }
 

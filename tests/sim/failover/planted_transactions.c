@@ -127,13 +127,17 @@ WRAP(bool, transaction_id_parse, struct slice id, struct slice *group, uint64_t 
 
 /* --- rule 12: records in copies of the data, and moves --- */
 
-WRAP(void, txn_records_replay, struct keyspace *ks, struct slice message) {
-    if (planted != PLANT_RECORDS_NOT_REPLAYED) __real_txn_records_replay(ks, message);
+WRAP(void, state_replay, struct keyspace *ks, struct slice message, bool from_primary) {
+    size_t len = strlen(txn_records_state.name);
+    bool is_record = message.len > len && memcmp(message.ptr, txn_records_state.name, len) == 0;
+    if (planted != PLANT_RECORDS_NOT_REPLAYED || !is_record) __real_state_replay(ks, message, from_primary);
 }
 
-WRAP(void, txn_records_save, const struct keyspace *ks, bool as_messages,
-     void (*put)(void *owner, struct slice text), void *owner) {
-    if (planted != PLANT_RECORDS_NOT_SAVED) __real_txn_records_save(ks, as_messages, put, owner);
+WRAP(void, state_each, const struct keyspace *ks, state_visitor *visit, void *arg) {
+    STATE_FOR(entry, ks) {
+        if (planted != PLANT_RECORDS_NOT_SAVED || entry->kind != &txn_records_state)
+            entry->kind->each(entry->owner, visit, arg);
+    }
 }
 
 WRAP(bool, closing_update, struct closing *c, const struct migration_parts *parts, bool sending,

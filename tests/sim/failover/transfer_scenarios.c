@@ -1,5 +1,6 @@
 /* See transfer_scenarios.h. With two shards, the first is the participant and the second the coordinator. */
 #include "tests/sim/failover/transfer_scenarios.h"
+#include "server/keyspace/state/txn_records.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/losses.h"
 #include "tests/sim/failover/operator.h"

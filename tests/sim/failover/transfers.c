@@ -3,6 +3,7 @@
 #include "tests/sim/failover/transfers.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "server/keyspace/state/txn_records.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/ledger.h"
 #include "tests/sim/failover/operator.h"

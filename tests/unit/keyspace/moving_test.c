@@ -155,6 +155,7 @@ static void the_mark_travels_in_the_journal(void **state) {
     struct fixture *f = *state;
     struct keyspace *ks = &f->e.keyspace;
     unit_set_journal(ks, &f->sink);
+    state_register(ks, &move_mark_state, ks);
     move_mark_write(ks,
                     &(struct move_mark){
                         .copy_id = 7, .complete = true, .live_id = 5, .dropped_id = 3, .slots = f->slots});
@@ -163,12 +164,12 @@ static void the_mark_travels_in_the_journal(void **state) {
     const char *const others[] = {"hello", "torc-move", "torc-move 7 2 5 3 1", "torc-move 7 1 5 3 16384",
                                   "torc-move 7 1"};
     for (size_t i = 0; i < 5; i++)
-        move_mark_replay(ks, slice_of(others[i]));
+        state_replay(ks, slice_of(others[i]), true);
     assert_true(move_mark_is_empty(&ks->move_mark));
-    move_mark_replay(ks, SLICE("torc-move 7 1 5 3 15495"));
+    state_replay(ks, SLICE("torc-move 7 1 5 3 15495"), true);
     assert_true(ks->move_mark.complete && ks->move_mark.copy_id == 7 && ks->move_mark.live_id == 5);
     assert_memory_equal(&ks->move_mark.slots, &f->slots, sizeof(f->slots));
-    move_mark_replay(ks, SLICE("torc-move 0 0 7 3 "));
+    state_replay(ks, SLICE("torc-move 0 0 7 3 "), true);
     assert_int_equal(ks->move_mark.live_id, 7);
     assert_int_equal(f->records, 3);
 }

@@ -3,6 +3,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/background/shadow.h"
+#include "server/keyspace/state/txn_records.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
@@ -27,6 +28,7 @@ static int up(void **state) {
     struct fixture *f = *state = mem_zalloc(sizeof(*f));
     engine_init_slotted(&f->e);
     f->ks = &f->e.keyspace;
+    state_register(f->ks, &txn_records_state, f->ks);
     f->sink = (struct journal_sink){f, on_record};
     return 0;
 }
@@ -43,14 +45,14 @@ static const struct txn_record *lock_key(struct fixture *f, const char *name) {
     return txn_lock(f->ks, slice_of(name), SLICE(""), &(struct txn_key){0, slice_of(name)}, 1, true);
 }
 
-static void add_line(void *out, struct slice text) {
+static void add_line(void *out, const struct state_kind *kind, struct slice text) {
     buf_append_slice(out, text);
     buf_append_char(out, '\n');
 }
 
 static void assert_saved(struct fixture *f, const char *expected) {
     struct buf saved = {0};
-    txn_records_save(f->ks, false, add_line, &saved);
+    state_each(f->ks, add_line, &saved);
     assert_string_equal(buf_cstr(&saved), expected);
     buf_deinit(&saved);
 }
@@ -78,8 +80,8 @@ static void changes_are_journaled_as_ping(void **state) {
 static void replayed_records_are_kept_and_passed_on(void **state) {
     struct fixture *f = *state;
     unit_set_journal(f->ks, &f->sink);
-    txn_records_replay(f->ks, SLICE("torc-txn lock 2:t1 1:p 1:3 1:k 1:3 1:k"));
-    txn_records_replay(f->ks, SLICE("torc-txn commit 2:t2 2:ab"));
+    state_replay(f->ks, SLICE("torc-txn lock 2:t1 1:p 1:3 1:k 1:3 1:k"), true);
+    state_replay(f->ks, SLICE("torc-txn commit 2:t2 2:ab"), true);
     assert_string_equal(buf_cstr(&f->journal),
                         "PING torc-txn lock 2:t1 1:p 1:3 1:k 1:3 1:k\nPING torc-txn commit 2:t2 2:ab\n");
     engine_run(&f->e, "FLUSHALL");
@@ -87,8 +89,8 @@ static void replayed_records_are_kept_and_passed_on(void **state) {
     assert_null(txn_lock_of(f->ks, 0, SLICE("k")));
     txn_lock(f->ks, SLICE("reads"), SLICE(""), &(struct txn_key){0, SLICE("k")}, 1, false);
     assert_saved(f, "lock 2:t1 1:p 1:3 1:k 1:3 1:k\ncommit 2:t2 2:ab\n");
-    txn_records_replay(f->ks, SLICE("torc-txn unlock 2:t1"));
-    txn_records_replay(f->ks, SLICE("torc-txn forget 2:t2"));
+    state_replay(f->ks, SLICE("torc-txn unlock 2:t1"), true);
+    state_replay(f->ks, SLICE("torc-txn forget 2:t2"), true);
     assert_saved(f, "");
     assert_null(txn_lock_of(f->ks, 3, SLICE("k")));
     assert_non_null(txn_lock_of(f->ks, 0, SLICE("k")));
@@ -110,7 +112,7 @@ static void damaged_records_change_nothing(void **state) {
                                         "unlock a"};
     lock_key(f, "a");
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
-        assert_false(txn_records_load(f->ks, slice_of(texts[i])));
+        state_load(f->ks->states, slice_of(texts[i]));
     assert_saved(f, "lock 1:a 0: 1:0 1:a\n");
 }
 
@@ -118,11 +120,11 @@ static void a_full_sync_replaces_the_records_at_its_end(void **state) {
     struct fixture *f = *state;
     lock_key(f, "old");
     struct shadow *shadow = shadow_create(f->ks);
-    shadow_add_txn_record(shadow, SLICE("commit 1:c 1:w"));
+    shadow_add_state(shadow, f->ks->states, SLICE("commit 1:c 1:w"));
     shadow_discard(&shadow);
     shadow = shadow_create(f->ks);
-    shadow_add_txn_record(shadow, SLICE("lock 1:n 0: 1:0 3:new"));
-    shadow_add_txn_record(shadow, SLICE("commit 1:d 1:w"));
+    shadow_add_state(shadow, f->ks->states, SLICE("lock 1:n 0: 1:0 3:new"));
+    shadow_add_state(shadow, f->ks->states, SLICE("commit 1:d 1:w"));
     assert_saved(f, "lock 3:old 0: 1:0 3:old\n");
     shadow_serve(&shadow);
     assert_saved(f, "lock 1:n 0: 1:0 3:new\ncommit 1:d 1:w\n");
@@ -151,7 +153,7 @@ static void locked_keys_and_fields_expire_only_afterwards(void **state) {
     assert_int_equal(keyspace_count(f->ks), 101);
     assert_int_equal(f->ks->stats.expired_subkeys, 0);
     assert_true(expire_next_ms(f->ks) > f->ks->now_ms);
-    txn_records_clear(f->ks);
+    state_clear(f->ks);
     expire_all(f);
     assert_int_equal(keyspace_count(f->ks), 0);
 }

@@ -1,0 +1,97 @@
+/* The registry of state that is not keys: function libraries, scripts, pins, the move mark, the records of
+ * transactions. The state of each kind is a collection of items, and an item is a text.
+ *
+ *                   ┌─► aux fields of a snapshot, a full sync ──► load (staged in the shadow until the end)
+ *      each item ───┼─► commands of an AOF base ───────────────► the command's handler, or replay
+ *                   ├─► records of a slot move ────────────────► the same, at the target
+ *                   └─► the digests of torc-ctl verify
+ *
+ * A change is journaled by the command that makes it, or as a message: `PING "<name> <text>"`, which other
+ * servers ignore. Every path loops over the registry, so a new kind is one struct state_kind and one call of
+ * state_register. */
+#ifndef TORC_KEYSPACE_STATE_REGISTRY_H
+#define TORC_KEYSPACE_STATE_REGISTRY_H
+
+#include "server/keyspace/keyspace.h"
+
+#define STATE_WORDS_MAX 4 /* of a command, with its item */
+
+struct shadow;
+struct state_kind;
+
+/* `text` is borrowed during the call. */
+typedef void state_visitor(void *arg, const struct state_kind *kind, struct slice text);
+
+/* Every callback gets the owner that was registered with the kind. */
+struct state_kind {
+    const char *name;       /* of its aux fields, and the first word of its messages */
+    unsigned feature_level; /* that a peer needs, while there is any item */
+    void (*each)(void *owner, state_visitor *visit, void *arg);
+
+    /* --- snapshots and full syncs --- */
+    bool is_rdb_function; /* its items are saved under the FUNCTION opcode, not as aux fields */
+    /* Adds an item, and journals nothing. An invalid text changes nothing. */
+    void (*load)(void *owner, struct slice text);
+    /* Removes all items when the data is replaced, and journals nothing. NULL: the kind is a cache, to which
+     * new data only adds. */
+    void (*clear)(void *owner);
+    /* For a kind on which the shadow's keys depend: sees each item as it arrives. False drops the item. */
+    bool (*stage)(struct shadow *shadow, struct slice text);
+    const char *digest_name; /* in common/record/hash_tree.h; NULL: replicas may differ from their primary */
+
+    /* --- the journal, and an AOF base of commands --- */
+    /* Applies a message without its name, and journals it again. NULL: the kind has no messages. */
+    void (*replay)(void *owner, struct slice text, bool from_primary);
+    /* An item is rebuilt by these words followed by its text. Without any, it is rebuilt by a message, which
+     * has `message_head` (may be NULL) before the text. */
+    const char *command[STATE_WORDS_MAX - 1];
+    const char *message_head;
+    bool not_in_aof_base;
+
+    /* --- slot moves --- */
+    /* Each item goes to the target as the record `<copy_record> <text> [<copy_suffix>]`, and is rebuilt
+     * there. NULL: the kind belongs to one shard. */
+    const char *copy_record, *copy_suffix;
+    /* Whether the target takes an item; NULL: always. A new shard has had no slots, and so has missed the
+     * changes that the others got. */
+    bool (*accepts)(void *owner, struct slice text, bool is_new_shard);
+    /* The command that removes all items, from a shard that has given away its last slot. None: they stay. */
+    const char *removal[STATE_WORDS_MAX];
+};
+
+struct state_entry {
+    const struct state_kind *kind;
+    void *owner;
+};
+
+/* At boot. Both are borrowed. Items are written in the order in which their kinds were registered. */
+void state_register(struct keyspace *ks, const struct state_kind *kind, void *owner);
+#define STATE_FOR(entry, ks)                                                                                 \
+    for (const struct state_entry *entry = (ks)->states; entry && entry < (ks)->states + (ks)->state_count;  \
+         entry++)
+
+/* These return NULL if no such kind is registered. */
+const struct state_entry *state_of_aux(const struct keyspace *ks, struct slice name);
+const struct state_entry *state_of_rdb_function(const struct keyspace *ks);
+
+/* Visits all items of all kinds. */
+void state_each(const struct keyspace *ks, state_visitor *visit, void *arg);
+/* Does nothing if `entry` is NULL. */
+void state_load(const struct state_entry *entry, struct slice text);
+/* For data that is about to be replaced. */
+void state_clear(struct keyspace *ks);
+/* The highest level among the kinds that have items. */
+unsigned state_feature_level(const struct keyspace *ks);
+
+/* Journals a message. The caller ends the unit. */
+void state_journal(struct keyspace *ks, const struct state_kind *kind, struct slice text);
+/* Takes the argument of a replayed PING, which may be any text. */
+void state_replay(struct keyspace *ks, struct slice message, bool from_primary);
+/* Fills `argv` with the command that rebuilds an item, and returns the number of words: 0 if the kind has
+ * neither a command nor messages. The words point into `text` and `room`, which is overwritten. */
+int state_command(const struct state_kind *kind, struct slice text, struct slice argv[STATE_WORDS_MAX],
+                  struct buf *room);
+/* Removes what a shard without slots does not keep, and journals that. The caller ends the unit. */
+void state_leave_deployment(struct keyspace *ks);
+
+#endif

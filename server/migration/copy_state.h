@@ -1,0 +1,13 @@
+/* State that every shard needs (server/keyspace/state/registry.h), as records of the copy stream. */
+#ifndef TORC_MIGRATION_COPY_STATE_H
+#define TORC_MIGRATION_COPY_STATE_H
+
+#include "server/keyspace/state/registry.h"
+#include "server/migration/copy_stream.h"
+
+/* Queues the items that are not in `sent`, and adds them to it. */
+void copy_state_put(const struct keyspace *ks, struct map *sent, struct copy_queue *queue);
+/* The kind of the item in argv[1]; NULL if the record is of another sort. */
+const struct state_entry *copy_state_entry(const struct keyspace *ks, const struct slice *argv, int argc);
+
+#endif
