@@ -13,7 +13,7 @@
 #include <ctype.h>
 
 #define FORMAT 1
-static const char magic[4] = "TREG";
+static const char magic[] = {'T', 'R', 'E', 'G'};
 
 /* --- fields --- */
 

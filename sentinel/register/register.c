@@ -57,7 +57,7 @@ bool register_bootstrap(struct register_node *r, struct slice value, int64_t now
 
 /* --- the state file: "TREGSTA1", the acceptor, the learned value, CRC-64 of all preceding bytes --- */
 
-static const char state_magic[8] = "TREGSTA1";
+static const char state_magic[] = {'T', 'R', 'E', 'G', 'S', 'T', 'A', '1'};
 
 void register_store_learned(struct register_node *r) {
     r->state_seq += r->unsaved;
