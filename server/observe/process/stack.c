@@ -4,15 +4,28 @@
 #include "server/observe/process/stack.h"
 #include <dlfcn.h>
 #include <errno.h>
-#include <execinfo.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <unwind.h>
 
 #define FRAMES_MAX 100
 
 static struct logger alarm_logger; /* global, since a signal handler takes no user argument */
+
+struct trace {
+    void *frames[FRAMES_MAX];
+    int count;
+};
+
+static _Unwind_Reason_Code add_frame(struct _Unwind_Context *context, void *argument) {
+    struct trace *trace = argument;
+    void *address = (void *)_Unwind_GetIP(context);
+    if (address == NULL || trace->count == FRAMES_MAX) return _URC_END_OF_STACK;
+    trace->frames[trace->count++] = address;
+    return _URC_NO_REASON;
+}
 
 static void log_text(struct logger *log, const char *text, int len) {
     if (len > 0) log_raw(log, LOG_LEVEL_WARNING, text, (size_t)len);
@@ -33,12 +46,12 @@ static void log_frame(struct logger *log, const void *address) {
 void stack_log(struct logger *log) {
     static const char title[] = "\n------ STACK TRACE ------\n";
     struct logger file_only = *log;
-    void *frames[FRAMES_MAX];
-    int count = backtrace(frames, FRAMES_MAX);
+    struct trace trace = {0};
+    _Unwind_Backtrace(add_frame, &trace); /* the compiler's unwinder: not every C library has backtrace() */
     file_only.syslog = false;
     log_text(&file_only, title, sizeof(title) - 1);
-    for (int i = 0; i < count; i++)
-        log_frame(&file_only, frames[i]);
+    for (int i = 0; i < trace.count; i++)
+        log_frame(&file_only, trace.frames[i]);
 }
 
 static void on_alarm(int signo, siginfo_t *why, void *state) {
@@ -53,10 +66,8 @@ static void on_alarm(int signo, siginfo_t *why, void *state) {
 
 void stack_log_on_alarm(struct logger *log) {
     struct sigaction action = {.sa_sigaction = on_alarm, .sa_flags = SA_RESTART | SA_SIGINFO};
-    void *frame;
     alarm_logger = *log;
     alarm_logger.syslog = false;
-    backtrace(&frame, 1); /* the first call loads libgcc, which allocates */
     sigemptyset(&action.sa_mask);
     sigaction(SIGALRM, &action, NULL);
 }
