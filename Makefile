@@ -16,7 +16,6 @@ endif
 TARGET := $(shell $(CC) -dumpmachine 2>/dev/null)
 PYTHON ?= python3
 PREFIX ?= /usr/local
-PORT ?= 6379
 OUT := build/$(BUILD)
 GEN := $(OUT)/gen
 
@@ -51,6 +50,15 @@ TUNING_X86 := -mmemset-strategy=vector_loop:256:noalign,libcall:-1:noalign
 TUNING := $(if $(findstring clang,$(CC)),,-fno-tree-slp-vectorize $(if $(filter x86_64%,$(TARGET)),$(TUNING_X86)))
 CFLAGS_release := -O3 -flto=auto -fno-plt $(TUNING)
 LDFLAGS_release := -O3 -flto=auto $(TUNING) -rdynamic
+# The release build spends its time on the path of a request. Folders beside that path get -O2, and those that only
+# configure or report get -O1 without link-time optimisation.
+WARM := common/record server/guard server/migration server/observe server/persist server/transaction ctl sentinel utils
+COLD := common/backup common/conf common/connection common/http common/service common/shared common/view \
+	server/acl/commands server/observe/debug server/observe/info server/shared
+ifeq ($(BUILD),release)
+$(foreach path,$(WARM),$(OUT)/obj/$(path)%o): CFLAGS_release := $(CFLAGS_release) -O2
+$(foreach path,$(COLD),$(OUT)/obj/$(path)%o): CFLAGS_release := -O1 -fno-plt
+endif
 CFLAGS_debug := -O1 -DTORC_DEBUG
 LDFLAGS_debug := -rdynamic
 CFLAGS_arm64 := $(CFLAGS_debug)
@@ -66,12 +74,14 @@ CFLAGS_fuzz := -O1 -DTORC_DEBUG -DTORC_SANITIZED -fsanitize=fuzzer-no-link,addre
 	-fno-sanitize-recover=undefined
 LDFLAGS_fuzz := -fsanitize=address,undefined -rdynamic
 
-CFLAGS_ALL := $(COMMON_CFLAGS) $(ARCH_CFLAGS) $(CFLAGS_$(BUILD)) $(CFLAGS)
+CFLAGS_ALL = $(COMMON_CFLAGS) $(ARCH_CFLAGS) $(CFLAGS_$(BUILD)) $(CFLAGS)
 LDFLAGS_ALL := $(LDFLAGS_$(BUILD)) $(ARCH_LDFLAGS) $(LDFLAGS)
 COMPILE = $(CC) $(if $(filter yes,$(WERROR)),-Werror) $(CFLAGS_ALL)
 AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
-JEMALLOC := $(if $(filter asan fuzz,$(BUILD)),,-l:libjemalloc.a)
-LIBS := -Wl,--as-needed -l:liburing.a -l:libxxhash.a -llzf -l:liblz4.a -l:libzstd.a -lssl -lcrypto -l:libluajit-5.1.a $(JEMALLOC) -lm -lpthread -ldl
+# These are linked statically if the system has them in that form. LIBS_FILE holds the resulting options.
+STATIC_LIBS := uring xxhash lz4 zstd luajit-5.1 $(if $(filter asan fuzz,$(BUILD)),,jemalloc)
+LIBS_FILE := $(OUT)/libs
+LIBS := -Wl,--as-needed @$(LIBS_FILE) -llzf -lssl -lcrypto -lm -lpthread -ldl
 
 # Debian 12 has llhttp as source only. Without that source, the system's library is linked.
 LLHTTP_SRC := $(wildcard /usr/share/llhttp/*.c)
@@ -108,7 +118,10 @@ PROGRAMS := $(if $(wildcard server/main.c),torc-server) $(if $(wildcard proxy/ma
 	$(if $(wildcard ctl/main.c),torc-ctl)
 BENCH_PROGRAMS := $(patsubst tests/bench/%.c,$(OUT)/%,$(wildcard tests/bench/*.c))
 UNIT_TESTS := $(patsubst %.c,$(OUT)/%,$(call find,tests/unit,*_test.c))
-# The proxy and the server have names in common: what links one does not link the other.
+# The server, the proxy and the sentinel have names in common, so a test links only one of them.
+PROXY_UNIT_TESTS := $(filter $(OUT)/tests/unit/proxy/%,$(UNIT_TESTS))
+SENTINEL_UNIT_TESTS := $(filter $(OUT)/tests/unit/sentinel/%,$(UNIT_TESTS))
+SERVER_UNIT_TESTS := $(filter-out $(PROXY_UNIT_TESTS) $(SENTINEL_UNIT_TESTS),$(UNIT_TESTS))
 PROXY_SIM_TESTS := $(patsubst %.c,$(OUT)/%,$(wildcard tests/sim/proxy/*_test.c))
 SENTINEL_SIM_TESTS := $(patsubst %.c,$(OUT)/%,$(wildcard tests/sim/sentinel/*_test.c))
 SIM_TESTS := $(filter-out $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS),$(patsubst %.c,$(OUT)/%,$(call find,tests/sim,*_test.c)))
@@ -117,6 +130,7 @@ PROXY_FUZZERS := $(patsubst tests/fuzz/%.c,$(OUT)/%,$(wildcard tests/fuzz/proxy_
 FUZZERS := $(filter-out $(PROXY_FUZZERS),$(patsubst tests/fuzz/%.c,$(OUT)/%,$(wildcard tests/fuzz/*_fuzz.c)))
 # Helpers that tests share: every other .c beside them.
 UNIT_HELPERS := $(filter-out %_test.c,$(call find,tests/unit,*.c))
+BASIC_UNIT_HELPERS := tests/unit/support/test.c tests/unit/support/filter.c
 SIM_HELPERS := $(filter-out %_test.c tests/sim/proxy/% tests/sim/replication/% tests/sim/sentinel/% tests/sim/failover/%,$(call find,tests/sim,*.c))
 SENTINEL_SIM_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/sentinel/*.c))
 PROXY_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/proxy/*.c))
@@ -142,12 +156,15 @@ $(OUT)/obj/common/base/version.o: $(OUT)/commit
 $(OUT)/obj/common/base/version.o: CFLAGS_ALL += -DTORC_COMMIT='"$(TORC_COMMIT:-dirty=)"' -DTORC_DIRTY=$(if $(filter %-dirty,$(TORC_COMMIT)),1,0)
 
 # Missing packages are named before anything is generated or compiled.
-DEPS_CHECKED := $(OUT)/deps-checked
-$(DEPS_CHECKED): deps/packages
-	@CC='$(CC)' CFLAGS='$(ARCH_CFLAGS) $(CFLAGS)' deps/install --check
-	@touch $@
+PROBE_FLAGS := $(ARCH_CFLAGS) $(CFLAGS) $(ARCH_LDFLAGS) $(LDFLAGS)
+$(LIBS_FILE): deps/packages $(FLAGS_FILE)
+	@CC='$(CC)' CFLAGS='$(PROBE_FLAGS)' deps/install --check
+	@for name in $(STATIC_LIBS); do \
+		echo 'int main(void) { return 0; }' | $(CC) $(PROBE_FLAGS) -x c - -l:lib$$name.a -o /dev/null 2>/dev/null && \
+			echo -l:lib$$name.a || echo -l$$name; \
+	done > $@.part && mv -f $@.part $@
 
-$(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED)
+$(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED) $(LIBS_FILE)
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
 	@$(COMPILE) -c $< -o $@
@@ -161,10 +178,10 @@ $(OUT)/obj/common/http/parser.o: CFLAGS_ALL += $(LLHTTP_CFLAGS)
 $(OUT)/obj/llhttp/%.o: /usr/share/llhttp/%.c $(FLAGS_FILE)
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
-	@$(COMPILE) $(LLHTTP_CFLAGS) -w -fno-lto -c $< -o $@
+	@$(COMPILE) $(LLHTTP_CFLAGS) -w -O1 -fno-lto -c $< -o $@
 
 ifneq ($(SPEC),)
-$(GENERATED) &: $(SPEC_DEPS) | $(DEPS_CHECKED)
+$(GENERATED) &: $(SPEC_DEPS) | $(LIBS_FILE)
 	@echo "  GEN   $(GEN)/commands"
 	@$(PYTHON) $(SPEC) $(GEN)/commands
 	@touch $(GENERATED)
@@ -223,8 +240,17 @@ $(addprefix build/,$(PROGRAMS)): build/%: build/release/%
 .SECONDEXPANSION:
 $(BENCH_PROGRAMS): $(OUT)/%: $(OUT)/obj/tests/bench/%.o $$(call obj,$$(wildcard tests/bench/%/*.c)) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link)
-$(UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(UNIT_HELPERS)) $(SERVER_LIB) $(PROXY_LIB) $(SENTINEL_LIB) $(COMMON_LIB)
+$(SERVER_UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(UNIT_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)
+	$(call link,-lcmocka)
+$(PROXY_UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS)) $(PROXY_LIB) $(COMMON_LIB)
 	$(call link,-lcmocka $(PROXY_LIBS))
+$(SENTINEL_UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS)) $(SENTINEL_LIB) $(COMMON_LIB)
+	$(call link,-lcmocka)
+# mold links the many test programs several times faster. It is not for torc-ctl, which has two libraries with names in common.
+ifeq ($(filter release arm64,$(BUILD)),)
+$(OUT)/tests/%_test: LDFLAGS_ALL += $(if $(MOLD),-fuse-ld=mold)
+MOLD := $(shell command -v mold)
+endif
 $(OUT)/tests/unit/ctl/balance_test: $(call obj,ctl/scaling/balance.c)
 $(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/support/filter.c)
 $(SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SIM_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)
@@ -274,10 +300,10 @@ $(PROXY_FUZZERS): $(OUT)/%: $(OUT)/obj/tests/fuzz/%.o $(call obj,$(PROXY_HELPERS
 # --- running -------------------------------------------------------------------------------------------------------
 
 .PHONY: run
-run: ## install what is missing, build, and serve on port 6379 in the foreground (ARGS="redis.conf --port 7000")
+run: ## install what is missing, build the server, and run it in the foreground (PORT=6379 ARGS="redis.conf --appendonly yes")
 	@deps/install build
-	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=$(BUILD) programs
-	@exec $(OUT)/torc-server $(ARGS)
+	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=$(BUILD) $(if $(filter release,$(BUILD)),build,$(OUT))/torc-server
+	@exec $(OUT)/torc-server $(ARGS) $(if $(PORT),$(if $(filter --port,$(ARGS)),,--port $(PORT)))
 
 .PHONY: cluster
 cluster: ## groups of servers, three sentinels and a proxy, on loopback (SHARDS=3 REPLICAS=1 PORT=6379); SHARDS also resizes one
