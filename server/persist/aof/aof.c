@@ -499,7 +499,12 @@ bool aof_load_some(struct aof *a) {
         if (a->load == NULL) return false;
     }
     if (a->load == NULL && !begin_reload(a)) return false;
+    /* With DEBUG LOADAOF there may be replicas, which have had these commands already. */
+    struct keyspace *ks = a->parts.keyspace;
+    const struct journal_sink *stream = ks->unit.stream;
+    unit_set_stream(ks, NULL);
     enum aof_load_state state = aof_load_step(a->load);
+    unit_set_stream(ks, stream);
     if (state == AOF_LOAD_MORE) return true;
     if (state != AOF_LOAD_WAITS) loaded(a, state);
     return false;
