@@ -13,6 +13,8 @@
 #include <stdlib.h>
 
 #define TABLE_BYTES_PER_KEY 12
+#define HEADROOM_SHARE      8
+#define HEADROOM_BYTES_MAX  ((uint64_t)4 << 20)
 #define KEY_SHOWN_MAX       80
 #define WAIT_MS             "1000"
 #define WAIT_TRIES          60
@@ -90,7 +92,7 @@ static bool check_lengths(const struct pass *p, const struct rdb_key *key) {
 static bool survey_key(const struct pass *p, const struct rdb_key *key) {
     struct survey *s = p->survey;
     unsigned slot = pins_slot(&p->target->shards.pins, key->db_index, entry_key(key->entry));
-    uint64_t bytes = entry_size(key->entry) + value_memory(key->entry, 0);
+    uint64_t bytes = value_memory(key->entry, 0);
     s->memory[p->target->shards.owner[slot]] += bytes + TABLE_BYTES_PER_KEY;
     if (key->db_index > s->db_max) s->db_max = key->db_index;
     if (s->file_of_slot[slot] && s->file_of_slot[slot] != p->file) slot_set_add(&s->shared_slots, slot);
@@ -166,12 +168,18 @@ bool target_has_database(struct target *t, int db) {
     return true;
 }
 
+/* A server needs more than its keys take: for the commands that wait in its buffers, and for its backlog. */
+static uint64_t with_headroom(uint64_t bytes) {
+    return bytes +
+           (bytes / HEADROOM_SHARE < HEADROOM_BYTES_MAX ? bytes / HEADROOM_SHARE : HEADROOM_BYTES_MAX);
+}
+
 static bool check_memory(struct target *t, const struct survey *s) {
     for (unsigned i = 0; i < t->shards.count; i++) {
         struct shard *sh = &t->shards.all[i];
         char needed[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
         uint64_t limit = shard_number(sh, "maxmemory"),
-                 bytes = shard_number(sh, "used_memory_startup") + s->memory[i];
+                 bytes = shard_number(sh, "used_memory_startup") + with_headroom(s->memory[i]);
         if (bytes > t->memory_expected) t->memory_expected = bytes;
         if (limit && bytes > limit)
             return ctl_error(t->ctl, "%s would need about %s, but its maxmemory is %s", sh->place->address,
