@@ -35,6 +35,7 @@ class Condition(enum.Enum):
 FILLERS = 1300  # keys of a row that compresses: just enough for a dictionary
 FILLERS_COMPRESSED = 4500
 FULL_SHARE = 0.8  # of maxmemory that the source's data takes; the rest is for writes and replication
+BACKLOG_BYTES = 256 << 10  # counts towards maxmemory
 ROUNDS_MAX = 20  # of writes in one call of meanwhile()
 PASSWORD = "secret"
 USERS = {
@@ -91,7 +92,8 @@ class Case:
     def options(self) -> list:
         """Those of all servers. A write never waits for a snapshot that a path holds."""
         options = [word for words in dict.fromkeys(row.options for row in self.rows) for word in words]
-        options += ["--snapshot-buffer-max", "1gb", "--maxmemory", self.maxmemory, "--shutdown-timeout", 0]
+        options += ["--snapshot-buffer-max", "1gb", "--maxmemory", self.maxmemory, "--shutdown-timeout", 0,
+                    "--repl-backlog-size", BACKLOG_BYTES]
         if Condition.COMPRESSED in self.conditions:
             options += ["--maxmemory-policy", "allkeys-lru"]
         if Condition.RESTART in self.conditions:

@@ -6,7 +6,7 @@ from lib import wait_until
 from lib.repair import named_keys
 from lib.repair import verify as run_verify
 
-from ..case import Case
+from ..case import BACKLOG_BYTES, Case
 from ..client import Client, Fault
 from ..dataset import PREFIX, Life
 from ..groups import Group
@@ -46,10 +46,8 @@ def catch_up(case: Case) -> Group:
     with walks_held(primary):
         with group.link_cut(), case.client(primary) as client:
             case.data.change(client)
-            primary.run("CONFIG", "SET", "repl-backlog-size", 16384)
-            for _ in range(8):
+            for _ in range(2 * BACKLOG_BYTES // 65536):
                 client.run(0, [("SET", PREFIX, bytes(65536)), ("DEL", PREFIX)])
-            primary.run("CONFIG", "SET", "repl-backlog-size", "1mb")
             case.begin()
         wait_until(lambda: "Catch-up: sending" in primary.log(), "the catch-up has begun")
         case.meanwhile()
