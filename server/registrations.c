@@ -35,9 +35,8 @@ void server_register_options(struct server *s) {
 }
 
 static void bind_commands(struct server *s) {
-    static const struct command_binding *const families[] = {COMMAND_FAMILIES};
-    for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++)
-        exec_bind(s->exec, families[i], NULL);
+    for (size_t i = 0; data_command_family(i); i++)
+        exec_bind(s->exec, data_command_family(i), NULL);
     exec_bind(s->exec, multi_bindings, s->exec);
     exec_bind(s->exec, command_bindings, s->exec);
     exec_bind(s->exec, repl_bindings, &s->repl);

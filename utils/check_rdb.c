@@ -46,7 +46,7 @@ struct scan {
     struct rdb_in in;
     struct rdb_records records;
     struct hash_secret secret;
-    struct rdb_rules rules;
+    struct value_rules rules;
     int64_t now_ms;
     size_t record_at; /* where the record under way begins, what belongs to its key included */
     size_t value_at;
@@ -231,8 +231,8 @@ static void describe(const struct scan *s) {
         const struct kind *k = &s->kinds[type];
         if (k->keys)
             printf("[info] %-7s %llu keys in %llu bytes; the largest has %llu: '%s'\n",
-                   value_ops((enum value_type)type)->name, (unsigned long long)k->keys,
-                   (unsigned long long)k->bytes, (unsigned long long)k->largest, k->largest_key);
+                   type_tables[type]->name, (unsigned long long)k->keys, (unsigned long long)k->bytes,
+                   (unsigned long long)k->largest, k->largest_key);
     }
 }
 
@@ -367,11 +367,7 @@ static struct scan *scan_file(const char *path, const struct check_rdb_visitor *
                              .function = on_function};
     *s = (struct scan){
         .path = path, .visitor = visitor, .now_ms = (int64_t)time(NULL) * 1000, .record_at = RDB_HEADER_LEN};
-    s->rules = (struct rdb_rules){.mends = true,
-                                  .hash = {&s->secret, 128, 64, s->now_ms},
-                                  .set = {&s->secret, 512, 128, 64},
-                                  .zset = {&s->secret, 128, 64},
-                                  .list = list_rules(-2, 0, 0)};
+    s->rules = value_rules_for_tools(&s->secret, s->now_ms);
     struct rng rng;
     rng_seed(&rng, (uint64_t)time(NULL) ^ (uint64_t)getpid() << 32);
     hash_secret_draw(&s->secret, &rng);

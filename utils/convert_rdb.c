@@ -7,11 +7,13 @@
  * The copy has no replication id and no origin: it is a data set of its own. */
 #include "utils/convert_rdb.h"
 #include "common/base/crc.h"
+#include "common/base/panic.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
 #include "server/value/rdb_records.h"
 #include "server/value/rdb_write.h"
 #include "utils/check_rdb.h"
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -19,7 +21,7 @@
 #include <unistd.h>
 
 #define FLUSH_BYTES   (1 << 20)
-#define STREAMS_SHOWN 100
+#define REDUCED_SHOWN 100
 #define KEY_SHOWN_MAX 80
 
 struct copy {
@@ -27,7 +29,7 @@ struct copy {
     FILE *file;
     struct rdb_out out;
     int version, db_index;
-    uint64_t keys, reduced_streams;
+    uint64_t keys, reduced_values;
 };
 
 /* Write errors are noticed at the end, by ferror. */
@@ -41,13 +43,13 @@ static void flush(struct copy *c) {
 
 static int version_for_valkey(struct copy *c, const struct entry *e) {
     if (rdb_version_for(e, RDB_VERSION_SETS) == RDB_VERSION_SETS) return RDB_VERSION_SETS;
-    if (entry_type(e) == VALUE_HASH) return RDB_VERSION_VALKEY;
+    if (value_traits(e) & TRAIT_BIT(TRAIT_ELEMENT_DEADLINES)) return RDB_VERSION_VALKEY;
+    const char *name = value_type_name(e), *lost = type_of(e)->rdb->lost_in_valkey;
     struct slice key = entry_key(e);
-    if (c->reduced_streams++ < STREAMS_SHOWN)
-        printf("[warning] Stream '%.*s' has state that Valkey lacks: its idempotent ids are dropped, and "
-               "entries "
-               "released by XNACK get a consumer with an empty name\n",
-               key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX, key.ptr);
+    must(lost != NULL);
+    if (c->reduced_values++ < REDUCED_SHOWN)
+        printf("[warning] %c%s '%.*s' has state that Valkey lacks: %s\n", toupper(name[0]), name + 1,
+               key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX, key.ptr, lost);
     return RDB_VERSION_SETS;
 }
 
@@ -74,9 +76,10 @@ static void put_key(void *owner, const struct rdb_key *key) {
         rdb_put_byte(&c->out, RDB_FREQ);
         rdb_put_byte(&c->out, (uint8_t)key->frequency);
     }
-    rdb_put_byte(&c->out, rdb_type_of(e, version));
+    uint8_t code = rdb_type_of(e, version);
+    rdb_put_byte(&c->out, code);
     rdb_put_string(&c->out, entry_key(e));
-    rdb_put_value(&c->out, e, version);
+    rdb_put_value(&c->out, e, code);
     c->keys++;
     if (c->out.bytes.len >= FLUSH_BYTES) flush(c);
 }

@@ -62,11 +62,7 @@ void rdb_input_init(struct rdb_input *r, struct ctl *c, const struct rdb_input_c
     *r = (struct rdb_input){.ctl = c, .conf = *conf};
     rng_seed(&rng, (uint64_t)now_us);
     hash_secret_draw(&r->secret, &rng);
-    r->rules = (struct rdb_rules){.mends = true,
-                                  .hash = {&r->secret, 128, 64, now_us / 1000},
-                                  .set = {&r->secret, 512, 128, 64},
-                                  .zset = {&r->secret, 128, 64},
-                                  .list = list_rules(-2, 0, 0)};
+    r->rules = value_rules_for_tools(&r->secret, now_us / 1000);
     r->records_sink = (struct rdb_sink){.owner = r,
                                         .database = on_database,
                                         .key = on_key,

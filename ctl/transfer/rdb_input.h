@@ -39,7 +39,7 @@ struct rdb_input {
     uint64_t wanted;   /* the length that the window needs before reading can go on */
     uint64_t crc;
     struct hash_secret secret;
-    struct rdb_rules rules;
+    struct value_rules rules;
     struct rdb_sink records_sink;
     struct rdb_records records;
 };

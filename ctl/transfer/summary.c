@@ -1,14 +1,8 @@
-/* A slot's digest is the sum of its keys' digests. That of a key extends DEBUG DIGEST-VALUE with what that
- * leaves out: database, name, exact deadlines, and a stream's last id, groups and pending entries. Idle times
- * and delivery times are not data, and differ. */
+/* A slot's digest is the sum of its keys' digests, which cover database, name, deadline and value. */
 #include "ctl/transfer/summary.h"
-#include "common/base/crc.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
-#include "common/base/sha1.h"
-#include "server/observe/digest.h"
-#include "server/types/hash/hash_deadlines.h"
-#include "server/types/stream/stream_group.h"
+#include "server/value/value_digest.h"
 
 #define SLOTS_SHOWN_MAX 5
 
@@ -22,50 +16,14 @@ void summary_destroy(struct summary **s) {
     *s = NULL;
 }
 
-static void add_field_deadline(void *sum, struct slice field, struct slice value, int64_t deadline_ms) {
-    if (deadline_ms != ENTRY_NO_DEADLINE)
-        *(uint64_t *)sum += crc64((uint64_t)deadline_ms, field.ptr, field.len) + (uint64_t)deadline_ms;
-}
-
-static uint64_t digest_of_group(const struct stream_group *g) {
-    struct id_cursor at;
-    uint64_t crc = crc64(crc64(0, g->name, g->name_len), &g->last_id, sizeof(g->last_id));
-    for (bool more = id_cursor_seek(&at, &g->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
-        const struct stream_consumer *consumer = ((const struct stream_nack *)at.value)->consumer;
-        crc = crc64(crc, &at.id, sizeof(at.id));
-        if (consumer) crc = crc64(crc, consumer->name, consumer->name_len);
-    }
-    return crc;
-}
-
-static uint64_t digest_of_stream(const struct stream *s) {
-    struct name_cursor groups;
-    uint64_t sum = crc64(0, &s->last_id, sizeof(s->last_id));
-    name_cursor_begin(&groups, &s->groups);
-    for (const struct stream_group *g; (g = name_cursor_next(&groups)) != NULL;)
-        sum += digest_of_group(g);
-    return sum;
-}
-
 static bool add_key(void *owner, const struct rdb_key *key) {
     struct summary *s = owner;
     const struct entry *e = key->entry;
     struct slice name = entry_key(e);
-    uint64_t extras[3] = {(uint64_t)key->db_index, entry_expires(e) ? (uint64_t)entry_deadline(e) : 0, 0},
-             head;
-    unsigned char digest[DIGEST_BYTES];
-    struct sha1 sha;
-    if (entry_type(e) == VALUE_HASH) hash_each_deadline(e, add_field_deadline, &extras[2]);
-    if (entry_type(e) == VALUE_STREAM) extras[2] = digest_of_stream(stream_of(e));
-    digest_value(e, digest);
-    sha1_init(&sha);
-    sha1_update(&sha, digest, sizeof(digest));
-    sha1_update(&sha, extras, sizeof(extras));
-    sha1_update(&sha, name.ptr, name.len);
-    sha1_final(&sha, digest);
-    memcpy(&head, digest, sizeof(head));
+    struct value_digest digest = {.across_products = true};
+    value_digest_add(&digest, e);
     unsigned slot = slots_of_key(name);
-    s->slots[slot].digest += head;
+    s->slots[slot].digest += value_digest_end(&digest, key->db_index, name, entry_type(e), entry_deadline(e));
     s->slots[slot].keys++;
     s->keys++;
     return true;

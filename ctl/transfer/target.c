@@ -7,7 +7,6 @@
 #include "ctl/transfer/readiness.h"
 #include "ctl/transfer/values.h"
 #include "server/script/function_dump.h"
-#include "server/types/string/string.h"
 #include "server/value/value.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -80,9 +79,8 @@ static bool is_within(const struct pass *p, struct slice key, size_t bytes, uint
 static bool check_lengths(const struct pass *p, const struct rdb_key *key) {
     struct writer measuring = {0};
     struct key_sink sink = values_sink(&measuring);
-    char scratch[STRING_VIEW_CHARS];
-    if (entry_type(key->entry) == VALUE_STRING) /* the limit also applies to the sum of its pieces */
-        measuring.longest_word = string_view(key->entry, scratch).len;
+    if (type_of(key->entry)->byte_length) /* the limit also applies to the sum of its pieces */
+        measuring.longest_word = type_of(key->entry)->byte_length(key->entry);
     struct slice name = entry_key(key->entry);
     return sink.key(sink.owner, key) &&
            is_within(p, name, measuring.longest_word, p->survey->word_max, "proto-max-bulk-len") &&

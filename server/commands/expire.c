@@ -4,7 +4,6 @@
  * the deadline had passed already. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 
 enum expire_condition { IF_NONE = 1 << 0, IF_ANY = 1 << 1, IF_GREATER = 1 << 2, IF_LESS = 1 << 3 };

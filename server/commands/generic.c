@@ -1,6 +1,5 @@
 /* Commands on keys whatever they hold: deleting, renaming, copying, moving, and whole databases. */
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"

@@ -7,7 +7,6 @@
 #include "commands/command_ids.h"
 #include "common/base/glob.h"
 #include "common/base/mem.h"
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/task.h"
 #include "server/value/value.h"

@@ -17,14 +17,11 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/slots/slots.h"
-#include "server/commands/families.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/request/unit.h"
 #include "server/types/hash/hash_deadlines.h"
 #include "server/types/list/commands/list_common.h"
-#include "server/types/set/set.h"
 #include "server/types/string/string.h"
-#include "server/types/zset/zset.h"
 #include <stdlib.h>
 
 struct request {
@@ -213,47 +210,23 @@ static void load_one(void *arg, struct slice element) {
     s->count++;
 }
 
-static bool load_element(void *arg, struct slice element) {
-    load_one(arg, element);
-    return true;
-}
-
-static void load_scored(void *arg, struct slice member, double score) {
-    load_one(arg, member);
-}
-
-static void load_members(struct sorting *s, const struct entry *e) {
-    struct set_walk walk;
-    struct set_group g;
-    for (set_walk_begin(&walk, e); set_walk_next(&walk, &g);)
-        for (size_t i = 0; i < g.count; i++)
-            load_one(s, g.member[i]);
-}
-
 /* Where LIMIT begins and ends among `n` elements. */
 static void limit(const struct request *r, size_t n, size_t *start, size_t *count) {
     *start = r->offset < 0 ? 0 : (uint64_t)r->offset < n ? (size_t)r->offset : n;
     *count = r->count < 0 || (uint64_t)r->count > n - *start ? n - *start : (size_t)r->count;
 }
 
-/* Loads what LIMIT leaves of a list or sorted set in its own order; a set is loaded whole and cut later. */
-static void load_in_order(struct sorting *s, const struct entry *e) {
-    size_t n = entry_type(e) == VALUE_LIST ? list_count(e) : zset_count(e), start, count;
-    bool down = s->r->descending;
-    limit(s->r, n, &start, &count);
-    if (count == 0) return;
-    if (entry_type(e) == VALUE_LIST)
-        list_range(e, down ? n - 1 - start : start, count, down, load_element, s);
-    else
-        zset_range(e, start, count, down, load_scored, s);
+static void load_element(void *sorting, struct slice element) {
+    load_one(sorting, element);
 }
 
-static void load_all(struct sorting *s, const struct entry *e) {
-    switch (entry_type(e)) {
-    case VALUE_LIST: list_range(e, 0, SIZE_MAX, false, load_element, s); break;
-    case VALUE_SET: load_members(s, e); break;
-    default: zset_range(e, 0, SIZE_MAX, false, load_scored, s); break;
-    }
+/* With `limited`, loads only what LIMIT leaves of the value in its own order. */
+static void load(struct sorting *s, const struct entry *e, bool limited) {
+    const struct sort_ops *ops = &type_of(e)->sort;
+    size_t start = 0, count = ops->count(e);
+    if (limited) limit(s->r, count, &start, &count);
+    if (count)
+        ops->range(e, start, count, limited && s->r->descending, &(struct element_visitor){load_element, s});
 }
 
 /* --- ordering --- */
@@ -361,13 +334,10 @@ static void store(struct sorting *s, const struct item *items, size_t count) {
 static void run(struct sorting *s, const struct entry *e) {
     const struct request *r = s->r;
     struct call *call = s->call;
-    bool set = e && entry_type(e) == VALUE_SET;
+    bool set = e && !type_of(e)->sort.ordered;
     size_t start = 0, count;
     s->by_chance = set && r->alphabetic && r->by; /* otherwise the bytes decide in the end */
-    if (e && r->unordered && !set)
-        load_in_order(s, e);
-    else if (e)
-        load_all(s, e);
+    if (e) load(s, e, r->unordered && !set);
     count = s->count;
     if (set || !r->unordered) limit(r, s->count, &start, &count);
     if (!r->unordered && s->count) {
@@ -388,11 +358,11 @@ static void sort(struct call *call, bool may_store) {
     struct request r = {.may_store = may_store, .count = -1};
     if (!parse(call, &r)) return;
     const struct entry *e = key_read(call, 1, KEY_TOUCH);
-    if (e && entry_type(e) != VALUE_LIST && entry_type(e) != VALUE_SET && entry_type(e) != VALUE_ZSET) {
+    if (e && type_of(e)->sort.range == NULL) {
         resp_error(call->reply, ERR_WRONG_TYPE);
         return;
     }
-    if (e && entry_type(e) == VALUE_SET && r.unordered && (r.store || (call->flags & CALL_IN_SCRIPT))) {
+    if (e && !type_of(e)->sort.ordered && r.unordered && (r.store || (call->flags & CALL_IN_SCRIPT))) {
         r.unordered = false;
         r.alphabetic = true;
         r.by = 0;

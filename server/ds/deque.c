@@ -450,6 +450,11 @@ void deque_each_pack(const struct deque *d, void (*visit)(void *, const struct p
         visit(arg, s.pack);
 }
 
+const struct pack *deque_pack_at(const struct deque *d, uint64_t index) {
+    struct spot s;
+    return seek(readable(d), index, &s) ? s.pack : NULL;
+}
+
 /* --- compaction --- */
 
 static struct pack *compact_pack(const struct deque *d, struct pack *p, size_t *budget) {

@@ -66,6 +66,8 @@ void deque_find(const struct deque *d, struct slice value, uint64_t index, uint6
 
 /* All packs in their order. */
 void deque_each_pack(const struct deque *d, void (*visit)(void *arg, const struct pack *p), void *arg);
+/* The pack that holds the element at index; NULL behind the last. */
+const struct pack *deque_pack_at(const struct deque *d, uint64_t index);
 
 /* --- walks --- */
 struct deque_walk {

@@ -133,7 +133,7 @@ void members_prefetch(struct exec *x, const struct exec_request *requests, const
         prefetcher_reach(&x->prefetcher, p->keys_end, until);
         const struct entry *e = large_value(r, &p->hashes, db, last);
         if (e == NULL) continue;
-        const struct value_ops *ops = value_ops(entry_type(e));
+        const struct value_ops *ops = type_of(e)->storage;
         if (ops->members == NULL) continue;
         db = r->session->db;
         last = e;

@@ -18,8 +18,8 @@
 #include <stdlib.h>
 
 #define SAMPLES       5
-#define MEASURE_EVERY 256 /* changes of collections whose effort is about what it was */
-#define GRADE_BITS    12  /* of a logarithm of the effort; the type stands above them */
+#define MEASURE_EVERY 256                    /* changes of collections whose effort is about what it was */
+#define GRADE_BITS    (16 - ENTRY_TYPE_BITS) /* of a logarithm of the effort; the type stands above them */
 
 struct big_keys *big_keys_create(void) {
     return mem_zalloc(sizeof(struct big_keys));

@@ -13,8 +13,6 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/walk.h"
-#include "server/types/hash/hash_deadlines.h"
-#include "server/types/stream/stream.h"
 #include "server/value/value.h"
 
 #define SAMPLED_ENTRIES 32 /* to guess what all of them take */
@@ -91,22 +89,8 @@ size_t database_shown_count(const struct database *db) {
     return db->slots ? db->slots->total - db->slots->hidden : db->tables->table.count;
 }
 
-size_t database_expiring(const struct database *db) {
-    return db->slots ? db->slots->expiring : db->tables->expiring;
-}
-
-size_t database_fields_expiring(const struct database *db) {
-    return db->slots ? db->slots->fields_expiring : db->tables->fields_expiring;
-}
-
-uint8_t database_stream_flags(const struct database *db) {
-    size_t idempotent = db->slots ? db->slots->streams_idempotent : db->tables->streams_idempotent;
-    size_t released = db->slots ? db->slots->streams_released : db->tables->streams_released;
-    return (idempotent ? ENTRY_STREAM_IDEMPOTENT : 0) | (released ? ENTRY_STREAM_RELEASED : 0);
-}
-
 int64_t database_avg_ttl(const struct database *db, int64_t now_ms) {
-    __int128 sum = db->slots ? db->slots->deadline_sum : db->tables->deadline_sum;
+    __int128 sum = database_counts(db)->deadline_sum;
     size_t count = database_expiring(db);
     int64_t ttl = count ? (int64_t)(sum / (__int128)count) - now_ms : 0;
     return ttl > 0 ? ttl : 0;
@@ -151,11 +135,7 @@ size_t database_empty_slots(struct database *db, const struct slot_set *slots) {
         struct keytable old = db->tables[slot];
         if (old.table.count == 0) continue;
         slot_index_count(db->slots, slot, -(int)old.table.count, ks->slots_hidden);
-        db->slots->expiring -= old.expiring;
-        db->slots->fields_expiring -= old.fields_expiring;
-        db->slots->streams_idempotent -= old.streams_idempotent;
-        db->slots->streams_released -= old.streams_released;
-        db->slots->deadline_sum -= old.deadline_sum;
+        key_counts_subtract(&db->slots->sums, &old.sums);
         keytable_init(&db->tables[slot], ks);
         db->tables[slot].generation = old.generation + 1;
         if (ks->walk == NULL || !walk_keeps_table(ks->walk, db, slot, &old, entry_bytes))
@@ -197,42 +177,24 @@ static void bound_lower(struct database *db, struct keytable *kt, uint64_t hash,
 
 static void deadline_changed(struct database *db, struct keytable *kt, uint64_t hash, int64_t before,
                              int64_t after) {
-    int more = (after != ENTRY_NO_DEADLINE) - (before != ENTRY_NO_DEADLINE);
-    int64_t later = (after != ENTRY_NO_DEADLINE ? after : 0) - (before != ENTRY_NO_DEADLINE ? before : 0);
-    kt->expiring += (size_t)(ptrdiff_t)more;
-    kt->deadline_sum += later;
-    if (db->slots) {
-        db->slots->expiring += (size_t)(ptrdiff_t)more;
-        db->slots->deadline_sum += later;
-    }
+    key_counts_change_deadline(&kt->sums, before, after);
+    if (db->slots) key_counts_change_deadline(&db->slots->sums, before, after);
     if (after != ENTRY_NO_DEADLINE) bound_lower(db, kt, hash, after);
 }
 
-static void fields_changed(struct database *db, struct keytable *kt, uint64_t hash, int64_t before,
-                           int64_t after) {
-    int more = (after != ENTRY_NO_DEADLINE) - (before != ENTRY_NO_DEADLINE);
-    kt->fields_expiring += (size_t)(ptrdiff_t)more;
-    if (db->slots) db->slots->fields_expiring += (size_t)(ptrdiff_t)more;
-    if (after != ENTRY_NO_DEADLINE) bound_lower(db, kt, hash, after);
+static void count_traits(struct database *db, struct keytable *kt, unsigned before, unsigned after) {
+    if (before == after) return;
+    key_counts_change_traits(&kt->sums, before, after);
+    if (db->slots) key_counts_change_traits(&db->slots->sums, before, after);
 }
 
-static void count_streams(struct database *db, struct keytable *kt, uint8_t before, uint8_t after) {
-    int idempotent = !!(after & ENTRY_STREAM_IDEMPOTENT) - !!(before & ENTRY_STREAM_IDEMPOTENT);
-    int released = !!(after & ENTRY_STREAM_RELEASED) - !!(before & ENTRY_STREAM_RELEASED);
-    kt->streams_idempotent += (uint32_t)idempotent;
-    kt->streams_released += (uint32_t)released;
-    if (db->slots == NULL) return;
-    db->slots->streams_idempotent += (size_t)(ptrdiff_t)idempotent;
-    db->slots->streams_released += (size_t)(ptrdiff_t)released;
-}
-
-void database_stream_changed(struct database *db, uint64_t hash, uint8_t flags_before,
-                             const struct entry *e) {
+void database_traits_changed(struct database *db, uint64_t hash, unsigned before, const struct entry *e) {
     struct keytable *kt = database_table(db, entry_key(e));
-    count_streams(db, kt, flags_before, e->flags);
-    if (!(e->flags & ENTRY_STREAM_IDEMPOTENT)) return;
+    unsigned after = value_traits(e);
+    count_traits(db, kt, before, after);
+    if (!(after & TRAIT_BITS_DEADLINES)) return;
     deadlines_attach(kt, db->keyspace->now_ms);
-    int64_t next = stream_next_deadline(e);
+    int64_t next = value_next_deadline(e);
     if (next != ENTRY_NO_DEADLINE) bound_lower(db, kt, hash, next);
 }
 
@@ -245,22 +207,18 @@ struct table_pos database_insert(struct database *db, uint64_t hash, struct entr
     struct keytable *kt = database_table(db, entry_key(entry));
     struct table_pos pos = table_insert(&kt->table, hash, entry);
     counted(db, kt, 1);
-    if (unlikely(entry_time_matters(entry))) {
+    if (unlikely(entry_expires(entry)))
         deadline_changed(db, kt, hash, ENTRY_NO_DEADLINE, entry_deadline(entry));
-        fields_changed(db, kt, hash, ENTRY_NO_DEADLINE, hash_next_deadline(entry));
-    }
-    if (unlikely(entry->flags & ENTRY_STREAM_FLAGS)) database_stream_changed(db, hash, 0, entry);
+    if (unlikely(value_traits(entry))) database_traits_changed(db, hash, 0, entry);
     big_keys_changed(db->keyspace, db->index, entry_key(entry), hash, entry);
     return pos;
 }
 
 void database_remove(struct database *db, uint64_t hash, struct entry_at at) {
     struct keytable *kt = database_table(db, entry_key(at.entry));
-    if (unlikely(entry_time_matters(at.entry))) {
+    if (unlikely(entry_expires(at.entry)))
         deadline_changed(db, kt, hash, entry_deadline(at.entry), ENTRY_NO_DEADLINE);
-        fields_changed(db, kt, hash, hash_next_deadline(at.entry), ENTRY_NO_DEADLINE);
-    }
-    if (unlikely(at.entry->flags & ENTRY_STREAM_FLAGS)) count_streams(db, kt, at.entry->flags, 0);
+    count_traits(db, kt, value_traits(at.entry), 0);
     if (unlikely(big_keys_may_know(db->keyspace->big_keys, hash)))
         big_keys_look(db->keyspace, db->index, entry_key(at.entry), hash, NULL);
     table_remove(&kt->table, hash, at.pos);
@@ -270,11 +228,6 @@ void database_remove(struct database *db, uint64_t hash, struct entry_at at) {
 void database_deadline_changed(struct database *db, struct slice key, uint64_t hash, int64_t before,
                                int64_t after) {
     if (before != after) deadline_changed(db, database_table(db, key), hash, before, after);
-}
-
-void database_fields_changed(struct database *db, struct slice key, uint64_t hash, int64_t before,
-                             int64_t after) {
-    if (before != after) fields_changed(db, database_table(db, key), hash, before, after);
 }
 
 /* --- all of them --- */

@@ -14,19 +14,11 @@
 struct slot_set;
 
 struct keytable {
-    struct table table;     /* its index of deadlines is owned here, and there from the first deadline on */
-    size_t expiring;        /* entries with a deadline */
-    size_t fields_expiring; /* hashes of which a field has one */
-    __int128 deadline_sum;  /* of those, for avg_ttl */
-    uint32_t generation;    /* grows each time it is emptied whole: who walks it in slices notices */
-    int walk_db;            /* the database's number when the walk under way began */
-    uint32_t streams_idempotent, streams_released; /* entries with each of ENTRY_STREAM_FLAGS */
+    struct table table;  /* its index of deadlines is owned here, and there from the first deadline on */
+    uint32_t generation; /* grows each time it is emptied whole: who walks it in slices notices */
+    int walk_db;         /* the database's number when the walk under way began */
+    struct key_counts sums;
 };
-
-/* Whether the table holds anything that expires: keys, fields of hashes, or idempotent ids of streams. */
-static inline bool keytable_has_deadlines(const struct keytable *kt) {
-    return kt->expiring + kt->fields_expiring + kt->streams_idempotent > 0;
-}
 
 struct database {
     int index;
@@ -66,10 +58,16 @@ size_t database_shown_count(const struct database *db); /* without keys of hidde
 static inline bool database_hides(const struct database *db, uint32_t table) {
     return slot_is_hidden(db->keyspace->slots_hidden, table);
 }
-size_t database_expiring(const struct database *db);
-size_t database_fields_expiring(const struct database *db);
-/* Those of ENTRY_STREAM_FLAGS that at least one entry has. */
-uint8_t database_stream_flags(const struct database *db);
+static inline const struct key_counts *database_counts(const struct database *db) {
+    return db->slots ? &db->slots->sums : &db->tables->sums;
+}
+static inline size_t database_expiring(const struct database *db) {
+    return database_counts(db)->expiring;
+}
+/* Keys that have an element with a deadline. */
+static inline size_t database_fields_expiring(const struct database *db) {
+    return database_counts(db)->with_trait[TRAIT_ELEMENT_DEADLINES];
+}
 int64_t database_avg_ttl(const struct database *db, int64_t now_ms);
 /* Takes all tables out of the database and hands them to the reaper; returns how many keys there were. */
 size_t database_empty(struct database *db);
@@ -121,11 +119,8 @@ void database_remove(struct database *db, uint64_t hash, struct entry_at at);
 /* Keeps the index of deadlines right after the entry of this key gained, lost or changed its deadline. */
 void database_deadline_changed(struct database *db, struct slice key, uint64_t hash, int64_t before,
                                int64_t after);
-/* The same after fields of a hash gained, lost or changed deadlines: hash_next_deadline before and after. */
-void database_fields_changed(struct database *db, struct slice key, uint64_t hash, int64_t before,
-                             int64_t after);
-/* The same after a stream's flags (`flags_before`: all of the entry's) or idempotent ids changed, or `e` took
- * the place of an entry with those flags. */
-void database_stream_changed(struct database *db, uint64_t hash, uint8_t flags_before, const struct entry *e);
+/* Keeps the counts and that index right after the traits or the inner deadlines of a value have changed, or
+ * `e` has taken the place of an entry with the traits `before`. */
+void database_traits_changed(struct database *db, uint64_t hash, unsigned before, const struct entry *e);
 
 #endif

@@ -77,6 +77,25 @@ size_t keyspace_hidden_count(const struct keyspace *ks) {
     return count;
 }
 
+unsigned keyspace_traits(const struct keyspace *ks) {
+    unsigned traits = 0;
+    for (int i = 0; i < ks->databases_end; i++)
+        if (ks->databases[i]) traits |= key_counts_traits(database_counts(ks->databases[i]));
+    return traits;
+}
+
+unsigned keyspace_feature_level(const struct keyspace *ks) {
+    return traits_feature_level(keyspace_traits(ks));
+}
+
+unsigned keyspace_slot_feature_level(const struct keyspace *ks, unsigned slot) {
+    unsigned traits = 0;
+    must(ks->conf.slotted && slot < SLOTS_COUNT);
+    for (int i = 0; i < ks->databases_end; i++)
+        if (ks->databases[i]) traits |= key_counts_traits(&ks->databases[i]->tables[slot].sums);
+    return traits_feature_level(traits);
+}
+
 void keyspace_hide_slots(struct keyspace *ks, const uint64_t *slots) {
     size_t bytes = SLOTS_COUNT / 8;
     must(ks->conf.slotted);

@@ -21,6 +21,7 @@
 #include "common/slots/pins.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/txn_table.h"
+#include "server/value/rules.h"
 #include <stdint.h>
 
 struct candidates;
@@ -62,13 +63,7 @@ struct keyspace_conf {
     char *hash_seed;       /* NULL: the order of keys differs with each start */
     bool slotted;          /* one table per hash slot (cluster-enabled) */
     bool import_mode;      /* see keyspace_imports */
-    int64_t hash_max_listpack_entries;
-    uint64_t hash_max_listpack_value;
-    int64_t set_max_intset_entries, set_max_listpack_entries;
-    uint64_t set_max_listpack_value;
-    int64_t list_max_listpack_size, list_compress_depth;
-    int64_t zset_max_listpack_entries;
-    uint64_t zset_max_listpack_value;
+    struct value_limits limits;
     uint64_t hll_sparse_max_bytes;
     uint64_t stream_node_max_bytes;
     int64_t stream_node_max_entries;
@@ -150,11 +145,10 @@ struct keyspace {
      * nobody. */
     bool (*flushed)(void *owner, struct call *call);
     void *flushed_owner;
-    uint64_t list_plain_min; /* DEBUG: list elements so long are alone in a node; or 0 */
-    bool active_expire;      /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
-    size_t leaving_bytes;    /* of clients that are being closed: as good as free */
-    size_t told_bytes;       /* of messages about keys that were evicted a moment ago: they leave soon */
-    size_t journal_bytes;    /* of the journal's buffers, at the begin of the turn */
+    bool active_expire;   /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
+    size_t leaving_bytes; /* of clients that are being closed: as good as free */
+    size_t told_bytes;    /* of messages about keys that were evicted a moment ago: they leave soon */
+    size_t journal_bytes; /* of the journal's buffers, at the begin of the turn */
     /* Borrowed: the memory of the stream, and the backlog's size. What is beyond it waits for replicas. NULL:
      * none. */
     const size_t *stream_bytes, *backlog_bytes;
@@ -185,6 +179,16 @@ struct keyspace {
     struct pins pins;     /* see data_pins.h */
 };
 
+static inline struct value_rules keyspace_value_rules(const struct keyspace *ks) {
+    return (struct value_rules){.limits = &ks->conf.limits, .secret = &ks->secret, .now_ms = ks->now_ms};
+}
+/* The same for values of a file, whose small defects are repaired. */
+static inline struct value_rules keyspace_file_rules(const struct keyspace *ks) {
+    struct value_rules rules = keyspace_value_rules(ks);
+    rules.mends = true;
+    return rules;
+}
+
 /* A primary in import mode neither expires nor evicts keys: a tool is copying another server's changes. */
 static inline bool keyspace_imports(const struct keyspace *ks) {
     return (ks->conf.import_mode || ks->has_importer) && !ks->follows;
@@ -209,6 +213,11 @@ void keyspace_set_now(struct keyspace *ks, int64_t now_ms);
 /* Keys in all databases, hidden ones among them; and only those. */
 size_t keyspace_count(const struct keyspace *ks);
 size_t keyspace_hidden_count(const struct keyspace *ks);
+/* TRAIT_BIT of each trait (server/value/type.h) that any key has. */
+unsigned keyspace_traits(const struct keyspace *ks);
+/* The highest feature level of any key; of any key in that slot. */
+unsigned keyspace_feature_level(const struct keyspace *ks);
+unsigned keyspace_slot_feature_level(const struct keyspace *ks, unsigned slot);
 
 /* With slots: from now on the keys of these slots (a bit each, SLOTS_COUNT of them; copied) are hidden, and
  * no others. */

@@ -9,6 +9,7 @@
 
 #include "common/slots/slots.h"
 #include "server/ds/deadlines.h"
+#include "server/keyspace/key_counts.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -22,11 +23,8 @@ struct slot_index {
     uint32_t counts[SLOTS_COUNT];
     uint32_t groups[SLOTS_COUNT / SLOT_GROUP];
     size_t total;
-    size_t hidden;   /* of them, in slots that are kept and not shown */
-    size_t expiring; /* the sums of struct keytable's fields */
-    size_t fields_expiring;
-    size_t streams_idempotent, streams_released;
-    __int128 deadline_sum;
+    size_t hidden;          /* of them, in slots that are kept and not shown */
+    struct key_counts sums; /* of all tables */
     struct deadlines due;
 };
 

@@ -16,7 +16,6 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/reaper.h"
-#include "server/types/hash/hash_deadlines.h"
 #include "server/value/value.h"
 
 #define KEPT_SAMPLES 8
@@ -93,19 +92,14 @@ bool walk_is_of_slot(const struct keyspace *ks, unsigned slot) {
 
 /* --- large values --- */
 
-static struct walk_value *value_of(struct value_walk *walk) {
-    return LIST_OWNER(walk, struct walk_value, walk);
-}
-
 /* NULL once the walk was aborted. */
 static const struct walk_sink *sink_of(const struct walk_value *v) {
     return v->diverted && v->owner->sink ? v->owner->second : v->owner->sink;
 }
 
-static void tell_element(struct value_walk *walk, const struct value_element *element) {
-    struct walk_value *v = value_of(walk);
-    const struct walk_sink *sink = sink_of(v);
-    sink->element(sink->owner, v, element);
+static void tell_piece(void *value, const void *piece) {
+    const struct walk_sink *sink = sink_of(value);
+    sink->piece(sink->owner, value, piece);
 }
 
 static void begin_value(struct walk *w, int db_index, const struct entry *e, bool diverted) {
@@ -117,10 +111,8 @@ static void begin_value(struct walk *w, int db_index, const struct entry *e, boo
     v->type = entry_type(e);
     v->access = entry_access(e);
     v->deadline_ms = entry_deadline(e);
-    v->next_deadline_ms = v->type == VALUE_HASH ? hash_next_deadline(e) : ENTRY_NO_DEADLINE;
     v->key = (struct slice){mem_strndup(key.ptr, key.len), key.len};
-    value_walk_begin(&v->walk, e, tell_element);
-    v->count = value_walk_count(&v->walk);
+    v->walk = value_walk_begin(e, tell_piece, v);
     list_append(&w->queue, &v->link);
     const struct walk_sink *sink = sink_of(v);
     if (sink->found) sink->found(sink->owner, v, e);
@@ -128,7 +120,7 @@ static void begin_value(struct walk *w, int db_index, const struct entry *e, boo
 
 /* Once per command or step, which is when it may have grown. */
 static void count_copied(struct walk *w, struct walk_value *v) {
-    size_t copied = value_walk_copied(&v->walk);
+    size_t copied = value_walk_copied(v->walk);
     w->copied_bytes += copied - v->copied_bytes;
     v->copied_bytes = copied;
 }
@@ -149,10 +141,10 @@ static void free_value(struct walk *w, struct walk_value *v) {
 /* Some of the value whose turn it is. */
 static void step_value(struct walk *w, size_t *budget) {
     struct walk_value *v = LIST_OWNER(w->queue.next, struct walk_value, link);
-    if (!v->begun && w->sink) sink_of(v)->begin(sink_of(v)->owner, v);
+    if (!v->begun && w->sink && sink_of(v)->begin) sink_of(v)->begin(sink_of(v)->owner, v);
     v->begun = true;
     count_copied(w, v);
-    if (value_walk_step(&v->walk, budget)) return;
+    if (value_walk_step(v->walk, budget)) return;
     if (w->sink) sink_of(v)->finish(sink_of(v)->owner, v);
     free_value(w, v);
 }
@@ -160,7 +152,7 @@ static void step_value(struct walk *w, size_t *budget) {
 bool walk_keeps(struct walk *w, struct entry *e) {
     struct value_walk *walk = value_walk_of(e);
     if (walk == NULL) return false;
-    struct walk_value *v = value_of(walk);
+    struct walk_value *v = walk->arg;
     must(v->kept == NULL);
     v->kept = e;
     v->kept_bytes = value_memory(e, KEPT_SAMPLES);
@@ -187,8 +179,7 @@ size_t walk_kept_bytes(const struct walk *w) {
 static void hand_over(struct walk *w, int db_index, const struct entry *e) {
     bool diverted = w->second && w->second_takes(w->second->owner, db_index, entry_key(e));
     const struct walk_sink *sink = diverted ? w->second : w->sink;
-    if (value_walk_can(e) && (sink->pieces >> entry_type(e) & 1) &&
-        (sink->whole_effort == 0 || value_effort(e) > sink->whole_effort))
+    if (value_walk_can(e) && sink->wants_pieces && sink->wants_pieces(e))
         begin_value(w, db_index, e, diverted);
     else
         sink->entry(sink->owner, db_index, e);
@@ -202,7 +193,7 @@ static void visit(void *arg, void *item) {
 void walk_before_change(struct walk *w, struct keytable *kt, struct entry_at at) {
     if (table_walked(&kt->table, at.pos)) {
         struct value_walk *walk = value_walk_of(at.entry);
-        if (walk) count_copied(w, value_of(walk));
+        if (walk) count_copied(w, walk->arg);
         return;
     }
     if (w->sink == NULL) return;
@@ -342,7 +333,7 @@ void walk_abort(struct keyspace *ks, const char *reason) {
     const struct walk_sink *sink = w->sink;
     LIST_FOR(at, next, &w->queue) {
         struct walk_value *v = LIST_OWNER(at, struct walk_value, link);
-        value_walk_quiet(&v->walk);
+        v->walk->visit = NULL;
         sink_of(v)->forget(sink_of(v)->owner, v);
     }
     w->sink = NULL;

@@ -13,17 +13,15 @@
 
 /* A large value on its way to the sink, with what was true of it at the beginning. */
 struct walk_value {
-    struct link link; /* among those whose turn is to come; the first is having it */
-    struct value_walk walk;
+    struct link link;        /* among those whose turn is to come; the first is having it */
+    struct value_walk *walk; /* owned */
     struct walk *owner;
     int db_index;
-    uint8_t type;  /* enum value_type */
+    enum value_type type;
     bool begun;    /* its turn has come */
     bool diverted; /* it goes to the sink of walk_divert */
     uint32_t access;
     int64_t deadline_ms;
-    int64_t next_deadline_ms; /* of a hash: hash_next_deadline of then */
-    size_t count;       /* elements that it had; packs of a list, nodes of a stream, bytes of a string */
     struct slice key;   /* owned */
     struct entry *kept; /* owned: the entry, once it was deleted */
     size_t kept_bytes, copied_bytes;
@@ -33,17 +31,15 @@ struct walk_value {
 /* What is handed over is valid during the call, and not to be changed. */
 struct walk_sink {
     void *owner;
-    /* Types (1 << enum value_type) of which large values are handed over in pieces; of others, as one. Lists,
-     * streams and strings come in their order and in their turn, but for a stream's groups. */
-    unsigned pieces;
-    size_t whole_effort; /* values up to this value_effort come as one, whatever their type */
+    /* Whether a value that can be walked is wanted in pieces; NULL: none is. */
+    bool (*wants_pieces)(const struct entry *entry);
     /* A value in one piece. Also between `begin` and `finish` of another one. */
     void (*entry)(void *owner, int db_index, const struct entry *entry);
-    /* A large one: `element` once for each of its elements, `begin` when its turn comes, `finish` when all
-     * were told. One has its turn at a time; elements of others are told before theirs, since they were about
-     * to change. */
+    /* A large one: `piece` for each of its pieces, `begin` (may be NULL) when its turn comes, `finish` when
+     * all were told. One has its turn at a time. Early pieces (value_walk.h) may come before their value's
+     * turn. */
     void (*begin)(void *owner, struct walk_value *v);
-    void (*element)(void *owner, struct walk_value *v, const struct value_element *element);
+    void (*piece)(void *owner, struct walk_value *v, const void *piece);
     void (*finish)(void *owner, struct walk_value *v);
     /* Before all these, when the walk meets a large value, which is still as it was. NULL: not wanted. */
     void (*found)(void *owner, struct walk_value *v, const struct entry *entry);
@@ -75,8 +71,6 @@ bool walk_due(const struct keyspace *ks);
 void walk_abort(struct keyspace *ks, const char *reason);
 /* Aborts it and does all the steps that are left: before the keyspace goes. */
 void walk_destroy(struct keyspace *ks);
-#define WALK_TABLES (1u << VALUE_HASH | 1u << VALUE_SET | 1u << VALUE_ZSET)
-#define WALK_ALL    (WALK_TABLES | 1u << VALUE_LIST | 1u << VALUE_STREAM | 1u << VALUE_STRING)
 /* Bytes of what was deleted and is kept until the walk has been there, estimated; and of what there is twice
  * since it was changed before the walk came there. */
 size_t walk_kept_bytes(const struct walk *walk);

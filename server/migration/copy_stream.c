@@ -124,8 +124,8 @@ int64_t copy_digest_result(const struct copy_digest *d, const struct keyspace *k
         SLOT_SET_FOR(slot, slots) {
             if (db->slots->counts[slot] == 0) continue;
             const struct keytable *kt = &db->tables[slot];
-            const uint64_t facts[] = {(uint64_t)i, slot, kt->table.count, kt->expiring,
-                                      (uint64_t)kt->deadline_sum};
+            const uint64_t facts[] = {(uint64_t)i, slot, kt->table.count, kt->sums.expiring,
+                                      (uint64_t)kt->sums.deadline_sum};
             digest = XXH3_64bits_withSeed(facts, sizeof(facts), digest);
         }
     }

@@ -13,10 +13,8 @@
 #include "server/keyspace/database.h"
 #include "server/migration/copy_state.h"
 #include "server/migration/copy_stream.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
-#include "server/types/string/string.h"
-#include "server/value/value.h"
+#include "server/value/value_commands.h"
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -30,22 +28,9 @@ static __attribute__((format(printf, 2, 3))) bool fail(struct decoder *d, const 
 
 /* --- keys in bulk --- */
 
-static void journal_key(struct decoder *d, const struct entry *e) {
-    struct keyspace *ks = d->parts->keyspace;
-    char digits[NUM_INT64_CHARS_MAX], scratch[STRING_VIEW_CHARS];
-    bool expires = entry_expires(e);
-    struct slice deadline = {digits, num_format_int64(digits, expires ? entry_deadline(e) : 0)};
-    if (entry_type(e) == VALUE_STRING) {
-        const struct slice set[] = {SLICE("SET"), entry_key(e), string_view(e, scratch), SLICE("PXAT"),
-                                    deadline};
-        unit_journal_before(ks, d->db, set, expires ? 5 : 3);
-        return;
-    }
-    buf_clear(&d->payload);
-    dump_write(e, RDB_VERSION_SETS, false, &d->payload);
-    const struct slice restore[] = {SLICE("RESTORE"),       entry_key(e),     deadline,
-                                    buf_slice(&d->payload), SLICE("REPLACE"), SLICE("ABSTTL")};
-    unit_journal_before(ks, d->db, restore, 6);
+static void journal_command(void *decoder, const struct slice *argv, int argc) {
+    const struct decoder *d = decoder;
+    unit_journal_before(d->db->keyspace, d->db, argv, argc);
 }
 
 static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
@@ -59,7 +44,8 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     }
     access_init_entry(ks, key->entry);
     access_set(ks, key->entry, key->idle_s, key->frequency);
-    if (ks->unit.file || ks->unit.stream) journal_key(d, key->entry);
+    if (ks->unit.file || ks->unit.stream)
+        value_put_replacement(&(struct command_writer){.emit = journal_command, .owner = d}, key->entry);
     database_insert_loaded(d->db, hash, key->entry);
     ks->dirty++;
     d->keys++;
@@ -224,7 +210,7 @@ void decoder_init(struct decoder *d, const struct migration_parts *parts, const 
     resp_arena_init(&d->arena);
     session_init(&d->session, 0, keyspace_database(parts->keyspace, 0), parts->pool, NULL,
                  SESSION_PRIMARY | SESSION_INTERNAL);
-    d->rules = rdb_rules_of(parts->keyspace);
+    d->rules = keyspace_file_rules(parts->keyspace);
     d->sink = (struct rdb_sink){.owner = d,
                                 .database = on_database,
                                 .key = on_key,
@@ -242,5 +228,4 @@ void decoder_deinit(struct decoder *d) {
     resp_parser_deinit(&d->parser);
     resp_arena_deinit(&d->arena);
     buf_deinit(&d->input);
-    buf_deinit(&d->payload);
 }

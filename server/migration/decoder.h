@@ -19,12 +19,11 @@ struct decoder {
     struct resp_parser parser;
     struct resp_arena arena;
     struct session session;
-    struct rdb_rules rules;
+    struct value_rules rules;
     struct rdb_sink sink;
     struct rdb_records records;
     struct database *db; /* of the #keys record that is being read, as is the slot */
     unsigned slot;
-    struct buf payload;
     bool dropping; /* a #drop record takes many steps */
     struct slot_set drop_slots;
     struct slot_drop drop;

@@ -3,8 +3,8 @@
 #include "server/migration/effects.h"
 #include "common/base/num.h"
 #include "server/keyspace/database.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
+#include "server/value/rdb_dump.h"
 
 struct splitter {
     struct keyspace *keyspace;

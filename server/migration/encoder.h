@@ -4,8 +4,8 @@
 
 #include "server/keyspace/walk.h"
 #include "server/migration/copy_stream.h"
-#include "server/persist/aof/aof_base.h"
 #include "server/rdb/rdb_out.h"
+#include "server/value/value_commands.h"
 
 struct encoder {
     struct keyspace *keyspace; /* borrowed, as is the queue */
@@ -18,9 +18,9 @@ struct encoder {
     uint64_t keys_before_slot;
     struct rdb_out small; /* the next #keys record */
     int small_db;
-    struct aof_batch batch; /* the next command with elements of a large value */
-    size_t string_offset;   /* of the next piece of the large string whose turn it is */
-    uint64_t keys, bytes;   /* encoded so far, over all slots */
+    struct command_writer commands;     /* for large values */
+    const struct walk_value *collected; /* the value whose pieces wait in `commands`, or NULL */
+    uint64_t keys, bytes;               /* encoded so far, over all slots */
 };
 
 void encoder_init(struct encoder *e, struct keyspace *ks, struct copy_queue *queue);

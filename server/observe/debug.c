@@ -12,9 +12,7 @@
 #include "server/observe/digest.h"
 #include "server/observe/info/system.h"
 #include "server/script/scripts.h"
-#include "server/types/hash/hash.h"
 #include "server/types/list/list.h"
-#include "server/types/set/set.h"
 #include "server/types/string/string.h"
 #include "server/value/value.h"
 #include <errno.h>
@@ -171,8 +169,8 @@ static void debug_object(struct call *call) {
         return;
     }
     /* For a string it must not tell how well the value compresses. */
-    size_t length = entry_type(e) == VALUE_STRING && entry_encoding(e) != ENC_INT
-                        ? string_len(e)
+    size_t length = type_of(e)->byte_length && entry_encoding(e) != ENC_INT
+                        ? type_of(e)->byte_length(e)
                         : entry_payload_size(e) + value_memory(e, 0);
     char line[512];
     int len = snprintf(line, sizeof(line),
@@ -185,8 +183,8 @@ static void debug_object(struct call *call) {
                  " ql_nodes:%zu ql_avg_node:%.2f ql_listpack_max:%lld ql_compressed:%d "
                  "ql_uncompressed_size:%zu",
                  shape.packs, (double)list_count(e) / (double)shape.packs,
-                 (long long)call->keyspace->conf.list_max_listpack_size,
-                 call->keyspace->conf.list_compress_depth != 0, shape.bytes);
+                 (long long)call->keyspace->conf.limits.list_max_listpack_size,
+                 call->keyspace->conf.limits.list_compress_depth != 0, shape.bytes);
     }
     resp_simple(call->reply, line);
 }
@@ -235,9 +233,9 @@ static void debug_htstats_key(struct call *call) {
         resp_error(call->reply, ERR_NO_KEY);
         return;
     }
-    const struct table *t = entry_type(e) == VALUE_HASH  ? hash_table_of(e)
-                            : entry_type(e) == VALUE_SET ? set_table_of(e)
-                                                         : NULL;
+    const struct value_ops *ops = type_of(e)->storage;
+    const struct table *t =
+        entry_encoding(e) == ENC_TREE && ops->members && !ops->ranks ? ops->members(e) : NULL;
     if (t == NULL) {
         resp_error(call->reply,
                    "ERR The value stored at the specified key is not represented using an hash table");
@@ -303,7 +301,7 @@ static void debug_packed_threshold(struct call *call) {
         resp_error(call->reply, "ERR argument must be a memory value bigger than 1 and smaller than 4gb");
         return;
     }
-    call->keyspace->list_plain_min = (uint64_t)bytes;
+    call->keyspace->conf.limits.list_plain_min = (uint64_t)bytes;
     resp_ok(call->reply);
 }
 

@@ -4,9 +4,7 @@
 #define TORC_OBSERVE_DIGEST_H
 
 #include "server/keyspace/keyspace.h"
-#include "server/value/entry.h"
-
-#define DIGEST_BYTES 20
+#include "server/value/value_digest.h"
 
 /* Of all databases; keys that are due count like others. */
 void digest_keyspace(const struct keyspace *ks, unsigned char out[DIGEST_BYTES]);

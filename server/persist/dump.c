@@ -1,23 +1,13 @@
-/* DUMP and RESTORE.
- *
- * What comes by RESTORE was made by anybody: the checksum only tells accidents, so a value is read with the
- * same distrust as one from a file (rdb_in.h). */
-#include "server/persist/dump.h"
+/* The commands DUMP and RESTORE. Their payload is that of server/value/rdb_dump.h. */
 #include "commands/command_ids.h"
-#include "common/base/crc.h"
 #include "common/base/num.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
 #include "server/persist/migrate.h"
 #include "server/persist/persist.h"
 #include "server/rdb/rdb_format.h"
-#include "server/rdb/rdb_module.h"
-#include "server/rdb/rdb_out.h"
-#include "server/rdb/rdb_version.h"
-#include "server/types/hash/hash_deadlines.h"
-#include "server/value/rdb_read.h"
-#include "server/value/rdb_write.h"
-#include "server/value/value.h"
+#include "server/value/rdb_dump.h"
+#include "server/value/value_commands.h"
 
 #define ERR_BUSY_KEY "BUSYKEY Target key name already exists."
 #define ERR_TTL      "ERR Invalid TTL value, must be >= 0"
@@ -25,75 +15,6 @@
 #define ERR_FREQ     "ERR Invalid FREQ value, must be >= 0 and <= 255"
 #define ERR_REFUSED  "ERR DUMP payload version or checksum are wrong"
 #define ERR_DAMAGED  "ERR Bad data format"
-
-/* --- bytes --- */
-
-/* Appends `out`, which has a type and a value, and the footer. */
-static void finish_payload(struct rdb_out *out, int version, struct buf *to) {
-    size_t start = to->len;
-    rdb_pack(out, to);
-    rdb_out_deinit(out);
-    uint16_t written = (uint16_t)version;
-    buf_append(to, &written, sizeof(written)); /* little-endian, as this machine is */
-    uint64_t crc = crc64(0, to->ptr + start, to->len - start);
-    buf_append(to, &crc, sizeof(crc));
-}
-
-void dump_write(const struct entry *e, int version, bool compress, struct buf *to) {
-    struct rdb_out out = {.unmarked = !compress};
-    version = rdb_version_for(e, version);
-    rdb_put_byte(&out, rdb_type_of(e, version));
-    rdb_put_value(&out, e, version);
-    finish_payload(&out, version, to);
-}
-
-static int version_of(struct slice payload) {
-    uint16_t version;
-    memcpy(&version, payload.ptr + payload.len - RDB_FOOTER_LEN, sizeof(version));
-    return version;
-}
-
-static bool footer_is_right(struct slice payload, bool unchecked) {
-    uint64_t crc;
-    if (payload.len < RDB_FOOTER_LEN || !rdb_version_is_known(version_of(payload))) return false;
-    memcpy(&crc, payload.ptr + payload.len - sizeof(crc), sizeof(crc));
-    return unchecked || crc == crc64(0, payload.ptr, payload.len - sizeof(crc));
-}
-
-/* Reads the type, which metadata of modules may precede. */
-static bool read_type(struct rdb_in *in, bool valkey, uint8_t *type) {
-    char lost[RDB_METADATA_NAME_CHARS + 1];
-    if (!rdb_get_byte(in, type)) return false;
-    if (*type != RDB_KEY_METADATA || valkey) return true;
-    if (!rdb_read_key_metadata(in, lost)) return false;
-    return lost[0] ? rdb_refuse_key_metadata(in, lost) : rdb_get_byte(in, type);
-}
-
-enum dump_result dump_read(struct slice payload, struct slice key, const struct rdb_rules *rules,
-                           bool unchecked, struct entry **out, char *reason) {
-    if (!footer_is_right(payload, unchecked)) return DUMP_REFUSED;
-    struct rdb_value value = {.valkey = version_of(payload) == RDB_VERSION_VALKEY};
-    payload.len -= RDB_FOOTER_LEN;
-    struct rdb_in in;
-    uint8_t type;
-    rdb_in_init(&in, payload, 0);
-    *out = NULL;
-    if (read_type(&in, value.valkey, &type)) {
-        rdb_value_begin(&value, rules, type, key);
-        enum rdb_status status;
-        do
-            status = rdb_value_step(&value, &in, SIZE_MAX);
-        while (status == RDB_AGAIN);
-        if (status == RDB_DONE) *out = rdb_value_take(&value);
-        if (status == RDB_EMPTY) rdb_fail(&in, "a collection without elements");
-    }
-    rdb_value_deinit(&value);
-    _Static_assert(sizeof(in.error) == DUMP_REASON_CHARS, "the reason fits");
-    if (reason) memcpy(reason, in.error, sizeof(in.error));
-    return *out ? DUMP_OK : in.cause == RDB_UNSUPPORTED ? DUMP_UNSUPPORTED : DUMP_DAMAGED;
-}
-
-/* --- commands --- */
 
 static void cmd_dump(struct call *call) {
     const struct persist *p = call->module;
@@ -161,7 +82,7 @@ static bool is_replayed_without_checksum(const struct call *call) {
 /* The value of argv[3]; NULL: the error was replied. */
 static struct entry *restore_value(struct call *call) {
     struct persist *p = call->module;
-    struct rdb_rules rules = rdb_rules_of(call->keyspace);
+    struct value_rules rules = keyspace_file_rules(call->keyspace);
     rules.mends = call->flags & CALL_REPLAYED; /* in a file it may be what Redis has served for long */
     struct entry *e = NULL;
     char reason[DUMP_REASON_CHARS];
@@ -209,41 +130,26 @@ static void journal_payload(struct call *call, const struct restore *r, struct s
     unit_journal(call, argv, argc);
 }
 
-static void put_field(void *out, struct slice field, struct slice value) {
-    rdb_put_string(out, field);
-    rdb_put_string(out, value);
-}
-
-static void journal_field_deadline(void *arg, struct slice field, struct slice value, int64_t deadline_ms) {
-    struct call *call = arg;
-    char digits[NUM_INT64_CHARS_MAX];
-    if (deadline_ms == ENTRY_NO_DEADLINE) return;
-    struct slice when = {digits, num_format_int64(digits, deadline_ms)};
-    struct slice argv[] = {SLICE("HPEXPIREAT"), call->argv[1], when, SLICE("FIELDS"), SLICE("1"), field};
-    unit_journal(call, argv, 6);
+static void journal_command(void *call, const struct slice *argv, int argc) {
+    unit_journal(call, argv, argc);
 }
 
 /* A time to live that counts from now becomes a deadline. A payload that not all replicas can read is written
  * again in the lowest version. Redis and Valkey share no payload format for the deadlines of fields, so those
  * follow as commands. */
 static void journal_restore(struct call *call, const struct restore *r, const struct entry *e) {
-    if (version_of(call->argv[3]) <= RDB_VERSION_SETS) {
+    if (dump_version(call->argv[3]) <= RDB_VERSION_SETS) {
         if (r->ttl && !r->absolute) journal_payload(call, r, call->argv[3]);
         return;
     }
     struct buf payload = {0};
-    bool dated = entry_type(e) == VALUE_HASH && entry_fields_expire(e);
-    if (dated) {
-        struct rdb_out out = {.unmarked = true};
-        rdb_put_byte(&out, RDB_HASH);
-        rdb_put_length(&out, hash_count_exact(e));
-        hash_each(e, put_field, &out);
-        finish_payload(&out, RDB_VERSION_MIN_WRITTEN, &payload);
-    } else {
-        dump_write(e, RDB_VERSION_MIN_WRITTEN, false, &payload);
-    }
+    dump_write_without_deadlines(e, &payload);
     journal_payload(call, r, buf_slice(&payload));
-    if (dated) hash_each_deadline(e, journal_field_deadline, call);
+    if (entry_elements_expire(e)) {
+        struct command_writer w = {.emit = journal_command, .owner = call, .key = call->argv[1]};
+        type_of(e)->commands.deadlines(&w, e);
+        command_writer_deinit(&w);
+    }
     buf_deinit(&payload);
 }
 

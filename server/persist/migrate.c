@@ -16,8 +16,8 @@
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/state/txn_records.h"
-#include "server/persist/dump.h"
 #include "server/persist/migrate_link.h"
+#include "server/value/rdb_dump.h"
 #include <stdio.h>
 
 #define LINKS_IDLE_MAX  64

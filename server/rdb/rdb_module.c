@@ -1,25 +1,41 @@
 /* See rdb_module.h. A module that is loaded but unused often saves a count of zero, so items count as data
  * unless all of them are zeros or empty strings. */
 #include "server/rdb/rdb_module.h"
+#include "common/base/panic.h"
 
-#define MODULE_NAME_CHARS   9
 #define MODULE_VERSION_BITS 10
 #define CLASS_FLAG_BITS     8 /* a version and flags */
 #define CLASS_IS_OPTIONAL   1 /* the flag by which a module allows its metadata to be dropped */
 
 /* A name has six bits for each character, and the last one is in the lowest bits. */
+static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
 static void decode_name(uint64_t bits, int chars, char *name) {
-    static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     name[chars] = 0;
     for (int i = chars - 1; i >= 0; i--, bits >>= 6)
         name[i] = letters[bits & 63];
 }
 
-static bool read_module_name(struct rdb_in *in, char name[MODULE_NAME_CHARS + 1]) {
+bool rdb_get_module_id(struct rdb_in *in, char name[RDB_MODULE_NAME_CHARS + 1], unsigned *version) {
     uint64_t id;
     if (!rdb_get_length(in, &id)) return false;
-    decode_name(id >> MODULE_VERSION_BITS, MODULE_NAME_CHARS, name);
+    decode_name(id >> MODULE_VERSION_BITS, RDB_MODULE_NAME_CHARS, name);
+    *version = id & ((1 << MODULE_VERSION_BITS) - 1);
     return true;
+}
+
+void rdb_put_module_id(struct rdb_out *out, const char *name, unsigned version) {
+    uint64_t id = 0;
+    must(strlen(name) == RDB_MODULE_NAME_CHARS && strspn(name, letters) == RDB_MODULE_NAME_CHARS);
+    for (; *name; name++)
+        id = id << 6 | (uint64_t)(strchr(letters, *name) - letters);
+    rdb_put_length(out, id << MODULE_VERSION_BITS | version);
+}
+
+bool rdb_expect_module_item(struct rdb_in *in, enum rdb_module_item kind) {
+    uint64_t found;
+    return rdb_get_length(in, &found) &&
+           (found == kind || rdb_fail(in, "an item of a module's value is misplaced"));
 }
 
 static bool skip_item(struct rdb_in *in, uint64_t *kind, bool *has_data) {
@@ -58,9 +74,7 @@ bool rdb_skip_module_items(struct rdb_in *in) {
     return skip_items(in, false, &has_data);
 }
 
-bool rdb_refuse_module_value(struct rdb_in *in) {
-    char name[MODULE_NAME_CHARS + 1];
-    if (!read_module_name(in, name)) return false;
+bool rdb_refuse_module_value(struct rdb_in *in, const char *name) {
     if (strcmp(name, "vectorset") == 0)
         return rdb_refuse(in, RDB_UNSUPPORTED,
                           "it is a vector set (module '%s'), and that type is not supported", name);
@@ -69,10 +83,11 @@ bool rdb_refuse_module_value(struct rdb_in *in) {
 }
 
 bool rdb_read_module_aux(struct rdb_in *in) {
-    char name[MODULE_NAME_CHARS + 1];
+    char name[RDB_MODULE_NAME_CHARS + 1];
     uint64_t kind;
+    unsigned version;
     bool has_data = false;
-    if (!read_module_name(in, name)) return false;
+    if (!rdb_get_module_id(in, name, &version)) return false;
     bool read = skip_item(in, &kind, &has_data) && skip_items(in, true, &has_data);
     if (read && !has_data) return true;
     if (!read && in->status == RDB_SHORT) return false;

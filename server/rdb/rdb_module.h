@@ -1,4 +1,5 @@
-/* What modules leave in an RDB file. Torc has no modules, so it accepts only records that carry no data.
+/* What modules leave in an RDB file. Torc loads no modules. It accepts a value that one of its own types
+ * reads, and other records only if they carry no data.
  *
  *      value      RDB_MODULE_2 | key | module id | items
  *      aux        RDB_MODULE_AUX | module id | an item that says when it was saved | items
@@ -8,6 +9,7 @@
 #define TORC_PERSIST_RDB_MODULE_H
 
 #include "server/rdb/rdb_in.h"
+#include "server/rdb/rdb_out.h"
 
 enum rdb_module_item {
     RDB_ITEM_END,
@@ -18,12 +20,18 @@ enum rdb_module_item {
     RDB_ITEM_STRING,
 };
 
+#define RDB_MODULE_NAME_CHARS   9
 #define RDB_METADATA_NAME_CHARS 4
+
+void rdb_put_module_id(struct rdb_out *out, const char *name, unsigned version);
+/* Reads the kind of the next item, and fails if it is another. */
+bool rdb_expect_module_item(struct rdb_in *in, enum rdb_module_item kind);
 
 /* Each of these starts behind the opcode, or behind the key. */
 
-/* Reads the module id and fails, with the module's name in the reason. */
-bool rdb_refuse_module_value(struct rdb_in *in);
+bool rdb_get_module_id(struct rdb_in *in, char name[RDB_MODULE_NAME_CHARS + 1], unsigned *version);
+/* Fails with RDB_UNSUPPORTED, with the module's name in the reason. */
+bool rdb_refuse_module_value(struct rdb_in *in, const char *name);
 /* Passes over the record if it carries no data, and else fails with RDB_UNSUPPORTED. */
 bool rdb_read_module_aux(struct rdb_in *in);
 /* Passes over the record. `lost` becomes the name of a class that has data and does not declare it optional,

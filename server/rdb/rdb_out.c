@@ -89,6 +89,13 @@ void rdb_put_string_head(struct rdb_out *out, size_t len, bool compressed) {
     rdb_put_length(out, len);
 }
 
+bool rdb_out_awaits_bytes(const struct rdb_out *out) {
+    char length[LENGTH_BYTES_MAX];
+    if (out->mark_count == 0) return false;
+    struct rdb_mark last = out->marks[out->mark_count - 1];
+    return last.at + encode_length(length, last.len) + last.len > out->bytes.len;
+}
+
 void rdb_put_string(struct rdb_out *out, struct slice s) {
     int64_t value;
     if (s.len <= RDB_INT_DIGITS_MAX && num_parse_int64(s.ptr, s.len, &value) && put_encoded_int(out, value))

@@ -35,6 +35,8 @@ void rdb_put_length(struct rdb_out *out, uint64_t length);
 void rdb_put_string(struct rdb_out *out, struct slice s);
 /* The length of a string whose bytes are appended next, all to this buffer if it is to be `compressed`. */
 void rdb_put_string_head(struct rdb_out *out, size_t len, bool compressed);
+/* Whether bytes of such a compressed string are still to come. */
+bool rdb_out_awaits_bytes(const struct rdb_out *out);
 void rdb_put_int_string(struct rdb_out *out, int64_t value); /* the string of its digits */
 void rdb_put_u16(struct rdb_out *out, uint16_t value);       /* these little-endian */
 void rdb_put_u64(struct rdb_out *out, uint64_t value);

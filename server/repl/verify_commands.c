@@ -8,9 +8,9 @@
 #include "common/base/num.h"
 #include "common/commands/describe.h"
 #include "server/keyspace/database.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
 #include "server/repl/repl.h"
+#include "server/value/rdb_dump.h"
 #include "server/value/value.h"
 
 #define REPAIR_BYTES_MAX ((size_t)1 << 20)

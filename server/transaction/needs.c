@@ -7,11 +7,8 @@
  * An excerpt never replaces its value: the owner gets the pop or push, or what has overwritten the key. */
 #include "server/transaction/needs.h"
 #include "common/base/num.h"
-#include "server/keyspace/rules.h"
 #include "server/transaction/fields.h"
-#include "server/types/hash/hash_deadlines.h"
-#include "server/types/stream/stream_group.h"
-#include "server/types/string/string.h"
+#include "server/value/value.h"
 
 #define ELEMENTS_MAX UINT32_MAX /* so that sums cannot overflow */
 
@@ -75,94 +72,17 @@ void needs_add(struct needs *needs, const struct command_words *c, const struct 
 
 /* --- excerpts --- */
 
-struct excerpt {
-    const struct keyspace *keyspace;
-    struct entry *entry;
-};
-
-static bool add_element(void *arg, struct slice element) {
-    struct excerpt *x = arg;
-    struct list_rules rules = keyspace_list_rules(x->keyspace);
-    x->entry = list_push(x->entry, &element, 1, false, &rules);
-    return true;
-}
-
-static struct entry *list_excerpt(struct excerpt x, const struct needs *needs, const struct entry *e) {
-    size_t count = list_count(e);
-    if (count <= needs->first + needs->last) return NULL;
-    x.entry = list_create(entry_key(e));
-    if (needs->first) list_range(e, 0, needs->first, false, add_element, &x);
-    add_element(&x, SLICE(""));
-    if (needs->last) list_range(e, count - needs->last, needs->last, false, add_element, &x);
-    return x.entry;
-}
-
-static void add_scored(void *arg, struct slice member, double score) {
-    struct excerpt *x = arg;
-    struct zset_rules rules = keyspace_zset_rules(x->keyspace);
-    struct zset_added added;
-    x->entry = zset_add(x->entry, &(struct zset_pair){member, score}, 1, 0, &rules, &added);
-}
-
-static struct entry *zset_excerpt(struct excerpt x, const struct needs *needs, const struct entry *e) {
-    struct zset_rules rules = keyspace_zset_rules(x.keyspace);
-    size_t count = zset_count(e);
-    if (count <= needs->first + needs->last) return NULL;
-    x.entry = zset_create(entry_key(e), needs->first + needs->last + 1, 0, &rules);
-    zset_range(e, 0, needs->first + 1, false, add_scored, &x);
-    if (needs->last) zset_range(e, count - needs->last, needs->last, false, add_scored, &x);
-    return x.entry;
-}
-
-static size_t add_member(struct excerpt *x, struct slice member) {
-    struct set_rules rules = keyspace_set_rules(x->keyspace);
-    size_t added = 0;
-    x->entry = set_add(x->entry, &member, 1, &rules, &added);
-    return added;
-}
-
-static struct entry *set_excerpt(struct excerpt x, const struct needs *needs, const struct entry *e) {
-    struct set_rules rules = keyspace_set_rules(x.keyspace);
-    x.entry = set_create(entry_key(e), ENC_LISTPACK, &rules);
-    for (struct fields names = {buf_slice(&needs->names), false}; names.rest.len;) {
-        struct slice name = fields_bytes(&names);
-        if (set_has(e, name)) add_member(&x, name);
-    }
-    struct set_walk walk;
-    struct set_group g;
-    for (set_walk_begin(&walk, e); set_walk_next(&walk, &g);)
-        for (size_t i = 0; i < g.count; i++)
-            if (add_member(&x, g.member[i])) return x.entry;
-    return x.entry;
-}
-
-static struct entry *stream_excerpt(const struct needs *needs, const struct entry *e) {
-    struct entry *excerpt = stream_create(entry_key(e));
-    for (struct fields names = {buf_slice(&needs->names), false}; names.rest.len;) {
-        struct slice name = fields_bytes(&names);
-        if (stream_group_find(stream_of(e), name) && !stream_group_find(stream_of(excerpt), name))
-            stream_group_create(stream_of(excerpt), name, STREAM_ID_MIN, 0);
-    }
-    return excerpt;
-}
-
-static struct entry *hash_excerpt(const struct keyspace *ks, const struct entry *e) {
-    struct hash_rules rules = keyspace_hash_rules(ks);
-    if (hash_maybe_due(e, ks->now_ms)) return NULL; /* the key may go with its expired fields */
-    return hash_create(entry_key(e), (struct slice[]){SLICE(""), SLICE("")}, 1, &rules);
-}
-
 struct entry *needs_excerpt(const struct keyspace *ks, const struct needs *needs, const struct entry *e) {
-    struct excerpt x = {ks, NULL};
-    if (needs->whole) return NULL;
-    switch (entry_type(e)) {
-    case VALUE_STRING: return string_create(entry_key(e), SLICE(""), ENTRY_NO_DEADLINE);
-    case VALUE_LIST: return list_excerpt(x, needs, e);
-    case VALUE_SET: return set_excerpt(x, needs, e);
-    case VALUE_ZSET: return zset_excerpt(x, needs, e);
-    case VALUE_HASH: return hash_excerpt(ks, e);
-    case VALUE_STREAM: return stream_excerpt(needs, e);
-    case VALUE_TYPES: break;
+    if (needs->whole || type_of(e)->excerpt == NULL) return NULL;
+    struct buf names = {0};
+    for (struct fields in = {buf_slice(&needs->names), false}; in.rest.len;) {
+        struct slice name = fields_bytes(&in);
+        buf_append(&names, &name, sizeof(name));
     }
-    return NULL;
+    struct excerpt_needs wanted = {needs->first, needs->last, (const void *)names.ptr,
+                                   names.len / sizeof(struct slice)};
+    struct value_rules rules = keyspace_value_rules(ks);
+    struct entry *excerpt = type_of(e)->excerpt(e, &wanted, &rules);
+    buf_deinit(&names);
+    return excerpt;
 }

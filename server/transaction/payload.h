@@ -1,22 +1,18 @@
-/* A value as the payload of DUMP (server/persist/dump.h), written and read in steps. */
+/* A value as the payload of DUMP (server/value/rdb_dump.h), written and read in steps. */
 #ifndef TORC_TRANSACTION_PAYLOAD_H
 #define TORC_TRANSACTION_PAYLOAD_H
 
-#include "server/rdb/rdb_out.h"
+#include "server/keyspace/keyspace.h"
 #include "server/value/rdb_read.h"
+#include "server/value/rdb_write.h"
 
-/* What a payload does not say, and OBJECT ENCODING shows. Commit records store these numbers. */
-enum payload_form {
-    PAYLOAD_USUAL = 0,
-    PAYLOAD_GROWN = 1,  /* a collection in its large form, or a string that was changed in place */
-    PAYLOAD_DIGITS = 2, /* an integer that is stored as text */
-};
-enum payload_form payload_form_of(const struct entry *e);
+enum value_form payload_form_of(const struct entry *e);
 
 /* Zero-initialised before each value. */
 struct payload_writer {
-    bool begun;
-    uint64_t cursor, crc;
+    struct rdb_progress progress;
+    uint8_t code, version; /* version 0: it has not begun */
+    uint64_t crc;
 };
 
 /* Whether one step writes all of it. */
@@ -27,16 +23,16 @@ bool payload_write_step(struct payload_writer *w, const struct entry *e, struct 
 
 /* Zero-initialised before the first value. It must not move. */
 struct payload_reader {
-    struct rdb_rules rules;
+    struct value_rules rules;
     struct rdb_value value;
     struct slice bytes;
     size_t at, window;
-    enum payload_form form;
+    enum value_form form;
 };
 
 /* `bytes` begin with the payload, and may go on behind it. They and the key are borrowed. */
 void payload_read_begin(struct payload_reader *r, const struct keyspace *ks, struct slice key,
-                        struct slice bytes, enum payload_form form);
+                        struct slice bytes, enum value_form form);
 /* RDB_AGAIN, RDB_BAD, or RDB_DONE: then *out is the caller's and has no deadline, and `at` is the payload's
  * length. */
 enum rdb_status payload_read_step(struct payload_reader *r, struct entry **out);

@@ -8,6 +8,7 @@
  * The execution then only hands pointers and ready bytes around. It does anything else at once, as one server
  * would. */
 #include "common/base/mem.h"
+#include "server/commands/families.h"
 #include "server/keyspace/reaper.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
@@ -44,7 +45,7 @@ static void begin_key(struct work *w, const struct work_key *key, struct fields 
     if (!a->reading) return;
     a->deadline_ms = (int64_t)fields_number(in, UINT64_MAX);
     a->access = (uint32_t)fields_number(in, UINT32_MAX);
-    enum payload_form form = (enum payload_form)fields_number(in, PAYLOAD_DIGITS);
+    enum value_form form = (enum value_form)fields_number(in, FORM_DIGITS);
     payload_read_begin(&a->reader, w->context->keyspace, key->id.name, in->rest, form);
 }
 
@@ -113,7 +114,7 @@ static bool sends_large_own_value(const struct work *w, const struct work_step *
 static void begin_step(struct work *w, const struct work_step *step) {
     w->ahead->writer = (struct payload_writer){0};
     if (!step->spans) return;
-    w->ahead->result_steps = work_helpers_of(step->words.spec)->result_steps;
+    w->ahead->result_steps = data_command_helpers(step->words.spec->id)->result_steps;
     if (w->ahead->result_steps)
         begin_result(w, step);
     else if (step->words.spec->across->copies_value)

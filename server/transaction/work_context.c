@@ -3,7 +3,6 @@
  * gates see them. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/transaction/work_int.h"
 
 struct work_context *work_context_create(struct keyspace *ks, struct exec *x, struct resp_pool *pool) {
@@ -33,14 +32,6 @@ void work_unit_begin(struct work_context *context) {
 void work_unit_end(struct work_context *context) {
     exec_inner_end_own(&context->inner);
     work_hand_over_waits(&context->session, NULL);
-}
-
-const struct command_helpers *work_helpers_of(const struct command_spec *spec) {
-    static const struct command_helpers *const families[] = {COMMAND_HELPERS}, none = COMMAND_HELPERS_END;
-    for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++)
-        for (const struct command_helpers *helpers = families[i]; helpers->id != none.id; helpers++)
-            if (helpers->id == spec->id) return helpers;
-    return &none;
 }
 
 void work_prepare_call(struct work_context *context, struct call *call, const struct command_words *words) {

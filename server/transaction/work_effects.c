@@ -5,10 +5,10 @@
  * Events travel apart from the records, so they keep the names that the original command gave them. */
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
+#include "server/value/rdb_dump.h"
 
 #define SHOWN_BYTES_MAX 64
 
@@ -191,7 +191,7 @@ static void split(struct record *r) {
 static void forward(const struct record *r) {
     struct work *w = r->effects->work;
     const struct entry *e = r->words.spec->across->loses_encoding ? value_of(w, r->first) : NULL;
-    if (e && payload_form_of(e) != PAYLOAD_USUAL)
+    if (e && payload_form_of(e) != FORM_USUAL)
         put_value(w, r->first);
     else
         send_record(w, r->first->part, &r->words);

@@ -1,6 +1,7 @@
 /* The coordinator goes through the commands in their order. It checks the user's rights for each, runs the
  * steps whose place is here, and appends the others to the writes of their participants. */
 #include "common/base/panic.h"
+#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
 
@@ -48,7 +49,7 @@ static void run_step(struct work_effects *fx, struct work_step *step) {
 }
 
 static bool would_fail(struct work *w, const struct work_step *step) {
-    const struct command_helpers *helpers = work_helpers_of(step->words.spec);
+    const struct command_helpers *helpers = data_command_helpers(step->words.spec->id);
     struct call call;
     must(helpers->would_fail != NULL);
     work_prepare_call(w->context, &call, &step->words);

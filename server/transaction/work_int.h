@@ -130,8 +130,6 @@ static inline bool work_is_checked(const struct work_command *c) {
 }
 
 /* --- work_context.c --- */
-/* Never NULL, but its members may be. */
-const struct command_helpers *work_helpers_of(const struct command_spec *spec);
 /* Fills in a call in the context's session. */
 void work_prepare_call(struct work_context *context, struct call *call, const struct command_words *words);
 /* Gives the positions that the session's replies would wait for to `to`, or forgets them if that is NULL. */

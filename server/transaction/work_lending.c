@@ -4,7 +4,6 @@
 #include "server/keyspace/access.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
-#include "server/types/string/string.h"
 
 #define KEYS_PER_STEP       16
 #define MEMORY_SAMPLES      8
@@ -39,7 +38,7 @@ void work_lending_destroy(struct work_lending **lending) {
 
 /* Spares the work of writing a value up to the limit. */
 static bool is_surely_too_large(const struct entry *e, uint64_t bytes_max) {
-    if (entry_type(e) == VALUE_STRING) return string_len(e) > bytes_max;
+    if (type_of(e)->byte_length) return type_of(e)->byte_length(e) > bytes_max;
     return !payload_is_small(e) && value_memory(e, MEMORY_SAMPLES) / MEMORY_PER_BYTE_MAX > bytes_max;
 }
 

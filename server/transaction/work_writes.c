@@ -30,7 +30,7 @@ struct op {
     bool no_touch, changed;
     struct command_words command;
     struct txn_key key;
-    enum payload_form form;
+    enum value_form form;
     struct slice payload, event, subkeys;
     uint32_t class, access;
 };
@@ -99,7 +99,7 @@ static void read_op(struct work_writes *ws, struct fields *in, struct op *op) {
         read_key(ws, in, &op->key);
         op->time_ms = (int64_t)fields_number(in, UINT64_MAX);
         op->access = (uint32_t)fields_number(in, UINT32_MAX);
-        op->form = (enum payload_form)fields_number(in, PAYLOAD_DIGITS);
+        op->form = (enum value_form)fields_number(in, FORM_DIGITS);
         op->payload = fields_bytes(in);
         return;
     case WRITE_EVENT:

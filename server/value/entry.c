@@ -38,7 +38,7 @@ struct entry *entry_create(enum value_type type, enum value_encoding encoding, s
     bool expires = deadline_ms != ENTRY_NO_DEADLINE, long_key = key.len > ENTRY_SHORT_KEY_MAX;
     size_t fixed = sizeof(struct entry) + (expires ? 8 : 0) + (long_key ? sizeof(key.len) : 0);
     struct entry *e = slab_alloc(fixed + key.len + payload_size);
-    e->kind = (uint8_t)(type | encoding << 4);
+    e->kind = (uint8_t)(type | encoding << ENTRY_TYPE_BITS);
     e->flags = (uint8_t)((expires ? ENTRY_EXPIRES : 0) | (long_key ? ENTRY_LONG_KEY : 0));
     memset(e->access, 0, sizeof(e->access));
     e->key_len = long_key ? 0 : (uint8_t)key.len;
@@ -61,7 +61,7 @@ struct entry *entry_reshape(struct entry *e, enum value_encoding encoding, size_
     must(!is_sized(encoding) || payload_size <= UINT16_MAX);
     size_t before = entry_size(e), after = shell_size(e) + payload_size;
     e = slab_resize(e, before, after);
-    e->kind = (uint8_t)(entry_type(e) | encoding << 4);
+    e->kind = (uint8_t)(entry_type(e) | encoding << ENTRY_TYPE_BITS);
     e->size = is_sized(encoding) ? (uint16_t)payload_size : 0;
     return e;
 }
@@ -87,7 +87,7 @@ struct entry *entry_set_deadline(struct entry *e, int64_t deadline_ms) {
 struct entry *entry_rename(struct entry *e, struct slice key) {
     struct entry *renamed = entry_create(entry_type(e), entry_encoding(e), key, entry_deadline(e),
                                          entry_payload(e), entry_payload_size(e));
-    renamed->flags |= e->flags & (ENTRY_GREW | ENTRY_FIELDS_EXPIRE | ENTRY_STREAM_FLAGS);
+    renamed->flags |= e->flags & ~ENTRY_LONG_KEY;
     memcpy(renamed->access, e->access, sizeof(e->access));
     entry_free_shell(e);
     return renamed;

@@ -14,9 +14,8 @@
 #define TORC_TYPES_ENTRY_H
 
 #include "common/base/slice.h"
+#include "server/value/type_list.h"
 #include <stdint.h>
-
-enum value_type { VALUE_STRING, VALUE_LIST, VALUE_SET, VALUE_ZSET, VALUE_HASH, VALUE_STREAM, VALUE_TYPES };
 
 enum value_encoding {
     ENC_INT,      /* string: an int64_t */
@@ -31,19 +30,20 @@ enum value_encoding {
 enum entry_flags {
     ENTRY_EXPIRES = 1 << 0,
     ENTRY_LONG_KEY = 1 << 1,
-    ENTRY_GREW = 1 << 2, /* a string that was changed in place: OBJECT ENCODING says raw, as Redis does */
-    ENTRY_FIELDS_EXPIRE = 1 << 3, /* a hash with room for deadlines of its fields (hash_deadlines.h) */
-    /* Streams that need a newer RDB version. Their table counts them (database_stream_changed). */
-    ENTRY_STREAM_IDEMPOTENT = 1 << 4, /* has state of idempotent XADD, whose ids expire (stream_idmp.h) */
-    ENTRY_STREAM_RELEASED = 1 << 5,   /* has pending entries that XNACK released */
-    ENTRY_STREAM_FLAGS = ENTRY_STREAM_IDEMPOTENT | ENTRY_STREAM_RELEASED,
-    /* What server/compression knows about a string. Setting the value clears these. */
-    ENTRY_UNWRITTEN = 1 << 6,      /* not written since a sweep saw it */
-    ENTRY_INCOMPRESSIBLE = 1 << 7, /* the dictionary did not shrink it */
+    /* Elements of the value can have deadlines, so each access has to ask its type (expiry_ops). */
+    ENTRY_ELEMENTS_EXPIRE = 1 << 2,
+    /* The value has bookkeeping that expires in the background, without an event or a journal record. */
+    ENTRY_STATE_EXPIRES = 1 << 3,
 };
+/* Each type has four more flags of its own, 0 to 3. */
+#define ENTRY_TYPE_FLAG(n) (16 << (n))
+
+#define ENTRY_TYPE_BITS 5
+_Static_assert(VALUE_TYPES <= 1 << ENTRY_TYPE_BITS && ENC_COMPRESSED < 256 >> ENTRY_TYPE_BITS,
+               "type and encoding share a byte");
 
 struct entry {
-    uint8_t kind; /* type in the low four bits, encoding in the high four */
+    uint8_t kind; /* type in the low ENTRY_TYPE_BITS, encoding above */
     uint8_t flags;
     uint8_t access[3]; /* 24 bits of LRU clock or LFU counter, the eviction policy's business */
     uint8_t key_len;   /* unless ENTRY_LONG_KEY */
@@ -57,22 +57,26 @@ _Static_assert(sizeof(struct entry) == 8, "the header is paid for by every key")
 #define ENTRY_SHORT_KEY_MAX 255
 
 static inline enum value_type entry_type(const struct entry *e) {
-    return e->kind & 15;
+    return e->kind & ((1 << ENTRY_TYPE_BITS) - 1);
 }
 static inline enum value_encoding entry_encoding(const struct entry *e) {
-    return e->kind >> 4;
+    return e->kind >> ENTRY_TYPE_BITS;
+}
+/* Whether the payload refers to memory outside the entry. */
+static inline bool entry_has_pointer(const struct entry *e) {
+    return (1 << entry_encoding(e)) & (1 << ENC_HEAP | 1 << ENC_TREE | 1 << ENC_COMPRESSED);
 }
 static inline bool entry_expires(const struct entry *e) {
     return e->flags & ENTRY_EXPIRES;
 }
 
-static inline bool entry_fields_expire(const struct entry *e) {
-    return __builtin_expect(e->flags & ENTRY_FIELDS_EXPIRE, 0);
+static inline bool entry_elements_expire(const struct entry *e) {
+    return __builtin_expect(e->flags & ENTRY_ELEMENTS_EXPIRE, 0);
 }
 
 /* The entry, or some of it, may die by itself. */
 static inline bool entry_time_matters(const struct entry *e) {
-    return e->flags & (ENTRY_EXPIRES | ENTRY_FIELDS_EXPIRE | ENTRY_STREAM_IDEMPOTENT);
+    return e->flags & (ENTRY_EXPIRES | ENTRY_ELEMENTS_EXPIRE | ENTRY_STATE_EXPIRES);
 }
 
 static inline size_t entry_key_offset(const struct entry *e) {

@@ -165,3 +165,40 @@ void items_draw(const struct items *items, struct rng *rng, size_t count, table_
     }
     mem_free_sized(slots, cap * sizeof(*slots));
 }
+
+/* --- the walk --- */
+
+void items_walk_begin(struct value_walk *w, const struct entry *e, table_visit_fn tell) {
+    struct items_walk *own = (struct items_walk *)w;
+    own->items = entry_pointer(e);
+    own->items->walk = own;
+    own->tell = tell;
+    w->head.count = own->items->table.count;
+    w->unordered = true;
+    table_walk_begin(&own->items->table);
+}
+
+struct value_walk *items_walk_of(const struct entry *e) {
+    return (struct value_walk *)((const struct items *)entry_pointer(e))->walk;
+}
+
+void items_visit_early(struct items *items, struct table_pos pos) {
+    table_set_walked(&items->table, pos);
+    items->walk->tell(&items->walk->walk, table_item(pos));
+}
+
+bool items_walk_step(struct value_walk *w, size_t *budget) {
+    struct items_walk *own = (struct items_walk *)w;
+    for (; *budget > 0; --*budget) {
+        items_prefetch(own->items, own->bucket + ITEMS_AHEAD);
+        if (!table_walk_step(&own->items->table, &own->bucket, w->visit ? own->tell : NULL, w)) return false;
+    }
+    return true;
+}
+
+struct entry *items_walk_end(struct value_walk *w) {
+    struct items *items = ((struct items_walk *)w)->items;
+    table_walk_end(&items->table);
+    items->walk = NULL;
+    return NULL;
+}

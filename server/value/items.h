@@ -9,14 +9,14 @@
 #include "common/base/hash.h"
 #include "common/base/rng.h"
 #include "server/ds/table.h"
-#include "server/value/value.h"
+#include "server/value/value_walk.h"
 
-struct value_walk;
+struct items_walk;
 
 struct items {
     struct table table;      /* first: what is told to have one finds the rest */
     size_t drained;          /* bucket that freeing has come to */
-    struct value_walk *walk; /* the snapshot's walk under way over this value, or NULL; borrowed */
+    struct items_walk *walk; /* the snapshot's walk under way over this value, or NULL; borrowed */
     bool heavy;              /* an item of VALUE_EFFORT_BYTES or more has been in it */
 };
 
@@ -27,6 +27,19 @@ struct items_kind {
     size_t (*memory)(const void *item);
     void *(*copy)(const void *item);
 };
+
+/* The walk of a value that is such a table, by the marks in its buckets. */
+struct items_walk {
+    struct value_walk walk; /* first, as walk_ops demands */
+    struct items *items;
+    size_t bucket;       /* the next one */
+    table_visit_fn tell; /* gets the value_walk, and tells an item as a piece */
+};
+/* These are walk_ops for a type whose large encoding points to a struct items. */
+void items_walk_begin(struct value_walk *w, const struct entry *e, table_visit_fn tell);
+struct value_walk *items_walk_of(const struct entry *e);
+bool items_walk_step(struct value_walk *w, size_t *budget);
+struct entry *items_walk_end(struct value_walk *w);
 
 /* Before the item at `pos` changes or goes: a walk takes it as it is. In a sorted set the tree sees to it. */
 void items_visit_early(struct items *items, struct table_pos pos) __attribute__((cold));

@@ -13,8 +13,6 @@
 #include "server/ds/intset.h"
 #include "server/ds/listpack.h"
 #include "server/rdb/legacy.h"
-#include "server/rdb/rdb_format.h"
-#include "server/types/hash/hash_deadlines.h"
 #include <math.h>
 
 /* Larger ones are taken apart, since the types do not make them. */
@@ -22,32 +20,9 @@
 /* Up to so many elements, looking at all those behind each is cheaper than a table. */
 #define COMPARED_MAX 12
 
-static const struct blob_form {
-    uint8_t type;  /* enum rdb_type */
-    uint8_t value; /* enum value_type */
-    enum { FORM_LISTPACK, FORM_INTSET, FORM_ZIPLIST, FORM_ZIPMAP } form;
-} forms[] = {
-    {RDB_HASH_ZIPMAP, VALUE_HASH, FORM_ZIPMAP},          {RDB_SET_INTSET, VALUE_SET, FORM_INTSET},
-    {RDB_ZSET_ZIPLIST, VALUE_ZSET, FORM_ZIPLIST},        {RDB_HASH_ZIPLIST, VALUE_HASH, FORM_ZIPLIST},
-    {RDB_HASH_LISTPACK, VALUE_HASH, FORM_LISTPACK},      {RDB_ZSET_LISTPACK, VALUE_ZSET, FORM_LISTPACK},
-    {RDB_SET_LISTPACK, VALUE_SET, FORM_LISTPACK},        {RDB_LIST_ZIPLIST, VALUE_LIST, FORM_ZIPLIST},
-    {RDB_HASH_LISTPACK_TTLS, VALUE_HASH, FORM_LISTPACK},
-};
-
-static const struct blob_form *form_of(uint8_t type) {
-    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++)
-        if (forms[i].type == type) return &forms[i];
-    return NULL;
-}
-
-bool rdb_blob_is_type(uint8_t type) {
-    return form_of(type) != NULL;
-}
-
 /* Elements of the string that make one of the value. */
-static unsigned step_of(const struct blob_form *f) {
-    if (f->type == RDB_HASH_LISTPACK_TTLS) return 3;
-    return f->value == VALUE_SET || f->value == VALUE_LIST ? 1 : 2;
+static unsigned step_of(const struct rdb_blob_form *f) {
+    return 1u + (f->collection->has_value || f->collection->has_score) + (f->deadlines_valid != NULL);
 }
 
 /* --- what a listpack must be to be copied --- */
@@ -120,7 +95,7 @@ static bool in_order(const void *lp) {
 
 /* Whatever form it has, one element after the other. */
 struct source {
-    const struct blob_form *form;
+    const struct rdb_blob_form *form;
     const void *bytes;
     uint32_t at;   /* listpack: offset, intset: index */
     bool unsorted; /* an intset that is not in order */
@@ -129,12 +104,12 @@ struct source {
 
 static bool source_next(struct source *s, char *scratch, struct slice *out) {
     switch (s->form->form) {
-    case FORM_LISTPACK:
+    case BLOB_LISTPACK:
         if (s->at == 0) return false;
         *out = listpack_get(s->bytes, s->at, scratch);
         s->at = listpack_next(s->bytes, s->at);
         return true;
-    case FORM_INTSET:
+    case BLOB_INTSET:
         if (s->at == intset_count(s->bytes)) return false;
         *out = (struct slice){scratch, num_format_int64(scratch, intset_get(s->bytes, s->at++))};
         return true;
@@ -150,19 +125,19 @@ static bool take_deadline(struct source *s, int64_t *deadline_ms) {
     return number;
 }
 
-static enum rdb_status build(struct rdb_build *b, const struct rdb_rules *rules, struct slice key,
+static enum rdb_status build(struct rdb_build *b, const struct value_rules *rules, struct slice key,
                              struct source *s, uint64_t count, struct rdb_in *in, struct entry **out) {
-    rdb_build_begin(b, rules, s->form->value, key, count);
-    b->dup_of = s->form->form == FORM_LISTPACK ? "a listpack" : NULL;
-    b->dated = s->form->type == RDB_HASH_LISTPACK_TTLS;
-    b->twice = rules->mends && s->form->form == FORM_LISTPACK && s->form->value == VALUE_HASH &&
-               any_twice(s->bytes, step_of(s->form), rules->hash.secret);
+    rdb_build_begin(b, rules, s->form->collection, key, count);
+    b->dup_of = s->form->form == BLOB_LISTPACK ? "a listpack" : NULL;
+    b->dated = s->form->deadlines_valid != NULL;
+    b->twice = rules->mends && s->form->form == BLOB_LISTPACK && b->collection->has_value &&
+               any_twice(s->bytes, step_of(s->form), rules->secret);
     for (uint64_t i = 0; i < count; i++) {
         struct rdb_text *text = rdb_build_slot(b);
         bool there = source_next(s, text->digits, &text->s);
-        if (b->type == VALUE_HASH) there = there && source_next(s, text[1].digits, &text[1].s);
+        if (b->collection->has_value) there = there && source_next(s, text[1].digits, &text[1].s);
         if (b->dated) there = there && take_deadline(s, &b->deadline[b->held]);
-        if (b->type == VALUE_ZSET) {
+        if (b->collection->has_score) {
             char digits[LEGACY_SCRATCH];
             struct slice score;
             must(source_next(s, digits, &score));
@@ -185,31 +160,26 @@ bad:
 
 /* Whether it can be taken as it is; if not, it is damage, or, where the rules say so, taken apart: as long as
  * nobody asks it to, Redis loads such values without a look. */
-static bool listpack_is_sound(const struct blob_form *f, const void *lp, const struct rdb_rules *rules,
+static bool listpack_is_sound(const struct rdb_blob_form *f, const void *lp, const struct value_rules *rules,
                               struct rdb_in *in) {
-    if (f->value == VALUE_ZSET && !in_order(lp)) return rdb_fail(in, "a sorted set is out of order");
-    return !any_twice(lp, step_of(f), rules->hash.secret) || rdb_fail(in, "a listpack with dup elements");
+    if (f->collection->has_score && !in_order(lp)) return rdb_fail(in, "a sorted set is out of order");
+    return !any_twice(lp, step_of(f), rules->secret) || rdb_fail(in, "a listpack with dup elements");
 }
 
 /* Whether a value of so many elements stays what it is. */
-static bool is_copied(const struct blob_form *f, uint64_t count, size_t bytes,
-                      const struct rdb_rules *rules) {
-    size_t most = f->form == FORM_INTSET   ? rules->set.intset_entries_max
-                  : f->value == VALUE_HASH ? rules->hash.listpack_entries_max
-                  : f->value == VALUE_SET  ? rules->set.listpack_entries_max
-                                           : rules->zset.listpack_entries_max;
-    return f->form <= FORM_INTSET && count <= most && bytes <= COPIED_BYTES_MAX;
+static bool is_copied(const struct rdb_blob_form *f, uint64_t count, size_t bytes) {
+    return f->form <= BLOB_INTSET && count <= f->copied_max && bytes <= COPIED_BYTES_MAX;
 }
 
 /* Checks that the string is well-formed and makes it ready to be read; *count: its elements. */
 static bool source_open(struct source *s, struct slice blob, uint64_t *count, struct rdb_in *in) {
     switch (s->form->form) {
-    case FORM_LISTPACK:
+    case BLOB_LISTPACK:
         if (!listpack_valid(blob.ptr, blob.len, true)) return rdb_fail(in, "it is not well-formed");
         s->at = listpack_first(blob.ptr);
         *count = listpack_count(blob.ptr);
         return true;
-    case FORM_INTSET: {
+    case BLOB_INTSET: {
         static const char empty[INTSET_EMPTY_BYTES - 4];
         *count = 0;
         if (blob.len == INTSET_EMPTY_BYTES && memcmp(blob.ptr + 4, empty, sizeof(empty)) == 0) return true;
@@ -219,7 +189,7 @@ static bool source_open(struct source *s, struct slice blob, uint64_t *count, st
         return true;
     }
     default:
-        if (!legacy_open(&s->legacy, s->form->form == FORM_ZIPMAP ? LEGACY_ZIPMAP : LEGACY_ZIPLIST, blob))
+        if (!legacy_open(&s->legacy, s->form->form == BLOB_ZIPMAP ? LEGACY_ZIPMAP : LEGACY_ZIPLIST, blob))
             return rdb_fail(in, "it is not well-formed");
         *count = s->legacy.count;
         return true;
@@ -227,25 +197,24 @@ static bool source_open(struct source *s, struct slice blob, uint64_t *count, st
 }
 
 /* Says of which kind of string a failure tells, in the words that Redis's logs have. Returns RDB_BAD. */
-static enum rdb_status blame(const struct blob_form *f, struct rdb_in *in) {
-    static const char *const kinds[VALUE_TYPES] = {
-        [VALUE_LIST] = "List ", [VALUE_SET] = "Set ", [VALUE_ZSET] = "Zset ", [VALUE_HASH] = "Hash "};
-    static const char *const names[] = {[FORM_LISTPACK] = "listpack",
-                                        [FORM_INTSET] = "Intset",
-                                        [FORM_ZIPLIST] = "ziplist",
-                                        [FORM_ZIPMAP] = "Zipmap"};
+static enum rdb_status blame(const struct rdb_blob_form *f, struct rdb_in *in) {
+    static const char *const names[] = {[BLOB_LISTPACK] = "listpack",
+                                        [BLOB_INTSET] = "Intset",
+                                        [BLOB_ZIPLIST] = "ziplist",
+                                        [BLOB_ZIPMAP] = "Zipmap"};
     char reason[sizeof(in->error)];
-    bool alone = f->form == FORM_INTSET || f->form == FORM_ZIPMAP;
+    bool alone = f->form == BLOB_INTSET || f->form == BLOB_ZIPMAP;
     memcpy(reason, in->error, sizeof(reason));
-    rdb_fail(in, "%s%s integrity check failed: %.100s", alone ? "" : kinds[f->value], names[f->form], reason);
+    rdb_fail(in, "%s%s%s integrity check failed: %.100s", alone ? "" : f->collection->label, alone ? "" : " ",
+             names[f->form], reason);
     return RDB_BAD;
 }
 
-static enum rdb_status read_blob(struct rdb_build *b, const struct rdb_rules *rules, uint8_t type,
-                                 struct slice key, struct slice blob, struct rdb_in *in, struct entry **out) {
-    struct source s = {.form = form_of(type), .bytes = blob.ptr};
+static enum rdb_status read_blob(struct rdb_build *b, const struct value_rules *rules,
+                                 const struct rdb_blob_form *form, struct slice key, struct slice blob,
+                                 struct rdb_in *in, struct entry **out) {
+    struct source s = {.form = form, .bytes = blob.ptr};
     uint64_t count;
-    must(s.form);
     if (!source_open(&s, blob, &count, in)) return RDB_BAD;
     if (count == 0) return RDB_EMPTY;
     if (s.unsorted && !rules->mends) {
@@ -257,14 +226,13 @@ static enum rdb_status read_blob(struct rdb_build *b, const struct rdb_rules *ru
         return RDB_BAD;
     }
     count /= step_of(s.form);
-    bool dated = type == RDB_HASH_LISTPACK_TTLS, sorted = true;
-    if (dated && !hash_triples_valid(blob.ptr, &sorted)) {
+    bool dated = form->deadlines_valid != NULL, sorted = true;
+    if (dated && !form->deadlines_valid(blob.ptr, &sorted)) {
         rdb_fail(in, "the deadline of a field is not a time");
         return RDB_BAD;
     }
-    if (!sorted || !is_copied(s.form, count, blob.len, rules))
-        return build(b, rules, key, &s, count, in, out);
-    bool sound = s.form->form == FORM_LISTPACK ? listpack_is_sound(s.form, blob.ptr, rules, in) : !s.unsorted;
+    if (!sorted || !is_copied(form, count, blob.len)) return build(b, rules, key, &s, count, in, out);
+    bool sound = s.form->form == BLOB_LISTPACK ? listpack_is_sound(s.form, blob.ptr, rules, in) : !s.unsorted;
     if (!sound && !rules->mends) return RDB_BAD;
     if (!sound) {
         enum rdb_status status = build(b, rules, key, &s, count, in, out);
@@ -272,24 +240,24 @@ static enum rdb_status read_blob(struct rdb_build *b, const struct rdb_rules *ru
         return status;
     }
     if (dated) {
-        *out = hash_of_triples(key, blob);
+        *out = form->copy_dated(key, blob);
         return RDB_DONE;
     }
-    *out = entry_create(s.form->value, s.form->form == FORM_INTSET ? ENC_INTSET : ENC_LISTPACK, key,
+    *out = entry_create(form->collection->type, s.form->form == BLOB_INTSET ? ENC_INTSET : ENC_LISTPACK, key,
                         ENTRY_NO_DEADLINE, blob.ptr, blob.len);
     return RDB_DONE;
 }
 
-enum rdb_status rdb_blob_read(struct rdb_build *b, const struct rdb_rules *rules, uint8_t type,
-                              struct slice key, struct slice blob, struct rdb_in *in, struct entry **out) {
-    enum rdb_status status = read_blob(b, rules, type, key, blob, in, out);
-    return status == RDB_BAD ? blame(form_of(type), in) : status;
+enum rdb_status rdb_blob_read(struct rdb_build *b, const struct value_rules *rules,
+                              const struct rdb_blob_form *form, struct slice key, struct slice blob,
+                              struct rdb_in *in, struct entry **out) {
+    enum rdb_status status = read_blob(b, rules, form, key, blob, in, out);
+    return status == RDB_BAD ? blame(form, in) : status;
 }
 
-bool rdb_blob_append(struct rdb_build *b, uint8_t type, struct slice blob, struct rdb_in *in) {
-    static const struct blob_form nodes[] = {{RDB_LIST_QUICKLIST, VALUE_LIST, FORM_ZIPLIST},
-                                             {RDB_LIST_QUICKLIST_2, VALUE_LIST, FORM_LISTPACK}};
-    struct source s = {.form = &nodes[type == RDB_LIST_QUICKLIST_2], .bytes = blob.ptr};
+bool rdb_blob_append(struct rdb_build *b, const struct rdb_blob_form *form, struct slice blob,
+                     struct rdb_in *in) {
+    struct source s = {.form = form, .bytes = blob.ptr};
     uint64_t count;
     if (!source_open(&s, blob, &count, in)) {
         blame(s.form, in);

@@ -1,19 +1,28 @@
-/* Values that a file holds as one string: listpacks and intsets, which are checked and copied as they are
- * where the configuration would make them so, and the older forms, which are read element by element. */
+/* Collections that a file holds as one string. Listpacks and intsets are checked, and copied as they are if
+ * the configuration would encode them so. The older forms are read element by element. */
 #ifndef TORC_PERSIST_RDB_BLOB_H
 #define TORC_PERSIST_RDB_BLOB_H
 
 #include "server/value/rdb_build.h"
 
-/* Whether values of this type (enum rdb_type) are such a string. */
-bool rdb_blob_is_type(uint8_t type);
+struct rdb_blob_form {
+    const struct rdb_collection *collection;
+    enum { BLOB_LISTPACK, BLOB_INTSET, BLOB_ZIPLIST, BLOB_ZIPMAP } form;
+    size_t copied_max; /* a listpack or intset with more elements is taken apart */
+    /* Both NULL, unless a deadline (0: none) follows each element of a listpack. The first checks those, and
+     * says whether they are in the order of the small encoding; the second copies such a listpack. */
+    bool (*deadlines_valid)(const void *listpack, bool *sorted);
+    struct entry *(*copy_dated)(struct slice key, struct slice listpack);
+};
+
 /* Makes *out (the caller's) of the string, with the help of `b`, which is unused before and after. RDB_DONE,
  * RDB_EMPTY, or RDB_BAD with the reason in `in`. */
-enum rdb_status rdb_blob_read(struct rdb_build *b, const struct rdb_rules *rules, uint8_t type,
-                              struct slice key, struct slice blob, struct rdb_in *in, struct entry **out);
+enum rdb_status rdb_blob_read(struct rdb_build *b, const struct value_rules *rules,
+                              const struct rdb_blob_form *form, struct slice key, struct slice blob,
+                              struct rdb_in *in, struct entry **out);
 
-/* Adds the elements of a list's node, a ziplist or listpack by the list's type, to `b`. False: it is damaged.
- */
-bool rdb_blob_append(struct rdb_build *b, uint8_t type, struct slice blob, struct rdb_in *in);
+/* Adds the elements of one node, each a single string, to `b`. False: the node is damaged. */
+bool rdb_blob_append(struct rdb_build *b, const struct rdb_blob_form *form, struct slice blob,
+                     struct rdb_in *in);
 
 #endif

@@ -6,23 +6,26 @@
 #ifndef TORC_PERSIST_RDB_BUILD_H
 #define TORC_PERSIST_RDB_BUILD_H
 
-#include "server/keyspace/rules.h"
 #include "server/rdb/rdb_in.h"
+#include "server/value/value.h"
 
-struct rdb_rules {
-    bool mends; /* what Redis tolerates in a file, and has served since, is put right instead of refused */
-    struct hash_rules hash;
-    struct list_rules list;
-    struct set_rules set;
-    struct zset_rules zset;
+struct rdb_build;
+
+/* The elements of a type that is read this way. */
+struct rdb_collection {
+    enum value_type type;
+    const char *label;         /* in messages, as Redis's logs have it */
+    bool has_value, has_score; /* beside its name, an element has one of these or neither */
+    bool may_repeat;           /* elements need not differ, and their number is not known ahead */
+    /* Adds the held elements to b->entry, which it creates at first. Returns how many were new. */
+    size_t (*add)(struct rdb_build *b);
 };
-struct rdb_rules rdb_rules_of(const struct keyspace *ks); /* for files: it mends */
 
 #define RDB_GROUP 16
 
 struct rdb_build {
-    const struct rdb_rules *rules; /* borrowed, as is the key */
-    enum value_type type;
+    const struct value_rules *rules; /* borrowed, as is the key */
+    const struct rdb_collection *collection;
     struct slice key;
     uint64_t expected, added; /* elements that are to come in all (of a list, unknown); that are in */
     struct entry *entry;      /* owned; NULL until the first group */
@@ -37,11 +40,11 @@ struct rdb_build {
 };
 
 /* Zero-initialised before the first use. */
-void rdb_build_begin(struct rdb_build *b, const struct rdb_rules *rules, enum value_type type,
-                     struct slice key, uint64_t expected);
+void rdb_build_begin(struct rdb_build *b, const struct value_rules *rules,
+                     const struct rdb_collection *collection, struct slice key, uint64_t expected);
 /* Where the next element is to be put: the text of a member or field, and the one after it for a value. */
 static inline struct rdb_text *rdb_build_slot(struct rdb_build *b) {
-    return b->text + (b->type == VALUE_HASH ? 2 * b->held : b->held);
+    return b->text + (b->collection->has_value ? 2 * b->held : b->held);
 }
 /* The slot was filled. False, with the reason in `in`: the value is damaged. */
 bool rdb_build_added(struct rdb_build *b, struct rdb_in *in);

@@ -1,26 +1,24 @@
-/* See rdb_read.h. An element is read whole or not at all: where its bytes are not all there, reading goes
- * back to its beginning, so that nothing but the elements held in `build` and the count of those to come has
- * to be kept between two steps. */
+/* Finds the type that reads a value, and has the steps that several types share (see rdb_read.h). Where the
+ * bytes of an element are not all there, reading goes back to its beginning. So only the elements held in
+ * `build` and the count of those to come are kept between two steps. */
 #include "server/value/rdb_read.h"
 #include "common/base/panic.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_module.h"
-#include "server/types/string/string.h"
-#include "server/value/rdb_blob.h"
-#include "server/value/value.h"
 
-void rdb_value_begin(struct rdb_value *v, const struct rdb_rules *rules, uint8_t type, struct slice key) {
-    must(v->entry == NULL);
+void rdb_value_begin(struct rdb_value *v, const struct value_rules *rules, uint8_t type, struct slice key) {
+    must(v->entry == NULL && v->state == NULL);
     v->rules = rules;
     v->type = type;
     v->key = key;
+    v->reader = NULL;
     v->counted = false;
     v->left = 0;
-    v->build.mended = v->stream.mended = NULL;
+    v->build.mended = NULL;
 }
 
 const char *rdb_value_mended(const struct rdb_value *v) {
-    return v->stream.mended ? v->stream.mended : v->build.mended;
+    return v->build.mended;
 }
 
 struct entry *rdb_value_take(struct rdb_value *v) {
@@ -32,10 +30,9 @@ struct entry *rdb_value_take(struct rdb_value *v) {
 
 void rdb_value_drop(struct rdb_value *v) {
     rdb_build_drop(&v->build);
-    rdb_stream_drop(&v->stream);
-    rdb_long_drop(&v->whole);
+    if (v->state) v->reader->read_drop(v);
     if (v->entry) value_free(v->entry);
-    v->entry = NULL;
+    v->state = v->entry = NULL;
 }
 
 void rdb_value_deinit(struct rdb_value *v) {
@@ -44,95 +41,64 @@ void rdb_value_deinit(struct rdb_value *v) {
     rdb_text_deinit(&v->text);
 }
 
-/* --- values of one string --- */
+/* --- finding the type --- */
 
-static enum rdb_status read_long(struct rdb_value *v, struct rdb_in *in) {
-    enum rdb_status status = rdb_long_step(&v->whole, in);
-    if (status != RDB_DONE) return status;
-    struct heap_string *heap = rdb_long_take(&v->whole);
-    v->entry = string_create_heap(v->key, heap, ENTRY_NO_DEADLINE);
-    string_heap_release(heap);
-    return RDB_DONE;
-}
-
-/* The first byte of lengths from 16384 on, and of what is compressed. */
-static bool may_be_long(const struct rdb_in *in) {
-    return in->at < in->end && (*in->at == RDB_LENGTH_32 || *in->at == RDB_LENGTH_64 ||
-                                *in->at == (RDB_LENGTH_ENCODED | RDB_LZF));
-}
-
-static enum rdb_status read_string(struct rdb_value *v, struct rdb_in *in) {
-    const uint8_t *start = in->at;
-    if (unlikely(v->whole.heap != NULL)) return read_long(v, in);
-    if (v->type == RDB_STRING && may_be_long(in)) {
-        if (rdb_long_begin(&v->whole, in)) return read_long(v, in);
-        if (in->status == RDB_BAD) return RDB_BAD;
+static bool find_module(struct rdb_value *v, struct rdb_in *in) {
+    char name[RDB_MODULE_NAME_CHARS + 1];
+    if (!rdb_get_module_id(in, name, &v->module_version)) return false;
+    for (int t = 0; t < VALUE_TYPES; t++) {
+        const struct rdb_ops *ops = type_tables[t]->rdb;
+        if (ops->module && strcmp(ops->module, name) == 0) v->reader = ops;
     }
-    if (v->type == RDB_HASH_LISTPACK_TTLS && !rdb_get_u64(in, &v->earliest)) return rdb_in_rewind(in, start);
-    if (!rdb_get_text(in, &v->text)) return rdb_in_rewind(in, start);
-    if (v->type != RDB_STRING)
-        return rdb_blob_read(&v->build, v->rules, v->type, v->key, v->text.s, in, &v->entry);
-    v->entry = string_create(v->key, v->text.s, ENTRY_NO_DEADLINE);
-    return RDB_DONE;
+    return v->reader || rdb_refuse_module_value(in, name);
 }
 
-/* --- values of elements --- */
-
-/* How far it lies behind the earliest one, plus one; 0: none. */
-static bool read_deadline(struct rdb_value *v, struct rdb_in *in) {
-    uint64_t behind;
-    if (!rdb_get_length(in, &behind)) return false;
-    if (v->earliest > INT64_MAX || behind > INT64_MAX - v->earliest)
-        return rdb_fail(in, "the deadline of a field is out of range");
-    v->build.deadline[v->build.held] = behind ? (int64_t)(v->earliest + behind - 1) : ENTRY_NO_DEADLINE;
-    return true;
-}
-
-static bool read_valkey_deadline(struct rdb_value *v, struct rdb_in *in) {
-    uint64_t deadline_ms;
-    if (!rdb_get_u64(in, &deadline_ms)) return false;
-    bool dated = deadline_ms != UINT64_MAX;
-    if (dated && deadline_ms > INT64_MAX) return rdb_fail(in, "the deadline of a field is out of range");
-    v->build.deadline[v->build.held] = dated ? (int64_t)deadline_ms : ENTRY_NO_DEADLINE;
-    return true;
-}
-
-static bool read_element(struct rdb_value *v, struct rdb_in *in) {
-    struct rdb_build *b = &v->build;
-    struct rdb_text *text = rdb_build_slot(b);
-    if (v->type == RDB_HASH_FIELD_TTLS && !read_deadline(v, in)) return false;
-    if (!rdb_get_text(in, text)) return false;
+static bool find_reader(struct rdb_value *v, struct rdb_in *in) {
+    /* From this code on, Redis and Valkey have different types. */
+    bool foreign = v->type >= RDB_HASH_VALKEY_TTLS && v->valkey != (v->type == RDB_HASH_VALKEY_TTLS);
+    if (foreign || v->type >= 64) return rdb_fail(in, "unknown value type %d", v->type);
+    for (int t = 0; t < VALUE_TYPES; t++) {
+        if (!(type_tables[t]->rdb->codes & RDB_CODE_BIT(v->type))) continue;
+        v->reader = type_tables[t]->rdb;
+        return true;
+    }
     switch (v->type) {
-    case RDB_HASH:
-    case RDB_HASH_FIELD_TTLS: return rdb_get_text(in, text + 1);
-    case RDB_HASH_VALKEY_TTLS: return rdb_get_text(in, text + 1) && read_valkey_deadline(v, in);
-    case RDB_ZSET: return rdb_get_digits(in, &b->score[b->held]);
-    case RDB_ZSET_2: return rdb_get_double(in, &b->score[b->held]);
-    default: return true;
+    case RDB_MODULE_2: return find_module(v, in);
+    case RDB_MODULE: return rdb_fail(in, "it is a value of a module as a release candidate wrote it");
+    case RDB_ARRAY: return rdb_refuse(in, RDB_UNSUPPORTED, "it is an array, and that type is not supported");
+    default: return rdb_fail(in, "unknown value type %d", v->type);
     }
 }
 
-static bool read_count(struct rdb_value *v, enum value_type type, struct rdb_in *in) {
-    bool dated = v->type == RDB_HASH_FIELD_TTLS;
-    unsigned each = v->type == RDB_ZSET_2 ? 9 : type == VALUE_SET || type == VALUE_LIST ? 1 : dated ? 3 : 2;
+enum rdb_status rdb_value_step(struct rdb_value *v, struct rdb_in *in, size_t budget) {
     const uint8_t *start = in->at;
-    if ((dated && !rdb_get_u64(in, &v->earliest)) || !rdb_get_count(in, each, &v->left)) {
+    if (v->reader == NULL && !find_reader(v, in)) return rdb_in_rewind(in, start);
+    return v->reader->read_step(v, in, budget);
+}
+
+/* --- layouts --- */
+
+bool rdb_read_count(struct rdb_value *v, const struct rdb_elements *layout, struct rdb_in *in) {
+    const uint8_t *start = in->at;
+    if (v->counted) return true;
+    if ((layout->has_earliest && !rdb_get_u64(in, &v->earliest)) ||
+        !rdb_get_count(in, layout->bytes_min, &v->left)) {
         rdb_in_rewind(in, start);
         return false;
     }
     v->counted = true;
-    if (v->left) rdb_build_begin(&v->build, v->rules, type, v->key, v->left);
-    v->build.dated = dated || v->type == RDB_HASH_VALKEY_TTLS;
+    if (v->left) rdb_build_begin(&v->build, v->rules, layout->collection, v->key, v->left);
+    v->build.dated = layout->dated;
     return true;
 }
 
-static enum rdb_status read_elements(struct rdb_value *v, enum value_type type, struct rdb_in *in,
-                                     size_t budget) {
-    if (!v->counted && !read_count(v, type, in)) return in->status;
+enum rdb_status rdb_read_elements(struct rdb_value *v, const struct rdb_elements *layout, struct rdb_in *in,
+                                  size_t budget) {
+    if (!rdb_read_count(v, layout, in)) return in->status;
     if (v->left == 0) return RDB_EMPTY;
     for (; v->left && budget; v->left--, budget--) {
         const uint8_t *start = in->at;
-        if (!read_element(v, in)) {
+        if (!(layout->read ? layout->read(v, in) : rdb_get_text(in, rdb_build_slot(&v->build)))) {
             rdb_in_rewind(in, start);
             /* The window may go, and with it the bytes of what is held. */
             if (in->status == RDB_SHORT && !rdb_build_flush(&v->build, in)) return RDB_BAD;
@@ -145,69 +111,9 @@ static enum rdb_status read_elements(struct rdb_value *v, enum value_type type, 
     return v->entry ? RDB_DONE : RDB_BAD;
 }
 
-/* --- lists of nodes --- */
-
-static bool read_node(struct rdb_value *v, struct rdb_in *in) {
-    struct rdb_build *b = &v->build;
-    uint64_t container = RDB_NODE_PACKED;
-    if (v->type == RDB_LIST_QUICKLIST_2 && !rdb_get_length(in, &container)) return false;
-    if (!rdb_get_text(in, &v->text)) return false;
-    if (container == RDB_NODE_PACKED) return rdb_blob_append(b, v->type, v->text.s, in);
-    if (container != RDB_NODE_PLAIN) return rdb_fail(in, "unknown container %d", (int)container);
-    if (v->text.s.len == 0) return rdb_fail(in, "a plain node without bytes"); /* nobody writes one */
-    rdb_build_slot(b)->s = v->text.s;
-    return rdb_build_added(b, in) && rdb_build_flush(b, in);
-}
-
-/* A node counts as one element of the budget. */
-static enum rdb_status read_nodes(struct rdb_value *v, struct rdb_in *in, size_t budget) {
-    if (!v->counted && !read_count(v, VALUE_LIST, in)) return in->status;
-    for (; v->left && budget; v->left--, budget--) {
-        const uint8_t *start = in->at;
-        if (!read_node(v, in)) return rdb_in_rewind(in, start);
-    }
-    if (v->left) return RDB_AGAIN;
-    if (v->build.entry == NULL) return RDB_EMPTY;
-    v->entry = rdb_build_finish(&v->build, in);
-    return RDB_DONE;
-}
-
-static enum rdb_status fail_unknown_type(const struct rdb_value *v, struct rdb_in *in) {
-    rdb_fail(in, "unknown value type %d", v->type);
-    return RDB_BAD;
-}
-
-enum rdb_status rdb_value_step(struct rdb_value *v, struct rdb_in *in, size_t budget) {
+enum rdb_status rdb_read_blob(struct rdb_value *v, const struct rdb_blob_form *form, struct rdb_in *in) {
     const uint8_t *start = in->at;
-    /* From this number on, Redis and Valkey have different types. */
-    if (unlikely(v->type >= RDB_HASH_VALKEY_TTLS) && v->valkey != (v->type == RDB_HASH_VALKEY_TTLS))
-        return fail_unknown_type(v, in);
-    switch (v->type) {
-    case RDB_STRING: return read_string(v, in);
-    case RDB_LIST: return read_elements(v, VALUE_LIST, in, budget);
-    case RDB_LIST_QUICKLIST:
-    case RDB_LIST_QUICKLIST_2: return read_nodes(v, in, budget);
-    case RDB_SET: return read_elements(v, VALUE_SET, in, budget);
-    case RDB_HASH:
-    case RDB_HASH_VALKEY_TTLS:
-    case RDB_HASH_FIELD_TTLS: return read_elements(v, VALUE_HASH, in, budget);
-    case RDB_ZSET:
-    case RDB_ZSET_2: return read_elements(v, VALUE_ZSET, in, budget);
-    case RDB_STREAM:
-    case RDB_STREAM_2:
-    case RDB_STREAM_3:
-    case RDB_STREAM_4:
-    case RDB_STREAM_5:
-        v->stream.mends = v->rules->mends;
-        return rdb_stream_step(&v->stream, v->type, v->key, in, budget, &v->entry);
-    case RDB_ARRAY:
-        rdb_refuse(in, RDB_UNSUPPORTED, "it is an array, and that type is not supported");
-        return RDB_BAD;
-    case RDB_MODULE_2: rdb_refuse_module_value(in); return rdb_in_rewind(in, start);
-    case RDB_MODULE:
-        rdb_fail(in, "it is a value of a module as a release candidate wrote it");
-        return RDB_BAD;
-    default: break;
-    }
-    return rdb_blob_is_type(v->type) ? read_string(v, in) : fail_unknown_type(v, in);
+    if ((form->deadlines_valid && !rdb_get_u64(in, &v->earliest)) || !rdb_get_text(in, &v->text))
+        return rdb_in_rewind(in, start);
+    return rdb_blob_read(&v->build, v->rules, form, v->key, v->text.s, in, &v->entry);
 }

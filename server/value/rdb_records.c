@@ -13,7 +13,7 @@ static void forget_attributes(struct rdb_records *r) {
     r->lost_metadata[0] = 0;
 }
 
-void rdb_records_init(struct rdb_records *r, const struct rdb_rules *rules, const struct rdb_sink *sink) {
+void rdb_records_init(struct rdb_records *r, const struct value_rules *rules, const struct rdb_sink *sink) {
     *r = (struct rdb_records){.rules = rules, .sink = sink};
     forget_attributes(r);
 }

@@ -23,14 +23,14 @@ struct rdb_sink {
     bool (*database)(void *owner, uint64_t index, struct rdb_in *in);
     bool (*key)(void *owner, const struct rdb_key *key, struct rdb_in *in);
     void (*empty_key)(void *owner, struct slice key); /* a collection without elements: left out */
-    /* A key's value was put right, as said (rdb_rules.mends); before `key`. NULL: nobody cares. */
+    /* A key's value was put right, as said (value_rules.mends); before `key`. NULL: nobody cares. */
     void (*mended)(void *owner, struct slice key, const char *how);
     void (*aux)(void *owner, struct slice name, struct slice value);
     bool (*function)(void *owner, struct slice library, struct rdb_in *in);
 };
 
 struct rdb_records {
-    const struct rdb_rules *rules; /* borrowed, as is the sink */
+    const struct value_rules *rules; /* borrowed, as is the sink */
     const struct rdb_sink *sink;
     int version; /* 0: the header was not read yet */
     int db_index;
@@ -46,7 +46,7 @@ struct rdb_records {
     uint64_t checksum; /* after RDB_DONE: what the file says; 0: nothing */
 };
 
-void rdb_records_init(struct rdb_records *r, const struct rdb_rules *rules, const struct rdb_sink *sink);
+void rdb_records_init(struct rdb_records *r, const struct value_rules *rules, const struct rdb_sink *sink);
 void rdb_records_deinit(struct rdb_records *r);
 /* Reads up to `budget` records or elements. RDB_DONE: `in` stands behind the end. */
 enum rdb_status rdb_records_step(struct rdb_records *r, struct rdb_in *in, size_t budget);

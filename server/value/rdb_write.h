@@ -1,28 +1,33 @@
-/* Writing values as RDB, in the lowest version that carries them or in the one that is asked for. */
+/* Writes values as RDB, in the lowest version that holds them or in the one that is asked for. */
 #ifndef TORC_PERSIST_RDB_WRITE_H
 #define TORC_PERSIST_RDB_WRITE_H
 
 #include "server/rdb/rdb_out.h"
-#include "server/value/entry.h"
+#include "server/value/value.h"
 
-struct pack;
-
-/* The version that a value needs; never less than `version`. */
-int rdb_version_for(const struct entry *e, int version);
-/* The type (enum rdb_type) that stands before the value in a file of that version. */
+/* The version that values with these traits need; never less than `version`. */
+int rdb_version_of_traits(unsigned traits, int version);
+static inline int rdb_version_for(const struct entry *e, int version) {
+    return rdb_version_of_traits(value_traits(e), version);
+}
+/* The code (enum rdb_type) that stands before the value in a file of that version. */
 uint8_t rdb_type_of(const struct entry *e, int version);
-/* The type of a large hash whose fields have deadlines. */
-uint8_t rdb_dated_hash_type(int version);
-struct rdb_dated_fields {
-    struct rdb_out *out;
-    uint8_t type;     /* from rdb_dated_hash_type */
-    int64_t earliest; /* no deadline is earlier */
+/* The value behind that code. */
+void rdb_put_value(struct rdb_out *out, const struct entry *e, uint8_t code);
+
+/* The same in steps. Zero-initialised before each value. */
+struct rdb_progress {
+    struct value_head head;
+    uint64_t cursor;
 };
-/* One field of such a hash. `fields` is a struct rdb_dated_fields. */
-void rdb_put_dated_field(void *fields, struct slice field, struct slice value, int64_t deadline_ms);
-/* A node of a list, as RDB_LIST_QUICKLIST_2 has it. */
-void rdb_put_pack(struct rdb_out *out, const struct pack *p);
-/* The value behind its type. */
-void rdb_put_value(struct rdb_out *out, const struct entry *e, int version);
+/* Writes about so many elements, and returns true after the last one. Between two steps the value may move,
+ * but not change. */
+bool rdb_put_step(struct rdb_out *out, const struct entry *e, uint8_t code, struct rdb_progress *progress,
+                  size_t elements);
+
+/* For the types: an rdb_ops.put_head for a value that begins with its count. */
+void rdb_put_count(const struct rdb_writer *w);
+/* The entry's payload as one string: a listpack or an intset. */
+void rdb_put_payload(struct rdb_out *out, const struct entry *e);
 
 #endif

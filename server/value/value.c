@@ -3,34 +3,27 @@
 #include "server/value/value.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
-#include "server/types/hash/hash.h"
-#include "server/types/list/list.h"
-#include "server/types/set/set.h"
-#include "server/types/stream/stream.h"
-#include "server/types/string/string.h"
-#include "server/types/zset/zset.h"
 
-static const struct value_ops *const by_type[VALUE_TYPES] = {
-    [VALUE_STRING] = &string_ops, [VALUE_LIST] = &list_ops, [VALUE_ZSET] = &zset_ops,
-    [VALUE_HASH] = &hash_ops,     [VALUE_SET] = &set_ops,   [VALUE_STREAM] = &stream_ops,
-};
+#define DECLARE_TABLE(NAME, name) extern const struct type_table name##_type;
+#define LIST_TABLE(NAME, name)    &name##_type,
+VALUE_TYPE_LIST(DECLARE_TABLE)
+const struct type_table *const type_tables[VALUE_TYPES] = {VALUE_TYPE_LIST(LIST_TABLE)};
 
-const struct value_ops *value_ops(enum value_type type) {
-    must(type < VALUE_TYPES && by_type[type] != NULL);
-    return by_type[type];
-}
-
-static bool has_pointer(const struct entry *e) {
-    return entry_encoding(e) == ENC_HEAP || entry_encoding(e) == ENC_TREE ||
-           entry_encoding(e) == ENC_COMPRESSED;
+bool value_type_by_name(struct slice name, enum value_type *out) {
+    for (unsigned t = 0; t < VALUE_TYPES; t++) {
+        if (!slice_is(name, type_tables[t]->name)) continue;
+        *out = t;
+        return true;
+    }
+    return false;
 }
 
 size_t value_effort(const struct entry *e) {
-    return has_pointer(e) ? value_ops(entry_type(e))->effort(e) : 1;
+    return entry_has_pointer(e) ? type_of(e)->storage->effort(e) : 1;
 }
 
 bool value_free_step(struct entry *e, size_t *budget) {
-    if (has_pointer(e) && !value_ops(entry_type(e))->release(e, budget)) return false;
+    if (entry_has_pointer(e) && !type_of(e)->storage->release(e, budget)) return false;
     if (*budget) --*budget;
     entry_free_shell(e);
     return true;
@@ -43,14 +36,14 @@ void value_free(struct entry *e) {
 }
 
 bool value_compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
-    return !has_pointer(e) || value_ops(entry_type(e))->compact(e, cursor, budget);
+    return !entry_has_pointer(e) || type_of(e)->storage->compact(e, cursor, budget);
 }
 
 size_t value_memory(const struct entry *e, size_t samples) {
-    size_t beyond = has_pointer(e) ? value_ops(entry_type(e))->memory(e, samples) : 0;
+    size_t beyond = entry_has_pointer(e) ? type_of(e)->storage->memory(e, samples) : 0;
     return slab_good_size(entry_size(e)) + beyond;
 }
 
 struct entry *value_copy(const struct entry *e, struct slice key, int64_t deadline_ms) {
-    return value_ops(entry_type(e))->copy(e, key, deadline_ms);
+    return type_of(e)->storage->copy(e, key, deadline_ms);
 }

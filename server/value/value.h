@@ -1,52 +1,19 @@
-/* What is done with a value without knowing its type: freeing, measuring, copying, naming.
- * Each type provides one table of these; value.c picks it by the entry's type. */
+/* What is done with a value of any type, through its table (type.h): freeing, measuring, copying, naming. */
 #ifndef TORC_TYPES_VALUE_H
 #define TORC_TYPES_VALUE_H
 
-#include "server/value/entry.h"
+#include "server/value/type.h"
 #include <stdbool.h>
 
-struct bucket;
-struct value_cursor;
-
-/* Giving back so many bytes takes as long as freeing one more allocation. What has elements of that size
- * looks at each of them to tell its effort, as long as that comes to less than VALUE_EFFORT_CLOSELY
- * otherwise. */
-#define VALUE_EFFORT_BYTES   ((size_t)16 << 10)
-#define VALUE_EFFORT_CLOSELY 64
-
-struct value_ops {
-    const char *name;                                    /* as TYPE answers */
-    const char *(*encoding_name)(const struct entry *e); /* as OBJECT ENCODING answers */
-    /* Roughly how many allocations it takes to free it; 1 for what is inline. */
-    size_t (*effort)(const struct entry *e);
-    /* Frees what the payload points to, up to `budget` allocations (decreased); true when nothing is left.
-     * Called only for ENC_HEAP, ENC_TREE and ENC_COMPRESSED; needs nothing but the entry, so a helper thread
-     * can do it. */
-    bool (*release)(struct entry *e, size_t *budget);
-    /* Moves what the payload points to out of slabs that are being evacuated (common/base/slab.h), until the
-     * budget is spent; true when it is through. Called for the same encodings as `release`. */
-    bool (*compact)(struct entry *e, struct value_cursor *cursor, size_t *budget);
-    /* Memory beyond the entry itself; with samples > 0 estimated from that many elements, 0: exact. */
-    size_t (*memory)(const struct entry *e, size_t samples);
-    /* A copy of the entry under another key with this deadline. */
-    struct entry *(*copy)(const struct entry *e, struct slice key, int64_t deadline_ms);
-    /* Of an ENC_TREE value: the table by which a member (or field) is found, under the hash of its name.
-     * NULL: the type has no such thing. */
-    const struct table *(*members)(const struct entry *e);
-    /* Of an ENC_TREE value: the tree in which the items of that table are ordered. NULL: they have no order.
-     */
-    const struct rank_tree *(*ranks)(const struct entry *e);
-};
-
-const struct value_ops *value_ops(enum value_type type);
-
 static inline const char *value_type_name(const struct entry *e) {
-    return value_ops(entry_type(e))->name;
+    return type_of(e)->name;
 }
 static inline const char *value_encoding_name(const struct entry *e) {
-    return value_ops(entry_type(e))->encoding_name(e);
+    return type_of(e)->storage->encoding_name(e);
 }
+/* The type that TYPE calls so, in any case; false: there is none. */
+bool value_type_by_name(struct slice name, enum value_type *out);
+
 size_t value_effort(const struct entry *e);
 /* Frees entry and value at once. */
 void value_free(struct entry *e);
@@ -56,5 +23,39 @@ bool value_free_step(struct entry *e, size_t *budget);
 bool value_compact(struct entry *e, struct value_cursor *cursor, size_t *budget);
 size_t value_memory(const struct entry *e, size_t samples);
 struct entry *value_copy(const struct entry *e, struct slice key, int64_t deadline_ms);
+
+/* The TRAIT_BIT that stands for the type's feature level; 0 for the base level. */
+static inline unsigned type_level_trait(const struct type_table *type) {
+    return type->feature_level ? TRAIT_BIT(TRAIT_LEVEL_1 - 1 + type->feature_level) : 0;
+}
+/* TRAIT_BIT of each trait of the value, its feature level among them. */
+static inline unsigned value_traits(const struct entry *e) {
+    const struct type_table *type = type_of(e);
+    return (type->traits ? type->traits(e) : 0) | type_level_trait(type);
+}
+/* The highest feature level among the traits. */
+static inline unsigned traits_feature_level(unsigned traits) {
+    return traits >> TRAIT_LEVEL_1 ? 32 - (unsigned)__builtin_clz(traits >> TRAIT_LEVEL_1)
+                                   : FEATURE_LEVEL_BASE;
+}
+
+/* The head without its count. */
+static inline struct value_head value_head_of(const struct entry *e) {
+    return (struct value_head){type_of(e), entry_encoding(e), e->flags, value_traits(e),
+                               0,          ENTRY_NO_DEADLINE};
+}
+static inline void value_each_piece(const struct entry *e, piece_visit *visit, void *arg) {
+    type_of(e)->pieces(e, 0, SIZE_MAX, visit, arg);
+}
+
+/* Nothing inside the value expires earlier; ENTRY_NO_DEADLINE: nothing does. */
+static inline int64_t value_next_deadline(const struct entry *e) {
+    bool expires = e->flags & (ENTRY_ELEMENTS_EXPIRE | ENTRY_STATE_EXPIRES);
+    return expires ? type_of(e)->expiry.next_deadline(e) : ENTRY_NO_DEADLINE;
+}
+/* Whether elements may have expired that readers would still see. */
+static inline bool value_may_be_due(const struct entry *e, int64_t now_ms) {
+    return entry_elements_expire(e) && type_of(e)->expiry.may_be_due(e, now_ms);
+}
 
 #endif

@@ -1,77 +1,52 @@
-/* The walk of one large value: hands out everything that it had when the walk began, exactly once and as it
- * was then, whatever is added, removed, changed meanwhile.
+/* The walk of one large value. It hands out each piece that the value had when the walk began, exactly once
+ * and as it was then, whatever is added, removed or changed meanwhile.
  *
- *      value_walk_step, node by node ─────────────────► element
- *      the type, before it changes an element ─────────┘  (the pre-image)
+ *      value_walk_step ──────────────────────────► piece
+ *      the type, just before it changes a piece ───┘  (the pre-image)
  *
- * Hashes and sets go by their table's buckets and marks, sorted sets by those of their tree: in no certain
- * order, since what is about to change comes early. Lists, streams and long strings come in their order
- * and in their turn: what is about to change is copied, and the walk keeps what was. But a group of a stream
- * may come early.
+ * A type whose pieces have an order copies a piece that is about to change, and tells it in its turn. A type
+ * whose pieces have none tells it at once: early.
  *
- * The walk holds the value's body, not its entry: the entry may be renamed or moved meanwhile. While it lasts
- * the body must not be freed. */
+ * The walk holds the value's body, not its entry, which may be renamed or moved meanwhile. The body must not
+ * be freed before the walk has ended. */
 #ifndef TORC_TYPES_VALUE_WALK_H
 #define TORC_TYPES_VALUE_WALK_H
 
-#include "server/ds/deque.h"
-#include "server/ds/rank_tree.h"
-#include "server/types/stream/stream_walk.h"
-#include "server/types/string/string_walk.h"
-#include "server/value/entry.h"
-
-struct items;
-
-/* One element, as it was at the beginning; or a piece of the value. Valid during the call. */
-struct value_element {
-    struct slice name;  /* a field or member; a piece of a string; the listpack of a stream's node */
-    struct slice value; /* of a field */
-    double score;
-    int64_t deadline_ms;            /* of a field; ENTRY_NO_DEADLINE if it has none */
-    const struct pack *pack;        /* of a list: the elements in one */
-    struct stream_id id;            /* of a stream's node */
-    const struct stream_head *head; /* of a stream, once, behind all nodes; NULL: not this */
-    const struct stream_group *group;
-    const struct stream_idmp_part *idmp; /* of a stream, behind all groups */
-};
+#include "server/value/value.h"
 
 struct value_walk {
-    /* Told of each element; NULL: none is wanted any more, the walk goes on to leave no marks. */
-    void (*element)(struct value_walk *walk, const struct value_element *element);
-    uint8_t type;        /* enum value_type */
-    struct items *items; /* borrowed: the body's table, of a hash, set or sorted set */
-    struct rank_tree *ranks;
-    struct deque *deque;
-    struct stream *stream;
-    union {
-        struct {
-            struct rank_walk ranked;
-            size_t bucket; /* the next one */
-        };
-        struct deque_walk packs;
-        struct stream_walk nodes;
-        struct string_walk string;
-    };
+    struct value_head head; /* of the value at the beginning */
+    piece_visit *visit; /* NULL: pieces are no longer wanted, and the walk goes on only to clear its marks */
+    void *arg;
+    bool stepping; /* inside value_walk_step; a piece that is told at any other time is early */
+    /* Set by the type, at the beginning or later: from here on, RDB may hold the pieces in any order. */
+    bool unordered;
 };
 
-/* Whether a value is walked in pieces: otherwise it is one piece itself. */
-bool value_walk_can(const struct entry *e);
+/* A step's budget is in buckets of a hash table. Copying a few kilobytes costs this much. */
+#define WALK_NODE_COST 4
+
+/* Whether a value can be walked in pieces. */
+static inline bool value_walk_can(const struct entry *e) {
+    return type_of(e)->walk.can && type_of(e)->walk.can(e);
+}
 /* The walk that a value is under; NULL: none. */
 struct value_walk *value_walk_of(const struct entry *e);
-/* Begins; `w` stays in place until the end. No other walk of that value may be under way. */
-void value_walk_begin(struct value_walk *w, const struct entry *e,
-                      void (*element)(struct value_walk *walk, const struct value_element *element));
-/* How many elements (packs of a list, nodes of a stream, bytes of a string) the value has: right after the
- * beginning, so many will be told of. */
-size_t value_walk_count(const struct value_walk *w);
-/* Bytes of what had to be copied since it is both walked over and changed. */
-size_t value_walk_copied(const struct value_walk *w);
-/* Walks over up to `budget` buckets (decreased); false when it is through. */
+/* No other walk of that value may be under way. */
+struct value_walk *value_walk_begin(const struct entry *e, piece_visit *visit, void *arg);
+/* Tells pieces until the budget (decreased) is spent; false when it is through. */
 bool value_walk_step(struct value_walk *w, size_t *budget);
-/* From now on nobody is told. */
-void value_walk_quiet(struct value_walk *w);
-/* Ends a walk that is through. What it kept of the value and is large itself is returned as an entry, the
+/* Bytes of the pre-images that were copied. */
+size_t value_walk_copied(const struct value_walk *w);
+/* Frees a walk that is through. What it kept of the value and is large itself is returned as an entry, the
  * caller's; or NULL. */
-struct entry *value_walk_end(struct value_walk *w);
+struct entry *value_walk_end(struct value_walk **w);
+
+/* For the types. */
+static inline void value_walk_tell(const struct value_walk *w, const void *piece) {
+    if (w->visit) w->visit(w->arg, piece);
+}
+/* A walk_ops.can for the types whose large encoding is ENC_TREE. */
+bool value_is_tree(const struct entry *e);
 
 #endif

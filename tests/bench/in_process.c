@@ -43,8 +43,6 @@ static void render_key(char *out, uint64_t number, const char *prefix) {
 }
 
 static void rig_init(struct rig *r) {
-    static const struct command_binding *const families[] = {string_bindings, string_number_bindings,
-                                                             list_bindings, list_pop_bindings};
     memset(r, 0, sizeof(*r));
     mem_account_enter(&r->account);
     r->log = log_default;
@@ -53,8 +51,8 @@ static void rig_init(struct rig *r) {
     exec_register_options(&r->exec_conf, conf);
     keyspace_init(&r->keyspace, &r->keyspace.conf, &r->account, NULL, clock_wall_us() / 1000, NULL);
     r->exec = exec_create(&r->keyspace, &r->exec_conf);
-    for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++)
-        exec_bind(r->exec, families[i], NULL);
+    for (size_t i = 0; data_command_family(i); i++)
+        exec_bind(r->exec, data_command_family(i), NULL);
     resp_pool_init(&r->pool);
     session_init(&r->session, 1, keyspace_database(&r->keyspace, 0), &r->pool, NULL, 0);
 }

@@ -90,12 +90,11 @@ struct world {
 };
 
 static void engine_init(struct engine *e, struct world *w, bool primary) {
-    static const struct command_binding *const families[] = {COMMAND_FAMILIES};
     uint64_t seed = primary ? 1 : 2;
     keyspace_init(&e->keyspace, &w->keyspace_conf, &w->account, NULL, START_MS, &seed);
     e->exec = exec_create(&e->keyspace, &w->exec_conf);
-    for (size_t i = 0; i < sizeof families / sizeof families[0]; i++)
-        exec_bind(e->exec, families[i], NULL);
+    for (size_t i = 0; data_command_family(i); i++)
+        exec_bind(e->exec, data_command_family(i), NULL);
     exec_bind(e->exec, dump_bindings, &w->persist);
     for (unsigned id = 0; id < CMD_COUNT; id++) { /* no family is forgotten here */
         const struct command_spec *spec = command_by_id(id);
@@ -170,7 +169,7 @@ static void world_begin(struct world *w, uint8_t variant) {
     for (unsigned i = 0; i < 2; i++) {
         struct keyspace_conf *conf = &both[i]->conf;
         *conf = w->keyspace_conf;
-        if (variant & 1) conf->hash_max_listpack_entries = 4;
+        if (variant & 1) conf->limits.hash_max_listpack_entries = 4;
         if (variant & 2) conf->lazyfree_lazy_server_del = conf->lazyfree_lazy_expire = true;
         if (variant & 8) conf->maxmemory_policy = variant & 16 ? EVICT_ALLKEYS_LFU : EVICT_ALLKEYS_LRU;
         keyspace_set_now(both[i], START_MS);

@@ -8,15 +8,20 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/observe/digest.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_skim.h"
+#include "server/types/hash/hash.h"
 #include "server/types/hash/hash_deadlines.h"
+#include "server/types/list/list.h"
+#include "server/types/set/set.h"
 #include "server/types/stream/stream_group.h"
 #include "server/types/string/string.h"
+#include "server/types/zset/zset.h"
+#include "server/value/rdb_dump.h"
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_records.h"
 #include "server/value/value.h"
+#include "tests/fuzz/low_limits.h"
 #include <math.h>
 #include <stdlib.h>
 
@@ -24,9 +29,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct hash_secret secret;
 
-/* Low limits, so that short inputs meet all forms. */
-static struct rdb_rules rules = {
-    .hash = {&secret, 6, 20, 1700000000000}, .set = {&secret, 8, 6, 20}, .zset = {&secret, 6, 20}};
+static struct value_rules rules = {.limits = &low_limits, .secret = &secret, .now_ms = 1700000000000};
 
 /* Reads it with a window that never holds more than was asked for, and `cut` bytes; NULL: refused. */
 static struct entry *read_value(uint8_t type, bool valkey, const uint8_t *bytes, size_t len, unsigned cut) {
@@ -94,16 +97,20 @@ static struct entry *change(struct entry *e) {
     struct slice words[2] = {SLICE("a member that is new, and long"), SLICE("1")};
     struct zset_pair pair = {words[0], 1.5};
     struct zset_added added;
+    struct hash_rules hash = hash_rules_from(&rules);
+    struct list_rules list = list_rules_from(&rules);
+    struct set_rules set = set_rules_from(&rules);
+    struct zset_rules zset = zset_rules_from(&rules);
     size_t count = 0;
     bool more;
     switch (entry_type(e)) {
-    case VALUE_LIST: return list_push(e, words, 2, true, &rules.list);
+    case VALUE_LIST: return list_push(e, words, 2, true, &list);
     case VALUE_HASH:
-        e = hash_set(e, words, 1, &rules.hash, &count);
-        e = hash_set_deadline(e, words[0], 1 + (int64_t)count, &rules.hash);
+        e = hash_set(e, words, 1, &hash, &count);
+        e = hash_set_deadline(e, words[0], 1 + (int64_t)count, &hash);
         return hash_expire(e, INT64_MAX / 2, true, SIZE_MAX, ignore_field, NULL, &count, &more);
-    case VALUE_SET: return set_add(e, words, 1, &rules.set, &count);
-    case VALUE_ZSET: return zset_add(e, &pair, 1, 0, &rules.zset, &added);
+    case VALUE_SET: return set_add(e, words, 1, &set, &count);
+    case VALUE_ZSET: return zset_add(e, &pair, 1, 0, &zset, &added);
     case VALUE_STREAM: change_stream(stream_of(e)); return e;
     default: return e;
     }
@@ -178,7 +185,6 @@ static void fuzz_file(bool has_header, const uint8_t *bytes, size_t len, unsigne
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (size < 2) return 0;
-    rules.list = list_rules(6, 1, 40);
     rules.mends = data[0] & 1;
     struct mem_account account = {0}, *outer = mem_account_enter(&account);
     if (data[1] == 'R' || data[1] == 'F')

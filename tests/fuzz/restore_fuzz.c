@@ -5,38 +5,37 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/observe/digest.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
+#include "server/value/rdb_dump.h"
 #include "server/value/value.h"
 #include "server/value/value_walk.h"
+#include "tests/fuzz/low_limits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct hash_secret secret;
 
-/* Low limits, so that short inputs meet all forms. */
-static struct rdb_rules rules = {
-    .hash = {&secret, 6, 20, 1700000000000}, .set = {&secret, 8, 6, 20}, .zset = {&secret, 6, 20}};
+static struct value_rules rules = {.limits = &low_limits, .secret = &secret, .now_ms = 1700000000000};
 
-static size_t told;
+static struct value_digest walked;
 
-static void tell(struct value_walk *walk, const struct value_element *element) {
-    if (!element->head && !element->group && !element->idmp)
-        told += walk->type == VALUE_STRING ? element->name.len : 1;
+static void digest_piece(void *walk, const void *piece) {
+    (*(struct value_walk **)walk)->head.type->digest.piece(&walked, piece);
 }
 
-/* As a snapshot does. */
+/* As a snapshot does. Fields that have expired are told as well, but none has here. */
 static void walk_over(const struct entry *e) {
-    struct value_walk walk;
+    struct value_digest whole = {0};
     size_t budget;
     if (!value_walk_can(e)) return;
-    value_walk_begin(&walk, e, tell);
-    told = 0;
+    struct value_walk *walk = value_walk_begin(e, digest_piece, &walk);
+    walked = whole;
     do {
         budget = 3;
-    } while (value_walk_step(&walk, &budget));
-    must(told == value_walk_count(&walk));
+    } while (value_walk_step(walk, &budget));
     must(value_walk_end(&walk) == NULL);
+    value_digest_add(&whole, e);
+    must(walked.chain == whole.chain && walked.sum == whole.sum);
 }
 
 static void must_be_like(const struct entry *a, const struct entry *b) {
@@ -47,7 +46,6 @@ static void must_be_like(const struct entry *a, const struct entry *b) {
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
-    rules.list = list_rules(6, 1, 40);
     struct mem_account account = {0}, *outer = mem_account_enter(&account);
     struct entry *e, *again;
     char reason[DUMP_REASON_CHARS];

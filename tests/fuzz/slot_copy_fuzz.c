@@ -5,7 +5,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/database.h"
 #include "server/migration/decoder.h"
-#include "server/persist/dump.h"
+#include "server/value/rdb_dump.h"
 #include "tests/unit/support/engine.h"
 #include <ctype.h>
 

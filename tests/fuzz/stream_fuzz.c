@@ -12,12 +12,13 @@
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/listpack.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_out.h"
 #include "server/types/stream/rdb_stream.h"
 #include "server/types/stream/stream_walk.h"
+#include "server/value/rdb_dump.h"
 #include "server/value/value_walk.h"
+#include "tests/fuzz/low_limits.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -77,7 +78,7 @@ struct world {
     struct content now;
     uint64_t added;
     int64_t clock_ms;
-    struct value_walk walk;
+    struct value_walk *walk;
     bool walking, head_told;
     struct content at_epoch; /* its groups are taken off as they are told */
     size_t visited;
@@ -86,8 +87,7 @@ struct world {
 
 /* Low limits for what the stream is not; only read_again needs them. */
 static struct hash_secret secret;
-static struct rdb_rules rdb_rules = {
-    .hash = {&secret, 6, 20, 1700000000000}, .set = {&secret, 8, 6, 20}, .zset = {&secret, 6, 20}};
+static struct value_rules rdb_rules = {.limits = &low_limits, .secret = &secret, .now_ms = 1700000000000};
 
 static struct slice name(char kind, unsigned which, char room[3]) {
     snprintf(room, 3, "%c%u", kind, which % 10);
@@ -315,8 +315,9 @@ static void walk_group(struct world *w, const struct stream_group *g) {
     m->there = false; /* told once */
 }
 
-static void on_element(struct value_walk *walk, const struct value_element *element) {
-    struct world *w = (struct world *)((char *)walk - offsetof(struct world, walk));
+static void on_element(void *world, const void *piece) {
+    struct world *w = world;
+    const struct stream_piece *element = piece;
     if (element->group) {
         walk_group(w, element->group);
     } else if (element->head) {
@@ -324,7 +325,7 @@ static void on_element(struct value_walk *walk, const struct value_element *elem
         must(memcmp(element->head, &w->head, sizeof(w->head)) == 0);
         w->head_told = true;
     } else {
-        walk_node(w, element->id, element->name.ptr);
+        walk_node(w, element->id, element->node.ptr);
     }
 }
 
@@ -337,12 +338,12 @@ static void walk_begin(struct world *w) {
     w->head_told = false;
     w->head = (struct stream_head){s->length,   s->entries_added,  s->last_id,
                                    s->first_id, s->max_deleted_id, s->groups.count};
-    value_walk_begin(&w->walk, w->e, on_element);
+    w->walk = value_walk_begin(w->e, on_element, w);
 }
 
 static void walk_step(struct world *w) {
     size_t budget = 1;
-    if (!w->walking || value_walk_step(&w->walk, &budget)) return;
+    if (!w->walking || value_walk_step(w->walk, &budget)) return;
     must(w->visited == w->at_epoch.count && w->head_told);
     for (unsigned i = 0; i < GROUPS; i++)
         must(!w->at_epoch.groups[i].there);

@@ -1,6 +1,6 @@
 /* Optional functions of a command, with which the coordinator of a transaction across shards prepares it
- * while its keys are locked (server/keyspace/request/borrowed.h). A family exports an array of them, which
- * ends with COMMAND_HELPERS_END, and lists it in families.h. */
+ * while its keys are locked (server/keyspace/request/borrowed.h). A file exports an array of them, which
+ * ends with COMMAND_HELPERS_END, and its type lists it in its struct type_commands. */
 #ifndef TORC_COMMANDS_HELPERS_H
 #define TORC_COMMANDS_HELPERS_H
 
@@ -32,5 +32,11 @@ struct command_helpers {
 };
 #define COMMAND_HELPERS_END                                                                                  \
     { .id = -1 }
+
+/* What each type of server/value/type_list.h exports as <name>_commands. */
+struct type_commands {
+    const struct command_binding *const *bindings; /* those of each file, and then NULL */
+    const struct command_helpers *helpers;         /* NULL: it has none */
+};
 
 #endif

@@ -97,7 +97,7 @@ static void draw_if_expiring(void *arg, void *item) {
 /* Led by the index of deadlines, which is told of buckets that have none any more. */
 static struct entry *draw_expiring(struct keyspace *ks, struct keytable *kt) {
     size_t from = rng_below(&ks->rng, kt->table.buckets.count);
-    for (int i = 0; i < BUCKETS_MAX && kt->expiring; i++) {
+    for (int i = 0; i < BUCKETS_MAX && kt->sums.expiring; i++) {
         struct expiring x = {.rng = &ks->rng};
         size_t bucket = next_with_deadline(kt->table.deadlines, from);
         table_each_in_bucket(&kt->table, bucket, draw_if_expiring, &x);
@@ -130,9 +130,9 @@ static struct entry *draw(struct keyspace *ks, const struct database *db, struct
 static struct keytable *draw_table(struct keyspace *ks, struct database *db) {
     struct keytable *kt = database_draw_table(db);
     if (!(ks->conf.maxmemory_policy & EVICT_VOLATILE)) return kt;
-    for (int i = 0; i < BUCKETS_MAX && kt->expiring == 0; i++) {
+    for (int i = 0; i < BUCKETS_MAX && kt->sums.expiring == 0; i++) {
         size_t slot = (size_t)(kt - db->tables);
-        if (!keytable_has_deadlines(kt)) deadlines_set(&db->slots->due, slot, UINT32_MAX);
+        if (!key_counts_have_deadlines(&kt->sums)) deadlines_set(&db->slots->due, slot, UINT32_MAX);
         kt = &db->tables[next_with_deadline(&db->slots->due, slot + 1)];
     }
     return kt;
@@ -149,7 +149,7 @@ static bool all_candidates_move(const struct keyspace *ks, const struct database
     if (ks->slots_moving == NULL) return false;
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
         if (db->slots->counts[slot] && !slot_set_has(ks->slots_moving, slot) &&
-            (!expiring || db->tables[slot].expiring))
+            (!expiring || db->tables[slot].sums.expiring))
             return false;
     return true;
 }

@@ -10,14 +10,11 @@
 #include "common/base/prefetch.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/keys.h"
-#include "server/types/hash/hash_deadlines.h"
-#include "server/types/stream/stream.h"
 
 #define SHRINK_STEPS  16
 #define DUE_STACK     32
 #define FETCH_AHEAD   4  /* buckets */
 #define FIELDS_EFFORT 16 /* buckets of a hash, each time its own comes up */
-#define IDS_EFFORT    64 /* idempotent ids of a stream, likewise */
 #define SAMPLE_SIZE   64 /* buckets of a database that are looked at for expired_stale_perc */
 
 struct sifting {
@@ -40,15 +37,10 @@ static void sift_bound(struct sifting *s, int64_t deadline_ms) {
     if (unit < s->bound) s->bound = unit;
 }
 
-/* The next deadline inside a value: of a hash's field, or of a stream's idempotent id. */
-static int64_t inner_deadline(const struct entry *e) {
-    return entry_type(e) == VALUE_STREAM ? stream_next_deadline(e) : hash_next_deadline(e);
-}
-
 /* The entry is due, or parts of it are from units that are over. */
 static bool has_work(const struct sifting *s, const struct entry *e) {
     if (entry_due(e, s->now_ms)) return true;
-    int64_t next = inner_deadline(e);
+    int64_t next = value_next_deadline(e);
     return next != ENTRY_NO_DEADLINE &&
            deadlines_unit(s->deadlines, next) < deadlines_unit(s->deadlines, s->now_ms);
 }
@@ -59,7 +51,7 @@ static void sift(void *arg, void *item) {
     if (!entry_time_matters(e)) return;
     if (!has_work(s, e)) {
         sift_bound(s, entry_deadline(e));
-        sift_bound(s, inner_deadline(e));
+        sift_bound(s, value_next_deadline(e));
     } else if (keyspace_key_is_locked(s->db->keyspace, s->db->number, entry_key(e))) {
         sift_bound(s, s->now_ms); /* it comes up again when this unit is over */
     } else if (s->due_count < DUE_STACK) {
@@ -84,14 +76,11 @@ static void work_off(struct keyspace *ks, struct database *db, struct keytable *
         return;
     }
     uint64_t fields_before = ks->stats.expired_subkeys;
-    if (entry_type(e) == VALUE_STREAM)
-        key_expire_stream_ids(ks, db, at, IDS_EFFORT);
-    else
-        key_expire_fields(ks, db, &at, hash, false, FIELDS_EFFORT);
+    key_expire_inside(ks, db, &at, hash, false, FIELDS_EFFORT);
     ks->stats.expired_subkeys_active += ks->stats.expired_subkeys - fields_before;
     if (at.entry == NULL) return;
     sift_bound(s, entry_deadline(at.entry));
-    sift_bound(s, inner_deadline(at.entry));
+    sift_bound(s, value_next_deadline(at.entry));
 }
 
 static void expire_bucket(struct keyspace *ks, struct database *db, struct keytable *kt, size_t bucket) {
@@ -119,7 +108,7 @@ static void fetch_due(const struct keytable *kt, size_t bucket, uint32_t unit) {
 
 /* Empties the buckets of a table of what is due, as long as *buckets lasts. False: it did not last. */
 static bool expire_table(struct keyspace *ks, struct database *db, struct keytable *kt, size_t *buckets) {
-    if (!keytable_has_deadlines(kt)) return true;
+    if (!key_counts_have_deadlines(&kt->sums)) return true;
     uint32_t present = deadlines_unit(kt->table.deadlines, ks->now_ms);
     while (present > 0) {
         size_t bucket = deadlines_first_due(kt->table.deadlines, present - 1);
@@ -136,7 +125,7 @@ static bool expire_table(struct keyspace *ks, struct database *db, struct keytab
 static void settle_slot(struct database *db, size_t slot) {
     const struct keytable *kt = &db->tables[slot];
     uint32_t bound = UINT32_MAX;
-    if (keytable_has_deadlines(kt)) bound = deadlines_min(kt->table.deadlines);
+    if (key_counts_have_deadlines(&kt->sums)) bound = deadlines_min(kt->table.deadlines);
     if (bound != UINT32_MAX)
         bound = deadlines_unit(&db->slots->due, deadlines_unit_begin(kt->table.deadlines, bound));
     deadlines_set(&db->slots->due, slot, bound);
@@ -182,8 +171,9 @@ struct sample {
 static void sample_entry(void *arg, void *item) {
     struct sample *s = arg;
     bool of_keys = s->kind == EXPIRING_KEYS;
-    s->expiring += of_keys ? entry_expires(item) : hash_next_deadline(item) != ENTRY_NO_DEADLINE;
-    s->due += of_keys ? entry_due(item, s->now_ms) : hash_maybe_due(item, s->now_ms);
+    s->expiring +=
+        of_keys ? entry_expires(item) : (value_traits(item) & TRAIT_BIT(TRAIT_ELEMENT_DEADLINES)) != 0;
+    s->due += of_keys ? entry_due(item, s->now_ms) : value_may_be_due(item, s->now_ms);
 }
 
 /* Looks at SAMPLE_SIZE buckets from a random one on, in as many tables as that takes. */
@@ -194,7 +184,9 @@ static void sample_database(struct database *db, struct sample *s) {
     for (uint32_t t = 0; t < db->table_count && left; t++) {
         const struct keytable *kt = &db->tables[(first + t) % db->table_count];
         size_t count = kt->table.buckets.count;
-        if ((s->kind == EXPIRING_KEYS ? kt->expiring : kt->fields_expiring) == 0) continue;
+        if ((s->kind == EXPIRING_KEYS ? kt->sums.expiring : kt->sums.with_trait[TRAIT_ELEMENT_DEADLINES]) ==
+            0)
+            continue;
         size_t at = rng_below(rng, count);
         for (size_t seen = 0; seen < count && left; seen++, left--)
             table_each_in_bucket(&kt->table, (at + seen) % count, sample_entry, s);
@@ -218,9 +210,7 @@ double expire_stale_percent(struct keyspace *ks, enum expiring_kind kind) {
 
 /* The index that knows the next deadline of a database; NULL: it has no deadlines. */
 static const struct deadlines *deadlines_of(const struct database *db) {
-    if (db == NULL) return NULL;
-    bool idempotent = database_stream_flags(db) & ENTRY_STREAM_IDEMPOTENT;
-    if (!idempotent && database_expiring(db) + database_fields_expiring(db) == 0) return NULL;
+    if (db == NULL || !key_counts_have_deadlines(database_counts(db))) return NULL;
     return db->slots ? &db->slots->due : db->tables->table.deadlines;
 }
 

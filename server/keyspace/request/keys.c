@@ -13,9 +13,6 @@
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/walk.h"
-#include "server/types/hash/hash_deadlines.h"
-#include "server/types/stream/stream.h"
-#include "server/types/string/string.h"
 #include "server/value/value.h"
 
 #define FIELDS_EFFORT     64 /* buckets of a hash that are looked at when it is accessed */
@@ -82,18 +79,19 @@ void key_drop(struct keyspace *ks, struct database *db, struct slice name) {
     free_detached(ks, at.entry);
 }
 
-/* --- expiry of fields --- */
+/* --- expiry inside a value --- */
 
 struct gone_fields {
     struct keyspace *keyspace;
     struct database *db;
+    const char *command;
     struct slice key;
     struct buf bytes; /* of the fields noted */
     size_t ends[RECORD_FIELDS_MAX], count;
 };
 
 static void journal_gone(struct gone_fields *g) {
-    struct slice record[2 + RECORD_FIELDS_MAX] = {SLICE("HDEL"), g->key};
+    struct slice record[2 + RECORD_FIELDS_MAX] = {slice_of(g->command), g->key};
     for (size_t i = 0, from = 0; i < g->count; from = g->ends[i++])
         record[2 + i] = (struct slice){g->bytes.ptr + from, g->ends[i] - from};
     if (g->count) unit_journal_before(g->keyspace, g->db, record, (int)(2 + g->count));
@@ -110,37 +108,33 @@ static void note_gone(void *arg, struct slice field) {
     if (g->count == RECORD_FIELDS_MAX) journal_gone(g);
 }
 
-bool key_expire_fields(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
+bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
                        bool exact, size_t effort) {
+    const struct expiry_ops *ops = &type_of(at->entry)->expiry;
     before_change(ks, db, entry_key(at->entry), *at);
-    struct gone_fields gone = {.keyspace = ks, .db = db, .key = entry_key(at->entry)};
-    int64_t before = hash_next_deadline(at->entry);
-    size_t count = 0;
-    bool more;
-    struct entry *e = hash_expire(at->entry, ks->now_ms, exact, effort, note_gone, &gone, &count, &more);
+    struct gone_fields gone = {
+        .keyspace = ks, .db = db, .command = ops->command, .key = entry_key(at->entry)};
+    struct expiry_step x = {ks->now_ms, exact, effort, note_gone, &gone, 0, false};
+    unsigned traits = value_traits(at->entry);
+    struct entry *e = ops->expire(at->entry, &x);
     if (e != at->entry) table_replace(at->pos, e);
     at->entry = e;
+    database_traits_changed(db, hash, traits, e);
+    if (x.count == 0) return x.emptied;
+
     gone.key = entry_key(e);
     journal_gone(&gone);
     buf_deinit(&gone.bytes);
-    database_fields_changed(db, gone.key, hash, before, hash_next_deadline(e));
-    if (count == 0) return more;
-
-    ks->stats.expired_subkeys += count;
-    unit_event(ks, db, gone.key, NOTIFY_HASH, "hexpired");
+    ks->stats.expired_subkeys += x.count;
+    unit_event(ks, db, gone.key, ops->event_class, ops->event);
     unit_event(ks, db, gone.key, NOTIFY_EXPIRED, NULL); /* for client caches, as when a key expires */
     if (unlikely(ks->watched.count)) watch_key_changed(ks, db, gone.key);
-    if (hash_count(e)) return more;
+    if (!x.emptied) return false;
     unit_event(ks, db, gone.key, NOTIFY_GENERIC, "del");
     database_remove(db, hash, *at);
     free_detached(ks, e);
     *at = (struct entry_at){NULL, {NULL, 0}};
-    return false;
-}
-
-void key_expire_stream_ids(struct keyspace *ks, struct database *db, struct entry_at at, size_t effort) {
-    before_change(ks, db, entry_key(at.entry), at);
-    stream_idmp_expire(stream_of(at.entry)->idmp, ks->now_ms, effort);
+    return true;
 }
 
 /* What is left of an entry with deadlines; a due one is deleted on the way where this server is the one to do
@@ -152,9 +146,9 @@ static void expire_if_due(struct keyspace *ks, struct key_ref *ref, bool to_read
     if (entry_due(ref->at.entry, ks->now_ms)) {
         if (deletes) key_expire(ks, ref->db, ref->at, ref->hash);
         ref->at = (struct entry_at){NULL, {NULL, 0}};
-    } else if (hash_maybe_due(ref->at.entry, ks->now_ms)) {
-        key_expire_fields(ks, ref->db, &ref->at, ref->hash, true, deletes ? FIELDS_EFFORT : 0);
-        if (!deletes && hash_count(ref->at.entry) == 0) ref->at = (struct entry_at){NULL, {NULL, 0}};
+    } else if (value_may_be_due(ref->at.entry, ks->now_ms) &&
+               key_expire_inside(ks, ref->db, &ref->at, ref->hash, true, deletes ? FIELDS_EFFORT : 0)) {
+        if (!deletes) ref->at = (struct entry_at){NULL, {NULL, 0}};
     }
 }
 
@@ -190,7 +184,7 @@ static inline __attribute__((always_inline)) bool find_quickly(const struct call
     uint64_t hash = known->hash[index];
     struct table_pos pos = {NULL, 0};
     struct entry *e = table_guess_at(&kt->table, hash, &pos);
-    if (e && unlikely(!entry_has_key(e, &name) || entry_due(e, ks->now_ms) || entry_fields_expire(e)))
+    if (e && unlikely(!entry_has_key(e, &name) || entry_due(e, ks->now_ms) || entry_elements_expire(e)))
         return false;
     ref->name = name;
     ref->hash = hash;
@@ -242,14 +236,6 @@ const struct entry *key_read(struct call *call, int arg, unsigned access) {
 const struct entry *key_read_name(struct call *call, struct database *db, struct slice name,
                                   unsigned access) {
     return read_at(call, db, name, hash_slice(&call->keyspace->secret, name), SLOT_UNKNOWN, access);
-}
-
-const struct entry *key_decompress(struct call *call, int arg, const struct entry *entry) {
-    if (entry_encoding(entry) != ENC_COMPRESSED) return entry;
-    struct entry_at at = database_find(call->db, call->argv[arg], call_hash(call, arg));
-    must(at.entry == entry);
-    table_replace(at.pos, string_decompress(at.entry));
-    return table_item(at.pos);
 }
 
 bool key_met_due(struct call *call, const struct entry *entry) {
@@ -332,10 +318,8 @@ void key_store(struct call *call, struct key_ref *ref, struct entry *entry) {
     key_moved(ref, entry);
     big_keys_changed(ks, ref->db->index, ref->name, ref->hash, entry);
     database_deadline_changed(ref->db, ref->name, ref->hash, entry_deadline(old), entry_deadline(entry));
-    database_fields_changed(ref->db, ref->name, ref->hash, hash_next_deadline(old),
-                            hash_next_deadline(entry));
-    if (unlikely((old->flags | entry->flags) & ENTRY_STREAM_FLAGS))
-        database_stream_changed(ref->db, ref->hash, old->flags, entry);
+    if (unlikely(value_traits(old) | value_traits(entry)))
+        database_traits_changed(ref->db, ref->hash, value_traits(old), entry);
     free_detached(ks, old);
 }
 
@@ -362,15 +346,9 @@ void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_m
     database_deadline_changed(ref->db, ref->name, ref->hash, before, deadline_ms);
 }
 
-void key_fields_changed(struct key_ref *ref, int64_t before) {
-    database_fields_changed(ref->db, ref->name, ref->hash, before, hash_next_deadline(ref->at.entry));
-}
-
-void key_stream_changed(const struct key_ref *ref) {
-    struct entry *e = ref->at.entry;
-    uint8_t before = e->flags;
-    e->flags = (uint8_t)((before & ~ENTRY_STREAM_FLAGS) | stream_entry_flags(stream_of(e)));
-    database_stream_changed(ref->db, ref->hash, before, e);
+void key_traits_changed(const struct key_ref *ref, unsigned before) {
+    const struct entry *e = ref->at.entry;
+    database_traits_changed(ref->db, ref->hash, before | type_level_trait(type_of(e)), e);
 }
 
 void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const char *event) {

@@ -39,10 +39,6 @@ bool key_read_typed(struct call *call, int arg, enum value_type type, const stru
 /* For keys that are not arguments. */
 const struct entry *key_read_name(struct call *call, struct database *db, struct slice name, unsigned access);
 
-/* Decompresses the entry that was just read for argv[arg], if need be, and returns where it is now. For a
- * command that needs the bytes of any number of strings at once. */
-const struct entry *key_decompress(struct call *call, int arg, const struct entry *entry);
-
 /* Whether an entry that was met among others is due; it is deleted, if this server is the one to do so. */
 bool key_met_due(struct call *call, const struct entry *entry);
 
@@ -73,12 +69,9 @@ struct entry *key_take(struct call *call, struct key_ref *ref);
 /* Gives it a deadline in ms since 1970, or ENTRY_NO_DEADLINE. Events are the caller's business. */
 void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms);
 
-/* Fields of the opened hash gained, lost or changed deadlines (or were deleted): `before` is what
- * hash_next_deadline said before that. */
-void key_fields_changed(struct key_ref *ref, int64_t before);
-
-/* The opened stream may have gained or lost idempotent ids or released entries. */
-void key_stream_changed(const struct key_ref *ref);
+/* The opened value's traits (type_table.traits), or deadlines inside it, may have changed. `before` is what
+ * the traits were. */
+void key_traits_changed(const struct key_ref *ref, unsigned before);
 
 /* The change is done: counts it, tells WATCH, queues the event (class 0, event NULL: no event). */
 void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const char *event);
@@ -121,13 +114,10 @@ void key_drop(struct keyspace *ks, struct database *db, struct slice name);
 /* Deletes a due entry as the server does by itself: event "expired", DEL or UNLINK in the journal. */
 void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, uint64_t hash);
 
-/* Deletes due fields of a hash as the server does by itself, looking at up to `effort` buckets (`exact` as
- * for hash_expire): event "hexpired", HDEL in the journal, and the key itself when the last field goes.
- * Returns whether there is more to do. at->entry is where the hash is afterwards, or NULL. */
-bool key_expire_fields(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
+/* Deletes what is due inside a value, as the server does by itself (`exact` and `effort` as in struct
+ * expiring). Elements get their type's event and journal record, and the key goes with the last one.
+ * at->entry is where the value is afterwards, or NULL. Returns whether readers find nothing in it. */
+bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
                        bool exact, size_t effort);
-
-/* Forgets up to `effort` expired idempotent ids of a stream. That has no event and no journal record. */
-void key_expire_stream_ids(struct keyspace *ks, struct database *db, struct entry_at at, size_t effort);
 
 #endif

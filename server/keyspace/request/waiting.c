@@ -202,8 +202,7 @@ static const struct entry *present(const struct keyspace *ks, const struct waite
 static bool may_serve(const struct keyspace *ks, const struct waited_key *key) {
     const struct entry *e = present(ks, key);
     if (e == NULL) return key->when_gone_count > 0;
-    enum value_type type = entry_type(e);
-    return type == VALUE_LIST || type == VALUE_ZSET || type == VALUE_STREAM || key->when_gone_count > 0;
+    return type_of(e)->serves_blocked_clients || key->when_gone_count > 0;
 }
 
 /* A key's turn counts from its first change that may serve somebody: not from that of a transaction which

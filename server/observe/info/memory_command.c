@@ -193,21 +193,6 @@ static void cmd_memory_purge(struct call *call) {
 
 /* --- BIGKEYS, HOTKEYS --- */
 
-static const char *const type_names[] = {
-    [VALUE_STRING] = "string", [VALUE_LIST] = "list", [VALUE_SET] = "set",
-    [VALUE_ZSET] = "zset",     [VALUE_HASH] = "hash", [VALUE_STREAM] = "stream",
-};
-_Static_assert(sizeof(type_names) / sizeof(type_names[0]) == VALUE_TYPES, "every type has a name");
-
-static bool type_by_name(struct slice name, enum value_type *out) {
-    for (unsigned t = 0; t < VALUE_TYPES; t++) {
-        if (!slice_is(name, type_names[t])) continue;
-        *out = t;
-        return true;
-    }
-    return false;
-}
-
 /* "COUNT n", "READABLE" and, where `type` is not NULL, "TYPE t", in any order. *reader becomes the user whose
  * key patterns limit the reply, or NULL. */
 static bool parse_options(struct call *call, int64_t *count, const struct acl_user **reader,
@@ -223,7 +208,7 @@ static bool parse_options(struct call *call, int64_t *count, const struct acl_us
             if (!call_int64_range(call, i + 1, 1, INT64_MAX, count, "ERR COUNT should be greater than 0"))
                 return false;
         } else if (has_value && type && slice_is(call->argv[i], "type")) {
-            if (type_by_name(call->argv[i + 1], type)) continue;
+            if (value_type_by_name(call->argv[i + 1], type)) continue;
             resp_errorf(call->reply, "ERR unknown type name '%.*s'", slice_shown(call->argv[i + 1]),
                         call->argv[i + 1].ptr);
             return false;
@@ -258,7 +243,7 @@ static void cmd_memory_bigkeys(struct call *call) {
         if (rights_read_key(reader, found[i].name)) found[n++] = found[i];
     resp_array(call->reply, n);
     for (size_t i = 0; i < n; i++) {
-        put_key(call->reply, found[i].name, found[i].db_index, type_names[found[i].type]);
+        put_key(call->reply, found[i].name, found[i].db_index, type_tables[found[i].type]->name);
         resp_bulk_cstr(call->reply, "bytes");
         resp_int(call->reply, (int64_t)found[i].bytes);
     }

@@ -9,8 +9,9 @@
 #include "common/io/io_file.h"
 #include "server/keyspace/state/registry.h"
 #include "server/keyspace/walk.h"
-#include "server/persist/aof/aof_base.h"
 #include "server/persist/aof/aof_files.h"
+#include "server/persist/files/aof_format.h"
+#include "server/value/value_commands.h"
 #include <stdio.h>
 
 #define PIECE_BYTES      (256 << 10)
@@ -28,8 +29,9 @@ struct aof_base_file {
     int fd, job_error; /* job_error: result of the job */
     int64_t size, synced;
     struct buf open, flying;
-    struct aof_batch batch;
-    int db, open_db; /* selected at the end of `open`, at its beginning */
+    struct command_writer commands;
+    const struct walk_value *collected; /* the value whose pieces wait in `commands`, or NULL */
+    int db, open_db;                    /* selected at the end of `open`, at its beginning */
     char line[AOF_GROUP_MAX];
     struct iovec parts[2];
     struct io_file_op op;
@@ -130,7 +132,7 @@ static void finish(struct aof_base_file *b) {
     io_timer_cancel(b->conf.io, &b->rest);
     buf_deinit(&b->open);
     buf_deinit(&b->flying);
-    aof_batch_deinit(&b->batch);
+    command_writer_deinit(&b->commands);
     mem_free(b->name);
     mem_free_sized(b, sizeof(*b));
     mem_account_enter(outer);
@@ -169,17 +171,22 @@ static void select_db(struct aof_base_file *b, int db_index) {
     b->db = db_index;
 }
 
-/* Elements of another value that wait go first. */
+static void put_command(void *file, const struct slice *argv, int argc) {
+    aof_put_command(&((struct aof_base_file *)file)->open, argv, argc);
+}
+
+/* The next pieces are those of `v`, or of no value. What waits of another one is written first. */
 static void belong_to(struct aof_base_file *b, const struct walk_value *v) {
-    if (b->batch.of == v) return;
-    aof_batch_end(&b->batch);
+    if (b->collected == v) return;
+    command_writer_flush(&b->commands);
+    b->collected = v;
     if (v == NULL) return;
     select_db(b, v->db_index);
-    aof_batch_begin(&b->batch, &b->open, v, v->type, v->key);
+    b->commands.key = v->key;
 }
 
 static void note_length(struct aof_base_file *b) {
-    int64_t bytes = (int64_t)(b->open.cap + b->batch.bytes.cap);
+    int64_t bytes = (int64_t)(b->open.cap + b->commands.bytes.cap);
     if (b->open.cap > LONG_BYTES && bytes > *b->conf.longest) *b->conf.longest = bytes;
 }
 
@@ -194,32 +201,37 @@ static void take_entry(void *owner, int db_index, const struct entry *e) {
     struct mem_account *outer = mem_account_enter(b->conf.account);
     belong_to(b, NULL);
     select_db(b, db_index);
-    aof_put_entry(&b->open, e);
+    value_put_for_file(&b->commands, e);
     note_length(b);
     key_put(b);
     go_on(b);
     mem_account_enter(outer);
 }
 
-static void take_element(void *owner, struct walk_value *v, const struct value_element *element) {
+static void start_commands(void *owner, struct walk_value *v, const struct entry *e) {
     struct aof_base_file *b = owner;
     struct mem_account *outer = mem_account_enter(b->conf.account);
     belong_to(b, v);
-    aof_batch_add(&b->batch, element);
+    if (type_of(e)->commands.begin) type_of(e)->commands.begin(&b->commands, e);
+    mem_account_enter(outer);
+}
+
+static void take_piece(void *owner, struct walk_value *v, const void *piece) {
+    struct aof_base_file *b = owner;
+    struct mem_account *outer = mem_account_enter(b->conf.account);
+    belong_to(b, v);
+    v->walk->head.type->commands.piece(&b->commands, piece);
     note_length(b);
     go_on(b);
     mem_account_enter(outer);
 }
 
-/* Commands need no head; elements may have come before it. */
-static void begin_value(void *owner, struct walk_value *v) {}
-
 static void finish_value(void *owner, struct walk_value *v) {
     struct aof_base_file *b = owner;
     struct mem_account *outer = mem_account_enter(b->conf.account);
+    belong_to(b, v);
+    command_put_deadline(&b->commands, v->deadline_ms);
     belong_to(b, NULL);
-    select_db(b, v->db_index);
-    if (v->deadline_ms != ENTRY_NO_DEADLINE) aof_put_deadline(&b->open, v->key, v->deadline_ms);
     key_put(b);
     go_on(b);
     mem_account_enter(outer);
@@ -228,7 +240,7 @@ static void finish_value(void *owner, struct walk_value *v) {
 static void forget_value(void *owner, struct walk_value *v) {
     struct aof_base_file *b = owner;
     struct mem_account *outer = mem_account_enter(b->conf.account);
-    if (b->batch.of == v) aof_batch_end(&b->batch);
+    if (b->collected == v) belong_to(b, NULL);
     mem_account_enter(outer);
 }
 
@@ -269,16 +281,17 @@ struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
     b->conf = *conf;
     b->name = mem_strdup(conf->name);
     b->fd = -1;
+    b->commands = (struct command_writer){.emit = put_command, .owner = b};
     b->done = done;
     b->owner = owner;
     io_timer_init(&b->rest, rested);
     state_each(conf->keyspace, put_state, b);
     mem_account_enter(outer);
     b->sink = (struct walk_sink){.owner = b,
-                                 .pieces = WALK_TABLES,
+                                 .wants_pieces = value_is_filed_in_pieces,
                                  .entry = take_entry,
-                                 .begin = begin_value,
-                                 .element = take_element,
+                                 .found = start_commands,
+                                 .piece = take_piece,
                                  .finish = finish_value,
                                  .forget = forget_value,
                                  .ready = is_ready,

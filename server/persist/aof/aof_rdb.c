@@ -10,8 +10,7 @@
 #include "server/value/value.h"
 #include <stdio.h>
 
-#define LIST_NODE_8_KIB (-2)
-#define STEP_BUDGET     256 /* keys or elements */
+#define STEP_BUDGET 256 /* keys or elements */
 
 static bool take_database(void *owner, uint64_t index, struct rdb_in *in) {
     return true;
@@ -38,9 +37,7 @@ void aof_rdb_init(struct aof_rdb *rdb, uint64_t seed) {
     *rdb = (struct aof_rdb){0};
     rng_seed(&rng, seed);
     hash_secret_draw(&rdb->secret, &rng);
-    rdb->rules.hash.secret = rdb->rules.set.secret = rdb->rules.zset.secret = &rdb->secret;
-    rdb->rules.mends = true;
-    rdb->rules.list = list_rules(LIST_NODE_8_KIB, 0, 0);
+    rdb->rules = value_rules_for_tools(&rdb->secret, 0);
     rdb->sink = (struct rdb_sink){.owner = rdb,
                                   .database = take_database,
                                   .key = take_key,

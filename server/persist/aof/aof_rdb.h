@@ -16,7 +16,7 @@ enum aof_rdb_state {
 
 struct aof_rdb {
     struct hash_secret secret;
-    struct rdb_rules rules;
+    struct value_rules rules;
     struct rdb_sink sink;
     struct rdb_records records;
     uint64_t crc; /* of what is done with, but for its last bytes: */

@@ -44,7 +44,7 @@ struct load {
     char *window; /* owned */
     size_t window_len;
     struct rdb_in in;
-    struct rdb_rules rules;
+    struct value_rules rules;
     struct rdb_sink sink;
     struct rdb_records records;
     struct rdb_key group[GROUP];
@@ -257,7 +257,7 @@ struct load *load_begin(const struct load_conf *conf,
     l->owner = owner;
     l->starved = true;
     l->started_us = io_now_us(conf->io);
-    l->rules = rdb_rules_of(conf->keyspace);
+    l->rules = keyspace_file_rules(conf->keyspace);
     l->sink = (struct rdb_sink){.owner = l,
                                 .database = sink_database,
                                 .key = sink_key,

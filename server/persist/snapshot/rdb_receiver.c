@@ -30,7 +30,7 @@ struct rdb_receiver {
     uint64_t wanted; /* bytes needed after `read` before parsing can continue */
     uint64_t crc;    /* checksum of all input before `summed` */
     size_t summed;   /* bytes of the window that `crc` covers */
-    struct rdb_rules rules;
+    struct value_rules rules;
     struct rdb_sink sink;
     struct rdb_records records;
     uint64_t keys, used_mem;
@@ -99,7 +99,7 @@ struct rdb_receiver *rdb_receiver_create(const struct rdb_receiver_conf *conf) {
     r->shadow = shadow_create(conf->keyspace);
     shadow_database(r->shadow, 0); /* for keys that precede any SELECTDB opcode */
     r->wanted = 1;
-    r->rules = rdb_rules_of(conf->keyspace);
+    r->rules = keyspace_file_rules(conf->keyspace);
     r->sink = (struct rdb_sink){.owner = r,
                                 .database = sink_database,
                                 .key = sink_key,

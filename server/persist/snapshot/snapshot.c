@@ -2,8 +2,8 @@
  *
  * The file is one stream of records. While a large value has its turn in it, records of small ones, taken
  * because they are about to change, go into a second stream, which follows when the large one is complete;
- * elements of other large values wait in a buffer beside each until its turn. (Lists, streams and strings
- * come in their order; only a stream's groups may be early, and follow its head.)
+ * elements of other large values wait in a buffer beside each until its turn. (Those are early pieces:
+ * see server/value/value_walk.h.)
  *
  *      main:      │ key │ key │ large: head, early elements, element, element …  │ key …
  *      deferred:                          │ key │ key │ ─────────────────────────┘
@@ -25,8 +25,6 @@
 #include "server/persist/snapshot/snapshot_file.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
-#include "server/types/stream/rdb_stream.h"
-#include "server/types/string/string.h"
 #include "server/value/rdb_write.h"
 #include <stdio.h>
 
@@ -125,8 +123,9 @@ static void push(struct snapshot *s) {
     next_job(s);
 }
 
+/* A string that is to be compressed stays in one chunk. */
 static void push_if_full(struct snapshot *s) {
-    if (s->main.out.bytes.len >= CHUNK_BYTES) push(s);
+    if (s->main.out.bytes.len >= CHUNK_BYTES && !rdb_out_awaits_bytes(&s->main.out)) push(s);
 }
 
 static void pieces_cut(struct snapshot *s, struct pieces *p) {
@@ -236,7 +235,7 @@ static void key_written(struct snapshot *s) {
 
 /* A chunk that grows beyond its room would be copied, and hold twice as much. */
 static void push_if_it_would_grow(struct snapshot *s, const struct entry *e) {
-    size_t len = entry_type(e) == VALUE_STRING ? string_len(e) : entry_size(e);
+    size_t len = type_of(e)->byte_length ? type_of(e)->byte_length(e) : entry_size(e);
     const struct buf *bytes = &s->main.out.bytes;
     if (len > CHUNK_SLACK && bytes->len && len + CHUNK_SLACK > bytes->cap - bytes->len) push(s);
 }
@@ -247,8 +246,9 @@ static void sink_entry(void *owner, int db_index, const struct entry *e) {
     if (s->turn == NULL) push_if_it_would_grow(s, e);
     struct rdb_out *to = s->turn ? &s->deferred.last : &s->main.out;
     int *last_db = s->turn ? &s->deferred_db : &s->main.db;
-    put_head(s, to, last_db, db_index, entry_deadline(e), e, rdb_type_of(e, s->conf.version), entry_key(e));
-    rdb_put_value(to, e, s->conf.version);
+    uint8_t code = rdb_type_of(e, s->conf.version);
+    put_head(s, to, last_db, db_index, entry_deadline(e), e, code, entry_key(e));
+    rdb_put_value(to, e, code);
     key_written(s);
     if (s->turn)
         pieces_cut(s, &s->deferred);
@@ -257,52 +257,34 @@ static void sink_entry(void *owner, int db_index, const struct entry *e) {
     mem_account_enter(outer);
 }
 
-static bool is_dated(const struct walk_value *v) {
-    return v->type == VALUE_HASH && v->next_deadline_ms != ENTRY_NO_DEADLINE;
+static struct rdb_writer writer_of(const struct snapshot *s, const struct walk_value *v, struct rdb_out *to) {
+    const struct value_head *head = &v->walk->head;
+    return (struct rdb_writer){to, head, head->type->rdb->code(head, s->conf.version)};
 }
 
-static uint8_t large_type(const struct snapshot *s, const struct walk_value *v) {
-    switch (v->type) {
-    case VALUE_STRING: return RDB_STRING;
-    case VALUE_LIST: return RDB_LIST_QUICKLIST_2;
-    case VALUE_SET: return RDB_SET;
-    case VALUE_ZSET: return RDB_ZSET_2;
-    case VALUE_STREAM: return rdb_stream_type(v->walk.nodes.entry_flags, s->conf.version);
-    default: return is_dated(v) ? rdb_dated_hash_type(s->conf.version) : RDB_HASH;
-    }
-}
-
-/* What was told before the value's turn. */
+/* Writes the pieces that were told early, once the value has come to the part where they belong. */
 static void put_early(struct snapshot *s, struct walk_value *v) {
-    if (v->sink_data == NULL) return;
+    if (v->sink_data == NULL || !v->walk->unordered) return;
     splice(s, v->sink_data);
     mem_free(v->sink_data);
     v->sink_data = NULL;
 }
 
-/* A string that is to be compressed is one. */
-static bool is_in_one_chunk(const struct walk_value *v) {
-    return v->type == VALUE_STRING && v->count <= RDB_COMPRESS_MAX;
-}
-
 static void sink_begin(void *owner, struct walk_value *v) {
     struct snapshot *s = owner;
     struct mem_account *outer = mem_account_enter(s->conf.account);
+    struct rdb_writer w = writer_of(s, v, &s->main.out);
     struct entry use = {0};
     must(s->turn == NULL);
     s->turn = v;
     entry_set_access(&use, v->access);
-    put_head(s, &s->main.out, &s->main.db, v->db_index, v->deadline_ms, &use, large_type(s, v), v->key);
-    if (large_type(s, v) == RDB_HASH_FIELD_TTLS) rdb_put_u64(&s->main.out, (uint64_t)v->next_deadline_ms);
-    if (v->type == VALUE_STRING)
-        rdb_put_string_head(&s->main.out, v->count, is_in_one_chunk(v));
-    else
-        rdb_put_length(&s->main.out, v->count);
-    if (v->type != VALUE_STREAM) put_early(s, v);
+    put_head(s, &s->main.out, &s->main.db, v->db_index, v->deadline_ms, &use, w.code, v->key);
+    w.head->type->rdb->put_head(&w);
+    put_early(s, v);
     mem_account_enter(outer);
 }
 
-static struct pieces *early_elements(struct snapshot *s, struct walk_value *v) {
+static struct pieces *early_pieces(struct snapshot *s, struct walk_value *v) {
     if (v->sink_data == NULL) {
         struct pieces *early = mem_zalloc(sizeof(*early));
         early->last = empty_out(s);
@@ -311,55 +293,27 @@ static struct pieces *early_elements(struct snapshot *s, struct walk_value *v) {
     return v->sink_data;
 }
 
-static void put_member(const struct snapshot *s, const struct walk_value *v, struct rdb_out *to,
-                       const struct value_element *element) {
-    if (is_dated(v)) {
-        struct rdb_dated_fields fields = {to, rdb_dated_hash_type(s->conf.version), v->next_deadline_ms};
-        rdb_put_dated_field(&fields, element->name, element->value, element->deadline_ms);
-        return;
-    }
-    rdb_put_string(to, element->name);
-    if (v->type == VALUE_HASH) rdb_put_string(to, element->value);
-    if (v->type == VALUE_ZSET) rdb_put_double(to, element->score);
-}
-
-static void put_part(struct snapshot *s, struct walk_value *v, struct rdb_out *to,
-                     const struct value_element *element) {
-    if (element->group) {
-        rdb_put_stream_group(to, element->group, large_type(s, v));
-    } else if (element->idmp) {
-        rdb_put_stream_idmp(to, element->idmp, large_type(s, v));
-    } else if (element->head) {
-        rdb_put_stream_head(to, element->head);
-        put_early(s, v);
-    } else {
-        rdb_put_stream_node(to, element->id, element->name);
-    }
-}
-
-static void sink_element(void *owner, struct walk_value *v, const struct value_element *element) {
+static void sink_piece(void *owner, struct walk_value *v, const void *piece) {
     struct snapshot *s = owner;
     struct mem_account *outer = mem_account_enter(s->conf.account);
-    /* A group that changes while its stream's nodes are being written must wait for the head, too. */
-    bool turn = v == s->turn && (element->group == NULL || v->walk.nodes.head_told);
-    struct rdb_out *to = turn ? &s->main.out : &early_elements(s, v)->last;
-    switch (v->type) {
-    case VALUE_STRING: buf_append_slice(&to->bytes, element->name); break;
-    case VALUE_LIST: rdb_put_pack(to, element->pack); break;
-    case VALUE_STREAM: put_part(s, v, to, element); break;
-    default: put_member(s, v, to, element);
-    }
-    if (!turn)
-        pieces_cut(s, v->sink_data);
-    else if (!is_in_one_chunk(v))
+    bool in_place = v == s->turn && (v->walk->stepping || v->walk->unordered);
+    struct rdb_writer w = writer_of(s, v, in_place ? &s->main.out : &early_pieces(s, v)->last);
+    w.head->type->rdb->put_piece(&w, piece);
+    if (in_place) {
+        put_early(s, v);
         push_if_full(s);
+    } else {
+        pieces_cut(s, v->sink_data);
+    }
     mem_account_enter(outer);
 }
 
 static void sink_finish(void *owner, struct walk_value *v) {
     struct snapshot *s = owner;
     struct mem_account *outer = mem_account_enter(s->conf.account);
-    must(s->turn == v);
+    struct rdb_writer w = writer_of(s, v, &s->main.out);
+    must(s->turn == v && v->sink_data == NULL);
+    if (w.head->type->rdb->put_tail) w.head->type->rdb->put_tail(&w);
     s->turn = NULL;
     if (s->deferred_db != NO_DATABASE) {
         splice(s, &s->deferred);
@@ -563,15 +517,6 @@ static void put_header(struct snapshot *s) {
     }
 }
 
-/* The lowest version that carries all that there is. */
-static int version_needed(const struct keyspace *ks, int version) {
-    for (int i = 0; i < ks->conf.databases && version < RDB_VERSION_FIELD_TTLS; i++)
-        if (ks->databases[i] && database_fields_expiring(ks->databases[i])) version = RDB_VERSION_FIELD_TTLS;
-    for (int i = 0; i < ks->conf.databases; i++)
-        if (ks->databases[i]) version = rdb_stream_version(database_stream_flags(ks->databases[i]), version);
-    return version;
-}
-
 static void rested(struct io_timer *timer) {
     /* Nothing but a turn of the loop was wanted. */
 }
@@ -583,7 +528,7 @@ struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
     s->conf = *conf;
     if (conf->queue_bytes == 0 || conf->queue_bytes > QUEUE_BYTES) s->conf.queue_bytes = QUEUE_BYTES;
     if (s->conf.queue_bytes < CHUNK_BYTES) s->conf.queue_bytes = CHUNK_BYTES;
-    s->conf.version = version_needed(conf->keyspace, conf->version);
+    s->conf.version = rdb_version_of_traits(keyspace_traits(conf->keyspace), conf->version);
     s->done = done;
     s->owner = owner;
     s->queue_end = &s->queue;
@@ -604,10 +549,10 @@ struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
     put_header(s);
     mem_account_enter(outer);
     s->sink = (struct walk_sink){.owner = s,
-                                 .pieces = WALK_ALL,
+                                 .wants_pieces = value_walk_can,
                                  .entry = sink_entry,
                                  .begin = sink_begin,
-                                 .element = sink_element,
+                                 .piece = sink_piece,
                                  .finish = sink_finish,
                                  .forget = sink_forget,
                                  .ready = sink_ready,

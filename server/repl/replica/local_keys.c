@@ -3,7 +3,6 @@
 #include "server/repl/replica/local_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/keys.h"
-#include "server/types/hash/hash_deadlines.h"
 
 static struct slice name_of(struct slice known) {
     return (struct slice){known.ptr + sizeof(int), known.len - sizeof(int)};

@@ -19,8 +19,6 @@ struct digester {
     void (*end)(void *owner, const char *aborted); /* NULL: not wanted */
     bool walking;                                  /* from digester_begin to the end of that walk */
     struct walk_sink sink;
-    /* Holds the state for the long string whose turn it is, at an aligned address. */
-    char string_state[sizeof(XXH3_state_t) + _Alignof(XXH3_state_t)];
 };
 
 /* Prepares `sink`, whose owner is `d`. The caller has set the first four members. */

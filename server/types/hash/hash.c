@@ -134,7 +134,7 @@ static struct entry *small_set_one(struct entry *e, struct slice field, struct s
                                    bool *created) {
     void *lp = hash_small(e);
     size_t bytes = listpack_bytes(lp), value_bytes = listpack_element_bytes(value);
-    bool triple = entry_fields_expire(e);
+    bool triple = entry_elements_expire(e);
     uint32_t at = hash_small_find(e, field);
     *created = at == 0;
     if (at == 0) {
@@ -169,7 +169,7 @@ static struct entry *make_large(struct entry *e, const struct hash_rules *rules)
     struct items *h = items_create(&field_items, rules->secret);
     struct table *t = &h->table;
     const void *lp = hash_small(e);
-    bool triples = entry_fields_expire(e);
+    bool triples = entry_elements_expire(e);
     if (triples) field_deadlines_attach(t, deadlines_epoch(rules->now_ms));
     char field_digits[LISTPACK_INT_CHARS], value_digits[LISTPACK_INT_CHARS];
     for (uint32_t at = listpack_first(lp); at; at = listpack_next(lp, at)) {
@@ -451,7 +451,7 @@ void hash_random_unique(const struct entry *e, struct rng *rng, size_t count, ha
 
 static const char *hash_encoding_name(const struct entry *e) {
     if (!hash_is_small(e)) return "hashtable";
-    return entry_fields_expire(e) ? "listpackex" : "listpack";
+    return entry_elements_expire(e) ? "listpackex" : "listpack";
 }
 
 static size_t hash_effort(const struct entry *e) {
@@ -492,7 +492,7 @@ static struct entry *hash_copy(const struct entry *e, struct slice key, int64_t 
     }
     struct entry *copy = entry_create(VALUE_HASH, entry_encoding(e), key, deadline_ms,
                                       items ? (void *)&items : hash_small(e), entry_payload_size(e));
-    copy->flags |= e->flags & ENTRY_FIELDS_EXPIRE;
+    copy->flags |= e->flags & ENTRY_ELEMENTS_EXPIRE;
     return copy;
 }
 
@@ -501,7 +501,6 @@ static const struct table *hash_fields(const struct entry *e) {
 }
 
 const struct value_ops hash_ops = {
-    .name = "hash",
     .encoding_name = hash_encoding_name,
     .effort = hash_effort,
     .release = hash_release,

@@ -93,7 +93,7 @@ static struct entry *widen(struct entry *e) {
     e = hash_small_reserve(e, bytes);
     memcpy(hash_small(e), wide, bytes);
     mem_free_sized(wide, bytes);
-    e->flags |= ENTRY_FIELDS_EXPIRE;
+    e->flags |= ENTRY_ELEMENTS_EXPIRE;
     return e;
 }
 
@@ -319,7 +319,7 @@ void hash_each_deadline(const struct entry *e, hash_visit_deadline *visit, void 
     }
     const void *lp = hash_small(e);
     char field_digits[LISTPACK_INT_CHARS], value_digits[LISTPACK_INT_CHARS];
-    bool triples = entry_fields_expire(e);
+    bool triples = entry_elements_expire(e);
     for (uint32_t at = hash_small_first(e); at; at = listpack_next(lp, at)) {
         struct slice field = listpack_get(lp, at, field_digits);
         at = listpack_next(lp, at);
@@ -347,7 +347,7 @@ bool hash_triples_valid(const void *lp, bool *sorted) {
 struct entry *hash_of_triples(struct slice key, struct slice listpack) {
     struct entry *e =
         entry_create(VALUE_HASH, ENC_LISTPACK, key, ENTRY_NO_DEADLINE, listpack.ptr, listpack.len);
-    e->flags |= ENTRY_FIELDS_EXPIRE;
+    e->flags |= ENTRY_ELEMENTS_EXPIRE;
     return e;
 }
 
@@ -373,20 +373,20 @@ bool hash_deadline(const struct entry *e, struct slice field, int64_t *deadline_
     uint32_t at = hash_small_find(e, field);
     if (at == 0) return false;
     *deadline_ms =
-        entry_fields_expire(e) ? hash_small_deadline(lp, listpack_next(lp, at)) : ENTRY_NO_DEADLINE;
+        entry_elements_expire(e) ? hash_small_deadline(lp, listpack_next(lp, at)) : ENTRY_NO_DEADLINE;
     return true;
 }
 
 struct entry *hash_set_deadline(struct entry *e, struct slice field, int64_t deadline_ms,
                                 const struct hash_rules *rules) {
     if (deadline_ms == 0) deadline_ms = 1; /* 0 is how a triple says never */
-    if (!entry_fields_expire(e)) {
+    if (!entry_elements_expire(e)) {
         if (deadline_ms == ENTRY_NO_DEADLINE) return e;
         if (hash_is_small(e)) {
             e = widen(e);
         } else {
             field_deadlines_attach(&hash_large(e)->table, deadlines_epoch(rules->now_ms));
-            e->flags |= ENTRY_FIELDS_EXPIRE;
+            e->flags |= ENTRY_ELEMENTS_EXPIRE;
         }
     }
     if (hash_is_small(e)) return hash_small_set_deadline(e, hash_small_find(e, field), deadline_ms);
@@ -396,7 +396,7 @@ struct entry *hash_set_deadline(struct entry *e, struct slice field, int64_t dea
 
 struct entry *hash_expire(struct entry *e, int64_t now_ms, bool exact, size_t effort, hash_gone *gone,
                           void *arg, size_t *count, bool *more) {
-    must(entry_fields_expire(e));
+    must(entry_elements_expire(e));
     *more = false;
     if (hash_is_small(e)) return effort ? small_expire(e, now_ms, gone, arg, count) : small_hide(e, now_ms);
     *more = large_expire(hash_large(e), now_ms, exact, effort, gone, arg, count);

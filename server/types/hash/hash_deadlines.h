@@ -5,8 +5,8 @@
  *      small   listpack of triples: field, value, deadline (0: none), sorted by deadline, those without last
  *      large   items with a deadline of their own, and an index of deadlines beside the table
  *
- * ENTRY_FIELDS_EXPIRE in the entry tells that it did. Nothing goes by itself: hash_expire says what the time
- * is. Fields due by then are absent for every reader from that moment on, and are deleted as far as the
+ * ENTRY_ELEMENTS_EXPIRE in the entry tells that it did. Nothing goes by itself: hash_expire says what the
+ * time is. Fields due by then are absent for every reader from that moment on, and are deleted as far as the
  * effort reaches. What never hears of the time (a replayed journal) keeps its fields until they are deleted.
  */
 #ifndef TORC_TYPES_HASH_DEADLINES_H
@@ -18,13 +18,20 @@
  * ever does. */
 int64_t hash_next_deadline_of(const struct entry *e);
 static inline int64_t hash_next_deadline(const struct entry *e) {
-    return entry_fields_expire(e) ? hash_next_deadline_of(e) : ENTRY_NO_DEADLINE;
+    return entry_elements_expire(e) ? hash_next_deadline_of(e) : ENTRY_NO_DEADLINE;
+}
+
+/* The traits (server/value/type.h) of a hash with that next deadline. */
+static inline unsigned hash_traits(int64_t next_deadline_ms) {
+    return next_deadline_ms == ENTRY_NO_DEADLINE
+               ? 0
+               : TRAIT_BIT(TRAIT_ELEMENT_DEADLINES) | TRAIT_BIT(TRAIT_RDB_12);
 }
 
 /* Fields may have fallen due that the hash has not heard of. */
 bool hash_maybe_due_of(const struct entry *e, int64_t now_ms);
 static inline bool hash_maybe_due(const struct entry *e, int64_t now_ms) {
-    return entry_fields_expire(e) && hash_maybe_due_of(e, now_ms);
+    return entry_elements_expire(e) && hash_maybe_due_of(e, now_ms);
 }
 
 /* The deadline of a field, or ENTRY_NO_DEADLINE; false: there is no such field. */
@@ -50,7 +57,7 @@ typedef void hash_gone(void *arg, struct slice field);
  * one is done with at once; without any effort it must not be changed before it is told again. Without
  * `exact` a large one leaves those that fell due in the unit of time under way (DEADLINE_UNIT_MS): repeated,
  * it comes to an end, while an exact look at the present may be in vain. The hash, which has
- * ENTRY_FIELDS_EXPIRE, may end up empty: delete its key then. */
+ * ENTRY_ELEMENTS_EXPIRE, may end up empty: delete its key then. */
 struct entry *hash_expire(struct entry *e, int64_t now_ms, bool exact, size_t effort, hash_gone *gone,
                           void *arg, size_t *count, bool *more);
 

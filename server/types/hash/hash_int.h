@@ -22,7 +22,7 @@ static inline struct items *hash_large(const struct entry *e) {
 /* --- small: pairs, or triples with the deadline last --- */
 
 static inline unsigned hash_width(const struct entry *e) {
-    return entry_fields_expire(e) ? 3 : 2;
+    return entry_elements_expire(e) ? 3 : 2;
 }
 /* Where the first field is that readers see; 0: there is none. Those before it are due and could not be
  * deleted when hash_expire came by: so many does the entry's `size` say. */
@@ -71,7 +71,7 @@ static inline bool hash_item_absent(const struct table *t, const struct hash_ite
     return __builtin_expect(item->flags & ITEM_EXPIRES, 0) &&
            item_deadline(item) < field_deadlines_of(t)->horizon_ms;
 }
-/* The table of an entry with ENTRY_FIELDS_EXPIRE has one, and only such a table. */
+/* The table of an entry with ENTRY_ELEMENTS_EXPIRE has one, and only such a table. */
 void field_deadlines_attach(struct table *t, int64_t epoch_ms);
 void field_deadlines_destroy(struct field_deadlines **d);
 /* An item of this hash got a deadline. */

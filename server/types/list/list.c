@@ -316,7 +316,6 @@ static struct entry *list_copy(const struct entry *e, struct slice key, int64_t 
 }
 
 const struct value_ops list_ops = {
-    .name = "list",
     .encoding_name = list_encoding_name,
     .effort = list_effort,
     .release = list_release,

@@ -21,6 +21,19 @@ struct list_rules {
 /* The rules of list-max-listpack-size (-1 to -5: 4 to 64 kb, positive: elements) and list-compress-depth.
  * plain_min: elements of that size have a node of their own in a quicklist, whatever their size; 0: none. */
 struct list_rules list_rules(int64_t max_listpack_size, int64_t compress_depth, uint64_t plain_min);
+static inline struct list_rules list_rules_from(const struct value_rules *r) {
+    const struct value_limits *l = r->limits;
+    struct list_rules rules =
+        list_rules(l->list_max_listpack_size, l->list_compress_depth, l->list_plain_min);
+    if (r->large) rules.listpack_bytes_max = 0;
+    return rules;
+}
+
+/* One of the two is set. */
+struct list_piece {
+    const struct pack *pack;
+    const struct entry *small;
+};
 
 /* --- changing --- */
 struct entry *list_create(struct slice key); /* empty */

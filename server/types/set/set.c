@@ -423,7 +423,6 @@ static const struct table *set_members(const struct entry *e) {
 }
 
 const struct value_ops set_ops = {
-    .name = "set",
     .encoding_name = set_encoding_name,
     .effort = set_effort,
     .release = set_release,

@@ -21,6 +21,11 @@ struct set_rules {
     size_t listpack_entries_max;      /* members in a listpack */
     size_t listpack_value_max;        /* bytes of a member in a listpack */
 };
+static inline struct set_rules set_rules_from(const struct value_rules *r) {
+    return (struct set_rules){r->secret, r->large ? 0 : (size_t)r->limits->set_max_intset_entries,
+                              r->large ? 0 : (size_t)r->limits->set_max_listpack_entries,
+                              r->limits->set_max_listpack_value};
+}
 
 /* --- changing --- */
 

@@ -3,11 +3,14 @@
  * agree: early versions of Redis 5 miscounted, and later ones keep and save what they were given. So are
  * groups in files: what is pending is so once, with one consumer of the group, or with nobody. */
 #include "server/types/stream/rdb_stream.h"
+#include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/rdb/rdb_format.h"
 #include "server/types/stream/stream_walk.h"
+#include "server/value/rdb_read.h"
+#include "server/value/rdb_write.h"
 
 /* --- writing --- */
 
@@ -21,16 +24,10 @@ static void put_id(struct rdb_out *out, struct stream_id id) {
     rdb_put_length(out, id.seq);
 }
 
-int rdb_stream_version(uint8_t entry_flags, int version) {
-    int needed = entry_flags & ENTRY_STREAM_IDEMPOTENT ? RDB_VERSION_STREAM_IDMP : 0;
-    if (entry_flags & ENTRY_STREAM_RELEASED) needed = RDB_VERSION_STREAM_RELEASED;
-    return needed > version ? needed : version;
-}
-
-uint8_t rdb_stream_type(uint8_t entry_flags, int version) {
+static uint8_t rdb_code(const struct value_head *head, int version) {
     if (version == RDB_VERSION_VALKEY) return RDB_STREAM_3;
-    if (entry_flags & ENTRY_STREAM_RELEASED && version >= RDB_VERSION_STREAM_RELEASED) return RDB_STREAM_5;
-    if (entry_flags & ENTRY_STREAM_IDEMPOTENT && version >= RDB_VERSION_STREAM_IDMP) return RDB_STREAM_4;
+    if (head->flags & ENTRY_STREAM_RELEASED && version >= RDB_VERSION_STREAM_RELEASED) return RDB_STREAM_5;
+    if (head->flags & ENTRY_STREAM_IDEMPOTENT && version >= RDB_VERSION_STREAM_IDMP) return RDB_STREAM_4;
     return version >= RDB_VERSION_SETS ? RDB_STREAM_3 : RDB_STREAM_2;
 }
 
@@ -38,16 +35,6 @@ void rdb_put_stream_node(struct rdb_out *out, struct stream_id id, struct slice 
     rdb_put_length(out, 16); /* the id is a string of sixteen bytes */
     put_raw_id(out, id);
     rdb_put_string(out, listpack);
-}
-
-static void put_nodes(struct rdb_out *out, const struct stream *s) {
-    struct id_cursor at;
-    rdb_put_length(out, s->nodes.count);
-    for (bool more = id_cursor_seek(&at, &s->nodes, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
-        void *lp;
-        memcpy(&lp, at.value, sizeof(lp));
-        rdb_put_stream_node(out, at.id, (struct slice){lp, listpack_bytes(lp)});
-    }
 }
 
 static void put_consumer(struct rdb_out *out, const struct stream_consumer *c, uint8_t type) {
@@ -93,7 +80,7 @@ static void put_consumers(struct rdb_out *out, const struct stream_group *g, uin
         if (c != unnamed) put_consumer(out, c, type);
 }
 
-void rdb_put_stream_group(struct rdb_out *out, const struct stream_group *g, uint8_t type) {
+static void put_group(struct rdb_out *out, const struct stream_group *g, uint8_t type) {
     struct id_cursor at;
     rdb_put_string(out, stream_group_name(g));
     put_id(out, g->last_id);
@@ -119,7 +106,7 @@ static void put_producer(struct rdb_out *out, const struct stream_producer *p) {
     }
 }
 
-void rdb_put_stream_idmp(struct rdb_out *out, const struct stream_idmp_part *part, uint8_t type) {
+static void put_idmp(struct rdb_out *out, const struct stream_idmp_part *part, uint8_t type) {
     if (type < RDB_STREAM_4) return;
     switch (part->kind) {
     case STREAM_IDMP_BEGIN:
@@ -134,23 +121,6 @@ void rdb_put_stream_idmp(struct rdb_out *out, const struct stream_idmp_part *par
     }
 }
 
-/* `idmp` may be NULL. */
-static void put_all_idmp(struct rdb_out *out, const struct stream_idmp *idmp, uint8_t type) {
-    struct stream_idmp_part part = {.kind = STREAM_IDMP_BEGIN,
-                                    .summary = idmp ? idmp->summary : STREAM_IDMP_UNUSED,
-                                    .producer_count = idmp ? idmp->producers.count : 0};
-    rdb_put_stream_idmp(out, &part, type);
-    if (idmp) {
-        struct name_cursor producers;
-        const struct stream_producer *p;
-        name_cursor_begin(&producers, &idmp->producers);
-        while ((p = name_cursor_next(&producers)))
-            put_producer(out, p);
-    }
-    part.kind = STREAM_IDMP_END;
-    rdb_put_stream_idmp(out, &part, type);
-}
-
 void rdb_put_stream_head(struct rdb_out *out, const struct stream_head *head) {
     rdb_put_length(out, head->length);
     put_id(out, head->last_id);
@@ -160,24 +130,33 @@ void rdb_put_stream_head(struct rdb_out *out, const struct stream_head *head) {
     rdb_put_length(out, head->groups);
 }
 
-void rdb_put_stream(struct rdb_out *out, const struct entry *e, uint8_t type) {
-    const struct stream *s = stream_of(e);
-    put_nodes(out, s);
-    const struct stream_head head = {s->length,   s->entries_added,  s->last_id,
-                                     s->first_id, s->max_deleted_id, s->groups.count};
-    rdb_put_stream_head(out, &head);
-    struct name_cursor groups;
-    const struct stream_group *g;
-    name_cursor_begin(&groups, &s->groups);
-    while ((g = name_cursor_next(&groups)))
-        rdb_put_stream_group(out, g, type);
-    if (type >= RDB_STREAM_4) put_all_idmp(out, s->idmp, type);
+static void put_piece(const struct rdb_writer *w, const void *piece) {
+    const struct stream_piece *p = piece;
+    if (p->group)
+        put_group(w->out, p->group, w->code);
+    else if (p->idmp)
+        put_idmp(w->out, p->idmp, w->code);
+    else if (p->head)
+        rdb_put_stream_head(w->out, p->head);
+    else
+        rdb_put_stream_node(w->out, p->id, p->node);
 }
 
 /* --- reading --- */
 
 #define MISCOUNTED "its entries were counted again"
 #define FORGOTTEN  "what was pending twice, or with nobody, is not"
+
+/* A stream that is being read. */
+struct rdb_stream {
+    struct stream *stream; /* owned */
+    uint8_t phase;
+    bool mends;            /* as in struct value_rules */
+    uint64_t left;         /* nodes, then groups, then producers to come */
+    uint64_t entries;      /* in the nodes that have come */
+    struct stream_id last; /* of these entries */
+    const char *mended;    /* what was repaired, for the log; NULL: nothing */
+};
 
 /* Nodes, groups and producers each follow a phase that reads their count. */
 enum phase {
@@ -471,14 +450,14 @@ static bool get_idmp_end(struct stream *s, struct rdb_in *in) {
     return true;
 }
 
-void rdb_stream_drop(struct rdb_stream *r) {
-    if (r->stream) value_free(stream_entry_create(SLICE(""), ENTRY_NO_DEADLINE, r->stream));
-    *r = (struct rdb_stream){0};
+static void read_drop(struct rdb_value *v) {
+    struct rdb_stream *r = v->state;
+    value_free(stream_entry_create(SLICE(""), ENTRY_NO_DEADLINE, r->stream));
+    mem_free(r);
 }
 
 static enum rdb_status step(struct rdb_stream *r, uint8_t type, struct rdb_in *in, size_t budget,
                             struct rdb_text *text) {
-    if (r->stream == NULL) r->stream = stream_alloc();
     for (; budget; budget--) {
         const uint8_t *start = in->at;
         bool ok = true;
@@ -500,14 +479,30 @@ static enum rdb_status step(struct rdb_stream *r, uint8_t type, struct rdb_in *i
     return RDB_AGAIN;
 }
 
-enum rdb_status rdb_stream_step(struct rdb_stream *r, uint8_t type, struct slice key, struct rdb_in *in,
-                                size_t budget, struct entry **out) {
-    struct rdb_text text = {0};
-    enum rdb_status status = step(r, type, in, budget, &text);
-    rdb_text_deinit(&text);
-    if (status == RDB_DONE) {
-        *out = stream_entry_create(key, ENTRY_NO_DEADLINE, r->stream);
-        *r = (struct rdb_stream){.mended = r->mended};
+/* A node, a group and a producer each count as one element of the budget. */
+static enum rdb_status read_step(struct rdb_value *v, struct rdb_in *in, size_t budget) {
+    struct rdb_stream *r = v->state;
+    if (r == NULL) {
+        r = v->state = mem_alloc(sizeof(*r));
+        *r = (struct rdb_stream){.stream = stream_alloc(), .mends = v->rules->mends};
     }
-    return status;
+    enum rdb_status status = step(r, v->type, in, budget, &v->text);
+    if (status != RDB_DONE) return status;
+    v->entry = stream_entry_create(v->key, ENTRY_NO_DEADLINE, r->stream);
+    v->build.mended = r->mended;
+    mem_free(r);
+    v->state = NULL;
+    return RDB_DONE;
 }
+
+const struct rdb_ops stream_rdb = {
+    .codes = RDB_CODE_BIT(RDB_STREAM) | RDB_CODE_BIT(RDB_STREAM_2) | RDB_CODE_BIT(RDB_STREAM_3) |
+             RDB_CODE_BIT(RDB_STREAM_4) | RDB_CODE_BIT(RDB_STREAM_5),
+    .code = rdb_code,
+    .put_head = rdb_put_count,
+    .put_piece = put_piece,
+    .read_step = read_step,
+    .read_drop = read_drop,
+    .lost_in_valkey =
+        "its idempotent ids are dropped, and entries released by XNACK get a consumer with an empty name",
+};

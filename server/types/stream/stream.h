@@ -45,9 +45,21 @@ static inline struct stream *stream_of(const struct entry *e) {
     return entry_pointer(e);
 }
 
+/* Streams with these flags need a newer RDB version. */
+#define ENTRY_STREAM_IDEMPOTENT                                                                              \
+    ENTRY_STATE_EXPIRES                          /* it has the state of idempotent XADD (stream_idmp.h)      \
+                                                  */
+#define ENTRY_STREAM_RELEASED ENTRY_TYPE_FLAG(0) /* it has pending entries that XNACK released */
+#define ENTRY_STREAM_FLAGS    (ENTRY_STREAM_IDEMPOTENT | ENTRY_STREAM_RELEASED)
+/* The traits (server/value/type.h) of a stream whose entry has these flags. */
+static inline unsigned stream_traits(uint8_t flags) {
+    return (flags & ENTRY_STREAM_IDEMPOTENT ? TRAIT_BIT(TRAIT_STATE_DEADLINES) | TRAIT_BIT(TRAIT_RDB_13)
+                                            : 0) |
+           (flags & ENTRY_STREAM_RELEASED ? TRAIT_BIT(TRAIT_RDB_14) : 0);
+}
 /* Those of ENTRY_STREAM_FLAGS that apply to the stream now. */
 uint8_t stream_entry_flags(const struct stream *s);
-/* When the next idempotent id expires; ENTRY_NO_DEADLINE if there is none, or the entry is no stream. */
+/* When the next idempotent id expires; ENTRY_NO_DEADLINE if there is none. */
 static inline int64_t stream_next_deadline(const struct entry *e) {
     int64_t deadline_ms = ENTRY_NO_DEADLINE;
     if (e->flags & ENTRY_STREAM_IDEMPOTENT) stream_idmp_next_deadline(stream_of(e)->idmp, &deadline_ms);

@@ -105,7 +105,6 @@ static struct entry *stream_copy(const struct entry *e, struct slice key, int64_
 }
 
 const struct value_ops stream_ops = {
-    .name = "stream",
     .encoding_name = stream_encoding_name,
     .effort = stream_effort,
     .release = stream_release,

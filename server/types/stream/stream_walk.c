@@ -14,12 +14,26 @@ static void *node_of(const void *value) {
     return lp;
 }
 
+void stream_piece_entries(const struct stream_piece *piece,
+                          void (*visit)(void *arg, struct stream_id id, struct stream_pairs *pairs),
+                          void *arg) {
+    struct stream_node node;
+    struct stream_entry entry;
+    struct stream_pairs pairs;
+    if (piece->node.ptr == NULL) return;
+    stream_node_open(&node, piece->node.ptr, piece->id);
+    for (bool more = stream_node_first(&node, &entry); more; more = stream_node_next(&node, &entry)) {
+        if (entry.flags & STREAM_ENTRY_DELETED) continue;
+        stream_pairs_begin(&pairs, &node, &entry);
+        visit(arg, entry.id, &pairs);
+    }
+}
+
 void stream_walk_begin(struct stream *s, struct stream_walk *w) {
     struct id_cursor at;
     size_t n = 0;
     must(s->walk == NULL);
-    w->head = (struct stream_head){s->length,   s->entries_added,  s->last_id,
-                                   s->first_id, s->max_deleted_id, s->groups.count};
+    w->head = stream_head_of(s);
     w->count = s->nodes.count;
     w->nodes = mem_alloc((w->count + 1) * sizeof(*w->nodes));
     for (bool more = id_cursor_seek(&at, &s->nodes, STREAM_ID_MIN); more; more = id_cursor_next(&at))
@@ -82,7 +96,7 @@ void stream_walk_tell_group(struct stream_walk *w, const struct stream_group *g)
     for (size_t i = 0; i < w->head.groups; i++) {
         if (w->groups[i] != g) continue;
         w->groups[i] = NULL;
-        if (w->group) w->group(w->arg, g);
+        w->tell(w->arg, &(struct stream_piece){.group = g});
     }
 }
 
@@ -91,7 +105,7 @@ void stream_walk_tell_group(struct stream_walk *w, const struct stream_group *g)
 static void step_node(struct stream_walk *w) {
     struct stream_walk_node *node = &w->nodes[w->at++];
     struct slice bytes = {node->listpack, listpack_bytes(node->listpack)};
-    if (w->node) w->node(w->arg, node->id, bytes);
+    w->tell(w->arg, &(struct stream_piece){.id = node->id, .node = bytes});
     if (node->kept) slab_free(node->listpack, node->room);
 }
 
@@ -102,7 +116,7 @@ static bool step_idmp(struct stream_walk *w, size_t *effort) {
     struct stream_producer *p = at > 0 && at <= part->producer_count ? w->producers[at - 1] : NULL;
     part->kind = p ? STREAM_IDMP_PRODUCER : at == 0 ? STREAM_IDMP_BEGIN : STREAM_IDMP_END;
     part->producer = p;
-    if (w->idmp) w->idmp(w->arg, part);
+    w->tell(w->arg, &(struct stream_piece){.idmp = part});
     if (p == NULL) return true;
     *effort += p->count / IDS_PER_EFFORT;
     stream_idmp_walk_visited(p);
@@ -118,7 +132,7 @@ bool stream_walk_step(struct stream *s, size_t *effort) {
     }
     if (!w->head_told) {
         w->head_told = true;
-        if (w->told) w->told(w->arg, &w->head);
+        w->tell(w->arg, &(struct stream_piece){.head = &w->head});
         return true;
     }
     while (w->group_at < w->head.groups && w->groups[w->group_at] == NULL)

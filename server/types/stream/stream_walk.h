@@ -24,6 +24,24 @@ struct stream_idmp_part {
     const struct stream_producer *producer; /* of STREAM_IDMP_PRODUCER */
 };
 
+static inline struct stream_head stream_head_of(const struct stream *s) {
+    return (struct stream_head){s->length,   s->entries_added,  s->last_id,
+                                s->first_id, s->max_deleted_id, s->groups.count};
+}
+
+/* A node with its id, or one of the other three. */
+struct stream_piece {
+    struct stream_id id;
+    struct slice node;
+    const struct stream_head *head;
+    const struct stream_group *group;
+    const struct stream_idmp_part *idmp;
+};
+/* Visits the entries of a piece that is a node, except the deleted ones. */
+void stream_piece_entries(const struct stream_piece *piece,
+                          void (*visit)(void *arg, struct stream_id id, struct stream_pairs *pairs),
+                          void *arg);
+
 struct stream_walk_node {
     struct stream_id id;
     void *listpack; /* the stream's, or owned if `kept` */
@@ -43,11 +61,7 @@ struct stream_walk {
     struct stream_producer **producers; /* owned array, for stream_idmp_walk_begin */
     size_t idmp_parts_told;
     size_t copied_bytes; /* that nodes take which are there twice */
-    /* Who is told; all NULL: nobody any more. */
-    void (*node)(void *arg, struct stream_id id, struct slice listpack);
-    void (*told)(void *arg, const struct stream_head *head);
-    void (*group)(void *arg, const struct stream_group *g);
-    void (*idmp)(void *arg, const struct stream_idmp_part *part);
+    void (*tell)(void *arg, const struct stream_piece *piece);
     void *arg;
 };
 

@@ -424,7 +424,6 @@ static struct entry *copy(const struct entry *e, struct slice key, int64_t deadl
 }
 
 const struct value_ops string_ops = {
-    .name = "string",
     .encoding_name = encoding_name,
     .effort = effort,
     .release = release,

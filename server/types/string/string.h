@@ -7,6 +7,17 @@
 
 extern const struct value_ops string_ops;
 
+#define ENTRY_GREW ENTRY_TYPE_FLAG(0) /* changed in place: OBJECT ENCODING says raw, as Redis does */
+/* What server/compression knows about a string. Setting the value clears these. */
+#define ENTRY_UNWRITTEN      ENTRY_TYPE_FLAG(1) /* not written since a sweep saw it */
+#define ENTRY_INCOMPRESSIBLE ENTRY_TYPE_FLAG(2) /* the dictionary did not shrink it */
+
+struct string_piece {
+    struct slice bytes;
+    size_t offset;
+    bool last;
+};
+
 /* What ENC_HEAP points to. It may be held by others than its entry, such as replies that were not sent yet:
  * then its bytes stay as they are, and who changes the value gets a copy. */
 struct string_walk;

@@ -18,6 +18,10 @@ struct zset_rules {
     size_t listpack_entries_max;      /* members */
     size_t listpack_value_max;        /* bytes of a member */
 };
+static inline struct zset_rules zset_rules_from(const struct value_rules *r) {
+    return (struct zset_rules){r->secret, r->large ? 0 : (size_t)r->limits->zset_max_listpack_entries,
+                               r->limits->zset_max_listpack_value};
+}
 
 struct zset_pair {
     struct slice member;

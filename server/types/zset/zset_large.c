@@ -197,7 +197,6 @@ static const struct rank_tree *zset_ranks(const struct entry *e) {
 }
 
 const struct value_ops zset_ops = {
-    .name = "zset",
     .encoding_name = zset_encoding_name,
     .effort = zset_effort,
     .release = zset_release,

@@ -1,5 +1,4 @@
 /* The commands on bitmaps: replies, events, counts of changes. The kernels have tests of their own. */
-#include "server/commands/families.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <string.h>
 
@@ -8,10 +7,7 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {
-    bitmap_bindings, bitfield_bindings, string_bindings, string_range_bindings,
-    hash_bindings,   generic_bindings,  object_bindings, NULL};
-static const struct fixture_form usual = {&f, families, NULL};
+static const struct fixture_form usual = {&f, NULL};
 
 static void expect_changed(const char *events, uint64_t dirty) {
     assert_string_equal(fixture_events(&f), events);

@@ -1,5 +1,6 @@
 /* See command_fixture.h. */
 #include "tests/unit/commands/command_fixture.h"
+#include "server/commands/families.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,19 +22,19 @@ static uint64_t note_record(void *owner, int db_index, const struct slice *argv,
     return 1;
 }
 
-void fixture_open(struct command_fixture *f, const struct command_binding *const *families) {
+void fixture_open(struct command_fixture *f) {
     memset(f, 0, sizeof(*f));
     f->outer = mem_account_enter(&f->account);
     struct keyspace_conf conf = {
         .databases = 16,
-        .hash_max_listpack_entries = 128,
-        .hash_max_listpack_value = 64,
-        .set_max_intset_entries = 512,
-        .set_max_listpack_entries = 128,
-        .set_max_listpack_value = 64,
-        .list_max_listpack_size = -2,
-        .zset_max_listpack_entries = 128,
-        .zset_max_listpack_value = 64,
+        .limits.hash_max_listpack_entries = 128,
+        .limits.hash_max_listpack_value = 64,
+        .limits.set_max_intset_entries = 512,
+        .limits.set_max_listpack_entries = 128,
+        .limits.set_max_listpack_value = 64,
+        .limits.list_max_listpack_size = -2,
+        .limits.zset_max_listpack_entries = 128,
+        .limits.zset_max_listpack_value = 64,
         .hll_sparse_max_bytes = 3000,
         .stream_node_max_bytes = 4096,
         .stream_node_max_entries = 100,
@@ -44,8 +45,8 @@ void fixture_open(struct command_fixture *f, const struct command_binding *const
     uint64_t seed = 12345;
     keyspace_init(&f->keyspace, &conf, &f->account, NULL, 1700000000000, &seed);
     f->exec = exec_create(&f->keyspace, &f->exec_conf);
-    for (; *families; families++)
-        exec_bind(f->exec, *families, NULL);
+    for (size_t i = 0; data_command_family(i); i++)
+        exec_bind(f->exec, data_command_family(i), NULL);
     resp_pool_init(&f->pool);
     session_init(&f->session, 1, keyspace_database(&f->keyspace, 0), &f->pool, NULL, SESSION_INTERNAL);
     f->observer = (struct unit_observer){.owner = f, .wanted = NOTIFY_ALL, .changed = note_event};
@@ -127,7 +128,7 @@ void fixture_set_bytes(struct command_fixture *f, const char *key, const char *b
 
 int fixture_setup(void **state) {
     const struct fixture_form *form = *state;
-    fixture_open(form->fixture, form->families);
+    fixture_open(form->fixture);
     if (form->prepare) form->prepare(form->fixture);
     return 0;
 }

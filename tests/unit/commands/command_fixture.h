@@ -24,7 +24,7 @@ struct command_fixture {
 };
 
 /* The conf has Redis's defaults for encodings; change fixture->keyspace.conf afterwards. */
-void fixture_open(struct command_fixture *f, const struct command_binding *const *families);
+void fixture_open(struct command_fixture *f);
 /* Checks that all memory came back. */
 void fixture_close(struct command_fixture *f);
 
@@ -53,8 +53,7 @@ void fixture_set_bytes(struct command_fixture *f, const char *key, const char *b
 /* Tests that each have the fixture to themselves, opened in one form of it or in several: `prepare` (NULL:
  * nothing) does what makes the form. */
 struct fixture_form {
-    struct command_fixture *fixture; /* borrowed, as are the families */
-    const struct command_binding *const *families;
+    struct command_fixture *fixture; /* borrowed */
     void (*prepare)(struct command_fixture *f);
 };
 int fixture_setup(void **state);

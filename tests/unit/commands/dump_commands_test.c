@@ -1,5 +1,4 @@
 /* DUMP and RESTORE: options, errors in their order, deadlines, use, events, the journal. */
-#include "server/commands/families.h"
 #include "server/persist/persist.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
@@ -13,9 +12,6 @@ static size_t payload_len;
 
 #define NOW 1700000000000
 
-static const struct command_binding *const families[] = {string_bindings, generic_bindings, expire_bindings,
-                                                         object_bindings, hash_bindings,    NULL};
-
 static void prepare(struct command_fixture *fixture) {
     persist = (struct persist){.conf = {.rdb_compression = true, .rdb_version = 10}};
     exec_bind(fixture->exec, dump_bindings, &persist);
@@ -23,7 +19,7 @@ static void prepare(struct command_fixture *fixture) {
     fixture_forget_told(fixture);
 }
 
-static const struct fixture_form usual = {&f, families, prepare};
+static const struct fixture_form usual = {&f, prepare};
 
 /* The reply of DUMP holds any byte, so it is taken apart here and not by the fixture, which drops \r. */
 static void dump(const char *key) {

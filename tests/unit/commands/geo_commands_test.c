@@ -1,5 +1,4 @@
 /* The geo commands: replies in both protocols, both forms, events, counts of changes, the journal. */
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/zset/zset.h"
 #include "tests/unit/commands/command_fixture.h"
@@ -9,13 +8,10 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {
-    geo_bindings, geo_search_bindings, zset_bindings, zset_range_bindings, string_bindings, NULL};
-
 static void make_large(struct command_fixture *fixture) {
-    fixture->keyspace.conf.zset_max_listpack_entries = 0;
+    fixture->keyspace.conf.limits.zset_max_listpack_entries = 0;
 }
-static const struct fixture_form small = {&f, families, NULL}, large = {&f, families, make_large};
+static const struct fixture_form small = {&f, NULL}, large = {&f, make_large};
 
 static void fill_sicily(void) {
     fixture_run(&f, "GEOADD s " PALERMO " " CATANIA);

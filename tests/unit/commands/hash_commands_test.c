@@ -1,5 +1,4 @@
 /* The hash commands: replies in both protocols, both forms, events, counts of changes, the journal. */
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/hash/hash.h"
 #include "tests/unit/commands/command_fixture.h"
@@ -10,14 +9,11 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {hash_bindings, hash_visit_bindings, string_bindings,
-                                                         NULL};
-
 /* The same tests once more with hashes that are large from the first field. */
 static void make_large(struct command_fixture *fixture) {
-    fixture->keyspace.conf.hash_max_listpack_entries = 0;
+    fixture->keyspace.conf.limits.hash_max_listpack_entries = 0;
 }
-static const struct fixture_form small = {&f, families, NULL}, large = {&f, families, make_large};
+static const struct fixture_form small = {&f, NULL}, large = {&f, make_large};
 
 static void test_set_and_get(void **state) {
     expect_reply(&f, ":2\n", "HSET h a 1 b two");

@@ -1,6 +1,5 @@
 /* Field TTLs: replies, errors, what readers find, what is told, in both forms and with a clock that is moved
  * by hand. */
-#include "server/commands/families.h"
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
 #include "server/types/hash/hash.h"
@@ -10,15 +9,11 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {
-    hash_bindings,    hash_visit_bindings, hash_expire_bindings, string_bindings,
-    generic_bindings, expire_bindings,     object_bindings,      NULL};
-
 /* The same tests once more with hashes that are large from the first field. */
 static void make_large(struct command_fixture *fixture) {
-    fixture->keyspace.conf.hash_max_listpack_entries = 0;
+    fixture->keyspace.conf.limits.hash_max_listpack_entries = 0;
 }
-static const struct fixture_form small = {&f, families, NULL}, large = {&f, families, make_large};
+static const struct fixture_form small = {&f, NULL}, large = {&f, make_large};
 
 #define NOW 1700000000000
 
@@ -312,7 +307,7 @@ static void test_a_replay_keeps_what_is_due(void **state) {
 }
 
 static void test_encodings(void **state) {
-    bool large = f.keyspace.conf.hash_max_listpack_entries == 0;
+    bool large = f.keyspace.conf.limits.hash_max_listpack_entries == 0;
     fixture_run(&f, "HSET h a 1 b 2");
     expect_reply(&f, large ? "$9\nhashtable\n" : "$8\nlistpack\n", "OBJECT ENCODING h");
     fixture_run(&f, "HEXPIRE h 100 FIELDS 1 a");
@@ -320,7 +315,7 @@ static void test_encodings(void **state) {
     fixture_run(&f, "HPERSIST h FIELDS 1 a");
     expect_reply(&f, large ? "$9\nhashtable\n" : "$10\nlistpackex\n", "OBJECT ENCODING h");
     fixture_run(&f, "HEXPIRE h 100 FIELDS 1 b");
-    f.keyspace.conf.hash_max_listpack_entries = 2;
+    f.keyspace.conf.limits.hash_max_listpack_entries = 2;
     fixture_run(&f, "HSET h c 3");
     expect_reply(&f, "$9\nhashtable\n", "OBJECT ENCODING h");
     expect_reply(&f, "*3\n:-1\n:100\n:-1\n", "HTTL h FIELDS 3 a b c");

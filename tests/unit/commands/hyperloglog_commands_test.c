@@ -1,6 +1,5 @@
 /* The commands on HyperLogLogs: replies, the bytes they leave, events, counts of changes, the journal, and
  * strings that only pretend. */
-#include "server/commands/families.h"
 #include "server/ds/hyperloglog.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
@@ -10,9 +9,7 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {
-    hyperloglog_bindings, string_bindings, string_range_bindings, object_bindings, set_bindings, NULL};
-static const struct fixture_form usual = {&f, families, NULL};
+static const struct fixture_form usual = {&f, NULL};
 
 #define set_bytes(...) fixture_set_bytes(&f, __VA_ARGS__)
 

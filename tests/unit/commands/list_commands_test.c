@@ -1,15 +1,10 @@
 /* The commands on lists: replies in both protocols, both forms, events, counts of changes, the journal. */
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
 #include <string.h>
 
 static struct command_fixture f;
-
-static const struct command_binding *const families[] = {
-    list_bindings,    list_pop_bindings, list_edit_bindings, string_bindings,
-    generic_bindings, expire_bindings,   object_bindings,    NULL};
 
 static void prepare(struct command_fixture *fixture) {
     exec_bind(fixture->exec, multi_bindings, fixture->exec);
@@ -18,17 +13,16 @@ static void prepare(struct command_fixture *fixture) {
 /* The same tests once more with lists that are quicklists from the second element. */
 static void make_large(struct command_fixture *fixture) {
     prepare(fixture);
-    fixture->keyspace.conf.list_max_listpack_size = 1;
-    fixture->keyspace.conf.list_compress_depth = 1;
+    fixture->keyspace.conf.limits.list_max_listpack_size = 1;
+    fixture->keyspace.conf.limits.list_compress_depth = 1;
 }
 
 /* And with lists whose nodes are all plain. */
 static void make_plain(struct command_fixture *fixture) {
     make_large(fixture);
-    fixture->keyspace.list_plain_min = 1;
+    fixture->keyspace.conf.limits.list_plain_min = 1;
 }
-static const struct fixture_form small = {&f, families, prepare}, large = {&f, families, make_large},
-                                 plain = {&f, families, make_plain};
+static const struct fixture_form small = {&f, prepare}, large = {&f, make_large}, plain = {&f, make_plain};
 
 #define expect_content(key, content) expect_elements(content, "LRANGE %s 0 -1", key)
 
@@ -295,7 +289,7 @@ static void test_wrong_type(void **state) {
 static void test_as_a_key(void **state) {
     given("l", "a b c 4");
     expect_reply(&f, "+list\n", "TYPE l");
-    bool small = f.keyspace.conf.list_max_listpack_size < 0;
+    bool small = f.keyspace.conf.limits.list_max_listpack_size < 0;
     expect_reply(&f, small ? "$8\nlistpack\n" : "$9\nquicklist\n", "OBJECT ENCODING l");
     expect_reply(&f, ":1\n", "COPY l m");
     expect_reply(&f, "+OK\n", "RENAME l n");

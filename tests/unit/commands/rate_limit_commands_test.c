@@ -1,6 +1,5 @@
 /* RATELIMIT and CL.THROTTLE. Each algorithm is compared with a model that keeps the whole history of a key,
  * and that finds every waiting time by trying one millisecond after another. */
-#include "server/commands/families.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
 
@@ -9,8 +8,6 @@
 #define NOT_LIMIT "-WRONGTYPE Key does not hold a rate limit of this algorithm; use another key\n"
 
 static struct command_fixture f;
-static const struct command_binding *const families[] = {
-    rate_limit_bindings, string_bindings, expire_bindings, generic_bindings, set_bindings, NULL};
 
 static void set_time(int64_t ms) {
     keyspace_set_now(&f.keyspace, START_MS + ms);
@@ -20,7 +17,7 @@ static void start_clock(struct command_fixture *fixture) {
     set_time(0);
 }
 
-static const struct fixture_form usual = {&f, families, start_clock};
+static const struct fixture_form usual = {&f, start_clock};
 
 /* --- the model --- */
 

@@ -1,5 +1,4 @@
 /* The set commands: replies in both protocols, all forms, events, counts of changes, the journal. */
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/set/set.h"
 #include "tests/unit/commands/command_fixture.h"
@@ -10,15 +9,12 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {
-    set_bindings, set_visit_bindings, set_algebra_bindings, string_bindings, expire_bindings, object_bindings,
-    NULL};
-
 /* The same tests once more with sets that are large from the first member. */
 static void make_large(struct command_fixture *fixture) {
-    fixture->keyspace.conf.set_max_listpack_entries = fixture->keyspace.conf.set_max_intset_entries = 0;
+    fixture->keyspace.conf.limits.set_max_listpack_entries =
+        fixture->keyspace.conf.limits.set_max_intset_entries = 0;
 }
-static const struct fixture_form small = {&f, families, NULL}, large = {&f, families, make_large};
+static const struct fixture_form small = {&f, NULL}, large = {&f, make_large};
 
 static void expect_form(const char *key, const char *form) {
     char reply[40];
@@ -204,14 +200,14 @@ static void test_forms(void **state) {
     expect_form("n", "hashtable");
     fixture_run(&f, "SMOVE n j 7");
     expect_form("j", "intset");
-    f.keyspace.conf.set_max_listpack_entries = 3;
+    f.keyspace.conf.limits.set_max_listpack_entries = 3;
     fixture_run(&f, "SADD w a a a a"); /* four are expected, one comes */
     expect_form("w", "hashtable");
     fixture_run(&f, "SADD v a");
     expect_form("v", "listpack");
     fixture_run(&f, "SADD v a a a a");
     expect_form("v", "hashtable");
-    f.keyspace.conf.set_max_listpack_value = 2;
+    f.keyspace.conf.limits.set_max_listpack_value = 2;
     fixture_run(&f, "SADD u ab");
     expect_form("u", "listpack");
     fixture_run(&f, "SADD u abc");
@@ -389,7 +385,8 @@ static void test_algebra_against_a_model(void **state) {
         for (size_t k = 0; k < n; k++) {
             masks[k] = rng_next(&rng) | (rng_below(&rng, 2) ? rng_next(&rng) : 0);
             if (rng_below(&rng, 4) == 0) masks[k] &= rng_next(&rng) & rng_next(&rng);
-            if (rng_below(&rng, 2)) f.keyspace.conf.set_max_listpack_entries = (int64_t)rng_below(&rng, 80);
+            if (rng_below(&rng, 2))
+                f.keyspace.conf.limits.set_max_listpack_entries = (int64_t)rng_below(&rng, 80);
             fixture_run(&f, "SUNIONSTORE k%zu none", k);
             for (int m = 0; m < 64; m++)
                 if (masks[k] >> m & 1) fixture_run(&f, "SADD k%zu m%d", k, m);

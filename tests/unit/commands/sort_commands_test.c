@@ -1,5 +1,4 @@
 /* SORT: against a model for orders and limits, by hand for patterns, errors, events and what is stored. */
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
@@ -8,10 +7,7 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {sort_bindings,    list_bindings,   set_bindings,
-                                                         zset_bindings,    hash_bindings,   string_bindings,
-                                                         generic_bindings, expire_bindings, NULL};
-static const struct fixture_form usual = {&f, families, NULL};
+static const struct fixture_form usual = {&f, NULL};
 
 static void test_orders(void **state) {
     fixture_run(&f, "RPUSH l 5 3 10 1");

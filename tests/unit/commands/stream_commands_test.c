@@ -1,6 +1,5 @@
 /* The commands on streams: replies, errors, events, counts of changes, and what the journal gets. Ids are
  * given, or the test knows the time. */
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/stream/stream_group.h"
 #include "tests/unit/commands/command_fixture.h"
@@ -10,13 +9,11 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {COMMAND_FAMILIES, NULL};
-
 /* The same tests once more with every entry in a node of its own. */
 static void make_small_nodes(struct command_fixture *fixture) {
     fixture->keyspace.conf.stream_node_max_entries = 1;
 }
-static const struct fixture_form usual = {&f, families, NULL}, small_nodes = {&f, families, make_small_nodes};
+static const struct fixture_form usual = {&f, NULL}, small_nodes = {&f, make_small_nodes};
 
 #define ERR_ID  "-ERR Invalid stream ID specified as stream command argument\n"
 #define ERR_TOP "-ERR The ID specified in XADD is equal or smaller than the target stream top item\n"

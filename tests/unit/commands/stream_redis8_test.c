@@ -1,6 +1,5 @@
 /* What Redis 8 added to the commands on streams: replies, errors, events, what the journal gets, and the new
  * state in payloads. tests/interop/test_streams.py compares random commands with Redis itself. */
-#include "server/commands/families.h"
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/request/keys.h"
 #include "server/rdb/rdb_format.h"
@@ -13,12 +12,10 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {COMMAND_FAMILIES, NULL};
-
 static void make_small_nodes(struct command_fixture *fixture) {
     fixture->keyspace.conf.stream_node_max_entries = 1;
 }
-static const struct fixture_form usual = {&f, families, NULL}, small_nodes = {&f, families, make_small_nodes};
+static const struct fixture_form usual = {&f, NULL}, small_nodes = {&f, make_small_nodes};
 
 /* Entries 1-0 to 5-0, of which the first three are pending with consumer c of group g since the time 1000. */
 static void fill(void) {
@@ -181,7 +178,7 @@ static void test_ids_expire_in_slices(void **state) {
 
 /* Reads a value from a window that grows by one byte whenever it is too short. NULL: refused. */
 static struct entry *read_bytewise(uint8_t type, struct slice bytes) {
-    static const struct rdb_rules rules = {0};
+    static const struct value_rules rules = {0};
     struct rdb_value value = {0};
     enum rdb_status status = RDB_AGAIN;
     rdb_value_begin(&value, &rules, type, SLICE("s"));
@@ -212,7 +209,7 @@ static void test_each_version_reads_back(void **state) {
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
         struct rdb_out out = {.unmarked = true};
         assert_int_equal(rdb_type_of(entry_s(), cases[i].version), cases[i].type);
-        rdb_put_value(&out, entry_s(), cases[i].version);
+        rdb_put_value(&out, entry_s(), cases[i].type);
         struct slice bytes = buf_slice(&out.bytes);
         struct rdb_in in;
         rdb_in_init(&in, bytes, 0);
@@ -240,7 +237,7 @@ static void test_damaged_payloads(void **state) {
     for (int i = 0; i < 4; i++)
         fixture_run(&f, "XADD s IDMP p%d i%d * f v", i % 2, i);
     struct rdb_out out = {.unmarked = true};
-    rdb_put_value(&out, entry_s(), RDB_VERSION_MAX);
+    rdb_put_value(&out, entry_s(), rdb_type_of(entry_s(), RDB_VERSION_MAX));
     size_t refused = 0;
     for (size_t bit = 0; bit < out.bytes.len * 8; bit++) {
         out.bytes.ptr[bit / 8] ^= (char)(1 << bit % 8);

@@ -1,5 +1,4 @@
 /* The commands on strings: replies, events, counts of changes, and what the journal gets in their place. */
-#include "server/commands/families.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <string.h>
 
@@ -9,10 +8,7 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {
-    string_bindings, string_range_bindings, string_number_bindings, lcs_bindings, hash_bindings,
-    expire_bindings, generic_bindings,      object_bindings,        NULL};
-static const struct fixture_form usual = {&f, families, NULL};
+static const struct fixture_form usual = {&f, NULL};
 
 /* --- SET and GET --- */
 

@@ -1,6 +1,5 @@
 /* The commands on sorted sets: replies in both protocols, both forms, events, counts of changes, the journal.
  */
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/zset/zset.h"
 #include "tests/unit/commands/command_fixture.h"
@@ -11,15 +10,11 @@
 
 static struct command_fixture f;
 
-static const struct command_binding *const families[] = {
-    zset_bindings,       zset_range_bindings, zset_algebra_bindings, zset_pop_bindings,
-    zset_visit_bindings, set_bindings,        string_bindings,       NULL};
-
 /* The same tests once more with sorted sets that are large from the first member. */
 static void make_large(struct command_fixture *fixture) {
-    fixture->keyspace.conf.zset_max_listpack_entries = 0;
+    fixture->keyspace.conf.limits.zset_max_listpack_entries = 0;
 }
-static const struct fixture_form small = {&f, families, NULL}, large = {&f, families, make_large};
+static const struct fixture_form small = {&f, NULL}, large = {&f, make_large};
 
 /* Members and scores of a key, as "a 1 b 2". */
 static void expect_content(const char *key, const char *content) {
@@ -398,7 +393,7 @@ static void test_scan(void **state) {
 /* As in Redis: the scores of large ones come with all their digits. */
 static void test_scan_of_long_scores(void **state) {
     fixture_run(&f, "ZADD z 3.1 a");
-    if (f.keyspace.conf.zset_max_listpack_entries)
+    if (f.keyspace.conf.limits.zset_max_listpack_entries)
         expect_reply(&f, "*2\n$1\n0\n*2\n$1\na\n$3\n3.1\n", "ZSCAN z 0");
     else
         expect_reply(&f, "*2\n$1\n0\n*2\n$1\na\n$18\n3.1000000000000001\n", "ZSCAN z 0");

@@ -86,9 +86,12 @@ static void batches_answer_as_single_commands_do(void **state) {
     struct engine *e = *state, single;
     struct rng rng = test_rng();
     engine_init(&single);
-    e->keyspace.conf.set_max_listpack_entries = single.keyspace.conf.set_max_listpack_entries = 20;
-    e->keyspace.conf.hash_max_listpack_entries = single.keyspace.conf.hash_max_listpack_entries = 20;
-    e->keyspace.conf.zset_max_listpack_entries = single.keyspace.conf.zset_max_listpack_entries = 20;
+    e->keyspace.conf.limits.set_max_listpack_entries = single.keyspace.conf.limits.set_max_listpack_entries =
+        20;
+    e->keyspace.conf.limits.hash_max_listpack_entries =
+        single.keyspace.conf.limits.hash_max_listpack_entries = 20;
+    e->keyspace.conf.limits.zset_max_listpack_entries =
+        single.keyspace.conf.limits.zset_max_listpack_entries = 20;
     struct buf one_by_one = {0}, in_batches = {0};
     for (int round = 0; round < 20; round++) {
         struct exec_request requests[REQUESTS];

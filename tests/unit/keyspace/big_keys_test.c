@@ -1,5 +1,4 @@
 /* The largest keys against a plain walk over all of them. */
-#include "server/commands/families.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/request/keys.h"
 #include "server/value/value.h"
@@ -10,9 +9,7 @@
 
 static int open_fixture(void **state) {
     static struct command_fixture f;
-    static const struct command_binding *const families[] = {generic_bindings, string_bindings,
-                                                             string_range_bindings, set_bindings, NULL};
-    fixture_open(&f, families);
+    fixture_open(&f);
     *state = &f;
     return 0;
 }

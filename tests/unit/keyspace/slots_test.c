@@ -57,17 +57,17 @@ static void check_index(struct engine *e) {
         assert_int_equal(index->counts[t], kt->table.count);
         total += kt->table.count;
         hidden += database_hides(db, t) ? kt->table.count : 0;
-        expiring += kt->expiring;
-        fields += kt->fields_expiring;
-        sum += kt->deadline_sum;
+        expiring += kt->sums.expiring;
+        fields += kt->sums.with_trait[TRAIT_ELEMENT_DEADLINES];
+        sum += kt->sums.deadline_sum;
         struct bound bound = {&index->due, deadlines_bound(&index->due, t)};
         table_each(&kt->table, check_bound, &bound);
     }
     assert_int_equal(index->total, total);
     assert_int_equal(index->hidden, hidden);
-    assert_int_equal(index->expiring, expiring);
-    assert_int_equal(index->fields_expiring, fields);
-    assert_true(index->deadline_sum == sum);
+    assert_int_equal(index->sums.expiring, expiring);
+    assert_int_equal(index->sums.with_trait[TRAIT_ELEMENT_DEADLINES], fields);
+    assert_true(index->sums.deadline_sum == sum);
     assert_int_equal(database_shown_count(db), total - hidden);
 }
 

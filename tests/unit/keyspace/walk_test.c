@@ -10,10 +10,14 @@
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
 #include "server/types/hash/hash.h"
+#include "server/types/hash/hash_rdb.h"
 #include "server/types/list/list.h"
 #include "server/types/set/set.h"
+#include "server/types/stream/stream_walk.h"
 #include "server/types/string/string.h"
+#include "server/types/string/string_walk.h"
 #include "server/types/zset/zset.h"
+#include "server/types/zset/zset_int.h"
 #include "server/value/items.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/evacuate.h"
@@ -245,17 +249,20 @@ static void told_free(struct told *told) {
     mem_free(told);
 }
 
-static void sink_element(void *owner, struct walk_value *v, const struct value_element *element) {
+static void sink_piece(void *owner, struct walk_value *v, const void *piece) {
+    const struct stream_piece *element = piece;
+    const struct hash_piece *field = piece;
+    const struct zset_pair *pair = piece;
     struct copy *c = owner;
     if (v->sink_data == NULL) v->sink_data = mem_zalloc(sizeof(struct told));
     struct told *told = v->sink_data;
     struct sum *sum = &told->sum;
     bool in_order = v->type == VALUE_LIST || v->type == VALUE_STRING || v->type == VALUE_STREAM;
     if (c->turn != v) c->early++;
-    assert_true(!in_order || element->group || c->turn == v);
+    assert_true(!in_order || (v->type == VALUE_STREAM && element->group) || c->turn == v);
     switch (v->type) {
-    case VALUE_STRING: buf_append_slice(&told->bytes, element->name); break;
-    case VALUE_LIST: put_pack(sum, element->pack); break;
+    case VALUE_STRING: buf_append_slice(&told->bytes, ((const struct string_piece *)piece)->bytes); break;
+    case VALUE_LIST: put_pack(sum, ((const struct list_piece *)piece)->pack); break;
     case VALUE_STREAM:
         if (element->group)
             add_group(sum, element->group);
@@ -264,9 +271,11 @@ static void sink_element(void *owner, struct walk_value *v, const struct value_e
         else if (element->head)
             put_head(sum, element->head);
         else
-            put_node(sum, element->id, element->name);
+            put_node(sum, element->id, element->node);
         break;
-    default: add_element(sum, element->name, element->value, element->score);
+    case VALUE_HASH: put_field(sum, field->field, field->value); break;
+    case VALUE_ZSET: put_scored(sum, pair->member, pair->score); break;
+    default: put_scored(sum, *(const struct slice *)piece, 0);
     }
 }
 
@@ -277,7 +286,8 @@ static void sink_finish(void *owner, struct walk_value *v) {
     c->turn = NULL;
     if (told->bytes.len) add_ordered(&told->sum, told->bytes.ptr, told->bytes.len);
     copy_put(c, v->db_index, v->key, text_of(v->type, &told->sum, (struct slice){"", 0}, v->deadline_ms));
-    if ((v->type == VALUE_STRING ? told->bytes.len : told->sum.count % 1000000) != v->count) c->repeats++;
+    if ((v->type == VALUE_STRING ? told->bytes.len : told->sum.count % 1000000) != v->walk->head.count)
+        c->repeats++;
     told_free(told);
 }
 
@@ -299,10 +309,10 @@ static void sink_end(void *owner, const char *aborted) {
 
 static struct walk_sink sink_of(struct copy *c) {
     return (struct walk_sink){.owner = c,
-                              .pieces = WALK_ALL,
+                              .wants_pieces = value_walk_can,
                               .entry = sink_entry,
                               .begin = sink_begin,
-                              .element = sink_element,
+                              .piece = sink_piece,
                               .finish = sink_finish,
                               .forget = sink_forget,
                               .end = sink_end};
@@ -556,11 +566,11 @@ static void random_command(struct engine *e, struct rng *rng) {
 
 static void engine_open(struct engine *e) {
     engine_init(e);
-    e->keyspace.conf.hash_max_listpack_entries = 16;
-    e->keyspace.conf.set_max_listpack_entries = 16;
-    e->keyspace.conf.set_max_intset_entries = 16;
-    e->keyspace.conf.zset_max_listpack_entries = 16;
-    e->keyspace.conf.list_max_listpack_size = 8;
+    e->keyspace.conf.limits.hash_max_listpack_entries = 16;
+    e->keyspace.conf.limits.set_max_listpack_entries = 16;
+    e->keyspace.conf.limits.set_max_intset_entries = 16;
+    e->keyspace.conf.limits.zset_max_listpack_entries = 16;
+    e->keyspace.conf.limits.list_max_listpack_size = 8;
     e->keyspace.conf.stream_node_max_entries = 10;
     e->keyspace.conf.stream_idmp_duration_s = 1;
     e->keyspace.conf.stream_idmp_maxsize = 3;
@@ -585,15 +595,17 @@ static bool spoil_word(void *arg, struct slice word) {
 static unsigned spoiled_before;
 
 /* In a node that the walk has still to come to; of streams, a group by turns. */
-static void spoil_in_place(struct value_walk *walk) {
-    if (walk->type == VALUE_STRING) {
-        walk->string.heap->bytes[walk->string.len / 2] ^= 1;
-    } else if (walk->type == VALUE_LIST) {
-        pack_range(walk->packs.packs[walk->packs.count / 2], 0, 1, false, spoil_word, NULL);
+static void spoil_in_place(const struct entry *entry) {
+    if (entry_type(entry) == VALUE_STRING) {
+        string_heap(entry)->bytes[string_heap(entry)->walk->len / 2] ^= 1;
+    } else if (entry_type(entry) == VALUE_LIST) {
+        const struct deque_walk *walk = list_deque(entry)->walk;
+        pack_range(walk->packs[walk->count / 2], 0, 1, false, spoil_word, NULL);
     } else if (spoiled_before++ % 2) {
-        walk->nodes.groups[0]->last_id.ms++;
+        stream_of(entry)->walk->groups[0]->last_id.ms++;
     } else {
-        const void *lp = walk->nodes.nodes[walk->nodes.count / 2].listpack;
+        const struct stream_walk *walk = stream_of(entry)->walk;
+        const void *lp = walk->nodes[walk->count / 2].listpack;
         char digits[LISTPACK_INT_CHARS];
         for (uint32_t at = listpack_first(lp); at; at = listpack_next(lp, at)) {
             struct slice word = listpack_get(lp, at, digits);
@@ -616,19 +628,21 @@ static void spoil(struct engine *e, const char *what) {
     assert_true(value_walk_can(entry));
     struct value_walk *walk = value_walk_of(entry);
     assert_non_null(walk);
-    if (!walk->items) {
-        spoil_in_place(walk);
+    if (!type_of(entry)->storage->members) {
+        spoil_in_place(entry);
         return;
     }
     /* as if nobody asked: the body knows of no walk while it is changed */
-    struct rank_walk *leaves = walk->ranks ? walk->ranks->walk : NULL;
-    walk->items->walk = NULL;
-    if (walk->ranks) walk->ranks->walk = NULL;
+    struct items *items = ((struct items_walk *)walk)->items;
+    struct rank_tree *ranks = entry_type(entry) == VALUE_ZSET ? &zset_large_of(entry)->ranks : NULL;
+    struct rank_walk *leaves = ranks ? ranks->walk : NULL;
+    items->walk = NULL;
+    if (ranks) ranks->walk = NULL;
     if (what[0] == 'h') engine_runf(e, "HSET %s f1 spoiled", what);
     if (what[0] == 's') engine_runf(e, "SREM %s m1", what);
     if (what[0] == 'z') engine_runf(e, "ZINCRBY %s 0.5 m1", what);
-    walk->items->walk = walk;
-    if (walk->ranks) walk->ranks->walk = leaves;
+    items->walk = (struct items_walk *)walk;
+    if (ranks) ranks->walk = leaves;
 }
 
 static unsigned early, begun; /* over all walks */

@@ -3,8 +3,9 @@
 #include "common/base/mem.h"
 #include "server/keyspace/database.h"
 #include "server/observe/digest.h"
-#include "server/persist/aof/aof_base.h"
 #include "server/persist/aof/aof_reader.h"
+#include "server/persist/files/aof_format.h"
+#include "server/value/value_commands.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
@@ -274,21 +275,23 @@ static void journals_replay_to_the_same_state(void **state) {
 
 /* --- a base of commands --- */
 
-struct putting {
-    struct buf *out;
-};
-static void put_item(void *arg, void *item) {
-    aof_put_entry(((struct putting *)arg)->out, item);
+static void put_command(void *out, const struct slice *argv, int argc) {
+    aof_put_command(out, argv, argc);
+}
+
+static void put_item(void *writer, void *item) {
+    value_put_for_file(writer, item);
 }
 
 static void put_database(struct engine *e, int index, struct buf *out) {
     struct database *db = keyspace_database(&e->keyspace, index);
-    struct putting putting = {out};
+    struct command_writer putting = {.emit = put_command, .owner = out};
     aof_put_select(out, index);
     uint64_t cursor = 0;
     do {
         cursor = database_scan(db, cursor, put_item, &putting);
     } while (cursor);
+    command_writer_deinit(&putting);
 }
 
 /* No key more than once: scanning a table that nobody changes shows each entry once. */

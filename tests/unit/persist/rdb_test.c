@@ -4,16 +4,18 @@
 #include "common/base/num.h"
 #include "server/ds/listpack.h"
 #include "server/observe/digest.h"
-#include "server/persist/dump.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_out.h"
+#include "server/types/hash/hash.h"
 #include "server/types/hash/hash_deadlines.h"
+#include "server/types/list/list.h"
 #include "server/types/set/set.h"
 #include "server/types/stream/rdb_stream.h"
 #include "server/types/stream/stream_group.h"
 #include "server/types/stream/stream_walk.h"
 #include "server/types/string/string.h"
 #include "server/types/zset/zset.h"
+#include "server/value/rdb_dump.h"
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_write.h"
 #include "server/value/value.h"
@@ -27,7 +29,11 @@ struct world {
     struct mem_account account, *outer;
     struct rng rng;
     struct hash_secret secret;
-    struct rdb_rules rules;
+    struct value_rules rules;
+    struct hash_rules hash;
+    struct list_rules list;
+    struct set_rules set;
+    struct zset_rules zset;
     struct buf buf;
 };
 static struct world w;
@@ -36,10 +42,12 @@ static int open_world(void **state) {
     memset(&w, 0, sizeof(w));
     w.rng = test_rng();
     hash_secret_draw(&w.secret, &w.rng);
-    w.rules = (struct rdb_rules){.hash = {&w.secret, 128, 64, 1700000000000},
-                                 .list = list_rules(-2, 0, 0),
-                                 .set = {&w.secret, 512, 128, 64},
-                                 .zset = {&w.secret, 128, 64}};
+    w.rules = value_rules_for_tools(&w.secret, 1700000000000);
+    w.rules.mends = false;
+    w.hash = hash_rules_from(&w.rules);
+    w.list = list_rules_from(&w.rules);
+    w.set = set_rules_from(&w.rules);
+    w.zset = zset_rules_from(&w.rules);
     w.outer = mem_account_enter(&w.account);
     return 0;
 }
@@ -155,16 +163,16 @@ static struct entry *make(enum value_type type, size_t count, size_t len_max) {
         struct zset_added added;
         switch (type) {
         case VALUE_HASH:
-            e = e ? hash_set(e, text, 1, &w.rules.hash, &ignored) : hash_create(key, text, 1, &w.rules.hash);
+            e = e ? hash_set(e, text, 1, &w.hash, &ignored) : hash_create(key, text, 1, &w.hash);
             break;
-        case VALUE_LIST: e = list_push(e ? e : list_create(key), text, 2, i % 2, &w.rules.list); break;
+        case VALUE_LIST: e = list_push(e ? e : list_create(key), text, 2, i % 2, &w.list); break;
         case VALUE_SET:
-            if (e == NULL) e = set_create_for(key, text[0], 1, &w.rules.set);
-            e = set_add(e, text, 1, &w.rules.set, &ignored);
+            if (e == NULL) e = set_create_for(key, text[0], 1, &w.set);
+            e = set_add(e, text, 1, &w.set, &ignored);
             break;
         default:
-            if (e == NULL) e = zset_create(key, 1, text[0].len, &w.rules.zset);
-            e = zset_add(e, &pair, 1, 0, &w.rules.zset, &added);
+            if (e == NULL) e = zset_create(key, 1, text[0].len, &w.zset);
+            e = zset_add(e, &pair, 1, 0, &w.zset, &added);
         }
     }
     return e;
@@ -205,7 +213,7 @@ static void expect_deadline(void *arg, struct slice field, struct slice value, i
 static void there_and_back(const struct entry *e, int version, bool compress) {
     struct rdb_out out = {.unmarked = !compress};
     buf_clear(&w.buf);
-    rdb_put_value(&out, e, version);
+    rdb_put_value(&out, e, rdb_type_of(e, version));
     rdb_pack(&out, &w.buf);
     rdb_out_deinit(&out);
     struct entry *back;
@@ -285,7 +293,7 @@ static struct entry *date_fields(struct entry *e, size_t wanted) {
         draw_field(model, scratch[0], &field);
         if (!hash_get(model, field, scratch[1], &ignored)) continue;
         int64_t when = 1700000000000 + (int64_t)(rng_next(&w.rng) >> (24 + rng_below(&w.rng, 40)));
-        e = hash_set_deadline(e, field, when, &w.rules.hash);
+        e = hash_set_deadline(e, field, when, &w.hash);
     }
     value_free(model);
     return e;
@@ -308,7 +316,7 @@ static void test_fields_with_deadlines(void **state) {
     char scratch[4096];
     struct slice field;
     draw_field(e, scratch, &field);
-    e = hash_set_deadline(e, field, ENTRY_NO_DEADLINE, &w.rules.hash);
+    e = hash_set_deadline(e, field, ENTRY_NO_DEADLINE, &w.hash);
     assert_int_equal(rdb_type_of(e, 10), RDB_HASH);
     assert_int_equal(rdb_version_for(e, 10), 10);
     there_and_back(e, 10, false);
@@ -393,18 +401,18 @@ static void draw_old(size_t count, enum value_type type, size_t len_max) {
 
 static struct entry *model_of(enum value_type type, size_t count) {
     struct slice key = SLICE("key");
-    if (type == VALUE_LIST) return list_push(list_create(key), old_texts, count, false, &w.rules.list);
+    if (type == VALUE_LIST) return list_push(list_create(key), old_texts, count, false, &w.list);
     size_t ignored = 0;
     struct zset_added added;
-    if (type == VALUE_HASH) return hash_create(key, old_texts, count / 2, &w.rules.hash);
+    if (type == VALUE_HASH) return hash_create(key, old_texts, count / 2, &w.hash);
     if (type == VALUE_SET) {
-        struct entry *e = set_create_for(key, old_texts[0], count, &w.rules.set);
-        return set_add(e, old_texts, count, &w.rules.set, &ignored);
+        struct entry *e = set_create_for(key, old_texts[0], count, &w.set);
+        return set_add(e, old_texts, count, &w.set, &ignored);
     }
-    struct entry *e = zset_create(key, count / 2, 2000, &w.rules.zset);
+    struct entry *e = zset_create(key, count / 2, 2000, &w.zset);
     for (size_t i = 0; i < count; i += 2) {
         struct zset_pair pair = {old_texts[i], (double)(i + 1) / 4};
-        e = zset_add(e, &pair, 1, 0, &w.rules.zset, &added);
+        e = zset_add(e, &pair, 1, 0, &w.zset, &added);
     }
     return e;
 }
@@ -507,7 +515,7 @@ static void test_old_scores(void **state) {
     static const double scores[] = {0, -1, 0.1, 1e300, -5e-324, INFINITY, -INFINITY, 1.0 / 3};
     struct zset_added added;
     for (unsigned bytes = 1; bytes <= 9; bytes += bytes < 2 ? 1 : bytes == 2 ? 3 : 4) {
-        struct entry *model = zset_create(SLICE("key"), 8, 10, &w.rules.zset);
+        struct entry *model = zset_create(SLICE("key"), 8, 10, &w.zset);
         buf_clear(&w.buf);
         buf_append_char(&w.buf, RDB_ZSET);
         old_length(&w.buf, 8, bytes);
@@ -517,7 +525,7 @@ static void test_old_scores(void **state) {
             old_string(&w.buf, member, bytes);
             old_score(&w.buf, scores[i]);
             struct zset_pair pair = {member, scores[i]};
-            model = zset_add(model, &pair, 1, 0, &w.rules.zset, &added);
+            model = zset_add(model, &pair, 1, 0, &w.zset, &added);
         }
         old_footer(&w.buf, 1);
         expect_dump_of(model);

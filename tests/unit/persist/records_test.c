@@ -11,7 +11,7 @@ struct world {
     struct mem_account account, *outer;
     struct rng rng;
     struct hash_secret secret;
-    struct rdb_rules rules;
+    struct value_rules rules;
     struct rdb_sink sink;
     struct buf file, told;
     char error[160];
@@ -57,10 +57,8 @@ static int open_world(void **state) {
     memset(&w, 0, sizeof(w));
     w.rng = test_rng();
     hash_secret_draw(&w.secret, &w.rng);
-    w.rules = (struct rdb_rules){.hash = {&w.secret, 128, 64},
-                                 .list = list_rules(-2, 0, 0),
-                                 .set = {&w.secret, 512, 128, 64},
-                                 .zset = {&w.secret, 128, 64}};
+    w.rules = value_rules_for_tools(&w.secret, 0);
+    w.rules.mends = false;
     w.sink = (struct rdb_sink){.database = on_database,
                                .key = on_key,
                                .empty_key = on_empty_key,

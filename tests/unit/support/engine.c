@@ -24,10 +24,9 @@ static void cmd_select(struct call *call) {
 static const struct command_binding select_bindings[] = {{CMD_SELECT, cmd_select}, COMMAND_BINDINGS_END};
 
 static void start_exec(struct engine *e) {
-    static const struct command_binding *const families[] = {COMMAND_FAMILIES};
     e->exec = exec_create(&e->keyspace, &e->exec_conf);
-    for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++)
-        exec_bind(e->exec, families[i], NULL);
+    for (size_t i = 0; data_command_family(i); i++)
+        exec_bind(e->exec, data_command_family(i), NULL);
     exec_bind(e->exec, multi_bindings, e->exec);
     exec_bind(e->exec, select_bindings, NULL);
 }

@@ -506,7 +506,7 @@ static void large_values_of_each_type_travel_in_steps(void **state) {
         assert_true(f->steps > 1);
         check(f, 2, "DEL a b c");
     }
-    f->shards[0].engine.keyspace.conf.list_max_listpack_size = 16;
+    f->shards[0].engine.keyspace.conf.limits.list_max_listpack_size = 16;
     fill(f, "RPUSH", "b", 0);
     check(f, 2, "RENAME b c");
     assert_true(f->steps > 1);
@@ -524,8 +524,9 @@ static void values_keep_their_encoding(void **state) {
     struct fixture *f = *state;
     for (int i = -1; i < SHARDS; i++) {
         struct keyspace_conf *conf = &(i < 0 ? &f->one : &f->shards[i])->engine.keyspace.conf;
-        conf->list_max_listpack_size = 4;
-        conf->set_max_listpack_value = conf->hash_max_listpack_value = conf->zset_max_listpack_value = 1;
+        conf->limits.list_max_listpack_size = 4;
+        conf->limits.set_max_listpack_value = conf->limits.hash_max_listpack_value =
+            conf->limits.zset_max_listpack_value = 1;
     }
     for (size_t i = 0; i < sizeof(requests) / sizeof(*requests); i++) {
         check(f, 2, requests[i]);

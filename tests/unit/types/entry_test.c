@@ -2,6 +2,7 @@
 #include "common/base/slab.h"
 #include "server/ds/intset.h"
 #include "server/ds/listpack.h"
+#include "server/types/string/string.h"
 #include "server/value/entry.h"
 #include "tests/unit/support/test.h"
 

@@ -144,7 +144,7 @@ static void hide(struct world *w) {
 }
 
 static bool expire(struct world *w, bool exact, size_t effort) {
-    if (!entry_fields_expire(w->hash)) return false;
+    if (!entry_elements_expire(w->hash)) return false;
     size_t count = 0, before = hash_count(w->hash);
     bool more;
     w->told_ms = w->now_ms;
@@ -227,7 +227,7 @@ static void check(struct world *w) {
     int64_t next = hash_next_deadline(w->hash);
     assert_int_equal(next == NONE, soonest == INT64_MAX);
     if (next != NONE) assert_true(next >= 0 && next <= soonest);
-    if (entry_encoding(w->hash) == ENC_LISTPACK && entry_fields_expire(w->hash)) check_order(w->hash);
+    if (entry_encoding(w->hash) == ENC_LISTPACK && entry_elements_expire(w->hash)) check_order(w->hash);
     assert_int_equal(slab_good_size(entry_size(w->hash)) + hash_ops.memory(w->hash, 0), w->account.used);
     check_drawing(w, living);
 }
@@ -318,7 +318,7 @@ static void test_a_form_with_room_for_deadlines(void **state) {
         int64_t without = w->account.used;
         set_deadline(w, 1, NONE); /* nothing to take away: no other form */
         assert_int_equal(w->account.used, without);
-        assert_false(entry_fields_expire(w->hash));
+        assert_false(entry_elements_expire(w->hash));
         set_deadline(w, 1, START_MS + 500);
         set_deadline(w, 2, START_MS + 100);
         assert_string_equal(hash_ops.encoding_name(w->hash), entries_max ? "listpackex" : "hashtable");

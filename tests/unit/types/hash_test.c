@@ -257,7 +257,7 @@ static void test_five_fields_take_112_bytes(void **state) {
     assert_int_equal(w.account.used, 112);
     assert_int_equal(hash_ops.memory(e, 0), 0);
     assert_int_equal(hash_ops.effort(e), 1);
-    assert_string_equal(hash_ops.name, "hash");
+    assert_string_equal(type_tables[VALUE_HASH]->name, "hash");
     free_hash(e);
     world_close(&w);
 }

@@ -4,11 +4,9 @@
  * makes is journaled as it came out, with HSET, so that a replay does no arithmetic of its own. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/unit.h"
-#include "server/keyspace/rules.h"
 #include "server/types/hash/commands/hash_arguments.h"
 #include "server/types/hash/commands/hash_common.h"
 #include "server/types/hash/hash_deadlines.h"
@@ -17,7 +15,7 @@
 /* Fields that had deadlines may have lost them. */
 static void changed_to(struct key_ref *ref, struct entry *e, int64_t next_deadline) {
     key_moved(ref, e);
-    if (unlikely(next_deadline != ENTRY_NO_DEADLINE)) key_fields_changed(ref, next_deadline);
+    if (unlikely(next_deadline != ENTRY_NO_DEADLINE)) key_traits_changed(ref, hash_traits(next_deadline));
 }
 
 static size_t store_new(struct call *call, struct key_ref *ref, const struct slice *pairs, size_t count) {
@@ -82,7 +80,7 @@ bool hash_has_field(const struct entry *e, struct slice field) {
 /* A field that was not there may have been due and waited to be deleted: then whoever replays the command
  * still has it. HSET does not mind. */
 static void journal_new_field(struct call *call, const struct entry *e, const struct slice pair[2]) {
-    if (likely(!entry_fields_expire(e))) return;
+    if (likely(!entry_elements_expire(e))) return;
     unit_journal(call, (struct slice[]){SLICE("HSET"), call->argv[1], pair[0], pair[1]}, 4);
 }
 
@@ -192,7 +190,7 @@ static size_t delete_fields(struct call *call, struct key_ref *ref, struct hash_
     size_t deleted = 0;
     struct entry *e = key_entry(ref);
     int64_t next = hash_next_deadline(e);
-    if (replies || entry_fields_expire(e) || unlikely(call->keyspace->unit.wanted & NOTIFY_SUBKEYS))
+    if (replies || entry_elements_expire(e) || unlikely(call->keyspace->unit.wanted & NOTIFY_SUBKEYS))
         e = delete_each(call, e, fields, replies, &deleted);
     else
         e = hash_delete(e, fields.field, fields.count, &deleted);

@@ -3,6 +3,12 @@
 #define TORC_COMMANDS_HASH_COMMON_H
 
 #include "server/keyspace/request/keys.h"
+#include "server/types/hash/hash.h"
+
+static inline struct hash_rules keyspace_hash_rules(const struct keyspace *ks) {
+    struct value_rules rules = keyspace_value_rules(ks);
+    return hash_rules_from(&rules);
+}
 
 /* Sets `count` fields of an opened key, which it creates if it is absent; they lose their deadlines. Returns
  * how many are new. */

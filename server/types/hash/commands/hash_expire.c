@@ -6,9 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/keyspace/request/unit.h"
-#include "server/keyspace/rules.h"
 #include "server/types/hash/commands/hash_arguments.h"
 #include "server/types/hash/commands/hash_common.h"
 #include "server/types/hash/hash_deadlines.h"
@@ -120,7 +118,7 @@ static void change_deadlines(struct call *call, struct key_ref *ref, const struc
 
     size_t changed = record_close(&record, call);
     if (changed == 0) return;
-    key_fields_changed(ref, next);
+    key_traits_changed(ref, hash_traits(next));
     if (deletes)
         key_lost(call, ref, NOTIFY_HASH, "hdel", changed, hash_count(key_entry(ref)) == 0);
     else

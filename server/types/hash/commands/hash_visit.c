@@ -3,7 +3,6 @@
  * The type calls back with each field and value; what is answered of them is said by `struct answer`. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "server/commands/families.h"
 #include "server/commands/support/draw.h"
 #include "server/commands/support/scan_options.h"
 #include "server/keyspace/request/keys.h"

@@ -3,7 +3,6 @@
  * Commands are journaled as they were sent, but LMPOP, which becomes the LPOP or RPOP of the key that it
  * found elements in. */
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/commands/support/index_range.h"
 #include "server/types/list/commands/list_common.h"
 

@@ -2,10 +2,10 @@
  * to pieces here: the reaper does that, away from the command. */
 #include "server/types/list/commands/list_common.h"
 #include "server/keyspace/request/unit.h"
-#include "server/keyspace/rules.h"
 
 struct list_rules list_rules_of(const struct call *call) {
-    return keyspace_list_rules(call->keyspace);
+    struct value_rules rules = keyspace_value_rules(call->keyspace);
+    return list_rules_from(&rules);
 }
 
 bool list_parse_end(struct call *call, int arg, bool *left) {

@@ -1,6 +1,5 @@
 /* Lists: changing what is inside. */
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/commands/support/index_range.h"
 #include "server/keyspace/request/unit.h"
 #include "server/types/list/commands/list_common.h"

@@ -5,7 +5,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/commands/support/mpop.h"
 #include "server/keyspace/request/block.h"
 #include "server/keyspace/request/unit.h"

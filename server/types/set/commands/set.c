@@ -1,12 +1,11 @@
 /* Sets: adding, removing, moving and finding members.
  *
  * A set that loses its last member goes with it; a command that adds one makes the set. */
+#include "server/types/set/set.h"
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/unit.h"
 #include "server/types/set/commands/set_common.h"
-#include "server/types/set/set.h"
 
 /* Adds members to an opened key, which it makes if it is absent; returns how many are new. */
 static size_t add_members(struct call *call, struct key_ref *ref, const struct slice *members, size_t count) {

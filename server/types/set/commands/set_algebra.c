@@ -16,7 +16,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/set/commands/set_common.h"

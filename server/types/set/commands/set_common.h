@@ -3,11 +3,11 @@
 #define TORC_COMMANDS_SET_COMMON_H
 
 #include "server/keyspace/request/keys.h"
-#include "server/keyspace/rules.h"
 #include "server/types/set/set.h"
 
 static inline struct set_rules set_rules_of(const struct call *call) {
-    return keyspace_set_rules(call->keyspace);
+    struct value_rules rules = keyspace_value_rules(call->keyspace);
+    return set_rules_from(&rules);
 }
 
 /* All members as a set, one after the other. */

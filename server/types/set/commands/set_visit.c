@@ -1,6 +1,5 @@
 /* Sets: commands that go over many members, all, some at a time, or drawn at random. */
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/commands/support/draw.h"
 #include "server/commands/support/journal.h"
 #include "server/commands/support/scan_options.h"

@@ -6,9 +6,9 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/commands/support/copied.h"
 #include "server/commands/support/journal.h"
+#include "server/keyspace/request/call.h"
 #include "server/types/stream/commands/stream_delete.h"
 #include "server/types/stream/commands/stream_idempotent.h"
 

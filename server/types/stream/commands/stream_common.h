@@ -93,4 +93,12 @@ void stream_journal_position(struct call *call, struct slice key, const struct s
 void stream_journal_consumer(struct call *call, struct slice key, const struct stream_group *g,
                              const struct stream_consumer *c);
 
+/* The opened stream may have gained or lost idempotent ids or released entries. */
+static inline void key_stream_changed(const struct key_ref *ref) {
+    struct entry *e = key_entry(ref);
+    unsigned before = stream_traits(e->flags);
+    e->flags = (uint8_t)((e->flags & ~ENTRY_STREAM_FLAGS) | stream_entry_flags(stream_of(e)));
+    key_traits_changed(ref, before);
+}
+
 #endif

@@ -6,7 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
+#include "server/keyspace/request/call.h"
 
 bool stream_refs_parse(struct slice word, enum stream_refs *refs) {
     static const char *const words[] = {

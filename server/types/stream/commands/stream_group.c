@@ -3,7 +3,6 @@
  * Groups are no concern of WATCH, as in Redis, but for a new one, which may have made its stream. */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
-#include "server/commands/families.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/types/stream/commands/stream_common.h"

@@ -9,8 +9,8 @@
 #include "server/types/stream/commands/stream_idempotent.h"
 #include "commands/command_ids.h"
 #include "common/base/hash.h"
-#include "server/commands/families.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/request/call.h"
 
 #define EXPIRED_PER_RECORD 4
 #define KEEP_MIN_MS        1000 /* even if the entry is older than the duration; Redis expires once a second */

@@ -6,7 +6,6 @@
  *
  * No older command can leave an entry without a consumer, so XNACK is journaled as it is. */
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/commands/support/copied.h"
 #include "server/types/stream/commands/stream_common.h"
 #include <limits.h>

@@ -2,7 +2,6 @@
  *
  * A count of 0 is answered with null, as Redis does, and not with nothing. */
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/types/stream/commands/stream_common.h"
 
 static void range(struct call *call, bool reverse) {

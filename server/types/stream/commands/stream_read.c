@@ -12,7 +12,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/commands/families.h"
+#include "server/commands/support/helpers.h"
 #include "server/keyspace/request/block.h"
 #include "server/types/stream/commands/stream_common.h"
 

@@ -8,7 +8,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/ds/bits.h"
 #include "server/types/string/commands/bitmap.h"
 #include "server/types/string/commands/string_common.h"

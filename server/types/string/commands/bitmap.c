@@ -6,7 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
+#include "common/base/panic.h"
 #include "server/ds/bits.h"
 #include "server/types/string/commands/string_common.h"
 #include <strings.h>
@@ -156,6 +156,15 @@ static bool parse_op(struct slice word, enum bits_op *op) {
     return false;
 }
 
+/* Decompresses the entry that was just read for argv[arg], if need be, and returns where it is now. */
+static const struct entry *decompressed(struct call *call, int arg, const struct entry *entry) {
+    if (entry_encoding(entry) != ENC_COMPRESSED) return entry;
+    struct entry_at at = database_find(call->db, call->argv[arg], call_hash(call, arg));
+    must(at.entry == entry);
+    table_replace(at.pos, string_decompress(at.entry));
+    return table_item(at.pos);
+}
+
 /* Reads argv[3 …] into `slices`, which may point into `digits` (of STRING_INT_CHARS each). False: one is no
  * string, which was replied. Entries stay where they are while others are read, even if a due one goes. */
 static bool read_sources(struct call *call, struct slice *slices, char *digits, size_t *longest) {
@@ -164,7 +173,7 @@ static bool read_sources(struct call *call, struct slice *slices, char *digits, 
         const struct entry *e;
         if (!key_read_typed(call, i, VALUE_STRING, &e)) return false;
         struct slice value =
-            e ? string_view_plain(key_decompress(call, i, e), digits + (size_t)(i - 3) * STRING_INT_CHARS)
+            e ? string_view_plain(decompressed(call, i, e), digits + (size_t)(i - 3) * STRING_INT_CHARS)
               : SLICE("");
         slices[i - 3] = value;
         if (value.len > *longest) *longest = value.len;

@@ -3,11 +3,10 @@
  * Any string command can write such bytes, so each command checks what it finds: a string that does not look
  * like one is refused, one that is damaged inside is an error of its own. PFCOUNT keeps its result in the
  * string, which is a change: to WATCH and to the journal, too. */
+#include "server/ds/hyperloglog.h"
 #include "commands/command_ids.h"
 #include "common/base/buf.h"
 #include "common/base/mem.h"
-#include "server/commands/families.h"
-#include "server/ds/hyperloglog.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/string/string.h"
 #include <stdlib.h>

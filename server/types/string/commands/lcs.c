@@ -1,7 +1,6 @@
 /* LCS: the longest common subsequence of two strings, as itself, its length, or where its pieces lie. */
-#include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/ds/lcs.h"
+#include "commands/command_ids.h"
 #include "server/types/string/commands/string_common.h"
 
 struct lcs_options {

@@ -11,7 +11,6 @@
  *      buckets          nanoseconds since 1970, as an integer */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/ds/limiter.h"
 #include "server/types/string/commands/string_common.h"
 

@@ -14,7 +14,6 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "server/commands/families.h"
 #include "server/commands/support/expiry_words.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/reaper.h"

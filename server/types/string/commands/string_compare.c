@@ -6,7 +6,6 @@
 #include "server/types/string/commands/string_compare.h"
 #include "commands/command_ids.h"
 #include "common/base/hash.h"
-#include "server/commands/families.h"
 #include "server/types/string/commands/string_common.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,7 +8,6 @@
  * The journal gets the result as a SET. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/commands/support/expiry_words.h"
 #include "server/types/string/commands/string_common.h"
 #include <float.h>

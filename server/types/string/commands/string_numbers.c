@@ -5,7 +5,6 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "server/commands/families.h"
 #include "server/types/string/commands/string_common.h"
 #include <math.h>
 

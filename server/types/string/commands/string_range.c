@@ -1,7 +1,6 @@
 /* Parts of strings: APPEND, STRLEN, SETRANGE, GETRANGE and its older name SUBSTR. */
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
-#include "server/commands/families.h"
 #include "server/types/string/commands/string_common.h"
 
 char *string_open_grown(struct call *call, struct key_ref *ref, size_t len, int64_t *before) {

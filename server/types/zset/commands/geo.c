@@ -2,7 +2,6 @@
  * positions (server/ds/geo.h). */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "server/commands/families.h"
 #include "server/types/zset/commands/geo_common.h"
 #include "server/types/zset/commands/zset_common.h"
 

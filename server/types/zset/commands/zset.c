@@ -4,7 +4,6 @@
  * too: a score is a double on every machine, and adding the same gives the same. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "server/commands/families.h"
 #include "server/types/zset/commands/zset_common.h"
 
 /* --- adding --- */

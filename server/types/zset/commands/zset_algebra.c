@@ -11,7 +11,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
+#include "server/commands/support/helpers.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/types/zset/commands/zset_common.h"
 #include "server/types/zset/commands/zset_input.h"

@@ -3,12 +3,12 @@
 #define TORC_COMMANDS_ZSET_COMMON_H
 
 #include "server/keyspace/request/keys.h"
-#include "server/keyspace/rules.h"
 #include "server/types/zset/zset.h"
 #include "server/types/zset/zset_build.h"
 
 static inline struct zset_rules zset_rules_of(const struct call *call) {
-    return keyspace_zset_rules(call->keyspace);
+    struct value_rules rules = keyspace_value_rules(call->keyspace);
+    return zset_rules_from(&rules);
 }
 
 /* --- replies --- */

@@ -3,7 +3,6 @@
  * What looks at several keys is journaled as the ZPOPMIN or ZPOPMAX of the one that it found members in. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/commands/support/mpop.h"
 #include "server/keyspace/request/block.h"
 #include "server/keyspace/request/unit.h"

@@ -2,7 +2,6 @@
  *
  * All forms of ZRANGE are one: what a command's name leaves open (`by`, `way`) its options may say. */
 #include "commands/command_ids.h"
-#include "server/commands/families.h"
 #include "server/types/zset/commands/zset_common.h"
 
 enum way { FORWARD, BACKWARD, ANY_WAY };

@@ -2,7 +2,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/commands/families.h"
 #include "server/commands/support/draw.h"
 #include "server/commands/support/scan_options.h"
 #include "server/types/zset/commands/zset_common.h"

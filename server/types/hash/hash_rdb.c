@@ -1,0 +1,136 @@
+/* A small hash is its listpack. Any other is a count and its fields, whose deadlines Redis and Valkey write
+ * differently (server/rdb/rdb_format.h). */
+#include "server/types/hash/hash_rdb.h"
+#include "server/rdb/rdb_format.h"
+#include "server/types/hash/hash_deadlines.h"
+#include "server/value/rdb_read.h"
+#include "server/value/rdb_write.h"
+
+#define ERR_DEADLINE "the deadline of a field is out of range"
+
+/* --- writing --- */
+
+static uint8_t rdb_code(const struct value_head *head, int version) {
+    bool small = head->encoding == ENC_LISTPACK;
+    if (!(head->traits & TRAIT_BIT(TRAIT_ELEMENT_DEADLINES)))
+        return small && !(head->flags & ENTRY_ELEMENTS_EXPIRE) ? RDB_HASH_LISTPACK : RDB_HASH;
+    if (version == RDB_VERSION_VALKEY) return RDB_HASH_VALKEY_TTLS;
+    return small ? RDB_HASH_LISTPACK_TTLS : RDB_HASH_FIELD_TTLS;
+}
+
+static bool put_small(struct rdb_out *out, const struct entry *e, uint8_t code) {
+    if (code != RDB_HASH_LISTPACK && code != RDB_HASH_LISTPACK_TTLS) return false;
+    if (code == RDB_HASH_LISTPACK_TTLS) rdb_put_u64(out, (uint64_t)hash_next_deadline(e));
+    rdb_put_payload(out, e);
+    return true;
+}
+
+static void put_head(const struct rdb_writer *w) {
+    if (w->code == RDB_HASH_FIELD_TTLS) rdb_put_u64(w->out, (uint64_t)w->head->earliest_ms);
+    rdb_put_count(w);
+}
+
+static void put_piece(const struct rdb_writer *w, const void *piece) {
+    const struct hash_piece *p = piece;
+    bool dated = p->deadline_ms != ENTRY_NO_DEADLINE;
+    if (w->code == RDB_HASH_FIELD_TTLS)
+        rdb_put_length(w->out, dated ? (uint64_t)(p->deadline_ms - w->head->earliest_ms) + 1 : 0);
+    rdb_put_string(w->out, p->field);
+    rdb_put_string(w->out, p->value);
+    if (w->code == RDB_HASH_VALKEY_TTLS) rdb_put_u64(w->out, dated ? (uint64_t)p->deadline_ms : UINT64_MAX);
+}
+
+/* --- reading --- */
+
+/* Drops the held fields that the value has already, or that came earlier in the group. */
+static void drop_known_fields(struct rdb_build *b, struct slice *pairs) {
+    char scratch[LISTPACK_INT_CHARS];
+    size_t kept = 0;
+    for (size_t i = 0; i < b->held; i++) {
+        struct slice value;
+        bool known = b->entry && hash_get(b->entry, pairs[2 * i], scratch, &value);
+        for (size_t k = 0; k < kept && !known; k++)
+            known = slice_eq(pairs[2 * k], pairs[2 * i]);
+        if (known) continue;
+        pairs[2 * kept] = pairs[2 * i];
+        pairs[2 * kept + 1] = pairs[2 * i + 1];
+        b->deadline[kept++] = b->deadline[i];
+    }
+    b->held = (unsigned)kept;
+}
+
+static size_t add_held(struct rdb_build *b) {
+    struct slice pairs[2 * RDB_GROUP];
+    struct hash_rules rules = hash_rules_from(b->rules);
+    size_t created = 0;
+    for (size_t i = 0; i < b->held; i++) {
+        pairs[2 * i] = b->text[2 * i].s;
+        pairs[2 * i + 1] = b->text[2 * i + 1].s;
+    }
+    if (b->twice) drop_known_fields(b, pairs);
+    if (b->held == 0) return 0;
+    if (b->entry) {
+        b->entry = hash_set(b->entry, pairs, b->held, &rules, &created);
+    } else {
+        b->entry = hash_create(b->key, pairs, b->held, &rules);
+        created = hash_count(b->entry);
+    }
+    for (size_t i = 0; b->dated && i < b->held; i++)
+        b->entry = hash_set_deadline(b->entry, pairs[2 * i], b->deadline[i], &rules);
+    return created;
+}
+
+/* Redis writes how far it lies behind the earliest one, plus one; 0: none. */
+static bool read_deadline(struct rdb_value *v, struct rdb_in *in) {
+    uint64_t behind;
+    if (!rdb_get_length(in, &behind)) return false;
+    if (v->earliest > INT64_MAX || behind > INT64_MAX - v->earliest) return rdb_fail(in, ERR_DEADLINE);
+    v->build.deadline[v->build.held] = behind ? (int64_t)(v->earliest + behind - 1) : ENTRY_NO_DEADLINE;
+    return true;
+}
+
+static bool read_valkey_deadline(struct rdb_value *v, struct rdb_in *in) {
+    uint64_t deadline_ms;
+    if (!rdb_get_u64(in, &deadline_ms)) return false;
+    bool dated = deadline_ms != UINT64_MAX;
+    if (dated && deadline_ms > INT64_MAX) return rdb_fail(in, ERR_DEADLINE);
+    v->build.deadline[v->build.held] = dated ? (int64_t)deadline_ms : ENTRY_NO_DEADLINE;
+    return true;
+}
+
+static bool read_field(struct rdb_value *v, struct rdb_in *in) {
+    struct rdb_text *text = rdb_build_slot(&v->build);
+    return (v->type != RDB_HASH_FIELD_TTLS || read_deadline(v, in)) && rdb_get_text(in, text) &&
+           rdb_get_text(in, text + 1) && (v->type != RDB_HASH_VALKEY_TTLS || read_valkey_deadline(v, in));
+}
+
+static enum rdb_status read_step(struct rdb_value *v, struct rdb_in *in, size_t budget) {
+    static const struct rdb_collection collection = {VALUE_HASH, "Hash", .has_value = true, .add = add_held};
+    if (v->type == RDB_HASH || v->type == RDB_HASH_FIELD_TTLS || v->type == RDB_HASH_VALKEY_TTLS) {
+        bool relative = v->type == RDB_HASH_FIELD_TTLS;
+        struct rdb_elements counted = {&collection, relative ? 3 : 2, v->type != RDB_HASH, relative,
+                                       read_field};
+        return rdb_read_elements(v, &counted, in, budget);
+    }
+    struct rdb_blob_form form = {.collection = &collection,
+                                 .form = v->type == RDB_HASH_ZIPMAP    ? BLOB_ZIPMAP
+                                         : v->type == RDB_HASH_ZIPLIST ? BLOB_ZIPLIST
+                                                                       : BLOB_LISTPACK,
+                                 .copied_max = hash_rules_from(v->rules).listpack_entries_max};
+    if (v->type == RDB_HASH_LISTPACK_TTLS) {
+        form.deadlines_valid = hash_triples_valid;
+        form.copy_dated = hash_of_triples;
+    }
+    return rdb_read_blob(v, &form, in);
+}
+
+const struct rdb_ops hash_rdb = {
+    .codes = RDB_CODE_BIT(RDB_HASH) | RDB_CODE_BIT(RDB_HASH_ZIPMAP) | RDB_CODE_BIT(RDB_HASH_ZIPLIST) |
+             RDB_CODE_BIT(RDB_HASH_LISTPACK) | RDB_CODE_BIT(RDB_HASH_VALKEY_TTLS) |
+             RDB_CODE_BIT(RDB_HASH_FIELD_TTLS) | RDB_CODE_BIT(RDB_HASH_LISTPACK_TTLS),
+    .code = rdb_code,
+    .put_small = put_small,
+    .put_head = put_head,
+    .put_piece = put_piece,
+    .read_step = read_step,
+};

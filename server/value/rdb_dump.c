@@ -1,0 +1,80 @@
+/* A payload may come from any client. Its checksum only reveals accidents, so the value is read with the same
+ * distrust as one from a file (server/rdb/rdb_in.h). */
+#include "server/value/rdb_dump.h"
+#include "common/base/crc.h"
+#include "server/rdb/rdb_format.h"
+#include "server/rdb/rdb_module.h"
+#include "server/rdb/rdb_version.h"
+#include "server/value/rdb_read.h"
+#include "server/value/rdb_write.h"
+
+static void write_payload(const struct entry *e, uint8_t code, int version, bool compress, struct buf *to) {
+    struct rdb_out out = {.unmarked = !compress};
+    size_t start = to->len;
+    rdb_put_byte(&out, code);
+    rdb_put_value(&out, e, code);
+    rdb_put_u16(&out, (uint16_t)version);
+    rdb_pack(&out, to);
+    rdb_out_deinit(&out);
+    uint64_t crc = crc64(0, to->ptr + start, to->len - start);
+    buf_append(to, &crc, sizeof(crc));
+}
+
+void dump_write(const struct entry *e, int version, bool compress, struct buf *to) {
+    version = rdb_version_for(e, version);
+    write_payload(e, rdb_type_of(e, version), version, compress, to);
+}
+
+void dump_write_without_deadlines(const struct entry *e, struct buf *to) {
+    struct value_head head = value_head_of(e);
+    if (head.traits & TRAIT_BIT(TRAIT_ELEMENT_DEADLINES))
+        head.traits &= ~(TRAIT_BIT(TRAIT_ELEMENT_DEADLINES) | TRAIT_BIT(TRAIT_RDB_12));
+    int version = rdb_version_of_traits(head.traits, RDB_VERSION_MIN_WRITTEN);
+    write_payload(e, head.type->rdb->code(&head, version), version, false, to);
+}
+
+int dump_version(struct slice payload) {
+    uint16_t version;
+    memcpy(&version, payload.ptr + payload.len - RDB_FOOTER_LEN, sizeof(version));
+    return version;
+}
+
+static bool footer_is_right(struct slice payload, bool unchecked) {
+    uint64_t crc;
+    if (payload.len < RDB_FOOTER_LEN || !rdb_version_is_known(dump_version(payload))) return false;
+    memcpy(&crc, payload.ptr + payload.len - sizeof(crc), sizeof(crc));
+    return unchecked || crc == crc64(0, payload.ptr, payload.len - sizeof(crc));
+}
+
+/* Reads the type, which metadata of modules may precede. */
+static bool read_type(struct rdb_in *in, bool valkey, uint8_t *type) {
+    char lost[RDB_METADATA_NAME_CHARS + 1];
+    if (!rdb_get_byte(in, type)) return false;
+    if (*type != RDB_KEY_METADATA || valkey) return true;
+    if (!rdb_read_key_metadata(in, lost)) return false;
+    return lost[0] ? rdb_refuse_key_metadata(in, lost) : rdb_get_byte(in, type);
+}
+
+enum dump_result dump_read(struct slice payload, struct slice key, const struct value_rules *rules,
+                           bool unchecked, struct entry **out, char *reason) {
+    if (!footer_is_right(payload, unchecked)) return DUMP_REFUSED;
+    struct rdb_value value = {.valkey = dump_version(payload) == RDB_VERSION_VALKEY};
+    payload.len -= RDB_FOOTER_LEN;
+    struct rdb_in in;
+    uint8_t type;
+    rdb_in_init(&in, payload, 0);
+    *out = NULL;
+    if (read_type(&in, value.valkey, &type)) {
+        rdb_value_begin(&value, rules, type, key);
+        enum rdb_status status;
+        do
+            status = rdb_value_step(&value, &in, SIZE_MAX);
+        while (status == RDB_AGAIN);
+        if (status == RDB_DONE) *out = rdb_value_take(&value);
+        if (status == RDB_EMPTY) rdb_fail(&in, "a collection without elements");
+    }
+    rdb_value_deinit(&value);
+    _Static_assert(sizeof(in.error) == DUMP_REASON_CHARS, "the reason fits");
+    if (reason) memcpy(reason, in.error, sizeof(in.error));
+    return *out ? DUMP_OK : in.cause == RDB_UNSUPPORTED ? DUMP_UNSUPPORTED : DUMP_DAMAGED;
+}

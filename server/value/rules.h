@@ -1,0 +1,42 @@
+/* What decides the encoding of a new value. Each type derives its own rules from these. */
+#ifndef TORC_VALUE_RULES_H
+#define TORC_VALUE_RULES_H
+
+#include "common/base/hash.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The server's options of the same names. */
+struct value_limits {
+    int64_t hash_max_listpack_entries;
+    uint64_t hash_max_listpack_value;
+    int64_t set_max_intset_entries, set_max_listpack_entries;
+    uint64_t set_max_listpack_value;
+    int64_t list_max_listpack_size, list_compress_depth;
+    uint64_t list_plain_min; /* set by DEBUG: an element of this length is alone in its node; 0: no limit */
+    int64_t zset_max_listpack_entries;
+    uint64_t zset_max_listpack_value;
+};
+
+struct value_rules {
+    const struct value_limits *limits; /* borrowed */
+    const struct hash_secret *secret;  /* borrowed; outlives every value made with it */
+    int64_t now_ms;
+    bool large; /* collections take their large encoding, whatever their size */
+    bool mends; /* defects that Redis tolerates in a file are repaired instead of refused */
+};
+
+/* For tools, which read files without a server's options. */
+static inline struct value_rules value_rules_for_tools(const struct hash_secret *secret, int64_t now_ms) {
+    static const struct value_limits limits = {.hash_max_listpack_entries = 128,
+                                               .hash_max_listpack_value = 64,
+                                               .set_max_intset_entries = 512,
+                                               .set_max_listpack_entries = 128,
+                                               .set_max_listpack_value = 64,
+                                               .list_max_listpack_size = -2,
+                                               .zset_max_listpack_entries = 128,
+                                               .zset_max_listpack_value = 64};
+    return (struct value_rules){.limits = &limits, .secret = secret, .now_ms = now_ms, .mends = true};
+}
+
+#endif
