@@ -4,7 +4,7 @@
 # these. Objects are kept by build type under build/<type>/, generated sources under build/<type>/gen/.
 # BUILD=release (default) | debug | asan | ubsan | cov | fuzz | arm64 (as debug, by a cross compiler)
 
-BUILD ?= release
+BUILD ?= $(if $(filter lint lint-added,$(MAKECMDGOALS)),debug,release)
 BUILDS := release debug asan ubsan cov fuzz arm64
 ifeq ($(filter $(BUILD),$(BUILDS)),)
 $(error BUILD=$(BUILD): it is one of $(BUILDS))
@@ -94,7 +94,9 @@ LIBS += $(if $(LLHTTP_SRC),,-lllhttp)
 find = $(if $(wildcard $(1)),$(shell find $(1) -name '$(2)' -type f | LC_ALL=C sort))
 
 COMMON_SRC := $(call find,common,*.c)
-SERVER_SRC := $(filter-out server/main.c,$(call find,server,*.c))
+# Builds for tests also have the value types in tests/types.
+TEST_TYPES := $(if $(filter -DTORC_DEBUG,$(CFLAGS_ALL)),tests/types)
+SERVER_SRC := $(filter-out server/main.c,$(call find,server,*.c)) $(call find,$(TEST_TYPES),*.c)
 PROXY_SRC := $(filter-out proxy/main.c,$(call find,proxy,*.c))
 SENTINEL_SRC := $(filter-out sentinel/main.c,$(call find,sentinel,*.c))
 CTL_SRC := $(filter-out ctl/main.c,$(call find,ctl,*.c))
@@ -183,7 +185,7 @@ $(OUT)/obj/llhttp/%.o: /usr/share/llhttp/%.c $(FLAGS_FILE)
 ifneq ($(SPEC),)
 $(GENERATED) &: $(SPEC_DEPS) | $(LIBS_FILE)
 	@echo "  GEN   $(GEN)/commands"
-	@$(PYTHON) $(SPEC) $(GEN)/commands
+	@$(PYTHON) $(SPEC) $(GEN)/commands $(if $(TEST_TYPES),--test-types)
 	@touch $(GENERATED)
 endif
 

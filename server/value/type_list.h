@@ -3,6 +3,12 @@
 #ifndef TORC_VALUE_TYPE_LIST_H
 #define TORC_VALUE_TYPE_LIST_H
 
+#ifdef TORC_DEBUG
+#define IN_TEST_BUILDS(line) line /* for the types in tests/types */
+#else
+#define IN_TEST_BUILDS(line)
+#endif
+
 // clang-format off
 #define VALUE_TYPE_LIST(X) \
     X(STRING, string) \
@@ -10,7 +16,8 @@
     X(SET, set) \
     X(ZSET, zset) \
     X(HASH, hash) \
-    X(STREAM, stream)
+    X(STREAM, stream) \
+    IN_TEST_BUILDS(X(TALLY, tally))
 // clang-format on
 
 #define VALUE_TYPE_CODE(NAME, name) VALUE_##NAME,
