@@ -1,17 +1,24 @@
-"""What the benchmark programs share: starting servers, a small RESP client, the load generator.
+"""What the benchmark programs share: servers and connections on top of tests/lib, and the load generator.
 
 Every server started here listens on a free loopback port, runs in a scratch folder of its own that is
 removed with it, and is ended by its process id.
 """
 
+import contextlib
 import json
 import os
+import pathlib
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
 import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import Connection, ReplyError, ports, wait_until
+from lib.process import Process
+from lib.resp import encode
 
 BENCH_DIR = os.path.dirname(os.path.abspath(__file__))
 REPO_DIR = os.path.dirname(os.path.dirname(BENCH_DIR))
@@ -35,47 +42,18 @@ class BenchError(Exception):
 # ---- RESP ----
 
 
-class ReplyError(Exception):
-    """An error reply."""
-
-
-class Client:
-    """A blocking RESP2 connection."""
+class Client(Connection):
+    """A connection that returns simple strings as text."""
 
     def __init__(self, port, timeout_s=30.0):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout_s)
+        super().__init__("127.0.0.1", port, timeout_s, buffer_bytes=1 << 18)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.reader = self.socket.makefile("rb", buffering=1 << 18)
 
-    def close(self):
-        self.reader.close()
-        self.socket.close()
-
-    def send(self, *words):
-        self.socket.sendall(encode(words))
-
-    def read(self):
-        line = self.reader.readline()
-        if not line.endswith(b"\r\n"):
-            raise BenchError("the server closed the connection")
-        kind, rest = line[:1], line[1:-2]
-        if kind == b"+":
-            return rest.decode()
-        if kind == b"-":
-            raise ReplyError(rest.decode(errors="replace"))
-        if kind == b":":
-            return int(rest)
-        if kind == b"$":
-            if int(rest) < 0:
-                return None
-            return self.reader.read(int(rest) + 2)[:-2]
-        if kind == b"*":
-            return None if int(rest) < 0 else [self.read() for _ in range(int(rest))]
-        raise BenchError("not a reply: %r" % line[:80])
+    def convert_line(self, data):
+        return data.decode()
 
     def call(self, *words):
-        self.send(*words)
-        return self.read()
+        return self.run(*words)
 
     def pipeline(self, commands):
         """Sends all commands at once, returns their replies."""
@@ -91,21 +69,13 @@ class Client:
         return fields
 
 
-def encode(words):
-    parts = [b"*%d\r\n" % len(words)]
-    for word in words:
-        raw = word if isinstance(word, bytes) else str(word).encode()
-        parts.append(b"$%d\r\n%s\r\n" % (len(raw), raw))
-    return b"".join(parts)
-
-
 # ---- servers ----
 
 
 def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
+    port = ports.claim()[0]
+    ports.release(port)  # a benchmark starts thousands of servers, and has the machine to itself
+    return port
 
 
 def binaries_set(overrides):
@@ -172,36 +142,32 @@ class Server:
             command += ["--io-engine", engine]
         command += [str(o) for o in options]
         self.folder = tempfile.mkdtemp(prefix="server-", dir=build_dir())
-        self.log = open(os.path.join(self.folder, "log"), "wb")
-        self.process = subprocess.Popen(
-            command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
+        self.launch(command)
+
+    def launch(self, command):
+        """Starts it in self.folder, and returns when it answers on self.port."""
+        self.process = Process(self.title, pathlib.Path(self.folder, "log"), command).start(cwd=self.folder)
         self.pid = self.process.pid
         try:
-            self._wait_ready()
-        except BaseException:
+            wait_until(self.answers, self.title + " answers")
+        except BaseException as e:
+            log = self.log_tail()
             self.stop()
+            if isinstance(e, AssertionError):
+                raise BenchError("%s:\n%s" % (e, log)) from e
             raise
 
-    def _wait_ready(self, timeout_s=20.0):
-        give_up = time.monotonic() + timeout_s
-        while True:
-            if self.process.poll() is not None:
-                raise BenchError("%s did not start:\n%s" % (self.title, self.log_tail()))
-            try:
-                client = Client(self.port, 5.0)
-                try:
-                    client.call("PING")
-                finally:
-                    client.close()
-                return
-            except (OSError, BenchError, ReplyError):
-                if time.monotonic() > give_up:
-                    raise BenchError("%s does not answer:\n%s" % (self.title, self.log_tail()))
-                time.sleep(0.02)
+    def answers(self):
+        assert self.process.is_running(), self.title + " did not start"
+        try:
+            with contextlib.closing(self.client(5.0)) as client:
+                client.call("PING")
+        except (OSError, ReplyError):
+            return False
+        return True
 
     def log_tail(self):
-        with open(os.path.join(self.folder, "log"), "rb") as f:
-            return f.read()[-2000:].decode(errors="replace")
+        return self.process.log_tail(20)
 
     def pin_main_thread(self, core):
         """Pins the thread that serves; helper threads, which exist by now, keep all cores."""
@@ -225,14 +191,9 @@ class Server:
             client.close()
 
     def stop(self):
-        if self.process.poll() is None:
-            self.process.terminate()
-            try:
-                self.process.wait(10)
-            except subprocess.TimeoutExpired:
-                self.process.kill()
-                self.process.wait()
-        self.log.close()
+        if self.process.is_running():
+            with contextlib.suppress(AssertionError):  # it was killed instead
+                self.process.stop()
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def __enter__(self):
@@ -383,7 +344,7 @@ def main_guard(main):
     """Runs main(); a BenchError becomes a message and exit status 2."""
     try:
         sys.exit(main())
-    except BenchError as e:
+    except (BenchError, ConnectionError) as e:
         print("error: %s" % e, file=sys.stderr)
         sys.exit(2)
     except KeyboardInterrupt:

@@ -176,7 +176,7 @@ def peak_text(kind: str, phases: list, limit: int) -> str:
     """For a peer, which may answer OOM although it can evict. That is its result, and does not end the run."""
     try:
         peak = peak_under_churn(kind, phases, limit)
-    except b.BenchError as e:
+    except (b.BenchError, ConnectionError) as e:
         if "-OOM" not in str(e):
             raise
         return "refused writes"

@@ -10,9 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 import benchlib as b
-
-sys.path.append(os.path.join(b.REPO_DIR, "tests", "lib"))  # not as a package, which needs the redis library
-from sessions import session  # pylint: disable=import-error,no-name-in-module,wrong-import-position,wrong-import-order
+from lib.sessions import session
 
 SESSIONS, PLAYERS, CACHE_MB = 500_000, 10_000_000, 256
 SESSION_KEY = "sess:%s-Vb7qLx0TzR4mKd9wHc2"  # as long as an id of express-session
@@ -114,7 +112,7 @@ def store_sessions(servers: Servers, count: int) -> list[bytes]:
                                 for i, value in enumerate(values))
             for client in clients:
                 client.socket.sendall(requests)
-            if any(client.reader.read(5000) != b"+OK\r\n" * 1000 for client in clients):
+            if any(client.file.read(5000) != b"+OK\r\n" * 1000 for client in clients):
                 raise b.BenchError("a session was not stored")
     return values
 

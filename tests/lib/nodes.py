@@ -65,6 +65,12 @@ class Node(Process):
         wait_until(self.answers, "%s answers at %s" % (self.name, self.address))
         return self
 
+    def start_listening(self):
+        """Starts a node that will not answer yet, and returns when it accepts connections."""
+        super().start(cwd=self.folder)
+        wait_until(self.is_listening, "%s listens at %s" % (self.name, self.address))
+        return self
+
     def assert_running(self):
         assert self.is_running(), "%s exited with status %d:\n%s" % (self.name, self.popen.returncode, self.log_tail(10))
 

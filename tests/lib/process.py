@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import time
+from signal import SIGTERM
 
 from .wait import TIMEOUT_S
 
@@ -60,17 +61,17 @@ class Process:
         self.popen.kill()
         self.wait()
 
-    def stop(self):
-        """SIGTERM. Returns the exit status, and fails if the process does not exit."""
+    def stop(self, number=SIGTERM):
+        """Returns the exit status, and fails if the process does not exit."""
         self.check_not_crashed()
         deadline_s = time.monotonic() + TIMEOUT_S
         self.resume()
         while time.monotonic() < deadline_s:
-            self.signal(signal.SIGTERM)  # repeated, because a server ignores it while it writes its first AOF
+            self.signal(number)  # repeated, because a server ignores SIGTERM while it writes its first AOF
             with contextlib.suppress(subprocess.TimeoutExpired):
                 return self.wait(3)
         self.kill()
-        raise AssertionError(self.name + " did not exit on SIGTERM")
+        raise AssertionError(self.name + " did not exit on " + number.name)
 
     def restart(self):
         """Kills it if it is running, and starts it again."""

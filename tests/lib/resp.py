@@ -1,4 +1,6 @@
-"""A minimal RESP2 client, for tests that need replies exactly as they are sent: redis-py converts them, and reconnects."""
+"""The RESP client for tests and benchmarks that need replies exactly as they are sent: redis-py converts them, hides pushes,
+and reconnects."""
+import collections
 import contextlib
 import socket
 
@@ -9,33 +11,82 @@ class ReplyError(Exception):
     """An error reply, with its full text."""
 
 
-class Connection:
-    """One connection. Strings are returned as bytes."""
+class ErrorText(str):
+    """An error reply that is returned instead of raised."""
 
-    def __init__(self, host, port, timeout_s=TIMEOUT_S):
+
+class Push(list):
+    """A RESP3 push."""
+
+
+def encode(words):
+    words = [word if isinstance(word, bytes) else str(word).encode() for word in words]
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+
+
+class Connection:
+    """One connection. Strings are returned as bytes, and errors are raised; a subclass may convert them otherwise.
+    Pushes that arrive before a reply are collected in `pushes`."""
+
+    def __init__(self, host, port, timeout_s=TIMEOUT_S, buffer_bytes=None):
         self.socket = socket.create_connection((host, port), timeout_s)
-        self.file = self.socket.makefile("rb")
+        self.file = self.socket.makefile("rb", buffer_bytes)
+        self.pushes = collections.deque()
+
+    def convert_line(self, data):
+        return data
+
+    def convert_bulk(self, data):
+        return data
+
+    def convert_error(self, text):
+        raise ReplyError(text)
 
     def send(self, *words):
-        words = [word if isinstance(word, bytes) else str(word).encode() for word in words]
-        self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
+        self.socket.sendall(encode(words))
 
-    def read(self):
+    def read_any(self):
+        """The next reply or push."""
         line = self.file.readline()
         if not line.endswith(b"\r\n"):
             raise ConnectionError("the connection was closed")
         kind, rest = line[:1], line[1:-2]
-        if kind == b"+":
-            return rest
+        if kind in b"+#(,":
+            return self.convert_line(rest)
         if kind == b"-":
-            raise ReplyError(rest.decode(errors="replace"))
+            return self.convert_error(rest.decode(errors="replace"))
         if kind == b":":
             return int(rest)
-        if kind not in b"$*":
-            raise ConnectionError("not a RESP2 reply: %r" % line)
-        if rest == b"-1":
+        if kind not in b"_$=*~%>":
+            raise ConnectionError("not a reply: %r" % line)
+        if kind == b"_" or rest == b"-1":
             return None
-        return self.file.read(int(rest) + 2)[:-2] if kind == b"$" else [self.read() for _ in range(int(rest))]
+        if kind in b"$=":
+            return self.convert_bulk(self.file.read(int(rest) + 2)[:-2])
+        return self.read_aggregate(kind, int(rest))
+
+    def read_aggregate(self, kind, count):
+        if kind == b"%":
+            return {self.read_any(): self.read_any() for _ in range(count)}
+        values = [self.read_any() for _ in range(count)]
+        return Push(values) if kind == b">" else values
+
+    def read(self):
+        while isinstance(value := self.read_any(), Push):
+            self.pushes.append(value)
+        return value
+
+    def next_push(self):
+        value = self.pushes.popleft() if self.pushes else self.read_any()
+        assert isinstance(value, Push), "%r came unasked" % (value,)
+        return value
+
+    def take_pushes(self):
+        """All pushes that were sent so far. A PING is the barrier."""
+        self.run("PING")
+        pushes = list(self.pushes)
+        self.pushes.clear()
+        return pushes
 
     def run(self, *words):
         self.send(*words)
@@ -54,12 +105,30 @@ class Connection:
         self.socket.close()
 
 
+class TextConnection(Connection):
+    """Returns strings as text, and errors as ErrorText."""
+
+    def __init__(self, host, port, protocol=3):
+        super().__init__(host, port)
+        if protocol == 3:
+            self.run("HELLO", 3)
+
+    def convert_line(self, data):
+        return data.decode()
+
+    def convert_bulk(self, data):
+        return data.decode("latin-1")
+
+    def convert_error(self, text):
+        return ErrorText(text)
+
+
 def read_or_error(connection: Connection) -> object:
     """Reads one reply. An error becomes its text."""
     try:
         return connection.read()
     except ReplyError as error:
-        return str(error)
+        return ErrorText(error)
 
 
 def replies(connection: Connection, commands: list) -> list:

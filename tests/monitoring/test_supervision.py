@@ -1,12 +1,13 @@
 """What a service manager learns when a program cannot work, and how the manual rescues a server's data."""
 import os
 import shutil
+import signal
 import socket
 import subprocess
 
 import pytest
 
-from lib import TIMEOUT_S, page_blocks, wait_until
+from lib import TIMEOUT_S, page_blocks
 
 
 def test_a_server_whose_dir_is_not_writable(sandbox):
@@ -19,8 +20,7 @@ def test_a_server_whose_dir_is_not_writable(sandbox):
     obey_modes = ["setpriv", "--bounding-set=-dac_override"] if os.geteuid() == 0 else []
     command = [*obey_modes, sandbox.program("torc-server"), "--bind", "127.0.0.1", "--port", port, "--dir", folder, "--logfile", log,
                "--supervised", "systemd", "--repl-diskless-sync-delay", 0]
-    server = subprocess.Popen(list(map(str, command)), env={**os.environ, "NOTIFY_SOCKET": manager.getsockname()})  # pylint: disable=consider-using-with
-    sandbox.on_close(server.wait)
+    server = sandbox.spawn("supervised", *command, env={"NOTIFY_SOCKET": manager.getsockname()})
     sandbox.on_close(server.kill)
 
     def shell(commands):
@@ -31,12 +31,12 @@ def test_a_server_whose_dir_is_not_writable(sandbox):
     assert b"READY=1" in manager.recv(1000)
     assert b"dir was not writable" in manager.recv(1000) and "dir is not writable" in log.read_text()
     shell("redis-cli -p 6379 SET key value")
-    server.terminate()
+    server.signal(signal.SIGTERM)
     assert b"STATUS=A shutdown was refused" in manager.recv(1000)
 
     (_, rescue), = page_blocks("troubleshooting.md", "The server does not stop")
     shell(rescue)
-    wait_until(lambda: server.poll() == 0, "the server has stopped")
+    assert server.wait() == 0
     restored = sandbox.server(start=False)
     shutil.copy(sandbox.folder / "rescued.rdb", restored.folder / "dump.rdb")
     restored.start()

@@ -2,9 +2,9 @@
 
 import contextlib
 import os
+import pathlib
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 import threading
@@ -13,6 +13,7 @@ import time
 import redis
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import Sandbox, process as launcher
 from lib.ports import claim
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -81,11 +82,12 @@ def server_command(program, folder, port, host="127.0.0.1"):
 class Process:
     def __init__(self, name, command, port, folder, host="127.0.0.1"):
         self.name, self.command, self.port, self.host = name, command, port, host
-        self.log = open(os.path.join(folder, name + ".log"), "ab")
+        self.log_path = pathlib.Path(folder, name + ".log")
         self.start()
 
     def start(self):
-        self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
+        self.child = launcher.Process(self.name, self.log_path, self.command).start()
+        self.process = self.child.popen
         wait_until(self.answers, "%s answers on port %d" % (self.name, self.port))
 
     def answers(self):
@@ -100,28 +102,22 @@ class Process:
         return redis.Redis(host=self.host, port=self.port, socket_timeout=PATIENCE_S, **more)
 
     def said(self):
-        with open(self.log.name, errors="replace") as log:
-            return log.read()
-
-    def tell_crash(self):
-        """Shows the end of the log of a process that nobody ended: its folder will be gone."""
-        if self.process.poll() in (None, 0, -signal.SIGTERM, -signal.SIGKILL):
-            return
-        with open(self.log.name, errors="replace") as log:
-            print("%s ended with %d:\n%s" % (self.name, self.process.returncode, "".join(log.readlines()[-80:])), flush=True)
+        return self.child.log()
 
     def end(self, how=signal.SIGTERM):
-        self.tell_crash()
-        give_up = time.monotonic() + PATIENCE_S
-        while time.monotonic() < give_up:
-            self.process.send_signal(how)  # again and again: a server does not go while it writes its first AOF
-            try:
-                return self.process.wait(3)
-            except subprocess.TimeoutExpired:
-                pass
-        self.process.kill()
-        self.process.wait()
-        raise AssertionError("%s does not end" % self.name)
+        """Returns the exit status. After a crash it shows the end of the log, because the folder will be gone."""
+        if self.process.poll() in (None, 0, -signal.SIGTERM, -signal.SIGKILL):
+            return self.child.stop(how)
+        print("%s:\n%s" % (self.child.describe(), self.child.log_tail(80)), flush=True)
+        return self.child.wait()
+
+
+@contextlib.contextmanager
+def sandbox_of(world):
+    """A Sandbox with the programs of this world."""
+    with tempfile.TemporaryDirectory(prefix="torc-proxy-test.") as folder:
+        with Sandbox(folder, os.path.dirname(world.proxy.command[0]), world.engine) as sandbox:
+            yield sandbox
 
 
 @contextlib.contextmanager

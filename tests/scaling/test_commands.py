@@ -255,12 +255,13 @@ def test_the_progress_bar_fits_the_terminal(sandbox, columns):
     ours, theirs = os.openpty()
     termios.tcsetwinsize(theirs, (20, columns))
     output = b""
-    with subprocess.Popen([deployment.ctl_program, "-s", deployment.sentinel_addresses(), "--yes", "move", "two", "--slot-of", "b",
-                           "--bandwidth", "400k"], stdout=theirs):
-        os.close(theirs)
-        with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):  # EIO at the end
-            while piece := terminal.read(4096):
-                output += piece
+    ctl = deployment.sandbox.spawn("ctl", deployment.ctl_program, "-s", deployment.sentinel_addresses(), "--yes", "move", "two",
+                                   "--slot-of", "b", "--bandwidth", "400k", stdout=theirs)
+    os.close(theirs)
+    with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):  # EIO at the end
+        while piece := terminal.read(4096):
+            output += piece
+    assert ctl.wait() == 0
     lines = re.findall(r"\r(Moving .*?)\033", output.decode())
     assert lines and max(map(len, lines)) < columns, lines
 

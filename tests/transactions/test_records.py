@@ -12,7 +12,6 @@ import pytest
 from lib import Deployment, ReplyError, wait_until
 from lib.datasets import run_tool
 from lib.moves import slot_of, start_move, wait_for_move, wait_for_plan
-from lib.sandbox import ROOT
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 

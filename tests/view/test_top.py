@@ -27,10 +27,8 @@ class Terminal:
         sandbox.on_close(os.close, self.inner)
         fcntl.ioctl(self.inner, termios.TIOCSWINSZ, struct.pack("HHHH", ROWS, COLUMNS, 0, 0))
         self.mode, self.output = termios.tcgetattr(self.inner), b""
-        self.process = subprocess.Popen([sandbox.program("torc-ctl"), *words], stdin=self.inner, stdout=self.inner,  # pylint: disable=consider-using-with
-                                        env={"LANG": "C.UTF-8"})
-        sandbox.on_close(self.process.wait)
-        sandbox.on_close(self.process.kill)
+        self.process = sandbox.spawn("top", "env", "-i", "LANG=C.UTF-8", sandbox.program("torc-ctl"), *words,
+                                     stdin=self.inner, stdout=self.inner)
 
     def screen(self):
         """The last one that was drawn to its end."""
@@ -57,7 +55,8 @@ def test_follows_a_deployment_on_a_terminal(sandbox):
     assert len(lines) < ROWS and max(map(len, lines)) <= COLUMNS and b"\x1b[2J" not in terminal.output
 
     os.write(terminal.outer, b"q")
-    wait_until(lambda: terminal.screen() and terminal.process.poll() == 0, "it has ended")
+    wait_until(lambda: terminal.screen() and not terminal.process.is_running(), "it has ended")
+    assert terminal.process.wait() == 0
     terminal.screen()
     assert terminal.output.endswith(b"\x1b[?1049l") and termios.tcgetattr(terminal.inner) == terminal.mode
 

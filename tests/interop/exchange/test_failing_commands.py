@@ -4,6 +4,7 @@ DEBUG REPLICATE makes a Torc send what a newer server would."""
 import pytest
 
 from lib import ReplyError, wait_until
+from lib.resp import encode
 from lib.process import Process
 
 pytestmark = pytest.mark.quick
@@ -118,9 +119,7 @@ def test_payload_without_a_checksum_is_taken_only_from_the_primary(sandbox):
 
 def server_with_commands(sandbox, commands):
     server = sandbox.server("--appendonly", "yes", start=False)
-    (server.folder / "appendonly.aof").write_text(
-        "".join("*%d\r\n" % len(words) + "".join("$%d\r\n%s\r\n" % (len(str(word)), word) for word in words) for words in commands),
-        newline="")
+    (server.folder / "appendonly.aof").write_bytes(b"".join(map(encode, commands)))
     return server
 
 

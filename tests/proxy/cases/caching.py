@@ -6,7 +6,7 @@ import shutil
 import tempfile
 
 from checks import equal, test
-from resp import Error, Wire
+from lib.resp import ErrorText, TextConnection
 from world import Process, World, answering, free_ports, proxy_of, server_of, wait_until
 
 
@@ -29,8 +29,8 @@ def both(function):
 
 @contextlib.contextmanager
 def tracking(world, *mode, proto=3):
-    c = Wire(world.port, proto)
-    equal(c("CLIENT", "TRACKING", "ON", *mode), "OK")
+    c = TextConnection("127.0.0.1", world.port, proto)
+    equal(c.run("CLIENT", "TRACKING", "ON", *mode), "OK")
     try:
         yield c
     finally:
@@ -40,12 +40,12 @@ def tracking(world, *mode, proto=3):
 def quiet(c, *others):
     """Waits for all pending invalidations, by changing a marker key that `c` has read on each server."""
     marks = ["mark:%d" % i for i in range(20)]
-    equal(c("MGET", *marks), [None] * len(marks))
+    equal(c.run("MGET", *marks), [None] * len(marks))
     for mark in marks:
         others[0].set(mark, 1)
     seen = []
     while marks:
-        kind, keys = c.push()
+        kind, keys = c.next_push()
         equal(kind, "invalidate")
         if keys[0] in marks:
             marks.remove(keys[0])
@@ -60,25 +60,25 @@ def a_key_that_was_read_is_invalidated_once(world):
     r = world.client()
     keys = ["once:%d" % i for i in range(6)]
     with tracking(world) as c:
-        equal(c("CLIENT", "TRACKINGINFO"), {"flags": ["on"], "redirect": 0, "prefixes": []})
-        equal(c("MGET", *keys), [None] * 6)
+        equal(c.run("CLIENT", "TRACKINGINFO"), {"flags": ["on"], "redirect": 0, "prefixes": []})
+        equal(c.run("MGET", *keys), [None] * 6)
         for i in range(2):
             for key in keys:
                 r.set(key, i)
         equal(sorted(quiet(c, r)), [[key] for key in keys])
-        equal(c("GET", "once:0"), "1")
-        c("SET", "once:0", 2)  # the client's own writes invalidate too
-        equal(c.push(), ["invalidate", ["once:0"]])
-        equal(c("GET", "once:1"), "1")
+        equal(c.run("GET", "once:0"), "1")
+        c.run("SET", "once:0", 2)  # the client's own writes invalidate too
+        equal(c.next_push(), ["invalidate", ["once:0"]])
+        equal(c.run("GET", "once:1"), "1")
         r.pexpire("once:1", 1)
-        equal(c.push(), ["invalidate", ["once:1"]])
-        c("GET", "once:2")
+        equal(c.next_push(), ["invalidate", ["once:1"]])
+        c.run("GET", "once:2")
         equal(r.flushall(), True)
-        equal(c.push(), ["invalidate", None])
-        equal(c("CLIENT", "TRACKING", "OFF"), "OK")
-        c("GET", "once:3")
+        equal(c.next_push(), ["invalidate", None])
+        equal(c.run("CLIENT", "TRACKING", "OFF"), "OK")
+        c.run("GET", "once:3")
         r.set("once:3", 1)
-        equal((c("CLIENT", "GETREDIR"), c("CLIENT", "TRACKINGINFO")["flags"], c.unasked()), (-1, ["off"], []))
+        equal((c.run("CLIENT", "GETREDIR"), c.run("CLIENT", "TRACKINGINFO")["flags"], c.take_pushes()), (-1, ["off"], []))
 
 
 @both
@@ -86,19 +86,19 @@ def reads_in_scripts_and_transactions_are_tracked(world):
     r = world.client()
     with tracking(world) as c:
         for words in ["MULTI"], ["GET", "exec:{a}"], ["HGET", "exec:{a}2", "f"], ["EXEC"]:
-            seen = c(*words)
+            seen = c.run(*words)
         equal(seen, [None, None])
         r.set("exec:{a}", 1)
-        equal(c.push(), ["invalidate", ["exec:{a}"]])
+        equal(c.next_push(), ["invalidate", ["exec:{a}"]])
         r.hset("exec:{a}2", "f", 1)
-        equal(c.push(), ["invalidate", ["exec:{a}2"]])
-        equal(c("EVAL", "return redis.call('GET', KEYS[1])", 1, "exec:{a}"), "1")
+        equal(c.next_push(), ["invalidate", ["exec:{a}2"]])
+        equal(c.run("EVAL", "return redis.call('GET', KEYS[1])", 1, "exec:{a}"), "1")
         r.set("exec:{a}", 2)
-        equal(c.push(), ["invalidate", ["exec:{a}"]])
-        equal(c("WATCH", "exec:{a}"), "OK")
-        equal(c("GET", "exec:{a}"), "2")
-        equal(c.push(), ["invalidate", ["exec:{a}"]])  # servers do not track private connections
-        equal(c("UNWATCH"), "OK")
+        equal(c.next_push(), ["invalidate", ["exec:{a}"]])
+        equal(c.run("WATCH", "exec:{a}"), "OK")
+        equal(c.run("GET", "exec:{a}"), "2")
+        equal(c.next_push(), ["invalidate", ["exec:{a}"]])  # servers do not track private connections
+        equal(c.run("UNWATCH"), "OK")
     r.delete("exec:{a}", "exec:{a}2")
 
 
@@ -106,34 +106,34 @@ def reads_in_scripts_and_transactions_are_tracked(world):
 def optin_and_optout(world):
     r = world.client()
     with tracking(world, "OPTIN") as c:
-        c("GET", "opt:1")
-        equal(c("CLIENT", "CACHING", "YES"), "OK")
-        equal(c("CLIENT", "TRACKINGINFO")["flags"], ["on", "optin", "caching-yes"])
-        c("GET", "opt:2")
-        c("GET", "opt:3")
+        c.run("GET", "opt:1")
+        equal(c.run("CLIENT", "CACHING", "YES"), "OK")
+        equal(c.run("CLIENT", "TRACKINGINFO")["flags"], ["on", "optin", "caching-yes"])
+        c.run("GET", "opt:2")
+        c.run("GET", "opt:3")
         for words in ["CLIENT", "CACHING", "YES"], ["MULTI"], ["GET", "{opt:4}a"], ["GET", "{opt:4}b"], ["EXEC"], ["GET", "opt:5"]:
             c.send(*words)
-        equal([c.reply() for _ in range(6)], ["OK", "OK", "QUEUED", "QUEUED", [None, None], None])
+        equal([c.read() for _ in range(6)], ["OK", "OK", "QUEUED", "QUEUED", [None, None], None])
         for key in "opt:1", "opt:2", "opt:3", "{opt:4}a", "{opt:4}b", "opt:5":
             r.set(key, 1)
-        seen = [c.push()[1] for _ in range(3)]
+        seen = [c.next_push()[1] for _ in range(3)]
         equal(sorted(seen), [["opt:2"], ["{opt:4}a"], ["{opt:4}b"]])
-        equal(c.unasked(), [])
-        equal(c("CLIENT", "CACHING", "NO").startswith("ERR CLIENT CACHING NO is only valid"), True)
+        equal(c.take_pushes(), [])
+        equal(c.run("CLIENT", "CACHING", "NO").startswith("ERR CLIENT CACHING NO is only valid"), True)
     with tracking(world, "OPTOUT") as c:
-        equal(c("CLIENT", "CACHING", "NO"), "OK")
-        c("GET", "opt:1")
-        c("GET", "opt:2")
+        equal(c.run("CLIENT", "CACHING", "NO"), "OK")
+        c.run("GET", "opt:1")
+        c.run("GET", "opt:2")
         r.set("opt:1", 2)
         r.set("opt:2", 2)
-        equal(c.push(), ["invalidate", ["opt:2"]])
-        equal(c.unasked(), [])
+        equal(c.next_push(), ["invalidate", ["opt:2"]])
+        equal(c.take_pushes(), [])
         for wrong in "GET", "NOSUCH":
-            equal(c("CLIENT", "CACHING", "NO"), "OK")
-            equal(c(wrong)[:3], "ERR")
-            c("GET", "opt:3")
+            equal(c.run("CLIENT", "CACHING", "NO"), "OK")
+            equal(c.run(wrong)[:3], "ERR")
+            c.run("GET", "opt:3")
             r.set("opt:3", 2)
-            equal(c.push(), ["invalidate", ["opt:3"]])
+            equal(c.next_push(), ["invalidate", ["opt:3"]])
     r.delete("opt:1", "opt:2", "opt:3", "{opt:4}a", "{opt:4}b", "opt:5")
 
 
@@ -142,19 +142,19 @@ def noloop_leaves_out_ones_own_changes(world):
     r = world.client()
     with tracking(world, "NOLOOP") as c, tracking(world, "NOLOOP") as other:
         for client in c, other:
-            client("GET", "loop:1")
-            client("GET", "loop:2")
-        c("SET", "loop:1", 1)
-        equal(other.push(), ["invalidate", ["loop:1"]])
+            client.run("GET", "loop:1")
+            client.run("GET", "loop:2")
+        c.run("SET", "loop:1", 1)
+        equal(other.next_push(), ["invalidate", ["loop:1"]])
         r.set("loop:2", 1)
-        equal((c.push(), other.push()), (["invalidate", ["loop:2"]],) * 2)
-        equal((c.unasked(), other.unasked()), ([], []))
+        equal((c.next_push(), other.next_push()), (["invalidate", ["loop:2"]],) * 2)
+        equal((c.take_pushes(), other.take_pushes()), ([], []))
     with tracking(world, "BCAST", "NOLOOP", "PREFIX", "loop:") as c:
         for i in range(10):
-            c("SET", "loop:%d" % i, 1)
+            c.run("SET", "loop:%d" % i, 1)
         r.set("loop:0", 2)
-        equal(c.push(), ["invalidate", ["loop:0"]])
-        equal(c.unasked(), [])
+        equal(c.next_push(), ["invalidate", ["loop:0"]])
+        equal(c.take_pushes(), [])
     r.delete(*["loop:%d" % i for i in range(10)])
 
 
@@ -164,17 +164,17 @@ def prefixes(world):
     r = world.client()
     with tracking(world, "BCAST", "PREFIX", "p:a", "PREFIX", "p:b") as ab, tracking(world, "BCAST", "PREFIX", "p:") as p, \
             tracking(world, "BCAST") as everything:
-        equal(sorted(ab("CLIENT", "TRACKINGINFO")["prefixes"]), ["p:a", "p:b"])
+        equal(sorted(ab.run("CLIENT", "TRACKINGINFO")["prefixes"]), ["p:a", "p:b"])
         for key in "p:a1", "q", "p:b", "p:c":
             r.set(key, 1)
-        equal([ab.push() for _ in range(2)], [["invalidate", ["p:a1"]], ["invalidate", ["p:b"]]])
-        equal([p.push() for _ in range(3)], [["invalidate", [key]] for key in ("p:a1", "p:b", "p:c")])
-        equal([everything.push() for _ in range(4)], [["invalidate", [key]] for key in ("p:a1", "q", "p:b", "p:c")])
-        equal(ab("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "p:c"), "OK")
+        equal([ab.next_push() for _ in range(2)], [["invalidate", ["p:a1"]], ["invalidate", ["p:b"]]])
+        equal([p.next_push() for _ in range(3)], [["invalidate", [key]] for key in ("p:a1", "p:b", "p:c")])
+        equal([everything.next_push() for _ in range(4)], [["invalidate", [key]] for key in ("p:a1", "q", "p:b", "p:c")])
+        equal(ab.run("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "p:c"), "OK")
         r.delete("p:c")
-        equal(ab.push(), ["invalidate", ["p:c"]])
-        equal("overlaps with an existing prefix" in ab("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "p:"), True)
-        equal((ab.unasked(), p.unasked()), ([], [["invalidate", ["p:c"]]]))
+        equal(ab.next_push(), ["invalidate", ["p:c"]])
+        equal("overlaps with an existing prefix" in ab.run("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "p:"), True)
+        equal((ab.take_pushes(), p.take_pushes()), ([], [["invalidate", ["p:c"]]]))
     r.delete("p:a1", "p:b", "q")
 
 
@@ -182,31 +182,31 @@ def prefixes(world):
 def another_connection_gets_the_messages(world):
     """REDIRECT as RESP2 libraries use it: the subscribed connection may be on any thread."""
     r = world.client()
-    listeners = [Wire(world.port, 2) for _ in range(8)]
+    listeners = [TextConnection("127.0.0.1", world.port, 2) for _ in range(8)]
     for i, listener in enumerate(listeners):
-        number = listener("CLIENT", "ID")
-        equal(listener("SUBSCRIBE", "__redis__:invalidate"), ["subscribe", "__redis__:invalidate", 1])
+        number = listener.run("CLIENT", "ID")
+        equal(listener.run("SUBSCRIBE", "__redis__:invalidate"), ["subscribe", "__redis__:invalidate", 1])
         with tracking(world, "REDIRECT", number, proto=2) as c:
-            equal(c("CLIENT", "GETREDIR"), number)
+            equal(c.run("CLIENT", "GETREDIR"), number)
             key = "redirected:%d" % i
-            equal(c("GET", key), None)
+            equal(c.run("GET", key), None)
             r.set(key, 1)
-            equal(listener.value(), ["message", "__redis__:invalidate", [key]])
-            c("GET", key)
+            equal(listener.read_any(), ["message", "__redis__:invalidate", [key]])
+            c.run("GET", key)
             r.delete(key)
-            equal(listener.value(), ["message", "__redis__:invalidate", [key]])
+            equal(listener.read_any(), ["message", "__redis__:invalidate", [key]])
         listener.close()
-    missing = Wire(world.port)
-    equal(missing("CLIENT", "TRACKING", "ON", "REDIRECT", 99999), "ERR The client ID you want redirect to does not exist")
-    target = Wire(world.port)
-    number = target("CLIENT", "ID")
-    equal(missing("CLIENT", "TRACKING", "ON", "REDIRECT", number), "OK")
-    missing("GET", "redirected")
+    missing = TextConnection("127.0.0.1", world.port)
+    equal(missing.run("CLIENT", "TRACKING", "ON", "REDIRECT", 99999), "ERR The client ID you want redirect to does not exist")
+    target = TextConnection("127.0.0.1", world.port)
+    number = target.run("CLIENT", "ID")
+    equal(missing.run("CLIENT", "TRACKING", "ON", "REDIRECT", number), "OK")
+    missing.run("GET", "redirected")
     target.close()
     wait_until(lambda: not r.client_list(client_id=[str(number)]), "it has gone")
     r.set("redirected", 1)
-    equal(missing.push(), ["tracking-redir-broken", number])
-    equal(missing("CLIENT", "TRACKINGINFO")["flags"], ["on", "broken_redirect"])
+    equal(missing.next_push(), ["tracking-redir-broken", number])
+    equal(missing.run("CLIENT", "TRACKINGINFO")["flags"], ["on", "broken_redirect"])
     missing.close()
     r.delete("redirected")
 
@@ -232,19 +232,19 @@ def a_moved_slot_is_invalidated_without_any_request(world):
                                                    "--shard", "a", "127.0.0.1:%d" % ports[0], "0-8191",
                                                    "--shard", "b", "127.0.0.1:%d" % ports[1], "8192-16383"], ports[2], folder))
             with tracking(nodes[2]) as c:
-                equal((c("GET", "hello"), c("GET", "foo")), (None, None))  # in slots 866 and 12182
+                equal((c.run("GET", "hello"), c.run("GET", "foo")), (None, None))  # in slots 866 and 12182
                 asked = lambda node: node.info("commandstats").get("cmdstat_cluster|slots", {"calls": 0})["calls"]
                 wait_until(lambda: asked(a) > 1 and asked(b) > 1, "the proxy has looked at the slots")
-                equal(c.unasked(), [])
+                equal(c.take_pushes(), [])
                 for node in b, a:
                     node.execute_command("CLUSTER", "SETSLOT", 866, "NODE", b.execute_command("CLUSTER", "MYID"))
                 b.set("hello", "there")
-                equal(c.push(), ["invalidate", ["hello"]])
-                equal(c("GET", "hello"), "there")
+                equal(c.next_push(), ["invalidate", ["hello"]])
+                equal(c.run("GET", "hello"), "there")
                 b.set("hello", "again")
-                while c("GET", "hello") != "again" or not c.pushes:  # the new map invalidates again
+                while c.run("GET", "hello") != "again" or not c.pushes:  # the new map invalidates again
                     pass
-                equal(c.push(), ["invalidate", ["hello"]])
+                equal(c.next_push(), ["invalidate", ["hello"]])
         finally:
             for node in reversed(nodes):
                 node.end()
@@ -257,15 +257,15 @@ def bcast_covers_reads_from_replicas(world):
         wait_until(lambda: replica.client().info("replication")["master_link_status"] == "up", "the replica follows")
         shard = ["--shard", "a", "127.0.0.1:%d" % primary.port, "0-16383", "--replica", "a", "127.0.0.1:%d" % replica.port, "1"]
         with proxy_of(world, *shard, "--read-policy", "replicas-first") as proxy, tracking(proxy, "BCAST") as listener:
-            reader, writer = Wire(proxy.port), primary.client()
+            reader, writer = TextConnection("127.0.0.1", proxy.port), primary.client()
             cached = None
             for i in range(300):
                 writer.set("behind", i)
-                listener.push()
-                cached = reader("GET", "behind")
+                listener.next_push()
+                cached = reader.run("GET", "behind")
             while cached != "299":
-                equal(listener.push(), ["invalidate", ["behind"]])
-                cached = reader("GET", "behind")
+                equal(listener.next_push(), ["invalidate", ["behind"]])
+                cached = reader.run("GET", "behind")
             equal(int(replica.client().info("commandstats")["cmdstat_get"]["calls"]) >= 300, True)
             reader.close()
 
@@ -278,19 +278,19 @@ def a_pool_goes_on_without_a_server(world):
             r = proxy.client()
             keys = ["pool:%d" % i for i in range(20)]
             r.mset({key: "old" for key in keys})
-            c("MGET", *keys)
+            c.run("MGET", *keys)
             r.set(keys[0], "new")
-            equal(c.push(), ["invalidate", [keys[0]]])
+            equal(c.next_push(), ["invalidate", [keys[0]]])
             two.process.kill()
             for client in c, b:
-                while client.push() != ["invalidate", None]:
+                while client.next_push() != ["invalidate", None]:
                     pass
-            wait_until(lambda: not isinstance(c("MGET", *keys), Error), "the other server has all keys")
+            wait_until(lambda: not isinstance(c.run("MGET", *keys), ErrorText), "the other server has all keys")
             c.pushes.clear()
-            c("MGET", *keys)
+            c.run("MGET", *keys)
             r.set(keys[1], "newer")
             for client in c, b:
-                while client.push()[1] not in (None, [keys[1]]):
+                while client.next_push()[1] not in (None, [keys[1]]):
                     pass
 
 
@@ -306,8 +306,8 @@ def servers_that_cannot_track(world):
 
     with answering(old) as port, proxy_of(world, "--shard", "old", "127.0.0.1:%d" % port, "0-16383") as proxy:
         for mode in [], ["BCAST"], ["NOLOOP"]:
-            c = Wire(proxy.port, 2)
-            seen = c("CLIENT", "TRACKING", "ON", *mode)
-            equal((type(seen), "CLIENT TRACKING is not possible" in seen, "127.0.0.1:%d" % port in seen), (Error, True, True))
-            equal(c("CLIENT", "TRACKINGINFO")[1], ["off"])
+            c = TextConnection("127.0.0.1", proxy.port, 2)
+            seen = c.run("CLIENT", "TRACKING", "ON", *mode)
+            equal((type(seen), "CLIENT TRACKING is not possible" in seen, "127.0.0.1:%d" % port in seen), (ErrorText, True, True))
+            equal(c.run("CLIENT", "TRACKINGINFO")[1], ["off"])
             c.close()

@@ -286,7 +286,7 @@ def a_restart_follows_the_configuration(world):
         write(first, 1)
         proxy = Process("configured-proxy", [world.proxy.command[0], path], first, folder)
         wait_until_ready(proxy)
-        log = lambda: open(proxy.log.name).read()
+        log = lambda: proxy.said()
         serving, port = proxy.process.pid, first
         try:
             write(first, 1, "thrads 2\n")

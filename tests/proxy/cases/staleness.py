@@ -10,7 +10,7 @@ import threading
 import redis
 
 from checks import equal, test
-from resp import Error, Wire
+from lib.resp import ErrorText, TextConnection
 from world import NAMES, PATIENCE_S, Process, free_ports, wait_until
 
 KEYS = ["stale:%d" % i for i in range(60)] + ["{stale}%d" % i for i in range(20)]
@@ -27,11 +27,11 @@ class Cache:
         redirects = "REDIRECT" in self.mode
         words = list(self.mode)
         if redirects:
-            listener = self.listener = Wire(port, 2)
-            words.append(listener("CLIENT", "ID"))
-            listener("SUBSCRIBE", "__redis__:invalidate")
-        self.wire = Wire(port, 2 if redirects else 3)
-        equal(self.wire("CLIENT", "TRACKING", "ON", *words), "OK")
+            listener = self.listener = TextConnection("127.0.0.1", port, 2)
+            words.append(listener.run("CLIENT", "ID"))
+            listener.run("SUBSCRIBE", "__redis__:invalidate")
+        self.connection = TextConnection("127.0.0.1", port, 2 if redirects else 3)
+        equal(self.connection.run("CLIENT", "TRACKING", "ON", *words), "OK")
 
     def forget(self, keys):
         if keys is None:
@@ -42,26 +42,26 @@ class Cache:
     def listen(self):
         if self.listener:
             self.listener.send("PING")
-            while (message := self.listener.value())[0] != "pong":
+            while (message := self.listener.read_any())[0] != "pong":
                 self.forget(message[2])
-        while self.wire.pushes:
-            self.forget(self.wire.pushes.popleft()[1])
+        while self.connection.pushes:
+            self.forget(self.connection.pushes.popleft()[1])
 
     def read(self, key):
         if key in self.keeps:
             self.used += 1
             return
         if "OPTIN" in self.mode:
-            equal(self.wire("CLIENT", "CACHING", "YES"), "OK")
+            equal(self.connection.run("CLIENT", "CACHING", "YES"), "OK")
         asked = self.keeps[key] = object()  # removed by an invalidation that precedes the reply
-        value = self.wire("GET", key)
+        value = self.connection.run("GET", key)
         if self.listener:
             self.listen()
             if self.keeps.get(key) is not asked:
                 return
         else:
             self.listen()
-        if isinstance(value, Error):
+        if isinstance(value, ErrorText):
             self.keeps.pop(key, None)
         else:
             self.keeps[key] = value
@@ -69,7 +69,7 @@ class Cache:
     def wrong(self, truth):
         """Returns the stale keys, each with its cached and its true value."""
         with self.lock:
-            self.wire("PING")
+            self.connection.run("PING")
             self.listen()
             return {key: (value, truth(key)) for key, value in self.keeps.items() if value != truth(key)}
 
@@ -174,7 +174,7 @@ def upheaval(world, folder, rounds):
                 wait_until(lambda: not cache.wrong(truth.get), "the cache of %s is right after turn %d: %s" % (cache.mode, turn, cache.wrong(truth.get)))
         for cache in caches:
             assert cache.used > 10, "%s has used its cache %d times" % (cache.mode, cache.used)
-            cache.wire.close()
+            cache.connection.close()
             if cache.listener:
                 cache.listener.close()
         for port in ports[3:]:

@@ -4,14 +4,13 @@ import contextlib
 import os
 import shutil
 import socket
-import subprocess
 import tempfile
 import threading
 
 import redis
 
 from checks import equal, on_both_threads, read_exactly, refused, test
-from world import PATIENCE_S, Process, answering, free_ports, proxy_of, server_command, wait_until
+from world import PATIENCE_S, Process, answering, free_ports, proxy_of, sandbox_of, server_command, wait_until
 
 HALVES = "0-8191", "8192-16383"
 
@@ -507,6 +506,12 @@ def users_are_kept_in_the_files_of_all_servers(world, program):
             equal(as_user(proxy, "u", "u-pw").get("a"), None)
 
 
+def spawn_proxy(sandbox, server_port):
+    """Returns a proxy that listens, but answers no command before it has the users of that server."""
+    proxy = sandbox.proxy("--default-user", "servers", "--shard", "a", "127.0.0.1:%d" % server_port, "0-16383", start=False)
+    return proxy.start_listening()
+
+
 @test
 def early_clients_wait_for_the_first_user_table(world):
     told = threading.Event()
@@ -518,38 +523,18 @@ def early_clients_wait_for_the_first_user_table(world):
             return b"*1\r\n$%d\r\n%s\r\n" % (len(user), user)
         return b"+PONG\r\n" if words[0].upper() == b"PING" else b"$1\r\nv\r\n"
 
-    with answering(server) as port:
-        own, = free_ports(1)
-        with subprocess.Popen([world.proxy.command[0], "--port", str(own), "--bind", "127.0.0.1", "--default-user", "servers",
-                               "--shard", "a", "127.0.0.1:%d" % port, "0-16383"], stdout=subprocess.DEVNULL) as proxy:
-            try:
-                clients = []
-
-                def connected():
-                    try:
-                        clients.append(socket.create_connection(("127.0.0.1", own), PATIENCE_S))
-                    except OSError:
-                        return False
-                    return True
-                wait_until(connected, "the proxy listens")
-                with clients[0] as s:
-                    s.sendall(b"GET a\r\nGET b\r\n")
-                    told.set()
-                    wanted = b"$1\r\nv\r\n-NOPERM No permissions to access a key\r\n"
-                    equal(read_exactly(s, len(wanted)), wanted)
-            finally:
-                told.set()
-                proxy.terminate()
+    with answering(server) as port, sandbox_of(world) as sandbox:
+        proxy = spawn_proxy(sandbox, port)
+        sandbox.on_close(told.set)
+        with socket.create_connection((proxy.host, proxy.port), PATIENCE_S) as s:
+            s.sendall(b"GET a\r\nGET b\r\n")
+            told.set()
+            wanted = b"$1\r\nv\r\n-NOPERM No permissions to access a key\r\n"
+            equal(read_exactly(s, len(wanted)), wanted)
 
 
 @test
 def without_servers_clients_get_clusterdown_instead_of_noauth(world):
-    port, = free_ports(1)  # nothing listens there
-    own, = free_ports(1)
-    with subprocess.Popen([world.proxy.command[0], "--port", str(own), "--bind", "127.0.0.1", "--default-user", "servers",
-                           "--shard", "a", "127.0.0.1:%d" % port, "0-16383"], stdout=subprocess.DEVNULL) as proxy:
-        try:
-            r = redis.Redis(port=own, socket_timeout=PATIENCE_S)
-            wait_until(lambda: says(r, "no server has listed its users yet", "get", "a"), "the proxy says so")
-        finally:
-            proxy.terminate()
+    with sandbox_of(world) as sandbox:
+        r = spawn_proxy(sandbox, sandbox.port()).client()  # nothing listens there
+        wait_until(lambda: says(r, "no server has listed its users yet", "get", "a"), "the proxy says so")
