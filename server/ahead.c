@@ -42,7 +42,7 @@ static void heap_done(struct io_job *job) {
     LIST_OWNER(job, struct ahead, heap_job)->heap_busy = false;
 }
 
-void ahead_feed_heap(struct ahead *ahead) {
+static void ahead_feed_heap(struct ahead *ahead) {
     if (ahead->io == NULL || ahead->heap_busy) return;
     ahead->heap_busy = true;
     io_job_submit(ahead->io, &ahead->heap_job, IO_LANE_CPU, heap_work, heap_done);
@@ -60,7 +60,7 @@ static void slabs_done(struct io_job *job) {
         slab_pool_prepare_end(ahead->slabs, ahead->chunks[--ahead->chunk_count]);
 }
 
-void ahead_feed_slabs(struct ahead *ahead) {
+static void ahead_feed_slabs(struct ahead *ahead) {
     if (ahead->io == NULL || ahead->chunk_count) return;
     void *chunk;
     while (ahead->chunk_count < AHEAD_CHUNKS && (chunk = slab_pool_prepare_begin(ahead->slabs)))
@@ -69,12 +69,23 @@ void ahead_feed_slabs(struct ahead *ahead) {
 }
 
 bool ahead_init(struct ahead *ahead, struct mem_account *account, struct io *io) {
-    *ahead = (struct ahead){.hook = {populate}, .io = io, .slabs = account->slabs};
+    *ahead = (struct ahead){.hook = {populate}, .account = account, .io = io, .slabs = account->slabs};
     account->ahead = &ahead->hook;
     return heap_grow_ahead();
 }
 
-void ahead_deinit(struct ahead *ahead, struct mem_account *account) {
-    if (account->ahead == &ahead->hook) account->ahead = NULL;
+void ahead_deinit(void *self) {
+    struct ahead *ahead = self;
+    if (ahead->account && ahead->account->ahead == &ahead->hook) ahead->account->ahead = NULL;
     ahead->io = NULL;
 }
+
+/* --- the module --- */
+
+static void feed(void *self, struct loop *loop) {
+    struct ahead *ahead = self;
+    if (heap_wants_pages()) ahead_feed_heap(ahead);
+    if (ahead->slabs && slab_pool_wants_chunks(ahead->slabs)) ahead_feed_slabs(ahead);
+}
+
+const struct module ahead_module = {.step[STAGE_BEGIN] = feed, .stop_begins = ahead_deinit};

@@ -7,12 +7,14 @@
 #include "common/base/mem.h"
 #include "common/base/slab_pool.h"
 #include "common/io/io_job.h"
+#include "server/module/module.h"
 
 #define AHEAD_CHUNKS 2 /* of one job */
 
 struct ahead {
     struct mem_ahead hook;
-    struct io *io; /* borrowed; NULL: off */
+    struct mem_account *account; /* borrowed; NULL: off */
+    struct io *io;               /* the same */
     struct io_job heap_job;
     bool heap_busy;
     struct slab_pool *slabs; /* borrowed; NULL: off */
@@ -26,14 +28,8 @@ struct ahead {
  * told otherwise. */
 bool ahead_init(struct ahead *ahead, struct mem_account *account, struct io *io);
 /* A job under way needs `ahead` until it is done. */
-void ahead_deinit(struct ahead *ahead, struct mem_account *account);
+void ahead_deinit(void *self);
 
-void ahead_feed_heap(struct ahead *ahead);
-void ahead_feed_slabs(struct ahead *ahead);
-/* For each turn. */
-static inline void ahead_turn(struct ahead *ahead) {
-    if (heap_wants_pages()) ahead_feed_heap(ahead);
-    if (ahead->slabs && slab_pool_wants_chunks(ahead->slabs)) ahead_feed_slabs(ahead);
-}
+extern const struct module ahead_module; /* self: the struct ahead */
 
 #endif

@@ -3,7 +3,7 @@
  *
  *      server_configure ─► server_start ─► server_turn, repeatedly (turn.c) ─► server_destroy
  *
- * registrations.c lists the options, commands and INFO sections of the modules. */
+ * registrations.c has the list of modules, through which they add options, commands, INFO and their steps. */
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_file.h"
@@ -23,6 +23,13 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
     s->log = setup->log ? *setup->log : log_default;
     s->files = conf_posix_files;
     s->conf = conf_create("Torc " TORC_VERSION, &s->log);
+    s->options.log = &s->log;
+    s->compat.files = &s->files;
+    s->pubsub = pubsub_create();
+    s->acl = acl_create();
+    s->tracking = tracking_create();
+    s->cluster = cluster_create();
+    s->net = net_create(&s->log);
     server_register_options(s);
     if (conf_load(s->conf, &s->files, argc, argv, message)) {
         server_options_apply_log(&s->options);
@@ -82,7 +89,6 @@ static void start_replication(struct server *s) {
     drain->replicas = &s->repl.replicas;
     drain->timeout_s = &s->repl.conf.shutdown_timeout_s;
     drain->guard = &s->guard;
-    shutdown_drain_init(drain);
 }
 
 /* What is promised of keys counts from now on. */
@@ -235,7 +241,6 @@ static void start_migration(struct server *s) {
         lock_queue_create(&(struct lock_queue_parts){s->io, &s->keyspace, s->exec, &s->persist, &s->guard});
     s->safe_waits = safe_waits_create(s->io, &s->guard);
     lock_queue_set_commit_hold(s->lock_queue, data_transfer_holds_commits, &s->transfer);
-    lock_queue_register_info(s->lock_queue, &s->info);
 }
 
 static void start_transactions(struct server *s) {
@@ -397,6 +402,19 @@ static bool dir_changed(void *owner, struct conf_error *err) {
     return true;
 }
 
+static void init_aof(struct server *s) {
+    struct aof_parts parts = {.io = s->io,
+                              .log = &s->log,
+                              .keyspace = &s->keyspace,
+                              .exec = s->exec,
+                              .pool = &s->pool,
+                              .loading = &s->loading,
+                              .persist = &s->persist,
+                              .dir = (const char *const *)&s->compat.dir};
+    s->loading.flag = &s->persist.loading;
+    aof_init(&s->aof, &parts);
+}
+
 static bool start_persistence(struct server *s) {
     struct persist *p = &s->persist;
     p->io = s->io;
@@ -423,6 +441,30 @@ static void on_moved(void *owner) {
     if (s->persist.io == NULL) return;
     persist_set_port(&s->persist, net_port(s->net));
     aof_update_lock_holder(&s->aof);
+}
+
+static bool start_net(struct server *s) {
+    struct net_parts parts = {.io = s->io,
+                              .exec = s->exec,
+                              .keyspace = &s->keyspace,
+                              .pubsub = s->pubsub,
+                              .acl = s->acl,
+                              .tracking = s->tracking,
+                              .tls = &s->tls,
+                              .resp_pool = &s->pool,
+                              .zone = &s->options.availability_zone,
+                              .moved = on_moved,
+                              .moved_owner = s,
+                              .role = role_of,
+                              .role_owner = &s->repl,
+                              .take_capability = take_capability,
+                              .capability_owner = s,
+                              .uplink = {&s->repl, uplink_ends, drop_uplink},
+                              .replica_count = &s->repl.replicas.count,
+                              .ack_timeout_ms = &s->exec_conf.replicas_ack_timeout_ms,
+                              .backlog_size = &s->repl.conf.backlog_size,
+                              .cron_paused = &s->system.cron_paused};
+    return net_start(s->net, &parts);
 }
 
 bool server_start(struct server *s, const struct server_setup *setup) {
@@ -457,42 +499,28 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->keyspace.stream_bytes = &s->repl.stream.memory;
     s->keyspace.backlog_bytes = &s->repl.stream.backlog.size;
     s->exec = exec_create(&s->keyspace, &s->exec_conf);
-    struct net_parts parts = {.io = s->io,
-                              .exec = s->exec,
-                              .keyspace = &s->keyspace,
-                              .pubsub = s->pubsub,
-                              .acl = s->acl,
-                              .tracking = s->tracking,
-                              .tls = &s->tls,
-                              .resp_pool = &s->pool,
-                              .zone = &s->options.availability_zone,
-                              .moved = on_moved,
-                              .moved_owner = s,
-                              .role = role_of,
-                              .role_owner = &s->repl,
-                              .take_capability = take_capability,
-                              .capability_owner = s,
-                              .uplink = {&s->repl, uplink_ends, drop_uplink},
-                              .replica_count = &s->repl.replicas.count,
-                              .ack_timeout_ms = &s->exec_conf.replicas_ack_timeout_ms,
-                              .backlog_size = &s->repl.conf.backlog_size,
-                              .cron_paused = &s->system.cron_paused};
     s->started = true;
     s->leave_memory = setup->leave_memory;
     start_system(s, setup);
     loop_init(&s->loop, &s->keyspace, s->exec, &s->system.turn_samples, setup->world == NULL);
     s->loop.compactor = &s->compactor;
+    s->loop.saving = &s->system.saving;
     pubsub_start(s->pubsub, &s->keyspace, s->exec);
     observe_start(&s->observe, s->conf, s->io, s->exec);
     s->keyspace.latency = observe_latency_sink(&s->observe);
     s->system.hot_keys = &s->observe.key_sampler.keys;
-    if (!net_start(s->net, &parts) || !start_acl(s)) return false;
+    if (!start_net(s) || !start_acl(s)) return false;
     shared_start(&s->shared, s->exec);
     start_tracking(s);
     start_compression(s);
-    if (!start_cluster(s)) return false; /* its gate is the first */
+    if (!start_cluster(s)) return false;
     start_scripts(s, setup->world == NULL);
-    server_register_modules(s);
+    config_commands_init(&s->config, s->conf, &s->files, &s->exec_conf);
+    s->config.loading = &s->persist.loading;
+    init_aof(s);
+    memory_gate_register(&s->memory_gate, s->exec, &s->keyspace, s->loop.measured);
+    data_transfer_init(&s->transfer,
+                       &(struct data_transfer_parts){s->io, s->exec, &s->keyspace, s->conf, &s->persist});
     log_greeting(s);
     if (!net_listen(s->net) || !start_metrics(s) || !start_view(s)) return false;
     title_set(&s->title, s->conf, setup->program ? setup->program : "torc-server");
@@ -503,6 +531,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_replication(s);
     start_migration(s);
     start_transactions(s);
+    server_register_modules(s);
     return start_guard(s) && start_promises(s) && start_persistence(s);
 }
 
@@ -521,7 +550,7 @@ void server_stop(struct server *s) {
 void server_destroy(struct server **server) {
     struct server *s = *server;
     mem_account_enter(&s->account);
-    ahead_deinit(&s->ahead, &s->account);
+    ahead_deinit(&s->ahead);
     compression_deinit(&s->compression);
     transactions_deinit(&s->transactions);
     live_view_destroy(&s->view);
@@ -554,6 +583,7 @@ void server_destroy(struct server **server) {
     tracking_destroy(&s->tracking);
     cluster_destroy(&s->cluster);
     tls_deinit(&s->tls);
+    modules_deinit(&s->modules);
     if (s->started) resp_pool_deinit(&s->pool);
     if (s->io) io_destroy(&s->io);
     if (s->account.slabs) slab_pool_destroy(&s->account.slabs);

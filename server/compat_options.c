@@ -266,9 +266,11 @@ static const struct conf_option kept[] = {
     BOOL("dynamic-hz", 0, "yes", NO_TICKS),
 };
 
-void compat_options_register(struct compat_options *options, struct conf *conf,
-                             const struct conf_files *files) {
-    *options = (struct compat_options){.conf = conf, .files = files};
+void compat_options_register(void *self, struct conf *conf) {
+    struct compat_options *options = self;
+    options->conf = conf;
     conf_register(conf, with_field, CONF_COUNT(with_field), options, options);
     conf_register(conf, kept, CONF_COUNT(kept), NULL, options);
 }
+
+const struct module compat_module = {.options = compat_options_register};

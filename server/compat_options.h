@@ -4,6 +4,7 @@
 #define TORC_COMPAT_OPTIONS_H
 
 #include "common/conf/conf.h"
+#include "server/module/module.h"
 
 struct compat_options {
     struct conf *conf;                                        /* borrowed */
@@ -13,8 +14,9 @@ struct compat_options {
     void *dir_owner;
 };
 
-/* files is borrowed, `options` too, and both outlive the conf. */
-void compat_options_register(struct compat_options *options, struct conf *conf,
-                             const struct conf_files *files);
+/* The caller has set `files`. It and the struct outlive the conf. */
+void compat_options_register(void *self, struct conf *conf);
+
+extern const struct module compat_module; /* self: the struct compat_options */
 
 #endif

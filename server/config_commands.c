@@ -4,7 +4,6 @@
  * operator's word. */
 #include "server/config_commands.h"
 #include "commands/command_ids.h"
-#include "common/base/panic.h"
 #include "common/base/syscall_filter.h"
 #include "common/commands/command.h"
 #include "common/commands/describe.h"
@@ -24,10 +23,8 @@ void config_commands_init(struct config_commands *config, struct conf *conf, con
 }
 
 void config_on_resetstat(struct config_commands *config, void (*reset)(void *owner), void *owner) {
-    must(config->reset_count < CONFIG_RESETS_MAX);
-    config->resets[config->reset_count].reset = reset;
-    config->resets[config->reset_count].owner = owner;
-    config->reset_count++;
+    config->reset = reset;
+    config->reset_owner = owner;
 }
 
 static void cmd_config_get(struct call *call) {
@@ -51,8 +48,7 @@ static void cmd_config_rewrite(struct call *call) {
 
 static void cmd_config_resetstat(struct call *call) {
     struct config_commands *config = call->module;
-    for (int i = 0; i < config->reset_count; i++)
-        config->resets[i].reset(config->resets[i].owner);
+    config->reset(config->reset_owner);
     resp_ok(call->reply);
 }
 
@@ -152,3 +148,11 @@ struct conf_files config_files_of(struct io *io) {
     files.patch = io_patch;
     return files;
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, config_bindings, self);
+}
+
+const struct module config_module = {.bind = bind_commands};

@@ -1,70 +1,102 @@
-/* The lists of what the modules register at boot: options, commands, INFO sections, and the resets of CONFIG
- * RESETSTAT. A new module adds its lines here, and is started in boot.c. */
+/* The list of the server's modules (server/module/module.h), and the loops that call them. */
 #include "server/commands/families.h"
 #include "server/exec/options.h"
 #include "server/keyspace/options.h"
 #include "server/keyspace/state/data_pins.h"
 #include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/state/txn_records.h"
-#include "server/observe/info/info_sections.h"
 #include "server/server_int.h"
 
+#define TLS_TICKS 10 /* between two looks at the certificates */
+
+/* --- parts of common, which knows no modules --- */
+
+static void tls_options(void *self, struct conf *conf) {
+    struct server *s = self;
+    tls_register_options(&s->tls, conf, &s->log);
+    tls_register_cluster_option(&s->tls, conf);
+}
+
+static void tls_tick(void *self, struct loop *loop) {
+    struct server *s = self;
+    if (s->ticks % TLS_TICKS == 0) tls_look_at_files(&s->tls);
+}
+
+static const struct module tls_module = {.options = tls_options, .step[STAGE_TICK] = tls_tick};
+
+static void view_close(void *self) {
+    live_view_close(self);
+}
+
+static bool view_drained(void *self) {
+    return live_view_drained(self);
+}
+
+static const struct module view_module = {
+    .stop_begins = view_close, .stop = view_drained, .stop_phase = STOP_CONNECTIONS};
+
+/* --- the list --- */
+
+/* Called twice, because dispatch and the view exist only once the server has started. */
+static void list_modules(struct server *s) {
+    const struct module_entry list[] = {
+        {&system_module, &s->system},
+        {&process_module, &s->options},
+        {&title_module, &s->title},
+        {&ahead_module, &s->ahead},
+        {&keyspace_module, &s->keyspace},
+        {&migration_module,
+         &s->migration}, /* before persist, which may begin a snapshot of what it changed */
+        {&compression_module, &s->compression},
+        {&compactor_module, &s->compactor},
+        {&exec_options_module, &s->exec_conf},
+        {&exec_module, s->exec},
+        {&loop_module, &s->loop},
+        {&persist_module, &s->persist},
+        {&aof_module, &s->aof}, /* behind the background work that writes to it */
+        {&repl_module, &s->repl},
+        {&guard_module, &s->guard},
+        {&shared_module, &s->shared},
+        {&transactions_module, &s->transactions},
+        {&scripts_module, &s->scripts},
+        {&pubsub_module, s->pubsub},
+        {&acl_module, s->acl},
+        {&tracking_module, s->tracking},
+        {&cluster_module, s->cluster},
+        {&net_module, s->net},
+        {&tls_module, s},
+        {&observe_module, &s->observe},
+        {&oom_module, &s->oom},
+        {&metrics_module, &s->metrics},
+        {&view_module, s->view},
+        {&data_transfer_module, &s->transfer},
+        {&config_module, &s->config},
+        {&compat_module, &s->compat},
+    };
+    s->modules.list = mem_realloc(s->modules.list, sizeof(list));
+    memcpy(s->modules.list, list, sizeof(list));
+    s->modules.count = sizeof(list) / sizeof(list[0]);
+}
+
+#define MODULES_FOR(entry, modules)                                                                          \
+    for (const struct module_entry *entry = (modules)->list; entry < (modules)->list + (modules)->count;     \
+         entry++)
+
+/* --- boot --- */
+
 void server_register_options(struct server *s) {
-    server_options_register(&s->options, &s->log, s->conf);
-    title_register_options(&s->title, s->conf);
-    keyspace_register_options(&s->keyspace, s->conf);
-    compression_register_options(&s->compression, s->conf);
-    compactor_register_options(&s->compactor, s->conf);
-    exec_register_options(&s->exec_conf, s->conf);
-    persist_register_options(&s->persist, s->conf);
-    aof_register_options(&s->aof, s->conf);
-    repl_register_options(&s->repl, s->conf);
-    guard_register_options(&s->guard, s->conf);
-    transactions_register_options(&s->transactions, s->conf);
-    scripts_register_options(&s->scripts, s->conf);
-    s->pubsub = pubsub_create(s->conf);
-    s->acl = acl_create(s->conf);
-    s->tracking = tracking_create(s->conf);
-    s->cluster = cluster_create(s->conf);
-    s->net = net_create(s->conf, &s->log);
-    tls_register_options(&s->tls, s->conf, &s->log);
-    tls_register_cluster_option(&s->tls, s->conf);
-    observe_init(&s->observe, s->conf);
-    oom_register_options(&s->oom, s->conf);
-    compat_options_register(&s->compat, s->conf, &s->files);
+    list_modules(s);
+    MODULES_FOR(m, &s->modules) {
+        if (m->module->options) m->module->options(m->self, s->conf);
+    }
 }
 
 static void bind_commands(struct server *s) {
     for (size_t i = 0; data_command_family(i); i++)
         exec_bind(s->exec, data_command_family(i), NULL);
-    exec_bind(s->exec, multi_bindings, s->exec);
-    exec_bind(s->exec, command_bindings, s->exec);
-    exec_bind(s->exec, repl_bindings, &s->repl);
-    exec_bind(s->exec, sync_bindings, &s->repl);
-    exec_bind(s->exec, verify_bindings, &s->repl);
-    exec_bind(s->exec, wait_bindings, &s->repl.waits);
-    exec_bind(s->exec, failover_bindings, &s->repl.failover);
-    exec_bind(s->exec, guard_bindings, &s->guard);
-    exec_bind(s->exec, migration_bindings, &s->migration);
-    exec_bind(s->exec, transaction_bindings, &s->transactions);
-    exec_bind(s->exec, guard_plan_bindings, &s->guard);
-    exec_bind(s->exec, shared_bindings, &s->shared);
-    exec_bind(s->exec, dump_bindings, &s->persist);
-    exec_bind(s->exec, persist_bindings, &s->persist);
-    exec_bind(s->exec, aof_bindings, &s->aof);
-    scripts_bind(&s->scripts, s->exec);
-    exec_bind(s->exec, pubsub_bindings, s->pubsub);
-    exec_bind(s->exec, acl_bindings, s->acl);
-    exec_bind(s->exec, tracking_bindings, s->tracking);
-    exec_bind(s->exec, cluster_bindings, s->cluster);
-    exec_bind(s->exec, net_bindings, s->net);
-    exec_bind(s->exec, config_bindings, &s->config);
-    exec_bind(s->exec, system_bindings, &s->system);
-    exec_bind(s->exec, debug_bindings, &s->system);
-    exec_bind(s->exec, memory_bindings, &s->system);
-    observe_bind(&s->observe, s->exec);
-    data_transfer_init(&s->transfer,
-                       &(struct data_transfer_parts){s->io, s->exec, &s->keyspace, s->conf, &s->persist});
+    MODULES_FOR(m, &s->modules) {
+        if (m->module->bind) m->module->bind(m->self, s->exec);
+    }
     exec_check_bound(s->exec);
 }
 
@@ -79,64 +111,70 @@ static void register_state(struct server *s) {
     state_register(ks, &eval_cached_state, &s->scripts.eval);
 }
 
-static void reset_exec(void *exec) {
-    exec_reset_stats(exec);
-}
-static void reset_loop(void *loop) {
-    loop_reset_stats(loop);
-}
-static void reset_net(void *net) {
-    net_reset_stats(net);
-}
-static void reset_acl(void *acl) {
-    acl_reset_stats(acl);
+static void reset_stats(void *owner) {
+    MODULES_FOR(m, (const struct modules *)owner) {
+        if (m->module->reset_stats) m->module->reset_stats(m->self);
+    }
 }
 
-static void start_aof(struct server *s) {
-    struct aof_parts parts = {.io = s->io,
-                              .log = &s->log,
-                              .keyspace = &s->keyspace,
-                              .exec = s->exec,
-                              .pool = &s->pool,
-                              .loading = &s->loading,
-                              .persist = &s->persist,
-                              .dir = (const char *const *)&s->compat.dir};
-    s->loading.flag = &s->persist.loading;
-    aof_init(&s->aof, &parts, &s->info);
+static bool is_in_use(const struct module_entry *m) {
+    return m->module->in_use == NULL || m->module->in_use(m->self);
+}
+
+/* A turn calls only the functions that exist, from short arrays that end with a zeroed element. */
+static void collect_steps(struct modules *modules, enum module_stage stage) {
+    size_t count = 0;
+    struct module_step *steps = mem_zalloc((modules->count + 1) * sizeof(*steps));
+    MODULES_FOR(m, modules) {
+        if (m->module->step[stage] && is_in_use(m))
+            steps[count++] = (struct module_step){m->module->step[stage], m->self};
+    }
+    modules->steps[stage] = mem_realloc(steps, (count + 1) * sizeof(*steps));
+}
+
+static void collect_deadlines(struct modules *modules) {
+    struct module_deadline *next = modules->deadlines = mem_zalloc((modules->count + 1) * sizeof(*next));
+    MODULES_FOR(m, modules) {
+        if (m->module->next_due_us && is_in_use(m))
+            *next++ = (struct module_deadline){m->module->next_due_us, m->self};
+    }
 }
 
 void server_register_modules(struct server *s) {
-    info_registry_init(&s->info);
-    info_sections_register(&s->system);
-    exec_register_info(s->exec, &s->info);
-    loop_register_info(&s->loop, &s->info);
-    slowlog_register_info(&s->observe.slowlog, &s->info);
-    net_register_info(s->net, &s->info);
-    pubsub_register_info(s->pubsub, &s->info);
-    compression_register_info(&s->compression, &s->info);
-    acl_register_info(s->acl, &s->info);
-    tracking_register_info(s->tracking, &s->info);
-    cluster_register_info(s->cluster, &s->info);
-    migration_register_info(&s->migration, &s->info);
-    transactions_register_info(&s->transactions, &s->info);
-    config_commands_init(&s->config, s->conf, &s->files, &s->exec_conf);
-    s->config.loading = &s->persist.loading;
-    persist_register_info(&s->persist, &s->info);
-    config_on_resetstat(&s->config, reset_exec, s->exec);
-    config_on_resetstat(&s->config, reset_loop, &s->loop);
-    config_on_resetstat(&s->config, compactor_reset_stats, &s->compactor);
-    config_on_resetstat(&s->config, reset_net, s->net);
-    config_on_resetstat(&s->config, reset_acl, s->acl);
-    config_on_resetstat(&s->config, persist_reset_stats, &s->persist);
-    config_on_resetstat(&s->config, system_reset_stats, &s->system);
-    config_on_resetstat(&s->config, key_sampler_reset, &s->observe.key_sampler);
-    config_on_resetstat(&s->config, slowlog_reset_stats, &s->observe.slowlog);
-    config_on_resetstat(&s->config, transactions_reset_stats, &s->transactions);
-    start_aof(s);
-    repl_register_info(&s->repl, &s->info);
-    guard_register_info(&s->guard, &s->info);
-    config_on_resetstat(&s->config, repl_reset_stats, &s->repl);
-    memory_gate_register(&s->memory_gate, s->exec, &s->keyspace, s->loop.measured);
+    list_modules(s);
     register_state(s);
     bind_commands(s);
+    config_on_resetstat(&s->config, reset_stats, &s->modules);
+    MODULES_FOR(m, &s->modules) {
+        if (m->module->info) m->module->info(m->self, &s->info);
+        if (m->module->session_gone && is_in_use(m))
+            exec_on_session_gone(s->exec, m->module->session_gone, m->self);
+    }
+    for (enum module_stage stage = 0; stage < MODULE_STAGES; stage++)
+        collect_steps(&s->modules, stage);
+    collect_deadlines(&s->modules);
+}
+
+/* --- stopping --- */
+
+void modules_begin_stop(const struct modules *modules) {
+    MODULES_FOR(m, modules) {
+        if (m->module->stop_begins) m->module->stop_begins(m->self);
+    }
+}
+
+bool modules_stop(const struct modules *modules, enum module_stop_phase phase) {
+    bool drained = true;
+    for (size_t i = modules->count; i-- > 0;) {
+        const struct module_entry *m = &modules->list[i];
+        if (m->module->stop && m->module->stop_phase == phase) drained &= m->module->stop(m->self);
+    }
+    return drained;
+}
+
+void modules_deinit(struct modules *modules) {
+    for (enum module_stage stage = 0; stage < MODULE_STAGES; stage++)
+        mem_free(modules->steps[stage]);
+    mem_free(modules->deadlines);
+    mem_free(modules->list);
 }

@@ -22,7 +22,7 @@
 #include "server/guard/guard.h"
 #include "server/keyspace/background/compactor.h"
 #include "server/keyspace/keyspace.h"
-#include "server/loop.h"
+#include "server/loop/loop.h"
 #include "server/migration/migration.h"
 #include "server/net/net.h"
 #include "server/observe/info/metrics_port.h"
@@ -43,6 +43,24 @@
 #include "server/transaction/safe.h"
 #include "server/transaction/transaction.h"
 #include "server/transfer/transfer.h"
+
+/* registrations.c's. All arrays are owned. */
+struct modules {
+    struct module_entry {
+        const struct module *module;
+        void *self;
+    } * list;
+    size_t count;
+    /* Of the modules that are in use. Each of these arrays ends with a zeroed element. */
+    struct module_step {
+        void (*run)(void *self, struct loop *loop);
+        void *self;
+    } * steps[MODULE_STAGES];
+    struct module_deadline {
+        int64_t (*next_due_us)(void *self, const struct loop *loop);
+        void *self;
+    } * deadlines;
+};
 
 struct server {
     struct mem_account account;          /* used_memory */
@@ -81,8 +99,8 @@ struct server {
     struct acl *acl;
     struct tracking *tracking;
     struct tls_options tls;
-    unsigned samples;          /* taken so far */
-    uint64_t sampled_commands; /* executed by the latest sample */
+    unsigned ticks;            /* of the periodic work so far */
+    uint64_t sampled_commands; /* executed by the latest tick */
     struct cluster *cluster;
     struct net *net;
     struct observe observe;
@@ -90,6 +108,7 @@ struct server {
     struct metrics_port metrics;
     struct live_view *view; /* owned; NULL without view-port */
     struct loop loop;
+    struct modules modules;
     struct io_timer sampling; /* every 100 ms */
     int64_t wall_ahead_ms;    /* of the clock that nobody sets */
     bool started, closing;

@@ -6,10 +6,14 @@
 
 /* --- registrations.c --- */
 
-/* Registers the options of all modules in s->conf. Modules that live on the heap are created by this. */
+/* Registers the options of all modules in s->conf. */
 void server_register_options(struct server *s);
-/* Registers INFO sections, the resets of CONFIG RESETSTAT, the memory gate and all commands. */
+/* Registers all else that the modules have: commands, INFO sections, and their steps of a turn. */
 void server_register_modules(struct server *s);
+void modules_begin_stop(const struct modules *modules);
+/* Whether all modules of this phase have drained. */
+bool modules_stop(const struct modules *modules, enum module_stop_phase phase);
+void modules_deinit(struct modules *modules);
 
 /* --- turn.c --- */
 

@@ -64,7 +64,7 @@ static const struct conf_option options_table[] = {
                     .apply = apply_template),
 };
 
-void title_register_options(struct title_options *options, struct conf *conf) {
+static void title_register_options(void *options, struct conf *conf) {
     conf_register(conf, options_table, CONF_COUNT(options_table), options, options);
 }
 
@@ -129,3 +129,5 @@ void title_set(struct title_options *options, struct conf *conf, const char *pro
     memset(area.start + len, 0, area.size - len);
     buf_deinit(&title);
 }
+
+const struct module title_module = {.options = title_register_options};

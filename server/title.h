@@ -3,6 +3,7 @@
 #define TORC_TITLE_H
 
 #include "common/conf/conf.h"
+#include "server/module/module.h"
 
 struct title_options {
     bool enabled;   /* set-proc-title */
@@ -17,9 +18,10 @@ struct title_options {
 char **title_take_arguments(int argc, char **argv);
 
 struct conf;
-void title_register_options(struct title_options *options, struct conf *conf);
 /* Fills the template, now and whenever it changes: {title} is `program`, the rest comes from the
  * configuration. Both are borrowed for good. */
 void title_set(struct title_options *options, struct conf *conf, const char *program);
+
+extern const struct module title_module; /* self: the struct title_options */
 
 #endif

@@ -150,9 +150,8 @@ void acl_require(struct acl *acl, struct slice password) {
 
 /* --- create and destroy --- */
 
-struct acl *acl_create(struct conf *conf) {
+struct acl *acl_create(void) {
     struct acl *acl = mem_zalloc(sizeof(*acl));
-    acl_registry_register(&acl->registry, conf);
     acl->version = 1;
     return acl;
 }
@@ -191,12 +190,30 @@ static void write_stats(struct buf *out, void *module) {
     buf_printf(out, "acl_users_version:%llu\r\n", (unsigned long long)acl->version);
 }
 
-void acl_register_info(struct acl *acl, struct info_registry *registry) {
-    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 61,
+static void acl_register_info(void *acl, struct info_registry *registry) {
+    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 62,
                                                 write_stats};
     info_register(registry, &section, acl);
 }
 
-void acl_reset_stats(struct acl *acl) {
+static void acl_reset_stats(void *self) {
+    struct acl *acl = self;
     memset(acl->registry.denied, 0, sizeof(acl->registry.denied));
 }
+
+/* --- the module --- */
+
+static void register_options(void *self, struct conf *conf) {
+    acl_registry_register(&((struct acl *)self)->registry, conf);
+}
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, acl_bindings, self);
+}
+
+const struct module acl_module = {
+    .options = register_options,
+    .bind = bind_commands,
+    .info = acl_register_info,
+    .reset_stats = acl_reset_stats,
+};

@@ -30,8 +30,8 @@ struct acl_parts {
     void (*describe)(const struct session *s, struct buf *out);
 };
 
-/* Declares the options (before loading). The conf is borrowed, and destroyed before the acl. */
-struct acl *acl_create(struct conf *conf);
+/* The conf that gets its options is destroyed before the acl. */
+struct acl *acl_create(void);
 /* Call after the configuration is loaded: creates the users from it or from the ACL file. On failure logs the
  * reason and returns false. */
 bool acl_start(struct acl *acl, const struct acl_parts *parts);
@@ -60,13 +60,11 @@ const struct acl_user *acl_find(const struct acl *acl, struct slice name); /* NU
 bool acl_restricts_keys(struct acl *acl);
 const char *acl_name_of(const struct session *s);
 
-/* Register and reset the ACL fields of INFO stats. */
-void acl_register_info(struct acl *acl, struct info_registry *registry);
-void acl_reset_stats(struct acl *acl);
-
 /* Runs an ACL subcommand that changes users. Another command may carry it. */
 void acl_run_change(struct acl *acl, struct call *call);
 /* The ACL command. Its module is the acl. */
 extern const struct command_binding acl_bindings[];
+
+extern const struct module acl_module; /* self: the acl */
 
 #endif

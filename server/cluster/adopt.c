@@ -17,13 +17,12 @@
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/request/watch.h"
 
-struct cluster *cluster_create(struct conf *conf) {
+struct cluster *cluster_create(void) {
     struct cluster *c = mem_zalloc(sizeof(*c));
     slot_map_init(&c->map);
     c->self = CLUSTER_NOBODY;
     c->shard = SLOT_MAP_NONE;
     bus_init(&c->bus);
-    cluster_register_options(c, conf);
     return c;
 }
 
@@ -74,7 +73,8 @@ bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     return cluster_load(c);
 }
 
-bool cluster_stop(struct cluster *c) {
+static bool cluster_stop(void *self) {
+    struct cluster *c = self;
     return bus_stop(&c->bus);
 }
 
@@ -326,3 +326,17 @@ bool cluster_set_map(struct cluster *c, struct slice text, struct buf *error) {
     buf_deinit(&why);
     return ok;
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, cluster_bindings, self);
+}
+
+const struct module cluster_module = {
+    .options = cluster_register_options,
+    .bind = bind_commands,
+    .info = cluster_register_info,
+    .stop = cluster_stop,
+    .stop_phase = STOP_CONNECTIONS,
+};

@@ -36,16 +36,13 @@ struct cluster_parts {
     int port; /* that clients reach it on, unless cluster-announce-port says another */
 };
 
-/* Declares the options (before loading). `conf` is borrowed. */
-struct cluster *cluster_create(struct conf *conf);
+struct cluster *cluster_create(void);
 bool cluster_enabled(const struct cluster *c);
 /* Whether commands for slots can be served at all. */
 bool cluster_is_up(const struct cluster *c);
 /* After loading: registers the gate and reads the map, where slots are on. False: the map cannot be read; the
  * log says why. */
 bool cluster_start(struct cluster *c, const struct cluster_parts *parts);
-/* Ends the connections to other servers. False: some are still on their way out. */
-bool cluster_stop(struct cluster *c);
 void cluster_destroy(struct cluster **c);
 
 /* The map follows from a record of sentinels, where that gives slots to groups: this server is `member` of
@@ -94,12 +91,14 @@ struct slot_map;
 const struct slot_map *cluster_map(const struct cluster *c, uint16_t *own_shard);
 
 /* The section of INFO. */
-void cluster_register_info(struct cluster *c, struct info_registry *registry);
+void cluster_register_info(void *self, struct info_registry *registry);
 /* The links that carry published messages to other servers: how many are up, and their memory. */
 size_t cluster_link_count(const struct cluster *c);
 size_t cluster_links_bytes(const struct cluster *c);
 
 /* CLUSTER ASKING READONLY READWRITE. Module: the cluster. */
 extern const struct command_binding cluster_bindings[];
+
+extern const struct module cluster_module; /* self: the cluster */
 
 #endif

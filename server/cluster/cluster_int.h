@@ -40,7 +40,7 @@ struct cluster {
 };
 
 /* --- options.c --- */
-void cluster_register_options(struct cluster *c, struct conf *conf);
+void cluster_register_options(void *self, struct conf *conf);
 
 /* --- identity.c --- */
 /* The member of `map` that this server is, or CLUSTER_NOBODY. False: several may be it; *error says which. */

@@ -85,7 +85,8 @@ static void write_info(struct buf *out, void *module) {
 static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER,
                                             write_info};
 
-void cluster_register_info(struct cluster *c, struct info_registry *registry) {
+void cluster_register_info(void *self, struct info_registry *registry) {
+    struct cluster *c = self;
     static const struct info_section state = {"cluster_info", "Cluster Info", INFO_EVERYTHING,
                                               INFO_RANK_CLUSTER + 50, write_state};
     info_register(registry, &section, c);

@@ -38,6 +38,7 @@ static const struct conf_option options[] = {
     CONF_OPT_BOOL("cluster-allow-pubsubshard-when-down", FIELD, pubsub_when_down, "yes"),
 };
 
-void cluster_register_options(struct cluster *c, struct conf *conf) {
+void cluster_register_options(void *self, struct conf *conf) {
+    struct cluster *c = self;
     conf_register(conf, options, CONF_COUNT(options), &c->conf, c);
 }

@@ -24,6 +24,7 @@
 #include "common/io/io.h"
 #include "server/acl/acl.h"
 #include "server/keyspace/background/evict.h"
+#include "server/loop/loop.h"
 
 #define PERIOD_US           10000000
 #define LIFETIME_PERIODS    8640 /* of a dictionary: a day */
@@ -62,7 +63,8 @@ static const struct conf_option options[] = {
     CONF_OPT_ENUM("string-compression", struct compression_conf, mode, modes, "auto"),
 };
 
-void compression_register_options(struct compression *c, struct conf *conf) {
+static void compression_register_options(void *self, struct conf *conf) {
+    struct compression *c = self;
     conf_register(conf, options, CONF_COUNT(options), &c->conf, c);
 }
 
@@ -378,7 +380,7 @@ static int64_t run_steps(struct compression *c, int64_t budget_us) {
     return took_us;
 }
 
-void compression_run_slice(struct compression *c) {
+static void compression_run_slice(struct compression *c) {
     int64_t now = now_us(c);
     c->next_us = now + num_clamp(c->period_us, 1, LOOK_US);
     check_allowed(c);
@@ -401,10 +403,6 @@ void compression_run_slice(struct compression *c) {
     c->ran_us = now + took_us;
     c->ran_commands = *c->parts.commands;
     c->next_us = c->ran_us + pauses * (pauses == 1 ? took_us : num_clamp(took_us, 0, SLICE_US_MIN));
-}
-
-int64_t compression_patience_us(const struct compression *c) {
-    return has_steps(c) ? num_clamp(c->next_us - now_us(c), 0, LOOK_US) : -1;
 }
 
 /* --- told by the keyspace --- */
@@ -466,3 +464,25 @@ void compression_set_period(struct compression *c, int64_t period_ms) {
     c->rest_until_us = now_us(c) + c->period_us;
     c->train_after_us = now_us(c) + c->backoff_periods * c->period_us;
 }
+
+/* --- the module --- */
+
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    const struct compression *c = self;
+    return has_steps(c) ? num_clamp(c->next_us - now_us(c), 0, LOOK_US) : MODULE_IDLE;
+}
+
+static void compress_strings(void *self, struct loop *loop) {
+    struct compression *c = self;
+    if (likely(now_us(c) < c->next_us) || !loop_enters(loop, LOOP_COMPRESS)) return;
+    int64_t begun_us = clock_monotonic_us();
+    compression_run_slice(c);
+    loop_note_slice(loop, "compress", begun_us);
+}
+
+const struct module compression_module = {
+    .options = compression_register_options,
+    .info = compression_register_info,
+    .next_due_us = next_due_us,
+    .step[STAGE_BACKGROUND] = compress_strings,
+};

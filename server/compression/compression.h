@@ -5,6 +5,7 @@
 
 #include "server/compression/survey.h"
 #include "server/compression/sweep.h"
+#include "server/module/module.h"
 
 #define COMPRESSION_DICTIONARIES_MAX 8
 
@@ -86,21 +87,11 @@ struct compression {
     } urgent;
 };
 
-/* Declares the option; `c` is zeroed. */
-void compression_register_options(struct compression *c, struct conf *conf);
 void compression_start(struct compression *c, const struct compression_parts *parts);
 /* Values that are still compressed keep their dictionaries. May be called without compression_start. */
 void compression_deinit(struct compression *c);
-void compression_register_info(struct compression *c, struct info_registry *registry);
+void compression_register_info(void *c, struct info_registry *registry);
 
-/* Ask at least every 100 ms. */
-static inline bool compression_is_due(const struct compression *c, int64_t now_us) {
-    return now_us >= c->next_us;
-}
-/* Call between commands, when it is due. */
-void compression_run_slice(struct compression *c);
-/* How long the loop may sleep; -1: there is no work under way. */
-int64_t compression_patience_us(const struct compression *c);
 /* Call after each slice of loading a file. */
 void compression_file_progressed(struct compression *c);
 /* Whether loading a file should wait for a dictionary or a sweep, without which the data may not fit. */
@@ -110,5 +101,7 @@ static inline bool compression_delays_loading(const struct compression *c) {
 
 /* For tests: speeds up, or slows down, everything that depends on time. */
 void compression_set_period(struct compression *c, int64_t period_ms);
+
+extern const struct module compression_module; /* self: the compression */
 
 #endif

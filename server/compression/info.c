@@ -41,7 +41,7 @@ static void write_fields(struct buf *out, void *module) {
     info_write_fields(out, fields, INFO_COUNT(fields), &f);
 }
 
-void compression_register_info(struct compression *c, struct info_registry *registry) {
+void compression_register_info(void *c, struct info_registry *registry) {
     static const struct info_section section = {"memory", "Memory", INFO_DEFAULT, INFO_RANK_MEMORY + 60,
                                                 write_fields};
     info_register(registry, &section, c);

@@ -509,3 +509,16 @@ const char *exec_turn_longest(const struct exec *x, int64_t *took_us) {
     *took_us = (int64_t)((double)x->turn_longest_cycles * x->us_per_cycle);
     return x->turn_longest ? x->turn_longest->name : "";
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, multi_bindings, self);
+    exec_bind(exec, command_bindings, self);
+}
+
+const struct module exec_module = {
+    .bind = bind_commands,
+    .info = exec_register_info,
+    .reset_stats = exec_reset_stats,
+};

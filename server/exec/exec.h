@@ -17,6 +17,7 @@
 #include "server/exec/commit_gate.h"
 #include "server/exec/durability.h"
 #include "server/exec/hook.h"
+#include "server/module/module.h"
 
 struct exec;
 struct histogram;
@@ -68,7 +69,7 @@ const struct session *exec_running_session(const struct exec *x);
 /* Lets go of what exec and the keyspace hold for a session that is about to be freed (MULTI queue, watches,
  * tasks). */
 void exec_session_gone(struct exec *x, struct session *s);
-/* `gone` is then called first. */
+/* Makes it call a module's `session_gone` first. */
 void exec_on_session_gone(struct exec *x, void (*gone)(void *owner, struct session *s), void *owner);
 /* What RESET and DISCARD do to a transaction. */
 void exec_session_discard(struct exec *x, struct session *s);
@@ -191,7 +192,7 @@ struct exec_stats {
 const struct exec_stats *exec_stats(const struct exec *x);
 void exec_count_error(struct exec *x,
                       const char *code); /* errors that no command replied (protocol, rejected) */
-void exec_reset_stats(struct exec *x);
+void exec_reset_stats(void *self);
 /* Time spent in commands since the last reset. */
 uint64_t exec_commands_us(const struct exec *x);
 /* The command that used most of the current turn, for turn_max_command. Reset by exec_turn_begin. */
@@ -210,16 +211,17 @@ struct durability *exec_durability(struct exec *x);
 const struct histogram *exec_latency(struct exec *x, unsigned id);
 
 /* INFO sections commandstats, errorstats, latencystats. */
-void exec_register_info(struct exec *x, struct info_registry *registry);
+void exec_register_info(void *x, struct info_registry *registry);
 
 /* MULTI EXEC DISCARD WATCH UNWATCH, and the COMMAND family. Module: the exec. */
 extern const struct command_binding multi_bindings[], command_bindings[];
-/* WAIT. No module. */
 
 /* The pins that the session's proxy has announced, as pins_print writes them. An empty or invalid text means
  * none, and exec_proxy_pins then returns NULL. */
 struct pins;
 void exec_set_proxy_pins(struct exec *x, const struct session *s, struct slice text);
 const struct pins *exec_proxy_pins(const struct exec *x, const struct session *s);
+
+extern const struct module exec_module; /* self: the exec */
 
 #endif

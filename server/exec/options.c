@@ -32,7 +32,7 @@ static const struct conf_option options[] = {
     CONF_OPT_LINE("rename-command", 2, 2, exec_rename_command),
 };
 
-void exec_register_options(struct exec_conf *exec_conf, struct conf *conf) {
+void exec_register_options(void *exec_conf, struct conf *conf) {
     conf_register(conf, options, CONF_COUNT(options), exec_conf, exec_conf);
 }
 
@@ -44,3 +44,5 @@ bool exec_protected_allows(int protection, const struct session *s) {
     return protection == EXEC_PROTECTED_YES ||
            (protection == EXEC_PROTECTED_LOCAL && (s->flags & SESSION_LOCAL));
 }
+
+const struct module exec_options_module = {.options = exec_register_options};

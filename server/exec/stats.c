@@ -40,7 +40,8 @@ static void forget_errors(struct exec *x) {
     map_init(&x->errors, x->errors.seed);
 }
 
-void exec_reset_stats(struct exec *x) {
+void exec_reset_stats(void *self) {
+    struct exec *x = self;
     for (unsigned id = 0; id < CMD_COUNT; id++) {
         histogram_deinit(&x->stats[id].latency);
         x->stats[id] = (struct command_stats){0};
@@ -125,7 +126,7 @@ static void write_pause(struct buf *out, void *module) {
                (long long)left_ms);
 }
 
-void exec_register_info(struct exec *x, struct info_registry *registry) {
+void exec_register_info(void *x, struct info_registry *registry) {
     static const struct info_section sections[] = {
         {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 20, write_pause},
         {"commandstats", "Commandstats", INFO_ALL, INFO_RANK_COMMANDSTATS, write_commandstats},

@@ -47,7 +47,7 @@ static void on_dismissal(struct io_timer *timer) {
 
 /* --- commands that wait for the disk --- */
 
-static void session_gone(void *owner, struct session *s) {
+void guard_session_gone(void *owner, struct session *s) {
     struct guard *g = owner;
     if (g->plan_waiter.session == s) plan_commands_forget(g);
     for (unsigned i = 0; i < g->waiter_count;)
@@ -170,7 +170,8 @@ static bool replica_counts(void *owner, const struct replica *replica) {
  * whether the record is confirmed. */
 static void on_renewed(void *owner) {}
 
-void guard_register_options(struct guard *g, struct conf *conf) {
+void guard_register_options(void *self, struct conf *conf) {
+    struct guard *g = self;
     static const struct conf_option options[] = {
         CONF_OPT_BOOL("primary-needs-lease", struct guard, option_needs_lease, "yes"),
         CONF_OPT_BOOL("sentinel-managed", struct guard, option_managed, "no"),
@@ -202,7 +203,6 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
                                                    .admit = exec_hold_data_access});
     stale_data_start(g);
     readiness_add_gate(g);
-    exec_on_session_gone(parts->exec, session_gone, g);
     parts->repl->replicas.counts = replica_counts;
     parts->repl->replicas.counts_owner = g;
     bool ok = guard_store_open(&g->store, *parts->dir, &error);
@@ -252,7 +252,8 @@ void guard_ready(struct guard *g) {
     guard_store_write(&g->store); /* on_stored then applies the record */
 }
 
-void guard_freeze_role(struct guard *g) {
+void guard_freeze_role(void *self) {
+    struct guard *g = self;
     g->server_stopping = true;
 }
 
@@ -263,7 +264,8 @@ void guard_mark_clean_shutdown(struct guard *g) {
     guard_store_write_now(&g->store);
 }
 
-bool guard_stop(struct guard *g) {
+bool guard_stop(void *self) {
+    struct guard *g = self;
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->dismissal);
     plan_commands_forget(g);
     bool silent = announcer_stop(&g->announcer);
@@ -299,7 +301,7 @@ static void write_info(struct buf *out, void *module) {
         buf_append_str(out, "guard_replication_login:rejected\r\n");
 }
 
-void guard_register_info(struct guard *g, struct info_registry *registry) {
+void guard_register_info(void *g, struct info_registry *registry) {
     static const struct info_section section = {"replication", "Replication", INFO_DEFAULT,
                                                 INFO_RANK_REPLICATION + 1, write_info};
     info_register(registry, &section, g);

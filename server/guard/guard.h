@@ -16,6 +16,7 @@
 #include "server/guard/heartbeat.h"
 #include "server/guard/state.h"
 #include "server/guard/store.h"
+#include "server/module/module.h"
 #include "server/repl/repl.h"
 
 /* All borrowed. */
@@ -144,26 +145,17 @@ static inline bool guard_is_primary(const struct guard *g) {
 }
 
 /* Call before the configuration is loaded. `g` is zero-initialised and outlives the conf. */
-void guard_register_options(struct guard *g, struct conf *conf);
+void guard_register_options(void *self, struct conf *conf);
 /* Reads torc.guard, before the data is loaded. On failure it logs the reason, and the server must not
  * start. */
 bool guard_start(struct guard *g, const struct guard_parts *parts);
 /* Call once the data is loaded. The server then takes the role that the record gives it. */
 void guard_ready(struct guard *g);
-/* The three hooks of a turn: before the requests, before replies are sent, and at the end. The server
- * calls the inline wrappers below. */
+/* The three steps of a turn: before the requests, before replies are sent, and at the end. */
 void guard_poll(struct guard *g);
 void guard_check_lease(struct guard *g, bool ran); /* `ran`: this turn has run commands */
 void guard_publish(struct guard *g);
-static inline void guard_turn_begin(struct guard *g) {
-    if (unlikely(guard_state_is_managed(g->state) || g->deferred_by_script)) guard_poll(g);
-}
-static inline void guard_before_replies(struct guard *g) {
-    if (unlikely(guard_is_primary(g))) guard_check_lease(g, true);
-}
-static inline void guard_turn_end(struct guard *g) {
-    if (unlikely(guard_state_is_managed(g->state))) guard_publish(g);
-}
+void guard_session_gone(void *owner, struct session *s);
 /* Asks the sentinels to promote another member (the one at host:port, if `host` is not NULL), or withdraws
  * that request. Both return NULL or an error reply. */
 const char *guard_request_handover(void *guard, const char *host, int port);
@@ -171,11 +163,11 @@ const char *guard_cancel_handover(void *guard);
 /* Whether it is the primary, is watched by a sentinel, and has a replica that could take over. */
 bool guard_can_hand_over(const struct guard *g);
 /* Call when shutdown begins. The server takes no new role from then on. */
-void guard_freeze_role(struct guard *g);
+void guard_freeze_role(void *self);
 /* Call when the data files are complete at shutdown. Stores that the shutdown was clean. */
 void guard_mark_clean_shutdown(struct guard *g);
 /* Call until it returns true: a write of torc.guard or a connection may still be open. */
-bool guard_stop(struct guard *g);
+bool guard_stop(void *self);
 void guard_deinit(struct guard *g);
 
 /* Writes torc.guard to the new folder after CONFIG SET dir. */
@@ -189,11 +181,13 @@ int guard_acks(const struct guard *g);
 /* Call when the options `promise` or min-replicas-ack (`for_all_keys`) may have changed. */
 void guard_set_promises(struct guard *g, const struct promises *promises, int for_all_keys);
 
-void guard_register_info(struct guard *g, struct info_registry *registry);
+void guard_register_info(void *g, struct info_registry *registry);
 
 /* The GUARD subcommands. Their module is the guard. */
 extern const struct command_binding guard_bindings[];
 /* CLUSTER MIGRATESLOTS, CLUSTER MIGRATION and related subcommands, with the same module. */
 extern const struct command_binding guard_plan_bindings[];
+
+extern const struct module guard_module; /* self: the guard */
 
 #endif

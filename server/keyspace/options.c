@@ -65,6 +65,9 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("stream-idmp-maxsize", FIELD, stream_idmp_maxsize, 1, STREAM_IDMP_SIZE_MAX, "100"),
 };
 
-void keyspace_register_options(struct keyspace *ks, struct conf *conf) {
+void keyspace_register_options(void *self, struct conf *conf) {
+    struct keyspace *ks = self;
     conf_register(conf, options, CONF_COUNT(options), &ks->conf, ks);
 }
+
+const struct module keyspace_module = {.options = keyspace_register_options};

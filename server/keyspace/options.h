@@ -4,8 +4,11 @@
 
 #include "common/conf/conf.h"
 #include "server/keyspace/keyspace.h"
+#include "server/module/module.h"
 
 /* Declares them and writes their defaults into ks->conf. Before loading, and before keyspace_init. */
-void keyspace_register_options(struct keyspace *ks, struct conf *conf);
+void keyspace_register_options(void *self, struct conf *conf);
+
+extern const struct module keyspace_module; /* self: the keyspace */
 
 #endif

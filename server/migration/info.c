@@ -35,7 +35,7 @@ static void write_info(struct buf *out, void *module) {
                m->stats.slots_sent, m->stats.slots_received, m->stats.failed_imports);
 }
 
-void migration_register_info(struct migration *m, struct info_registry *registry) {
+void migration_register_info(void *m, struct info_registry *registry) {
     static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 1,
                                                 write_info};
     info_register(registry, &section, m);

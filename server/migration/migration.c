@@ -8,6 +8,7 @@
 #include "common/base/panic.h"
 #include "common/record/move.h"
 #include "server/keyspace/state/move_mark.h"
+#include "server/loop/loop.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -386,10 +387,7 @@ void migration_update(struct migration *m) {
     if (g->record.version != m->seen_version || g->state != m->seen_state) recheck_held_commands(m);
     m->seen_version = g->record.version;
     m->seen_state = g->state;
-    if (!ks->conf.slotted) {
-        m->pinning.shown_serial = ks->pins_serial;
-        return;
-    }
+    must(ks->conf.slotted);
     bool pins_busy = pinning_update(&m->pinning, is_primary(m));
     begin_report(m);
     if (is_primary(m))
@@ -408,12 +406,13 @@ void migration_update(struct migration *m) {
     if (was_busy && !m->busy) io_timer_set(m->parts.io, &m->save, now_us + SAVE_US);
 }
 
-bool migration_has_work(const struct migration *m) {
+static bool has_work(const struct migration *m) {
     return (m->export && export_has_work(m->export)) || (may_write(m) && import_has_work(&m->import)) ||
            may_drop(m) || pinning_has_work(&m->pinning);
 }
 
-void migration_work(struct migration *m) {
+/* Copies or deletes for about a millisecond. */
+static void work(struct migration *m) {
     uint64_t offset = m->parts.repl->stream.applied;
     if (m->export) export_work(m->export);
     if (may_write(m)) import_work(&m->import);
@@ -421,10 +420,6 @@ void migration_work(struct migration *m) {
     if (is_primary(m) && pinning_has_work(&m->pinning)) pinning_work(&m->pinning);
     if (m->parts.repl->stream.applied != offset) replicas_request_acks(&m->parts.repl->replicas);
     migration_update(m);
-}
-
-void migration_interrupt(struct migration *m) {
-    if (m->export) export_fail(m->export, "the source is shutting down");
 }
 
 /* --- the journal, and the target's requests --- */
@@ -503,12 +498,12 @@ void migration_start(struct migration *m, const struct migration_parts *parts) {
     import_init(&m->import, &m->parts);
     pinning_start(&m->pinning, &m->parts);
     m->tap = (struct journal_sink){m, on_record};
-    if (parts->keyspace->conf.slotted) exec_on_session_gone(parts->exec, on_session_gone, m);
     io_timer_init(&m->tick, on_tick);
     io_timer_init(&m->save, on_save_due);
 }
 
-bool migration_stop(struct migration *m) {
+static bool migration_stop(void *self) {
+    struct migration *m = self;
     if (!m->started) return true;
     if (m->export) export_destroy(&m->export);
     unit_set_tap(m->parts.keyspace, NULL);
@@ -523,3 +518,49 @@ void migration_deinit(struct migration *m) {
     migration_stop(m);
     import_deinit(&m->import);
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, migration_bindings, self);
+}
+
+static bool is_slotted(void *self) {
+    return ((const struct migration *)self)->parts.keyspace->conf.slotted;
+}
+
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    const struct migration *m = self;
+    return unlikely(m->busy) && !*loop->saving && has_work(m) ? 0 : MODULE_IDLE;
+}
+
+static void follow_record(void *self, struct loop *loop) {
+    struct migration *m = self;
+    const struct guard *g = m->parts.guard;
+    bool is_due = m->busy || g->record.version != m->seen_version || g->state != m->seen_state ||
+                  m->parts.keyspace->pins_serial != m->pinning.shown_serial;
+    if (unlikely(is_due) && !*loop->saving) migration_update(m);
+}
+
+/* The final snapshot must not wait for the walk of a slot. */
+static void move_slots(void *self, struct loop *loop) {
+    struct migration *m = self;
+    if (likely(!m->busy)) return;
+    if (*loop->saving) {
+        if (m->export) export_fail(m->export, "the source is shutting down");
+    } else if (!loop_turn_is_over(loop)) {
+        work(m);
+        repl_propagate(m->parts.repl);
+    }
+}
+
+const struct module migration_module = {
+    .bind = bind_commands,
+    .info = migration_register_info,
+    .in_use = is_slotted,
+    .next_due_us = next_due_us,
+    .step = {[STAGE_PREPARE] = follow_record, [STAGE_BACKGROUND] = move_slots},
+    .session_gone = on_session_gone,
+    .stop = migration_stop,
+    .stop_phase = STOP_WRITERS,
+};

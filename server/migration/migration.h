@@ -13,6 +13,7 @@
 #include "server/migration/export.h"
 #include "server/migration/import.h"
 #include "server/migration/pinning.h"
+#include "server/module/module.h"
 
 /* The keys that are being deleted. */
 enum migration_drop { DROP_NOTHING, DROP_MOVED_KEYS, DROP_UNUSED_COPY };
@@ -65,28 +66,16 @@ struct migration {
 
 /* `m` is zero-initialised. */
 void migration_start(struct migration *m, const struct migration_parts *parts);
-/* Call until it returns true. */
-bool migration_stop(struct migration *m);
 void migration_deinit(struct migration *m);
 
-/* Puts the record's move into effect, between units. The server calls the wrapper, before the requests of a
- * turn and after the guard. */
+/* Puts the record's move into effect, between units. */
 void migration_update(struct migration *m);
-static inline void migration_turn_begin(struct migration *m) {
-    const struct guard *g = m->parts.guard;
-    if (unlikely(m->busy || g->record.version != m->seen_version || g->state != m->seen_state ||
-                 m->parts.keyspace->pins_serial != m->pinning.shown_serial))
-        migration_update(m);
-}
-/* Call after the requests of a turn while `busy`. Copies or deletes for about a millisecond. */
-void migration_work(struct migration *m);
-bool migration_has_work(const struct migration *m);
-/* Call instead of migration_work while the final snapshot is saved, which must not wait for a slot's walk. */
-void migration_interrupt(struct migration *m);
 
-void migration_register_info(struct migration *m, struct info_registry *registry);
+void migration_register_info(void *m, struct info_registry *registry);
 
 /* CLUSTER FETCHSLOTS. Its module is the migration. */
 extern const struct command_binding migration_bindings[];
+
+extern const struct module migration_module; /* self: the migration */
 
 #endif

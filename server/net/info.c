@@ -173,12 +173,13 @@ static const struct info_section sections[] = {
     {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 80, write_limits},
 };
 
-void net_register_info(struct net *net, struct info_registry *registry) {
+void net_register_info(void *net, struct info_registry *registry) {
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++)
         info_register(registry, &sections[i], net);
 }
 
-void net_reset_stats(struct net *net) {
+void net_reset_stats(void *self) {
+    struct net *net = self;
     struct io_stats io;
     io_stats(net->io, &io);
     net->in_base = io.recv_bytes;

@@ -11,7 +11,7 @@
 #include "common/base/panic.h"
 #include "server/net/net_int.h"
 
-struct net *net_create(struct conf *conf, struct logger *log) {
+struct net *net_create(struct logger *log) {
     struct net *net = mem_zalloc(sizeof(*net));
     net->log = log;
     net->next_id = 1;
@@ -24,7 +24,6 @@ struct net *net_create(struct conf *conf, struct logger *log) {
     listeners_init(&net->listeners, NULL, log, net_accept, net);
     net->listeners.logs_as_redis = true;
     net_memory_init(net);
-    net_register_options(net, conf);
     return net;
 }
 
@@ -148,3 +147,16 @@ size_t net_clients_bytes(struct net *net) {
 size_t net_replicas_bytes(const struct net *net) {
     return net->memory.sums[KIND_REPLICA];
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, net_bindings, self);
+}
+
+const struct module net_module = {
+    .options = net_register_options,
+    .bind = bind_commands,
+    .info = net_register_info,
+    .reset_stats = net_reset_stats,
+};

@@ -56,8 +56,8 @@ struct net_parts {
     const bool *cron_paused; /* while it is true, clients are not looked at once a second; NULL: never */
 };
 
-/* Declares the options (before loading). Both are borrowed. */
-struct net *net_create(struct conf *conf, struct logger *log);
+/* `log` is borrowed. */
+struct net *net_create(struct logger *log);
 /* After loading: raises the limit of descriptors to what maxclients needs. False: it is hopeless, and logged.
  */
 bool net_start(struct net *net, const struct net_parts *parts);
@@ -79,8 +79,8 @@ void net_flush(struct net *net);
 bool net_has_work(const struct net *net);
 
 /* Sections clients and stats (its part) of INFO, and CONFIG RESETSTAT of these. */
-void net_register_info(struct net *net, struct info_registry *registry);
-void net_reset_stats(struct net *net);
+void net_register_info(void *net, struct info_registry *registry);
+void net_reset_stats(void *self);
 
 /* The connection leaves the net: once all is sent that it was told, `taken` gets its socket; -1, if it is
  * closed before. */
@@ -131,5 +131,7 @@ size_t net_replicas_bytes(const struct net *net);
 
 /* AUTH HELLO RESET QUIT PING ECHO SELECT CLIENT. Module: the net. */
 extern const struct command_binding net_bindings[];
+
+extern const struct module net_module; /* self: the net */
 
 #endif

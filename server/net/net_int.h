@@ -298,7 +298,7 @@ static inline void client_memory_changed(struct client *c) {
 }
 
 /* --- options.c --- */
-void net_register_options(struct net *net, struct conf *conf);
+void net_register_options(void *self, struct conf *conf);
 bool net_raise_descriptor_limit(struct net *net);
 
 /* --- info.c --- */

@@ -122,6 +122,7 @@ static const struct conf_option options[] = {
     CONF_OPT_MEMORY("client-query-buffer-limit", FIELD, query_limit, 1 << 20, INT64_MAX, "1gb"),
 };
 
-void net_register_options(struct net *net, struct conf *conf) {
+void net_register_options(void *self, struct conf *conf) {
+    struct net *net = self;
     conf_register(conf, options, CONF_COUNT(options), &net->conf, net);
 }

@@ -1,7 +1,8 @@
 /* See observe.h. */
 #include "server/observe/observe.h"
 
-void observe_init(struct observe *observe, struct conf *conf) {
+static void observe_init(void *self, struct conf *conf) {
+    struct observe *observe = self;
     slowlog_init(&observe->slowlog, conf);
     latency_init(&observe->latency, conf);
 }
@@ -24,9 +25,34 @@ void observe_deinit(struct observe *observe) {
     hotkeys_deinit(&observe->hotkeys);
 }
 
-void observe_bind(struct observe *observe, struct exec *x) {
+static void bind_commands(void *self, struct exec *x) {
+    struct observe *observe = self;
     exec_bind(x, slowlog_bindings, &observe->slowlog);
     exec_bind(x, latency_bindings, &observe->latency);
     exec_bind(x, monitor_bindings, &observe->monitor);
     exec_bind(x, hotkeys_bindings, &observe->hotkeys);
 }
+
+/* --- the module --- */
+
+static void register_info(void *self, struct info_registry *registry) {
+    slowlog_register_info(&((struct observe *)self)->slowlog, registry);
+}
+
+static void reset_stats(void *self) {
+    struct observe *observe = self;
+    key_sampler_reset(&observe->key_sampler);
+    slowlog_reset_stats(&observe->slowlog);
+}
+
+static void session_gone(void *self, struct session *s) {
+    monitor_session_gone(&((struct observe *)self)->monitor, s);
+}
+
+const struct module observe_module = {
+    .options = observe_init,
+    .bind = bind_commands,
+    .info = register_info,
+    .reset_stats = reset_stats,
+    .session_gone = session_gone,
+};

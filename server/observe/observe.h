@@ -3,6 +3,7 @@
 #ifndef TORC_OBSERVE_OBSERVE_H
 #define TORC_OBSERVE_OBSERVE_H
 
+#include "server/module/module.h"
 #include "server/observe/trace/hotkeys_session.h"
 #include "server/observe/trace/key_sampler.h"
 #include "server/observe/trace/latency.h"
@@ -18,17 +19,16 @@ struct observe {
     bool started;
 };
 
-/* Before loading: declares the options. */
-void observe_init(struct observe *observe, struct conf *conf);
 /* After loading. All are borrowed. */
 void observe_start(struct observe *observe, struct conf *conf, struct io *io, struct exec *x);
 /* After the clients are gone; may be called without observe_start. */
 void observe_deinit(struct observe *observe);
-void observe_bind(struct observe *observe, struct exec *x);
 
 /* Lent to those who measure their own work. */
 static inline const struct latency_sink *observe_latency_sink(const struct observe *observe) {
     return &observe->latency.sink;
 }
+
+extern const struct module observe_module; /* self: the struct observe */
 
 #endif

@@ -151,7 +151,8 @@ void persist_reset_stats(void *owner) {
     ((struct persist *)owner)->stats.payloads_checked = 0;
 }
 
-void persist_register_info(struct persist *p, struct info_registry *registry) {
+void persist_register_info(void *self, struct info_registry *registry) {
+    struct persist *p = self;
     static const struct info_section section = {"persistence", "Persistence", INFO_DEFAULT,
                                                 INFO_RANK_PERSISTENCE, write_persistence};
     static const struct info_section stats = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 59,

@@ -536,7 +536,7 @@ static void write_stats(struct buf *out, void *module) {
 }
 
 void migrate_register_info(struct migrate *const *m, struct info_registry *registry) {
-    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 60,
+    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 61,
                                                 write_stats};
     info_register(registry, &section, (void *)(uintptr_t)m);
 }

@@ -26,6 +26,7 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("key-load-delay", FIELD, key_load_delay_us, INT_MIN, INT_MAX, "0", .flags = CONF_HIDDEN),
 };
 
-void persist_register_options(struct persist *p, struct conf *conf) {
+void persist_register_options(void *self, struct conf *conf) {
+    struct persist *p = self;
     conf_register(conf, options, CONF_COUNT(options), &p->conf, p);
 }

@@ -396,7 +396,9 @@ static void note_buffers(struct persist *p) {
     backpressure_update(&p->backpressure, bytes, persist_buffer_max(p));
 }
 
-void persist_turn(struct persist *p) {
+/* Begins what is wanted, as soon as it can. */
+static void prepare_turn(void *self, struct loop *loop) {
+    struct persist *p = self;
     migrate_turn(p->migrate);
     if (p->wanted && can_begin(p)) begin_task(p);
     if (p->snapshot || p->held || unlikely(p->backpressure.bytes)) note_buffers(p);
@@ -435,7 +437,8 @@ static bool point_reached(struct persist *p) {
     return false;
 }
 
-void persist_cron(struct persist *p) {
+static void tick(void *self, struct loop *loop) {
+    struct persist *p = self;
     if (p->migrate) migrate_cron(p->migrate);
     if (p->wanted == PERSIST_NOTHING && can_begin(p) && point_reached(p)) p->wanted = PERSIST_BGSAVE;
 }
@@ -520,7 +523,6 @@ bool persist_start(struct persist *p, struct exec *exec) {
     exec_add_hook(exec, &(struct exec_hook){HOOK_SNAPSHOT_FAILING, p, is_failing, .admit = check_failing});
     exec_add_hook(exec,
                   &(struct exec_hook){HOOK_SNAPSHOT_BACKPRESSURE, p, has_backpressure, .admit = hold_writes});
-    exec_on_session_gone(exec, session_gone, p);
     const struct migrate_parts parts = {
         p->io, p->tls, p->keyspace, exec, &p->conf.rdb_version, &p->conf.rdb_compression};
     p->migrate = migrate_create(&parts);
@@ -554,7 +556,8 @@ void persist_load(struct persist *p) {
         begin_empty(p);
 }
 
-bool persist_close(struct persist *p) {
+bool persist_close(void *self) {
+    struct persist *p = self;
     p->wanted = PERSIST_NOTHING;
     if (p->snapshot) snapshot_abort(p->snapshot, "the server ends");
     if (p->load && !load_cancel(&p->load)) return false;
@@ -620,3 +623,21 @@ void persist_want(struct persist *p, enum persist_task task, struct call *waits)
     p->wanted = task;
     if (waits) wait_for_it(p, waits);
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, dump_bindings, self);
+    exec_bind(exec, persist_bindings, self);
+}
+
+const struct module persist_module = {
+    .options = persist_register_options,
+    .bind = bind_commands,
+    .info = persist_register_info,
+    .reset_stats = persist_reset_stats,
+    .step = {[STAGE_PREPARE] = prepare_turn, [STAGE_TICK] = tick},
+    .session_gone = session_gone,
+    .stop = persist_close,
+    .stop_phase = STOP_FILES,
+};

@@ -122,7 +122,7 @@ struct persist {
 };
 
 /* Declares the options, before loading. `p` is borrowed, zero-initialised, and outlives the conf. */
-void persist_register_options(struct persist *p, struct conf *conf);
+void persist_register_options(void *self, struct conf *conf);
 /* The members above are set; looks for a snapshot. False: logged, the server cannot start. */
 bool persist_start(struct persist *p, struct exec *exec);
 /* Begins to load it, if there is one; then `started` is told. Not if somebody else brings the data. */
@@ -139,13 +139,9 @@ char *persist_file_path(const struct persist *p);
 bool persist_is_idle(const struct persist *p);
 /* Whether data is being loaded, or saved for DEBUG RELOAD. */
 bool persist_replaces_data(const struct persist *p);
-/* Each turn: begins what is wanted, as soon as it can. */
-void persist_turn(struct persist *p);
 /* A slice of loading; whether there is one to do now. */
 bool persist_load_due(const struct persist *p);
 void persist_load_step(struct persist *p);
-/* Each 100 ms: save points. */
-void persist_cron(struct persist *p);
 /* Asks for a background save, as a save point does, if there are save points. */
 void persist_save_soon(struct persist *p);
 /* The same, unless a snapshot with a higher number than `begun` is under way, or one has just failed. */
@@ -163,7 +159,7 @@ int64_t persist_buffer_bytes(const struct persist *p);
 /* Logs and counts what was loaded. */
 void persist_note_loaded(struct persist *p, const struct load_result *result);
 /* Ends what is under way; true when nothing is left. Called until then. */
-bool persist_close(struct persist *p);
+bool persist_close(void *self);
 void persist_deinit(struct persist *p);
 
 /* Whether SHUTDOWN saves unless it is told otherwise. */
@@ -175,7 +171,7 @@ void persist_unlink_temp(const struct persist *p);
 /* For DEBUG RELOAD: saves unless `save` is false, empties as told, and loads. Replies when all is done. */
 void persist_reload(struct persist *p, struct call *call, bool save, struct persist_reload reload);
 
-void persist_register_info(struct persist *p, struct info_registry *registry);
+void persist_register_info(void *self, struct info_registry *registry);
 void persist_reset_stats(void *persist); /* for CONFIG RESETSTAT */
 
 /* Function libraries. Its owner is the persist. */
@@ -184,5 +180,7 @@ extern const struct state_kind persist_functions_state;
 /* DUMP RESTORE MIGRATE SAVE BGSAVE LASTSAVE; module: the persist. */
 extern const struct command_binding dump_bindings[];
 extern const struct command_binding persist_bindings[];
+
+extern const struct module persist_module; /* self: the persist */
 
 #endif

@@ -87,7 +87,7 @@ static const struct conf_option options[] = {
     CONF_OPT_CUSTOM("notify-keyspace-events", struct pubsub, notify, &events_type, "", .apply = apply_events),
 };
 
-void notify_register_options(struct pubsub *ps, struct conf *conf) {
+void notify_register_options(void *ps, struct conf *conf) {
     conf_register(conf, options, CONF_COUNT(options), ps, ps);
 }
 

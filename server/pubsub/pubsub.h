@@ -21,8 +21,7 @@ struct pubsub;
 /* Three namespaces that know nothing of each other. */
 enum pubsub_kind { PUBSUB_CHANNEL, PUBSUB_PATTERN, PUBSUB_SHARD, PUBSUB_KINDS };
 
-/* Declares the option notify-keyspace-events (before loading). `conf` is borrowed. */
-struct pubsub *pubsub_create(struct conf *conf);
+struct pubsub *pubsub_create(void);
 /* After loading: begins to observe the keyspace. Both are borrowed; tests may pass NULL for `exec`. */
 void pubsub_start(struct pubsub *ps, struct keyspace *ks, struct exec *exec);
 /* No session may be subscribed any more; the conf is destroyed before. */
@@ -61,10 +60,9 @@ size_t pubsub_count(const struct pubsub *ps, enum pubsub_kind kind);
 bool pubsub_notifies(const struct pubsub *ps); /* notify-keyspace-events is not empty */
 size_t pubsub_subscribers(const struct pubsub *ps, enum pubsub_kind kind, struct slice name);
 
-/* Its fields of INFO stats. */
-void pubsub_register_info(struct pubsub *ps, struct info_registry *registry);
-
 /* SUBSCRIBE … PUBSUB. Module: the pubsub. */
 extern const struct command_binding pubsub_bindings[];
+
+extern const struct module pubsub_module; /* self: the pubsub */
 
 #endif

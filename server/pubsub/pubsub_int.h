@@ -52,7 +52,7 @@ static inline struct slice channel_name(const struct channel *ch) {
 struct resp_writer *pubsub_confirmations(struct pubsub *ps, struct session *s);
 
 /* The option, and what becomes of a change (notify.c). */
-void notify_register_options(struct pubsub *ps, struct conf *conf);
+void notify_register_options(void *ps, struct conf *conf);
 void notify_start(struct pubsub *ps);
 
 #endif

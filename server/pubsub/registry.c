@@ -18,11 +18,10 @@
 
 /* --- life --- */
 
-struct pubsub *pubsub_create(struct conf *conf) {
+struct pubsub *pubsub_create(void) {
     struct pubsub *ps = mem_zalloc(sizeof(*ps));
     for (int k = 0; k < PUBSUB_KINDS; k++)
         list_init(&ps->kinds[k].all);
-    if (conf) notify_register_options(ps, conf);
     return ps;
 }
 
@@ -292,9 +291,21 @@ static void write_stats(struct buf *out, void *module) {
     buf_printf(out, "pubsubshard_channels:%zu\r\n", pubsub_count(ps, PUBSUB_SHARD));
 }
 
-static const struct info_section stats_section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 50,
+static const struct info_section stats_section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 51,
                                                   write_stats};
 
-void pubsub_register_info(struct pubsub *ps, struct info_registry *registry) {
+static void pubsub_register_info(void *ps, struct info_registry *registry) {
     info_register(registry, &stats_section, ps);
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, pubsub_bindings, self);
+}
+
+const struct module pubsub_module = {
+    .options = notify_register_options,
+    .bind = bind_commands,
+    .info = pubsub_register_info,
+};

@@ -105,7 +105,7 @@ static void write_memory(struct buf *out, void *module) {
          r->stream.memory);
 }
 
-void repl_register_info(struct repl *r, struct info_registry *registry) {
+void repl_register_info(void *r, struct info_registry *registry) {
     static const struct info_section replication = {"replication", "Replication", INFO_DEFAULT,
                                                     INFO_RANK_REPLICATION, write_replication};
     static const struct info_section stats = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 30,

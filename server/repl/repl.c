@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "server/loop/loop.h"
 #include <string.h>
 
 #define SECOND_US 1000000
@@ -355,10 +356,6 @@ static void on_second(struct io_timer *timer) {
 
 /* --- turns --- */
 
-void repl_run(struct repl *r, int64_t budget_us) {
-    uplink_turn(&r->uplink, budget_us);
-}
-
 bool repl_replicates_scripts(const void *owner) {
     const struct repl *r = owner;
     LIST_FOR(it, tmp, &r->replicas.all) {
@@ -367,7 +364,7 @@ bool repl_replicates_scripts(const void *owner) {
     return false;
 }
 
-bool repl_has_work(const struct repl *r) {
+static bool has_work(const struct repl *r) {
     return uplink_has_work(&r->uplink) || catch_up_has_work(&r->catch_up);
 }
 
@@ -387,7 +384,8 @@ void repl_propagate(struct repl *r) {
 
 /* --- start and stop --- */
 
-void repl_register_options(struct repl *r, struct conf *conf) {
+void repl_register_options(void *self, struct conf *conf) {
+    struct repl *r = self;
     r->conf.changed = options_changed;
     r->conf.owner = r;
     repl_options_register(&r->conf, conf);
@@ -486,7 +484,8 @@ void repl_ready(struct repl *r) {
     io_timer_set(r->parts.io, &r->second, io_now_us(r->parts.io) + SECOND_US);
 }
 
-bool repl_stop(struct repl *r) {
+static bool repl_stop(void *self) {
+    struct repl *r = self;
     if (r->parts.io == NULL) return true;
     io_timer_cancel(r->parts.io, &r->second);
     verify_deinit(&r->verify);
@@ -511,3 +510,46 @@ const struct command_binding repl_bindings[] = {{CMD_REPLICAOF, cmd_replicaof},
                                                 {CMD_SLAVEOF, cmd_replicaof},
                                                 {CMD_ROLE, repl_cmd_role},
                                                 COMMAND_BINDINGS_END};
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    struct repl *r = self;
+    exec_bind(exec, repl_bindings, r);
+    exec_bind(exec, sync_bindings, r);
+    exec_bind(exec, verify_bindings, r);
+    exec_bind(exec, wait_bindings, &r->waits);
+    exec_bind(exec, failover_bindings, &r->failover);
+}
+
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    return has_work(self) ? 0 : MODULE_IDLE;
+}
+
+static void apply_stream(void *self, struct loop *loop) {
+    struct repl *r = self;
+    if (unlikely(has_work(r))) uplink_turn(&r->uplink, loop_request_slice_us(loop));
+}
+
+static void propagate(void *self, struct loop *loop) {
+    repl_propagate(self);
+}
+
+static void session_gone(void *self, struct session *s) {
+    struct repl *r = self;
+    replicas_session_gone(&r->replicas, s);
+    waits_session_gone(&r->waits, s);
+}
+
+const struct module repl_module = {
+    .options = repl_register_options,
+    .bind = bind_commands,
+    .info = repl_register_info,
+    .reset_stats = repl_reset_stats,
+    .next_due_us = next_due_us,
+    .step =
+        {[STAGE_REQUESTS] = apply_stream, [STAGE_PROPAGATE] = propagate, [STAGE_BESIDE_SCRIPT] = propagate},
+    .session_gone = session_gone,
+    .stop = repl_stop,
+    .stop_phase = STOP_REPLICATION,
+};

@@ -4,6 +4,7 @@
 #define TORC_REPL_REPL_H
 
 #include "common/metrics/info.h"
+#include "server/module/module.h"
 #include "server/persist/aof/aof.h"
 #include "server/repl/core/options.h"
 #include "server/repl/failover.h"
@@ -61,23 +62,19 @@ struct repl {
 };
 
 /* Before the options are loaded; `r` is zeroed. */
-void repl_register_options(struct repl *r, struct conf *conf);
+void repl_register_options(void *self, struct conf *conf);
 void repl_start(struct repl *r, const struct repl_parts *parts);
 /* Call once the data is loaded. Restores the stream's id and offset, and connects to the configured
  * primary. */
 void repl_ready(struct repl *r);
 /* Call when the number of replicas that must acknowledge writes has changed. */
 void repl_promises_changed(struct repl *r);
-/* Call each turn, before the requests. Executes what the primary sent, for about `budget_us` at most. */
-void repl_run(struct repl *r, int64_t budget_us);
-bool repl_has_work(const struct repl *r);
 /* Whether a connected replica takes scripts from the stream (server/persist/files/script_store.h). `owner` is
  * the struct repl. */
 bool repl_replicates_scripts(const void *owner);
 /* Call each turn, after the requests and before replies are sent. Sends new writes to the replicas and
  * processes their acknowledgements. */
 void repl_propagate(struct repl *r);
-bool repl_stop(struct repl *r); /* call until it returns true */
 void repl_deinit(struct repl *r);
 
 static inline bool repl_is_replica(const struct repl *r) {
@@ -98,10 +95,12 @@ void repl_clear_membership(struct repl *r);
 void repl_update_role(struct repl *r);
 void repl_cmd_role(struct call *call);
 
-void repl_register_info(struct repl *r, struct info_registry *registry);
+void repl_register_info(void *r, struct info_registry *registry);
 void repl_reset_stats(void *repl);
 
 /* REPLICAOF, SLAVEOF and ROLE; PSYNC, SYNC and REPLCONF; VERIFY. Their module is the struct repl. */
 extern const struct command_binding repl_bindings[], sync_bindings[], verify_bindings[];
+
+extern const struct module repl_module; /* self: the struct repl */
 
 #endif

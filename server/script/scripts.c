@@ -5,7 +5,7 @@
 
 /* --- options --- */
 
-void scripts_register_options(struct scripts *s, struct conf *conf) {
+static void scripts_register_options(void *s, struct conf *conf) {
     static const struct conf_option options[] = {
         CONF_OPT_INT64("busy-reply-threshold", struct scripts, conf.busy_ms, 0, INT64_MAX, "5000",
                        .alias = "lua-time-limit"),
@@ -68,7 +68,8 @@ void scripts_start(struct scripts *s, const struct run_parts *parts, struct libr
     s->started = true;
 }
 
-void scripts_bind(struct scripts *s, struct exec *exec) {
+static void bind_commands(void *self, struct exec *exec) {
+    struct scripts *s = self;
     exec_bind(exec, eval_bindings, &s->eval);
     exec_bind(exec, function_bindings, &s->functions);
 }
@@ -81,7 +82,9 @@ void scripts_deinit(struct scripts *s) {
     s->started = false;
 }
 
-void scripts_abandon(struct scripts *s) {
+/* Kills a yielded script. None of its writes are kept. */
+static void scripts_abandon(void *self) {
+    struct scripts *s = self;
     struct exec *exec = s->runner.parts.exec;
     if (!exec_has_yielded(exec)) return;
     runner_abandon(&s->runner);
@@ -101,3 +104,9 @@ void scripts_memory(const struct scripts *s, struct scripts_memory *out) {
         .function_count = s->functions.set.functions.count,
     };
 }
+
+const struct module scripts_module = {
+    .options = scripts_register_options,
+    .bind = bind_commands,
+    .stop_begins = scripts_abandon,
+};

@@ -4,6 +4,7 @@
 
 #include "common/conf/conf.h"
 #include "common/metrics/info.h"
+#include "server/module/module.h"
 #include "server/script/eval.h"
 #include "server/script/functions.h"
 #include "server/script/run/run.h"
@@ -18,14 +19,9 @@ struct scripts {
     bool started;
 };
 
-void scripts_register_options(struct scripts *s, struct conf *conf);
 /* Copies `parts`, and sets threshold_ms itself. `libraries` (borrowed) are the texts in the data set. */
 void scripts_start(struct scripts *s, const struct run_parts *parts, struct libraries *libraries);
-void scripts_bind(struct scripts *s, struct exec *exec);
 void scripts_deinit(struct scripts *s); /* harmless if it was not started */
-
-/* For shutdown: kills a yielded script. None of its writes are kept. */
-void scripts_abandon(struct scripts *s);
 
 /* Figures for INFO and MEMORY. */
 struct scripts_memory {
@@ -34,5 +30,7 @@ struct scripts_memory {
     uint64_t evicted;
 };
 void scripts_memory(const struct scripts *s, struct scripts_memory *out);
+
+extern const struct module scripts_module; /* self: the struct scripts */
 
 #endif

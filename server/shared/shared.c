@@ -131,7 +131,6 @@ void shared_start(struct shared *sh, struct exec *exec) {
     sh->exec = exec;
     sh->parts.guard->store.on_written = on_guard_written;
     sh->parts.guard->store.observer = sh;
-    exec_on_session_gone(exec, shared_waiters_session_gone, sh);
     acl_on_load(sh->parts.acl, on_acl_load, sh);
     for (size_t i = 0; i < sh->value.count; i++) {
         struct shared_entry *e = sh->value.entries[i];
@@ -139,7 +138,8 @@ void shared_start(struct shared *sh, struct exec *exec) {
     }
 }
 
-bool shared_stop(struct shared *sh) {
+static bool shared_stop(void *self) {
+    struct shared *sh = self;
     sh->stopping = true;
     return !sh->store.busy;
 }
@@ -151,3 +151,16 @@ void shared_deinit(struct shared *sh) {
     shared_store_deinit(&sh->store);
     buf_deinit(&sh->sentinel_user);
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, shared_bindings, self);
+}
+
+const struct module shared_module = {
+    .bind = bind_commands,
+    .session_gone = shared_waiters_session_gone,
+    .stop = shared_stop,
+    .stop_phase = STOP_WRITERS,
+};

@@ -10,6 +10,7 @@
 
 #include "server/acl/acl.h"
 #include "server/guard/guard.h"
+#include "server/module/module.h"
 #include "server/shared/store.h"
 
 /* All borrowed. */
@@ -51,11 +52,11 @@ bool shared_open(struct shared *sh, const struct shared_parts *parts, const stru
 void shared_start(struct shared *sh, struct exec *exec);
 /* Writes the file to the new folder after CONFIG SET dir. */
 void shared_follow_dir(struct shared *sh);
-/* Call until it returns true: a write may still be running. */
-bool shared_stop(struct shared *sh);
 void shared_deinit(struct shared *sh);
 
 /* GUARD SHARE and GUARD SYNC. Their module is the struct shared. */
 extern const struct command_binding shared_bindings[];
+
+extern const struct module shared_module; /* self: the struct shared */
 
 #endif

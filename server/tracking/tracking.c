@@ -207,11 +207,14 @@ void tracking_keys_lost(struct tracking *t, bool (*is_lost)(void *owner, struct 
     }
 }
 
-bool tracking_has_work(const struct tracking *t) {
-    return t->readers.garbage || excess_keys(t);
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    const struct tracking *t = self;
+    return t->readers.garbage || excess_keys(t) ? 0 : MODULE_IDLE;
 }
 
-void tracking_turn_end(struct tracking *t) {
+/* Runs after the requests, and again after the background work, for the keys that expired. */
+static void send_invalidations(void *self, struct loop *loop) {
+    struct tracking *t = self;
     if (unlikely(t->readers.garbage != NULL)) readers_collect(&t->readers, FREED_MAX);
     if (likely(t->tracker_count == 0)) return;
     while (!list_empty(&t->due_trackers)) {
@@ -244,12 +247,11 @@ static const struct conf_option options[] = {
     CONF_OPT_INT64("tracking-table-max-keys", struct tracking, max_keys, 0, INT64_MAX, "1000000"),
 };
 
-struct tracking *tracking_create(struct conf *conf) {
+struct tracking *tracking_create(void) {
     struct tracking *t = mem_zalloc(sizeof(*t));
     list_init(&t->trackers);
     list_init(&t->due_trackers);
     list_init(&t->due_prefixes);
-    conf_register(conf, options, CONF_COUNT(options), t, t);
     return t;
 }
 
@@ -266,7 +268,6 @@ void tracking_start(struct tracking *t, const struct tracking_parts *parts) {
         parts->exec,
         &(struct exec_hook){HOOK_TRACKING, t, is_observed,
                             .on = {[EXEC_FINISHED] = after_command, [EXEC_REFUSED] = after_rejection}});
-    exec_on_session_gone(parts->exec, session_gone, t);
     unit_observe(parts->keyspace, &t->changes);
 }
 
@@ -312,8 +313,33 @@ static void write_stats(struct buf *out, void *module) {
                t->readers.keys, t->readers.items, t->prefixes.count);
 }
 
-void tracking_register_info(struct tracking *t, struct info_registry *registry) {
-    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 62,
+static void tracking_register_info(void *t, struct info_registry *registry) {
+    static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 63,
                                                 write_stats};
     info_register(registry, &section, t);
 }
+
+/* --- the module --- */
+
+static void register_options(void *self, struct conf *conf) {
+    conf_register(conf, options, CONF_COUNT(options), self, self);
+}
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, tracking_bindings, self);
+}
+
+static void tick(void *self, struct loop *loop) {
+    ((struct tracking *)self)->parts.keyspace->told_bytes = 0;
+}
+
+const struct module tracking_module = {
+    .options = register_options,
+    .bind = bind_commands,
+    .info = tracking_register_info,
+    .next_due_us = next_due_us,
+    .step = {[STAGE_PROPAGATE] = send_invalidations,
+             [STAGE_BACKGROUND] = send_invalidations,
+             [STAGE_TICK] = tick},
+    .session_gone = session_gone,
+};

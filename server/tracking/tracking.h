@@ -23,16 +23,10 @@ struct tracking_parts {
     struct session *(*session_by_id)(const struct net *net, uint64_t id); /* NULL: disconnected */
 };
 
-/* Registers the option; call before loading the configuration. The conf is destroyed before the tracking. */
-struct tracking *tracking_create(struct conf *conf);
+/* The conf that gets its option is destroyed before the tracking. */
+struct tracking *tracking_create(void);
 void tracking_start(struct tracking *t, const struct tracking_parts *parts);
 void tracking_destroy(struct tracking **t);
-
-/* Sends the deferred invalidations. Call before the turn's replies are sent, and not while a script has
- * yielded. */
-void tracking_turn_end(struct tracking *t);
-/* Whether keys remain to be evicted or freed, so that the event loop must not sleep. */
-bool tracking_has_work(const struct tracking *t);
 
 /* Invalidates keys that a new slot map assigns to another server, since this one will not see their
  * changes. */
@@ -49,10 +43,10 @@ int64_t tracking_redirect(const struct tracking *t, const struct session *s);
 size_t tracking_session_bytes(const struct tracking *t, const struct session *s);
 
 size_t tracking_clients(const struct tracking *t);
-/* Registers the tracking fields of INFO stats. */
-void tracking_register_info(struct tracking *t, struct info_registry *registry);
 
 /* CLIENT TRACKING, CACHING, GETREDIR, TRACKINGINFO. Module: the tracking. */
 extern const struct command_binding tracking_bindings[];
+
+extern const struct module tracking_module; /* self: the tracking */
 
 #endif

@@ -109,7 +109,7 @@ static bool has_locks(void *owner) {
     return txn_record_count(q->keyspace, TXN_LOCK) && primary_epoch(q);
 }
 
-static void forget_session(void *owner, struct session *s) {
+void lock_queue_forget_session(void *owner, struct session *s) {
     struct lock_queue *q = owner;
     struct lock_waiter *w = map_get(&q->sessions, session_key(&s));
     if (w == NULL) return;
@@ -132,7 +132,7 @@ static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
         q->stats.stuck++;
         return exec_refusal(LOCK_STUCK_ERROR);
     }
-    forget_session(q, call->session);
+    lock_queue_forget_session(q, call->session);
     struct lock_waiter *w = add_waiter(q);
     w->session = call->session;
     w->needs = q->needs;
@@ -334,7 +334,6 @@ struct lock_queue *lock_queue_create(const struct lock_queue_parts *parts) {
     io_timer_init(&q->recheck, on_recheck);
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_LOCKS, q, has_locks, hold_if_locked,
                                                    .holds_blocked = true, .verbatim = true});
-    exec_on_session_gone(parts->exec, forget_session, q);
     return q;
 }
 
@@ -373,7 +372,7 @@ static void write_info(struct buf *out, void *module) {
 }
 
 void lock_queue_register_info(struct lock_queue *q, struct info_registry *registry) {
-    static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 2,
+    static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 3,
                                                 write_info};
     info_register(registry, &section, q);
 }

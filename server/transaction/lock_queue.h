@@ -17,7 +17,8 @@
 #define LOCK_STUCK_ERROR                                                                                     \
     "TRYAGAIN A key is locked by a transaction across shards that has not finished. Nothing was executed"
 
-struct lock_queue; /* `struct server` has it; the server starts, updates and stops it */
+struct lock_queue; /* `struct server` has it; transaction.c updates it */
+struct session;
 
 enum lock_purpose {
     /* A participant will call txn_lock. It also waits for earlier waiters with any of its keys, and while
@@ -69,6 +70,8 @@ struct lock_queue_parts {
 struct info_registry;
 struct lock_queue *lock_queue_create(const struct lock_queue_parts *parts);
 void lock_queue_destroy(struct lock_queue **q);
+/* Call before a session is freed. `owner` is the queue. */
+void lock_queue_forget_session(void *owner, struct session *s);
 void lock_queue_register_info(struct lock_queue *q, struct info_registry *registry);
 /* Call before the requests of a turn. */
 void lock_queue_turn_begin(struct lock_queue *q);

@@ -11,9 +11,13 @@
 #include "server/transaction/transaction.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "server/loop/loop.h"
 #include "server/transaction/admission.h"
+#include "server/transaction/lock_queue.h"
+#include "server/transaction/safe.h"
 
-#define TICK_US 5000
+#define TICK_US    5000
+#define ROUNDS_MAX 4 /* of granting locks and ending waits, per turn */
 
 /* --- connections of proxies --- */
 
@@ -90,6 +94,7 @@ static void session_gone(void *owner, struct session *s) {
     struct connection *c = map_remove(&t->connections, key_of(s));
     if (c) connection_destroy(c);
     peers_session_gone(&t->peers, s);
+    lock_queue_forget_session(t->parts.lock_queue, s);
 }
 
 /* --- messages --- */
@@ -143,7 +148,7 @@ static void abandon(struct transactions *t) {
     t->leads = false;
 }
 
-void transactions_follow_role(struct transactions *t) {
+static void follow_role(struct transactions *t) {
     const struct guard *g = t->parts.guard;
     bool leads = guard_is_primary(g);
     if (likely(leads == t->leads && (!leads || g->epoch == t->epoch))) return;
@@ -161,8 +166,8 @@ static void on_tick(struct io_timer *timer) {
     LIST_OWNER(timer, struct transactions, tick)->tick_due = true;
 }
 
-void transactions_receive(struct transactions *t) {
-    transactions_follow_role(t);
+static void receive_messages(struct transactions *t) {
+    follow_role(t);
     if (!has_lease(t)) return;
     handover_update(&t->handover);
     peers_receive(&t->peers);
@@ -175,7 +180,7 @@ void transactions_receive(struct transactions *t) {
     participant_tick(&t->participant);
 }
 
-void transactions_flush(struct transactions *t) {
+static void send_messages(struct transactions *t) {
     if (!has_lease(t)) return;
     coordinator_flush(&t->coordinator);
     peers_flush(&t->peers);
@@ -187,14 +192,40 @@ void transactions_flush(struct transactions *t) {
         io_timer_set(t->parts.io, &t->tick, io_now_us(t->parts.io) + TICK_US);
 }
 
-bool transactions_have_work(const struct transactions *t) {
-    return has_lease(t) &&
-           (t->links.has_input || t->tick_due || t->participant.slicing || t->coordinator.slicing);
+static void before_requests(void *self, struct loop *loop) {
+    struct transactions *t = self;
+    follow_role(t);
+    lock_queue_turn_begin(t->parts.lock_queue);
+}
+
+static bool waits_can_end(const struct transactions *t) {
+    return lock_queue_has_work(t->parts.lock_queue) || safe_waits_have_work(t->parts.safe_waits);
+}
+
+/* The end of one wait often begins the next: a lock is granted, and is safe at once. */
+static void after_requests(void *self, struct loop *loop) {
+    struct transactions *t = self;
+    receive_messages(t);
+    for (int round = 0; round < ROUNDS_MAX && waits_can_end(t); round++) {
+        lock_queue_update(t->parts.lock_queue);
+        if (exec_has_yielded(t->parts.exec)) return;
+        safe_waits_update(t->parts.safe_waits);
+        if (!lock_queue_has_work(t->parts.lock_queue)) break;
+    }
+    safe_waits_ask(t->parts.safe_waits);
+    send_messages(t);
+}
+
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    const struct transactions *t = self;
+    bool has_work = has_lease(t) &&
+                    (t->links.has_input || t->tick_due || t->participant.slicing || t->coordinator.slicing);
+    return !*loop->saving && (has_work || waits_can_end(t)) ? 0 : MODULE_IDLE;
 }
 
 /* --- start and stop --- */
 
-void transactions_register_options(struct transactions *t, struct conf *conf) {
+static void transactions_register_options(void *t, struct conf *conf) {
     static const struct conf_option options[] = {
         CONF_OPT_MEMORY("transaction-max-bytes", struct transactions, bytes_max, 1024, 256 << 20, "64mb"),
     };
@@ -216,12 +247,12 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
     handover_start(&t->handover, &t->parts);
     map_init(&t->connections, 0);
     io_timer_init(&t->tick, on_tick);
-    exec_on_session_gone(parts->exec, session_gone, t);
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_COORDINATOR, t, .admit = take_over,
                                                    .sessions = SESSION_COORDINATES});
 }
 
-bool transactions_stop(struct transactions *t) {
+static bool transactions_stop(void *self) {
+    struct transactions *t = self;
     if (t->parts.work == NULL) return true;
     if (t->leads) abandon(t);
     t->enabled = false;
@@ -260,12 +291,37 @@ static void write_info(struct buf *out, void *module) {
     if (t->enabled) info_write_fields(out, fields, INFO_COUNT(fields), &t->stats);
 }
 
-void transactions_register_info(struct transactions *t, struct info_registry *registry) {
+static void transactions_register_info(void *self, struct info_registry *registry) {
+    struct transactions *t = self;
     static const struct info_section section = {"cluster", "Cluster", INFO_DEFAULT, INFO_RANK_CLUSTER + 2,
                                                 write_info};
     info_register(registry, &section, t);
+    if (t->parts.lock_queue) lock_queue_register_info(t->parts.lock_queue, registry);
 }
 
-void transactions_reset_stats(void *transactions) {
+static void transactions_reset_stats(void *transactions) {
     info_reset_fields(fields, INFO_COUNT(fields), &((struct transactions *)transactions)->stats);
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, transaction_bindings, self);
+}
+
+static bool is_enabled(void *self) {
+    return ((const struct transactions *)self)->enabled;
+}
+
+const struct module transactions_module = {
+    .options = transactions_register_options,
+    .bind = bind_commands,
+    .info = transactions_register_info,
+    .reset_stats = transactions_reset_stats,
+    .in_use = is_enabled,
+    .next_due_us = next_due_us,
+    .step = {[STAGE_BEFORE_REQUESTS] = before_requests, [STAGE_AFTER_REQUESTS] = after_requests},
+    .session_gone = session_gone,
+    .stop = transactions_stop,
+    .stop_phase = STOP_WRITERS,
+};

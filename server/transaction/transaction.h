@@ -8,6 +8,7 @@
 #ifndef TORC_TRANSACTION_TRANSACTION_H
 #define TORC_TRANSACTION_TRANSACTION_H
 
+#include "server/module/module.h"
 #include "server/transaction/coordinator.h"
 #include "server/transaction/handover.h"
 #include "server/transaction/participant.h"
@@ -29,28 +30,15 @@ struct transactions {
     struct transaction_stats stats;
 };
 
-/* Call before the configuration is loaded. `t` is zero-initialised and outlives the conf. */
-void transactions_register_options(struct transactions *t, struct conf *conf);
 void transactions_start(struct transactions *t, const struct transaction_parts *parts);
-/* Call until it returns true, while the lock queue and the clients still exist. */
-bool transactions_stop(struct transactions *t);
 void transactions_deinit(struct transactions *t);
-
-/* The hooks of a turn, if `enabled`, and never while a script has yielded. The first comes before the
- * requests, the second after them, and the third after the lock queue and the safe waits have called back. */
-void transactions_follow_role(struct transactions *t);
-void transactions_receive(struct transactions *t);
-void transactions_flush(struct transactions *t);
-/* Whether the loop must not sleep. */
-bool transactions_have_work(const struct transactions *t);
 
 /* Answers CLIENT CAPA torc-coordinate and torc-watcher. Returns false for anything else. */
 bool transactions_take_capability(void *transactions, struct call *call);
 
-void transactions_register_info(struct transactions *t, struct info_registry *registry);
-void transactions_reset_stats(void *transactions);
-
 /* CLUSTER TRANSACTION. Its module is the struct transactions. */
 extern const struct command_binding transaction_bindings[];
+
+extern const struct module transactions_module; /* self: the struct transactions */
 
 #endif

@@ -118,19 +118,25 @@ static void on_session_gone(void *owner, struct session *s) {
 }
 
 void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts) {
-    static const struct command_binding bindings[] = {
-        {CMD_TRANSFER_DRAIN, cmd_transfer_drain},     {CMD_TRANSFER_HELP, cmd_transfer_help},
-        {CMD_TRANSFER_HOLD, cmd_transfer_hold},       {CMD_TRANSFER_IMPORT, cmd_transfer_import},
-        {CMD_TRANSFER_OPTIONS, cmd_transfer_options}, COMMAND_BINDINGS_END,
-    };
     *t = (struct data_transfer){.parts = *parts};
     io_timer_init(&t->hold_limit, on_hold_limit);
     exec_add_hook(parts->exec,
                   &(struct exec_hook){HOOK_BACKUP, t, is_holding, .admit = exec_hold_data_access});
-    exec_on_session_gone(parts->exec, on_session_gone, t);
-    exec_bind(parts->exec, bindings, t);
 }
 
 void data_transfer_deinit(struct data_transfer *t) {
     if (t->parts.io) io_timer_cancel(t->parts.io, &t->hold_limit);
 }
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    static const struct command_binding bindings[] = {
+        {CMD_TRANSFER_DRAIN, cmd_transfer_drain},     {CMD_TRANSFER_HELP, cmd_transfer_help},
+        {CMD_TRANSFER_HOLD, cmd_transfer_hold},       {CMD_TRANSFER_IMPORT, cmd_transfer_import},
+        {CMD_TRANSFER_OPTIONS, cmd_transfer_options}, COMMAND_BINDINGS_END,
+    };
+    exec_bind(exec, bindings, self);
+}
+
+const struct module data_transfer_module = {.bind = bind_commands, .session_gone = on_session_gone};

@@ -24,10 +24,11 @@ struct data_transfer {
     struct io_timer hold_limit;
 };
 
-/* Also binds the command. */
 void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts);
 void data_transfer_deinit(struct data_transfer *t);
 /* Whether a backup keeps this server from committing transactions across shards. */
 bool data_transfer_holds_commits(void *transfer);
+
+extern const struct module data_transfer_module; /* self: the struct data_transfer */
 
 #endif

@@ -141,7 +141,8 @@ static void world_init(struct world *w, bool slotted) {
     quiet.level = LOG_LEVEL_NOTHING;
     memset(w, 0, sizeof *w);
     w->conf = conf_create("fuzz", &quiet);
-    w->pubsub = pubsub_create(w->conf);
+    w->pubsub = pubsub_create();
+    pubsub_module.options(w->pubsub, w->conf);
     w->persist = (struct persist){.conf = {.rdb_version = RDB_VERSION_MIN_WRITTEN}, .log = &quiet};
     keyspace_register_options(&w->primary.keyspace, w->conf);
     exec_register_options(&w->exec_conf, w->conf);

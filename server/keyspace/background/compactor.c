@@ -52,7 +52,8 @@ static const struct conf_option options[] = {
                    "1000"),
 };
 
-void compactor_register_options(struct compactor *c, struct conf *conf) {
+static void compactor_register_options(void *self, struct conf *conf) {
+    struct compactor *c = self;
     conf_register(conf, options, CONF_COUNT(options), &c->conf, c);
 }
 
@@ -237,7 +238,7 @@ struct compactor_stats compactor_stats(const struct compactor *c) {
                                     .current_ms = (uint64_t)pass_ms(c)};
 }
 
-void compactor_reset_stats(void *compactor) {
+static void compactor_reset_stats(void *compactor) {
     struct compactor *c = compactor;
     c->hits_at_reset = slab_pool_evacuation(c->pool)->hits;
     c->misses_at_reset = slab_pool_evacuation(c->pool)->misses;
@@ -245,3 +246,19 @@ void compactor_reset_stats(void *compactor) {
     c->total_ms = 0;
     c->began_ms = c->keyspace->now_ms;
 }
+
+/* --- the module --- */
+
+static void begin_turn(void *self, struct loop *loop) {
+    compactor_turn(self);
+}
+
+static void tick(void *self, struct loop *loop) {
+    compactor_tick(self);
+}
+
+const struct module compactor_module = {
+    .options = compactor_register_options,
+    .reset_stats = compactor_reset_stats,
+    .step = {[STAGE_BEGIN] = begin_turn, [STAGE_TICK] = tick},
+};

@@ -6,6 +6,7 @@
 
 #include "common/base/slab_pool.h"
 #include "server/keyspace/background/compact_scan.h"
+#include "server/module/module.h"
 
 struct conf;
 
@@ -36,8 +37,6 @@ struct compactor {
     uint64_t hits_at_reset, misses_at_reset;
 };
 
-/* Declares the options (before loading). */
-void compactor_register_options(struct compactor *c, struct conf *conf);
 /* `ks` is borrowed; its account has a pool. */
 void compactor_start(struct compactor *c, struct keyspace *ks);
 void compactor_deinit(struct compactor *c);
@@ -68,6 +67,7 @@ struct compactor_stats {
     uint64_t total_ms, current_ms;
 };
 struct compactor_stats compactor_stats(const struct compactor *c);
-void compactor_reset_stats(void *compactor);
+
+extern const struct module compactor_module; /* self: the compactor */
 
 #endif

@@ -260,7 +260,7 @@ static void write_chain(struct buf *out, void *module) {
     put_u64(out, "keyspace_chain_max", longest);
 }
 
-void info_sections_register(struct system *sys) {
+void info_sections_register(void *sys, struct info_registry *registry) {
     static const struct info_section sections[] = {
         {"server", "Server", INFO_DEFAULT, INFO_RANK_SERVER, write_server},
         {"tls", "TLS", INFO_ALL, INFO_RANK_SERVER + 90, write_tls},
@@ -276,5 +276,5 @@ void info_sections_register(struct system *sys) {
         {"keyspace", "Keyspace", INFO_DEFAULT, INFO_RANK_KEYSPACE, write_keyspace},
     };
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++)
-        info_register(sys->info, &sections[i], sys);
+        info_register(registry, &sections[i], sys);
 }

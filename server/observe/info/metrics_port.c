@@ -64,10 +64,30 @@ static void write_readiness(struct buf *out, void *module) {
 }
 
 bool metrics_port_start(struct metrics_port *port, struct tls_options *tls) {
-    static const struct info_section section = {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 11,
-                                                write_readiness};
     const struct system *sys = port->system;
-    info_register(sys->info, &section, &port->monitoring);
     port->monitoring = (struct monitoring){.scrape = scrape, .why_not_ready = why_not_ready};
     return monitoring_start(&port->monitoring, &sys->options->monitoring, sys->io, sys->log, tls);
 }
+
+/* --- the module --- */
+
+static void register_info(void *self, struct info_registry *registry) {
+    static const struct info_section section = {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 11,
+                                                write_readiness};
+    info_register(registry, &section, &((struct metrics_port *)self)->monitoring);
+}
+
+static void close_port(void *self) {
+    http_server_close(((struct metrics_port *)self)->monitoring.http);
+}
+
+static bool is_drained(void *self) {
+    return http_server_drained(((struct metrics_port *)self)->monitoring.http);
+}
+
+const struct module metrics_module = {
+    .info = register_info,
+    .stop_begins = close_port,
+    .stop = is_drained,
+    .stop_phase = STOP_CONNECTIONS,
+};

@@ -3,6 +3,7 @@
 #define TORC_OBSERVE_METRICS_PORT_H
 
 #include "common/service/monitoring.h"
+#include "server/module/module.h"
 
 struct guard;
 struct slowlog;
@@ -17,7 +18,9 @@ struct metrics_port {
     const bool *loaded; /* the data of the start is in memory */
 };
 
-/* Adds the readiness to INFO, and opens the port if it is set. Returns false after logging the reason. */
+/* Opens the port if it is set. Returns false after logging the reason. */
 bool metrics_port_start(struct metrics_port *port, struct tls_options *tls);
+
+extern const struct module metrics_module; /* self: the struct metrics_port */
 
 #endif

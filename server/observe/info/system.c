@@ -17,6 +17,15 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+static void sample(struct system *sys) {
+    rate_sample(&sys->ops_rate, io_now_us(sys->io), exec_stats(sys->exec)->commands);
+    rate_sample(&sys->repl_input_rate, io_now_us(sys->io), sys->repl->uplink.bytes_in);
+    rate_sample(&sys->repl_output_rate, io_now_us(sys->io), sys->repl->replicas.bytes_out);
+    system_note_peak(sys);
+    sys->rss_bytes = process_resident_bytes();
+    memory_watch_tick(&sys->memory_watch, sys->rss_bytes);
+}
+
 void system_init(struct system *sys, const char *program, struct rng *rng) {
     rng_hex(rng, sys->run_id, 40);
     sys->run_id[40] = 0;
@@ -29,7 +38,7 @@ void system_init(struct system *sys, const char *program, struct rng *rng) {
     } else {
         sys->executable = mem_strdup(program ? program : "torc-server");
     }
-    system_sample(sys);
+    sample(sys);
 }
 
 void system_deinit(struct system *sys) {
@@ -38,8 +47,6 @@ void system_deinit(struct system *sys) {
     mem_free((char *)sys->executable);
 }
 
-static void finish_drain(struct system *sys); /* below, with the rest of the end */
-
 void system_note_peak(struct system *sys) {
     struct mem_account *account = sys->keyspace->account;
     mem_account_note_peak(account);
@@ -47,20 +54,9 @@ void system_note_peak(struct system *sys) {
     sys->peak_bytes = account->peak;
 }
 
-void system_sample(struct system *sys) {
-    if (sys->asked_by) system_shutdown_by_signal(sys, sys->asked_by, sys->asked_actions);
-    if (unlikely(shutdown_drain_active(&sys->drain)) && shutdown_drain_poll(&sys->drain)) finish_drain(sys);
-    rate_sample(&sys->ops_rate, io_now_us(sys->io), exec_stats(sys->exec)->commands);
-    rate_sample(&sys->repl_input_rate, io_now_us(sys->io), sys->repl->uplink.bytes_in);
-    rate_sample(&sys->repl_output_rate, io_now_us(sys->io), sys->repl->replicas.bytes_out);
-    system_note_peak(sys);
-    sys->rss_bytes = process_resident_bytes();
-    memory_watch_tick(&sys->memory_watch, sys->rss_bytes);
-}
-
 /* --- statistics --- */
 
-void system_reset_stats(void *system) {
+static void system_reset_stats(void *system) {
     struct system *sys = system;
     rate_reset(&sys->ops_rate);
     rate_reset(&sys->repl_input_rate);
@@ -276,4 +272,31 @@ const struct command_binding system_bindings[] = {
     {CMD_MODULE_LIST, cmd_module_list},
     {CMD_MODULE_HELP, cmd_module_help},
     COMMAND_BINDINGS_END,
+};
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, system_bindings, self);
+    exec_bind(exec, debug_bindings, self);
+    exec_bind(exec, memory_bindings, self);
+}
+
+static void tick(void *self, struct loop *loop) {
+    struct system *sys = self;
+    if (sys->asked_by) system_shutdown_by_signal(sys, sys->asked_by, sys->asked_actions);
+    if (unlikely(shutdown_drain_active(&sys->drain)) && shutdown_drain_poll(&sys->drain)) finish_drain(sys);
+    sample(sys);
+}
+
+static void session_gone(void *self, struct session *s) {
+    shutdown_drain_session_gone(&((struct system *)self)->drain, s);
+}
+
+const struct module system_module = {
+    .bind = bind_commands,
+    .info = info_sections_register,
+    .reset_stats = system_reset_stats,
+    .step[STAGE_TICK] = tick,
+    .session_gone = session_gone,
 };

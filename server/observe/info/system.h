@@ -59,7 +59,7 @@ struct system {
     struct memory_watch memory_watch;
     struct rate ops_rate, repl_input_rate, repl_output_rate;
     int64_t peak_bytes, peak_time_s; /* the peak of used_memory, and when it was first seen */
-    uint64_t rss_bytes;              /* sampled by system_sample */
+    uint64_t rss_bytes;              /* sampled at each tick */
     uint64_t startup_bytes;          /* used_memory of the empty server */
     uint64_t freed_at_reset, repl_errors_at_reset;
     /* Memory of all clients, and their number; registered by boot. */
@@ -73,8 +73,6 @@ void system_init(struct system *sys, const char *program, struct rng *rng);
 /* Warns if snapshots are configured and cannot be written. Call it once the data is loaded. */
 void system_check_dir(const struct system *sys);
 void system_deinit(struct system *sys);
-/* Every 100 ms. */
-void system_sample(struct system *sys);
 void system_note_peak(struct system *sys); /* of used_memory */
 
 /* Ends the server as SHUTDOWN with these options (enum shutdown_action) does, perhaps after a snapshot. NULL,
@@ -85,14 +83,13 @@ void system_shutdown_by_signal(struct system *sys, const char *signal, unsigned 
 /* That snapshot is done. */
 void system_shutdown_saved(struct system *sys, bool saved);
 
-/* The system's share of CONFIG RESETSTAT. */
-void system_reset_stats(void *system);
-
 /* INFO TIME LOLWUT SHUTDOWN; module: the system. */
 extern const struct command_binding system_bindings[];
 /* DEBUG; module: the system. */
 extern const struct command_binding debug_bindings[];
 /* MEMORY; module: the system. */
 extern const struct command_binding memory_bindings[];
+
+extern const struct module system_module; /* self: the system */
 
 #endif

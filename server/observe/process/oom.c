@@ -10,6 +10,8 @@
 #include "server/observe/process/oom.h"
 #include "common/base/num.h"
 #include "common/io/io_file.h"
+#include "server/keyspace/keyspace.h"
+#include "server/loop/loop.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -91,13 +93,8 @@ static const struct conf_option options[] = {
                     .flags = CONF_MULTI_ARG, .apply = apply),
 };
 
-void oom_register_options(struct oom *oom, struct conf *conf) {
+static void oom_register_options(void *oom, struct conf *conf) {
     conf_register(conf, options, CONF_COUNT(options), oom, oom);
-}
-
-void oom_take_role(struct oom *oom, bool follows) {
-    oom->follows = follows;
-    if (oom->in_force) bring_into_force(oom);
 }
 
 void oom_start(struct oom *oom, struct io *io, struct logger *log) {
@@ -105,3 +102,15 @@ void oom_start(struct oom *oom, struct io *io, struct logger *log) {
     oom->log = log;
     bring_into_force(oom);
 }
+
+/* --- the module --- */
+
+/* A replica has another score than a primary. */
+static void follow_role(void *self, struct loop *loop) {
+    struct oom *oom = self;
+    if (likely(oom->follows == loop->keyspace->follows)) return;
+    oom->follows = loop->keyspace->follows;
+    if (oom->in_force) bring_into_force(oom);
+}
+
+const struct module oom_module = {.options = oom_register_options, .step[STAGE_PROPAGATE] = follow_role};

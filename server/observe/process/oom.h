@@ -5,6 +5,7 @@
 #include "common/base/log.h"
 #include "common/conf/conf_types.h"
 #include "common/io/io.h"
+#include "server/module/module.h"
 
 struct oom {
     int mode;                      /* oom-score-adj, enum oom_mode of oom.c */
@@ -16,11 +17,9 @@ struct oom {
     int before;                    /* what it was before, put back when switched off */
 };
 
-/* Declares the options (before loading). oom is borrowed and outlives the conf. */
-void oom_register_options(struct oom *oom, struct conf *conf);
 /* Does what the configuration asks for; a kernel that refuses is logged. io and log are borrowed. */
 void oom_start(struct oom *oom, struct io *io, struct logger *log);
-/* Another role has another number. */
-void oom_take_role(struct oom *oom, bool follows);
+
+extern const struct module oom_module; /* self: the struct oom */
 
 #endif

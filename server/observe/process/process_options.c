@@ -69,10 +69,10 @@ static const struct conf_option table[] = {
                    .validate = actions_agree),
 };
 
-void server_options_register(struct server_options *options, struct logger *log, struct conf *conf) {
-    options->log = log;
+static void server_options_register(void *self, struct conf *conf) {
+    struct server_options *options = self;
     conf_register(conf, table, CONF_COUNT(table), options, options);
-    log_style_register_options(&log->style, conf);
+    log_style_register_options(&options->log->style, conf);
 }
 
 void server_options_apply_log(struct server_options *options) {
@@ -82,3 +82,11 @@ void server_options_apply_log(struct server_options *options) {
         log_open_syslog(options->log, options->syslog_ident ? options->syslog_ident : "redis",
                         options->syslog_facility);
 }
+
+/* --- the module --- */
+
+static void tell_supervisor(void *self) {
+    supervisor_stopping(&((struct server_options *)self)->supervisor);
+}
+
+const struct module process_module = {.options = server_options_register, .stop_begins = tell_supervisor};

@@ -7,6 +7,7 @@
 #include "common/service/monitoring.h"
 #include "common/service/supervisor.h"
 #include "common/view/live_view.h"
+#include "server/module/module.h"
 
 enum shutdown_action {
     SHUTDOWN_DEFAULT = 0,
@@ -36,9 +37,9 @@ struct server_options {
     struct logger *log;                          /* told of loglevel and logfile */
 };
 
-/* Before loading. */
-void server_options_register(struct server_options *options, struct logger *log, struct conf *conf);
 /* After loading: makes the logger follow them. */
 void server_options_apply_log(struct server_options *options);
+
+extern const struct module process_module; /* self: the struct server_options, whose `log` is set */
 
 #endif

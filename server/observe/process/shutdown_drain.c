@@ -8,14 +8,10 @@
 
 #define LINGER_US 200000
 
-static void session_gone(void *owner, struct session *s) {
+void shutdown_drain_session_gone(void *owner, struct session *s) {
     struct shutdown_drain *d = owner;
     for (int i = 0; i < d->count; i++)
         if (d->sessions[i] == s) d->sessions[i--] = d->sessions[--d->count];
-}
-
-void shutdown_drain_init(struct shutdown_drain *d) {
-    exec_on_session_gone(d->exec, session_gone, d);
 }
 
 void shutdown_drain_deinit(struct shutdown_drain *d) {

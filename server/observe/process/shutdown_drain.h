@@ -26,8 +26,8 @@ struct shutdown_drain {
     int count;
 };
 
-/* The caller has set the borrowed members. */
-void shutdown_drain_init(struct shutdown_drain *d);
+/* The owner of the struct sets its borrowed members before any of these is called. */
+void shutdown_drain_session_gone(void *owner, struct session *s);
 void shutdown_drain_deinit(struct shutdown_drain *d);
 /* Starts the drain. Returns false if there is nothing to wait for. */
 bool shutdown_drain_begin(struct shutdown_drain *d, unsigned actions);

@@ -37,7 +37,7 @@ static void drop(struct watcher *w) {
     mem_free_sized(w, sizeof(*w));
 }
 
-static void gone(void *owner, struct session *s) {
+void monitor_session_gone(void *owner, struct session *s) {
     struct watcher *w = watcher_of(owner, s);
     if (w) drop(w);
 }
@@ -134,7 +134,6 @@ void monitor_start(struct monitor *m, struct conf *conf, struct io *io, struct e
     exec_add_hook(x, &(struct exec_hook){
                          HOOK_MONITOR, m, is_watched, check, .sessions = SESSION_MONITOR,
                          .on = {[EXEC_STARTS] = before, [EXEC_BLOCKS] = show, [EXEC_FINISHED] = after}});
-    exec_on_session_gone(x, gone, m);
 }
 
 void monitor_deinit(struct monitor *m) {

@@ -18,6 +18,7 @@ struct monitor {
 void monitor_start(struct monitor *monitor, struct conf *conf, struct io *io, struct exec *x);
 /* Its sessions are gone by then. */
 void monitor_deinit(struct monitor *monitor);
+void monitor_session_gone(void *owner, struct session *s);
 
 /* MONITOR. Module: the monitor. */
 extern const struct command_binding monitor_bindings[];

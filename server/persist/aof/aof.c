@@ -12,6 +12,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/task.h"
+#include "server/loop/loop.h"
 #include "server/persist/aof/aof_int.h"
 #include "server/persist/aof/aof_load.h"
 #include "server/persist/aof/aof_rdb.h"
@@ -77,7 +78,8 @@ static const struct conf_option options[] = {
     CONF_OPT_BOOL("aof-disable-auto-gc", FIELD, disable_auto_gc, "no", .apply = apply_gc),
 };
 
-void aof_register_options(struct aof *a, struct conf *conf) {
+void aof_register_options(void *self, struct conf *conf) {
+    struct aof *a = self;
     conf_register(conf, options, CONF_COUNT(options), &a->conf, a);
 }
 
@@ -239,7 +241,7 @@ static struct exec_verdict gate_check(void *owner, struct call *call) {
 
 /* --- life --- */
 
-void aof_init(struct aof *a, const struct aof_parts *parts, struct info_registry *info) {
+void aof_init(struct aof *a, const struct aof_parts *parts) {
     a->parts = *parts;
     a->fd = -1;
     a->stats = (struct aof_stats){.last_rewrite_ok = true, .last_write_ok = true, .last_rewrite_s = -1};
@@ -260,7 +262,6 @@ void aof_init(struct aof *a, const struct aof_parts *parts, struct info_registry
     exec_add_hook(parts->exec,
                   &(struct exec_hook){HOOK_AOF_BACKPRESSURE, a, hold_is_active, .admit = exec_hold_writes});
     io_timer_init(&a->still, on_still);
-    if (info) aof_register_info(a, info);
 }
 
 /* Room that was not used goes. If that fails, readers pass over it. */
@@ -681,7 +682,8 @@ void aof_turn(struct aof *a) {
     aof_rewrite_turn(a);
 }
 
-bool aof_stop(struct aof *a) {
+bool aof_stop(void *self) {
+    struct aof *a = self;
     if (a->parts.io == NULL) return true;
     if (a->adoption) return aof_adoption_is_idle(a);
     if (a->load && a->state == AOF_LOADING) return aof_load_is_idle(a->load);
@@ -740,3 +742,44 @@ static void cmd_bgrewriteaof(struct call *call) {
 }
 
 const struct command_binding aof_bindings[] = {{CMD_BGREWRITEAOF, cmd_bgrewriteaof}, COMMAND_BINDINGS_END};
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    exec_bind(exec, aof_bindings, self);
+}
+
+static void note_buffers(void *self, struct loop *loop) {
+    struct aof *a = self;
+    a->parts.keyspace->journal_bytes = journal_memory(&a->journal);
+}
+
+static void write_beside_script(void *self, struct loop *loop) {
+    struct aof *a = self;
+    if (!a->journal.in_exec) journal_turn(&a->journal);
+}
+
+/* The clock is read only while there is an append-only file. */
+static void timed_turn(void *self, struct loop *loop) {
+    struct aof *a = self;
+    bool timed = a->state != AOF_OFF;
+    int64_t start_us = timed ? loop_clock_us(loop) : 0;
+    aof_turn(a);
+    if (timed) loop->stats.aof_usec_total += (uint64_t)(loop_clock_us(loop) - start_us);
+}
+
+static void trim_buffers(void *self, struct loop *loop) {
+    journal_trim(&((struct aof *)self)->journal);
+}
+
+const struct module aof_module = {
+    .options = aof_register_options,
+    .bind = bind_commands,
+    .info = aof_register_info,
+    .step = {[STAGE_BEGIN] = note_buffers,
+             [STAGE_BESIDE_SCRIPT] = write_beside_script,
+             [STAGE_BACKGROUND] = timed_turn,
+             [STAGE_TICK] = trim_buffers},
+    .stop = aof_stop,
+    .stop_phase = STOP_FILES,
+};

@@ -118,9 +118,9 @@ struct aof {
 };
 
 /* Declares the options, before loading. `a` is borrowed, zero-initialised, and outlives the conf. */
-void aof_register_options(struct aof *a, struct conf *conf);
-/* The modules are there; gates and INFO are registered. */
-void aof_init(struct aof *a, const struct aof_parts *parts, struct info_registry *info);
+void aof_register_options(void *self, struct conf *conf);
+/* The modules are there; adds its hooks. */
+void aof_init(struct aof *a, const struct aof_parts *parts);
 void aof_deinit(struct aof *a);
 /* Other servers may write the files from now on: this one ends. */
 void aof_let_go(struct aof *a);
@@ -145,7 +145,7 @@ void aof_note_point(struct aof *a);
 void aof_turn(struct aof *a);
 /* Writes what is left and closes; to be called in each turn until it returns true. What the disk refuses is
  * lost. */
-bool aof_stop(struct aof *a);
+bool aof_stop(void *self);
 
 /* All data was replaced by another's, which no file holds: it begins with a new base. Between two units. */
 void aof_begin_anew(struct aof *a);
@@ -158,5 +158,7 @@ void aof_reload(struct aof *a, struct call *call);
 
 /* BGREWRITEAOF; module: the aof. */
 extern const struct command_binding aof_bindings[];
+
+extern const struct module aof_module; /* self: the aof */
 
 #endif

@@ -38,7 +38,7 @@ static void write_memory(struct buf *out, void *module) {
     buf_printf(out, "mem_aof_buffer:%zu\r\n", journal_unwritten(&((const struct aof *)module)->journal));
 }
 
-void aof_register_info(struct aof *a, struct info_registry *registry) {
+void aof_register_info(void *a, struct info_registry *registry) {
     static const struct info_section section = {"persistence", "Persistence", INFO_DEFAULT,
                                                 INFO_RANK_PERSISTENCE + 50, write_info};
     static const struct info_section memory = {"memory", "Memory", INFO_DEFAULT, INFO_RANK_MEMORY + 50,

@@ -67,7 +67,7 @@ void aof_is_lost(struct aof *a);
 void aof_history_turn(struct aof *a);
 
 /* --- aof_info.c --- */
-void aof_register_info(struct aof *a, struct info_registry *registry);
+void aof_register_info(void *a, struct info_registry *registry);
 
 /* --- options --- */
 bool aof_apply_appendonly(void *owner, struct conf_error *err);

@@ -48,7 +48,7 @@ static void after_command(void *owner, const struct call *call) {
 
 /* --- connecting and acknowledging --- */
 
-static void gone(void *owner, struct session *s) {
+void replicas_session_gone(void *owner, struct session *s) {
     struct replicas *r = owner;
     struct replica *replica = s->replica;
     if (replica == NULL) return;
@@ -72,7 +72,6 @@ void replicas_init(struct replicas *r, const struct replicas_parts *parts) {
     r->alone_since_us = io_now_us(parts->io);
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_REPLICA_REPLIES, r, any_replica,
                                                    .on[EXEC_FINISHED] = after_command});
-    exec_on_session_gone(parts->exec, gone, r);
 }
 
 struct replica *replicas_of(struct replicas *r, struct session *s) {

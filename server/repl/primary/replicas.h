@@ -74,6 +74,7 @@ struct replicas {
 };
 
 void replicas_init(struct replicas *r, const struct replicas_parts *parts);
+void replicas_session_gone(void *owner, struct session *s);
 /* The session's replica struct, which is created on first use. */
 struct replica *replicas_of(struct replicas *r, struct session *s);
 /* Ends the handshake: the session is a replica from now on. */

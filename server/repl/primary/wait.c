@@ -140,7 +140,7 @@ void waits_fail_all(struct waits *w, const char *error) {
     }
 }
 
-static void session_gone(void *owner, struct session *s) {
+void waits_session_gone(void *owner, struct session *s) {
     struct waits *w = owner;
     int at = find(w, s);
     if (at >= 0) forget(w, at);
@@ -148,7 +148,6 @@ static void session_gone(void *owner, struct session *s) {
 
 void waits_init(struct waits *w, const struct waits_parts *parts) {
     w->parts = *parts;
-    exec_on_session_gone(parts->exec, session_gone, w);
 }
 
 void waits_deinit(struct waits *w) {

@@ -24,6 +24,7 @@ struct waits {
 };
 
 void waits_init(struct waits *w, const struct waits_parts *parts);
+void waits_session_gone(void *owner, struct session *s);
 void waits_deinit(struct waits *w);
 /* Call at the end of a turn. Replies to the sessions whose condition is now met. */
 void waits_turn(struct waits *w);

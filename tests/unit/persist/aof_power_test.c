@@ -75,7 +75,7 @@ static void boot(struct rig *r, const char *policy) {
     struct commit_gate *gate = exec_commit_gate(r->e.exec);
     gate->failed = note_failure;
     gate->owner = r;
-    aof_init(&r->aof, &parts, NULL);
+    aof_init(&r->aof, &parts);
     assert_true(aof_start(&r->aof));
 }
 

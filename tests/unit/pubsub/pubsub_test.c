@@ -28,7 +28,8 @@ static int rig_up(void **state) {
     struct rig *r = mem_zalloc(sizeof(*r));
     engine_init(&r->e);
     r->conf = conf_create("test", &r->e.log);
-    r->ps = pubsub_create(r->conf);
+    r->ps = pubsub_create();
+    pubsub_module.options(r->ps, r->conf);
     pubsub_start(r->ps, &r->e.keyspace, r->e.exec);
     exec_bind(r->e.exec, pubsub_bindings, r->ps);
     for (int i = 0; i < SESSIONS; i++)

@@ -29,7 +29,7 @@ static struct {
     struct session session;
     struct buf text;
     bool loading;
-    int reset_order[4], resets;
+    int resets;
     char folder[64], path[128];
 } f;
 
@@ -45,7 +45,8 @@ static int setup(void **state) {
     f.files = config_files_of(f.io);
     f.conf = conf_create("Torc", &f.logger);
     exec_register_options(&f.exec_conf, f.conf);
-    compat_options_register(&f.compat, f.conf, &f.files);
+    f.compat.files = &f.files;
+    compat_options_register(&f.compat, f.conf);
     repl_register_options(&f.repl, f.conf);
     config_commands_init(&f.config, f.conf, &f.files, &f.exec_conf);
     f.config.loading = &f.loading;
@@ -111,17 +112,14 @@ static void protected_options_ask_who_is_there(void **state) {
 }
 
 static void note_reset(void *owner) {
-    f.reset_order[f.resets++] = *(int *)owner;
+    ++*(int *)owner;
 }
 
-static void resetstat_reaches_all(void **state) {
-    int first = 1, second = 2;
-    config_on_resetstat(&f.config, note_reset, &first);
-    config_on_resetstat(&f.config, note_reset, &second);
+static void resetstat_calls_back(void **state) {
+    config_on_resetstat(&f.config, note_reset, &f.resets);
     assert_string_equal(run(CMD_CONFIG_RESETSTAT, (const char *const[]){"config", "resetstat", NULL}),
                         "+OK|");
-    assert_int_equal(f.resets, 2);
-    assert_int_equal(f.reset_order[0] * 10 + f.reset_order[1], 12);
+    assert_int_equal(f.resets, 1);
 }
 
 static void help_lists_subcommands(void **state) {
@@ -172,7 +170,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         T(get_and_set),
         T(protected_options_ask_who_is_there),
-        T(resetstat_reaches_all),
+        T(resetstat_calls_back),
         T(help_lists_subcommands),
         T(a_rewrite_goes_through_the_door),
     };

@@ -2,7 +2,7 @@
  * changes no result. */
 #include "common/base/clock.h"
 #include "server/keyspace/background/compactor.h"
-#include "server/loop.h"
+#include "server/loop/loop.h"
 #include "tests/unit/support/test.h"
 
 static struct loop turn_that_took(int64_t us) {

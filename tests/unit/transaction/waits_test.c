@@ -59,6 +59,7 @@ static int up(void **state) {
     list_init(&f->repl.replicas.all);
     f->repl.replicas.parts.stream = &f->repl.stream;
     f->queue = lock_queue_create(&(struct lock_queue_parts){io, f->ks, f->e.exec, &f->persist, &f->guard});
+    exec_on_session_gone(f->e.exec, lock_queue_forget_session, f->queue);
     f->waits = safe_waits_create(io, &f->guard);
     session_init(&f->client, 77, keyspace_database(f->ks, 0), &f->e.pool, NULL, 0);
     lock_queue_turn_begin(f->queue);

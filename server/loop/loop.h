@@ -4,6 +4,7 @@
 
 #include "common/metrics/info.h"
 #include "common/metrics/rate.h"
+#include "server/module/module.h"
 #include <stdint.h>
 
 struct compactor;
@@ -30,6 +31,7 @@ struct loop {
     struct keyspace *keyspace; /* borrowed, as is exec */
     struct exec *exec;
     struct compactor *compactor; /* borrowed; set by boot */
+    const bool *saving;          /* the same: the final snapshot is being saved, so no data may change */
     struct {
         int64_t ended_us, took_us;
         int percent;             /* its share of the thread */
@@ -82,6 +84,9 @@ void loop_background(struct loop *loop);
 /* Background work outside loop_background has run since `begun_us`. `kind` may become the turn's name. */
 void loop_note_slice(struct loop *loop, const char *kind, int64_t begun_us);
 
+/* For timing such work: the machine's clock, or 0 under simulation. */
+int64_t loop_clock_us(const struct loop *loop);
+
 /* Each 100 ms: the rates of INFO. */
 void loop_sample(struct loop *loop, int64_t now_us);
 /* A timer of the server's own took so long. */
@@ -89,7 +94,6 @@ static inline void loop_cron_took(struct loop *loop, int64_t took_us) {
     if (took_us > 0) loop->stats.cron_usec_total += (uint64_t)took_us;
 }
 
-void loop_register_info(struct loop *loop, struct info_registry *registry);
-void loop_reset_stats(struct loop *loop);
+extern const struct module loop_module; /* self: the loop */
 
 #endif

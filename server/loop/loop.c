@@ -27,7 +27,7 @@
  * Compaction gets the share of the time that it asks for, busy or idle: a pause follows each of its slices.
  * Compaction and compression only join a turn that has done little else. Otherwise their slice gets a turn of
  * its own, so that the replies leave before it. */
-#include "server/loop.h"
+#include "server/loop/loop.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/num.h"
@@ -156,6 +156,10 @@ static int64_t note_slice(struct loop *loop, const char *kind, int64_t *now_us) 
 
 void loop_note_slice(struct loop *loop, const char *kind, int64_t begun_us) {
     loop_cron_took(loop, note_slice(loop, kind, &begun_us));
+}
+
+int64_t loop_clock_us(const struct loop *loop) {
+    return loop->measured ? clock_monotonic_us() : 0;
 }
 
 enum urgent { KEYS, EXPIRE, EVICT, FREE, URGENT_KINDS };
@@ -383,7 +387,8 @@ static void write_active_time(struct buf *out, void *module) {
                (double)((struct loop_stats *)module)->turn_usec_total / 1e6);
 }
 
-void loop_register_info(struct loop *loop, struct info_registry *registry) {
+static void loop_register_info(void *self, struct info_registry *registry) {
+    struct loop *loop = self;
     static const struct info_section section = {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 50,
                                                 write_fields};
     static const struct info_section debug = {"debug", "Debug", INFO_BY_NAME, INFO_RANK_DEBUG,
@@ -395,10 +400,13 @@ void loop_register_info(struct loop *loop, struct info_registry *registry) {
     info_register(registry, &debug, &loop->stats);
 }
 
-void loop_reset_stats(struct loop *loop) {
+static void loop_reset_stats(void *self) {
+    struct loop *loop = self;
     info_reset_fields(fields, INFO_COUNT(fields), &loop->stats);
     info_reset_fields(debug_fields, INFO_COUNT(debug_fields), &loop->stats);
     rate_reset(&loop->turns_rate);
     rate_reset(&loop->usec_rate);
     loop->stats.turn_max_command = "";
 }
+
+const struct module loop_module = {.info = loop_register_info, .reset_stats = loop_reset_stats};
