@@ -18,6 +18,8 @@ PYTHON ?= python3
 PREFIX ?= /usr/local
 OUT := build/$(BUILD)
 GEN := $(OUT)/gen
+# Where deps/pinned puts the versions of programs that the checks expect, if the system has others.
+export PATH := $(CURDIR)/build/pinned/bin:$(PATH)
 
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
@@ -337,6 +339,11 @@ test-full: ## all the tests that make test leaves out: the release build, saniti
 test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root and the package mirror
 	@deps/install build test released package test-package
 	@pytest-3 tests/package $(ARGS)
+
+.PHONY: test-fresh
+test-fresh: ## make run and make test in fresh Debian 12 and 13 trees; needs root (DEBIAN=13 STEPS="run check" for a part)
+	@deps/install build test test-fresh
+	@tests/package/fresh $(addprefix --debian ,$(DEBIAN)) $(STEPS)
 
 .PHONY: unit
 unit: ## unit tests (ONLY=word for those whose name contains it)

@@ -35,12 +35,12 @@ class Tree:
         self.folder, self.init = pathlib.Path(folder), None
 
     @classmethod
-    def bootstrap(cls, folder):
-        """The Debian release of the Dockerfile, from the mirror that this machine's apt uses."""
-        release = re.search(r"debian:(\w+)", dict(dockerfile_stages()[0])["FROM"])[1]
+    def bootstrap(cls, folder, release=None, packages=PACKAGES):
+        """By default the Debian release of the Dockerfile, from the mirror that this machine's apt uses."""
+        release = release or re.search(r"debian:(\w+)", dict(dockerfile_stages()[0])["FROM"])[1]
         mirrors = output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
         assert mirrors, "apt knows no Debian mirror; run apt-get update"
-        output("debootstrap", "--variant=minbase", "--include=" + PACKAGES, release, folder, mirrors[0])
+        output("debootstrap", "--variant=minbase", "--include=" + packages, release, folder, mirrors[0])
         (folder / "etc/dpkg/dpkg.cfg.d/quick").write_text("force-unsafe-io\n")  # the tree need not survive a power cut
         return cls(folder)
 
@@ -55,15 +55,27 @@ class Tree:
         self.path(folder).mkdir(parents=True, exist_ok=True)
         shutil.copy(source, self.path(folder))
 
+    def add_source(self, folder, *clone_options):
+        """A clone of the repository, with the files as they are now."""
+        output("git", "clone", "--no-checkout", *clone_options, "file://%s" % ROOT, self.path(folder))
+        output("git", "reset", "--quiet", cwd=self.path(folder))
+        output("sh", "-c", 'git ls-files -zco --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"',
+               self.path(folder), cwd=ROOT)
+
     def nspawn(self, *options):
         return ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--link-journal=no", "--console=pipe",
                 "--directory", self.folder, *options]
 
-    def run_online(self, script, folder="/"):
-        """Runs a script in the tree, which is not booted, with this machine's network. No service starts."""
+    def online(self, folder, *options):
+        """The words that run a command in the tree, which is not booted, with this machine's network. No service starts."""
         settings = ["--setenv=%s=%s" % item for item in ENVIRONMENT.items()]
         settings += ["--setenv=" + name for name in os.environ if name.lower().endswith("_proxy")]
-        return output(*self.nspawn("--bind-ro=/etc/hosts", "--chdir", folder, *settings), "sh", "-ec", script)
+        if os.environ.get("NODE_EXTRA_CA_CERTS"):  # npm needs these certificates behind a proxy that ends TLS
+            settings += ["--bind-ro=%s:/run/ca.crt" % os.environ["NODE_EXTRA_CA_CERTS"], "--setenv=NODE_EXTRA_CA_CERTS=/run/ca.crt"]
+        return self.nspawn("--bind-ro=/etc/hosts", "--chdir", folder, *settings, *options)
+
+    def run_online(self, script, folder="/"):
+        return output(*self.online(folder), "sh", "-ec", script)
 
     @contextlib.contextmanager
     def started(self, log_path, *arguments):

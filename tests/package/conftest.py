@@ -7,7 +7,7 @@ import tempfile
 import pytest
 
 from lib import ROOT
-from lib.debian_tree import Tree, dockerfile_stages, output
+from lib.debian_tree import Tree, dockerfile_stages
 
 
 @pytest.fixture(name="folder", scope="session")
@@ -30,9 +30,7 @@ def package_fixture(folder, fresh):
         return pathlib.Path(os.environ["TORC_DEB"]).resolve()
     tree, stage = fresh.copy(folder / "build"), dockerfile_stages()[0]
     source = dict(stage)["WORKDIR"]
-    output("git", "clone", "--depth=1", "file://%s" % ROOT, tree.path(source))
-    output("sh", "-c", 'git ls-files -zco --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"',
-           tree.path(source), cwd=ROOT)
+    tree.add_source(source, "--depth=1")
     for instruction, argument in stage:
         if instruction == "RUN":
             tree.run_online(argument, source)
