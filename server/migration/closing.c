@@ -1,5 +1,6 @@
 /* Decides from the keyspace's records, and tells the lock queue through the keyspace (see closing.h). */
 #include "server/migration/closing.h"
+#include "common/base/panic.h"
 #include "server/keyspace/state/txn_records.h"
 #include <stdio.h>
 
@@ -63,6 +64,11 @@ void closing_apply(struct closing *c, const struct migration_parts *parts, bool 
     struct txn_table *txn = &parts->keyspace->txn;
     txn->closed_slots = c->move_id ? &c->slots : NULL;
     txn->commits_closed = (c->move_id || frozen) && moves_last_slots(parts);
+}
+
+void closing_note_freeze(struct closing *c, const struct migration_parts *parts) {
+    must(record_in_the_way(parts) == NULL);
+    c->frozen_at = safety_present_point(parts->guard);
 }
 
 bool closing_is_safe(const struct closing *c, const struct migration_parts *parts) {

@@ -19,8 +19,8 @@ struct closing {
     uint64_t caught_up_id; /* the last move whose target has caught up, which it did at this point and time */
     struct write_point caught_up_at;
     int64_t caught_up_us;
-    const char *obstacle;         /* why the wait is long; a constant, or NULL */
-    struct write_point frozen_at; /* set by the caller */
+    const char *obstacle; /* why the wait is long; a constant, or NULL */
+    struct write_point frozen_at;
 };
 
 /* Call at each update of the source. `sending`: the target fetches the slots, which are not frozen yet.
@@ -29,6 +29,8 @@ bool closing_update(struct closing *c, const struct migration_parts *parts, bool
 /* Call next, or alone in a server that is not the primary. `frozen`: the slots are frozen for a move that is
  * not decided yet. */
 void closing_apply(struct closing *c, const struct migration_parts *parts, bool frozen);
+/* Call when the slots are frozen, which closing_update has just allowed. */
+void closing_note_freeze(struct closing *c, const struct migration_parts *parts);
 /* Whether the journal is safe up to the freeze. If not, asks for that. */
 bool closing_is_safe(const struct closing *c, const struct migration_parts *parts);
 /* Adds the reason of a long wait. */

@@ -161,6 +161,7 @@ static void forward(void *owner, unsigned slot, int db_index, const struct slice
         x->error = "the source changed a key after it had frozen the slots";
         return;
     }
+    must(is_forwarded(x, slot));
     struct copy_queue *queue = slot == x->slot ? &x->deferred : &x->queue;
     if (queue == &x->queue) encoder_end_batch(&x->encoder);
     copy_queue_select(queue, db_index);
@@ -218,6 +219,7 @@ static bool slot_is_empty(const struct keyspace *ks, unsigned slot) {
 }
 
 static void end_slot(struct export *x) {
+    must(!x->encoder.walking); /* the deferred writes follow the whole slot */
     copy_queue_splice(&x->queue, &x->deferred);
     x->slot = slot_set_next(&x->move.slots, x->slot + 1);
     if (x->slot < SLOTS_COUNT) return;
@@ -306,8 +308,13 @@ bool export_is_caught_up(const struct export *x) {
 
 void export_finish(struct export *x) {
     if (x->finished || x->error || x->slot < SLOTS_COUNT) return;
+    must(!x->encoder.walking && copy_queue_bytes(&x->deferred) == 0);
     copy_state_put(x->parts->keyspace, &x->state_sent, &x->queue);
     x->finished = true;
+}
+
+bool export_is_finished(const struct export *x) {
+    return x->finished;
 }
 
 void export_reply(struct export *x, struct resp_writer *reply) {

@@ -33,6 +33,7 @@ void export_note_progress(struct export *x, uint64_t applied, uint64_t backlog);
 bool export_is_caught_up(const struct export *x);
 /* Call once the slots can no longer change. The stream then ends. */
 void export_finish(struct export *x);
+bool export_is_finished(const struct export *x);
 /* Answers the target's request with the next bytes. */
 void export_reply(struct export *x, struct resp_writer *reply);
 

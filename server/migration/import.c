@@ -23,6 +23,7 @@
 
 static __attribute__((format(printf, 3, 4))) void end_as(struct import *im, enum import_state state,
                                                          const char *format, ...) {
+    must(state == IMPORT_FAILED || state == IMPORT_REFUSED);
     if (!import_is_running(im)) return;
     va_list args;
     va_start(args, format);
@@ -211,6 +212,7 @@ static uint64_t backlog_of(const struct import *im) {
 static void request(struct import *im) {
     char id[24], applied[24], backlog[24];
     snprintf(id, sizeof(id), "%" PRIu64, im->move.id);
+    must(im->requests < REQUESTS_MAX && (im->state == IMPORT_CONNECTING || im->state == IMPORT_FETCHING));
     if (im->requests++ == 0) im->asked_us = io_now_us(im->parts->io);
     if (im->state == IMPORT_CONNECTING) {
         resp_client_send(&im->link, on_begin_reply, im, "CLUSTER", "FETCHSLOTS", id, NULL);
@@ -257,6 +259,7 @@ static void clear(struct import *im) {
 }
 
 static void check_end(struct import *im) {
+    must(im->state == IMPORT_FETCHING && im->has_end && !im->decoder.error[0]);
     bool same_digest =
         copy_digest_result(&im->digest, im->parts->keyspace, &im->move.slots) == im->final_digest;
     if (rule_copy_is_complete(im->decoder.applied, im->final_offset, same_digest))

@@ -41,6 +41,7 @@ static bool may_write(const struct migration *m) {
 }
 
 static void write_mark(struct migration *m, const struct move_mark *mark) {
+    must(may_write(m));
     move_mark_write(m->parts.keyspace, mark);
     unit_end(m->parts.keyspace, NULL);
     m->marked = safety_present_point(m->parts.guard);
@@ -128,6 +129,7 @@ static void write_record_version(struct migration *m) {
 
 static void drop_keys(struct migration *m) {
     struct keyspace *ks = m->parts.keyspace;
+    must(m->dropping == DROP_MOVED_KEYS || m->import.state == IMPORT_IDLE);
     if (m->dropping == DROP_MOVED_KEYS && m->drop_total && m->drop.dropped == 0 &&
         ks->move_mark.record_version != m->parts.guard->record.version)
         write_record_version(m);
@@ -192,7 +194,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
                                        dropped && copies_on_linked_replicas(&m->parts, m->marked) && saved};
     struct move_source_step step = move_source_step(&g->record, g->group, &in);
     m->may_send = step.may_send;
-    if (step.frozen_id != m->frozen_id) m->closing.frozen_at = safety_present_point(m->parts.guard);
+    if (step.frozen_id && step.frozen_id != m->frozen_id) closing_note_freeze(&m->closing, &m->parts);
     m->frozen_id = step.frozen_id;
     bool frozen = step.phase == PHASE_FROZEN;
     closing_apply(&m->closing, &m->parts, frozen);
@@ -202,6 +204,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
 
     bool came_back = move->state == MOVE_DONE && is_own_group(m, move->source) && has_keys;
     if (came_back && m->dropping == DROP_NOTHING) drop_returned_keys(m);
+    must(!step.drop || (move->state != MOVE_COPY && m->export == NULL));
     if (step.drop && m->dropping != DROP_UNUSED_COPY)
         set_dropping(m, DROP_MOVED_KEYS, move->id, &move->slots);
     if (step.phase != PHASE_NONE) {
@@ -222,6 +225,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
 static void begin_import(struct migration *m) {
     const struct move *move = move_of(m);
     struct move_mark mark = m->parts.keyspace->move_mark;
+    must(move_is_active(move) && mark.copy_id == 0 && mark.live_id != move->id);
     mark.copy_id = move->id;
     mark.complete = false;
     mark.slots = move->slots;
@@ -253,6 +257,9 @@ static void end_import_if_over(struct migration *m) {
 static void go_live(struct migration *m) {
     struct keyspace *ks = m->parts.keyspace;
     unsigned slots = slot_set_count(&ks->move_mark.slots);
+    must(ks->move_mark.complete && ks->move_mark.copy_id == move_of(m)->id);
+    must(move_of(m)->state != MOVE_COPY &&
+         move_of(m)->state != MOVE_ABORTED); /* the sentinels have committed */
     m->stats.slots_received += slots;
     log_notice(m->parts.log, "Slot move %" PRIu64 ": serving %u new slots", ks->move_mark.copy_id, slots);
     write_mark(m, &(struct move_mark){.live_id = ks->move_mark.copy_id,
@@ -361,7 +368,10 @@ static void update_primary(struct migration *m) {
     if (m->parts.keyspace->move_mark.record_version > g->record.version && may_write(m))
         write_record_version(m);
     uint64_t stored_version = copies_record_version(&m->parts);
+    bool was_finished = m->export && export_is_finished(m->export);
     bool arriving = update_target(m, stored_version), leaving = update_source(m, stored_version);
+    /* The stream ends only while commands for its slots are held. */
+    must(leaving || was_finished || m->export == NULL || !export_is_finished(m->export));
     if (arriving)
         set_moving(m, CLUSTER_ARRIVING, move_of(m)->id);
     else

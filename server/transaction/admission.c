@@ -44,6 +44,12 @@ void key_list_deinit(struct key_list *list) {
     *list = (struct key_list){0};
 }
 
+bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks) {
+    for (size_t i = 0; i < list->count; i++)
+        if (txn_lock_of(ks, list->keys[i].db, list->keys[i].name)) return true;
+    return false;
+}
+
 bool admission_owns_keys(struct keyspace *ks, const struct key_list *list) {
     for (size_t i = 0; i < list->count; i++) {
         const struct txn_key *key = &list->keys[i];

@@ -21,6 +21,8 @@ void key_fields_put(struct buf *fields, const struct txn_key *keys, size_t count
  */
 bool key_list_index(struct key_list *list, const struct keyspace *ks);
 void key_list_deinit(struct key_list *list);
+/* Whether any of the keys is locked. */
+bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks);
 
 #define ADMISSION_MOVING_ERROR "TRYAGAIN Slots of the transaction are being moved. Nothing was executed"
 bool admission_owns_keys(struct keyspace *ks, const struct key_list *list);

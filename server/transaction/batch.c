@@ -111,6 +111,7 @@ void batch_take_replies(struct batch *b, size_t shard, struct slice body) {
 
 static void write_record(const struct batch *b) {
     struct buf payload = {0};
+    must(b->parts->keyspace->unit.in_exec); /* so the record and the writes reach the journal together */
     fields_put_number(&payload, b->shard_count);
     for (size_t i = 0; i < b->shard_count; i++) {
         fields_put_bytes(&payload, slice_of(b->shards[i].link->group));
@@ -178,6 +179,7 @@ static void execute_pops(const struct batch *b, struct txn_request *first) {
 }
 
 void batch_execute(struct batch *b) {
+    must(b->stage == BATCH_EXECUTING && b->voted == b->shard_count);
     work_unit_begin(b->parts->work);
     FOR_WORKS(r, b) {
         if (b->pops)
@@ -195,6 +197,9 @@ void batch_execute(struct batch *b) {
 
 void batch_reply(struct batch *b) {
     size_t repetition = 0;
+    must(b->stage == BATCH_COMMITTING);
+    for (size_t i = 0; i < b->shard_count; i++)
+        must(b->shards[i].confirmed);
     BATCH_FOR_REQUESTS(r, b) {
         if (b->pops)
             request_succeed(r, batch_request_after(b, NULL)->work, repetition++);

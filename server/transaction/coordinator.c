@@ -42,7 +42,30 @@ static struct txn_request *first_request(const struct batch *b) {
     return batch_request_after(b, NULL);
 }
 
+static void set_stage(struct batch *b, enum batch_stage stage) {
+    static const unsigned successors[BATCH_FORGETTING + 1] = {
+        [BATCH_FORMING] = 1 << BATCH_PREPARING | 1 << BATCH_SECURING, /* the second: from a commit record */
+        [BATCH_PREPARING] = 1 << BATCH_QUEUED,
+        [BATCH_QUEUED] = 1 << BATCH_LOADING | 1 << BATCH_EXECUTING,
+        [BATCH_LOADING] = 1 << BATCH_EXECUTING,
+        [BATCH_EXECUTING] = 1 << BATCH_SECURING,
+        [BATCH_SECURING] = 1 << BATCH_COMMITTING,
+        [BATCH_COMMITTING] = 1 << BATCH_FORGETTING,
+    };
+    must(successors[b->stage] >> stage & 1);
+    b->stage = stage;
+}
+
+static bool has_commit_record(const struct batch *b) {
+    return txn_record_find(b->parts->keyspace, TXN_COMMIT, buf_slice(&b->id)) != NULL;
+}
+
+static bool may_abort(const struct batch *b) {
+    return b->stage <= BATCH_LOADING || (b->read_only && b->stage != BATCH_EXECUTING);
+}
+
 static void send_to(const struct batch *b, size_t shard, enum message_type type, struct slice body) {
+    must(shard < b->shard_count && !b->shards[shard].confirmed);
     const struct batch_shard *to = &b->shards[shard];
     shard_link_send(to->link, &(struct message){type, to->vote_epoch, buf_slice(&b->id), body});
 }
@@ -72,16 +95,12 @@ static void end(struct batch *b) {
     set_slicing(b, false);
     unlock_own_keys(b);
     drop_requests(b);
-    if (b->id.len) map_remove(&b->coordinator->by_id, buf_slice(&b->id));
+    if (b->stage != BATCH_FORMING) map_remove(&b->coordinator->by_id, buf_slice(&b->id));
     batch_destroy(b);
 }
 
-static bool may_abort(const struct batch *b) {
-    return b->stage <= BATCH_LOADING || (b->read_only && b->stage != BATCH_EXECUTING);
-}
-
 static void abort_batch(struct batch *b) {
-    must(may_abort(b));
+    must(may_abort(b) && !has_commit_record(b));
     for (size_t i = 0; b->stage != BATCH_FORMING && i < b->shard_count && i <= b->voted; i++)
         if (!b->shards[i].confirmed) send_to(b, i, MESSAGE_ABORT, SLICE(""));
     end(b);
@@ -109,12 +128,19 @@ static void abort_and_fail(struct batch *b, struct slice error) {
     abort_and_retry(b, error);
 }
 
+/* A request with watches is alone in its batch. */
+static void abort_because_watch_failed(struct batch *b) {
+    BATCH_FOR_REQUESTS(r, b) request_fail_watch(r);
+    abort_batch(b);
+}
+
 /* --- the second phase --- */
 
 static void on_forget_turn(struct lock_request *request, enum lock_outcome outcome) {
     struct batch *b = LIST_OWNER(request, struct batch, turn);
     struct keyspace *ks = b->parts->keyspace;
     const struct txn_record *record = txn_record_find(ks, TXN_COMMIT, buf_slice(&b->id));
+    must(b->stage == BATCH_FORGETTING && outcome != LOCK_STUCK);
     if (outcome == LOCK_GRANTED && record) {
         txn_record_drop(ks, record);
         unit_end(ks, NULL);
@@ -130,7 +156,7 @@ static void finish_if_confirmed(struct batch *b) {
         end(b);
         return;
     }
-    b->stage = BATCH_FORGETTING;
+    set_stage(b, BATCH_FORGETTING);
     b->turn = (struct lock_request){.purpose = LOCK_TO_FINISH, .turn = on_forget_turn};
     lock_queue_enter(b->parts->lock_queue, &b->turn);
 }
@@ -145,6 +171,7 @@ static void take_confirmation(struct batch *b, size_t shard, bool held_lock) {
 }
 
 static void send_commit(const struct batch *b, size_t shard) {
+    must(b->stage == BATCH_COMMITTING && !b->safe.waiting);
     send_to(b, shard, MESSAGE_COMMIT, buf_slice(&b->shards[shard].writes));
 }
 
@@ -152,14 +179,16 @@ static void send_commit(const struct batch *b, size_t shard) {
 static void on_record_safe(struct safe_wait *wait, bool safe) {
     struct batch *b = LIST_OWNER(wait, struct batch, safe);
     if (!safe) return;
-    b->stage = BATCH_COMMITTING;
+    set_stage(b, BATCH_COMMITTING);
     for (size_t i = 0; i < b->shard_count; i++)
         send_commit(b, i);
     finish_if_confirmed(b);
 }
 
+/* The wait covers what is in the journal now, so the commit record must be there. */
 static void commit_when_safe(struct batch *b) {
-    b->stage = BATCH_SECURING;
+    must(b->read_only || b->shard_count == 0 || has_commit_record(b));
+    set_stage(b, BATCH_SECURING);
     b->since_us = now_us(b->coordinator);
     b->safe.done = on_record_safe;
     safe_wait_begin(b->parts->safe_waits, &b->safe, b->own_keys.keys, b->own_keys.count);
@@ -190,7 +219,7 @@ static bool admit(struct batch *b) {
     else if (parts->service != SERVICE_NORMAL)
         abort_and_retry(b, SLICE(HANDOVER_ERROR));
     else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
-        abort_and_fail(b, SLICE(""));
+        abort_because_watch_failed(b);
     else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys))
         abort_and_retry(b, SLICE(ADMISSION_MOVING_ERROR));
     else
@@ -217,18 +246,20 @@ static bool load_at_once(struct batch *b) {
     if (progress == WORK_AGAIN) {
         txn_lock(b->parts->keyspace, buf_slice(&b->id), SLICE(""), b->own_keys.keys, b->own_keys.count,
                  false);
-        b->stage = BATCH_LOADING;
+        set_stage(b, BATCH_LOADING);
     }
     return progress == WORK_DONE;
 }
 
 static void on_execute_turn(struct lock_request *request, enum lock_outcome outcome) {
     struct batch *b = LIST_OWNER(request, struct batch, turn);
+    must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
     if (outcome != LOCK_GRANTED || !admit(b)) return;
+    must_slow(b->loaded || !key_list_has_lock(&b->own_keys, b->parts->keyspace));
     if ((b->request_count == 1 || b->pops) && !b->loaded && !load_at_once(b)) return;
     unlock_own_keys(b);
-    b->stage = BATCH_EXECUTING;
+    set_stage(b, BATCH_EXECUTING);
     if (work_runs_scripts(first_request(b)->work))
         exec_run_yielding(b->parts->exec, execute, b);
     else
@@ -254,8 +285,9 @@ void coordinator_work(struct coordinator *c) {
 /* --- the first phase --- */
 
 static void prepare_next(struct batch *b) {
+    must(b->stage == BATCH_PREPARING && b->request_count > 0);
     if (b->voted == b->shard_count) {
-        b->stage = BATCH_QUEUED;
+        set_stage(b, BATCH_QUEUED);
         batch_collect_own_keys(b);
         await_execution(b, b->own_keys.count);
         return;
@@ -287,7 +319,7 @@ static void take_vote(struct batch *b, const struct message *m) {
         prepare_next(b);
         break;
     case MESSAGE_RETRY: abort_and_retry(b, m->body); break;
-    case MESSAGE_CHANGED: abort_and_fail(b, SLICE("")); break;
+    case MESSAGE_CHANGED: abort_because_watch_failed(b); break;
     case MESSAGE_REFUSED: take_refusal(b, m->body); break;
     default: break;
     }
@@ -297,17 +329,19 @@ static void add_running(struct coordinator *c, struct batch *b) {
     b->coordinator = c;
     list_remove(&b->link);
     list_append(&c->running, &b->link);
-    map_put(&c->by_id, buf_slice(&b->id), b);
+    const struct batch *with_same_id = map_put(&c->by_id, buf_slice(&b->id), b);
+    must(with_same_id == NULL);
 }
 
 static void begin(struct coordinator *c, struct batch *b) {
     const struct guard *g = c->parts->guard;
+    must(guard_is_primary(g));
     transaction_id_put(&b->id, g->group->name, g->epoch, g->parts.run_id, ++c->counter);
     batch_seal(b);
     add_running(c, b);
     c->parts->stats->batches++;
     b->since_us = now_us(c);
-    b->stage = BATCH_PREPARING;
+    set_stage(b, BATCH_PREPARING);
     prepare_next(b);
 }
 
@@ -329,6 +363,7 @@ void coordinator_add(struct coordinator *c, struct txn_request *r) {
         b->coordinator = c;
         list_append(&c->forming, &b->link);
     }
+    must(b->stage == BATCH_FORMING && (b->request_count == 0 || r->watchers.len == 0));
     list_append(&b->requests, &r->link);
     if (++b->request_count == BATCH_REQUESTS_MAX) b->open = false;
 }

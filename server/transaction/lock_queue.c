@@ -236,6 +236,7 @@ static void visit_session(struct lock_queue *q, struct lock_waiter *w) {
 
 static void give_turn(struct lock_queue *q, struct lock_waiter *w, enum lock_outcome outcome) {
     struct lock_request *r = w->request;
+    must(!q->keyspace->unit.in_exec);
     remove_waiter(q, w);
     r->turn(r, outcome);
 }

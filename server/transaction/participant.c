@@ -10,6 +10,7 @@
 #include "server/transaction/participant.h"
 #include "common/base/budget.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "server/transaction/admission.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
@@ -20,7 +21,7 @@
 #define INVALID_ERROR  "ERR A shard cannot read its part of the transaction, or lacks one of its databases"
 #define OUTDATED_ERROR "TRYAGAIN The shards have different records of the deployment. Nothing was executed"
 
-enum job_stage { QUEUED, LENDING, VOTING, BUILDING, APPLYING, CONFIRMING, UNLOCKING, DAMAGED };
+enum job_stage { NEW, QUEUED, LENDING, VOTING, BUILDING, APPLYING, CONFIRMING, UNLOCKING, DAMAGED };
 
 struct job {
     struct link link;
@@ -59,6 +60,15 @@ static bool is_sliced(enum job_stage stage) {
 }
 
 static void set_stage(struct job *job, enum job_stage stage) {
+    static const unsigned successors[DAMAGED + 1] = {
+        [NEW] = 1 << QUEUED | 1 << BUILDING | 1 << CONFIRMING | 1 << UNLOCKING,
+        [QUEUED] = 1 << LENDING,
+        [LENDING] = 1 << VOTING | 1 << UNLOCKING,
+        [VOTING] = 1 << UNLOCKING,
+        [BUILDING] = 1 << APPLYING | 1 << DAMAGED,
+        [APPLYING] = 1 << CONFIRMING,
+    };
+    must(successors[job->stage] >> stage & 1);
     job->participant->slicing += (unsigned)is_sliced(stage) - (unsigned)is_sliced(job->stage);
     job->stage = stage;
 }
@@ -74,13 +84,14 @@ static struct job *job_create(struct participant *p, struct shard_peer *peer, st
     job->id = (struct slice){job->message.ptr, id.len};
     job->body.rest = (struct slice){job->message.ptr + id.len, body.len};
     list_append(&p->jobs, &job->link);
-    map_put(&p->by_id, id, job);
+    const struct job *with_same_id = map_put(&p->by_id, id, job);
+    must(with_same_id == NULL);
     return job;
 }
 
 static void job_destroy(struct job *job) {
     struct participant *p = job->participant;
-    set_stage(job, QUEUED);
+    p->slicing -= is_sliced(job->stage);
     lock_queue_leave(p->parts->lock_queue, &job->turn);
     safe_wait_cancel(&job->safe);
     map_remove(&p->by_id, job->id);
@@ -97,6 +108,9 @@ static void job_destroy(struct job *job) {
 
 static void tell(const struct job *job, enum message_type type, struct slice body) {
     uint64_t epoch = job->participant->parts->guard->epoch;
+    /* These answers are promises, and leave only after the wait for a safe journal. */
+    if (type == MESSAGE_VOTE || type == MESSAGE_APPLIED || type == MESSAGE_UNKNOWN)
+        must(job->stage == (type == MESSAGE_VOTE ? VOTING : CONFIRMING) && !job->safe.waiting);
     if (job->peer) peer_send(job->peer, &(struct message){type, epoch, job->id, body});
 }
 
@@ -112,6 +126,7 @@ static void on_safe(struct safe_wait *wait, bool safe) {
 }
 
 static void answer_when_safe(struct job *job, enum message_type type) {
+    must(type == MESSAGE_VOTE ? job->lending == NULL : lock_of(job->participant, job->id) == NULL);
     set_stage(job, type == MESSAGE_VOTE ? VOTING : CONFIRMING);
     job->answer = type;
     job->safe.done = on_safe;
@@ -136,6 +151,7 @@ static void on_unlock_turn(struct lock_request *request, enum lock_outcome outco
     struct job *job = LIST_OWNER(request, struct job, turn);
     struct keyspace *ks = job->participant->parts->keyspace;
     const struct txn_record *lock = lock_of(job->participant, job->id);
+    must(job->stage == UNLOCKING && outcome != LOCK_STUCK);
     if (outcome == LOCK_GRANTED && lock) {
         txn_record_drop(ks, lock);
         unit_end(ks, NULL);
@@ -201,6 +217,7 @@ static void lend(struct job *job, struct budget *budget) {
 
 static void lock_and_lend(struct job *job) {
     const struct transaction_parts *parts = job->participant->parts;
+    must(guard_is_primary(parts->guard) && parts->service == SERVICE_NORMAL);
     txn_lock(parts->keyspace, job->id, SLICE(""), job->keys.keys, job->keys.count,
              job->flags & PREPARE_WRITES);
     unit_end(parts->keyspace, NULL);
@@ -261,10 +278,13 @@ void participant_prepare(struct participant *p, struct shard_peer *peer, const s
 static void apply(struct job *job, const struct txn_record *lock) {
     const struct transaction_parts *parts = job->participant->parts;
     struct buf replies = {0};
+    must(job->stage == APPLYING && !job->building_last && job->body.rest.len == 0);
+    must(lock->kind == TXN_LOCK && slice_eq(lock->id, job->id));
     key_fields_put(&job->keys.fields, lock->keys, lock->key_count);
     key_list_index(&job->keys, parts->keyspace);
     work_unit_begin(parts->work);
     txn_record_drop(parts->keyspace, lock);
+    must_slow(!key_list_has_lock(&job->keys, parts->keyspace));
     for (size_t i = 0; i < job->write_count; i++) {
         buf_clear(&replies);
         if (job->writes[i]) work_writes_apply(job->writes[i], &replies);
@@ -277,6 +297,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
 static void on_apply_turn(struct lock_request *request, enum lock_outcome outcome) {
     struct job *job = LIST_OWNER(request, struct job, turn);
     const struct txn_record *lock = lock_of(job->participant, job->id);
+    must(outcome != LOCK_STUCK); /* a decided transaction is never given up */
     if (outcome != LOCK_GRANTED) {
         job_destroy(job);
         return;

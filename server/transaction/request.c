@@ -19,11 +19,8 @@ void request_forget_session(struct txn_request *r) {
 }
 
 static void write_error(const struct transaction_parts *parts, struct session *s, struct slice error) {
-    if (error.len == 0) {
-        resp_null_array(&s->reply);
-        return;
-    }
-    resp_error_slice(&s->reply, error);
+    resp_error_slice(&s->reply,
+                     error.len ? error : SLICE("ERR A shard refused the transaction without a reason"));
     exec_count_error(parts->exec, s->reply.error_code);
 }
 
@@ -44,11 +41,19 @@ static void answer_error(struct txn_request *r, struct slice error, uint64_t *co
     struct resp_mark before = resp_mark(&r->session->reply);
     write_error(r->parts, r->session, error);
     ++*counter;
-    resume_session(r, before, error.len && counter == &r->parts->stats->failed);
+    resume_session(r, before, counter == &r->parts->stats->failed);
 }
 
 void request_fail(struct txn_request *r, struct slice error) {
     answer_error(r, error, &r->parts->stats->failed);
+}
+
+void request_fail_watch(struct txn_request *r) {
+    if (r->session == NULL) return;
+    struct resp_mark before = resp_mark(&r->session->reply);
+    resp_null_array(&r->session->reply);
+    r->parts->stats->failed++;
+    resume_session(r, before, false);
 }
 
 void request_unconfirmed(struct txn_request *r, const char *error) {
@@ -120,7 +125,9 @@ bool request_plan_holds(const struct txn_request *r) {
 
 /* --- life --- */
 
-/* Returns NULL, an error, or "" for nil. */
+static const char watch_failed[] = "the reply is nil";
+
+/* Returns NULL, an error, or `watch_failed`. */
 static const char *plan(struct txn_request *r, struct links *links, const struct call *call,
                         uint64_t bytes_max) {
     const struct guard *g = r->parts->guard;
@@ -137,7 +144,7 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
         buf_append_char(&r->watchers, ' ');
         watcher_token_put(&r->watchers, g, call->session);
     }
-    if (!add_watching_shards(r, links)) return "";
+    if (!add_watching_shards(r, links)) return watch_failed;
     r->is_pop = work_is_pop(r->work);
     r->user = call->session->user;
     r->alone = r->watchers.len || (work_borrows(r->work) && !r->is_pop) || work_runs_scripts(r->work);
@@ -155,7 +162,10 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
     if (watchers.len) buf_append_slice(&r->watchers, watchers);
     const char *error = plan(r, links, call, bytes_max);
     if (error) {
-        write_error(parts, call->session, slice_of(error));
+        if (error == watch_failed)
+            resp_null_array(&call->session->reply);
+        else
+            write_error(parts, call->session, slice_of(error));
         if (r->is_exec) exec_session_discard(parts->exec, call->session);
         parts->stats->failed++;
         request_destroy(r);

@@ -40,10 +40,11 @@ void request_forget_session(struct txn_request *r);
 /* Whether each key still belongs to the shard that the plan has for it. */
 bool request_plan_holds(const struct txn_request *r);
 
-/* The three ways to answer. They do nothing if there is no session. */
+/* The ways to answer. They do nothing if there is no session. The two failures say that nothing has happened.
+ */
 void request_succeed(struct txn_request *r, struct work *work, size_t repetition);
-void request_fail(struct txn_request *r,
-                  struct slice error); /* nothing has happened; empty: nil, for WATCH */
+void request_fail(struct txn_request *r, struct slice error);
+void request_fail_watch(struct txn_request *r); /* the reply is nil */
 void request_unconfirmed(struct txn_request *r, const char *error);
 
 #endif

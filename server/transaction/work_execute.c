@@ -20,6 +20,7 @@ static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
 static void send_step(struct work *w, const struct work_step *step) {
     expire_borrowed_keys(w, step);
     struct buf *writes = &w->shards[step->part].part.writes;
+    must(!step->spans); /* or its shard would lack some of its keys */
     fields_put_number(writes, WRITE_RUN);
     fields_put_number(writes, w->proto);
     fields_put_number(writes, w->no_touch);
@@ -32,6 +33,7 @@ static void run_step(struct work_effects *fx, struct work_step *step) {
     struct call call;
     for (size_t i = 0; i < step->use_count; i++) {
         struct work_key *key = work_key_of(w, step, i);
+        must(key->part == OWN_PART || key->borrowed);
         key->declared_by = step;
         if (w->scripts && !w->read_only && key->part == OWN_PART)
             exec_inner_wrote(&w->context->inner, key->id.name);
@@ -117,7 +119,7 @@ void work_execute(struct work *w, const struct session *client) {
     struct keyspace *ks = w->context->keyspace;
     struct session *s = &w->context->session;
     struct work_effects effects;
-    must(ks->unit.in_exec && (w->ready || !w->borrows));
+    must(ks->unit.in_exec && (w->ready || !w->borrows) && ks->borrowed == NULL);
     s->user = client->user;
     s->flags = SESSION_INTERNAL | (client->flags & SESSION_RESTRICTED) | (w->no_touch ? SESSION_NO_TOUCH : 0);
     s->reply.proto = w->proto;

@@ -218,5 +218,6 @@ void work_writes_apply(struct work_writes *ws, struct buf *replies) {
         case WRITE_EVENT: repeat_event(ks, &op); break;
         }
     }
+    must(ws->values_applied == ws->value_count);
     ks->now_ms = now_ms;
 }

@@ -146,6 +146,14 @@ WRAP(bool, closing_update, struct closing *c, const struct migration_parts *part
     return __real_closing_update(c, parts, sending, caught_up);
 }
 
+/* Its assertion would end the world before the checkers have seen the damage. */
+WRAP(void, closing_note_freeze, struct closing *c, const struct migration_parts *parts) {
+    if (planted == PLANT_MOVE_PASSES_LOCKS)
+        c->frozen_at = safety_present_point(parts->guard);
+    else
+        __real_closing_note_freeze(c, parts);
+}
+
 /* --- links that lead to the wrong server --- */
 
 static const struct machine *misdirected_to;
