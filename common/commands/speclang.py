@@ -58,6 +58,7 @@ class Command:
         self.level = 0
         self.extractor = "none"
         self.across = across.Across()
+        self.legacy, self.key_single = (0, 0, 0), 0  # derived
         self.subs = []
 
     @property
