@@ -10,8 +10,10 @@
 #include "common/io/sim.h"
 #include "server/exec/options.h"
 #include "server/migration/position.h"
+#include "server/observe/feed_check.h"
 #include "server/server_int.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 /* --- configuration --- */
@@ -495,6 +497,9 @@ bool server_start(struct server *s, const struct server_setup *setup) {
         s->keyspace.conf.databases = s->keyspace.conf.cluster_databases;
     keyspace_init(&s->keyspace, &s->keyspace.conf, &s->account, s->io, now_ms, setup->seed);
     compactor_start(&s->compactor, &s->keyspace);
+#ifdef TORC_DEBUG
+    if (getenv("TORC_CHECK_FEED")) s->system.feed_check = feed_check_create(&s->keyspace);
+#endif
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
     s->keyspace.stream_bytes = &s->repl.stream.memory;
     s->keyspace.backlog_bytes = &s->repl.stream.backlog.size;
@@ -571,6 +576,7 @@ void server_destroy(struct server **server) {
         lock_queue_destroy(&s->lock_queue);
         safe_waits_destroy(&s->safe_waits);
         compactor_deinit(&s->compactor);
+        feed_check_destroy(&s->system.feed_check);
         keyspace_deinit(&s->keyspace);
         system_deinit(&s->system);
         info_registry_deinit(&s->info);

@@ -15,7 +15,12 @@
  * urgent round always trains, compresses every string at once, and does not pause.
  *
  * Two more measures keep the peak low. A snapshot's loader that has filled half of the memory drives the
- * phases itself, key by key. And loading a file waits for an urgent round when it exceeds the limit. */
+ * phases itself, key by key. And loading a file waits for an urgent round when it exceeds the limit.
+ *
+ * Values also arrive while clients are served: from a primary, a restore or a slot move. Near the limit each
+ * is compressed at once, if there is a dictionary. All leave a debt, which urgent rounds pay when memory has
+ * grown close to the limit, for whatever reason. Until then no key is evicted. Instead of a grace, writes
+ * wait while memory is over the limit, but only as long as the round promises to free some. */
 #include "server/compression/compression.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -23,8 +28,10 @@
 #include "common/conf/conf.h"
 #include "common/io/io.h"
 #include "server/acl/acl.h"
+#include "server/keyspace/arrival.h"
 #include "server/keyspace/background/evict.h"
 #include "server/loop/loop.h"
+#include "server/types/string/string.h"
 
 #define PERIOD_US           10000000
 #define LIFETIME_PERIODS    8640 /* of a dictionary: a day */
@@ -55,6 +62,8 @@
 #define URGENT_DATA_BYTES_MIN (DATA_BYTES_MIN / 8) /* compressed data may have shrunk since its training */
 #define URGENT_REPEAT_SHARE   64 /* a round that frees one part in so many is worth another */
 #define URGENT_GROWTH_SHARE   8  /* memory may grow by this part between rounds, and during the last ones */
+#define ARRIVAL_GROWTH_SHARE  32 /* a debt is paid when memory has grown by this part */
+#define BARREN_VISITS         100000 /* a sweep that changes none of so many keys is not waited for */
 
 static const struct conf_choice modes[] = {
     {"auto", COMPRESSION_AUTO}, {"yes", COMPRESSION_YES}, {"no", COMPRESSION_NO}, {NULL, 0}};
@@ -74,11 +83,15 @@ static int64_t now_us(const struct compression *c) {
 
 /* --- memory --- */
 
-static bool memory_is_above(const struct compression *c, unsigned percent) {
+static int64_t percent_of_limit(const struct compression *c, unsigned percent) {
     const struct keyspace *ks = c->parts.keyspace;
     uint64_t limit = c->parts.machine_bytes;
     if (ks->conf.maxmemory && ks->conf.maxmemory < limit) limit = ks->conf.maxmemory;
-    return ks->account->used > (int64_t)(limit / 100 * percent);
+    return (int64_t)(limit / 100 * percent);
+}
+
+static bool memory_is_above(const struct compression *c, unsigned percent) {
+    return c->parts.keyspace->account->used > percent_of_limit(c, percent);
 }
 
 /* The module's own memory must not cause an eviction or an OOM error. */
@@ -298,7 +311,7 @@ static void note_loaded(struct compression *c) {
     const struct keyspace *ks = c->parts.keyspace;
     uint64_t limit = ks->conf.maxmemory, wanted = (uint64_t)ks->account->used + limit / URGENT_GROWTH_SHARE;
     check_allowed(c);
-    c->urgent.pending = true;
+    c->urgent.pending = c->urgent.loaded = true;
     c->urgent.tried = false;
     c->next_us = 0;
     set_grace(c, c->allowed && limit && wanted > limit ? (int64_t)(wanted - limit) : 0);
@@ -323,7 +336,7 @@ static void begin_urgent_round(struct compression *c) {
 }
 
 static bool urgent_round_is_due(const struct compression *c) {
-    if (!c->allowed || keyspace_count(c->parts.keyspace) < KEYS_MIN) return false;
+    if (!c->allowed || (c->urgent.loaded && keyspace_count(c->parts.keyspace) < KEYS_MIN)) return false;
     if (!c->urgent.tried) return memory_is_above(c, URGENT_PERCENT);
     int64_t freed = c->urgent.used_bytes - c->parts.keyspace->account->used;
     return memory_is_above(c, 100) && freed > c->urgent.used_bytes / URGENT_REPEAT_SHARE;
@@ -341,18 +354,63 @@ static void warn_of_excess(const struct compression *c, uint64_t excess) {
               "maxmemory, or set string-compression to yes.");
 }
 
-/* Begins the next round after a load, or ends the grace. */
-static void follow_load(struct compression *c) {
-    if (!c->urgent.pending || c->urgent.running || is_loading(c)) return;
-    if (urgent_round_is_due(c)) {
-        begin_urgent_round(c);
-        return;
-    }
-    c->urgent.pending = false;
+/* What counts towards maxmemory. */
+static int64_t counted_bytes(const struct keyspace *ks) {
+    return ks->account->used - (int64_t)evict_uncounted_bytes(ks);
+}
+
+/* Too few bytes are not worth a training. */
+static bool has_debt(const struct compression *c) {
+    return c->urgent.debt_bytes >= (c->encoder ? 1 : URGENT_DATA_BYTES_MIN);
+}
+
+/* The keyspace and the loop compare used memory with numbers that are kept current here. */
+static void watch_memory(struct compression *c) {
+    struct keyspace *ks = c->parts.keyspace;
+    int64_t near = percent_of_limit(c, URGENT_PERCENT);
+    if (counted_bytes(ks) < c->urgent.least_bytes) c->urgent.least_bytes = counted_bytes(ks);
+    int64_t from = near > c->urgent.least_bytes ? near : c->urgent.least_bytes;
+    c->urgent.due_bytes = from + from / ARRIVAL_GROWTH_SHARE;
+    /* Eviction may wait for the rounds only if they are due before memory reaches the limit. */
+    if (!c->urgent.pending)
+        ks->compression_makes_room = has_debt(c) && (uint64_t)c->urgent.due_bytes < ks->conf.maxmemory;
+    ks->compress_above = c->allowed && ks->conf.maxmemory && !has_debt(c) ? 0 : near;
+}
+
+static void end_urgent_rounds(struct compression *c) {
+    struct keyspace *ks = c->parts.keyspace;
+    bool loaded = c->urgent.loaded;
+    c->urgent.pending = c->urgent.loaded = ks->compression_makes_room = false;
     c->urgent.used_bytes = 0;
     set_grace(c, 0);
-    uint64_t excess = evict_excess(c->parts.keyspace);
-    if (excess) warn_of_excess(c, excess);
+    c->urgent.least_bytes = counted_bytes(ks);
+    watch_memory(c);
+    if (loaded && evict_excess(ks)) warn_of_excess(c, evict_excess(ks));
+    if (!loaded) evict_ask(ks);
+}
+
+/* Begins the next urgent round, or ends them. */
+static void follow_load(struct compression *c) {
+    if (!c->urgent.pending || is_loading(c)) return;
+    if (!c->urgent.running && urgent_round_is_due(c))
+        begin_urgent_round(c);
+    else if (!c->urgent.running)
+        end_urgent_rounds(c);
+    bool barren = c->phase == COMPRESSION_SWEEPING && c->sweep.visited - c->sweep.changed_at > BARREN_VISITS;
+    c->parts.keyspace->compression_makes_room = c->urgent.pending && !c->urgent.loaded && !barren;
+}
+
+static bool debt_is_due(const struct compression *c) {
+    const struct keyspace *ks = c->parts.keyspace;
+    return has_debt(c) && !c->urgent.pending && ks->account->used > c->urgent.due_bytes &&
+           counted_bytes(ks) > c->urgent.due_bytes;
+}
+
+/* A string has arrived that may need a better dictionary, or any at all. */
+static void note_debt(struct compression *c, const struct entry *e) {
+    if (has_debt(c) || is_loading(c)) return;
+    c->urgent.debt_bytes += string_len(e);
+    if (has_debt(c)) watch_memory(c);
 }
 
 void compression_file_progressed(struct compression *c) {
@@ -385,6 +443,12 @@ static void compression_run_slice(struct compression *c) {
     c->next_us = now + num_clamp(c->period_us, 1, LOOK_US);
     check_allowed(c);
     drop_unused(c);
+    watch_memory(c);
+    if (debt_is_due(c)) {
+        c->urgent.pending = true;
+        c->urgent.tried = false;
+        c->urgent.debt_bytes = 0;
+    }
     follow_load(c);
     if (now < c->load.until_us || c->phase == COMPRESSION_TRAINING) return;
     c->load.keys = 0;
@@ -417,14 +481,44 @@ static void on_flush(void *owner, const struct database *db) {
     start_over(c);
 }
 
+/* An operator who lowers the limit expects keys to be evicted now. */
+static void on_limit_changed(void *owner) {
+    struct compression *c = owner;
+    c->urgent.debt_bytes = 0;
+    watch_memory(c);
+}
+
+static void compress_at_once(const struct compression *c, const struct table_pos *pos) {
+    if (c->encoder) sweep_entry(*pos, &(struct sweep_rules){.encoder = c->encoder, .at_once = true});
+}
+
+static bool accepts(void *owner, const struct entry *e) {
+    const struct compression *c = owner;
+    return c->allowed && string_may_compress(e) && entry_encoding(e) != ENC_COMPRESSED;
+}
+
+/* The key may hold another value by now. */
+static void on_arrival(void *owner, const struct table_pos *pos) {
+    struct compression *c = owner;
+    if (!accepts(c, table_item(*pos))) return;
+    note_debt(c, table_item(*pos));
+    if (memory_is_above(c, URGENT_PERCENT)) compress_at_once(c, pos);
+}
+
 static void on_load(void *owner, struct database *db, const struct table_pos *pos) {
     struct compression *c = owner;
+    if (c->parts.keyspace->account->used > c->parts.keyspace->compress_above && accepts(c, table_item(*pos)))
+        note_debt(c, table_item(*pos));
     if (c->load.keys == 0 && !memory_is_above(c, 50)) return;
     if (is_loading(c))
         note_loaded(c);
     else /* a slot move, which is refused if it does not fit */
         check_allowed(c);
-    if (!c->allowed || c->urgent.running) return;
+    if (!c->allowed) return;
+    if (c->urgent.running) {
+        compress_at_once(c, pos);
+        return;
+    }
     c->load.until_us = now_us(c) + LOOK_US;
     if (c->load.keys++ == 0 || c->load.sweep.db_index != db->index)
         c->load.sweep = (struct sweep){.db_index = db->index};
@@ -446,12 +540,21 @@ static void on_load(void *owner, struct database *db, const struct table_pos *po
 void compression_start(struct compression *c, const struct compression_parts *parts) {
     c->parts = *parts;
     c->period_us = PERIOD_US;
-    c->hooks = (struct keyspace_compressor){.owner = c, .flushed = on_flush, .loaded = on_load};
+    c->hooks = (struct keyspace_compressor){.owner = c,
+                                            .flushed = on_flush,
+                                            .limit_changed = on_limit_changed,
+                                            .loaded = on_load,
+                                            .accepts = accepts,
+                                            .arrived = on_arrival};
     parts->keyspace->compressor = &c->hooks;
 }
 
 void compression_deinit(struct compression *c) {
-    if (c->parts.keyspace) c->parts.keyspace->compressor = NULL;
+    if (c->parts.keyspace) {
+        keyspace_settle(c->parts.keyspace);
+        c->parts.keyspace->compressor = NULL;
+        c->parts.keyspace->compress_above = INT64_MAX;
+    }
     training_destroy(&c->training);
     value_encoder_destroy(&c->encoder);
     while (c->dictionary_count)
@@ -469,12 +572,13 @@ void compression_set_period(struct compression *c, int64_t period_ms) {
 
 static int64_t next_due_us(void *self, const struct loop *loop) {
     const struct compression *c = self;
+    if (debt_is_due(c)) return 0;
     return has_steps(c) ? num_clamp(c->next_us - now_us(c), 0, LOOK_US) : MODULE_IDLE;
 }
 
 static void compress_strings(void *self, struct loop *loop) {
     struct compression *c = self;
-    if (likely(now_us(c) < c->next_us) || !loop_enters(loop, LOOP_COMPRESS)) return;
+    if (likely(now_us(c) < c->next_us && !debt_is_due(c)) || !loop_enters(loop, LOOP_COMPRESS)) return;
     int64_t begun_us = clock_monotonic_us();
     compression_run_slice(c);
     loop_note_slice(loop, "compress", begun_us);

@@ -77,13 +77,17 @@ struct compression {
         struct sweep sweep; /* over what was loaded before */
     } load;
 
-    /* The rounds that make loaded data fit. */
+    /* The rounds that make loaded or arriving data fit. */
     struct {
-        bool pending;       /* keys were loaded, and the last round for them has not ended */
-        bool running;       /* the current round is urgent */
-        bool tried;         /* a round has begun since the latest key was loaded */
-        int64_t used_bytes; /* at the start of the round, or at its end while loading */
-        size_t grace_bytes; /* that do not count towards maxmemory while `pending` */
+        bool pending;        /* keys were loaded, and the last round for them has not ended */
+        bool loaded;         /* those keys came from a file or a full sync, not while clients were served */
+        bool running;        /* the current round is urgent */
+        bool tried;          /* a round has begun since the latest key was loaded */
+        int64_t used_bytes;  /* at the start of the round, or at its end while loading */
+        size_t grace_bytes;  /* that do not count towards maxmemory while `pending` */
+        int64_t least_bytes; /* of counted memory, since the latest of these rounds */
+        size_t debt_bytes; /* of strings that arrived since the latest began; counted only up to a minimum */
+        int64_t due_bytes; /* of counted memory, above which the next one begins */
     } urgent;
 };
 

@@ -8,6 +8,7 @@
 #include "common/commands/keys.h"
 #include "common/slots/slots.h"
 #include "server/exec/exec_int.h"
+#include "server/keyspace/arrival.h"
 #include "server/keyspace/database.h"
 
 #define GROUP_KEYS 128 /* of a group that are hashed ahead */
@@ -143,6 +144,7 @@ static bool put_off(struct exec *x, uint64_t since, uint64_t until) {
 
 size_t exec_batch(struct exec *x, struct exec_request *requests, size_t count, uint64_t until) {
     struct group groups[3], *first = &groups[0], *second = &groups[1], *third = &groups[2];
+    if (unlikely(x->keyspace->unsettled)) keyspace_settle(x->keyspace); /* for keys opened between commands */
     exec_look_at_switches(x);
     size_t at = 0;
     x->cycles = clock_cycles();

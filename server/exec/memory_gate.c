@@ -6,7 +6,7 @@
  * of each command ahead of it. They use the whole bound again while eviction loses ground.
  *
  * One large write can take the room of thousands of small keys, so such writes would outrun eviction. They
- * wait (a hold) while eviction loses ground.
+ * wait (a hold) while eviction loses ground. All writes that need memory wait while compression makes room.
  *
  * Replies of the turn under way do not count yet: they are about to leave, and who does not read them is
  * found in the next turn, as a client that is evicted before any key is. */
@@ -78,27 +78,29 @@ static struct exec_verdict check(void *owner, struct call *call) {
     return exec_refusal("OOM command not allowed when used memory > 'maxmemory'.");
 }
 
-static bool eviction_loses_ground(void *owner) {
-    return evict_loses_ground(((struct memory_gate *)owner)->keyspace);
+static bool writes_must_wait(void *owner) {
+    struct keyspace *ks = ((struct memory_gate *)owner)->keyspace;
+    return evict_loses_ground(ks) || evict_awaits_compression(ks);
 }
 
-static bool is_large_write(void *owner, const struct database *db, const struct command_spec *spec,
-                           const struct slice *argv, int argc) {
+static bool must_wait(void *owner, const struct database *db, const struct command_spec *spec,
+                      const struct slice *argv, int argc) {
     bool script_may_write = (spec->acl & ACL_SCRIPTING) && (spec->flags & COMMAND_MAY_REPLICATE);
     if (!(spec->flags & COMMAND_DENYOOM) && !script_may_write) return false;
+    if (((struct memory_gate *)owner)->keyspace->compression_makes_room) return true;
     size_t bytes = 0;
     for (int i = 1; i < argc && bytes < LARGE_WRITE_BYTES; i++)
         bytes += argv[i].len;
     return bytes >= LARGE_WRITE_BYTES;
 }
 
-static struct exec_verdict hold_large_writes(void *owner, struct call *call) {
-    return exec_hold_commands(call, is_large_write, owner);
+static struct exec_verdict hold_writes(void *owner, struct call *call) {
+    return exec_hold_commands(call, must_wait, owner);
 }
 
 void memory_gate_register(struct memory_gate *gate, struct exec *x, struct keyspace *ks, bool measured) {
     *gate = (struct memory_gate){.keyspace = ks, .measured = measured};
     exec_add_hook(x, &(struct exec_hook){HOOK_MAXMEMORY, gate, limited, .admit = check});
-    exec_add_hook(x, &(struct exec_hook){HOOK_EVICTION_BACKPRESSURE, gate, eviction_loses_ground,
-                                         hold_large_writes, .holds_blocked = true});
+    exec_add_hook(x, &(struct exec_hook){HOOK_EVICTION_BACKPRESSURE, gate, writes_must_wait, hold_writes,
+                                         .holds_blocked = true});
 }

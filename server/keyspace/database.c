@@ -9,20 +9,14 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
-#include "common/slots/slot_set.h"
 #include "server/keyspace/big_keys.h"
-#include "server/keyspace/reaper.h"
-#include "server/keyspace/walk.h"
 #include "server/value/value.h"
-
-#define SAMPLED_ENTRIES 32 /* to guess what all of them take */
-#define SAMPLED_PARTS   4  /* of a large one */
 
 static uint64_t entry_hash(const void *secret, const void *item) {
     return hash_slice(secret, entry_key(item));
 }
 
-static void keytable_init(struct keytable *kt, struct keyspace *ks) {
+void keytable_init(struct keytable *kt, struct keyspace *ks) {
     memset(kt, 0, sizeof(*kt));
     table_init(&kt->table, entry_hash, &ks->secret);
 }
@@ -98,59 +92,6 @@ int64_t database_avg_ttl(const struct database *db, int64_t now_ms) {
 
 size_t keytable_bytes(const struct keytable *kt, size_t entry_bytes) {
     return table_bytes(&kt->table) + kt->table.count * entry_bytes;
-}
-
-/* What an entry takes on average, from a few that are drawn: to look at all of them would take too long. */
-static size_t mean_entry_bytes(struct database *db) {
-    size_t bytes = 0;
-    if (database_count(db) == 0) return 0;
-    for (int i = 0; i < SAMPLED_ENTRIES; i++)
-        bytes +=
-            value_memory(table_random(&database_draw_table(db)->table, &db->keyspace->rng), SAMPLED_PARTS);
-    return bytes / SAMPLED_ENTRIES;
-}
-
-size_t database_empty(struct database *db) {
-    size_t count = database_count(db), entry_bytes = mean_entry_bytes(db);
-    bool kept = db->keyspace->walk && walk_keeps_tables(db->keyspace->walk, db, entry_bytes);
-    big_keys_flushed(db->keyspace->big_keys, db->index);
-    for (uint32_t i = 0; i < db->table_count; i++) {
-        struct keytable *kt = &db->tables[i];
-        uint32_t generation = kt->generation + 1;
-        if (kt->table.count && !kept)
-            reaper_take_table(db->keyspace->reaper, kt, entry_bytes);
-        else if (!kept)
-            keytable_destroy(kt);
-        keytable_init(kt, db->keyspace);
-        kt->generation = generation;
-    }
-    if (db->slots) slot_index_clear(db->slots, db->keyspace->now_ms);
-    return count;
-}
-
-size_t database_empty_slots(struct database *db, const struct slot_set *slots) {
-    struct keyspace *ks = db->keyspace;
-    size_t count = database_count(db), entry_bytes = mean_entry_bytes(db);
-    SLOT_SET_FOR(slot, slots) {
-        struct keytable old = db->tables[slot];
-        if (old.table.count == 0) continue;
-        slot_index_count(db->slots, slot, -(int)old.table.count, ks->slots_hidden);
-        key_counts_subtract(&db->slots->sums, &old.sums);
-        keytable_init(&db->tables[slot], ks);
-        db->tables[slot].generation = old.generation + 1;
-        if (ks->walk == NULL || !walk_keeps_table(ks->walk, db, slot, &old, entry_bytes))
-            reaper_take_table(ks->reaper, &old, entry_bytes);
-    }
-    return count - database_count(db);
-}
-
-void database_swap(struct database *a, struct database *b) {
-    struct keytable *tables = a->tables;
-    struct slot_index *slots = a->slots;
-    a->tables = b->tables;
-    a->slots = b->slots;
-    b->tables = tables;
-    b->slots = slots;
 }
 
 /* --- single entries --- */

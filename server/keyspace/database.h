@@ -37,6 +37,11 @@ struct database *database_create(struct keyspace *ks, int index);
 struct database *database_create_borrowed(struct keyspace *ks, int number);
 void database_destroy(struct database **db); /* at once; see reaper.h for what clients empty */
 
+/* Whether clients can select it: it is neither a shadow's nor one for borrowed keys. */
+static inline bool database_is_served(const struct database *db) {
+    return db->index == db->number;
+}
+
 /* The slot of a key in this database. */
 static inline uint16_t database_slot(const struct database *db, struct slice key) {
     return pins_slot(db->pins, db->number, key);
@@ -45,6 +50,7 @@ struct keytable *database_table_slotted(const struct database *db, struct slice 
 static inline struct keytable *database_table(const struct database *db, struct slice key) {
     return __builtin_expect(db->table_count == 1, 1) ? db->tables : database_table_slotted(db, key);
 }
+void keytable_init(struct keytable *kt, struct keyspace *ks);
 /* What a table and its entries take, when one of these takes so much on average. */
 size_t keytable_bytes(const struct keytable *kt, size_t entry_bytes);
 /* Frees all that a table holds, at once; the struct itself is the caller's. Needs nothing of the database. */
@@ -69,12 +75,6 @@ static inline size_t database_fields_expiring(const struct database *db) {
     return database_counts(db)->with_trait[TRAIT_ELEMENT_DEADLINES];
 }
 int64_t database_avg_ttl(const struct database *db, int64_t now_ms);
-/* Takes all tables out of the database and hands them to the reaper; returns how many keys there were. */
-size_t database_empty(struct database *db);
-/* The same for the tables of these slots. */
-size_t database_empty_slots(struct database *db, const struct slot_set *slots);
-/* Exchanges the contents of two databases. Watchers and snapshots are told by the caller. */
-void database_swap(struct database *a, struct database *b);
 
 /* Cursor over all tables that are shown, with the guarantees of table_scan. */
 uint64_t database_scan(const struct database *db, uint64_t cursor, table_visit_fn visit, void *arg);
@@ -94,6 +94,7 @@ struct entry_at {
     struct entry *entry; /* NULL: absent */
     struct table_pos pos;
 };
+#define ENTRY_ABSENT ((struct entry_at){NULL, {NULL, 0}})
 struct entry_at database_find(const struct database *db, struct slice key, uint64_t hash);
 static inline __attribute__((always_inline)) bool entry_has_key(const void *item, const void *key) {
     return slice_eq_short(entry_key(item), *(const struct slice *)key);
@@ -105,15 +106,8 @@ static inline __attribute__((always_inline)) struct entry_at keytable_find(const
     at.entry = table_find(&kt->table, hash, entry_has_key, &key, &at.pos);
     return at;
 }
-/* The key must be absent. Takes the entry. */
+/* For keyspace_arrive. The key must be absent. Takes the entry. */
 struct table_pos database_insert(struct database *db, uint64_t hash, struct entry *entry);
-/* The same for a key of a snapshot. It may be compressed at once, so all pointers to strings become invalid.
- */
-static inline void database_insert_loaded(struct database *db, uint64_t hash, struct entry *entry) {
-    struct table_pos pos = database_insert(db, hash, entry);
-    const struct keyspace_compressor *compressor = db->keyspace->compressor;
-    if (compressor) compressor->loaded(compressor->owner, db, &pos);
-}
 /* Takes the entry out; the caller owns it now. */
 void database_remove(struct database *db, uint64_t hash, struct entry_at at);
 /* Keeps the index of deadlines right after the entry of this key gained, lost or changed its deadline. */

@@ -5,6 +5,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/reaper.h"
 
 void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct mem_account *account,
@@ -13,6 +14,7 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
     memset(ks, 0, sizeof(*ks));
     ks->conf = kept;
     ks->account = account;
+    ks->compress_above = INT64_MAX;
     if (seed)
         rng_seed(&ks->rng, *seed);
     else
@@ -32,7 +34,8 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
 }
 
 void keyspace_deinit(struct keyspace *ks) {
-    must(ks->walk == NULL);
+    must(ks->walk == NULL && !feed_is_on(ks));
+    buf_deinit(&ks->arrived);
     waiting_deinit(&ks->waiting);
     txn_table_deinit(&ks->txn);
     mem_free(ks->states);
@@ -99,11 +102,15 @@ unsigned keyspace_slot_feature_level(const struct keyspace *ks, unsigned slot) {
 void keyspace_hide_slots(struct keyspace *ks, const uint64_t *slots) {
     size_t bytes = SLOTS_COUNT / 8;
     must(ks->conf.slotted);
-    if (ks->slots_hidden == NULL) ks->slots_hidden = mem_alloc(bytes);
+    if (ks->slots_hidden == NULL) ks->slots_hidden = mem_zalloc(bytes);
+    struct slot_set changed;
+    for (size_t i = 0; i < SLOTS_COUNT / 64; i++)
+        changed.bits[i] = ks->slots_hidden[i] ^ slots[i];
     memcpy(ks->slots_hidden, slots, bytes);
     for (int i = 0; i < ks->conf.databases; i++)
         if (ks->databases[i]) slot_index_hide(ks->databases[i]->slots, slots);
     keyspace_update_moving(ks);
+    if (slot_set_next(&changed, 0) < SLOTS_COUNT) feed_slots_changed(ks, &changed);
 }
 
 void keyspace_set_leaving(struct keyspace *ks, const struct slot_set *slots) {

@@ -29,6 +29,8 @@ struct database;
 struct big_keys;
 struct borrowed_keys;
 struct call;
+struct entry;
+struct feed_listener;
 struct io;
 struct latency_sink;
 struct reaper;
@@ -115,8 +117,20 @@ struct move_mark {
 struct keyspace_compressor {
     void *owner;
     void (*flushed)(void *owner, const struct database *db);
-    /* A key of a snapshot was inserted. Any string of the database may move during the call. */
+    void (*limit_changed)(void *owner); /* maxmemory */
+    /* A key has arrived in bulk. Any string of the database may move during the call. */
     void (*loaded)(void *owner, struct database *db, const struct table_pos *pos);
+    /* A command has stored a value while more than `compress_above` is in use. If this accepts it, `arrived`
+     * follows when the command has ended, and may move the key's entry. */
+    bool (*accepts)(void *owner, const struct entry *entry);
+    void (*arrived)(void *owner, const struct table_pos *pos);
+};
+
+/* See feed.h. */
+struct feed {
+    struct feed_listener *listeners; /* borrowed; NULL: the feed is off */
+    struct map open;                 /* keys between `before` and `after` */
+    struct buf name;
 };
 
 struct keyspace {
@@ -132,9 +146,12 @@ struct keyspace {
      * the `slots_leaving`, and the hidden slots of the copy that `move_mark` names. */
     struct slot_set *slots_moving;
     struct unit unit;
-    struct link tasks;                  /* commands that answer in slices: task.h */
-    struct borrowed_keys *borrowed;     /* borrowed.h; NULL unless a transaction across shards is executing */
-    struct walk *walk;                  /* the snapshot under way, or NULL */
+    struct link tasks;              /* commands that answer in slices: task.h */
+    struct borrowed_keys *borrowed; /* borrowed.h; NULL unless a transaction across shards is executing */
+    struct walk *walk;              /* the snapshot under way, or NULL */
+    struct feed feed;
+    bool unsettled;                     /* keyspace_settle has work */
+    int64_t compress_above;             /* see struct keyspace_compressor */
     const struct latency_sink *latency; /* borrowed; NULL: nobody listens */
     struct candidates *candidates;      /* owned: evict.c's, keys that may go next; NULL before the first */
     struct big_keys *big_keys;          /* owned: the largest keys */
@@ -169,7 +186,9 @@ struct keyspace {
     size_t move_bytes;        /* of the buffers of a slot move, which do not count towards maxmemory */
     size_t compression_bytes; /* of dictionaries, their encoder and samples, which do not count either */
     const struct keyspace_compressor *compressor; /* borrowed; NULL: none */
-    struct slot_set slots_leaving;                /* see keyspace_set_leaving */
+    struct buf arrived;            /* arrival.c's: keys to compress when the command has ended */
+    bool compression_makes_room;   /* so an excess over maxmemory causes neither eviction nor errors yet */
+    struct slot_set slots_leaving; /* see keyspace_set_leaving */
     struct move_mark move_mark;
     struct txn_table txn;
     struct state_entry *states; /* owned: the registry of state that is not keys (state/registry.h) */

@@ -22,7 +22,9 @@ static const struct conf_choice policies[] = {
 };
 
 static bool apply_maxmemory(void *owner, struct conf_error *err) {
-    evict_ask(owner);
+    struct keyspace *ks = owner;
+    if (ks->compressor) ks->compressor->limit_changed(ks->compressor->owner);
+    evict_ask(ks);
     return true;
 }
 

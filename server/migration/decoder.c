@@ -10,7 +10,7 @@
 #include "common/base/num.h"
 #include "common/commands/keys.h"
 #include "server/keyspace/access.h"
-#include "server/keyspace/database.h"
+#include "server/keyspace/arrival.h"
 #include "server/migration/copy_state.h"
 #include "server/migration/copy_stream.h"
 #include "server/rdb/rdb_format.h"
@@ -46,7 +46,7 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     access_set(ks, key->entry, key->idle_s, key->frequency);
     if (ks->unit.file || ks->unit.stream)
         value_put_replacement(&(struct command_writer){.emit = journal_command, .owner = d}, key->entry);
-    database_insert_loaded(d->db, hash, key->entry);
+    keyspace_arrive(d->db, hash, ENTRY_ABSENT, key->entry, ARRIVAL_LOADED);
     ks->dirty++;
     d->keys++;
     return true;

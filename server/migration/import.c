@@ -274,9 +274,13 @@ static bool wants_request(const struct import *im) {
            resp_client_is_up(&im->link) && im->requests < (im->source_has_more ? REQUESTS_MAX : 1);
 }
 
+static bool may_apply(const struct import *im) {
+    return !copies_delay_writes(im->parts, im->journaled) && !evict_awaits_compression(im->parts->keyspace);
+}
+
 static void fetch(struct import *im) {
     struct budget budget = budget_of(im->parts, WORK_US);
-    if (!copies_delay_writes(im->parts, im->journaled)) {
+    if (may_apply(im)) {
         while (decoder_step(&im->decoder) && budget_allows(&budget)) {
         }
         im->journaled = im->parts->repl->stream.applied;
@@ -309,8 +313,7 @@ void import_work(struct import *im) {
 }
 
 bool import_has_work(const struct import *im) {
-    bool applies = im->state == IMPORT_FETCHING &&
-                   (im->decoder.starved ? im->has_end : !copies_delay_writes(im->parts, im->journaled));
+    bool applies = im->state == IMPORT_FETCHING && (im->decoder.starved ? im->has_end : may_apply(im));
     return may_clear(im) || applies || wants_request(im);
 }
 

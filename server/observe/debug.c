@@ -10,6 +10,7 @@
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
 #include "server/observe/digest.h"
+#include "server/observe/feed_check.h"
 #include "server/observe/info/system.h"
 #include "server/script/scripts.h"
 #include "server/types/list/list.h"
@@ -399,6 +400,17 @@ static void debug_compression_period(struct call *call) {
     resp_ok(call->reply);
 }
 
+#ifdef TORC_DEBUG
+static void debug_feed_check(struct call *call) {
+    struct feed_check *check = ((struct system *)call->module)->feed_check;
+    const char *fault = check ? feed_check_fault(check) : "start the server with TORC_CHECK_FEED=1";
+    if (fault)
+        resp_errorf(call->reply, "ERR %s", fault);
+    else
+        resp_ok(call->reply);
+}
+#endif
+
 static void debug_pause_cron(struct call *call) {
     struct system *sys = call->module;
     if (read_switch(call, &sys->cron_paused)) resp_ok(call->reply);
@@ -570,6 +582,9 @@ static void cmd_debug(struct call *call) {
         {"sleep", 3, 3, debug_sleep},
         {"set-active-expire", 3, 3, debug_set_active_expire},
         {"compression-period", 3, 3, debug_compression_period},
+#ifdef TORC_DEBUG
+        {"feed-check", 2, 2, debug_feed_check},
+#endif
         {"pause-cron", 3, 3, debug_pause_cron},
         {"turn-samples", 3, 3, debug_turn_samples},
         {"set-disable-deny-scripts", 3, 3, debug_set_disable_deny_scripts},

@@ -182,7 +182,7 @@ static void cmd_restore(struct call *call) {
     if (r.ttl) e = entry_set_deadline(e, r.ttl);
     bool replaced = key_entry(&ref) != NULL;
     enum value_type old_type = entry_type(replaced ? key_entry(&ref) : e);
-    key_store(call, &ref, e);
+    key_store_as(call, &ref, e, ARRIVAL_COPIED);
     if (replaced) unit_event(call->keyspace, ref.db, ref.name, NOTIFY_NEW, "new");
     journal_restore(call, &r, e);
     note_restored(call, &ref);

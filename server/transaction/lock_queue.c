@@ -206,7 +206,9 @@ static bool commits_are_held(const struct lock_queue *q) {
 static bool is_held(const struct lock_queue *q, const struct lock_request *r) {
     if (data_stands_still(q) || (r->purpose == LOCK_TO_EXECUTE && commits_are_held(q))) return true;
     /* A participant does not know yet how much it will write. */
-    if (r->purpose == LOCK_TO_PREPARE && evict_loses_ground(q->keyspace)) return true;
+    if (r->purpose == LOCK_TO_PREPARE &&
+        (evict_loses_ground(q->keyspace) || evict_awaits_compression(q->keyspace)))
+        return true;
     for (size_t i = 0; i < r->key_count; i++)
         if (key_is_held(q, &r->keys[i], r->purpose)) return true;
     return false;

@@ -290,7 +290,9 @@ void work_effects_begin(struct work_effects *fx, struct work *w) {
     if (!w->borrows && !w->scripts) return;
     for (size_t i = 0; i < w->key_count; i++) {
         struct work_key *key = &w->keys[i];
-        if (key->entry) database_insert(home_of(w, key), hash_slice(&ks->secret, key->id.name), key->entry);
+        if (key->entry)
+            keyspace_arrive(home_of(w, key), hash_slice(&ks->secret, key->id.name), ENTRY_ABSENT, key->entry,
+                            ARRIVAL_MOVED);
         key->entry = NULL;
     }
     unit_set_borrowed(ks, &fx->hooks);

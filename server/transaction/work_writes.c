@@ -174,7 +174,7 @@ static void put(struct work_context *context, const struct op *op, struct entry 
     struct call call = {.session = &context->session, .keyspace = ks};
     struct key_ref ref;
     key_open_name(&call, keyspace_database(ks, op->key.db), op->key.name, &ref);
-    key_store(&call, &ref, op->time_ms == ENTRY_NO_DEADLINE ? value : entry_set_deadline(value, op->time_ms));
+    key_store_as(&call, &ref, entry_set_deadline(value, op->time_ms), ARRIVAL_COPIED);
     key_changed(&call, &ref, 0, NULL);
     entry_set_access(key_entry(&ref), op->access);
     work_journal_payload(ks, op->key, op->time_ms, op->payload);

@@ -38,17 +38,29 @@ static size_t unsent_bytes(const struct keyspace *ks) {
     return *ks->stream_bytes - *ks->backlog_bytes;
 }
 
-size_t evict_uncounted_bytes(const struct keyspace *ks) {
+static size_t transient_bytes(const struct keyspace *ks) {
     return reaper_pending_bytes(ks->reaper) + walk_kept_bytes(ks->walk) + walk_copied_bytes(ks->walk) +
            ks->leaving_bytes + ks->told_bytes + ks->journal_bytes + ks->move_bytes + ks->compression_bytes +
            unsent_bytes(ks);
 }
 
-uint64_t evict_excess(const struct keyspace *ks) {
-    if (ks->conf.maxmemory == 0 || ks->unlimited) return 0;
-    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks);
+static uint64_t present_excess(const struct keyspace *ks) {
+    if (ks->conf.maxmemory == 0) return 0;
+    int64_t used = ks->account->used - (int64_t)transient_bytes(ks);
     if (used < 0 || (uint64_t)used <= ks->conf.maxmemory) return 0;
     return (uint64_t)used - ks->conf.maxmemory;
+}
+
+size_t evict_uncounted_bytes(const struct keyspace *ks) {
+    return transient_bytes(ks) + (ks->compression_makes_room ? present_excess(ks) : 0);
+}
+
+uint64_t evict_excess(const struct keyspace *ks) {
+    return ks->unlimited || ks->compression_makes_room ? 0 : present_excess(ks);
+}
+
+bool evict_awaits_compression(const struct keyspace *ks) {
+    return unlikely(ks->compression_makes_room) && !ks->unlimited && present_excess(ks) > 0;
 }
 
 /* How readily an entry goes; the greatest score loses. */

@@ -9,6 +9,9 @@
 size_t evict_uncounted_bytes(const struct keyspace *ks);
 /* Bytes above the limit; 0: none, or no limit. */
 uint64_t evict_excess(const struct keyspace *ks);
+/* Whether memory is over the limit, but compression is about to make room. Meanwhile the excess is not
+ * counted, and whatever needs memory has to wait. */
+bool evict_awaits_compression(const struct keyspace *ks);
 
 enum evict_result {
     EVICT_ROOM,    /* there is room */

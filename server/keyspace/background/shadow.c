@@ -6,8 +6,8 @@
 #include "server/keyspace/background/shadow.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/database_replace.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
@@ -113,7 +113,6 @@ void shadow_serve(struct shadow **shadow) {
         if (fresh == NULL) continue;
         struct database *db = keyspace_database(ks, i);
         must(database_count(db) == 0); /* the result must hold no key of the old data */
-        big_keys_swapped(ks->big_keys, db->index, fresh->index);
         database_swap(db, fresh);
     }
     waiting_all_changed(ks);
@@ -134,7 +133,7 @@ static void move_entry(struct database *from, struct database *to, struct entry 
     if (at.entry == NULL) return; /* a scan may name an entry twice */
     database_remove(from, hash, at);
     if (database_find(to, name, hash).entry) key_drop(ks, to, name);
-    database_insert(to, hash, entry);
+    keyspace_arrive(to, hash, ENTRY_ABSENT, entry, ARRIVAL_MOVED);
 }
 
 static void merge_some(struct shadow *shadow, struct database *from) {

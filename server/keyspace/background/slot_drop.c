@@ -1,6 +1,7 @@
 /* Keys are deleted in batches, each journaled as one UNLINK, so replicas and files need no new command (see
  * slot_drop.h). Without replicas and append-only file, the reaper takes whole tables instead. */
 #include "server/keyspace/background/slot_drop.h"
+#include "server/keyspace/database_replace.h"
 #include "server/keyspace/request/keys.h"
 
 #define BATCH_KEYS    64

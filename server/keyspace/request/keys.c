@@ -1,13 +1,14 @@
 /* Finding, opening and replacing keys.
  *
- * Every change of an entry passes key_open (directly or through key_open_name), so the snapshot's pre-image
- * has one hook, here. Every insertion and removal passes key_store, key_take and key_delete, so deadlines,
- * accounting and the reaper do too. */
+ * Every change of an entry passes before_change, where a snapshot takes its pre-image and the change feed
+ * hears of it. Every new value passes keyspace_arrive. */
 #include "server/keyspace/request/keys.h"
 #include "common/base/panic.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
+#include "server/keyspace/database_replace.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/waiting.h"
@@ -33,6 +34,7 @@ static void free_detached(struct keyspace *ks, struct entry *e) {
 static void before_change(struct keyspace *ks, struct database *db, struct slice name, struct entry_at at) {
     if (unlikely(ks->walk != NULL) && db->index != DATABASE_BORROWED)
         walk_before_change(ks->walk, database_table(db, name), at);
+    if (feed_is_on(ks)) feed_open(db, name, at.entry);
 }
 
 static struct database *database_of(const struct keyspace *ks, struct database *db, struct slice name) {
@@ -76,6 +78,7 @@ void key_drop(struct keyspace *ks, struct database *db, struct slice name) {
     must(at.entry);
     before_change(ks, db, name, at);
     database_remove(db, hash, at);
+    feed_close(db, name);
     free_detached(ks, at.entry);
 }
 
@@ -284,7 +287,7 @@ static __attribute__((noinline)) void open_argument(struct call *call, int arg, 
 }
 
 void key_open(struct call *call, int arg, struct key_ref *ref) {
-    if (likely(call->keyspace->walk == NULL && find_quickly(call, arg, ref)))
+    if (likely(call->keyspace->walk == NULL && !feed_is_on(call->keyspace) && find_quickly(call, arg, ref)))
         touch(call, ref->at.entry);
     else
         open_argument(call, arg, ref);
@@ -301,26 +304,14 @@ void key_open_name(struct call *call, struct database *db, struct slice name, st
 
 /* --- changing --- */
 
-void key_store(struct call *call, struct key_ref *ref, struct entry *entry) {
-    struct keyspace *ks = call->keyspace;
+void key_store_as(struct call *call, struct key_ref *ref, struct entry *entry, enum arrival how) {
     struct entry *old = ref->at.entry;
-    if (old == NULL) {
-        access_init_entry(ks, entry);
-        ref->at.pos = database_insert(ref->db, ref->hash, entry);
-        ref->at.entry = entry;
-        unit_event(ks, ref->db, ref->name, NOTIFY_NEW, "new");
-        return;
-    }
-    if (ks->conf.maxmemory_policy & EVICT_LFU)
-        entry_set_access(entry, entry_access(old));
+    ref->at.pos = keyspace_arrive(ref->db, ref->hash, ref->at, entry, how);
+    ref->at.entry = entry;
+    if (old)
+        free_detached(call->keyspace, old);
     else
-        access_init_entry(ks, entry);
-    key_moved(ref, entry);
-    big_keys_changed(ks, ref->db->index, ref->name, ref->hash, entry);
-    database_deadline_changed(ref->db, ref->name, ref->hash, entry_deadline(old), entry_deadline(entry));
-    if (unlikely(value_traits(old) | value_traits(entry)))
-        database_traits_changed(ref->db, ref->hash, value_traits(old), entry);
-    free_detached(ks, old);
+        unit_event(call->keyspace, ref->db, ref->name, NOTIFY_NEW, "new");
 }
 
 void key_moved(struct key_ref *ref, struct entry *entry) {
@@ -447,6 +438,5 @@ void key_swap_databases(struct keyspace *ks, struct database *a, struct database
         waiting_database_changed(ks, b);
     }
     unit_emptied(ks);
-    big_keys_swapped(ks->big_keys, a->index, b->index);
     database_swap(a, b);
 }

@@ -13,7 +13,7 @@
 #ifndef TORC_KEYSPACE_KEYS_H
 #define TORC_KEYSPACE_KEYS_H
 
-#include "server/keyspace/database.h"
+#include "server/keyspace/arrival.h"
 #include "server/keyspace/request/call.h"
 
 enum key_access {
@@ -50,7 +50,10 @@ void key_open_name(struct call *call, struct database *db, struct slice name, st
 
 /* Puts `entry` (taken; its key must be ref->name) in the place of whatever was there, freeing that. Events
  * are the caller's business, but for "new" when the key was absent. */
-void key_store(struct call *call, struct key_ref *ref, struct entry *entry);
+void key_store_as(struct call *call, struct key_ref *ref, struct entry *entry, enum arrival how);
+static inline void key_store(struct call *call, struct key_ref *ref, struct entry *entry) {
+    key_store_as(call, ref, entry, call->flags & CALL_REPLAYED ? ARRIVAL_COPIED : ARRIVAL_WRITTEN);
+}
 /* The events "overwritten" and "type_changed": a value of type `before` is replaced as a whole. */
 static inline void key_overwritten(struct call *call, const struct key_ref *ref, enum value_type before,
                                    enum value_type after) {

@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/commands/across.h"
+#include "server/keyspace/arrival.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/call.h"
@@ -373,6 +374,7 @@ void unit_end(struct keyspace *ks, struct call *call) {
     }
     u->replaced = false;
     u->dirty = 0;
+    if (unlikely(ks->unsettled)) keyspace_settle(ks);
     if (unlikely(u->change_count)) hand_out_changes(u);
 }
 

@@ -2,8 +2,10 @@
  * out of one table and puts it into another, as RENAME does, so a running snapshot is not disturbed. */
 #include "server/keyspace/state/data_pins.h"
 #include "common/base/mem.h"
+#include "server/keyspace/arrival.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/walk.h"
 
 #define STEP_BUCKETS 16
@@ -81,6 +83,7 @@ static void take_out_misplaced(struct keyspace *ks, struct visit *v) {
         uint64_t hash = hash_slice(&ks->secret, name);
         struct entry_at at = database_find(m.db, name, hash);
         if (ks->walk) walk_before_change(ks->walk, database_table(m.db, name), at);
+        if (feed_is_on(ks)) feed_open(m.db, name, m.entry); /* its arrival closes it */
         database_remove(m.db, hash, at);
     }
 }
@@ -94,7 +97,8 @@ static size_t replace(struct keyspace *ks, const struct pins *pins, bool sort) {
     size_t count = v.found.len / sizeof(struct misplaced);
     for (size_t i = 0; i < count; i++) {
         struct misplaced m = misplaced_at(&v, i);
-        database_insert(m.db, hash_slice(&ks->secret, entry_key(m.entry)), m.entry);
+        keyspace_arrive(m.db, hash_slice(&ks->secret, entry_key(m.entry)), ENTRY_ABSENT, m.entry,
+                        ARRIVAL_MOVED);
     }
     buf_deinit(&v.found);
     return count;

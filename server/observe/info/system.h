@@ -45,6 +45,7 @@ struct system {
     const struct cluster *cluster;
     const struct tls_options *tls;
 
+    struct feed_check *feed_check; /* owned; NULL except in tests */
     char run_id[41];
     const char *executable;          /* owned: absolute path */
     int64_t started_us;              /* on the clock that nobody sets */

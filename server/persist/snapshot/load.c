@@ -15,7 +15,8 @@
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
 #include "server/keyspace/access.h"
-#include "server/keyspace/database.h"
+#include "server/keyspace/arrival.h"
+#include "server/keyspace/request/keys.h"
 #include "server/keyspace/state/registry.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_records.h"
@@ -155,13 +156,10 @@ static bool insert(struct load *l, const struct rdb_key *key, uint64_t hash, str
                  key->db_index);
         return false;
     }
-    if (there.entry) {
-        database_remove(db, hash, there);
-        value_free(there.entry);
-    }
+    if (there.entry) key_drop(ks, db, entry_key(key->entry));
     access_init_entry(ks, key->entry);
     access_set(ks, key->entry, key->idle_s, key->frequency);
-    database_insert_loaded(db, hash, key->entry);
+    keyspace_arrive(db, hash, ENTRY_ABSENT, key->entry, ARRIVAL_LOADED);
     l->result.keys++;
     return true;
 }

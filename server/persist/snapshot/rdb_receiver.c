@@ -13,7 +13,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/keyspace/access.h"
-#include "server/keyspace/database.h"
+#include "server/keyspace/arrival.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_records.h"
 #include "server/value/value.h"
@@ -64,7 +64,7 @@ static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) 
     }
     access_init_entry(ks, key->entry);
     access_set(ks, key->entry, key->idle_s, key->frequency);
-    database_insert_loaded(db, hash, key->entry);
+    keyspace_arrive(db, hash, ENTRY_ABSENT, key->entry, ARRIVAL_LOADED);
     r->keys++;
     return true;
 }

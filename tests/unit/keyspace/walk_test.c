@@ -1,6 +1,7 @@
 /* The snapshot walk, proven with a throw-away sink: whatever commands run during a walk, the sink gets
  * everything that existed at the epoch, once, with the value it had then; and a planted missing pre-image is
- * noticed, in an entry and in every kind of node. Compaction is proven here too, with the same commands. */
+ * noticed, in an entry and in every kind of node. Compaction and the change feed are proven here too, with
+ * the same commands. */
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "server/keyspace/background/compact_scan.h"
@@ -9,6 +10,7 @@
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
+#include "server/observe/feed_check.h"
 #include "server/types/hash/hash.h"
 #include "server/types/hash/hash_rdb.h"
 #include "server/types/list/list.h"
@@ -914,6 +916,25 @@ static void a_walk_ends_with_the_keyspace(void **state) {
     engine_close(&e);
 }
 
+static void the_feed_tells_every_change(void **state) {
+    struct engine e;
+    struct rng rng = test_rng();
+    engine_open(&e);
+    struct feed_check *check = feed_check_create(&e.keyspace);
+    for (int round = test_rounds(10); round > 0; round--) {
+        fill(&e, &rng, 300);
+        unit_end(&e.keyspace, NULL); /* as the loop does after a slice of expiry */
+        const char *fault = feed_check_fault(check);
+        if (fault) fail_msg("%s", fault);
+    }
+    engine_run(&e, "SELECT 0");
+    engine_run(&e, "SET k0 value");
+    spoil(&e, "k0");
+    assert_non_null(feed_check_fault(check));
+    feed_check_destroy(&check);
+    engine_close(&e);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(walks_see_the_epoch),
@@ -923,6 +944,7 @@ int main(void) {
         cmocka_unit_test(a_missing_pre_image_is_noticed),
         cmocka_unit_test(an_aborted_walk_leaves_no_marks),
         cmocka_unit_test(a_table_shrinks_once_it_was_walked),
+        cmocka_unit_test(the_feed_tells_every_change),
         cmocka_unit_test(a_walk_ends_with_the_keyspace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
