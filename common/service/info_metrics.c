@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/split.h"
+#include "common/metrics/info_text.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/exporter_names.h"
 #include <ctype.h>
@@ -30,13 +31,8 @@ static struct fields split(struct slice text) {
     for (size_t i = 0; i < text.len; i++)
         lines += text.ptr[i] == '\n';
     struct fields fields = {mem_alloc(lines * sizeof(struct field)), 0};
-    while (text.len) {
-        struct slice line = slice_take_until(&text, '\n');
-        if (line.len < 2 || line.ptr[0] == '#') continue;
-        line.len--; /* the carriage return */
-        struct slice name = slice_take_until(&line, ':');
-        fields.all[fields.count++] = (struct field){name, line, false};
-    }
+    for (struct slice name, value; info_text_next(&text, &name, &value);)
+        fields.all[fields.count++] = (struct field){name, value, false};
     return fields;
 }
 
@@ -51,28 +47,6 @@ static struct field *find(const struct fields *fields, const char *name) {
 static struct slice value_of(const struct fields *fields, const char *name) {
     const struct field *f = find(fields, name);
     return f ? f->value : SLICE("");
-}
-
-/* The value of `key` in "key=value,key=value". */
-static struct slice part_of(struct slice list, const char *key) {
-    while (list.len) {
-        struct slice part = slice_take_until(&list, ',');
-        if (slice_eq(slice_take_until(&part, '='), slice_of(key))) return part;
-    }
-    return SLICE("");
-}
-
-/* What follows `prefix` in the field's name; empty if it has another beginning. */
-static struct slice name_after(const struct field *f, const char *prefix) {
-    size_t len = strlen(prefix);
-    if (f->name.len <= len || memcmp(f->name.ptr, prefix, len) != 0) return SLICE("");
-    return (struct slice){f->name.ptr + len, f->name.len - len};
-}
-
-/* Such as db0, slave1 or master2. */
-static bool is_numbered(const struct field *f, const char *prefix) {
-    struct slice rest = name_after(f, prefix);
-    return rest.len && isdigit((unsigned char)rest.ptr[0]);
 }
 
 static bool to_number(struct slice text, double *number) {
@@ -182,7 +156,7 @@ static bool is_identifier(struct slice name) {
 
 /* INFO gives a missing certificate the lifetime of an expired one, and "none" as its serial just before. */
 static bool is_of_missing_certificate(const struct field *f) {
-    return name_after(f, "tls_").len && slice_is(f[-1].value, "none");
+    return info_text_after(f->name, "tls_").len && slice_is(f[-1].value, "none");
 }
 
 /* Two sections may have the same field. */
@@ -208,41 +182,41 @@ static void write_rest(const struct fields *fields, struct buf *page) {
 /* --- fields that are lists: one for each command, error, database, replica or group --- */
 
 static bool label_command(const struct field *f, struct buf *labels) {
-    struct slice name = name_after(f, "cmdstat_");
+    struct slice name = info_text_after(f->name, "cmdstat_");
     if (name.len) add_label(labels, "cmd", name);
     return name.len;
 }
 
 static bool label_error(const struct field *f, struct buf *labels) {
-    struct slice name = name_after(f, "errorstat_");
+    struct slice name = info_text_after(f->name, "errorstat_");
     if (name.len) add_label(labels, "err", name);
     return name.len;
 }
 
 static bool label_database(const struct field *f, struct buf *labels) {
-    if (!is_numbered(f, "db")) return false;
+    if (info_text_index(f->name, "db") < 0) return false;
     add_label(labels, "db", f->name);
     return true;
 }
 
 static bool label_replica(const struct field *f, struct buf *labels) {
-    if (!is_numbered(f, "slave")) return false;
-    add_label(labels, "slave_ip", part_of(f->value, "ip"));
-    add_label(labels, "slave_port", part_of(f->value, "port"));
-    add_label(labels, "slave_state", part_of(f->value, "state"));
+    if (info_text_index(f->name, "slave") < 0) return false;
+    add_label(labels, "slave_ip", info_text_item(f->value, "ip"));
+    add_label(labels, "slave_port", info_text_item(f->value, "port"));
+    add_label(labels, "slave_state", info_text_item(f->value, "state"));
     return true;
 }
 
 static bool label_group(const struct field *f, struct buf *labels) {
-    if (!is_numbered(f, "master")) return false;
-    add_label(labels, "master_name", part_of(f->value, "name"));
-    add_label(labels, "master_address", part_of(f->value, "address"));
+    if (info_text_index(f->name, "master") < 0) return false;
+    add_label(labels, "master_name", info_text_item(f->value, "name"));
+    add_label(labels, "master_address", info_text_item(f->value, "address"));
     return true;
 }
 
 static bool label_group_status(const struct field *f, struct buf *labels) {
     if (!label_group(f, labels)) return false;
-    add_label(labels, "master_status", part_of(f->value, "status"));
+    add_label(labels, "master_status", info_text_item(f->value, "status"));
     return true;
 }
 
@@ -280,7 +254,7 @@ static void write_list(const struct fields *fields, const struct list_metric *m,
         if (first) prometheus_head(page, m->metric, m->type, m->help);
         first = false;
         write_sample(page, m->metric, &labels,
-                     to_number(part_of(f->value, m->part), &value) ? value / m->divisor : 0);
+                     to_number(info_text_item(f->value, m->part), &value) ? value / m->divisor : 0);
         buf_clear(&labels);
     }
     buf_deinit(&labels);
@@ -292,7 +266,7 @@ static void write_percentiles(const struct fields *fields, struct buf *page) {
     struct buf labels = {0};
     bool first = true;
     FIELDS_FOR(f, fields) {
-        struct slice command = name_after(f, "latency_percentiles_usec_");
+        struct slice command = info_text_after(f->name, "latency_percentiles_usec_");
         for (struct slice list = f->value; command.len && list.len;) {
             struct slice part = slice_take_until(&list, ','), key = slice_take_until(&part, '=');
             double value;
@@ -311,10 +285,9 @@ static void write_percentiles(const struct fields *fields, struct buf *page) {
 /* INFO leaves out an empty database, but a graph of its keys should show zero. */
 static void add_empty_databases(struct buf *info, int databases) {
     for (int i = 0; i < databases; i++) {
-        char start[24];
-        int len = snprintf(start, sizeof(start), "\ndb%d:", i);
-        if (memmem(info->ptr, info->len, start, (size_t)len) == NULL)
-            buf_printf(info, "db%d:keys=0,expires=0,avg_ttl=0\r\n", i);
+        char name[16];
+        snprintf(name, sizeof(name), "db%d", i);
+        if (!info_text_has(buf_slice(info), name)) buf_printf(info, "db%d:keys=0,expires=0,avg_ttl=0\r\n", i);
     }
 }
 

@@ -2,6 +2,7 @@
  * waits for another, so a dead server delays nothing but its own figures. */
 #include "common/view/collector.h"
 #include "common/base/mem.h"
+#include "common/metrics/info_text.h"
 #include <math.h>
 #include <stdio.h>
 
@@ -139,7 +140,7 @@ static void count_primary(const struct collected_server *s, struct traffic_rates
     if (collected_info(s).len == 0) return;
     traffic_add(sum, &s->traffic.rates);
     if (isnan(*memory_bytes)) *memory_bytes = 0;
-    *memory_bytes += (double)info_text_number(info_text_field(collected_info(s), "used_memory"));
+    *memory_bytes += (double)info_text_int(collected_info(s), "used_memory");
 }
 
 static void add_point(struct collector *c) {

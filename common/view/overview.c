@@ -3,6 +3,7 @@
  * names. */
 #include "common/view/overview.h"
 #include "common/base/mem.h"
+#include "common/metrics/info_text.h"
 #include "common/view/printable.h"
 #include <math.h>
 #include <stdio.h>
@@ -52,14 +53,6 @@ static const char *refusal_of(struct overview *o, const struct poller *p, enum q
 
 /* --- servers --- */
 
-static int64_t number_in(struct slice info, const char *name) {
-    return info_text_number(info_text_field(info, name));
-}
-
-static bool field_is(struct slice info, const char *name, const char *value) {
-    return slice_is(info_text_field(info, name), value);
-}
-
 static const struct overview_server no_figures = {.condition = "",
                                                   .lag_bytes = NAN,
                                                   .requests = NAN,
@@ -70,23 +63,23 @@ static const struct overview_server no_figures = {.condition = "",
                                                   .clients = NAN};
 
 static const char *condition_of(struct slice info) {
-    if (number_in(info, "master_sync_in_progress")) return "full sync in progress";
-    if (number_in(info, "loading")) return "loading its data";
-    if (field_is(info, "guard_state", "fenced")) return "waits for the sentinels";
-    if (field_is(info, "master_link_status", "down")) return "not connected to a primary";
+    if (info_text_int(info, "master_sync_in_progress")) return "full sync in progress";
+    if (info_text_int(info, "loading")) return "loading its data";
+    if (info_text_is(info, "guard_state", "fenced")) return "waits for the sentinels";
+    if (info_text_is(info, "master_link_status", "down")) return "not connected to a primary";
     return "";
 }
 
 static double count_keys(struct slice info) {
     double keys = 0;
-    for (struct slice name, value; info_text_next(&info, &name, &value);)
-        if (name.len > 2 && memcmp(name.ptr, "db", 2) == 0)
-            keys += (double)info_text_number(info_text_item(value, "keys"));
+    struct slice value;
+    for (int db; info_text_next_database(&info, &db, &value);)
+        keys += (double)info_text_number(info_text_item(value, "keys"));
     return keys;
 }
 
 static double lag_behind(struct slice primary_info, int64_t offset) {
-    int64_t ahead = number_in(primary_info, "master_repl_offset");
+    int64_t ahead = info_text_int(primary_info, "master_repl_offset");
     return ahead > offset ? (double)(ahead - offset) : 0;
 }
 
@@ -106,14 +99,14 @@ static struct overview_server describe_server(struct overview *o, const struct c
         return out;
     }
     out.condition = condition_of(info);
-    if (primary_info.len && out.condition[0] == '\0' && field_is(info, "role", "slave"))
-        out.lag_bytes = lag_behind(primary_info, number_in(info, "slave_repl_offset"));
+    if (primary_info.len && out.condition[0] == '\0' && info_text_is(info, "role", "slave"))
+        out.lag_bytes = lag_behind(primary_info, info_text_int(info, "slave_repl_offset"));
     out.requests = traffic_requests(&s->traffic.rates);
     out.p99_us = traffic_p99_us(&s->traffic.rates);
-    out.memory_bytes = (double)number_in(info, "used_memory");
-    if (number_in(info, "maxmemory")) out.maxmemory_bytes = (double)number_in(info, "maxmemory");
+    out.memory_bytes = (double)info_text_int(info, "used_memory");
+    if (info_text_int(info, "maxmemory")) out.maxmemory_bytes = (double)info_text_int(info, "maxmemory");
     out.keys = count_keys(info);
-    out.clients = (double)number_in(info, "connected_clients");
+    out.clients = (double)info_text_int(info, "connected_clients");
     return out;
 }
 
@@ -307,16 +300,17 @@ static void check_server(struct overview *o, const struct overview_server *s, st
         findings_add(out, FINDING_PROBLEM, NULL, "The server is not ready. %s", text_of(o, not_ready));
         findings_fix(out, "If this lasts, look up the error that clients get in troubleshooting.md.");
     }
-    if (field_is(info, "role", "master") && field_is(info, "min_slaves_good_slaves", "0")) {
+    if (info_text_is(info, "role", "master") && info_text_is(info, "min_slaves_good_slaves", "0")) {
         findings_add(out, FINDING_PROBLEM, NULL, "The server has no replica in sync, and refuses writes.");
         findings_fix(out, "Connect a replica, or lower min-replicas-to-write.");
     }
-    if (field_is(info, "rdb_last_bgsave_status", "err") || field_is(info, "aof_last_write_status", "err")) {
+    if (info_text_is(info, "rdb_last_bgsave_status", "err") ||
+        info_text_is(info, "aof_last_write_status", "err")) {
         findings_add(out, FINDING_PROBLEM, NULL,
                      "The server's last attempt to write its data to disk has failed.");
         findings_fix(out, "Make its dir writable, or free space there.");
     }
-    if (s->memory_bytes > s->maxmemory_bytes && field_is(info, "maxmemory_policy", "noeviction")) {
+    if (s->memory_bytes > s->maxmemory_bytes && info_text_is(info, "maxmemory_policy", "noeviction")) {
         findings_add(out, FINDING_PROBLEM, NULL, "The server has reached maxmemory, and refuses writes.");
         findings_fix(out, "Delete keys, raise maxmemory, or set maxmemory-policy.");
     }
@@ -333,7 +327,7 @@ static void describe_single(struct overview *o, const struct collected_server *s
                                 .servers = own(o, mem_alloc(RECORD_MEMBERS_MAX * sizeof(*shard->servers))),
                                 .server_count = 1};
     shard->servers[0] = describe_server(o, s, SLICE(""));
-    shard->servers[0].primary = !field_is(info, "role", "slave");
+    shard->servers[0].primary = !info_text_is(info, "role", "slave");
     o->source = shard->servers[0].address;
     for (char name[16]; shard->server_count < RECORD_MEMBERS_MAX; shard->server_count++) {
         struct overview_server *replica = &shard->servers[shard->server_count];

@@ -2,47 +2,10 @@
  * their rate, and the latency of INFO. A counter that has gone back, after a restart or CONFIG RESETSTAT,
  * gives no rate. */
 #include "common/view/traffic.h"
-#include "common/base/num.h"
+#include "common/base/split.h"
+#include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include <math.h>
-
-/* --- INFO's text --- */
-
-/* Takes the part before `separator` off *rest, or all of it. */
-static struct slice take_until(struct slice *rest, char separator) {
-    const char *at = rest->len ? memchr(rest->ptr, separator, rest->len) : NULL;
-    struct slice part = {rest->ptr, at ? (size_t)(at - rest->ptr) : rest->len};
-    *rest = at ? (struct slice){at + 1, rest->len - part.len - 1} : SLICE("");
-    return part;
-}
-
-bool info_text_next(struct slice *rest, struct slice *name, struct slice *value) {
-    if (rest->len == 0) return false;
-    struct slice line = take_until(rest, '\n');
-    *value = take_until(&line, '\r');
-    *name = take_until(value, ':');
-    return true;
-}
-
-struct slice info_text_field(struct slice info, const char *name) {
-    for (struct slice found, value; info_text_next(&info, &found, &value);)
-        if (slice_eq(found, slice_of(name))) return value;
-    return SLICE("");
-}
-
-struct slice info_text_item(struct slice field, const char *name) {
-    while (field.len) {
-        struct slice item = take_until(&field, ',');
-        if (slice_eq(take_until(&item, '='), slice_of(name))) return item;
-    }
-    return SLICE("");
-}
-
-int64_t info_text_number(struct slice value) {
-    int64_t number = 0;
-    num_parse_int64(value.ptr, value.len, &number);
-    return number;
-}
 
 /* --- counters --- */
 
@@ -50,7 +13,7 @@ bool traffic_is_housekeeping(struct slice command) {
     static const char *const names[] = {"auth",  "client",   "cluster", "config", "guard",
                                         "hello", "info",     "latency", "memory", "ping",
                                         "psync", "replconf", "slowlog"};
-    struct slice container = take_until(&command, '|');
+    struct slice container = slice_take_until(&command, '|');
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
         if (slice_is(container, names[i])) return true;
     return false;
@@ -59,7 +22,8 @@ bool traffic_is_housekeeping(struct slice command) {
 void traffic_take_info(struct traffic *t, struct slice info, int64_t now_us) {
     uint64_t requests = 0, busy_us = 0;
     for (struct slice name, value; info_text_next(&info, &name, &value);) {
-        if (!slice_is(take_until(&name, '_'), "cmdstat") || traffic_is_housekeeping(name)) continue;
+        struct slice command = info_text_after(name, "cmdstat_");
+        if (command.len == 0 || traffic_is_housekeeping(command)) continue;
         requests += (uint64_t)info_text_number(info_text_item(value, "calls"));
         busy_us += (uint64_t)info_text_number(info_text_item(value, "usec"));
     }

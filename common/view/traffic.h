@@ -29,12 +29,4 @@ double traffic_requests(const struct traffic_rates *r);
 double traffic_mean_us(const struct traffic_rates *r);
 double traffic_p99_us(const struct traffic_rates *r);
 
-/* The value of a field of INFO's text, or an empty slice. */
-struct slice info_text_field(struct slice info, const char *name);
-/* The value of `name` in a field such as "keys=3,expires=0", or an empty slice. */
-struct slice info_text_item(struct slice field, const char *name);
-int64_t info_text_number(struct slice value); /* 0 if it is not a number */
-/* Takes the next "name:value" line off *rest. False at the end. */
-bool info_text_next(struct slice *rest, struct slice *name, struct slice *value);
-
 #endif

@@ -4,6 +4,7 @@
  * shards. A group that exists already is completed, so the command can be repeated after a failure or a
  * cancel. */
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create.h"
 #include "ctl/commands/managed.h"
@@ -52,9 +53,11 @@ static bool check_server(struct new_shard *s, struct ctl_link *l, const char *at
         return ctl_error(c, "the shard %s exists, and %s is not its member; add replicas with 'torc-ctl add'",
                          s->name, at);
     if (ctl_is_foreign(l, &l->login, at, record->deployment)) return ctl_error(c, "%s: %s", at, l->why);
-    if (!ctl_info_number(buf_cstr(info), "cluster_enabled"))
+    if (!info_text_int(buf_slice(info), "cluster_enabled"))
         return ctl_error(c, "%s is not in cluster mode; restart it with 'cluster-enabled yes'", at);
-    if (strstr(buf_cstr(info), ":keys=") || ctl_info_number(buf_cstr(info), "cluster_kept_keys"))
+    struct slice rest = buf_slice(info), counts;
+    int db;
+    if (info_text_next_database(&rest, &db, &counts) || info_text_int(buf_slice(info), "cluster_kept_keys"))
         return ctl_error(
             c, "%s holds keys, and a new shard must be empty; run FLUSHALL there if they are not needed", at);
     return true;
@@ -70,7 +73,7 @@ static bool check_servers(struct new_shard *s) {
     ctl_server_link_init(c, &l);
     for (const char *rest = s->members; ok && ctl_next_item(&rest, at, sizeof(at)); replicas++) {
         ok = check_server(s, &l, at, &info);
-        if (ok && strstr(buf_cstr(&seen), ctl_info_field(buf_cstr(&info), "run_id", run, sizeof(run))))
+        if (ok && strstr(buf_cstr(&seen), ctl_info_field(buf_slice(&info), "run_id", run, sizeof(run))))
             ok = ctl_error(c, "%s is named twice", at);
         if (ok) buf_printf(&seen, "%s ", run);
     }
@@ -184,7 +187,8 @@ static bool replicas_have_synced(const struct ctl *c, const struct record_group 
     for (const struct record_member *m = g->members; synced && m < g->members + g->member_count; m++)
         synced = m == record_primary(g) ||
                  (!m->away && ctl_link_reach(&l, usage_address(m->host, m->port, at), CTL_GIVE_UP_MS) &&
-                  ctl_reply_contains(ctl_command(&l, "INFO", "replication", NULL), "master_link_status:up"));
+                  info_text_is(ctl_reply_bytes(ctl_command(&l, "INFO", "replication", NULL)),
+                               "master_link_status", "up"));
     ctl_link_deinit(&l);
     return synced;
 }

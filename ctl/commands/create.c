@@ -1,6 +1,7 @@
 /* `torc-ctl create`: makes groups of running servers. It contacts all sentinels, unlike most commands. */
 #include "ctl/commands/create.h"
 #include "common/base/mem.h"
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create_layout.h"
 #include "ctl/commands/managed.h"
@@ -90,8 +91,8 @@ static bool needs_all_slots(struct ctl *c, const char *group) {
     view_deinit(&v);
     for (int tries = 0; alone && tries < CTL_RELEASE_TRIES_MAX; tries++) {
         const struct buf *info = ctl_command(&c->link, "SENTINEL", "INFO-CACHE", group, NULL);
-        if (info == NULL || ctl_reply_contains(info, "run_id:"))
-            return ctl_reply_contains(info, "cluster_enabled:1");
+        if (info == NULL || info_text_has(buf_slice(info), "run_id"))
+            return info_text_is(ctl_reply_bytes(info), "cluster_enabled", "1");
         ctl_sleep(&c->link, CTL_POLL_MS);
     }
     return false;

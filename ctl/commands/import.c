@@ -5,6 +5,7 @@
  *                                                              ▲──── the source still gets writes ──┘ */
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/follower.h"
@@ -177,8 +178,8 @@ static bool are_distinct(struct import *im) {
     for (struct shard *source = im->sources.all; source < im->sources.all + im->sources.count; source++)
         for (struct shard *sh = to->all; sh < to->all + to->count; sh++) {
             char ids[2][SHARD_ID_LEN + 1];
-            ctl_info_field(buf_cstr(&source->info), "master_replid", ids[0], sizeof(ids[0]));
-            ctl_info_field(buf_cstr(&sh->info), "master_replid", ids[1], sizeof(ids[1]));
+            ctl_info_field(buf_slice(&source->info), "master_replid", ids[0], sizeof(ids[0]));
+            ctl_info_field(buf_slice(&sh->info), "master_replid", ids[1], sizeof(ids[1]));
             if (strcmp(source->run_id, sh->run_id) == 0 || strcmp(ids[0], ids[1]) == 0)
                 return ctl_error(im->ctl, "%s is a server of the target itself", source->place->address);
         }
@@ -186,13 +187,13 @@ static bool are_distinct(struct import *im) {
 }
 
 static int highest_database(struct shards *s) {
-    long highest = 0;
-    for (unsigned i = 0; i < s->count; i++)
-        for (const char *at = buf_cstr(&s->all[i].info); (at = strstr(at, "\ndb")) != NULL; at++) {
-            long number = strtol(at + 3, NULL, 10);
-            if (number > highest && number <= INT32_MAX) highest = number;
-        }
-    return (int)highest;
+    int highest = 0;
+    for (unsigned i = 0; i < s->count; i++) {
+        struct slice rest = buf_slice(&s->all[i].info), counts;
+        for (int db; info_text_next_database(&rest, &db, &counts);)
+            if (db > highest) highest = db;
+    }
+    return highest;
 }
 
 static void show_sources(struct import *im) {

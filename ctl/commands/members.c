@@ -1,5 +1,6 @@
 /* `torc-ctl add`, `remove` and `acks`: the members of a group, and how many of them must have a write. */
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/managed.h"
 #include "ctl/core/view.h"
@@ -85,7 +86,7 @@ static bool lacks_pins(struct ctl *c, const char *at) {
     ctl_server_link_init(c, &link);
     const struct buf *reply =
         ctl_link_reach(&link, at, CTL_GIVE_UP_MS) ? ctl_command(&link, "INFO", "cluster", NULL) : NULL;
-    bool lacks = reply && ctl_is_ok(&link, reply) && !ctl_reply_contains(reply, "cluster_pins:");
+    bool lacks = reply && ctl_is_ok(&link, reply) && !info_text_has(buf_slice(reply), "cluster_pins");
     ctl_link_deinit(&link);
     return lacks;
 }

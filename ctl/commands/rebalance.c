@@ -1,4 +1,5 @@
 /* `torc-ctl rebalance`, `remove-shard` and `move`: they differ in which shards give and take slots. */
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/scaling/reshard.h"
 
@@ -6,8 +7,8 @@
 static bool is_empty_shard(struct reshard *r, unsigned shard) {
     const struct record_group *g = &r->view.record.groups[shard];
     return g->slots == 0 &&
-           ctl_reply_contains(ctl_command(&r->ctl->link, "SENTINEL", "INFO-CACHE", g->name, NULL),
-                              "cluster_enabled:1");
+           info_text_is(ctl_reply_bytes(ctl_command(&r->ctl->link, "SENTINEL", "INFO-CACHE", g->name, NULL)),
+                        "cluster_enabled", "1");
 }
 
 static bool plan_rebalance(struct reshard *r) {

@@ -2,6 +2,7 @@
  */
 #include "ctl/commands/slot_risks.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "common/slots/slots.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
@@ -76,9 +77,10 @@ static bool scan_databases(struct search *s, bool (*search)(struct search *s)) {
     struct buf info = {0};
     bool ok = ctl_is_ok(&s->link, reply);
     if (ok) buf_append_slice(&info, buf_slice(reply));
-    for (const char *at = buf_cstr(&info); ok && s->slot < 0 && (at = strstr(at, "\ndb")); at++) {
+    struct slice rest = buf_slice(&info), counts;
+    for (int db; ok && s->slot < 0 && info_text_next_database(&rest, &db, &counts);) {
         char number[16];
-        snprintf(number, sizeof(number), "%.*s", (int)strspn(at + 3, "0123456789"), at + 3);
+        snprintf(number, sizeof(number), "%d", db);
         ok = ctl_is_ok(&s->link, ctl_command(&s->link, "SELECT", number, NULL)) && search(s);
     }
     buf_deinit(&info);
@@ -101,9 +103,9 @@ bool ctl_slots_with_keys(struct ctl *c, const char *address, struct slot_set *sl
     struct search s = {.slot = -1, .all = slots};
     ctl_server_link_init(c, &s.link);
     bool ok = ctl_link_reach(&s.link, address, CTL_GIVE_UP_MS);
-    const struct buf *info = ok ? ctl_command(&s.link, "INFO", "cluster", NULL) : NULL;
-    bool cluster_mode = ctl_reply_contains(info, "cluster_enabled:1");
-    bool has_pins = ctl_reply_contains(info, "cluster_pins:") && !ctl_reply_contains(info, "cluster_pins:\r");
+    struct slice info = ctl_reply_bytes(ok ? ctl_command(&s.link, "INFO", "cluster", NULL) : NULL);
+    bool cluster_mode = info_text_is(info, "cluster_enabled", "1");
+    bool has_pins = info_text_field(info, "cluster_pins").len != 0;
     ok = ok && scan_databases(&s, cluster_mode ? count_in_database : scan_database);
     if (!ok)
         ctl_error(c, "%s cannot be asked for its keys: %s%s", address, s.link.why,

@@ -3,6 +3,7 @@
  * On a terminal it draws over a screen of its own until q is pressed. Otherwise, and with --json, it prints
  * one overview, or as many as --count says. */
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/dashboard.h"
 #include <langinfo.h>
@@ -158,11 +159,11 @@ static int run(struct top *t, uint64_t count) {
 
 /* Returns what to do if `link` leads to another kind of program than the option names, or else NULL. */
 static const char *wrong_kind(struct ctl_link *link, bool wants_sentinel) {
-    const struct buf *info = ctl_command(link, "INFO", "server", NULL);
-    if (!ctl_reply_contains(info, "\nredis_mode:")) return NULL; /* the overview shows the refusal */
-    if (ctl_reply_contains(info, "\ntorc_role:proxy"))
+    struct slice info = ctl_reply_bytes(ctl_command(link, "INFO", "server", NULL));
+    if (!info_text_has(info, "redis_mode")) return NULL; /* the overview shows the refusal */
+    if (info_text_is(info, "torc_role", "proxy"))
         return "this is a proxy; name its sentinels with -s, or one of its servers with --server";
-    if (ctl_reply_contains(info, "\nredis_mode:sentinel") == wants_sentinel) return NULL;
+    if (info_text_is(info, "redis_mode", "sentinel") == wants_sentinel) return NULL;
     return wants_sentinel ? "this is a server; name it with --server" : "this is a sentinel; name it with -s";
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/verify_trees.h"
 #include "ctl/core/view.h"
@@ -155,7 +156,7 @@ static void resync(const struct verification *v, const struct comparison *x, str
     ctl_say(v->ctl, "%s: single keys cannot repair the replica %s, so it syncs again.\n", x->name,
             replica->address);
     const struct buf *reply = copy_command(replica, (struct slice[]){SLICE("VERIFY"), SLICE("RESYNC")}, 2);
-    while (reply && !ctl_reply_contains(reply, "master_link_status:up")) {
+    while (reply && !info_text_is(buf_slice(reply), "master_link_status", "up")) {
         if (now_us(v) > until_us) copy_fail(replica, "its sync has not ended within --timeout");
         ctl_sleep(&v->ctl->link, CTL_POLL_MS);
         reply = copy_command(replica, (struct slice[]){SLICE("INFO"), SLICE("replication")}, 2);
@@ -256,23 +257,22 @@ static int verify_server(struct verification *v) {
                                   ? ctl_command(&link, "INFO", "replication", NULL)
                                   : NULL;
     int code = !ctl_is_ok(&link, reply) ? ctl_fail(address, link.why)
-               : ctl_reply_contains(reply, "role:slave")
+               : info_text_is(buf_slice(reply), "role", "slave")
                    ? ctl_fail(address, "it is a replica; name its primary")
                    : 0;
     if (code == 0) buf_append_slice(&info, buf_slice(reply));
     ctl_link_deinit(&link);
     if (code) return code;
-    unsigned replicas = (uint16_t)ctl_info_number(buf_cstr(&info), "connected_slaves");
+    unsigned replicas = (uint16_t)info_text_int(buf_slice(&info), "connected_slaves");
     struct comparison x = comparison_for(v, address, (size_t)replicas + 1);
     snprintf(x.copies[x.count++].address, COPY_ADDRESS_MAX, "%s", address);
     for (unsigned i = 0; i < replicas; i++) {
-        char name[24], line[400], host[256] = "", port[8] = "";
-        uint64_t port_number = 0;
+        char name[24], host[256];
         snprintf(name, sizeof(name), "slave%u", i);
-        if (sscanf(ctl_info_field(info.ptr, name, line, sizeof(line)), "ip=%255[^,],port=%7[0-9]", host,
-                   port) == 2)
-            num_parse_uint64(port, strlen(port), &port_number);
-        if (port_number) add_copy(&x, host, (unsigned)port_number); /* tools such as a backup have none */
+        struct slice replica = info_text_field(buf_slice(&info), name), ip = info_text_item(replica, "ip");
+        int64_t port = info_text_number(info_text_item(replica, "port"));
+        snprintf(host, sizeof(host), "%.*s", slice_shown(ip), ip.ptr);
+        if (ip.len && port > 0) add_copy(&x, host, (unsigned)port); /* tools such as a backup have no port */
     }
     verify_copies(v, &x);
     mem_free(x.copies);

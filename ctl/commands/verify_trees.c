@@ -7,6 +7,7 @@
  * result is the one that counts. */
 #include "ctl/commands/verify_trees.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include "ctl/core/progress.h"
 #include <inttypes.h>
@@ -66,7 +67,7 @@ static uint64_t digest_at(const char *hex) {
     return strtoull(digits, NULL, 16);
 }
 
-static void read_tree(struct copy *copy, const char *status) {
+static void read_tree(struct copy *copy, struct slice status) {
     char text[HASH_TREE_FANOUT * DIGEST_CHARS + 1];
     for (int i = 0; i < HASH_TREE_EXTRAS; i++)
         copy->extras[i] = digest_at(ctl_info_field(status, hash_tree_extra_name(i), text, sizeof(text)));
@@ -79,19 +80,19 @@ static void read_tree(struct copy *copy, const char *status) {
 /* Sets `again` to the reason if the run has to be repeated. */
 static void poll_copy(struct comparison *x, struct copy *copy, struct buf *again) {
     struct buf status = {0};
-    char state[16], error[160];
+    char error[160];
     const struct slice words[] = {SLICE("VERIFY"), SLICE("STATUS"), slice_of(x->run)};
     buf_append_slice(&status, text_of(copy_command(copy, words, 3)));
-    const char *text = buf_cstr(&status);
-    uint64_t offset = ctl_info_number(text, "offset");
+    struct slice text = buf_slice(&status);
+    uint64_t offset = (uint64_t)info_text_int(text, "offset");
     if (offset != copy->offset) copy->moved_us = now_us(x);
     copy->offset = offset;
-    copy->keys = ctl_info_number(text, "hashed");
-    copy->keys_total = ctl_info_number(text, "total");
-    bool unknown = strcmp(ctl_info_field(text, "state", state, sizeof(state)), "unknown") == 0;
-    if (strcmp(state, "done") == 0)
+    copy->keys = (uint64_t)info_text_int(text, "hashed");
+    copy->keys_total = (uint64_t)info_text_int(text, "total");
+    bool unknown = info_text_is(text, "state", "unknown");
+    if (info_text_is(text, "state", "done"))
         read_tree(copy, text);
-    else if (strcmp(state, "failed") == 0)
+    else if (info_text_is(text, "state", "failed"))
         buf_printf(again, "%s", ctl_info_field(text, "error", error, sizeof(error)));
     else if (unknown && offset >= x->copies[0].offset)
         buf_append_str(again, "it has missed the start of the comparison");

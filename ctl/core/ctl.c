@@ -1,6 +1,7 @@
 /* What all commands share. With --json, standard output holds only JSON, so sentences go to standard error.
  */
 #include "ctl/core/ctl.h"
+#include "common/metrics/info_text.h"
 #include "common/slots/slot_map.h"
 #include <stdio.h>
 
@@ -26,8 +27,8 @@ static bool connect_within(struct ctl *c, int64_t timeout_ms, bool *slow) {
     char at[SLOT_MAP_HOST_MAX + 16], fallback[sizeof(at)] = "", rejected[sizeof(c->link.why)] = "";
     while (ctl_next_item(&rest, at, sizeof(at))) {
         if (ctl_link_reach(&c->link, at, timeout_ms)) {
-            if (!ctl_reply_contains(ctl_command(&c->link, "INFO", "sentinel", NULL),
-                                    "sentinel_majority:lost"))
+            if (!info_text_is(ctl_reply_bytes(ctl_command(&c->link, "INFO", "sentinel", NULL)),
+                              "sentinel_majority", "lost"))
                 return true;
             if (fallback[0] == '\0') memcpy(fallback, at, sizeof(at));
         }

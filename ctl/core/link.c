@@ -2,10 +2,10 @@
  * arrives or the timeout has passed. */
 #include "ctl/core/link.h"
 #include "common/base/mem.h"
+#include "common/metrics/info_text.h"
 #include "common/slots/slot_map.h"
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define TIMEOUT_MS 15000
 
@@ -168,18 +168,10 @@ const char *ctl_field(struct slice reply, const char *name, struct buf *out) {
     return buf_cstr(out);
 }
 
-const char *ctl_info_field(const char *info, const char *name, char *out, size_t size) {
-    size_t len = strlen(name);
-    out[0] = '\0';
-    for (const char *at = info; (at = strchr(at, '\n')) != NULL;)
-        if (strncmp(++at, name, len) == 0 && at[len] == ':')
-            snprintf(out, size, "%.*s", (int)strcspn(at + len + 1, "\r\n"), at + len + 1);
+const char *ctl_info_field(struct slice info, const char *name, char *out, size_t size) {
+    struct slice value = info_text_field(info, name);
+    snprintf(out, size, "%.*s", slice_shown(value), value.ptr);
     return out;
-}
-
-uint64_t ctl_info_number(const char *info, const char *name) {
-    char digits[24];
-    return strtoull(ctl_info_field(info, name, digits, sizeof(digits)), NULL, 10);
 }
 
 static void on_time(struct io_timer *timer) {}

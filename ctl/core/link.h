@@ -42,12 +42,15 @@ const struct buf *ctl_command(struct ctl_link *l, ...)
 /* Returns false for a missing reply or an error reply, and leaves the reason in l->why. */
 bool ctl_is_ok(struct ctl_link *l, const struct buf *reply);
 bool ctl_reply_contains(const struct buf *reply, const char *text); /* `reply` may be NULL */
+/* The bytes of a reply; empty if `reply` is NULL. */
+static inline struct slice ctl_reply_bytes(const struct buf *reply) {
+    return reply ? buf_slice(reply) : SLICE("");
+}
 /* Returns the value of `name` in a reply of name-value pairs, or "" if it is missing. `out` holds the
  * text. */
 const char *ctl_field(struct slice reply, const char *name, struct buf *out);
 /* Copies the value of `name` in the text of INFO to `out`, or "" if it is missing. Returns `out`. */
-const char *ctl_info_field(const char *info, const char *name, char *out, size_t size);
-uint64_t ctl_info_number(const char *info, const char *name);
+const char *ctl_info_field(struct slice info, const char *name, char *out, size_t size);
 void ctl_sleep(struct ctl_link *l, int64_t ms);
 
 #endif

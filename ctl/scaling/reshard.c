@@ -3,6 +3,7 @@
 #include "ctl/scaling/reshard.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "ctl/scaling/follow.h"
 #include <stdio.h>
 
@@ -143,7 +144,7 @@ static bool check_cluster_mode(struct reshard *r) {
         if (!r->measured[i] || record->groups[i].slots == 0) continue;
         ok = usage_fetch_info(r->ctl, &l, usage_address(primary->host, primary->port, address), "cluster",
                               &info) &&
-             (ctl_info_number(buf_cstr(&info), "cluster_enabled") ||
+             (info_text_int(buf_slice(&info), "cluster_enabled") ||
               needs_cluster_mode(r->ctl, record, record->groups[i].name));
     }
     buf_deinit(&info);

@@ -6,9 +6,9 @@
 #include "common/acl/texts.h"
 #include "common/base/mem.h"
 #include "common/commands/command.h"
+#include "common/metrics/info_text.h"
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define REACH_MS 3000
 #define SAMPLES  2000 /* keys of one primary */
@@ -158,20 +158,20 @@ static bool sample_database(struct size_sample *s, const char *db, unsigned coun
 }
 
 /* Draws from each database that INFO lists as "db<number>:keys=<count>", in proportion to its keys. */
-static bool sample_databases(struct size_sample *s, const char *info, double total_keys) {
+static bool sample_databases(struct size_sample *s, struct slice info, double total_keys) {
+    struct slice counts;
     bool ok = true;
-    for (const char *at = info; ok && total_keys > 0 && (at = strstr(at, "\ndb")) != NULL; at++) {
+    for (int number; ok && total_keys > 0 && info_text_next_database(&info, &number, &counts);) {
         char db[16];
-        const char *equals = strchr(at, '=');
-        double keys = equals ? strtod(equals + 1, NULL) : 0;
-        snprintf(db, sizeof(db), "%.*s", (int)strspn(at + 3, "0123456789"), at + 3);
+        double keys = (double)info_text_number(info_text_item(counts, "keys"));
+        snprintf(db, sizeof(db), "%d", number);
         ok = sample_database(s, db, (unsigned)ceil(SAMPLES * fmin(1, keys / total_keys)));
     }
     return ok;
 }
 
 static bool read_group_data(struct slot_usage *u, struct ctl_link *l, const struct record *r, unsigned group,
-                            const char *info) {
+                            struct slice info) {
     struct size_sample sample = {.link = l};
     double *big_bytes = mem_zalloc(SLOTS_COUNT * sizeof(*big_bytes));
     bool ok = read_key_counts(l, r, group, u->keys) &&
@@ -196,7 +196,7 @@ bool usage_read_data(struct slot_usage *u, struct ctl *c, const struct record *r
         const struct record_group *g = &r->groups[i];
         if (!asked[i] || g->slots == 0) continue;
         ok = fetch_primary_info(c, &l, g, "keyspace", &info) &&
-             (read_group_data(u, &l, r, i, buf_cstr(&info)) || failed(c, &l, g));
+             (read_group_data(u, &l, r, i, buf_slice(&info)) || failed(c, &l, g));
     }
     buf_deinit(&info);
     ctl_link_deinit(&l);
@@ -206,15 +206,12 @@ bool usage_read_data(struct slot_usage *u, struct ctl *c, const struct record *r
 /* --- requests --- */
 
 /* Adds up the lines "cmdstat_<name>:calls=<number>" of commands that have keys. */
-static double count_requests(const char *info) {
-    static const char prefix[] = "\ncmdstat_", calls[] = ":calls=";
+static double count_requests(struct slice info) {
     double sum = 0;
-    for (const char *at = info; (at = strstr(at, prefix)) != NULL;) {
-        at += strlen(prefix);
-        size_t len = strcspn(at, ":");
-        const struct command_spec *spec = command_lookup_full(at, len);
-        if (spec && spec->key_spec_count && strncmp(at + len, calls, strlen(calls)) == 0)
-            sum += strtod(at + len + strlen(calls), NULL);
+    for (struct slice name, value; info_text_next(&info, &name, &value);) {
+        struct slice command = info_text_after(name, "cmdstat_");
+        const struct command_spec *spec = command.len ? command_lookup_full(command.ptr, command.len) : NULL;
+        if (spec && spec->key_spec_count) sum += (double)info_text_number(info_text_item(value, "calls"));
     }
     return sum;
 }
@@ -225,7 +222,7 @@ static bool sample_load(struct ctl *c, struct ctl_link *l, const struct pins *pi
     memset(out, 0, sizeof(*out));
     bool ok = fetch_primary_info(c, l, g, "commandstats", &info) &&
               (read_key_list(l, pins, "HOTKEYS", "hits", out->hits, NULL) || failed(c, l, g));
-    out->requests = count_requests(buf_cstr(&info));
+    out->requests = count_requests(buf_slice(&info));
     out->at_us = io_now_us(l->io);
     buf_deinit(&info);
     return ok;

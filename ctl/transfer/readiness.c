@@ -2,6 +2,7 @@
  * it, and writes are accepted, so one trial covers ACL rules, rename-command and min-replicas-to-write. */
 #include "ctl/transfer/readiness.h"
 #include "common/conf/conf_words.h"
+#include "common/metrics/info_text.h"
 #include "ctl/core/progress.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -97,7 +98,7 @@ bool readiness_check_eviction(struct shards *s) {
         char used[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
         uint64_t limit = shard_number(sh, "maxmemory");
         if (limit && readiness_memory_used(sh) > limit &&
-            !ctl_reply_contains(&sh->info, "maxmemory_policy:noeviction"))
+            !info_text_is(buf_slice(&sh->info), "maxmemory_policy", "noeviction"))
             return ctl_error(s->ctl, "%s uses %s, but its maxmemory is %s, so it will evict keys",
                              sh->place->address,
                              progress_amount(PROGRESS_BYTES, readiness_memory_used(sh), used),

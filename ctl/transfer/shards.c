@@ -3,6 +3,7 @@
 #include "ctl/transfer/shards.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
+#include "common/metrics/info_text.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -184,9 +185,9 @@ static bool ask_server(struct shards *s, struct layout *l, struct ctl_link *link
     if (!s->spec.source_access && is_managed(link))
         return ctl_error(s->ctl, "sentinels manage %s; name them with -s instead of --server", address);
     if (!ctl_is_ok(link, ctl_command(link, "INFO", NULL))) return link_error(s, link, address);
-    if (!ctl_reply_contains(&link->reply, "master_repl_offset:"))
+    if (!info_text_has(buf_slice(&link->reply), "master_repl_offset"))
         return ctl_error(s->ctl, "%s is not a server; a proxy or a sentinel will not do", address);
-    if (ctl_info_number(buf_cstr(&link->reply), "cluster_enabled")) return read_nodes(s, l, link);
+    if (info_text_int(buf_slice(&link->reply), "cluster_enabled")) return read_nodes(s, l, link);
     memset(&add_place(l, "server", address)->slots, 0xff, sizeof(struct slot_set));
     texts_add(&l->members, slice_of(address), 0);
     return true;
@@ -205,7 +206,7 @@ static bool read_layout(struct shards *s, struct layout *l) {
 /* --- the primaries --- */
 
 bool shard_is_primary(struct shard *sh) {
-    return strstr(buf_cstr(&sh->info), "\nrole:master") != NULL;
+    return info_text_is(buf_slice(&sh->info), "role", "master");
 }
 
 void shards_keep_alive(struct shards *s) {
@@ -232,7 +233,7 @@ bool shards_refresh(struct shards *s) {
 static bool read_pins(struct shards *s, struct shard *sh, struct pins *pins) {
     char text[PINS_MAX * (PIN_PREFIX_MAX + 2)];
     struct buf why = {0};
-    ctl_info_field(buf_cstr(&sh->info), "cluster_pins", text, sizeof(text));
+    ctl_info_field(buf_slice(&sh->info), "cluster_pins", text, sizeof(text));
     bool ok = pins_parse(pins, slice_of(text), &why) ||
               ctl_error(s->ctl, "the pins of %s cannot be read: %s", sh->place->address, buf_cstr(&why));
     buf_deinit(&why);
@@ -268,7 +269,7 @@ bool shards_open(struct shards *s, struct ctl *c, const struct shards_spec *spec
     }
     if (!shards_refresh(s)) return false;
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
-        ctl_info_field(buf_cstr(&sh->info), "run_id", sh->run_id, sizeof(sh->run_id));
+        ctl_info_field(buf_slice(&sh->info), "run_id", sh->run_id, sizeof(sh->run_id));
         sh->cluster_mode = shard_number(sh, "cluster_enabled");
     }
     return s->count == 0 || (read_pins(s, s->all, &s->pins) && pins_are_unchanged(s));
@@ -286,11 +287,11 @@ void shards_close(struct shards *s) {
 
 uint64_t shards_key_count(struct shards *s) {
     uint64_t keys = 0;
-    for (unsigned i = 0; i < s->count; i++)
-        for (const char *at = buf_cstr(&s->all[i].info); (at = strstr(at, "\ndb")) != NULL; at++) {
-            const char *rest = at + 3 + strspn(at + 3, "0123456789");
-            if (strncmp(rest, ":keys=", 6) == 0) keys += strtoull(rest + 6, NULL, 10);
-        }
+    for (unsigned i = 0; i < s->count; i++) {
+        struct slice rest = buf_slice(&s->all[i].info), counts;
+        for (int db; info_text_next_database(&rest, &db, &counts);)
+            keys += (uint64_t)info_text_number(info_text_item(counts, "keys"));
+    }
     return keys;
 }
 

@@ -4,6 +4,7 @@
 #define TORC_CTL_SHARDS_H
 
 #include "common/acl/texts.h"
+#include "common/metrics/info_text.h"
 #include "common/slots/pins.h"
 #include "common/slots/slot_map.h"
 #include "ctl/core/ctl.h"
@@ -74,7 +75,7 @@ uint64_t shards_key_count(struct shards *s);
 /* Reports the reason in sh->link.why, and returns false. */
 bool shard_error(struct shards *s, const struct shard *sh);
 static inline uint64_t shard_number(struct shard *sh, const char *info_field) {
-    return ctl_info_number(buf_cstr(&sh->info), info_field);
+    return (uint64_t)info_text_int(buf_slice(&sh->info), info_field);
 }
 bool shard_is_primary(struct shard *sh);
 

@@ -8,6 +8,7 @@
 #include "ctl/transfer/sync_link.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/metrics/info_text.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -79,7 +80,7 @@ static bool shake_hands(struct sync_link *l) {
         !ctl_is_ok(link, ctl_command(link, "REPLCONF", "capa", "eof", "capa", "psync2", NULL)))
         return false;
     /* Torc would answer that version with Valkey's format, which lacks some state of streams. */
-    bool is_torc = ctl_reply_contains(&l->shard->info, "\ntorc_version:");
+    bool is_torc = info_text_has(buf_slice(&l->shard->info), "torc_version");
     return (is_torc || ctl_command(link, "REPLCONF", "version", VALKEY_VERSION, NULL)) &&
            ctl_command(link, "REPLCONF", "no-delay", "1", NULL) &&
            (l->follows || ctl_command(link, "REPLCONF", "rdb-only", "1", NULL));

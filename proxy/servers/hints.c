@@ -10,6 +10,7 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/io/io_lock.h"
+#include "common/metrics/info_text.h"
 #include "proxy/servers/earlier_rings.h"
 #include "proxy/servers/upstream.h"
 
@@ -368,10 +369,8 @@ static const char *find_same(struct thread *t, const struct topology *map, uint6
 void hints_note_run_id(const struct upstream *u, struct slice reply) {
     struct thread *t = u->thread;
     const char *name = u->shard;
-    const struct slice label = SLICE("\nrun_id:");
-    const char *at = reply.len ? memmem(reply.ptr, reply.len, label.ptr, label.len) : NULL;
-    const char *end = at ? memchr(at, '\r', (size_t)(reply.ptr + reply.len - at)) : NULL;
-    uint64_t run_id = end ? upstream_hash((struct slice){at, (size_t)(end - at)}) : 0;
+    struct slice run_id_text = info_text_field(reply, "run_id");
+    uint64_t run_id = run_id_text.len ? upstream_hash(run_id_text) : 0;
     struct hints *h = lock(t);
     struct server_hints *r = hints_of(t, hints_server_id(name));
     bool restarted = run_id && r->run_id && run_id != r->run_id, warns = run_id == 0 && !r->warned;

@@ -8,6 +8,7 @@
 #include "proxy/users/acl_poller.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "proxy/servers/backend.h"
 #include "proxy/users/access.h"
 #include "proxy/users/user_table.h"
@@ -263,13 +264,9 @@ static void ask_for_list(struct acl_poller *c, uint32_t part, uint64_t version) 
 
 /* Returns 0 if the reply to INFO has no version. */
 static uint64_t version_in(const struct buf *reply) {
-    static const char field[] = "\nacl_users_version:";
-    const char *at = memmem(reply->ptr, reply->len, field, strlen(field));
-    uint64_t version = 0;
-    if (at == NULL) return 0;
-    at += strlen(field);
-    const char *end = memchr(at, '\r', (size_t)(reply->ptr + reply->len - at));
-    return end && num_parse_uint64(at, (size_t)(end - at), &version) ? version : 0;
+    struct slice value = info_text_field(buf_slice(reply), "acl_users_version");
+    uint64_t version;
+    return num_parse_uint64(value.ptr, value.len, &version) ? version : 0;
 }
 
 static void on_info(struct request *r) {

@@ -1,13 +1,10 @@
 /* Reports the results that `torc-ctl verify` has stored on the servers. A replica is called equal only on its
  * own stored result, which a restart and a sync erase. Nothing is said about a group without any result. */
-#include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "sentinel/health/health.h"
 
 static int64_t number_of(const struct server *s, const char *field) {
-    struct slice text = server_info_field(&s->info, field);
-    int64_t value = 0;
-    num_parse_int64(text.ptr, text.len, &value);
-    return value;
+    return info_text_number(server_info_field(&s->info, field));
 }
 
 static bool has_result(const struct server *s, const char *result) {

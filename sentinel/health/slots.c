@@ -1,6 +1,6 @@
 /* Checks that every slot has one owner, that no primary holds keys in the slots of others, and that slot
  * moves and transactions across shards make progress. */
-#include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "sentinel/health/health.h"
 
 #define STUCK_MS 2000 /* from then on, servers refuse commands that need the lock */
@@ -42,7 +42,7 @@ static void check_members_have_pins(const struct health *h, const struct record_
     for (unsigned i = 0; h->record->pins.count && g->slots && i < g->member_count; i++) {
         const struct server *s = monitored_find(h->monitored, g->members[i].id);
         if (s == NULL || !server_is_up(s) || server_info_field(&s->info, "run_id").len == 0 ||
-            memmem(s->info.text.ptr, s->info.text.len, "\ncluster_pins:", strlen("\ncluster_pins:")))
+            info_text_has(buf_slice(&s->info.text), "cluster_pins"))
             continue;
         findings_add(out, FINDING_PROBLEM, g->name,
                      "%s:%u of %s ignores pins, so as a primary it would hide pinned keys.", s->host, s->port,
@@ -85,9 +85,8 @@ void check_group_slots(const struct health *h, const struct record_group *g, str
 
 /* The age in an INFO field, in seconds, if it is that of a stuck transaction; otherwise 0. */
 static long long stuck_seconds(const struct server *s, const char *field) {
-    struct slice text = server_info_field(&s->info, field);
-    int64_t ms;
-    return text.len && num_parse_int64(text.ptr, text.len, &ms) && ms >= STUCK_MS ? ms / 1000 : 0;
+    int64_t ms = info_text_number(server_info_field(&s->info, field));
+    return ms >= STUCK_MS ? ms / 1000 : 0;
 }
 
 void check_transactions(const struct health *h, const struct record_group *g, struct findings *out) {

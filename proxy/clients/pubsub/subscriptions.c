@@ -20,6 +20,7 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/pubsub/channel_moves.h"
@@ -170,10 +171,8 @@ static void feed_say(struct subscriptions *s, struct backend *feed, struct chann
 }
 
 static void gossip_known(struct request *r) {
-    static const char field[] = "cluster_stats_messages_sent:";
     struct upstream *u = r->owner;
-    const char *at = r->reply.len ? memmem(r->reply.ptr, r->reply.len, field, sizeof(field) - 1) : NULL;
-    u->gossips = at && at[sizeof(field) - 1] != '0';
+    u->gossips = info_text_int(buf_slice(&r->reply), "cluster_stats_messages_sent") > 0;
 }
 
 static void ask_for_gossip(struct upstream *u) {

@@ -9,6 +9,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "common/slots/slot_digest.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/gather.h"
@@ -29,12 +30,8 @@ bool all_slots_applies(const struct client *c, const struct command_spec *spec) 
 }
 
 static bool read_digest(const struct buf *info, uint64_t *digest) {
-    static const char field[] = "cluster_shown_slots_digest:";
-    const char *at = info->len ? memmem(info->ptr, info->len, field, sizeof(field) - 1) : NULL;
-    if (at == NULL) return false;
-    at += sizeof(field) - 1;
-    const char *end = memchr(at, '\r', (size_t)(info->ptr + info->len - at));
-    return end && num_parse_uint64(at, (size_t)(end - at), digest);
+    struct slice value = info_text_field(buf_slice(info), "cluster_shown_slots_digest");
+    return num_parse_uint64(value.ptr, value.len, digest);
 }
 
 /* Errors are passed on. A server that reports no digest is of an older release or not in cluster mode, so its

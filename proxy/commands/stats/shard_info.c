@@ -9,6 +9,7 @@
 #include "proxy/commands/stats/shard_info.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 
 const struct slice shard_info_request = SLICE("*7\r\n$4\r\nINFO\r\n$7\r\nclients\r\n$6\r\nmemory\r\n$"
@@ -98,15 +99,6 @@ void shard_info_destroy(struct shard_info **info) {
 
 /* --- reading --- */
 
-/* Cuts off what stands before `mark`, or all of it. */
-static struct slice cut(struct slice *rest, char mark) {
-    const char *at = rest->len ? memchr(rest->ptr, mark, rest->len) : NULL;
-    struct slice head = {rest->ptr, at ? (size_t)(at - rest->ptr) : rest->len};
-    size_t taken = head.len + (at != NULL);
-    *rest = (struct slice){rest->ptr + taken, rest->len - taken};
-    return head;
-}
-
 static void add_word(struct shard_info *info, unsigned i, struct slice value) {
     char *word = info->words[i];
     if (info->known[i] && !slice_eq(value, slice_of(word))) value = SLICE("mixed");
@@ -139,37 +131,26 @@ static void add_field(struct shard_info *info, unsigned i, struct slice value) {
     }
 }
 
+static uint64_t count_in(struct slice value, const char *item) {
+    int64_t count = info_text_number(info_text_item(value, item));
+    return count > 0 ? (uint64_t)count : 0;
+}
+
 /* keys=2,expires=1,avg_ttl=100,subexpiry=0 */
-static void add_database(struct shard_info *info, uint64_t number, struct slice text) {
-    struct database d = {0};
-    uint64_t avg_ttl_ms = 0;
-    const struct {
-        const char *name;
-        uint64_t *value;
-    } parts[] = {
-        {"keys", &d.keys}, {"expires", &d.expires}, {"avg_ttl", &avg_ttl_ms}, {"subexpiry", &d.subexpiry}};
-    if (number >= (uint64_t)info->databases) return;
-    while (text.len) {
-        struct slice value = cut(&text, ','), name = cut(&value, '=');
-        for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
-            if (slice_eq(name, slice_of(parts[i].name)) &&
-                !num_parse_uint64(value.ptr, value.len, parts[i].value))
-                return;
-    }
+static void add_database(struct shard_info *info, int number, struct slice value) {
+    if (number >= info->databases) return;
     struct database *sum = &info->db[number];
-    sum->keys += d.keys;
-    sum->expires += d.expires;
-    sum->subexpiry += d.subexpiry;
-    sum->ttl_ms += (double)avg_ttl_ms * (double)d.expires;
+    uint64_t expires = count_in(value, "expires");
+    sum->keys += count_in(value, "keys");
+    sum->expires += expires;
+    sum->subexpiry += count_in(value, "subexpiry");
+    sum->ttl_ms += (double)count_in(value, "avg_ttl") * (double)expires;
 }
 
 /* errorstat_WRONGTYPE:count=3 */
 static void add_error(struct shard_info *info, struct slice code, struct slice value) {
-    uint64_t count;
-    struct slice name = cut(&value, '=');
-    if (code.len > ERROR_CODE_MAX || !slice_eq(name, SLICE("count")) ||
-        !num_parse_uint64(value.ptr, value.len, &count))
-        return;
+    uint64_t count = count_in(value, "count");
+    if (code.len > ERROR_CODE_MAX || count == 0) return;
     struct error_count *e = info->errors, *end = e + info->error_count;
     while (e < end && !slice_eq(code, slice_of(e->code)))
         e++;
@@ -181,29 +162,19 @@ static void add_error(struct shard_info *info, struct slice code, struct slice v
     e->count += count;
 }
 
-static void add_line(struct shard_info *info, struct slice line) {
-    static const struct slice error = SLICE("errorstat_");
-    struct slice name = cut(&line, ':');
-    uint64_t number;
-    if (name.len > 2 && memcmp(name.ptr, "db", 2) == 0 &&
-        num_parse_uint64(name.ptr + 2, name.len - 2, &number))
-        add_database(info, number, line);
-    else if (name.len > error.len && memcmp(name.ptr, error.ptr, error.len) == 0)
-        add_error(info, (struct slice){name.ptr + error.len, name.len - error.len}, line);
-    for (unsigned i = 0; i < FIELDS; i++)
-        if (slice_eq(name, slice_of(fields[i].name))) add_field(info, i, line);
-}
-
 void shard_info_add(struct shard_info *info, struct slice reply) {
     const char *at = reply.ptr;
     struct resp_token text;
     if (!resp_token_next(&at, reply.ptr + reply.len, &text) || text.null ||
         (text.type != '$' && text.type != '='))
         return;
-    while (text.text.len) {
-        struct slice line = cut(&text.text, '\n');
-        if (line.len && line.ptr[line.len - 1] == '\r') line.len--;
-        add_line(info, line);
+    for (struct slice name, value; info_text_next(&text.text, &name, &value);) {
+        int database = info_text_index(name, "db");
+        struct slice error_code = info_text_after(name, "errorstat_");
+        if (database >= 0) add_database(info, database, value);
+        if (error_code.len) add_error(info, error_code, value);
+        for (unsigned i = 0; i < FIELDS; i++)
+            if (slice_eq(name, slice_of(fields[i].name))) add_field(info, i, value);
     }
 }
 

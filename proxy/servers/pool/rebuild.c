@@ -5,6 +5,7 @@
  * The scan waits while the replay is behind, which bounds its memory. It skips ejected servers: a key that
  * only they have is missing afterwards, but not old. */
 #include "proxy/servers/pool/rebuild.h"
+#include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
 #include <stdlib.h>
@@ -63,10 +64,9 @@ static int scanned_db(const struct rebuild *r) {
 static void on_keyspace(struct request *request) {
     struct rebuild *r = request->owner;
     if (has_failed(request, '$')) return;
-    for (const char *at = buf_cstr(&request->reply); (at = strstr(at, "\ndb")) != NULL; at++) {
-        int db = (int)strtol(at + 3, NULL, 10);
+    struct slice rest = buf_slice(&request->reply), value;
+    for (int db; info_text_next_database(&rest, &db, &value);)
         buf_append(&r->dbs, &db, sizeof(db));
-    }
     r->knows_dbs = true;
     r->stepped(r, SLICE(""));
 }
