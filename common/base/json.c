@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdio.h>
 
-void json_quote(struct buf *out, const char *text) {
+static void json_quote(struct buf *out, const char *text) {
     buf_append_char(out, '"');
     for (; *text; text++)
         if (*text == '"' || *text == '\\')
@@ -42,6 +42,11 @@ void json_string(struct json *j, const char *name, const char *value) {
 void json_int(struct json *j, const char *name, int64_t value) {
     begin_value(j, name);
     buf_printf(&j->text, "%lld", (long long)value);
+}
+
+void json_uint(struct json *j, const char *name, uint64_t value) {
+    begin_value(j, name);
+    buf_printf(&j->text, "%llu", (unsigned long long)value);
 }
 
 void json_number(struct json *j, const char *name, double value) {

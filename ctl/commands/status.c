@@ -8,7 +8,7 @@ static int show(struct ctl *c, bool fail_on_problems) {
     struct buf out = {0};
     bool ok = view_fetch(&v, &c->link) && view_check(&v, &c->link);
     if (ok && c->json)
-        view_print_json(&v, &out);
+        view_print_json(&v);
     else if (ok)
         view_print(&v, &out);
     fputs(buf_cstr(&out), stdout);

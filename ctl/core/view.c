@@ -268,107 +268,126 @@ void view_print(const struct view *v, struct buf *out) {
     if (v->findings.problem_count == 0) buf_append_str(out, "Nothing is wrong.\n");
 }
 
-static const char *answers_json(bool known, bool down) {
-    return !known ? "null" : down ? "false" : "true";
+/* --- JSON --- */
+
+static void write_answers(struct json *j, bool known, bool down) {
+    if (known)
+        json_bool(j, "answers", !down);
+    else
+        json_null(j, "answers");
 }
 
-static void print_members_json(const struct record_group *g, const struct member_view *m, struct buf *out) {
-    for (unsigned k = 0; k < g->member_count; k++) {
-        buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", k ? ", " : "", g->members[k].id);
-        json_quote(out, g->members[k].host);
-        buf_printf(out, ", \"port\": %u, \"role\": \"%s\", \"answers\": %s, \"copying\": %s, \"lag_bytes\": ",
-                   g->members[k].port, m[k].primary ? "primary" : "replica",
-                   answers_json(m[k].known, m[k].down), m[k].away && !m[k].down ? "true" : "false");
-        if (m[k].lag_bytes >= 0)
-            buf_printf(out, "%lld}", (long long)m[k].lag_bytes);
-        else
-            buf_append_str(out, "null}");
+static void write_member(struct json *j, const struct record_member *member, const struct member_view *m) {
+    json_open(j, NULL, '{');
+    json_string(j, "id", member->id);
+    json_string(j, "host", member->host);
+    json_int(j, "port", member->port);
+    json_string(j, "role", m->primary ? "primary" : "replica");
+    write_answers(j, m->known, m->down);
+    json_bool(j, "copying", m->away && !m->down);
+    if (m->lag_bytes >= 0)
+        json_int(j, "lag_bytes", m->lag_bytes);
+    else
+        json_null(j, "lag_bytes");
+    json_close(j, '}');
+}
+
+static void write_groups(struct json *j, const struct record *r, const struct member_view *m) {
+    json_open(j, "groups", '[');
+    for (unsigned i = 0; i < r->group_count; i++) {
+        const struct record_group *g = &r->groups[i];
+        struct buf slots = {0};
+        print_slots(r, i, &slots);
+        json_open(j, NULL, '{');
+        json_string(j, "name", g->name);
+        json_uint(j, "epoch", g->epoch);
+        json_int(j, "acks", g->acks);
+        json_string(j, "slots", buf_cstr(&slots));
+        json_open(j, "members", '[');
+        for (unsigned k = 0; k < g->member_count; k++, m++)
+            write_member(j, &g->members[k], m);
+        json_close(j, ']');
+        json_close(j, '}');
+        buf_deinit(&slots);
     }
+    json_close(j, ']');
+}
+
+static void write_pins(struct json *j, const struct record *r) {
+    json_open(j, "pins", '[');
+    for (const struct pin *pin = r->pins.all; pin < r->pins.all + r->pins.count; pin++) {
+        json_open(j, NULL, '{');
+        json_string(j, "pin", pin->name);
+        json_int(j, "slot", pin->slot);
+        json_string(j, "group", owner_name(r, pin->slot));
+        json_close(j, '}');
+    }
+    json_close(j, ']');
+}
+
+static void write_sentinels(struct json *j, const struct view *v) {
+    const struct record *r = &v->record;
+    json_open(j, "sentinels", '[');
+    for (unsigned i = 0; i < r->sentinel_count; i++) {
+        json_open(j, NULL, '{');
+        json_string(j, "id", r->sentinels[i].id);
+        json_string(j, "host", r->sentinels[i].host);
+        json_int(j, "port", r->sentinels[i].port);
+        write_answers(j, v->sentinels_known, v->sentinel_down[i]);
+        json_close(j, '}');
+    }
+    json_close(j, ']');
+}
+
+static void write_plan(struct json *j, const struct plan_status *p) {
+    if (p->state == PLAN_NONE) {
+        json_null(j, "migration");
+        return;
+    }
+    json_open(j, "migration", '{');
+    plan_status_json(p, j);
+    json_close(j, '}');
 }
 
 /* One string for each notice, or for each problem: its text and its fix. */
-static void print_lines_json(const struct findings *found, bool notices, struct buf *out) {
-    const char *separator = "";
+static void write_lines(struct json *j, const struct findings *found, bool notices) {
+    json_open(j, notices ? "notices" : "problems", '[');
     for (unsigned i = 0; i < found->count; i++) {
         const struct finding *f = &found->all[i];
         struct buf line = {0};
         if ((f->kind == FINDING_NOTICE) != notices) continue;
         buf_printf(&line, "%s%s%s", f->text, f->fix[0] ? " " : "", f->fix);
-        buf_append_str(out, separator);
-        json_quote(out, buf_cstr(&line));
+        json_string(j, NULL, buf_cstr(&line));
         buf_deinit(&line);
-        separator = ", ";
     }
+    json_close(j, ']');
 }
 
-static void print_findings_json(const struct findings *found, struct buf *out) {
+static void write_findings(struct json *j, const struct findings *found) {
+    json_open(j, "findings", '[');
     for (unsigned i = 0; i < found->count; i++) {
         const struct finding *f = &found->all[i];
-        buf_printf(out, "%s{\"kind\": \"%s\", \"group\": ", i ? ", " : "", finding_kind_name(f->kind));
-        json_quote(out, f->group);
-        buf_append_str(out, ", \"text\": ");
-        json_quote(out, f->text);
-        buf_append_str(out, ", \"fix\": ");
-        json_quote(out, f->fix);
-        buf_append_char(out, '}');
+        json_open(j, NULL, '{');
+        json_string(j, "kind", finding_kind_name(f->kind));
+        json_string(j, "group", f->group);
+        json_string(j, "text", f->text);
+        json_string(j, "fix", f->fix);
+        json_close(j, '}');
     }
+    json_close(j, ']');
 }
 
-static void print_plan_json(const struct plan_status *p, struct buf *out) {
+void view_print_json(const struct view *v) {
     struct json j = {0};
-    if (p->state == PLAN_NONE) {
-        json_null(&j, "migration");
-    } else {
-        json_open(&j, "migration", '{');
-        plan_status_json(p, &j);
-        json_close(&j, '}');
-    }
-    buf_append_slice(out, buf_slice(&j.text));
-    buf_deinit(&j.text);
-}
-
-static void print_pins_json(const struct record *r, struct buf *out) {
-    for (const struct pin *pin = r->pins.all; pin < r->pins.all + r->pins.count; pin++) {
-        buf_printf(out, "%s{\"pin\": ", pin > r->pins.all ? ", " : "");
-        json_quote(out, pin->name);
-        buf_printf(out, ", \"slot\": %u, \"group\": ", pin->slot);
-        json_quote(out, owner_name(r, pin->slot));
-        buf_append_char(out, '}');
-    }
-}
-
-void view_print_json(const struct view *v, struct buf *out) {
-    const struct record *r = &v->record;
-    const struct member_view *m = v->members;
-    buf_printf(out, "{\"version\": %llu, \"groups\": [", (unsigned long long)r->version);
-    for (unsigned i = 0; i < r->group_count; i++) {
-        const struct record_group *g = &r->groups[i];
-        buf_append_str(out, i ? ", {\"name\": " : "{\"name\": ");
-        json_quote(out, g->name);
-        buf_printf(out, ", \"epoch\": %llu, \"acks\": %u, \"slots\": \"", (unsigned long long)g->epoch,
-                   g->acks);
-        print_slots(r, i, out);
-        buf_append_str(out, "\", \"members\": [");
-        print_members_json(g, m, out);
-        buf_append_str(out, "]}");
-        m += g->member_count;
-    }
-    buf_append_str(out, "], \"pins\": [");
-    print_pins_json(r, out);
-    buf_append_str(out, "], \"sentinels\": [");
-    for (unsigned i = 0; i < r->sentinel_count; i++) {
-        buf_printf(out, "%s{\"id\": \"%s\", \"host\": ", i ? ", " : "", r->sentinels[i].id);
-        json_quote(out, r->sentinels[i].host);
-        buf_printf(out, ", \"port\": %u, \"answers\": %s}", r->sentinels[i].port,
-                   answers_json(v->sentinels_known, v->sentinel_down[i]));
-    }
-    buf_append_str(out, "], ");
-    print_plan_json(&v->plan, out);
-    buf_append_str(out, ", \"problems\": [");
-    print_lines_json(&v->findings, false, out);
-    buf_append_str(out, "], \"notices\": [");
-    print_lines_json(&v->findings, true, out);
-    buf_append_str(out, "], \"findings\": [");
-    print_findings_json(&v->findings, out);
-    buf_append_str(out, "]}\n");
+    json_open(&j, NULL, '{');
+    json_uint(&j, "version", v->record.version);
+    write_groups(&j, &v->record, v->members);
+    write_pins(&j, &v->record);
+    write_sentinels(&j, v);
+    write_plan(&j, &v->plan);
+    write_lines(&j, &v->findings, false);
+    write_lines(&j, &v->findings, true);
+    write_findings(&j, &v->findings);
+    json_close(&j, '}');
+    json_print(&j);
 }

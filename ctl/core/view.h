@@ -33,6 +33,6 @@ bool view_fetch(struct view *v, struct ctl_link *l);
 bool view_check(struct view *v, struct ctl_link *l);
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);
-void view_print_json(const struct view *v, struct buf *out);
+void view_print_json(const struct view *v); /* to standard output */
 
 #endif
