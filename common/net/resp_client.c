@@ -208,17 +208,39 @@ void resp_client_expect_bytes(struct resp_client *c) {
     c->expects_pushes = c->expects_bytes = true;
 }
 
-/* --- connecting --- */
+/* --- logging in --- */
+
+unsigned resp_auth_words(struct slice words[3], struct slice user, struct slice password) {
+    unsigned count = 0;
+    words[count++] = SLICE("AUTH");
+    if (user.ptr) words[count++] = user;
+    words[count++] = password;
+    return count;
+}
+
+static void send_auth(struct resp_client *c, const char *user, struct slice password,
+                      resp_client_reply_fn on_reply, void *owner) {
+    struct slice words[3];
+    unsigned count = resp_auth_words(words, user ? slice_of(user) : (struct slice){0}, password);
+    resp_client_send_argv(c, words, count, on_reply, owner);
+}
 
 void resp_client_log_in(struct resp_client *c, resp_client_reply_fn on_reply, void *owner) {
-    const struct resp_credentials *login = c->login;
-    if (!resp_client_has_password(c))
-        resp_client_send(c, on_reply, owner, "AUTH", "default", "", NULL);
-    else if (login->user)
-        resp_client_send(c, on_reply, owner, "AUTH", login->user, login->password, NULL);
+    if (resp_client_has_password(c))
+        send_auth(c, c->login->user, slice_of(c->login->password), on_reply, owner);
     else
-        resp_client_send(c, on_reply, owner, "AUTH", login->password, NULL);
+        send_auth(c, "default", SLICE(""), on_reply, owner);
 }
+
+bool resp_client_log_in_with(struct resp_client *c, resp_credentials_fn credentials, void *owner) {
+    const char *user = NULL;
+    struct slice password = {0};
+    credentials(owner, &user, &password);
+    if (password.len) send_auth(c, user, password, NULL, NULL);
+    return password.len != 0;
+}
+
+/* --- connecting --- */
 
 static void on_connected(struct io_stream *s, int error) {
     struct resp_client *c = client_of(s);

@@ -30,6 +30,13 @@ struct resp_credentials {
     char *user, *password; /* NULL: none */
 };
 
+/* Credentials that are read at each login. *user is NULL for the default user, and *password is empty if no
+ * login is needed. Both are borrowed until the next turn. */
+typedef void (*resp_credentials_fn)(void *owner, const char **user, struct slice *password);
+
+/* Fills in the words of AUTH, and returns their number. `user.ptr` is NULL for the default user. */
+unsigned resp_auth_words(struct slice words[3], struct slice user, struct slice password);
+
 struct request;
 
 struct resp_client {
@@ -99,6 +106,9 @@ static inline bool resp_client_has_password(const struct resp_client *c) {
 /* Sends AUTH with the client's credentials; without a password, it asks whether the default user needs none.
  * The reply is WRONGPASS if a new connection could not log in. This connection then keeps its user. */
 void resp_client_log_in(struct resp_client *c, resp_client_reply_fn on_reply, void *owner);
+/* Sends AUTH if `credentials` gives a password, and returns whether it did. The reply is ignored, except in
+ * push mode; a failed login shows as NOAUTH on the next request. */
+bool resp_client_log_in_with(struct resp_client *c, resp_credentials_fn credentials, void *owner);
 /* Enters push mode, as for SUBSCRIBE: after the pending replies, all input goes to ops->push. */
 void resp_client_expect_pushes(struct resp_client *c);
 /* The same for input that is not RESP, as after PSYNC. No reply may be pending. */

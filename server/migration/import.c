@@ -174,16 +174,9 @@ static void on_data_reply(void *owner, struct slice reply) {
 
 /* --- the connection --- */
 
-/* A failed login shows as NOAUTH on the next request. */
 static void on_up(void *owner) {
     struct import *im = owner;
-    const char *user = NULL;
-    struct slice password = {0}, words[3] = {SLICE("AUTH")};
-    unsigned count = 1;
-    im->parts->credentials(im->parts->owner, &user, &password);
-    if (user) words[count++] = slice_of(user);
-    words[count++] = password;
-    if (password.len) resp_client_send_argv(&im->link, words, count, NULL, NULL);
+    resp_client_log_in_with(&im->link, im->parts->credentials, im->parts->owner);
 }
 
 static void on_down(void *owner, const char *why, int error) {

@@ -62,15 +62,8 @@ static void lose_by_error(struct shard_link *link, struct slice reply) {
 static void on_up(void *owner) {
     struct shard_link *link = owner;
     const struct transaction_parts *parts = link->links->parts;
-    const char *user = NULL;
-    struct slice password = {0}, words[3] = {SLICE("AUTH")};
-    unsigned count = 1;
     resp_client_expect_bytes(&link->client);
-    parts->credentials(parts->owner, &user, &password);
-    if (user) words[count++] = slice_of(user);
-    words[count++] = password;
-    link->logging_in = password.len != 0;
-    if (link->logging_in) resp_client_send_argv(&link->client, words, count, NULL, NULL);
+    link->logging_in = resp_client_log_in_with(&link->client, parts->credentials, parts->owner);
 }
 
 static void on_down(void *owner, const char *why, int error) {

@@ -6,6 +6,7 @@
  * A managed replica accepts the reply to PSYNC only from the primary of its own epoch (is_agreed). */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/net/resp_client.h"
 #include "common/record/stream_epoch.h"
 #include "server/persist/files/aof_format.h"
 #include "server/repl/replica/uplink_int.h"
@@ -38,11 +39,9 @@ void uplink_send_handshake(struct connection *c) {
     uplink_queue_command(c, 1, "PING");
     expect_reply(c, STEP_PING);
     if (conf->auth_password.bytes) {
-        struct slice words[3] = {SLICE("AUTH")};
-        int count = 1;
-        if (conf->auth_user) words[count++] = slice_of(conf->auth_user);
-        words[count++] = (struct slice){conf->auth_password.bytes, conf->auth_password.len};
-        aof_put_command(&c->out, words, count);
+        struct slice words[3], user = conf->auth_user ? slice_of(conf->auth_user) : (struct slice){0};
+        struct slice password = {conf->auth_password.bytes, conf->auth_password.len};
+        aof_put_command(&c->out, words, (int)resp_auth_words(words, user, password));
         expect_reply(c, STEP_AUTH);
     }
     int own = conf->announce_port ? conf->announce_port : u->parts.port(u->parts.port_owner);
