@@ -215,6 +215,7 @@ static bool start_cluster(struct server *s) {
                                   .dir = (const char *const *)&s->compat.dir,
                                   .io = s->io,
                                   .tls = &s->tls,
+                                  .pool = &s->pool,
                                   .credentials = credentials,
                                   .owner = s,
                                   .port = s->tls.conf.cluster && net_tls_port(s->net) ? net_tls_port(s->net)

@@ -46,7 +46,21 @@ void resp_client_deinit(struct resp_client *c) {
     c->magic = 0;
 }
 
+struct resp_client *resp_client_create(struct io *io, struct resp_pool *pool,
+                                       const struct resp_client_ops *ops, void *owner) {
+    struct resp_client *c = mem_alloc(sizeof(*c));
+    resp_client_init(c, io, pool, ops, owner);
+    return c;
+}
+
 /* --- closing --- */
+
+static void free_if_drained(struct resp_client *c) {
+    if (!c->destroyed || !resp_client_is_drained(c)) return;
+    list_remove(&c->in_closing);
+    resp_client_deinit(c);
+    mem_free(c);
+}
 
 /* Calls every pending callback with an empty reply. The ring is detached first, because a callback may use
  * the client again. */
@@ -69,6 +83,7 @@ static void disconnect(struct resp_client *c) {
         io_stream_close(&c->stream);
     } else if (c->state == RESP_CLIENT_RESOLVING) {
         c->state = RESP_CLIENT_IDLE; /* the lookup keeps running; on_resolved will not connect */
+        reset_buffers(c);
     }
     fail_pending(c);
 }
@@ -77,6 +92,17 @@ void resp_client_close(struct resp_client *c) {
     if (c->state != RESP_CLIENT_IDLE && c->state != RESP_CLIENT_CLOSING) disconnect(c);
 }
 
+void resp_client_destroy(struct resp_client **client, struct link *closing) {
+    struct resp_client *c = *client;
+    *client = NULL;
+    c->count = 0;
+    resp_client_close(c);
+    c->destroyed = true;
+    list_append(closing, &c->in_closing);
+    free_if_drained(c);
+}
+
+/* The owner may destroy the client in ops->down. It is then freed at once unless it had a stream. */
 static void fail(struct resp_client *c, const char *why, int error) {
     if (c->state == RESP_CLIENT_IDLE || c->state == RESP_CLIENT_CLOSING) return;
     disconnect(c);
@@ -88,11 +114,16 @@ static void on_closed(struct io_stream *s) {
     must(c->state == RESP_CLIENT_CLOSING);
     reset_buffers(c);
     c->state = RESP_CLIENT_IDLE;
+    free_if_drained(c);
 }
 
 static void on_eof(struct io_stream *s, int error) {
     const char *more = io_stream_tls_error(s);
     fail(client_of(s), *more ? more : error ? strerror(error) : "the connection was closed", error);
+}
+
+static void report_progress(struct resp_client *c) {
+    if (c->state == RESP_CLIENT_UP && c->ops->progress) c->ops->progress(c->owner);
 }
 
 /* --- input --- */
@@ -149,6 +180,7 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
         buf_append(&c->in, buf.bytes, buf.len);
     io_buf_return(c->io, buf);
     if (!c->expects_bytes) parse_replies(c);
+    report_progress(c);
 }
 
 /* --- output --- */
@@ -159,6 +191,7 @@ static void on_sent(struct io_stream *s, size_t bytes, int error) {
         fail(c, strerror(error), error);
     else if (outlet_on_sent(&c->out, bytes))
         outlet_flush(&c->out, s, false);
+    report_progress(c);
 }
 
 static void push_pending(struct resp_client *c, resp_client_reply_fn on_reply, void *owner) {
@@ -176,16 +209,30 @@ static void push_pending(struct resp_client *c, resp_client_reply_fn on_reply, v
     c->pending[(c->first + c->count++) % c->cap] = (struct request){on_reply, owner};
 }
 
+/* AUTH from `login` is sent when the connection is up, so no request may be queued before it. */
+static bool takes_requests(const struct resp_client *c) {
+    bool is_connecting = c->state == RESP_CLIENT_RESOLVING || c->state == RESP_CLIENT_CONNECTING;
+    return c->state == RESP_CLIENT_UP || (is_connecting && c->login == NULL);
+}
+
+static void flush(struct resp_client *c) {
+    if (c->state == RESP_CLIENT_UP) outlet_flush(&c->out, &c->stream, false);
+}
+
 void resp_client_send_argv(struct resp_client *c, const struct slice *argv, unsigned count,
                            resp_client_reply_fn on_reply, void *owner) {
-    must(c->state == RESP_CLIENT_UP);
+    must(takes_requests(c));
     must(count > 0);
     must(!c->expects_pushes || on_reply == NULL); /* it would never be called */
-    resp_array(&c->out.writer, count);
-    for (unsigned i = 0; i < count; i++)
-        resp_bulk_slice(&c->out.writer, argv[i]);
+    resp_bulk_array(&c->out.writer, argv, count);
     if (!c->expects_pushes) push_pending(c, on_reply, owner);
-    outlet_flush(&c->out, &c->stream, false);
+    flush(c);
+}
+
+void resp_client_send_written(struct resp_client *c, struct resp_writer *commands) {
+    must(takes_requests(c) && c->expects_pushes);
+    resp_writer_splice(&c->out.writer, commands);
+    flush(c);
 }
 
 void resp_client_send(struct resp_client *c, resp_client_reply_fn on_reply, void *owner, ...) {
@@ -252,6 +299,7 @@ static void on_connected(struct io_stream *s, int error) {
     c->state = RESP_CLIENT_UP;
     c->heard_us = io_now_us(c->io);
     if (resp_client_has_password(c)) resp_client_log_in(c, NULL, NULL);
+    flush(c);
     c->ops->up(c->owner);
 }
 
@@ -270,7 +318,6 @@ static void connect_to(struct resp_client *c) {
         return;
     }
     c->state = RESP_CLIENT_CONNECTING;
-    outlet_init(&c->out, c->pool, false);
     io_stream_connect_tls(c->io, &c->stream, &stream_ops, c->host, &c->addr, NULL, context);
 }
 
@@ -280,7 +327,10 @@ static void on_resolved(struct lookup *l) {
     must(c->magic == MAGIC);
     if (l->error == 0) c->resolved = l->found;
     /* Closed meanwhile, or already using the previous address. */
-    if (c->state != RESP_CLIENT_RESOLVING) return;
+    if (c->state != RESP_CLIENT_RESOLVING) {
+        free_if_drained(c);
+        return;
+    }
     c->addr = c->resolved;
     if (c->addr.len)
         connect_to(c);
@@ -314,6 +364,7 @@ void resp_client_open(struct resp_client *c, const char *host, uint16_t port, bo
                       const struct resp_credentials *login, struct tls_options *tls) {
     must(resp_client_is_idle(c));
     must(c->magic == MAGIC && c->count == 0);
+    outlet_init(&c->out, c->pool, false);
     c->login = login;
     c->tls = tls;
     snprintf(c->host, sizeof(c->host), "%s", host);
@@ -326,10 +377,6 @@ void resp_client_open(struct resp_client *c, const char *host, uint16_t port, bo
         c->state = RESP_CLIENT_RESOLVING;
         fail(c, "the address is a host name, but resolve-hostnames is off", EHOSTUNREACH);
     }
-}
-
-bool resp_client_peer_addr(const struct resp_client *c, struct io_addr *out) {
-    return c->state == RESP_CLIENT_UP && io_stream_peer(&c->stream, out);
 }
 
 bool resp_client_local_addr(const struct resp_client *c, struct io_addr *out) {

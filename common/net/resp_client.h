@@ -1,5 +1,5 @@
-/* A small asynchronous RESP client for control traffic: from a sentinel to servers and peers, and from a
- * server or torc-ctl to a sentinel. The target of a slot move also fetches with it.
+/* A small asynchronous RESP client: from a sentinel to servers and peers, from torc-ctl to either, and from a
+ * server to sentinels and other servers.
  *
  *      resp_client_open ─► resolve ─► connect ─► AUTH ─► up ── resp_client_send ─► … ─► on_reply(reply)
  *                             └──────────┴────────┴────► down: pending callbacks get an empty reply
@@ -23,6 +23,7 @@ struct resp_client_ops {
     /* `error` is an errno, or 0 if the peer closed the connection or broke the protocol. */
     void (*down)(void *owner, const char *why, int error);
     void (*push)(void *owner, struct slice message); /* after resp_client_expect_pushes */
+    void (*progress)(void *owner);                   /* optional: bytes were sent or received */
 };
 
 /* Credentials for AUTH. Its reply is ignored; a failed login shows as errors on later requests. */
@@ -66,19 +67,29 @@ struct resp_client {
     size_t scanned; /* bytes of `in` that `scan` has consumed */
     struct resp_scan scan;
     /* Owned ring of the requests that await a reply, oldest at `first`. count <= cap, and count is 0
-     * unless the state is RESP_CLIENT_UP, so a reply never meets a request from an earlier connection. */
+     * while the client is idle or closing, so a reply never meets a request from an earlier connection. */
     struct request *pending;
     unsigned first, count, cap;
     int64_t heard_us; /* when data last arrived */
     int64_t began_us; /* when it was opened */
+    bool destroyed;   /* it frees itself when it is drained */
+    struct link in_closing;
 };
 
 void resp_client_init(struct resp_client *c, struct io *io, struct resp_pool *pool,
                       const struct resp_client_ops *ops, void *owner);
 void resp_client_deinit(struct resp_client *c); /* the client must be drained */
 
+/* A client on the heap, for owners that replace or drop a connection without waiting for it to drain. */
+struct resp_client *resp_client_create(struct io *io, struct resp_pool *pool,
+                                       const struct resp_client_ops *ops, void *owner);
+/* Closes a created client, also from within its callbacks. None is called again, not even for pending
+ * requests. The client stays in the list `closing` until it has drained and freed itself. */
+void resp_client_destroy(struct resp_client **client, struct link *closing);
+
 /* Starts connecting; the client must be idle. `host` is copied, and may be a name only if `resolve_names`
- * is set. `login` and `tls` are borrowed; `tls` is NULL for a plain connection. */
+ * is set. `login` and `tls` are borrowed; `tls` is NULL for a plain connection. A failure may call ops->down
+ * before this returns. */
 void resp_client_open(struct resp_client *c, const char *host, uint16_t port, bool resolve_names,
                       const struct resp_credentials *login, struct tls_options *tls);
 /* Closes the connection without calling ops->down. Pending callbacks get an empty reply. Does nothing if
@@ -94,12 +105,19 @@ static inline bool resp_client_is_up(const struct resp_client *c) {
     return c->state == RESP_CLIENT_UP;
 }
 
-/* Sends a command; the client must be up. `on_reply` may be NULL; in push mode it must be NULL. */
+/* Sends a command. The client must be up, or be connecting without `login`. `on_reply` may be NULL; in push
+ * mode it must be NULL. */
 void resp_client_send_argv(struct resp_client *c, const struct slice *argv, unsigned count,
                            resp_client_reply_fn on_reply, void *owner);
 /* The same, with the arguments as C strings (at most 16) ended by NULL. */
 void resp_client_send(struct resp_client *c, resp_client_reply_fn on_reply, void *owner, ...)
     __attribute__((sentinel));
+/* In push mode: sends the commands that were written to `commands`, without a copy, and empties it. */
+void resp_client_send_written(struct resp_client *c, struct resp_writer *commands);
+/* Whether some output has not reached the kernel yet. */
+static inline bool resp_client_is_sending(const struct resp_client *c) {
+    return outlet_waiting(&c->out) != 0;
+}
 static inline bool resp_client_has_password(const struct resp_client *c) {
     return c->login && c->login->password;
 }
@@ -114,8 +132,7 @@ void resp_client_expect_pushes(struct resp_client *c);
 /* The same for input that is not RESP, as after PSYNC. No reply may be pending. */
 void resp_client_expect_bytes(struct resp_client *c);
 
-/* The remote and local address of the connection. They return false unless it is up. */
-bool resp_client_peer_addr(const struct resp_client *c, struct io_addr *out);
+/* The local address of the connection. Returns false unless it is up. */
 bool resp_client_local_addr(const struct resp_client *c, struct io_addr *out);
 
 #endif

@@ -252,12 +252,12 @@ void tls_register_cluster_option(struct tls_options *tls, struct conf *conf) {
     conf_register(conf, &option, 1, &tls->conf, tls);
 }
 
-bool tls_to_cluster(struct tls_options *tls, struct io_tls_context **context) {
+struct tls_options *tls_to_cluster(struct tls_options *tls) {
     struct conf_error err;
-    *context = tls->conf.cluster ? tls_to_connect(tls, &err) : NULL;
-    if (*context || !tls->conf.cluster) return true;
-    log_warning(tls->log, "TLS towards another server cannot be configured: %s", err.text);
-    return false;
+    if (!tls->conf.cluster) return NULL;
+    if (tls_to_connect(tls, &err) == NULL)
+        log_warning(tls->log, "TLS towards another server cannot be configured: %s", err.text);
+    return tls;
 }
 
 const struct conf_option *tls_option_at(size_t i) {

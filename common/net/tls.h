@@ -31,9 +31,9 @@ struct tls_options {
 /* Declares the options; call it before loading the configuration. All arguments are borrowed. */
 void tls_register_options(struct tls_options *tls, struct conf *conf, struct logger *log);
 void tls_register_cluster_option(struct tls_options *tls, struct conf *conf); /* after tls_register_options */
-/* Like tls_to_connect, but sets *context to NULL if tls-cluster is off. Returns false if it is on and no
- * context can be built. */
-bool tls_to_cluster(struct tls_options *tls, struct io_tls_context **context);
+/* The options for a connection to another server: `tls`, or NULL if tls-cluster is off. Logs a warning if no
+ * context can be built; the connection then fails. */
+struct tls_options *tls_to_cluster(struct tls_options *tls);
 const struct conf_option *tls_option_at(size_t i); /* iterates over the options; NULL past the end */
 /* The context for outgoing connections, borrowed until the next turn. Returns NULL and sets *err if it
  * cannot be built. */

@@ -522,6 +522,12 @@ static void put_aggregate(struct resp_writer *w, enum resp_kind kind, size_t cou
 void resp_array(struct resp_writer *w, size_t count) {
     put_count(w, '*', count);
 }
+void resp_bulk_array(struct resp_writer *w, const struct slice *items, size_t count) {
+    resp_array(w, count);
+    for (size_t i = 0; i < count; i++)
+        resp_bulk_slice(w, items[i]);
+}
+
 void resp_map(struct resp_writer *w, size_t pairs) {
     put_aggregate(w, RESP_MAP, pairs);
 }

@@ -175,6 +175,9 @@ void resp_set(struct resp_writer *w, size_t count);       /* array | ~ */
 void resp_push(struct resp_writer *w, size_t count);      /* array | > */
 void resp_attribute(struct resp_writer *w, size_t pairs); /* RESP3 only: the caller asks proto first */
 
+/* A whole array of bulk strings, such as a command. */
+void resp_bulk_array(struct resp_writer *w, const struct slice *items, size_t count);
+
 /* An aggregate whose count is known only afterwards: room for the header is left, and closed up when it is
  * filled. Deferred headers may nest; fill them innermost first. Marks taken between the two calls die with
  * the second. */

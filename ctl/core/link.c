@@ -22,7 +22,7 @@ static void push(void *owner, struct slice bytes) {
     struct ctl_link *l = owner;
     l->on_bytes(l, bytes);
 }
-static const struct resp_client_ops ops = {up, down, push};
+static const struct resp_client_ops ops = {.up = up, .down = down, .push = push};
 
 bool ctl_link_init(struct ctl_link *l) {
     char error[160];

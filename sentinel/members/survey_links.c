@@ -30,7 +30,7 @@ static void on_down(void *owner, const char *why, int error) {
 
 static void on_push(void *owner, struct slice message) {}
 
-static const struct resp_client_ops ops = {on_up, on_down, on_push};
+static const struct resp_client_ops ops = {.up = on_up, .down = on_down, .push = on_push};
 
 static void set_text(char **to, const char *text) {
     mem_free(*to);

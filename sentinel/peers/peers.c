@@ -44,7 +44,7 @@ static void down(void *owner, const char *why, int error) {
 
 static void push(void *owner, struct slice message) {}
 
-static const struct resp_client_ops ops = {up, down, push};
+static const struct resp_client_ops ops = {.up = up, .down = down, .push = push};
 
 static void open_to(struct peer *p) {
     must(!p->leaving); /* otherwise shutdown would never drain */

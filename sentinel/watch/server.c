@@ -293,7 +293,8 @@ static void commands_down(void *owner, const char *why, int error) {
 
 static void ignore_push(void *owner, struct slice message) {}
 
-static const struct resp_client_ops commands_ops = {commands_up, commands_down, ignore_push};
+static const struct resp_client_ops commands_ops = {
+    .up = commands_up, .down = commands_down, .push = ignore_push};
 
 /* --- heartbeats --- */
 
@@ -380,7 +381,7 @@ static void on_beat(void *owner, struct slice message) {
         s->shared.changed = s->watch->wants_early_tick = true;
 }
 
-static const struct resp_client_ops beats_ops = {beats_up, beats_down, on_beat};
+static const struct resp_client_ops beats_ops = {.up = beats_up, .down = beats_down, .push = on_beat};
 
 void server_answer_beat(struct server *s, const char *word, uint64_t number, uint64_t configuration) {
     char digits[24], more[24];
@@ -411,10 +412,11 @@ static void on_hello(void *owner, struct slice message) {
         s->watch->ops->on_hello_message(s, text.text);
 }
 
-static const struct resp_client_ops hellos_ops = {hellos_up, hellos_down, on_hello};
+static const struct resp_client_ops hellos_ops = {.up = hellos_up, .down = hellos_down, .push = on_hello};
 
 static void publisher_up(void *owner) {}
-static const struct resp_client_ops publisher_ops = {publisher_up, hellos_down, ignore_push};
+static const struct resp_client_ops publisher_ops = {
+    .up = publisher_up, .down = hellos_down, .push = ignore_push};
 
 /* At most one PUBLISH is outstanding, so hellos do not pile up on a fenced primary. */
 void server_publish_hello(struct server *s, const char *text) {

@@ -67,6 +67,7 @@ bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     c->bus.io = parts->io;
     c->bus.log = parts->log;
     c->bus.tls = parts->tls;
+    c->bus.pool = parts->pool;
     c->bus.credentials = parts->credentials;
     c->bus.owner = parts->owner;
     pubsub_on_publish(parts->pubsub, published, c);

@@ -3,8 +3,7 @@
  * tls-cluster changes, a link is replaced as soon as all its messages are answered, so that none is lost. */
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
-#include "server/persist/files/aof_format.h"
-#include "server/persist/migrate_link.h"
+#include "common/base/split.h"
 #include <string.h>
 
 #define WAITING_MAX    ((size_t)16 << 20) /* bytes queued for a slow peer; further messages are dropped */
@@ -14,10 +13,9 @@
 #define UNANSWERED_MAX 3 /* probes in a row, after which a peer counts as disconnected */
 
 struct peer {
-    struct link at; /* in bus.peers */
-    struct link_user user;
-    struct bus *bus;           /* borrowed */
-    struct migrate_link *link; /* NULL: none */
+    struct link at;           /* in bus.peers */
+    struct bus *bus;          /* borrowed */
+    struct resp_client *link; /* owned; NULL: none */
     char host[SLOT_MAP_HOST_MAX + 1];
     uint16_t port;
     bool known;             /* mark used by bus_follow: the new map lists it */
@@ -26,13 +24,9 @@ struct peer {
     int64_t departed_us;    /* since when the map does not list it; 0: it does */
     unsigned silent_probes; /* probe periods since its last reply */
     enum bus_health health;
-    struct buf waiting;               /* commands queued while the link is still sending */
+    struct resp_writer waiting;       /* commands queued while the link is still sending */
     size_t waiting_count, unanswered; /* commands in `waiting`; commands that were given to the link */
 };
-
-static struct peer *peer_of(struct link_user *user) {
-    return LIST_OWNER(user, struct peer, user);
-}
 
 /* --- the link --- */
 
@@ -42,70 +36,66 @@ static bool begins(struct slice text, const char *prefix) {
     return text.len >= strlen(prefix) && memcmp(text.ptr, prefix, strlen(prefix)) == 0;
 }
 
-static void on_reply(struct link_user *user, struct slice text) {
-    struct bus *b = peer_of(user)->bus;
-    peer_of(user)->up = true;
-    if (peer_of(user)->unanswered && --peer_of(user)->unanswered == 0) send_more(peer_of(user));
+static void on_reply(void *owner, struct slice reply) {
+    struct peer *p = owner;
+    struct bus *b = p->bus;
+    struct slice text = slice_take_until(&reply, '\r');
+    p->up = true;
+    if (p->unanswered && --p->unanswered == 0) send_more(p);
     bool unavailable = begins(text, ":-1") || begins(text, "-BUSY") || begins(text, "-LOADING");
-    peer_of(user)->silent_probes = 0;
-    peer_of(user)->health = unavailable ? BUS_UNAVAILABLE : BUS_ONLINE;
+    p->silent_probes = 0;
+    p->health = unavailable ? BUS_UNAVAILABLE : BUS_ONLINE;
     if (unavailable || !begins(text, "-") || b->logged_error) return;
     b->logged_error = true; /* every message would get the same error */
     log_warning(b->log,
                 "Cluster member %s:%d rejects pub/sub messages from this server: %.*s. Members log in to "
                 "each other with masterauth",
-                peer_of(user)->host, peer_of(user)->port, (int)text.len, text.ptr);
+                p->host, p->port, slice_shown(text), text.ptr);
 }
 
 static void open_link(struct peer *p);
 
 static void send_more(struct peer *p) {
-    if (p->link == NULL) return;
-    if (!p->link->refused && (p->link->context != NULL) != p->bus->tls->conf.cluster) {
+    if (p->link && (p->link->tls != NULL) != p->bus->tls->conf.cluster) {
         if (p->unanswered) return;
-        link_close(p->link);
+        resp_client_destroy(&p->link, &p->bus->closing);
         open_link(p);
     }
-    if (p->waiting.len == 0 || link_is_sending(p->link)) return;
+    if (p->link == NULL || p->waiting_count == 0 || resp_client_is_sending(p->link)) return;
     p->unanswered += p->waiting_count;
     p->waiting_count = 0;
-    link_send(p->link, &p->waiting);
+    resp_client_send_written(p->link, &p->waiting);
 }
 
-static void on_progress(struct link_user *user) {
-    send_more(peer_of(user));
+static void on_progress(void *owner) {
+    send_more(owner);
 }
 
-static void on_failed(struct link_user *user, const char *doing) {
-    struct peer *p = peer_of(user);
-    p->link = NULL;
+static void lose_link(struct peer *p) {
+    resp_client_destroy(&p->link, &p->bus->closing);
     p->failed_us = p->up ? 0 : io_now_us(p->bus->io);
     p->up = false;
     if (p->failed_us) p->health = BUS_DISCONNECTED;
     p->waiting_count = 0;
-    buf_deinit(&p->waiting);
+    resp_writer_deinit(&p->waiting);
 }
 
-static void send_handshake(struct peer *p) {
-    const char *user = NULL;
-    struct slice password = {0}, words[3] = {SLICE("AUTH")};
-    struct buf handshake = {0};
-    int count = 1;
-    p->bus->credentials(p->bus->owner, &user, &password);
-    if (user) words[count++] = slice_of(user);
-    words[count++] = password;
-    if (password.len) aof_put_command(&handshake, words, count);
-    aof_put_command(&handshake, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER")}, 2);
-    p->unanswered = password.len ? 2 : 1;
-    link_send(p->link, &handshake);
-    p->bus->sent++;
+static void on_down(void *owner, const char *why, int error) {
+    lose_link(owner);
 }
 
 static void open_link(struct peer *p) {
+    static const struct resp_client_ops ops = {
+        .up = on_progress, .down = on_down, .push = on_reply, .progress = on_progress};
     struct bus *b = p->bus;
     p->up = false;
-    p->link = link_open(b->io, b->tls, &b->links, slice_of(p->host), p->port, &p->user);
-    send_handshake(p);
+    p->link = resp_client_create(b->io, b->pool, &ops, p);
+    resp_client_open(p->link, p->host, p->port, true, NULL, tls_to_cluster(b->tls));
+    if (p->link == NULL) return;
+    resp_client_expect_pushes(p->link);
+    p->unanswered = resp_client_log_in_with(p->link, b->credentials, b->owner) ? 2 : 1;
+    resp_client_send(p->link, NULL, NULL, "CLUSTER", "DELIVER", NULL);
+    b->sent++;
 }
 
 static void ensure_link(struct peer *p) {
@@ -122,9 +112,9 @@ static void on_tls_changed(void *owner) {
 /* --- the peers --- */
 
 static void drop(struct peer *p) {
-    if (p->link) link_close(p->link);
+    if (p->link) resp_client_destroy(&p->link, &p->bus->closing);
     list_remove(&p->at);
-    buf_deinit(&p->waiting);
+    resp_writer_deinit(&p->waiting);
     mem_free_sized(p, sizeof(*p));
 }
 
@@ -135,7 +125,7 @@ static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) 
     }
     struct peer *p = mem_zalloc(sizeof(*p));
     p->bus = b;
-    p->user = (struct link_user){on_reply, on_progress, on_failed};
+    resp_writer_init(&p->waiting, b->pool);
     p->port = m->port;
     memcpy(p->host, m->host, sizeof(p->host));
     list_append(&b->peers, &p->at);
@@ -147,14 +137,11 @@ static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) 
 /* A silent link is replaced, because the peer's host may have dropped it without notice. */
 static void probe(struct peer *p) {
     if (++p->silent_probes > UNANSWERED_MAX) p->health = BUS_DISCONNECTED;
-    if (p->link && p->silent_probes % (4 * UNANSWERED_MAX) == 0) {
-        link_close(p->link);
-        on_failed(&p->user, "reading");
-    }
+    if (p->link && p->silent_probes % (4 * UNANSWERED_MAX) == 0) lose_link(p);
     if (p->link == NULL) {
         ensure_link(p); /* its handshake is a probe */
     } else if (p->unanswered == 0) {
-        aof_put_command(&p->waiting, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER")}, 2);
+        resp_bulk_array(&p->waiting, (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER")}, 2);
         p->waiting_count++;
         p->bus->sent++;
         send_more(p);
@@ -191,7 +178,7 @@ enum bus_health bus_health_of(const struct bus *b, const struct slot_map_member 
 void bus_init(struct bus *b) {
     io_timer_init(&b->probe, on_probe);
     list_init(&b->peers);
-    list_init(&b->links);
+    list_init(&b->closing);
 }
 
 void bus_follow(struct bus *b, const struct slot_map *map, int self) {
@@ -221,9 +208,10 @@ void bus_publish(struct bus *b, struct slice channel, struct slice message) {
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         ensure_link(p);
-        b->dropped += p->waiting.len > WAITING_MAX;
-        if (p->link == NULL || p->waiting.len > WAITING_MAX) continue;
-        aof_put_command(&p->waiting, words, 4);
+        bool is_full = resp_writer_bytes(&p->waiting) > WAITING_MAX;
+        b->dropped += is_full;
+        if (p->link == NULL || is_full) continue;
+        resp_bulk_array(&p->waiting, words, 4);
         p->waiting_count++;
         b->sent++;
         send_more(p);
@@ -240,7 +228,7 @@ size_t bus_link_count(const struct bus *b) {
 size_t bus_bytes(const struct bus *b) {
     size_t bytes = 0;
     for (const struct link *at = b->peers.next; b->io && at != &b->peers; at = at->next)
-        bytes += sizeof(struct peer) + LIST_OWNER(at, struct peer, at)->waiting.cap;
+        bytes += sizeof(struct peer) + LIST_OWNER(at, struct peer, at)->waiting.chunk_bytes;
     return bytes;
 }
 
@@ -249,5 +237,5 @@ bool bus_stop(struct bus *b) {
     LIST_FOR(at, next, &b->peers) {
         drop(LIST_OWNER(at, struct peer, at));
     }
-    return list_empty(&b->links);
+    return list_empty(&b->closing);
 }

@@ -13,17 +13,18 @@
 #define TORC_CLUSTER_BUS_H
 
 #include "common/base/log.h"
-#include "common/io/io.h"
+#include "common/net/resp_client.h"
 #include "common/slots/slot_map.h"
 
 struct bus {
     struct io *io;      /* borrowed; NULL: there is no cluster */
     struct logger *log; /* borrowed */
     struct tls_options *tls;
-    /* Returns the user and password for logging in to peers; either may be NULL. */
-    void (*credentials)(void *owner, const char **user, struct slice *password);
+    struct resp_pool *pool;          /* borrowed */
+    resp_credentials_fn credentials; /* for logging in to peers */
     void *owner;
-    struct link peers, links;
+    struct link peers;
+    struct link closing;   /* links that have not drained yet */
     struct io_timer probe; /* set while it probes its peers */
     uint64_t sent, received;
     uint64_t dropped;  /* messages for a peer whose buffer was full */

@@ -30,6 +30,7 @@ struct cluster_parts {
     const char *const *dir;         /* the folder that a relative `cluster-map` is in */
     struct io *io;
     struct tls_options *tls;
+    struct resp_pool *pool;
     /* What other servers ask for: a user and a password; either may be none. */
     void (*credentials)(void *owner, const char **user, struct slice *password);
     void *owner;

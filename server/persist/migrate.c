@@ -13,10 +13,11 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
+#include "common/net/resp_client.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/state/txn_records.h"
-#include "server/persist/migrate_link.h"
 #include "server/value/rdb_dump.h"
 #include <stdio.h>
 
@@ -24,11 +25,25 @@
 #define LINK_IDLE_US    10000000
 #define ROUNDS_MAX      16
 #define TIMEOUT_MS      1000 /* where none is given */
-#define ERROR_CHARS_MAX (LINK_REPLY_MAX + 64)
+#define REPLY_CHARS_MAX 1024 /* of an error reply that is passed on */
+#define ERROR_CHARS_MAX (REPLY_CHARS_MAX + 64)
 
 struct migrate {
     struct migrate_parts parts;
     struct link jobs, links;
+    struct link closing; /* clients that have not drained yet */
+};
+
+/* A connection to a target. It serves one job at a time, and is then kept for the next. */
+struct target_link {
+    struct link at; /* in migrate.links */
+    struct migrate *owner;
+    struct resp_client *client; /* owned */
+    struct job *job;            /* borrowed; NULL: idle */
+    uint16_t port;
+    bool connected;
+    int64_t db; /* the selected database; -1: unknown */
+    int64_t used_us;
 };
 
 struct moving_key {
@@ -41,12 +56,11 @@ struct moving_key {
 };
 
 struct job {
-    struct link_user user; /* first: the link knows the job by it */
     struct link at;
     struct migrate *owner;
-    struct session *client; /* borrowed; NULL once it is gone */
-    struct session inner;   /* watches, deletes */
-    struct migrate_link *link;
+    struct session *client;   /* borrowed; NULL once it is gone */
+    struct session inner;     /* watches, deletes */
+    struct target_link *link; /* NULL: lost */
     struct io_timer patience;
     struct slice host; /* owned */
     uint16_t port;
@@ -66,6 +80,37 @@ struct job {
     bool selects;   /* SELECT is among the heads */
     char error[ERROR_CHARS_MAX];
 };
+
+/* --- links --- */
+
+static struct target_link *find_idle_link(struct migrate *m, struct slice host, uint16_t port) {
+    LIST_FOR(at, next, &m->links) {
+        struct target_link *l = LIST_OWNER(at, struct target_link, at);
+        if (l->job == NULL && l->connected && l->port == port && slice_eq(slice_of(l->client->host), host))
+            return l;
+    }
+    return NULL;
+}
+
+static void release_link(struct target_link *l) {
+    must(!resp_client_is_sending(l->client));
+    l->job = NULL;
+    l->used_us = io_now_us(l->owner->parts.io);
+}
+
+static void close_link(struct target_link *l) {
+    if (l->job) l->job->link = NULL;
+    resp_client_destroy(&l->client, &l->owner->closing);
+    list_remove(&l->at);
+    mem_free(l);
+}
+
+/* What a link was doing when it failed, in the words of the error reply. */
+static const char *activity_of(const struct target_link *l) {
+    if (!l->connected) return "connecting";
+    bool got_nonsense = l->client->scan.error[0] != '\0';
+    return resp_client_is_sending(l->client) && !got_nonsense ? "writing" : "reading";
+}
 
 /* --- one that waits --- */
 
@@ -88,7 +133,7 @@ static void free_job(struct job *j) {
 /* The reply leaves as late as those of the DELs would. */
 static void finish(struct job *j) {
     struct session *s = j->client;
-    if (j->link) link_release(j->link);
+    if (j->link) release_link(j->link);
     if (s) {
         struct resp_mark before = resp_mark(&s->reply);
         if (j->inner.gate_position > s->gate_position) s->gate_position = j->inner.gate_position;
@@ -115,28 +160,24 @@ static void wait_anew(struct job *j) {
 
 /* --- sending --- */
 
-static void put_words(struct buf *out, const struct slice *words, int count) {
-    buf_printf(out, "*%d\r\n", count);
-    for (int i = 0; i < count; i++) {
-        buf_printf(out, "$%zu\r\n", words[i].len);
-        buf_append_slice(out, words[i]);
-        buf_append(out, "\r\n", 2);
-    }
+static void on_reply(void *owner, struct slice reply);
+
+static void send_command(struct job *j, const struct slice *words, unsigned count) {
+    resp_client_send_argv(j->link->client, words, count, on_reply, j);
 }
 
-static void put_heads(struct job *j, struct buf *out) {
+static void put_heads(struct job *j) {
     char digits[NUM_INT64_CHARS_MAX];
     j->heads = 0;
     if (j->password.ptr && j->rounds == 0) {
-        struct slice words[3] = {SLICE("AUTH"), j->user_name, j->password};
-        if (j->user_name.ptr == NULL) words[1] = j->password;
-        put_words(out, words, j->user_name.ptr ? 3 : 2);
+        struct slice words[3];
+        send_command(j, words, resp_auth_words(words, j->user_name, j->password));
         j->heads++;
     }
     j->selects = j->link->db != j->db;
     if (j->selects) {
         struct slice words[2] = {SLICE("SELECT"), {digits, num_format_int64(digits, j->db)}};
-        put_words(out, words, 2);
+        send_command(j, words, 2);
         j->heads++;
     }
 }
@@ -156,14 +197,14 @@ static const struct entry *look_up(struct job *j, const struct moving_key *k) {
 }
 
 /* The key as it is now, in the place of what was sent before if it was. */
-static void put_key(struct job *j, struct moving_key *k, struct buf *out, struct buf *payload) {
+static void put_key(struct job *j, struct moving_key *k, struct buf *payload) {
     const struct entry *e = look_up(j, k);
     k->sent_now = e != NULL || k->taken;
     k->deleting = e == NULL;
     if (!k->sent_now) return;
     if (k->deleting) {
         struct slice del[2] = {SLICE("DEL"), k->name};
-        put_words(out, del, 2);
+        send_command(j, del, 2);
         return;
     }
     char digits[NUM_INT64_CHARS_MAX];
@@ -176,39 +217,30 @@ static void put_key(struct job *j, struct moving_key *k, struct buf *out, struct
                              {digits, num_format_int64(digits, ttl)},
                              buf_slice(payload),
                              SLICE("REPLACE")};
-    put_words(out, words, j->replace || k->taken ? 5 : 4);
+    send_command(j, words, j->replace || k->taken ? 5 : 4);
     if (!j->copy) watch_add(j->owner->parts.keyspace, &j->inner, j->inner.db, k->name);
 }
 
 /* Sends those keys that are to be sent in this round. */
 static void send_round(struct job *j) {
-    struct buf out = {0}, payload = {0};
-    put_heads(j, &out);
+    struct buf payload = {0};
+    put_heads(j);
     j->due = j->heads;
     j->next = 0;
     for (size_t i = 0; i < j->key_count; i++) {
         if (!j->keys[i].sent_now) continue;
-        put_key(j, &j->keys[i], &out, &payload);
+        put_key(j, &j->keys[i], &payload);
         j->due += j->keys[i].sent_now;
     }
     buf_deinit(&payload);
     wait_anew(j);
-    if (j->due == 0) {
-        buf_deinit(&out);
-        j->ready = true; /* all were gone already */
-        return;
-    }
-    link_send(j->link, &out);
+    if (j->due == 0) j->ready = true; /* all were gone already */
 }
 
 /* --- what comes back --- */
 
-static struct job *job_of(struct link_user *user) {
-    return (struct job *)user;
-}
-
 static void lost(struct job *j, const char *doing) {
-    j->link = NULL;
+    must(j->link == NULL);
     if (strcmp(doing, "connecting") == 0)
         snprintf(j->error, sizeof(j->error), "IOERR error or timeout connecting to the client");
     else
@@ -225,26 +257,35 @@ static void disbelieve(struct job *j) {
 /* All replies came. If they came before all was sent, that is no server; but the end of the last piece may
  * be told later than what was answered to it. */
 static void replied_all(struct job *j) {
-    if (!link_is_sending(j->link)) {
+    if (!resp_client_is_sending(j->link->client)) {
         j->ready = true;
-    } else if (!link_is_at_last(j->link)) {
+    } else if (j->link->client->out.given < outlet_position(&j->link->client->out)) {
         disbelieve(j);
-        link_close(j->link);
+        close_link(j->link);
         lost(j, "reading");
     }
 }
 
-static void on_progress(struct link_user *user) {
-    struct job *j = job_of(user);
+static void on_progress(void *owner) {
+    struct job *j = ((struct target_link *)owner)->job;
+    if (j == NULL) return;
     wait_anew(j);
     if (j->due == 0) replied_all(j);
 }
 
-static void on_reply(struct link_user *user, struct slice text) {
-    struct job *j = job_of(user);
-    bool is_error = text.len > 0 && text.ptr[0] == '-';
+static void on_up(void *owner) {
+    ((struct target_link *)owner)->connected = true;
+    on_progress(owner);
+}
+
+static void on_reply(void *owner, struct slice reply) {
+    struct job *j = owner;
+    if (reply.ptr == NULL) return; /* on_down follows */
+    struct slice text = slice_take_until(&reply, '\r');
+    bool is_error = text.ptr[0] == '-';
+    if (text.len > REPLY_CHARS_MAX) text.len = REPLY_CHARS_MAX;
+    must(j->due > 0);
     j->replied = true;
-    if (j->due == 0) return;
     j->due--;
     if (is_error && !j->error[0])
         snprintf(j->error, sizeof(j->error), "ERR Target instance replied with error: %.*s",
@@ -265,9 +306,13 @@ static void on_reply(struct link_user *user, struct slice text) {
 
 static void start(struct job *j, bool anew);
 
-static void on_failed(struct link_user *user, const char *doing) {
-    struct job *j = job_of(user);
-    if (j->due == 0 && !j->ready) disbelieve(j);
+static void on_down(void *owner, const char *why, int error) {
+    struct target_link *l = owner;
+    struct job *j = l->job;
+    const char *doing = activity_of(l);
+    close_link(l);
+    if (j == NULL || j->ready) return; /* no reply is missing */
+    if (j->due == 0) disbelieve(j);
     if (j->kept_link && !j->replied)
         start(j, true); /* the other side may have closed it meanwhile */
     else
@@ -276,23 +321,38 @@ static void on_failed(struct link_user *user, const char *doing) {
 
 static void on_impatient(struct io_timer *timer) {
     struct job *j = LIST_OWNER(timer, struct job, patience);
-    struct migrate_link *l = j->link;
-    if (l == NULL || j->ready) return;
+    if (j->link == NULL || j->ready) return;
     if (j->due == 0) disbelieve(j);
-    const char *doing = !l->up ? "connecting" : l->sent < l->out.len ? "writing" : "reading";
-    link_close(l);
+    const char *doing = activity_of(j->link);
+    close_link(j->link);
     lost(j, doing);
+}
+
+/* Leaves j->link NULL if connecting fails at once. */
+static void open_link(struct job *j) {
+    static const struct resp_client_ops ops = {.up = on_up, .down = on_down, .progress = on_progress};
+    struct migrate *m = j->owner;
+    struct target_link *l = mem_alloc(sizeof(*l));
+    *l = (struct target_link){.owner = m, .job = j, .port = j->port, .db = -1};
+    l->client = resp_client_create(m->parts.io, j->inner.reply.pool, &ops, l);
+    list_append(&m->links, &l->at);
+    j->link = l;
+    resp_client_open(l->client, j->host.ptr, j->port, true, NULL, tls_to_cluster(m->parts.tls));
 }
 
 /* Begins the first round, on a link that is kept unless `anew`. */
 static void start(struct job *j, bool anew) {
-    struct migrate *m = j->owner;
-    j->link = anew ? NULL : link_find(&m->links, j->host, j->port);
+    j->link = anew ? NULL : find_idle_link(j->owner, j->host, j->port);
     j->kept_link = j->link != NULL;
     if (j->link)
-        j->link->user = &j->user;
+        j->link->job = j;
     else
-        j->link = link_open(m->parts.io, m->parts.tls, &m->links, j->host, j->port, &j->user);
+        open_link(j);
+    if (j->link == NULL) {
+        struct io *io = j->owner->parts.io;
+        io_timer_set(io, &j->patience, io_now_us(io)); /* wakes the loop, so that migrate_turn replies */
+        return;
+    }
     for (size_t i = 0; i < j->key_count; i++)
         j->keys[i].sent_now = true;
     send_round(j);
@@ -353,7 +413,8 @@ static bool delete_taken(struct job *j) {
 static void settle(struct job *j) {
     j->ready = false;
     bool again = !j->copy && delete_taken(j);
-    if (again && j->link && !j->error[0] && ++j->rounds < ROUNDS_MAX) {
+    if (again && j->link == NULL && !j->error[0]) lost(j, "reading");
+    if (again && !j->error[0] && ++j->rounds < ROUNDS_MAX) {
         send_round(j);
         return;
     }
@@ -440,7 +501,6 @@ static struct slice copy_of(struct slice s) {
 
 static struct job *create_job(struct migrate *m, struct call *call, const struct request *r) {
     struct job *j = mem_zalloc(sizeof(*j));
-    j->user = (struct link_user){on_reply, on_progress, on_failed};
     j->owner = m;
     j->host = copy_of(call->argv[1]);
     j->port = (uint16_t)r->port;
@@ -496,6 +556,7 @@ struct migrate *migrate_create(const struct migrate_parts *parts) {
     m->parts = *parts;
     list_init(&m->jobs);
     list_init(&m->links);
+    list_init(&m->closing);
     return m;
 }
 
@@ -503,9 +564,9 @@ void migrate_cron(struct migrate *m) {
     int64_t now_us = io_now_us(m->parts.io);
     size_t idle = 0;
     LIST_FOR(at, next, &m->links) {
-        struct migrate_link *l = LIST_OWNER(at, struct migrate_link, at);
-        if (l->user || l->closing) continue;
-        if (now_us - l->used_us > LINK_IDLE_US || ++idle > LINKS_IDLE_MAX) link_close(l);
+        struct target_link *l = LIST_OWNER(at, struct target_link, at);
+        if (l->job) continue;
+        if (now_us - l->used_us > LINK_IDLE_US || ++idle > LINKS_IDLE_MAX) close_link(l);
     }
 }
 
@@ -513,15 +574,15 @@ bool migrate_close(struct migrate *m) {
     LIST_FOR(at, next, &m->jobs) {
         struct job *j = LIST_OWNER(at, struct job, at);
         j->client = NULL;
-        if (j->link) link_close(j->link);
+        if (j->link) close_link(j->link);
         free_job(j);
     }
-    LIST_FOR(at, next, &m->links) link_close(LIST_OWNER(at, struct migrate_link, at));
-    return list_empty(&m->links);
+    LIST_FOR(at, next, &m->links) close_link(LIST_OWNER(at, struct target_link, at));
+    return list_empty(&m->closing);
 }
 
 void migrate_destroy(struct migrate **m) {
-    must(list_empty(&(*m)->jobs) && list_empty(&(*m)->links));
+    must(list_empty(&(*m)->jobs) && list_empty(&(*m)->links) && list_empty(&(*m)->closing));
     mem_free(*m);
     *m = NULL;
 }
@@ -531,7 +592,7 @@ void migrate_destroy(struct migrate **m) {
 static void write_stats(struct buf *out, void *module) {
     struct migrate *const *m = module;
     unsigned count = 0;
-    if (*m) LIST_FOR(at, next, &(*m)->links) count += !LIST_OWNER(at, struct migrate_link, at)->closing;
+    if (*m) LIST_FOR(at, next, &(*m)->links) count++;
     buf_printf(out, "migrate_cached_sockets:%u\r\n", count);
 }
 
