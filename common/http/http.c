@@ -158,12 +158,6 @@ struct slice http_header(const struct http_request *r, const char *name) {
     return (struct slice){0};
 }
 
-struct slice http_query(const struct http_request *r) {
-    struct slice rest = buf_slice(&message_of(r)->target);
-    slice_take_until(&rest, '?');
-    return rest;
-}
-
 struct slice http_body(const struct http_request *r) {
     return buf_slice(&message_of(r)->body);
 }

@@ -64,7 +64,6 @@ uint64_t http_server_refusals(const struct http_server *server, enum http_refusa
 
 /* The value of the first header with this name, in any case. Its ptr is NULL if there is none. */
 struct slice http_header(const struct http_request *request, const char *name);
-struct slice http_query(const struct http_request *request); /* what follows the "?", not decoded */
 struct slice http_body(const struct http_request *request);
 /* Appends the decoded value of a field of a query or of a form's body. False: there is no such field. */
 bool http_form_field(struct slice form, const char *name, struct buf *value);

@@ -108,8 +108,6 @@ struct io_buf {
     uint32_t id; /* the buffer it lies in; io's own */
 };
 void io_buf_return(struct io *io, struct io_buf buf);
-/* Borrows it once more: needs one more return. */
-void io_buf_share(struct io *io, struct io_buf buf);
 
 /* --- what happened so far, for INFO --- */
 

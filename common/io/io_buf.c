@@ -98,8 +98,3 @@ void io_bufs_tighten(struct io_bufs *bufs, uint32_t turn) {
 void io_buf_return(struct io *io, struct io_buf buf) {
     io_bufs_release(&io->bufs, buf.id);
 }
-
-void io_buf_share(struct io *io, struct io_buf buf) {
-    must(io->bufs.slots[buf.id].refs > 0);
-    io->bufs.slots[buf.id].refs++;
-}

@@ -222,12 +222,6 @@ static void deliver(struct io *io) {
         switch (e->kind) {
         case EV_DONE: io_job_finish(io, e->object); break;
         case EV_WAKE: io_wakers_deliver(io); break;
-        case EV_SIGNAL: {
-            struct io_signal *signal = &io->signals[e->number];
-            io->callbacks++;
-            if (signal->on_signal) signal->on_signal(signal->owner, (int)e->number);
-            break;
-        }
         default: sim_net_deliver(io, e);
         }
         sim_event_free(loop->world, e);
@@ -416,9 +410,4 @@ uint64_t sim_trace(const struct sim_world *w) {
 }
 uint64_t sim_events(const struct sim_world *w) {
     return w->events;
-}
-
-void sim_signal(struct io *io, int signo) {
-    must(signo > 0 && signo < 65);
-    sim_post(sim_world_of(io), EV_SIGNAL, io, 0, -1)->number = signo;
 }

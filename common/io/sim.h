@@ -55,9 +55,6 @@ int64_t sim_now_us(const struct sim_world *world);
 uint64_t sim_trace(const struct sim_world *world);  /* hash over everything that happened so far */
 uint64_t sim_events(const struct sim_world *world); /* and how much that was */
 
-/* A signal for a loop that watches it. */
-void sim_signal(struct io *io, int signo);
-
 /* SIGSTOP and SIGCONT of the process that the loop is: while it stands, it takes no turn. Its kernel goes on:
  * connections are made, and what is sent to it waits in its sockets. */
 void sim_stop(struct io *io, bool stopped);

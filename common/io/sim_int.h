@@ -28,7 +28,6 @@ enum sim_kind {
     EV_LISTENER_STOPPED,
     EV_DONE,
     EV_WAKE,
-    EV_SIGNAL,
 };
 
 struct sim_event {
@@ -38,7 +37,7 @@ struct sim_event {
     size_t place; /* in the heap */
     uint8_t kind;
     struct io *io;       /* NULL: of the world alone */
-    int64_t number;      /* socket, signal, errno: what the kind says */
+    int64_t number;      /* socket, errno: what the kind says */
     uint64_t generation; /* of the socket, so that late events of a closed one are recognised */
     void *object;
     char *bytes; /* owned: of a segment */

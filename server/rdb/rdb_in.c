@@ -62,9 +62,6 @@ static bool take(struct rdb_in *in, void *out, size_t bytes) {
 bool rdb_get_byte(struct rdb_in *in, uint8_t *out) {
     return take(in, out, 1);
 }
-bool rdb_get_u16(struct rdb_in *in, uint16_t *out) {
-    return take(in, out, sizeof(*out));
-}
 bool rdb_get_u32(struct rdb_in *in, uint32_t *out) {
     return take(in, out, sizeof(*out));
 }

@@ -58,8 +58,7 @@ bool rdb_need(struct rdb_in *in, uint64_t bytes); /* true: so many are in the wi
 enum rdb_status rdb_in_rewind(struct rdb_in *in, const uint8_t *mark);
 
 bool rdb_get_byte(struct rdb_in *in, uint8_t *out);
-bool rdb_get_u16(struct rdb_in *in, uint16_t *out); /* these little-endian */
-bool rdb_get_u32(struct rdb_in *in, uint32_t *out);
+bool rdb_get_u32(struct rdb_in *in, uint32_t *out); /* little-endian, as is the next */
 bool rdb_get_u64(struct rdb_in *in, uint64_t *out);
 bool rdb_get_u64_big(struct rdb_in *in, uint64_t *out);
 bool rdb_get_double(struct rdb_in *in, double *out); /* 8 bytes */

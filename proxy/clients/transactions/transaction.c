@@ -77,10 +77,6 @@ void transaction_drop(struct client *c) {
     transaction_free(t);
 }
 
-bool transaction_active(const struct client *c) {
-    return c->transaction != NULL;
-}
-
 bool transaction_queues(const struct client *c) {
     return c->transaction && c->transaction->queues;
 }

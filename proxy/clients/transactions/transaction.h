@@ -12,8 +12,6 @@
 #include "proxy/clients/client.h"
 #include "proxy/clients/transactions/amendments.h"
 
-/* True: the client is in MULTI or watches keys. */
-bool transaction_active(const struct client *c);
 /* True: between MULTI and EXEC, so commands are queued. */
 bool transaction_queues(const struct client *c);
 

@@ -348,11 +348,6 @@ void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const c
     unit_changed(call->keyspace, ref->db, ref->name, class, event);
 }
 
-void key_changed_name(struct call *call, struct database *db, struct slice name, uint32_t class,
-                      const char *event) {
-    unit_changed(call->keyspace, db, name, class, event);
-}
-
 void key_changed_more(struct call *call, uint64_t more) {
     call->keyspace->unit.dirty += more;
 }

@@ -78,8 +78,6 @@ void key_traits_changed(const struct key_ref *ref, unsigned before);
 
 /* The change is done: counts it, tells WATCH, queues the event (class 0, event NULL: no event). */
 void key_changed(struct call *call, struct key_ref *ref, uint32_t class, const char *event);
-void key_changed_name(struct call *call, struct database *db, struct slice name, uint32_t class,
-                      const char *event);
 /* Counts further changes of the same command towards rdb_changes_since_last_save. */
 void key_changed_more(struct call *call, uint64_t more);
 /* The same where `count` elements changed, at least one. */

@@ -17,7 +17,6 @@
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
-#include <stdarg.h>
 
 #define KEPT_CHANGES 1024 /* of room for the next command's */
 
@@ -188,17 +187,6 @@ void unit_journal(struct call *call, const struct slice *argv, int argc) {
     u->replaced = true;
     u->record_count++;
     put_record(&u->records, argv, argc);
-}
-
-void unit_journal_words(struct call *call, int argc, ...) {
-    struct slice argv[16];
-    must(argc <= 16);
-    va_list args;
-    va_start(args, argc);
-    for (int i = 0; i < argc; i++)
-        argv[i] = slice_of(va_arg(args, const char *));
-    va_end(args);
-    unit_journal(call, argv, argc);
 }
 
 void unit_note_element(struct keyspace *ks, struct slice element) {

@@ -112,7 +112,6 @@ static inline void unit_outdated(struct keyspace *ks, struct database *db, struc
 
 /* The journal gets this instead of the command as it was sent (several calls: several records). */
 void unit_journal(struct call *call, const struct slice *argv, int argc);
-void unit_journal_words(struct call *call, int argc, ...); /* argc terminated strings */
 /* Notes the `$element` of the command's `effect` lines (common/commands/README.md). It is copied if the
  * record may have to be split by key. */
 void unit_note_element(struct keyspace *ks, struct slice element);

@@ -423,12 +423,6 @@ static void on_timer(struct io_timer *timer) {
     if (j->state == JOURNAL_WAITING || j->state == JOURNAL_DELAYED) take_off(j);
 }
 
-void journal_retry_now(struct journal *j) {
-    if (j->state != JOURNAL_WAITING) return;
-    io_timer_cancel(j->io, &j->timer);
-    take_off(j);
-}
-
 void journal_set_delay(struct journal *j, int64_t delay_us) {
     j->delay_us = delay_us;
     if (delay_us || j->state != JOURNAL_DELAYED) return;

@@ -133,8 +133,6 @@ void journal_unrest(struct journal *j);
 void journal_switch(struct journal *j, int fd, const char *path);
 /* The last group cannot be written: it is none, and this file goes on. Not once it is there. */
 void journal_stay(struct journal *j);
-/* Does not wait for the next try any longer. */
-void journal_retry_now(struct journal *j);
 /* DEBUG AOF-FLUSH-SLEEP: each group is held for so long before it is written; 0: the one that is held goes.
  */
 void journal_set_delay(struct journal *j, int64_t delay_us);
