@@ -3,13 +3,10 @@
 #define TORC_BASE_SHA1_H
 
 #include "common/base/slice.h"
-#include <stddef.h>
-#include <stdint.h>
+#include <openssl/sha.h>
 
 struct sha1 {
-    uint32_t state[5];
-    uint64_t bytes;
-    unsigned char block[64];
+    SHA_CTX context;
 };
 
 void sha1_init(struct sha1 *s);
