@@ -16,7 +16,7 @@ from lib.process import Process
 
 from . import groups, registry
 from .client import Client, Fault
-from .dataset import CLOCK_SLACK_MS, PREFIX, Dataset, Life, now_ms
+from .dataset import CLOCK_SLACK_MS, PREFIX, Dataset, Life, listed_keys, now_ms
 from .groups import Group
 from .row import FAR_MS
 
@@ -34,7 +34,7 @@ class Condition(enum.Enum):
 
 FILLERS = 1300  # keys of a row that compresses: just enough for a dictionary
 FILLERS_COMPRESSED = 4500
-FULL_SHARE = 0.8  # of maxmemory that the source's data takes; the rest is for writes and replication
+SPARE_BYTES = 5 << 19  # between the source's data and maxmemory: for writes, replies of huge values, and replication
 BACKLOG_BYTES = 256 << 10  # counts towards maxmemory
 ROUNDS_MAX = 20  # of writes in one call of meanwhile()
 PASSWORD = "secret"
@@ -142,7 +142,7 @@ class Case:
         self.write_all(source)
         if Condition.COMPRESSED in self.conditions or Condition.FULL in self.conditions:
             memory = source.info("memory")
-            self.maxmemory = int(counted_memory(memory) / FULL_SHARE)
+            self.maxmemory = counted_memory(memory) + SPARE_BYTES
             plain_bytes = counted_memory(memory) + memory["compression_saved"]
             assert Condition.FULL in self.conditions or plain_bytes > 1.5 * self.maxmemory, "the data would fit anyway"
             for server in self.servers:
@@ -226,6 +226,10 @@ class Case:
             client.ask(0, [("READONLY",)])  # an error without cluster mode
             (data or self.data).compare(client, when, reads_all)
         self.check_feed(server, when)
+
+    def check_emptied(self, source: Server) -> None:
+        with self.client(source) as client:
+            wait_until(lambda: not listed_keys(client), source.name + " has none of the keys that moved")
 
     def check_memory(self, server: Server, when: str) -> None:
         """The data must fit without eviction, also on a replica, which may be promoted at any moment. What a server does not

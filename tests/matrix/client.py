@@ -7,6 +7,7 @@ from lib.resp import replies
 from .row import Command
 
 PIPELINE = 200  # commands
+TRIES = 10
 
 
 class Fault(AssertionError):
@@ -38,8 +39,10 @@ class Client:
 
     def run_atomically(self, db: int, commands: Sequence[Command]) -> list:
         """The same within MULTI and EXEC. Between shards, that may time out without effect on a busy machine."""
-        while isinstance(answers := self.ask(db, [("MULTI",), *commands, ("EXEC",)])[-1], str) and answers.startswith("TRYAGAIN"):
-            pass
+        for _ in range(TRIES):
+            answers = self.ask(db, [("MULTI",), *commands, ("EXEC",)])[-1]
+            if not (isinstance(answers, str) and answers.startswith(("TRYAGAIN", "CLUSTERDOWN"))):
+                break
         self.check(("EXEC",), answers)
         return answers
 

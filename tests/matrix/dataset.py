@@ -98,7 +98,7 @@ class Dataset:
 
     def change(self, client: Client) -> None:
         """Changes each active key, and creates those anew that have expired. A key that is about to expire is left alone."""
-        self.drop_due()
+        self.drop_due(client)
         for key in self.active:
             if key.value is None:
                 client.write(key.db, key.name, self.new_value(key))
@@ -131,9 +131,10 @@ class Dataset:
     def wait_for_deadlines(self) -> None:
         time.sleep(max(0, self.last_deadline_ms + 2 * CLOCK_SLACK_MS - now_ms()) / 1000)
 
-    def drop_due(self) -> None:
-        """Removes from the model what has expired for certain."""
+    def drop_due(self, client: Client) -> None:
+        """Removes from the model what has expired for certain. The PING ends a turn of the server that began earlier."""
         time_ms = now_ms() - CLOCK_SLACK_MS
+        client.run(client.db, [("PING",)])
         for key in self.active:
             if 0 <= key.deadline_ms < time_ms:
                 key.value, key.deadline_ms = None, -1
@@ -146,16 +147,19 @@ class Dataset:
         """Raises a Fault unless the server has these keys and no others. Fillers never change, so all comparisons but the
         last may read a sample of them."""
         self.wait_for_deadlines()
-        self.drop_due()
+        self.drop_due(client)
         keys = self.keys if reads_all else self.active + self.rng.sample(self.fillers, FILLERS_SAMPLED)
         differences = [difference for batch in self.batches(keys) for difference in differences_in(client, batch)]
-        for db in range(TIMED_DB + 1):
-            expected = {key.name for key in self.keys if key.db == db and key.value}
-            found = set(client.run(db, [("KEYS", PREFIX + b"*")])[0])
-            if found != expected:
-                differences.append("KEYS in database %d lacks %.200s and adds %.200s" % (db, [*expected - found], [*found - expected]))
+        found, expected = listed_keys(client), {(key.db, key.name) for key in self.keys if key.value}
+        if found != expected:
+            differences.append("KEYS lacks %.200s and adds %.200s" % ([*expected - found], [*found - expected]))
         if differences:
             raise Fault("%s, %s differs from the model:\n  %s" % (when, client.node.name, "\n  ".join(differences[:20])))
+
+
+def listed_keys(client: Client) -> set[tuple[int, bytes]]:
+    """The databases and names of the matrix's keys on a server."""
+    return {(db, name) for db in range(TIMED_DB + 1) for name in client.run(db, [("KEYS", PREFIX + b"*")])[0]}
 
 
 def differences_in(client: Client, keys: Sequence[Key]) -> Iterator[str]:

@@ -1,6 +1,5 @@
 """Paths on which a client carries the data."""
 from ..case import Case
-from ..client import Fault
 from ..dataset import CLOCK_SLACK_MS, now_ms
 from ..groups import Group
 from . import freeze
@@ -48,8 +47,7 @@ def migrate(case: Case) -> Group:
             for key, deadline_ms in zip(batch, target.run(db, [("PEXPIRETIME", key.name) for key in batch])):
                 if key.deadline_ms >= 0 and abs(deadline_ms - key.deadline_ms) <= took_ms:
                     key.deadline_ms = deadline_ms
-    if source.info("keyspace"):
-        raise Fault("MIGRATE has left keys on the source: %s" % source.info("keyspace"))
+    case.check_emptied(source)
     case.writer = lambda: case.client(group.primary)
     case.meanwhile()
     return group

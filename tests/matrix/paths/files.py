@@ -22,6 +22,7 @@ def write_file(case: Case, server: Server, command: str, progress_field: str, da
 
 
 def crash_and_start(case: Case, server: Server) -> Group:
+    case.check_feed(server, "before its crash")
     server.kill()
     case.check_memory(groups.start(server), "after loading")
     return case.with_replica(server)

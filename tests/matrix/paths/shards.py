@@ -56,11 +56,12 @@ def slot_move(case: Case) -> Group:
 
     def has_ended() -> bool:
         status = plan_status(deployment)
-        if status["state"] == "failed" or status["retries"]:
-            raise Fault("the move fails: %s" % status)
+        if status["state"] == "failed":
+            raise Fault("the move fails: " + status["reason"])
         return status["state"] == "done"
 
     case.meanwhile(has_ended)
+    case.check_emptied(deployment.primary("one"))
     return group
 
 

@@ -35,7 +35,7 @@ def back_up(case: Case) -> str:
 
 
 def backup_restore(case: Case) -> Group:
-    """A destination that is to crash has only snapshots, as by default. Those of an import have an append-only file."""
+    """A destination that is to crash has only snapshots, as by default."""
     folder = back_up(case)
     group = case.group(*(SAVE_POINTS if Condition.RESTART in case.conditions else ()))
     case.finish(case.start_ctl("--server", group.primary.address, "restore", folder, "--data-only"))
