@@ -140,10 +140,21 @@ bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at
     return true;
 }
 
+/* A read on a replica hides the elements that are due by its clock. For the primary's commands they still
+ * exist, since it may have renewed them in time. */
+static void unhide_elements(struct entry *e) {
+    struct expiry_step x = {.now_ms = 0, .exact = true};
+    struct entry *same = type_of(e)->expiry.expire(e, &x);
+    must(same == e && x.count == 0);
+}
+
 /* What is left of an entry with deadlines; a due one is deleted on the way where this server is the one to do
  * so. A read leaves it where it is while everything is paused. */
 static void expire_if_due(struct keyspace *ks, struct key_ref *ref, bool to_read) {
-    if (!ks->expire_on_access) return;
+    if (!ks->expire_on_access) {
+        if (ks->follows && entry_elements_expire(ref->at.entry)) unhide_elements(ref->at.entry);
+        return;
+    }
     bool deletes =
         !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, ref->db->number, ref->name));
     if (entry_due(ref->at.entry, ks->now_ms)) {
