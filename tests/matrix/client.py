@@ -2,7 +2,7 @@
 from collections.abc import Sequence
 
 from lib.nodes import Node
-from lib.resp import replies
+from lib.resp import encode, read_or_error
 
 from .row import Command
 
@@ -27,8 +27,12 @@ class Client:
         if db != self.db:
             self.connection.run("SELECT", db)
             self.db = db
-        return [reply for first in range(0, len(commands), PIPELINE)
-                for reply in replies(self.connection, commands[first:first + PIPELINE])]
+        answers = []
+        for first in range(0, len(commands), PIPELINE):
+            pipeline = commands[first:first + PIPELINE]
+            self.connection.socket.sendall(b"".join(map(encode, pipeline)))
+            answers += [read_or_error(self.connection) for _ in pipeline]
+        return answers
 
     def run(self, db: int, commands: Sequence[Command]) -> list:
         """Returns the replies, of which none may be an error."""

@@ -12,7 +12,7 @@ from .client import Client, Fault
 from .row import FAR_MS, Row, Value
 
 PREFIX = b"m:"
-TIMED_DB = 2
+TIMED_DB = 1  # each further database would take megabytes in cluster mode
 CLOCK_SLACK_MS = 20  # a server reads the time once in a turn
 FILLERS_SAMPLED = 100
 FILLERS_PER_BATCH = 40  # their replies must not fill a server's memory
