@@ -200,7 +200,7 @@ SOAK = [
     waits("proxy-release", "tests/proxy/run", RELEASE, REDIS),
     alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
     alone("memory-large-writes-asan", "pytest-3 tests/memory/test_large_writes.py --build build/asan", ASAN),
-    alone("scaling", "env TORC_TEST_ROUNDS=10 pytest-3 tests/scaling/test_grow_and_shrink.py", RELEASE, HOUR),
+    alone("scaling", "env TORC_TEST_ROUNDS=25 pytest-3 tests/scaling/test_grow_and_shrink.py", RELEASE, HOUR),
     simulation("sim-asan", "", "build/asan/tests/sim", ASAN, 2),
     alone("unit-asan", "env TORC_TEST_ROUNDS=100 utils/run-cmocka --timeout 1800 build/asan/tests/unit", ASAN, HOUR),
     tcl("asan", "io_uring", timeout_s=HOUR),

@@ -42,7 +42,7 @@ class Cluster:
 
     def __init__(self, sandbox):
         self.sandbox = sandbox
-        self.members = 500000 * min(ROUNDS, 10) if sandbox.build.name == "release" else 20000
+        self.members = 200000 * min(ROUNDS, 25) if sandbox.build.name == "release" else 20000
         self.deployment = start_cluster(sandbox, members=3)
         for name in self.deployment.groups:
             self.deployment.set_acks(1, name)
