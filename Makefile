@@ -331,7 +331,7 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 	@utils/test-all $(STEPS)
 
 .PHONY: test-full
-test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds, fuzzers; under 30 minutes
+test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds; under 30 minutes
 	@deps/install build test applications browser
 	@WERROR=yes utils/test-all --full $(STEPS)
 
@@ -379,7 +379,7 @@ fuzz: ## every fuzzer for FUZZ_SECONDS (default 60) each, with clang's libFuzzer
 	@utils/run-fuzz --seconds "$(or $(FUZZ_SECONDS),60)" --only "$(ONLY)" build/fuzz
 
 .PHONY: soak
-soak: ## the long runs: many seeds, planted bugs, long fuzzing, tests of test tools, the first release (hours)
+soak: ## the long runs: many seeds, planted bugs, fuzzers, tests of test tools, the first release (hours)
 	@deps/install build test released arm64
 	@utils/test-all --soak $(STEPS)
 

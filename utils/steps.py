@@ -112,7 +112,7 @@ def pytest_files() -> list[Step]:
 BUILD_PROGRAMS = build("programs", "debug", "programs")
 BUILD_SIMS = build("sims", "debug", "sim-programs")
 BUILD_RELEASE = build("release", "release", "programs build/release/differential")
-BUILD_FUZZ_QUICK = build("fuzz-quick", "fuzz", "OUT=build/fuzz-quick CFLAGS=-O0 fuzz-programs", tool="clang")  # in half the time
+FUZZ_OBJECTS = " ".join("build/fuzz/obj/%so" % path[:-1] for path in sorted(glob.glob("tests/fuzz/*.c", root_dir=ROOT)))
 BUILD_RELEASED = computes("build-released", "utils/build-released", timeout_s=HOUR, cores=CORES)
 BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
 BUILD_PEERS = Step("build-peers", Kind.WAITS, 600, "deps/peers")
@@ -147,8 +147,8 @@ TEST_FULL = [
     BUILD_RELEASED,
     BUILD_PROGRAMS,
     build("asan", "asan", "unit-programs programs build/asan/tests/sim/failover/failover_test"),
-    BUILD_FUZZ_QUICK,
     BUILD_SIMS,
+    build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     *pytest_files(),
     waits("interop-cluster", "tests/interop/cluster/run --server build/release/torc-server", RELEASE + NPM),
@@ -169,7 +169,6 @@ TEST_FULL = [
     busy("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
     busy("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
-    busy("fuzz", "utils/run-fuzz --same --percent 10 build/fuzz-quick", ("build-fuzz-quick",), "clang"),
     tcl("asan", "io_uring", "--seed 1"),
     alone("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     simulation("sim-sentinel", "TORC_SIM_SEEDS=3 " + NO_PLANTS, "build/debug/tests/sim/sentinel", SIMS),
