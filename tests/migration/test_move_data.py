@@ -267,6 +267,15 @@ def test_functions_and_scripts_follow(shards):
         deployment.hand_over("two")
 
 
+def test_a_function_that_was_deleted_meanwhile_does_not_return_with_an_emptied_shard(shards):
+    deployment = shards(members=2)
+    deployment.primary("one").run("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('seven', function() return 7 end)")
+    deployment.order("move", "two", deployment.record().slots["one"])
+    deployment.primary("two").run("FUNCTION", "DELETE", "lib")
+    deployment.order("move", "one", SLOTS)
+    wait_until(lambda: not any(server.run("FUNCTION", "LIST") for server in deployment.servers), "no server has the library")
+
+
 @pytest.mark.parametrize("flushed", ["source", "target"])
 def test_a_flush_during_the_copy_restarts_it(shards, flushed):
     """Flushing the source removes the keys for good, and flushing the target removes none of them."""
