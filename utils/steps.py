@@ -103,7 +103,7 @@ def pytest_files() -> list[Step]:
         if folder == "package":  # `make test-package` runs it
             continue
         name = folder if subject == folder else folder + "-" + subject
-        options, programs = (" --build build/debug", PROGRAMS) if folder == "matrix" else ("", RELEASE)
+        options, programs = (" --build build/debug", PROGRAMS) if folder in ("matrix", "levels") else ("", RELEASE)
         make_step = busy if name.startswith(BUSY_FILES) else waits
         steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + fixture_needs(path)))
     return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))

@@ -7,6 +7,9 @@
 #ifndef TORC_COMMANDS_FEATURE_LEVEL_H
 #define TORC_COMMANDS_FEATURE_LEVEL_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 enum feature_level {
     FEATURE_LEVEL_BASE, /* strings, hashes, lists, sets, sorted sets and streams, with their commands */
     FEATURE_LEVEL_TEST, /* the type that only tests use; it stays last, one above the last real level */
@@ -20,5 +23,20 @@ enum feature_level {
 #else
 #define FEATURE_LEVEL_CURRENT (FEATURE_LEVEL_TEST - 1)
 #endif
+
+/* Whether a peer of this level lacks something that this program has. */
+static inline bool feature_level_is_lower(unsigned level) {
+    return FEATURE_LEVEL_CURRENT != FEATURE_LEVEL_BASE && (int)level < FEATURE_LEVEL_CURRENT;
+}
+
+/* A level that a peer has stated, as far as this program knows it. */
+static inline unsigned feature_level_known(uint64_t stated) {
+    return stated > FEATURE_LEVEL_CURRENT ? FEATURE_LEVEL_CURRENT : (unsigned)stated;
+}
+
+/* A replica states its own level by REPLCONF CAPA level-<n>. If a replica behind it has a lower one, it also
+ * sends CAPA chain-level-<n>, and adds LEVEL <n> to each ACK. Other servers ignore all three. */
+#define CAPA_LEVEL       "level-"
+#define CAPA_CHAIN_LEVEL "chain-level-"
 
 #endif

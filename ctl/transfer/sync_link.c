@@ -8,6 +8,7 @@
 #include "ctl/transfer/sync_link.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/commands/feature_level.h"
 #include "common/metrics/info_text.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,8 +77,10 @@ static bool is_lost(struct sync_link *l) {
 /* Not every server knows the optional settings, so their replies do not matter. */
 static bool shake_hands(struct sync_link *l) {
     struct ctl_link *link = &l->link;
+    char level[32];
+    snprintf(level, sizeof(level), CAPA_LEVEL "%d", FEATURE_LEVEL_CURRENT);
     if (!ctl_link_reach(link, address_of(l), CTL_GIVE_UP_MS) ||
-        !ctl_is_ok(link, ctl_command(link, "REPLCONF", "capa", "eof", "capa", "psync2", NULL)))
+        !ctl_is_ok(link, ctl_command(link, "REPLCONF", "capa", "eof", "capa", "psync2", "capa", level, NULL)))
         return false;
     /* Torc would answer that version with Valkey's format, which lacks some state of streams. */
     bool is_torc = info_text_has(buf_slice(&l->shard->info), "torc_version");

@@ -162,6 +162,10 @@ uint64_t guard_epoch(const struct guard *g) {
     return guard_reports_primary(g) ? g->epoch : g->parts.repl->uplink.epoch;
 }
 
+static const struct record_group *own_group(void *owner) {
+    return ((const struct guard *)owner)->group;
+}
+
 static bool replica_counts(void *owner, const struct replica *replica) {
     return guard_replica_counts(owner, replica);
 }
@@ -216,6 +220,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     parts->repl->membership.request_handover = guard_request_handover;
     parts->repl->membership.cancel_handover = guard_cancel_handover;
     parts->repl->membership.check_replica = guard_check_replica;
+    parts->repl->membership.group_of = own_group;
     parts->repl->membership.owner = g;
     g->backup.since_us = g->backup.promised_us = io_elapsed_us(parts->io);
     if (!ok || g->group == NULL) return ok;

@@ -125,6 +125,8 @@ static void deadline_changed(struct database *db, struct keytable *kt, uint64_t 
 
 static void count_traits(struct database *db, struct keytable *kt, unsigned before, unsigned after) {
     if (before == after) return;
+    bool is_served = db->keyspace->databases[db->number] == db; /* neither a shadow's, nor borrowed keys */
+    if (is_served) keyspace_note_level(db->keyspace, traits_feature_level(after & ~before));
     key_counts_change_traits(&kt->sums, before, after);
     if (db->slots) key_counts_change_traits(&db->slots->sums, before, after);
 }

@@ -18,6 +18,7 @@
 #include "common/base/mem.h"
 #include "common/base/rng.h"
 #include "common/base/slice.h"
+#include "common/commands/feature_level.h"
 #include "common/slots/pins.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/txn_table.h"
@@ -169,15 +170,16 @@ struct keyspace {
     /* Borrowed: the memory of the stream, and the backlog's size. What is beyond it waits for replicas. NULL:
      * none. */
     const size_t *stream_bytes, *backlog_bytes;
-    bool evicting;         /* memory is being made: evict_step has work */
-    uint64_t least_excess; /* bytes over maxmemory, since eviction fell behind */
-    size_t *fresh_bytes;   /* borrowed: of replies of this turn, which are about to leave; NULL: none */
-    bool expire_on_access; /* false while replaying a journal, or a primary's stream */
-    bool follows;          /* a primary, which alone expires: what is due is hidden here */
-    bool has_importer;     /* a connection has sent TRANSFER IMPORT */
-    bool unlimited;        /* maxmemory is that primary's business */
-    uint64_t dirty;        /* changes since the start; persistence keeps its own mark */
-    struct map watched;    /* watch.c's: keys that sessions watch */
+    bool evicting;           /* memory is being made: evict_step has work */
+    uint64_t least_excess;   /* bytes over maxmemory, since eviction fell behind */
+    size_t *fresh_bytes;     /* borrowed: of replies of this turn, which are about to leave; NULL: none */
+    bool expire_on_access;   /* false while replaying a journal, or a primary's stream */
+    bool follows;            /* a primary, which alone expires: what is due is hidden here */
+    bool has_importer;       /* a connection has sent TRANSFER IMPORT */
+    bool unlimited;          /* maxmemory is that primary's business */
+    uint64_t dirty;          /* changes since the start; persistence keeps its own mark */
+    unsigned levels_written; /* see keyspace_note_level */
+    struct map watched;      /* watch.c's: keys that sessions watch */
     struct waiting waiting;
     int64_t slept_ms; /* by DEBUG SLEEP in this turn: has passed for those that are woken behind it */
     bool frozen;      /* a fenced primary: its replication stream has ended, even for messages and scripts */
@@ -237,6 +239,12 @@ unsigned keyspace_traits(const struct keyspace *ks);
 /* The highest feature level of any key; of any key in that slot. */
 unsigned keyspace_feature_level(const struct keyspace *ks);
 unsigned keyspace_slot_feature_level(const struct keyspace *ks, unsigned slot);
+/* A value or a command of this level is on its way to the replicas. Above the base level, that sets a bit of
+ * `levels_written`, which replication reads and clears each turn. */
+static inline void keyspace_note_level(struct keyspace *ks, unsigned level) {
+    if (FEATURE_LEVEL_CURRENT != FEATURE_LEVEL_BASE && level != FEATURE_LEVEL_BASE)
+        ks->levels_written |= 1u << level;
+}
 
 /* With slots: from now on the keys of these slots (a bit each, SLOTS_COUNT of them; copied) are hidden, and
  * no others. */

@@ -11,9 +11,12 @@
  *
  * The target fetches the stream with
  *
- *      CLUSTER FETCHSLOTS <move id>                       ─► [keys, bytes of memory, databases]; starts anew
+ *      CLUSTER FETCHSLOTS <move id> [<feature level>]     ─► [keys, bytes of memory, databases]; starts anew
  *      CLUSTER FETCHSLOTS <move id> <applied> <backlog>   ─► [bytes, more is ready: 0 or 1]
  *                                                            at the end: [bytes, 0, final offset, digest]
+ *
+ * The level is what the target and its replicas can apply. It is left out if it is the base level, and for a
+ * source that does not know the argument.
  *
  * `applied` is the offset that the target has reached, and `backlog` how many bytes its replicas and its disk
  * are behind that. The source slows down by them, and freezes only when both are close to the end. */

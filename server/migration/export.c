@@ -14,6 +14,7 @@
  * slowed down (server/persist/backpressure.h). */
 #include "server/migration/export.h"
 #include "common/base/panic.h"
+#include "server/exec/levels.h"
 #include "server/keyspace/big_keys.h"
 #include "server/migration/copies.h"
 #include "server/migration/copy_state.h"
@@ -39,6 +40,8 @@ struct export {
     const struct migration_parts *parts;
     struct move move;
     const struct session *session; /* borrowed; NULL: it has ended */
+    unsigned level;                /* the highest feature level that the target takes */
+    struct buf refusal;
     struct copy_queue queue, deferred;
     struct encoder encoder;
     struct copy_digest digest;
@@ -118,6 +121,46 @@ static int databases_used(const struct export *x) {
     return 1;
 }
 
+/* --- feature levels --- */
+
+unsigned export_level_needed(const struct keyspace *ks, const struct slot_set *slots) {
+    unsigned needed = state_feature_level(ks), most = keyspace_feature_level(ks);
+    SLOT_SET_FOR(slot, slots) {
+        if (needed >= most) break;
+        unsigned level = keyspace_slot_feature_level(ks, slot);
+        if (level > needed) needed = level;
+    }
+    return needed;
+}
+
+static bool target_is_older(void *owner) {
+    return feature_level_is_lower(((const struct export *)owner)->level);
+}
+
+static bool goes_to_target(void *owner, const struct database *db, const struct command_spec *spec,
+                           const struct slice *argv, int argc) {
+    return cluster_uses_slots(db, spec, argv, argc, &((const struct export *)owner)->move.slots);
+}
+
+static struct exec_verdict check_level(void *owner, struct call *call) {
+    struct export *x = owner;
+    unsigned level = call_write_level(call, goes_to_target, x);
+    if (level <= x->level || x->error) return EXEC_PASS;
+    buf_clear(&x->refusal);
+    buf_printf(&x->refusal,
+               "UPGRADE This write needs feature level %u, but its slot is moving to '%s', which has level "
+               "%u. Upgrade all servers of that shard",
+               level, x->move.target, x->level);
+    return exec_refusal(buf_cstr(&x->refusal));
+}
+
+/* For what the gate cannot see, such as a value that RENAME brings into a slot. It ends the copy. */
+static bool target_takes(struct export *x, unsigned level) {
+    if (level > x->level && x->error == NULL)
+        x->error = "the slots got data above the target's feature level: upgrade all servers of the target";
+    return level <= x->level;
+}
+
 /* --- writes during the copy --- */
 
 size_t export_buffer_bytes(const struct export *x) {
@@ -162,6 +205,8 @@ static void forward(void *owner, unsigned slot, int db_index, const struct slice
         return;
     }
     must(is_forwarded(x, slot));
+    const struct command_spec *spec = target_is_older(x) ? copy_stream_command(argv, argc) : NULL;
+    if (spec && !target_takes(x, command_level(spec, argv, argc))) return;
     struct copy_queue *queue = slot == x->slot ? &x->deferred : &x->queue;
     if (queue == &x->queue) encoder_end_batch(&x->encoder);
     copy_queue_select(queue, db_index);
@@ -218,13 +263,18 @@ static bool slot_is_empty(const struct keyspace *ks, unsigned slot) {
     return true;
 }
 
+static void put_new_state(struct export *x) {
+    const struct keyspace *ks = x->parts->keyspace;
+    if (target_takes(x, state_feature_level(ks))) copy_state_put(ks, &x->state_sent, &x->queue);
+}
+
 static void end_slot(struct export *x) {
     must(!x->encoder.walking); /* the deferred writes follow the whole slot */
     copy_queue_splice(&x->queue, &x->deferred);
     x->slot = slot_set_next(&x->move.slots, x->slot + 1);
     if (x->slot < SLOTS_COUNT) return;
     /* Now, so that the target compiles functions and scripts before the freeze. What is new then follows. */
-    copy_state_put(x->parts->keyspace, &x->state_sent, &x->queue);
+    put_new_state(x);
     x->copy_end = x->sent + copy_queue_bytes(&x->queue);
 }
 
@@ -244,6 +294,7 @@ static void copy_slots(struct export *x) {
     }
     do {
         if (!slot_is_empty(x->parts->keyspace, x->slot)) {
+            if (!target_takes(x, keyspace_slot_feature_level(x->parts->keyspace, x->slot))) return;
             encoder_begin_slot(&x->encoder, x->slot);
             x->slot_began_us = io_now_us(x->parts->io);
             if (!walk_slot(x, &at_most)) return;
@@ -309,7 +360,7 @@ bool export_is_caught_up(const struct export *x) {
 void export_finish(struct export *x) {
     if (x->finished || x->error || x->slot < SLOTS_COUNT) return;
     must(!x->encoder.walking && copy_queue_bytes(&x->deferred) == 0);
-    copy_state_put(x->parts->keyspace, &x->state_sent, &x->queue);
+    put_new_state(x);
     x->finished = true;
 }
 
@@ -350,11 +401,12 @@ void export_report(const struct export *x, struct move_report *report) {
 
 /* --- start and end --- */
 
-struct export *export_create(const struct migration_parts *parts, const struct move *move,
+struct export *export_create(const struct migration_parts *parts, const struct move *move, unsigned level,
                              struct call *call) {
     struct export *x = mem_zalloc(sizeof(*x));
     x->parts = parts;
     x->move = *move;
+    x->level = level;
     x->session = call->session;
     x->slot = slot_set_next(&move->slots, 0);
     x->began_us = x->allowed_us = io_now_us(parts->io);
@@ -366,6 +418,8 @@ struct export *export_create(const struct migration_parts *parts, const struct m
     backpressure_init(&x->backpressure, parts->io);
     exec_add_hook(parts->exec,
                   &(struct exec_hook){HOOK_EXPORT_BACKPRESSURE, x, has_backpressure, .admit = hold_writes});
+    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_EXPORT_LEVEL, x, target_is_older, check_level,
+                                                   .commands = command_may_write_above_base});
     x->keys_total = keyspace_count_slots(parts->keyspace, &move->slots);
     x->bytes_total = estimate_bytes(x);
     resp_array(call->reply, 3);
@@ -385,6 +439,8 @@ void export_fail(struct export *x, const char *reason) {
 void export_destroy(struct export **x) {
     export_fail(*x, "the move has ended");
     exec_remove_hook((*x)->parts->exec, HOOK_EXPORT_BACKPRESSURE);
+    exec_remove_hook((*x)->parts->exec, HOOK_EXPORT_LEVEL);
+    buf_deinit(&(*x)->refusal);
     backpressure_deinit(&(*x)->backpressure);
     map_deinit(&(*x)->state_sent);
     mem_free_sized(*x, sizeof(**x));

@@ -7,8 +7,13 @@
 
 struct export;
 
-/* Answers `call`, the target's first request. `parts` is borrowed, and `move` is copied. */
-struct export *export_create(const struct migration_parts *parts, const struct move *move, struct call *call);
+/* The feature level that the target of these slots must have. */
+unsigned export_level_needed(const struct keyspace *ks, const struct slot_set *slots);
+
+/* Answers `call`, the target's first request. `parts` is borrowed, and `move` is copied. `level` is the
+ * target's feature level. */
+struct export *export_create(const struct migration_parts *parts, const struct move *move, unsigned level,
+                             struct call *call);
 void export_destroy(struct export **x);
 
 /* Whether it serves this connection, for this move. */

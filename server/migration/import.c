@@ -111,6 +111,8 @@ static void on_begin_error(struct import *im, struct slice reply) {
     if (is_temporary(reply)) {
         im->began_us = io_now_us(im->parts->io);
         pause_for(im, ++im->idle_rounds < IDLE_ROUNDS ? PAUSE_US : LONG_PAUSE_US);
+    } else if (im->stated_level && resp_is_error(reply, "ERR wrong number of arguments")) {
+        im->source_lacks_levels = true; /* the next request goes without the level */
     } else if (resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM")) {
         end_as(im, IMPORT_REFUSED,
                "the source rejects the target (%.6s): check masteruser and masterauth, and give that user "
@@ -203,12 +205,18 @@ static uint64_t backlog_of(const struct import *im) {
 }
 
 static void request(struct import *im) {
-    char id[24], applied[24], backlog[24];
+    char id[24], level[24], applied[24], backlog[24];
     snprintf(id, sizeof(id), "%" PRIu64, im->move.id);
     must(im->requests < REQUESTS_MAX && (im->state == IMPORT_CONNECTING || im->state == IMPORT_FETCHING));
     if (im->requests++ == 0) im->asked_us = io_now_us(im->parts->io);
     if (im->state == IMPORT_CONNECTING) {
-        resp_client_send(&im->link, on_begin_reply, im, "CLUSTER", "FETCHSLOTS", id, NULL);
+        /* After MOVED, the slots must be taken even if a replica cannot follow. */
+        unsigned usable =
+            may_refuse(im) ? replica_levels_usable(&im->parts->repl->levels) : FEATURE_LEVEL_CURRENT;
+        snprintf(level, sizeof(level), "%u", usable);
+        im->stated_level = usable > FEATURE_LEVEL_BASE && !im->source_lacks_levels;
+        resp_client_send(&im->link, on_begin_reply, im, "CLUSTER", "FETCHSLOTS", id,
+                         im->stated_level ? level : NULL, NULL);
         return;
     }
     snprintf(applied, sizeof(applied), "%" PRIu64, im->decoder.applied);
@@ -339,7 +347,7 @@ void import_begin(struct import *im) {
     im->source_epoch = source_group(im)->epoch;
     im->began_at = safety_present_point(guard);
     im->drop = (struct slot_drop){0};
-    im->source_has_more = im->has_end = false;
+    im->source_has_more = im->has_end = im->source_lacks_levels = false;
     im->idle_rounds = 0;
     im->keys_total = im->bytes_total = im->journaled = 0;
     im->reason[0] = 0;

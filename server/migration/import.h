@@ -34,10 +34,12 @@ struct import {
     struct slot_drop drop;
     struct decoder decoder;
     struct copy_digest digest;
-    bool writing;         /* the journal's records are its own */
-    unsigned requests;    /* that await their reply */
-    bool source_has_more; /* by its last reply */
-    unsigned idle_rounds; /* replies in a row that brought nothing */
+    bool writing;      /* the journal's records are its own */
+    unsigned requests; /* that await their reply */
+    bool stated_level,
+        source_lacks_levels; /* the first request had a feature level; the source rejected it */
+    bool source_has_more;    /* by its last reply */
+    unsigned idle_rounds;    /* replies in a row that brought nothing */
     bool has_end;
     uint64_t final_offset;
     int64_t final_digest;

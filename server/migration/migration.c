@@ -451,15 +451,25 @@ static void on_session_gone(void *owner, struct session *s) {
     if (m->export) export_session_gone(m->export, s);
 }
 
-static void begin_export(struct migration *m, struct call *call, uint64_t id) {
+static void begin_export(struct migration *m, struct call *call, uint64_t id, uint64_t stated_level) {
     const struct move *move = move_of(m);
     if (!m->may_send || m->pinning.changing || id != move->id) {
         resp_error(call->reply,
                    "TRYAGAIN This server is not the source of that move, or does not know it yet");
         return;
     }
+    unsigned level = feature_level_known(stated_level);
+    unsigned needed = export_level_needed(m->parts.keyspace, &move->slots);
+    if (needed > level) {
+        resp_errorf(
+            call->reply,
+            "ERR the slots need feature level %u, but the target or one of its replicas has level %u: "
+            "upgrade all servers of '%s'",
+            needed, level, move->target);
+        return;
+    }
     if (m->export) export_destroy(&m->export);
-    m->export = export_create(&m->parts, move, call);
+    m->export = export_create(&m->parts, move, level, call);
     log_notice(m->parts.log, "Slot move %" PRIu64 ": sending %u slots to '%s'", id,
                slot_set_count(&move->slots), move->target);
     migration_update(m);
@@ -468,8 +478,8 @@ static void begin_export(struct migration *m, struct call *call, uint64_t id) {
 /* The freeze happens here, between two commands, so the same reply can end the stream. */
 static void cmd_fetchslots(struct call *call) {
     struct migration *m = call->module;
-    int64_t numbers[3];
-    if (call->argc != 3 && call->argc != 5) {
+    int64_t numbers[3] = {0};
+    if (call->argc > 5) {
         call_error_arity(call);
         return;
     }
@@ -480,8 +490,8 @@ static void cmd_fetchslots(struct call *call) {
     for (int i = 2; i < call->argc; i++)
         if (!call_int64_range(call, i, 0, INT64_MAX, &numbers[i - 2], NULL)) return;
     uint64_t id = (uint64_t)numbers[0];
-    if (call->argc == 3) {
-        begin_export(m, call, id);
+    if (call->argc < 5) {
+        begin_export(m, call, id, (uint64_t)numbers[1]);
         return;
     }
     if (m->export && export_serves(m->export, call->session, id)) {

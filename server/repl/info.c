@@ -76,6 +76,8 @@ static void write_replication(struct buf *out, void *module) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->state != REPLICA_HANDSHAKE) write_replica(r, replica, number++, out);
     }
+    LINE("feature_level:%d\r\nfeature_level_usable:%u\r\nfeature_level_data:%u\r\n", FEATURE_LEVEL_CURRENT,
+         replica_levels_usable(&r->levels), replica_levels_of_data(&r->levels));
     LINE("master_failover_state:%s\r\nmaster_replid:%s\r\n", failover_state_name(r->failover.state), s->id);
     LINE("master_replid2:%s\r\nmaster_repl_offset:%llu\r\n",
          s->previous_id[0] ? s->previous_id : "0000000000000000000000000000000000000000",

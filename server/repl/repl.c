@@ -85,6 +85,7 @@ void repl_promote(struct repl *r, uint64_t epoch) {
     repl_stream_append_control(stream, words, 2);
     aof_note_point(r->parts.aof);
     replicas_disconnect(&r->replicas);
+    replica_levels_promoted(&r->levels);
     repl_update_role(r);
 }
 
@@ -348,6 +349,7 @@ static void on_second(struct io_timer *timer) {
     uplink_cron(&r->uplink);
     if (!r->parts.keyspace->paused && r->parts.keyspace->active_expire) local_keys_expire(&r->local_keys);
     full_sync_cron(&r->full_sync);
+    replica_levels_cron(&r->levels);
     ping_replicas(r, now_us);
     drop_silent(r, now_us);
     expire_backlog(r, now_us);
@@ -372,6 +374,7 @@ void repl_propagate(struct repl *r) {
     waits_turn(&r->waits);
     if (unlikely(r->uplink.discarded.wanted)) discarded_turn(&r->uplink.discarded);
     if (unlikely(r->verify.run != NULL)) verify_turn(&r->verify, r->full_sync.since_us != 0);
+    replica_levels_turn(&r->levels);
     catch_up_turn(&r->catch_up);
     if (likely(!r->stream.active)) return;
     advance_durability(r);
@@ -403,6 +406,9 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                          .address = parts->address,
                                                          .unsent = parts->unsent,
                                                          .describe = parts->describe});
+    r->levels = (struct replica_levels){
+        .replicas = &r->replicas, .membership = &r->membership, .timeout_s = &r->conf.timeout_s};
+    replica_levels_init(&r->levels);
     r->catch_up = (struct catch_up){
         .persist = parts->persist, .replicas = &r->replicas, .timeout_s = &r->conf.timeout_s};
     catch_up_init(&r->catch_up, parts->keyspace);
@@ -437,6 +443,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                    .persist = parts->persist,
                                                    .stream = &r->stream,
                                                    .replicas = &r->replicas,
+                                                   .levels = &r->levels,
                                                    .apply = &r->apply,
                                                    .conf = &r->conf,
                                                    .membership = &r->membership,
@@ -498,6 +505,7 @@ void repl_deinit(struct repl *r) {
     if (r->parts.io == NULL) return;
     verify_deinit(&r->verify);
     catch_up_deinit(&r->catch_up);
+    replica_levels_deinit(&r->levels);
     apply_deinit(&r->apply);
     uplink_deinit(&r->uplink);
     waits_deinit(&r->waits);

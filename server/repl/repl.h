@@ -9,6 +9,7 @@
 #include "server/repl/core/options.h"
 #include "server/repl/failover.h"
 #include "server/repl/primary/full_sync.h"
+#include "server/repl/primary/replica_levels.h"
 #include "server/repl/primary/wait.h"
 #include "server/repl/replica/local_keys.h"
 #include "server/repl/replica/redirect.h"
@@ -44,6 +45,7 @@ struct repl {
     struct repl_parts parts;
     struct repl_stream stream;
     struct replicas replicas;
+    struct replica_levels levels;
     struct full_sync full_sync;
     struct catch_up catch_up;
     struct apply apply;

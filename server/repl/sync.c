@@ -14,7 +14,24 @@
 
 /* --- REPLCONF --- */
 
+/* Reads `<prefix><level>`. */
+static bool parse_level(struct slice word, const char *prefix, unsigned *out) {
+    size_t len = strlen(prefix);
+    uint64_t level;
+    if (word.len < len || memcmp(word.ptr, prefix, len) != 0) return false;
+    if (!num_parse_uint64(word.ptr + len, word.len - len, &level)) return false;
+    *out = feature_level_known(level);
+    return true;
+}
+
+static void set_chain_level(struct replica *replica, unsigned level) {
+    replica->chain_level = level < replica->level ? level : replica->level;
+}
+
 static bool parse_capability(struct replica *replica, struct slice name) {
+    unsigned level;
+    if (parse_level(name, CAPA_LEVEL, &level)) replica->level = replica->chain_level = level;
+    if (parse_level(name, CAPA_CHAIN_LEVEL, &level)) set_chain_level(replica, level);
     if (slice_is(name, "eof")) replica->capa_eof = true;
     if (slice_is(name, "psync2")) replica->capa_psync2 = true;
     if (slice_is(name, "frames")) replica->capa_frames = true;
@@ -39,8 +56,17 @@ static bool parse_offset(struct slice word, uint64_t *out) {
     return true;
 }
 
-/* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to> [RECORD <stored version>]]]. It
- * gets no reply. */
+static void take_chain_level(struct repl *r, struct replica *replica, const struct call *call) {
+    unsigned before = replica->chain_level, level = replica->level;
+    if (slice_is(call->argv[call->argc - 2], "level")) parse_level(call->argv[call->argc - 1], "", &level);
+    set_chain_level(replica, level);
+    if (replica->chain_level == before) return;
+    replica_levels_remember(&r->levels, replica);
+    r->apply.ack_wanted |= repl_is_replica(r);
+}
+
+/* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to> [RECORD <stored version>]]]
+ * [LEVEL <of its chain>]. It gets no reply. */
 static void handle_ack(struct call *call) {
     struct repl *r = call->module;
     struct replica *replica = call->session->replica;
@@ -51,6 +77,7 @@ static void handle_ack(struct call *call) {
     if (call->argc > 6 && slice_is(call->argv[5], "epoch")) parse_offset(call->argv[6], &replica->epoch);
     if (call->argc > 8 && slice_is(call->argv[7], "record"))
         parse_offset(call->argv[8], &replica->record_version);
+    take_chain_level(r, replica, call);
     replicas_ack(&r->replicas, replica, offset, has_durable, durable);
 }
 
@@ -207,19 +234,27 @@ static bool handle_failover(struct call *call) {
     return true;
 }
 
+/* This server's own primary must hear at once of a replica that lowers the chain's level. */
+static void add_replica(struct repl *r, struct replica *replica, enum replica_state state, uint64_t sent) {
+    replicas_add(&r->replicas, replica, state, sent);
+    replica_levels_remember(&r->levels, replica);
+    r->apply.ack_wanted |= repl_is_replica(r) && feature_level_is_lower(replica->chain_level);
+}
+
 static bool try_partial_resync(struct call *call, struct replica *replica, int64_t wanted) {
     struct repl *r = call->module;
     struct repl_stream *stream = &r->stream;
     char name[IO_ADDR_TEXT_MAX + 16];
     if (wanted < 1 || !repl_stream_can_continue(stream, call->argv[1], (uint64_t)wanted - 1)) return false;
     uint64_t offset = (uint64_t)wanted - 1;
+    if (!replica_levels_allow_stream(&r->levels, replica, offset)) return false;
     char line[96];
     int len = replica->member        ? snprintf(line, sizeof(line), "+CONTINUE %s %llu\r\n", stream->id,
                                                 (unsigned long long)stream->applied)
               : replica->capa_psync2 ? snprintf(line, sizeof(line), "+CONTINUE %s\r\n", stream->id)
                                      : snprintf(line, sizeof(line), "+CONTINUE\r\n");
     resp_raw(call->reply, line, (size_t)len);
-    replicas_add(&r->replicas, replica, REPLICA_ONLINE, offset);
+    add_replica(r, replica, REPLICA_ONLINE, offset);
     log_notice(r->parts.log,
                "Partial resynchronization request from %s accepted. Sending %llu bytes of backlog starting "
                "from offset %lld.",
@@ -290,6 +325,11 @@ static void cmd_sync(struct call *call) {
         send_functions(call);
         return;
     }
+    if ((error = replica_levels_sync_refusal(&r->levels, replica)) != NULL) {
+        log_warning(r->parts.log, "Replica %s is refused: %s", name_of(r, call->session, name), error);
+        resp_error(call->reply, error);
+        return;
+    }
     if (call->spec->id == CMD_PSYNC) {
         int64_t wanted;
         replica->used_psync = true;
@@ -316,7 +356,7 @@ static void cmd_sync(struct call *call) {
                    "'0000000000000000000000000000000000000000'",
                    r->stream.id);
     }
-    replicas_add(&r->replicas, replica, REPLICA_WAITING, r->stream.applied);
+    add_replica(r, replica, REPLICA_WAITING, r->stream.applied);
 }
 
 const struct command_binding sync_bindings[] = {

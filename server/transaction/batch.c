@@ -72,7 +72,7 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
         key_fields_put(&keys, part->keys, part->key_count);
         if ((part->command_flags & COMMAND_DENYOOM) || part->may_need_memory) flags |= PREPARE_NEEDS_MEMORY;
     }
-    fields_put_number(body, flags);
+    fields_put_number(body, flags | (uint64_t)FEATURE_LEVEL_CURRENT << PREPARE_LEVEL_SHIFT);
     fields_put_bytes(body, buf_slice(&batch_request_after(b, NULL)->watchers));
     fields_put_bytes(body, buf_slice(&keys));
     buf_deinit(&keys);
@@ -105,6 +105,43 @@ void batch_take_replies(struct batch *b, size_t shard, struct slice body) {
         if (!r->skipped && !in.damaged && part_at(r, shard))
             work_add_replies(r->work, r->shards[shard].part, replies);
     }
+}
+
+/* --- feature levels --- */
+
+void batch_take_levels(struct batch *b, size_t shard, struct slice body) {
+    struct fields in = {.rest = body};
+    b->shards[shard].level = feature_level_known(fields_number(&in, UINT64_MAX));
+    unsigned lent = feature_level_known(fields_number(&in, UINT64_MAX));
+    if (lent > b->lent_level) b->lent_level = lent;
+}
+
+/* `shard` is shard_count for the coordinator. */
+static unsigned level_needed(const struct batch *b, size_t shard) {
+    unsigned needed = b->lent_level;
+    FOR_WORKS(r, b) {
+        if (shard < b->shard_count && part_at(r, shard) == NULL) continue;
+        unsigned level = work_feature_level(r->work, shard < b->shard_count ? r->shards[shard].part : 0);
+        if (level > needed) needed = level;
+    }
+    return needed;
+}
+
+bool batch_fits_levels(struct batch *b, struct buf *error) {
+    struct replica_levels *own = &b->parts->repl->levels;
+    for (size_t i = 0; i < b->shard_count; i++) {
+        const struct batch_shard *shard = &b->shards[i];
+        work_limit_scripts(batch_request_after(b, NULL)->work, shard->level, shard->link->group);
+        unsigned needed = feature_level_is_lower(shard->level) ? level_needed(b, i) : FEATURE_LEVEL_BASE;
+        if (needed <= shard->level) continue;
+        buf_printf(error, WORK_LEVEL_ERROR ". Nothing was executed", needed, shard->link->group,
+                   shard->level);
+        return false;
+    }
+    if (b->read_only || replica_levels_usable(own) == FEATURE_LEVEL_CURRENT) return true;
+    const char *refusal = replica_levels_refusal(own, level_needed(b, b->shard_count));
+    if (refusal) buf_append_str(error, refusal);
+    return refusal == NULL;
 }
 
 /* --- commit records --- */

@@ -23,6 +23,7 @@ enum batch_stage {
 struct batch_shard {
     struct shard_link *link;
     uint64_t vote_epoch;
+    unsigned level;    /* the highest feature level that its vote promises to apply */
     struct buf writes; /* the body of its COMMIT */
     bool confirmed;
 };
@@ -39,6 +40,7 @@ struct batch {
     bool read_only, open; /* open: further requests may join while it is forming */
     bool pops;            /* its requests are equal pops, and the work of the first one stands for all */
     bool slicing, loaded; /* work_step is under way, or done, for its only work */
+    unsigned lent_level;  /* the highest feature level among the borrowed values */
     struct key_list own_keys;
     struct lock_request turn;
     struct safe_wait safe;
@@ -71,6 +73,12 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body);
 /* These take the bodies of VALUES or VOTE, and of APPLIED. */
 void batch_take_values(struct batch *b, size_t shard, struct slice body);
 void batch_take_replies(struct batch *b, size_t shard, struct slice body);
+
+/* Takes the body of LEVELS. */
+void batch_take_levels(struct batch *b, size_t shard, struct slice body);
+/* Once all have voted: whether every shard and its replicas can apply their parts. If not, it appends the
+ * error reply. */
+bool batch_fits_levels(struct batch *b, struct buf *error);
 
 /* Fills `own_keys`, with the keys that are watched here. */
 void batch_collect_own_keys(struct batch *b);

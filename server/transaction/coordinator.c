@@ -227,6 +227,15 @@ static bool admit(struct batch *b) {
     return false;
 }
 
+/* Returns false if the batch has ended. After the commit point no shard may refuse its part. */
+static bool admit_levels(struct batch *b) {
+    struct buf error = {0};
+    if (FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE || batch_fits_levels(b, &error)) return true;
+    abort_and_fail(b, buf_slice(&error));
+    buf_deinit(&error);
+    return false;
+}
+
 static enum work_progress load(struct batch *b, struct budget *budget) {
     struct work *work = first_request(b)->work;
     enum work_progress progress;
@@ -255,7 +264,7 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     struct batch *b = LIST_OWNER(request, struct batch, turn);
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
-    if (outcome != LOCK_GRANTED || !admit(b)) return;
+    if (outcome != LOCK_GRANTED || !admit(b) || !admit_levels(b)) return;
     must_slow(b->loaded || !key_list_has_lock(&b->own_keys, b->parts->keyspace));
     if ((b->request_count == 1 || b->pops) && !b->loaded && !load_at_once(b)) return;
     unlock_own_keys(b);
@@ -318,6 +327,7 @@ static void take_vote(struct batch *b, const struct message *m) {
         b->shards[b->voted++].vote_epoch = m->epoch;
         prepare_next(b);
         break;
+    case MESSAGE_LEVELS: batch_take_levels(b, b->voted, m->body); break;
     case MESSAGE_RETRY: abort_and_retry(b, m->body); break;
     case MESSAGE_CHANGED: abort_because_watch_failed(b); break;
     case MESSAGE_REFUSED: take_refusal(b, m->body); break;

@@ -1,7 +1,7 @@
 /* The messages between a coordinator and its participants.
  *
  *      coordinator                     participant
- *      PREPARE ──────────────────────► VALUES … VOTE, or RETRY, CHANGED, REFUSED
+ *      PREPARE ──────────────────────► VALUES … [LEVELS] VOTE, or RETRY, CHANGED, REFUSED
  *      COMMIT ───────────────────────► APPLIED, or UNKNOWN
  *      ABORT ────────────────────────►
  *      ABORT, or no answer ◄────────── INQUIRE
@@ -16,8 +16,11 @@ enum message_type {
     /* Body: the flags, the watchers' tokens, the keys; then for each request of the batch that borrows, its
      * number and what it asks for. */
     MESSAGE_PREPARE = 'P',
-    MESSAGE_VALUES = 'L',  /* body: pairs of a request's number and a piece of the values for it */
-    MESSAGE_VOTE = 'V',    /* epoch: the participant's; body: the last such pairs */
+    MESSAGE_VALUES = 'L', /* body: pairs of a request's number and a piece of the values for it */
+    MESSAGE_VOTE = 'V',   /* epoch: the participant's; body: the last such pairs */
+    /* Body: the highest feature level that the vote promises to apply, and the highest among the lent values.
+     * Without this message both are the base level. A coordinator of the base level never gets it. */
+    MESSAGE_LEVELS = 'F',
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
     MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
     MESSAGE_REFUSED = 'E', /* nothing is locked; body: an error reply */
@@ -30,6 +33,8 @@ enum message_type {
 
 /* The bits of the first field of a PREPARE. */
 enum prepare_flags { PREPARE_WRITES = 1, PREPARE_NEEDS_MEMORY = 2 };
+/* The bits from this one on are the coordinator's feature level. */
+#define PREPARE_LEVEL_SHIFT 8
 
 struct message {
     enum message_type type;

@@ -16,9 +16,13 @@
 #include "server/transaction/safe.h"
 #include "server/transaction/work.h"
 
-#define INQUIRE_MS     100
-#define READ_LOCK_MS   1500 /* a read-only transaction's lock is dropped before its waiters would fail */
-#define INVALID_ERROR  "ERR A shard cannot read its part of the transaction, or lacks one of its databases"
+#define INQUIRE_MS    100
+#define READ_LOCK_MS  1500 /* a read-only transaction's lock is dropped before its waiters would fail */
+#define INVALID_ERROR "ERR A shard cannot read its part of the transaction, or lacks one of its databases"
+#define OLD_COORDINATOR_ERROR                                                                                \
+    "UPGRADE A value of this transaction is above the feature level of the shard that coordinates it. "      \
+    "Upgrade "                                                                                               \
+    "the servers of all its shards. Nothing was executed"
 #define OUTDATED_ERROR "TRYAGAIN The shards have different records of the deployment. Nothing was executed"
 
 enum job_stage { NEW, QUEUED, LENDING, VOTING, BUILDING, APPLYING, CONFIRMING, UNLOCKING, DAMAGED };
@@ -38,7 +42,8 @@ struct job {
     struct buf answer_body;
 
     /* PREPARE */
-    uint64_t flags; /* enum prepare_flags */
+    uint64_t flags;      /* enum prepare_flags */
+    unsigned lent_level; /* the highest feature level among the values that it lends */
     struct slice watchers;
     struct work_lending *lending;
     uint64_t borrower; /* the request of the batch that `lending` is for */
@@ -183,6 +188,23 @@ void participant_abort(struct participant *p, struct slice id) {
 
 /* --- PREPARE --- */
 
+static uint64_t coordinator_level(const struct job *job) {
+    return job->flags >> PREPARE_LEVEL_SHIFT;
+}
+
+/* A replica may take over before the COMMIT, so a promise to write covers only what the replicas can apply.
+ */
+static void tell_levels(const struct job *job) {
+    const struct replica_levels *levels = &job->participant->parts->repl->levels;
+    struct buf body = {0};
+    if (FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE || coordinator_level(job) == FEATURE_LEVEL_BASE) return;
+    fields_put_number(&body,
+                      job->flags & PREPARE_WRITES ? replica_levels_usable(levels) : FEATURE_LEVEL_CURRENT);
+    fields_put_number(&body, job->lent_level);
+    tell(job, MESSAGE_LEVELS, buf_slice(&body));
+    buf_deinit(&body);
+}
+
 /* Appends a piece of the values, for the request that borrows them. */
 static enum work_progress lend_piece(struct job *job, const char **error) {
     struct buf piece = {0};
@@ -191,6 +213,12 @@ static enum work_progress lend_piece(struct job *job, const char **error) {
         job->lending = work_lending_begin(job->participant->parts->work, fields_bytes(&job->body));
     }
     enum work_progress progress = work_lending_step(job->lending, &piece, error);
+    if (work_lending_level(job->lending) > job->lent_level)
+        job->lent_level = work_lending_level(job->lending);
+    if (job->lent_level > coordinator_level(job)) {
+        *error = OLD_COORDINATOR_ERROR;
+        progress = WORK_FAILED;
+    }
     fields_put_number(&job->answer_body, job->borrower);
     fields_put_bytes(&job->answer_body, buf_slice(&piece));
     buf_deinit(&piece);
@@ -212,6 +240,7 @@ static void lend(struct job *job, struct budget *budget) {
             return;
         }
     }
+    tell_levels(job);
     answer_when_safe(job, MESSAGE_VOTE);
 }
 

@@ -77,6 +77,17 @@ bool work_borrows(const struct work *w);
 /* work_execute may then take long, so call it through exec_run_yielding. */
 bool work_runs_scripts(const struct work *w);
 
+/* Its arguments are the needed level, and a shard's name and level. */
+#define WORK_LEVEL_ERROR                                                                                     \
+    "UPGRADE This transaction needs feature level %u, but the shard '%s' has level %u. Upgrade all its "     \
+    "servers"
+/* The feature level that the part's shard needs, apart from that of borrowed values. Where values cross
+ * shards, every part needs the highest level among all commands and the coordinator's own values. */
+unsigned work_feature_level(const struct work *w, size_t part);
+/* In this attempt, its scripts may write nothing above the level of this shard (borrowed until work_execute
+ * has ended). */
+void work_limit_scripts(struct work *w, unsigned level, const char *shard);
+
 /* Equal pops or moves of several clients run as one work that repeats its command, so that each borrows an
  * element of its own. Call work_repeat before anything is borrowed; `times` may be 1 again for a retry. */
 bool work_is_pop(const struct work *w);
@@ -124,6 +135,8 @@ struct work_lending *work_lending_begin(struct work_context *context, struct sli
 /* Appends to `values`, which the caller may send and clear between steps. After WORK_FAILED, *error is the
  * reply for the client (static). */
 enum work_progress work_lending_step(struct work_lending *lending, struct buf *values, const char **error);
+/* The highest feature level among the values that it has begun to lend. */
+unsigned work_lending_level(const struct work_lending *lending);
 void work_lending_destroy(struct work_lending **lending);
 
 struct work_writes;

@@ -4,6 +4,7 @@
  *
  * Events travel apart from the records, so they keep the names that the original command gave them. */
 #include "common/base/panic.h"
+#include "server/exec/levels.h"
 #include "server/keyspace/request/keys.h"
 #include "server/rdb/rdb_format.h"
 #include "server/transaction/payload.h"
@@ -264,7 +265,12 @@ static const char *refusal(void *owner, const struct call *call) {
     if (command_has_slot_without_key(call->spec) && !keyspace_serves_slot(ks, slots_of_key(call->argv[1])))
         return "ERR not allowed across shards: a script cannot SPUBLISH to another shard's channel";
     buf_clear(&fx->refusal);
-    command_each_key(&words, ks->conf.databases, check_declared, &(struct key_check){fx, call});
+    const struct work *w = fx->work;
+    unsigned level = w->lowest_shard ? call_write_level(call, NULL, NULL) : FEATURE_LEVEL_BASE;
+    if (level > w->lowest_level)
+        buf_printf(&fx->refusal, WORK_LEVEL_ERROR, level, w->lowest_shard, w->lowest_level);
+    else
+        command_each_key(&words, ks->conf.databases, check_declared, &(struct key_check){fx, call});
     return fx->refusal.len ? buf_cstr(&fx->refusal) : NULL;
 }
 

@@ -111,6 +111,9 @@ struct work {
     uint64_t value_bytes;
     struct work_ahead *ahead; /* owned; NULL before the first work_step and after the last */
     bool ready;
+    const char
+        *lowest_shard; /* the participant of the lowest feature level; NULL: none is below this server */
+    unsigned lowest_level;
     int64_t now_ms; /* at which results were computed ahead; 0: none was */
     const char *error;
     struct session waits; /* only its positions in the commit gates are used */

@@ -14,6 +14,7 @@ struct work_lending {
     struct buf request;
     struct fields unread;
     uint64_t bytes_max, bytes;
+    unsigned level;
     bool writing; /* the payload of `key` is not complete */
     struct txn_key key;
     enum value_type type;
@@ -28,6 +29,10 @@ struct work_lending *work_lending_begin(struct work_context *context, struct sli
     l->unread.rest = buf_slice(&l->request);
     l->bytes_max = fields_number(&l->unread, UINT64_MAX);
     return l;
+}
+
+unsigned work_lending_level(const struct work_lending *l) {
+    return l->level;
 }
 
 void work_lending_destroy(struct work_lending **lending) {
@@ -61,6 +66,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
     buf_deinit(&needs.names);
     fields_put_number(values, e != NULL);
     if (e == NULL) return NULL;
+    if (type_of(e)->feature_level > l->level) l->level = type_of(e)->feature_level;
     fields_put_number(values, (uint64_t)entry_deadline(e));
     fields_put_number(values, entry_access(e));
     access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */

@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "server/exec/levels.h"
 #include "server/transaction/work_int.h"
 
 #define SEARCHED_KEYS_MAX 8 /* more are put into a map */
@@ -378,6 +379,7 @@ void work_restart(struct work *w) {
     w->now_ms = 0;
     w->ready = false;
     w->error = NULL;
+    w->lowest_shard = NULL;
 }
 
 void work_destroy(struct work **work) {
@@ -427,4 +429,27 @@ bool work_borrows(const struct work *w) {
 
 bool work_runs_scripts(const struct work *w) {
     return w->scripts;
+}
+
+/* --- feature levels --- */
+
+unsigned work_feature_level(const struct work *w, size_t part) {
+    unsigned needed = FEATURE_LEVEL_BASE;
+    for (const struct work_step *step = w->steps; step < w->steps + w->step_count; step++) {
+        if (!w->borrows && step->part != part) continue;
+        unsigned level = command_level(step->words.spec, step->words.argv, step->words.argc);
+        if (level > needed) needed = level;
+    }
+    for (size_t i = 0; w->borrows && i < w->key_count; i++) {
+        const struct entry *e =
+            w->keys[i].part == OWN_PART ? work_peek(w->context->keyspace, w->keys[i].id) : NULL;
+        if (e && type_of(e)->feature_level > needed) needed = type_of(e)->feature_level;
+    }
+    return needed;
+}
+
+void work_limit_scripts(struct work *w, unsigned level, const char *shard) {
+    if (!feature_level_is_lower(level) || (w->lowest_shard && level >= w->lowest_level)) return;
+    w->lowest_level = level;
+    w->lowest_shard = shard;
 }

@@ -76,6 +76,18 @@ enum rdb_status rdb_value_step(struct rdb_value *v, struct rdb_in *in, size_t bu
     return v->reader->read_step(v, in, budget);
 }
 
+unsigned rdb_payload_level(struct slice payload) {
+    struct rdb_in in;
+    if (payload.len == 0) return FEATURE_LEVEL_BASE;
+    struct rdb_value v = {.type = (uint8_t)payload.ptr[0]};
+    rdb_in_init(&in, (struct slice){payload.ptr + 1, payload.len - 1}, 0);
+    if (!find_reader(&v, &in)) return FEATURE_LEVEL_BASE;
+    int t = 0;
+    while (type_tables[t]->rdb != v.reader)
+        t++;
+    return type_tables[t]->feature_level;
+}
+
 /* --- layouts --- */
 
 bool rdb_read_count(struct rdb_value *v, const struct rdb_elements *layout, struct rdb_in *in) {

@@ -37,6 +37,9 @@ const char *rdb_value_mended(const struct rdb_value *v);
 void rdb_value_drop(struct rdb_value *v);
 void rdb_value_deinit(struct rdb_value *v);
 
+/* The feature level of the type in a payload of DUMP, by its first bytes; the base level if it is unknown. */
+unsigned rdb_payload_level(struct slice payload);
+
 /* --- for the types: steps of the layouts that several of them use --- */
 
 /* A count, and so many elements. */

@@ -144,9 +144,11 @@ CLUSTER FETCHSLOTS -3
   route       refused
   args
     move-id integer
-    progress? block
-      applied integer
-      backlog integer
+    request? oneof
+      feature-level integer
+      progress block
+        applied integer
+        backlog integer
   reply       [int >=0, int >=0, int >=0] | [bulk, int >=0] | [bulk, int >=0, int >=0, int >=0]
 
 CLUSTER TRANSACTION 5

@@ -349,6 +349,7 @@ void unit_end(struct keyspace *ks, struct call *call) {
     ks->dirty += u->dirty;
     if (unlikely(u->journal != NULL) && call) {
         bool together = u->record_count > 1 && !u->in_exec;
+        if (u->dirty) keyspace_note_level(ks, call->spec->feature_level);
         if (together) unit_exec_begin(ks);
         if (u->replaced)
             each_record(ks, &u->records, call->db->index, emit);

@@ -20,6 +20,8 @@ struct repl_membership {
      * withdraw that request. Both return NULL or an error reply. */
     const char *(*request_handover)(void *owner, const char *host, int port);
     const char *(*cancel_handover)(void *owner);
+    /* Set at boot. This server's group in its record; borrowed, or NULL. */
+    const struct record_group *(*group_of)(void *owner);
     void *owner;
 };
 

@@ -42,7 +42,9 @@ struct replica {
     bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
     bool functions_only, capa_catch_up;
     bool keeps_transactions; /* it stores the locks and commit records of transactions across shards */
-    bool no_delay;           /* its snapshot does not wait for more replicas */
+    /* The feature level that it has stated, and the lowest one among it and the replicas behind it. */
+    unsigned level, chain_level;
+    bool no_delay; /* its snapshot does not wait for more replicas */
 };
 
 struct replicas_parts {

@@ -180,19 +180,22 @@ bool uplink_stop(struct uplink *u) {
 void uplink_send_ack(struct uplink *u) {
     struct connection *c = u->connection;
     uint64_t durable;
-    char offset[24], on_disk[24], epoch[24], version[24];
+    char offset[24], on_disk[24], epoch[24], version[24], level[24];
+    unsigned usable = replica_levels_usable(u->parts.levels);
+    int level_words = feature_level_is_lower(usable) ? 2 : 0;
+    if (level_words) snprintf(level, sizeof(level), "%u", usable);
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)u->parts.stream->applied);
     if (!u->parts.durable(u->parts.owner, &durable)) durable = 0;
     snprintf(on_disk, sizeof(on_disk), "%llu", (unsigned long long)durable);
     if (repl_is_managed(u->parts.membership) && !c->foreign) {
         snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
         snprintf(version, sizeof(version), "%llu", (unsigned long long)u->parts.membership->record_version);
-        uplink_queue_command(c, 9, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch, "RECORD",
-                             version);
+        uplink_queue_command(c, 9 + level_words, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch,
+                             "RECORD", version, "LEVEL", level);
     } else if (durable) {
-        uplink_queue_command(c, 5, "REPLCONF", "ACK", offset, "FACK", on_disk);
+        uplink_queue_command(c, 5 + level_words, "REPLCONF", "ACK", offset, "FACK", on_disk, "LEVEL", level);
     } else {
-        uplink_queue_command(c, 3, "REPLCONF", "ACK", offset);
+        uplink_queue_command(c, 3 + level_words, "REPLCONF", "ACK", offset, "LEVEL", level);
     }
     uplink_flush(c);
 }

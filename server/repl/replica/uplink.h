@@ -6,6 +6,7 @@
 #include "common/net/tls.h"
 #include "server/repl/core/membership.h"
 #include "server/repl/core/options.h"
+#include "server/repl/primary/replica_levels.h"
 #include "server/repl/primary/replicas.h"
 #include "server/repl/replica/apply.h"
 #include "server/repl/replica/discarded.h"
@@ -33,6 +34,7 @@ struct uplink_parts {
     struct persist *persist;
     struct repl_stream *stream;
     struct replicas *replicas;
+    const struct replica_levels *levels;
     struct apply *apply;
     const struct repl_conf *conf;
     const struct repl_membership *membership;

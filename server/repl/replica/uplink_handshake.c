@@ -30,6 +30,29 @@ static bool can_catch_up(const struct uplink *u) {
            conf->load_mode != REPL_LOAD_FLUSH && !u->catch_up_failed && !u->failover_requested;
 }
 
+static void send_capabilities(struct connection *c) {
+    const struct uplink *u = c->uplink;
+    char own[32], chain[32];
+    unsigned usable = replica_levels_usable(u->parts.levels);
+    snprintf(own, sizeof(own), CAPA_LEVEL "%d", FEATURE_LEVEL_CURRENT);
+    snprintf(chain, sizeof(chain), CAPA_CHAIN_LEVEL "%u", usable);
+    const char *names[] = {"eof",
+                           "psync2",
+                           "transactions",
+                           u->sync_overflowed ? NULL : "frames",
+                           FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE ? NULL : own,
+                           feature_level_is_lower(usable) ? chain : NULL};
+    struct slice words[1 + 2 * sizeof(names) / sizeof(*names)] = {SLICE("REPLCONF")};
+    int count = 1;
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        if (names[i] == NULL) continue;
+        words[count++] = SLICE("capa");
+        words[count++] = slice_of(names[i]);
+    }
+    aof_put_command(&c->out, words, count);
+    expect_reply(c, STEP_CAPA);
+}
+
 void uplink_send_handshake(struct connection *c) {
     struct uplink *u = c->uplink;
     const struct repl_conf *conf = u->parts.conf;
@@ -52,9 +75,7 @@ void uplink_send_handshake(struct connection *c) {
         uplink_queue_command(c, 3, "REPLCONF", "ip-address", conf->announce_host);
         expect_reply(c, STEP_ADDRESS);
     }
-    uplink_queue_command(c, u->sync_overflowed ? 7 : 9, "REPLCONF", "capa", "eof", "capa", "psync2", "capa",
-                         "transactions", "capa", "frames");
-    expect_reply(c, STEP_CAPA);
+    send_capabilities(c);
     if (can_catch_up(u)) {
         uplink_queue_command(c, 3, "REPLCONF", "capa", "catch-up");
         expect_reply(c, STEP_CAPA_CATCH_UP);

@@ -263,9 +263,11 @@ static const char *translate(enum hook_rank gate, const char *error) {
 }
 
 /* Most gates can close at any moment, and a script that has written must not be stopped halfway. So it then
- * asks only the gates that keep keys on their shards, and reads off stale data. */
+ * asks only the gates that keep keys on their shards, reads off stale data, and writes from peers that
+ * cannot apply them. */
 static const char *ask_gates(const struct runner *r, struct call *call, enum hook_rank *gate) {
-    static const enum hook_rank lasting[] = {HOOK_CLUSTER, HOOK_PINS, HOOK_STALE_REPLICA};
+    static const enum hook_rank lasting[] = {HOOK_CLUSTER, HOOK_PINS, HOOK_STALE_REPLICA, HOOK_REPLICA_LEVELS,
+                                             HOOK_EXPORT_LEVEL};
     const char *error = exec_ask_gates(r->parts.exec, call, HOOK_MAXMEMORY, gate);
     if (likely(error == NULL) || !r->wrote) return error;
     error = NULL;

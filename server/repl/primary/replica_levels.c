@@ -1,0 +1,243 @@
+/* The usable level is the lowest among the replicas, but never below that of the data: a replica that is
+ * lower than the data cannot sync anyway.
+ *
+ * One write above its level locks a replica out until it is upgraded. So a replica also counts while it is
+ * disconnected: a member of the group until it is removed, and any other for repl-timeout. A new primary has
+ * not seen the other members yet, and gives them a few seconds to link, unless the level is in use already.
+ *
+ * Clients that only fetch a snapshot apply nothing, and never count. */
+#include "server/repl/primary/replica_levels.h"
+#include "common/base/mem.h"
+#include "common/io/io_stream.h"
+#include "server/exec/levels.h"
+#include "server/keyspace/state/registry.h"
+#include <stdio.h>
+
+#define NAME_CHARS     (IO_ADDR_TEXT_MAX + 16)
+#define UNSEEN_WAIT_US 5000000
+
+/* What is known of one replica's level. */
+struct peer {
+    struct link link;
+    char member[RECORD_ID_LEN + 1]; /* "": it is not managed */
+    char name[NAME_CHARS];
+    unsigned level; /* of its chain */
+    bool unseen;    /* it has not linked since the promotion, so its level is unknown */
+    int64_t since_us;
+};
+
+static struct keyspace *keyspace_of(const struct replica_levels *l) {
+    return l->replicas->parts.stream->keyspace;
+}
+
+static int64_t now_us(const struct replica_levels *l) {
+    return io_now_us(l->replicas->parts.io);
+}
+
+static bool follows_stream(const struct replica *replica) {
+    return replica->state != REPLICA_HANDSHAKE && !replica->snapshot_only;
+}
+
+/* --- replicas that may be disconnected --- */
+
+static void forget(struct peer *peer) {
+    list_remove(&peer->link);
+    mem_free_sized(peer, sizeof(*peer));
+}
+
+static void forget_same(struct replica_levels *l, const struct peer *peer) {
+    LIST_FOR(at, next, &l->remembered) {
+        struct peer *other = LIST_OWNER(at, struct peer, link);
+        bool same_member = peer->member[0] && strcmp(other->member, peer->member) == 0;
+        if (same_member || strcmp(other->name, peer->name) == 0) forget(other);
+    }
+}
+
+static void remember(struct replica_levels *l, const struct peer *peer) {
+    forget_same(l, peer);
+    if (!feature_level_is_lower(peer->level)) return;
+    struct peer *copy = mem_alloc(sizeof(*copy));
+    *copy = *peer;
+    copy->since_us = now_us(l);
+    list_append(&l->remembered, &copy->link);
+}
+
+static struct peer peer_of(const struct replica_levels *l, const struct replica *replica) {
+    struct peer peer = {.level = replica->chain_level};
+    replica_name(l->replicas, replica, peer.name);
+    if (replica->member) memcpy(peer.member, replica->member, RECORD_ID_LEN);
+    return peer;
+}
+
+/* A client without a port is a tool, which will not come back. */
+void replica_levels_remember(struct replica_levels *l, const struct replica *replica) {
+    if (FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE || !follows_stream(replica) || replica->port == 0) return;
+    const struct peer peer = peer_of(l, replica);
+    remember(l, &peer);
+}
+
+static const struct record_group *group_of(const struct replica_levels *l) {
+    return repl_is_managed(l->membership) ? l->membership->group_of(l->membership->owner) : NULL;
+}
+
+static bool remembers_member(const struct replica_levels *l, const char *id) {
+    LIST_FOR(at, next, &l->remembered) {
+        const struct peer *peer = LIST_OWNER(at, struct peer, link);
+        if (!peer->unseen && strcmp(peer->member, id) == 0) return true;
+    }
+    return false;
+}
+
+/* It may have been the primary of the last epoch too. */
+void replica_levels_promoted(struct replica_levels *l) {
+    const struct record_group *group = group_of(l);
+    for (unsigned i = 0; group && i < group->member_count; i++) {
+        const struct record_member *member = &group->members[i];
+        if (strcmp(member->id, l->membership->member) == 0 || remembers_member(l, member->id)) continue;
+        struct peer peer = {.level = FEATURE_LEVEL_BASE, .unseen = true};
+        memcpy(peer.member, member->id, sizeof(peer.member));
+        snprintf(peer.name, sizeof(peer.name), "%s:%d", member->host, member->port);
+        remember(l, &peer);
+    }
+}
+
+/* The members of a group follow only its primary. */
+static bool is_awaited(const struct replica_levels *l, const struct peer *peer) {
+    int64_t age_us = now_us(l) - peer->since_us;
+    if (peer->member[0] == 0) return age_us < (int64_t)*l->timeout_s * 1000000;
+    const struct record_group *group = group_of(l);
+    if (group == NULL || l->replicas->parts.stream->follows) return false;
+    return record_member(group, slice_of(peer->member)) && (!peer->unseen || age_us < UNSEEN_WAIT_US);
+}
+
+void replica_levels_cron(struct replica_levels *l) {
+    LIST_FOR(at, next, &l->replicas->all) {
+        replica_levels_remember(l, LIST_OWNER(at, struct replica, link));
+    }
+    LIST_FOR(at, next, &l->remembered) {
+        struct peer *peer = LIST_OWNER(at, struct peer, link);
+        if (!is_awaited(l, peer)) forget(peer);
+    }
+}
+
+/* --- writes --- */
+
+unsigned replica_levels_of_data(const struct replica_levels *l) {
+    unsigned keys = keyspace_feature_level(keyspace_of(l)), state = state_feature_level(keyspace_of(l));
+    return keys > state ? keys : state;
+}
+
+/* Returns the usable level. If that is below this server's own, `lowest` (may be NULL) gets the reason. */
+static unsigned find_usable(const struct replica_levels *l, struct peer *lowest) {
+    unsigned usable = FEATURE_LEVEL_CURRENT;
+    LIST_FOR(at, next, &l->replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (!follows_stream(replica) || replica->chain_level >= usable) continue;
+        usable = replica->chain_level;
+        if (lowest) *lowest = peer_of(l, replica);
+    }
+    LIST_FOR(at, next, &l->remembered) {
+        const struct peer *peer = LIST_OWNER(at, struct peer, link);
+        unsigned level = peer->unseen ? l->written : peer->level;
+        if (level >= usable || !is_awaited(l, peer)) continue;
+        usable = level;
+        if (lowest) *lowest = *peer;
+    }
+    if (usable == FEATURE_LEVEL_CURRENT) return usable;
+    unsigned data = replica_levels_of_data(l);
+    return data > usable ? data : usable;
+}
+
+unsigned replica_levels_usable(const struct replica_levels *l) {
+    return find_usable(l, NULL);
+}
+
+const char *replica_levels_refusal(struct replica_levels *l, unsigned level) {
+    if (level == FEATURE_LEVEL_BASE || level <= replica_levels_usable(l)) return NULL;
+    struct peer lowest = {0};
+    find_usable(l, &lowest);
+    buf_clear(&l->error);
+    if (lowest.unseen)
+        buf_printf(&l->error,
+                   "TRYAGAIN This write needs feature level %u, and the replica %s has not told its new "
+                   "primary its level yet",
+                   level, lowest.name);
+    else
+        buf_printf(&l->error,
+                   "UPGRADE This write needs feature level %u, but the replica %s or one behind it has level "
+                   "%u. Upgrade or remove that replica",
+                   level, lowest.name, lowest.level);
+    return buf_cstr(&l->error);
+}
+
+static bool has_replicas(void *owner) {
+    const struct replica_levels *l = owner;
+    return l->replicas->count || !list_empty(&l->remembered);
+}
+
+static struct exec_verdict check_write(void *owner, struct call *call) {
+    return exec_refusal(replica_levels_refusal(owner, call_write_level(call, NULL, NULL)));
+}
+
+/* --- what a replica is sent --- */
+
+bool replica_levels_allow_stream(const struct replica_levels *l, const struct replica *replica,
+                                 uint64_t offset) {
+    for (unsigned level = replica->level + 1; level <= l->written; level++)
+        if (offset < l->stream_ends[level]) return false;
+    return true;
+}
+
+const char *replica_levels_sync_refusal(struct replica_levels *l, const struct replica *replica) {
+    if (replica->snapshot_only || !feature_level_is_lower(replica->level)) return NULL;
+    unsigned data = replica_levels_of_data(l);
+    if (data <= replica->level) return NULL;
+    buf_clear(&l->error);
+    buf_printf(&l->error,
+               "UPGRADE The data needs feature level %u, but this replica has level %u. Upgrade the replica",
+               data, replica->level);
+    return buf_cstr(&l->error);
+}
+
+static void disconnect_if_overtaken(struct replica_levels *l, const struct replica *replica) {
+    char name[NAME_CHARS];
+    if (!follows_stream(replica) || (replica->session->flags & SESSION_CLOSE_NOW)) return;
+    bool can_load = replica->state != REPLICA_WAITING || !replica_levels_sync_refusal(l, replica);
+    if (can_load && replica_levels_allow_stream(l, replica, replica->sent)) return;
+    log_warning(
+        l->replicas->parts.log,
+        "Disconnecting the replica %s: its feature level %u is too low for the latest writes. Upgrade it",
+        replica_name(l->replicas, replica, name), replica->level);
+    session_close(replica->session, false);
+}
+
+/* The backlog's end, because a replica notes the level of a command before it has applied it. That end goes
+ * back when a link breaks or a full sync replaces the stream. */
+void replica_levels_turn(struct replica_levels *l) {
+    struct keyspace *ks = keyspace_of(l);
+    if (likely(ks->levels_written == 0 && l->written == FEATURE_LEVEL_BASE)) return;
+    uint64_t end = l->replicas->parts.stream->backlog.end;
+    for (unsigned level = FEATURE_LEVEL_BASE + 1; level < FEATURE_LEVEL_COUNT; level++) {
+        bool is_new = ks->levels_written >> level & 1;
+        if (is_new && level > l->written) l->written = level;
+        if (is_new || l->stream_ends[level] > end) l->stream_ends[level] = end;
+    }
+    ks->levels_written = 0;
+    LIST_FOR(at, next, &l->replicas->all) {
+        disconnect_if_overtaken(l, LIST_OWNER(at, struct replica, link));
+    }
+}
+
+void replica_levels_init(struct replica_levels *l) {
+    list_init(&l->remembered);
+    exec_add_hook(l->replicas->parts.exec,
+                  &(struct exec_hook){HOOK_REPLICA_LEVELS, l, has_replicas, check_write,
+                                      .commands = command_may_write_above_base});
+}
+
+void replica_levels_deinit(struct replica_levels *l) {
+    LIST_FOR(at, next, &l->remembered) {
+        forget(LIST_OWNER(at, struct peer, link));
+    }
+    buf_deinit(&l->error);
+}

@@ -1,0 +1,15 @@
+"""Debug builds have one feature level more than any release, with the type `tally`. So the last release, or Redis, is a real peer
+of a lower level."""
+import pytest
+
+
+@pytest.fixture(autouse=True)
+def build_with_the_test_level(sandbox):
+    if b"tally.add" not in (sandbox.build / "torc-server").read_bytes():
+        pytest.skip("only a debug build has the test level: use --build build/debug")
+
+
+@pytest.fixture
+def old(released):
+    """The server of the last release."""
+    return released / "torc-server"
