@@ -9,6 +9,7 @@
 #include "common/io/io_file.h"
 #include "common/io/sim.h"
 #include "server/exec/options.h"
+#include "server/keyspace/lifecycle.h"
 #include "server/migration/position.h"
 #include "server/observe/feed_check.h"
 #include "server/server_int.h"

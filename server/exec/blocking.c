@@ -10,6 +10,7 @@
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
 #include "server/exec/exec_int.h"
+#include "server/keyspace/request/block.h"
 #include "server/keyspace/request/waiting.h"
 #include <stdio.h>
 

@@ -12,6 +12,7 @@
 #include "server/exec/exec_int.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/task.h"
+#include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 #include <stdio.h>

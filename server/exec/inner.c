@@ -10,6 +10,7 @@
 #include "common/base/panic.h"
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
+#include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/waiting.h"
 
 #define INHERITED_KEYS_MAX 4 /* comparing with more of them would cost more than hashing */

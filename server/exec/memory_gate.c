@@ -15,6 +15,7 @@
 #include "common/base/clock.h"
 #include "common/metrics/latency.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/request/unit.h"
 
 /* A tenacity of 10 stays below half a millisecond, which is what Redis takes. Keys alone do not tell how long
  * it takes: each costs a dozen cache misses, and where a hypervisor has to find the pages, milliseconds. */

@@ -15,9 +15,7 @@
 #include "server/keyspace/big_keys.h"
 #include "common/base/mem.h"
 #include "server/value/value.h"
-#include <stdlib.h>
 
-#define SAMPLES       5
 #define MEASURE_EVERY 256                    /* changes of collections whose effort is about what it was */
 #define GRADE_BITS    (16 - ENTRY_TYPE_BITS) /* of a logarithm of the effort; the type stands above them */
 
@@ -111,7 +109,7 @@ static __attribute__((noinline)) void look_closely(struct big_keys *big, int db_
     if (known) forget_others(big, db_index, name, hash, type);
     if (e == NULL) return;
     struct big_keys_top *top = &big->top[type];
-    size_t bytes = value_memory(e, SAMPLES);
+    size_t bytes = value_memory(e, BIG_KEY_SAMPLES);
     struct big_key *k = known ? find(top, db_index, name, hash) : NULL;
     if (k && bytes >= BIG_KEY_BYTES_MIN) {
         k->bytes = bytes;
@@ -152,31 +150,4 @@ void big_keys_destroy(struct big_keys **big) {
     big_keys_flushed(*big, -1);
     mem_free_sized(*big, sizeof(**big));
     *big = NULL;
-}
-
-/* --- asking --- */
-
-static int larger_first(const void *a, const void *b) {
-    const struct big_key_found *x = a, *y = b;
-    return x->bytes < y->bytes ? 1 : x->bytes > y->bytes ? -1 : 0;
-}
-
-size_t big_keys_list(struct keyspace *ks, enum value_type type, struct big_key_found *out, size_t max) {
-    struct big_key_found all[BIG_KEYS_PER_TYPE * VALUE_TYPES];
-    size_t count = 0;
-    for (unsigned t = 0; t < VALUE_TYPES; t++) {
-        if (type != VALUE_TYPES && t != type) continue;
-        for (unsigned i = 0; i < ks->big_keys->top[t].count; i++) {
-            const struct big_key *k = &ks->big_keys->top[t].keys[i];
-            struct slice name = {k->name, k->name_len};
-            if (k->db_index >= ks->conf.databases) continue; /* of a shadow */
-            const struct entry *e = database_find(ks->databases[k->db_index], name, k->hash).entry;
-            if (e == NULL || entry_type(e) != t || entry_due(e, ks->now_ms)) continue;
-            all[count++] = (struct big_key_found){name, k->db_index, t, value_memory(e, SAMPLES)};
-        }
-    }
-    qsort(all, count, sizeof(*all), larger_first);
-    if (count > max) count = max;
-    memcpy(out, all, count * sizeof(*all));
-    return count;
 }

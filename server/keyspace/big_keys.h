@@ -8,12 +8,14 @@
 #define TORC_KEYSPACE_BIG_KEYS_H
 
 #include "server/ds/listpack.h"
-#include "server/keyspace/database.h"
+#include "server/keyspace/keyspace.h"
+#include "server/value/entry.h"
 
 #define BIG_KEYS_PER_TYPE 64
 #define BIG_KEY_BYTES_MIN 1024 /* less is never big */
 #define BIG_KEY_NAME_MAX  4096 /* longer names are not kept */
 #define ENTRY_EXTRA_MAX   32   /* bytes of an entry beside key and payload, rounding included */
+#define BIG_KEY_SAMPLES   5    /* elements from which a size is estimated */
 #define BIG_KEYS_FILTER   1024
 #define BIG_KEYS_MEASURED 1024
 
@@ -62,16 +64,5 @@ static inline void big_keys_changed(struct keyspace *ks, int db_index, struct sl
 /* Whole databases were emptied, or exchanged their contents. */
 void big_keys_flushed(struct big_keys *big, int db_index);
 void big_keys_swapped(struct big_keys *big, int a, int b);
-
-/* One of the keys as it is now. */
-struct big_key_found {
-    struct slice name; /* borrowed until the next change of any key */
-    int db_index;
-    enum value_type type;
-    size_t bytes;
-};
-/* Fills `out` with the largest keys, the largest first; `type` VALUE_TYPES: of all types. At most `max`,
- * which BIG_KEYS_PER_TYPE * VALUE_TYPES is enough for. */
-size_t big_keys_list(struct keyspace *ks, enum value_type type, struct big_key_found *out, size_t max);
 
 #endif

@@ -32,8 +32,7 @@ struct database {
 };
 
 struct database *database_create(struct keyspace *ks, int index);
-/* One for borrowed keys (borrowed.h) of the database `number`. It has a single table, and this index. */
-#define DATABASE_BORROWED (-1)
+/* One for borrowed keys (borrowed.h) of the database `number`. It has a single table. */
 struct database *database_create_borrowed(struct keyspace *ks, int number);
 void database_destroy(struct database **db); /* at once; see reaper.h for what clients empty */
 

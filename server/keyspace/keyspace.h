@@ -20,8 +20,8 @@
 #include "common/base/slice.h"
 #include "common/commands/feature_level.h"
 #include "common/slots/pins.h"
-#include "server/keyspace/request/unit.h"
 #include "server/keyspace/txn_table.h"
+#include "server/keyspace/unit_state.h"
 #include "server/value/rules.h"
 #include <stdint.h>
 
@@ -59,6 +59,9 @@ enum eviction_policy {
     EVICT_ALLKEYS_LRM = 10 | EVICT_LRU | EVICT_LRM,
     EVICT_VOLATILE_LRM = 11 | EVICT_VOLATILE | EVICT_LRU | EVICT_LRM,
 };
+
+/* The index of a database that holds borrowed keys (request/borrowed.h). */
+#define DATABASE_BORROWED (-1)
 
 struct keyspace_conf {
     int databases;
@@ -99,8 +102,6 @@ struct waiting {
     struct blocked_state **timeouts;   /* owned; a heap */
     uint32_t timeout_count, timeout_cap;
 };
-void waiting_init(struct waiting *w);
-void waiting_deinit(struct waiting *w); /* nobody waits any more */
 
 /* What the data knows about slot moves (move_mark.h). Ids are those of moves; 0 means none. */
 struct move_mark {
@@ -219,26 +220,13 @@ static inline bool keyspace_deletes_expired(const struct keyspace *ks) {
     return !ks->paused && !ks->follows && !keyspace_imports(ks);
 }
 
-/* conf is copied; account and io (for the jobs of the reaper; NULL: it works on this thread) are borrowed.
- * `now_ms` is the present, `seed` NULL draws from the system. */
-void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct mem_account *account,
-                   struct io *io, int64_t now_ms, const uint64_t *seed);
-void keyspace_deinit(struct keyspace *ks);
-
-/* The database of that number, made if it was not used yet; NULL if out of range. Borrowed. */
-struct database *keyspace_database(struct keyspace *ks, int64_t index);
-
 /* Sets the turn's time (ms since 1970) and what follows from it. */
-void keyspace_set_now(struct keyspace *ks, int64_t now_ms);
+static inline void keyspace_set_now(struct keyspace *ks, int64_t now_ms) {
+    ks->now_ms = now_ms;
+    ks->slept_ms = 0;
+    ks->access_clock = (uint32_t)(now_ms / 1000) & 0xffffff;
+}
 
-/* Keys in all databases, hidden ones among them; and only those. */
-size_t keyspace_count(const struct keyspace *ks);
-size_t keyspace_hidden_count(const struct keyspace *ks);
-/* TRAIT_BIT of each trait (server/value/type.h) that any key has. */
-unsigned keyspace_traits(const struct keyspace *ks);
-/* The highest feature level of any key; of any key in that slot. */
-unsigned keyspace_feature_level(const struct keyspace *ks);
-unsigned keyspace_slot_feature_level(const struct keyspace *ks, unsigned slot);
 /* A value or a command of this level is on its way to the replicas. Above the base level, that sets a bit of
  * `levels_written`, which replication reads and clears each turn. */
 static inline void keyspace_note_level(struct keyspace *ks, unsigned level) {
@@ -246,17 +234,10 @@ static inline void keyspace_note_level(struct keyspace *ks, unsigned level) {
         ks->levels_written |= 1u << level;
 }
 
-/* With slots: from now on the keys of these slots (a bit each, SLOTS_COUNT of them; copied) are hidden, and
- * no others. */
-void keyspace_hide_slots(struct keyspace *ks, const uint64_t *slots);
 /* Until there is one, this server owns no slot, and hides none. */
 static inline bool keyspace_has_slot_map(const struct keyspace *ks) {
     return ks->slots_hidden != NULL;
 }
-/* Sets the slots that the source of a move has frozen or still keeps (copied; NULL: none). */
-void keyspace_set_leaving(struct keyspace *ks, const struct slot_set *slots);
-/* Recomputes `slots_moving`, after one of its parts has changed. */
-void keyspace_update_moving(struct keyspace *ks);
 static inline bool keyspace_slot_is_moving(const struct keyspace *ks, size_t slot) {
     return __builtin_expect(ks->slots_moving != NULL, 0) && slot_set_has(ks->slots_moving, (unsigned)slot);
 }
@@ -275,10 +256,5 @@ static inline bool keyspace_key_is_locked(const struct keyspace *ks, int db, str
 static inline bool keyspace_keeps_key(const struct keyspace *ks, int db, struct slice key) {
     return keyspace_key_is_moving(ks, db, key) || keyspace_key_is_locked(ks, db, key);
 }
-/* Whether the slot is neither hidden nor moving, so that its keys here are the current ones. */
-bool keyspace_serves_slot(const struct keyspace *ks, unsigned slot);
-bool keyspace_serves_all_slots(const struct keyspace *ks);
-/* Keys of these slots in all databases, hidden or not. */
-uint64_t keyspace_count_slots(const struct keyspace *ks, const struct slot_set *slots);
 
 #endif

@@ -40,6 +40,7 @@
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/task.h"
+#include "server/keyspace/request/unit.h"
 #include "server/keyspace/walk.h"
 
 #define LONG_TURN_US           5000

@@ -11,6 +11,7 @@
 #include "common/commands/keys.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/arrival.h"
+#include "server/keyspace/request/unit.h"
 #include "server/migration/copy_state.h"
 #include "server/migration/copy_stream.h"
 #include "server/rdb/rdb_format.h"

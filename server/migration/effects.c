@@ -3,6 +3,8 @@
 #include "server/migration/effects.h"
 #include "common/base/num.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/request/unit.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_dump.h"
 

@@ -15,7 +15,7 @@
 #include "server/migration/export.h"
 #include "common/base/panic.h"
 #include "server/exec/levels.h"
-#include "server/keyspace/big_keys.h"
+#include "server/keyspace/big_keys_list.h"
 #include "server/migration/copies.h"
 #include "server/migration/copy_state.h"
 #include "server/migration/effects.h"

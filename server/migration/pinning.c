@@ -7,6 +7,7 @@
 #include "common/commands/databases.h"
 #include "common/record/words.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/txn_records.h"
 #include <stdio.h>
 

@@ -4,6 +4,7 @@
 #include "server/observe/feed_check.h"
 #include "common/base/panic.h"
 #include "common/slots/slot_set.h"
+#include "server/keyspace/databases.h"
 #include "server/keyspace/feed.h"
 #include "server/value/value_digest.h"
 #include <stdio.h>

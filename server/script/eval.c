@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/conf/conf_words.h"
+#include "server/keyspace/request/unit.h"
 #include "server/persist/files/script_store.h"
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/source.h"

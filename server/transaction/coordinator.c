@@ -15,6 +15,7 @@
 #include "common/base/budget.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/keyspace/request/unit.h"
 #include "server/transaction/batch.h"
 
 #define BATCH_REQUESTS_MAX 128

@@ -11,6 +11,7 @@
 #include "common/base/budget.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/keyspace/request/unit.h"
 #include "server/transaction/admission.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"

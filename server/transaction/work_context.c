@@ -3,6 +3,7 @@
  * gates see them. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "server/keyspace/request/unit.h"
 #include "server/transaction/work_int.h"
 
 struct work_context *work_context_create(struct keyspace *ks, struct exec *x, struct resp_pool *pool) {

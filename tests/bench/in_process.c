@@ -12,6 +12,7 @@
 #include "server/commands/families.h"
 #include "server/exec/exec.h"
 #include "server/exec/options.h"
+#include "server/keyspace/lifecycle.h"
 #include "server/keyspace/options.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -36,6 +36,7 @@
 #include "server/exec/exec_int.h"
 #include "server/exec/options.h"
 #include "server/keyspace/background/expire.h"
+#include "server/keyspace/lifecycle.h"
 #include "server/keyspace/options.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"

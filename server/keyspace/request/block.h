@@ -15,25 +15,7 @@
 #ifndef TORC_KEYSPACE_BLOCK_H
 #define TORC_KEYSPACE_BLOCK_H
 
-#include "server/keyspace/request/call.h"
-#include "server/value/entry.h"
-
-struct block {
-    enum value_type type;     /* a key is worth a try when it holds this */
-    const struct slice *keys; /* borrowed during the call */
-    int key_count;
-    int64_t until_ms; /* when it times out, in ms since 1970; 0: never */
-    int64_t retry_ms; /* a future time at which it is worth a try without any change (CLAIM); 0: none */
-    bool null_array;  /* what a timeout replies: a null array, otherwise a null */
-    bool when_gone;   /* also worth a try when a key goes or takes another type (XREADGROUP) */
-    /* What is to run again instead of the call's own words (XREAD with `$` resolved); NULL: those. Borrowed.
-     */
-    const struct slice *argv;
-    int argc;
-    /* What a timeout replies, where that is no null (WAIT). */
-    void (*timed_out)(void *owner, struct session *s);
-    void *owner; /* of that; borrowed */
-};
+#include "server/keyspace/request/waiting.h"
 
 /* Parks the call's session until one of the keys is worth a try or until_ms has come. Copies what it needs.
  */

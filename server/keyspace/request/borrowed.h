@@ -5,7 +5,7 @@
 #ifndef TORC_KEYSPACE_BORROWED_H
 #define TORC_KEYSPACE_BORROWED_H
 
-#include "server/keyspace/request/unit.h"
+#include "server/keyspace/keyspace.h"
 
 struct entry;
 
@@ -26,10 +26,5 @@ struct borrowed_keys {
     bool has_result;
     struct entry *result; /* NULL: it is empty */
 };
-
-/* Between commands; `keys` is borrowed until the call with NULL. */
-void unit_set_borrowed(struct keyspace *ks, struct borrowed_keys *keys);
-/* Tells this server's observers what take_change got on another one. */
-void unit_repeat_change(struct keyspace *ks, const struct change *change, bool changed);
 
 #endif

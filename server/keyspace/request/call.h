@@ -10,7 +10,7 @@
 #include "common/base/slice.h"
 #include "common/commands/command.h"
 #include "common/resp/resp_writer.h"
-#include "server/keyspace/keyspace.h"
+#include "server/keyspace/databases.h"
 #include "server/keyspace/request/session.h"
 
 /* Hashes of a command's first keys, computed ahead for prefetching: argv[first + i * step] for i < count. */

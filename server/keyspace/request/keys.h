@@ -15,6 +15,7 @@
 
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/request/call.h"
+#include "server/keyspace/request/unit.h"
 
 enum key_access {
     KEY_TOUCH = 0,         /* counts as a use: access time, hits and misses, keymiss event */

@@ -7,73 +7,11 @@
 #ifndef TORC_KEYSPACE_UNIT_H
 #define TORC_KEYSPACE_UNIT_H
 
-#include "common/base/buf.h"
-#include "common/base/slice.h"
-#include "server/value/events.h"
-#include <stdbool.h>
-#include <stdint.h>
+#include "server/keyspace/keyspace.h"
 
 struct call;
 struct command_words;
-struct database;
 struct effect_sink;
-struct keyspace;
-
-/* One change, in the order in which they happened. `key` is valid during the call-back. */
-struct change {
-    struct database *db;
-    struct slice key;
-    uint32_t class;       /* one notify_class */
-    const char *event;    /* "set", "del", …; NULL: changed without an event */
-    struct slice subkeys; /* the fields of an event of a hash, as "1:a,2:bc"; empty unless they are wanted */
-};
-
-/* Called for each change once its command has run. Registered at boot; `wanted` says which classes matter now
- * (changes without an event reach only observers that want NOTIFY_ANY_CHANGE). */
-#define NOTIFY_ANY_CHANGE (1u << 31)
-struct unit_observer {
-    void *owner;
-    uint32_t wanted;
-    void (*changed)(void *owner, const struct change *change);
-    void (*emptied)(void *owner); /* a whole database went, or became another; NULL: not wanted */
-};
-#define UNIT_OBSERVERS_MAX 4
-
-/* Who takes the records: the append-only file's journal, and the stream that replicas follow. Gets each as a
- * command, with the database it belongs to, and returns its own position behind it. MULTI and EXEC arrive as
- * records of their own, of no database (-1). */
-struct journal_sink {
-    void *owner;
-    uint64_t (*append)(void *owner, int db_index, const struct slice *argv, int argc);
-};
-
-struct unit {
-    uint64_t dirty;      /* changes by the command under way */
-    bool in_exec;        /* between unit_exec_begin and _end */
-    bool exec_journaled; /* with MULTI */
-    uint8_t observer_count;
-    uint32_t wanted;                                     /* what all observers want together */
-    struct unit_observer *observers[UNIT_OBSERVERS_MAX]; /* borrowed */
-    const struct journal_sink *journal;             /* any of the next three; NULL: nobody takes records */
-    const struct journal_sink *file, *stream, *tap; /* borrowed; NULL: there is none */
-    uint64_t journal_position, stream_position;     /* what they returned last */
-    /* records of the command under way, filled only when somebody listens */
-    struct buf keys;    /* bytes of the keys, each followed by its subkeys */
-    struct buf subkeys; /* for the next event of a hash */
-    struct unit_change *changes;
-    uint32_t change_count, change_cap;
-    /* what replaces the command's own text in the journal: argument counts and arguments, flattened */
-    struct buf records;
-    uint32_t record_count;
-    struct buf element; /* unit_note_element */
-    bool has_element;
-    bool replaced;                   /* unit_journal_none or _replace was called */
-    bool not_to_file, not_to_stream; /* unit_route */
-    struct buf held; /* records of an EXEC that wait for a second one, or, `patient`, for its end */
-    uint32_t held_to_file, held_to_stream;   /* of them */
-    bool several_to_file, several_to_stream; /* those that go there stand between MULTI and EXEC */
-    bool patient;
-};
 
 void unit_observe(struct keyspace *ks, struct unit_observer *observer); /* borrowed for good */
 void unit_observers_changed(struct keyspace *ks); /* after an observer changed `wanted` */
@@ -137,5 +75,12 @@ void unit_exec_begin(struct keyspace *ks);
 void unit_exec_end(struct keyspace *ks);
 void unit_end(struct keyspace *ks, struct call *call);
 void unit_deinit(struct keyspace *ks);
+
+/* --- for borrowed.h --- */
+
+/* Between commands; `keys` is borrowed until the call with NULL. */
+void unit_set_borrowed(struct keyspace *ks, struct borrowed_keys *keys);
+/* Tells this server's observers what take_change got on another one. */
+void unit_repeat_change(struct keyspace *ks, const struct change *change, bool changed);
 
 #endif

@@ -13,10 +13,29 @@
 #include "common/base/list.h"
 #include "common/base/panic.h"
 #include "common/base/slice.h"
-#include "server/keyspace/request/block.h"
+#include "server/keyspace/request/call.h"
+#include "server/value/entry.h"
 
 struct blocked_state;
 struct waited_key;
+
+/* What a command waits for; see block.h. */
+struct block {
+    enum value_type type;     /* a key is worth a try when it holds this */
+    const struct slice *keys; /* borrowed during the call */
+    int key_count;
+    int64_t until_ms; /* when it times out, in ms since 1970; 0: never */
+    int64_t retry_ms; /* a future time at which it is worth a try without any change (CLAIM); 0: none */
+    bool null_array;  /* what a timeout replies: a null array, otherwise a null */
+    bool when_gone;   /* also worth a try when a key goes or takes another type (XREADGROUP) */
+    /* What is to run again instead of the call's own words (XREAD with `$` resolved); NULL: those. Borrowed.
+     */
+    const struct slice *argv;
+    int argc;
+    /* What a timeout replies, where that is no null (WAIT). */
+    void (*timed_out)(void *owner, struct session *s);
+    void *owner; /* of that; borrowed */
+};
 
 struct wait {
     struct link of_key;
@@ -42,6 +61,9 @@ struct blocked_state {
     size_t bytes;
     struct wait waits[];
 };
+
+void waiting_init(struct waiting *w);
+void waiting_deinit(struct waiting *w); /* nobody waits any more */
 
 /* Takes the call's session to wait; it must not wait already. */
 void waiting_begin(struct call *call, const struct block *block);

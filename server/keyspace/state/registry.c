@@ -1,6 +1,8 @@
 /* See registry.h. There are only a few kinds, so they are searched one by one. */
 #include "server/keyspace/state/registry.h"
 #include "common/base/panic.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/request/unit.h"
 
 void state_register(struct keyspace *ks, const struct state_kind *kind, void *owner) {
     must(kind->name && kind->each && kind->load);

@@ -6,7 +6,7 @@
 #include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
 #include "server/keyspace/background/compactor.h"
-#include "server/keyspace/big_keys.h"
+#include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/task.h"

@@ -20,6 +20,7 @@
 #include "common/io/io_file.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/access.h"
+#include "server/keyspace/databases.h"
 #include "server/keyspace/state/registry.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/snapshot/snapshot_file.h"

@@ -10,6 +10,7 @@
 #include "server/repl/core/repl_stream.h"
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
+#include "server/keyspace/request/unit.h"
 #include "server/persist/files/aof_format.h"
 #include <stdio.h>
 #include <string.h>

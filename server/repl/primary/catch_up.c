@@ -20,6 +20,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io_stream.h"
+#include "server/keyspace/request/unit.h"
 #include "server/repl/verify/digester.h"
 #include <inttypes.h>
 #include <stdio.h>

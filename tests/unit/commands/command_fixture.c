@@ -1,6 +1,8 @@
 /* See command_fixture.h. */
 #include "tests/unit/commands/command_fixture.h"
 #include "server/commands/families.h"
+#include "server/keyspace/lifecycle.h"
+#include "server/keyspace/request/unit.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

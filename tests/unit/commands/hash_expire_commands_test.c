@@ -2,6 +2,7 @@
  * by hand. */
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/unit.h"
 #include "server/types/hash/hash.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>

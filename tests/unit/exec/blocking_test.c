@@ -4,6 +4,7 @@
  */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/waiting.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"

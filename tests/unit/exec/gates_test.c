@@ -1,6 +1,7 @@
 /* Gates, the journal and the commit gate, proven with throw-away owners. */
 #include "common/base/mem.h"
 #include "server/keyspace/reaper.h"
+#include "server/keyspace/request/unit.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

@@ -1,5 +1,6 @@
 /* rename-command, through dispatch: names, subcommands, errors, and what the journal hears. */
 #include "common/base/mem.h"
+#include "server/keyspace/request/unit.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 

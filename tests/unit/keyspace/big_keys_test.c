@@ -1,5 +1,5 @@
 /* The largest keys against a plain walk over all of them. */
-#include "server/keyspace/big_keys.h"
+#include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/request/keys.h"
 #include "server/value/value.h"
 #include "tests/unit/commands/command_fixture.h"

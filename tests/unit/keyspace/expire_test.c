@@ -3,6 +3,7 @@
  * (but for the 64 ms that a unit of the index lasts); each death is told once. */
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/unit.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>

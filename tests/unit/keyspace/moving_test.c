@@ -3,6 +3,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/background/slot_drop.h"
+#include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/walk.h"
 #include "tests/unit/support/engine.h"

@@ -3,6 +3,7 @@
 #include "common/slots/slots.h"
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/unit.h"
 #include "server/types/hash/hash_deadlines.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"

@@ -3,6 +3,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/background/shadow.h"
+#include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/txn_records.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"

@@ -2,6 +2,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io_int.h"
+#include "server/keyspace/request/unit.h"
 #include "server/net/net_int.h"
 #include "tests/unit/support/test.h"
 #include "tests/unit/support/world.h"

@@ -2,6 +2,7 @@
  * their journal, through a file's bytes and the reader, in another. */
 #include "common/base/mem.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/unit.h"
 #include "server/observe/digest.h"
 #include "server/persist/aof/aof_reader.h"
 #include "server/persist/files/aof_format.h"

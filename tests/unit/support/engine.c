@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/commands/families.h"
+#include "server/keyspace/lifecycle.h"
 #include "server/keyspace/options.h"
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,6 +2,7 @@
  * reply, data and events on both, and a replica that follows a shard's journal must end with that shard's
  * data. */
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/unit.h"
 #include "server/observe/digest.h"
 #include "server/persist/persist.h"
 #include "server/transaction/work.h"
