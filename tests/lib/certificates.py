@@ -4,6 +4,7 @@ import subprocess
 from .wait import TIMEOUT_S
 
 KEY_TYPES = {"rsa": "rsa:2048", "ec": "ec -pkeyopt ec_paramgen_curve:P-256"}
+KEY_USAGE = "keyUsage=digitalSignature,keyEncipherment,keyCertSign"  # Python 3.13 refuses an authority without it
 
 
 class Certificates:
@@ -18,8 +19,8 @@ class Certificates:
 
     def issue(self, name, signer="ca", key_type=None):
         """Without a signer the certificate is self-signed."""
-        self.openssl("req -x509 -nodes -days 2 -subj /CN={0} -keyout {0}.key -out {0}.crt -newkey {1} {2}".format(
-            name, KEY_TYPES[key_type or self.key_type], "-CA {0}.crt -CAkey {0}.key".format(signer) if signer else ""))
+        self.openssl("req -x509 -nodes -days 2 -subj /CN={0} -keyout {0}.key -out {0}.crt -newkey {1} -addext {2} {3}".format(
+            name, KEY_TYPES[key_type or self.key_type], KEY_USAGE, "-CA {0}.crt -CAkey {0}.key".format(signer) if signer else ""))
 
     def openssl(self, arguments):
         subprocess.run(["openssl", *arguments.split()], check=True, timeout=TIMEOUT_S, cwd=self.folder, stdin=subprocess.DEVNULL,
