@@ -1,10 +1,12 @@
 /* Files are read twice: once to prove that they are sound and fit, and once to send their keys. Files that
- * share slots are read a third time, to find keys that they share. */
+ * share slots are read a third time, to find keys that they share. Data that fits only compressed
+ * takes two more passes. */
 #include "ctl/transfer/target.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/readiness.h"
+#include "ctl/transfer/savings.h"
 #include "ctl/transfer/values.h"
 #include "server/script/function_dump.h"
 #include "server/value/value.h"
@@ -172,12 +174,66 @@ static uint64_t with_headroom(uint64_t bytes) {
            (bytes / HEADROOM_SHARE < HEADROOM_BYTES_MAX ? bytes / HEADROOM_SHARE : HEADROOM_BYTES_MAX);
 }
 
-static bool check_memory(struct target *t, const struct survey *s) {
+static uint64_t memory_needed(struct shard *sh, uint64_t key_bytes) {
+    return shard_number(sh, "used_memory_startup") + with_headroom(key_bytes);
+}
+
+/* Whether the data is too large for a shard as it is, and each shard compresses what arrives. Releases that
+ * do so state a feature level. */
+static bool needs_compression(struct target *t, const struct survey *s) {
+    bool too_large = false;
+    for (unsigned i = 0; i < t->shards.count; i++) {
+        struct shard *sh = &t->shards.all[i];
+        struct slice info = buf_slice(&sh->info), state = info_text_field(info, "compression_state");
+        if (!info_text_has(info, "feature_level") || slice_is(state, "off") ||
+            slice_is(state, "restricted-users"))
+            return false;
+        too_large |=
+            shard_number(sh, "maxmemory") && memory_needed(sh, s->memory[i]) > shard_number(sh, "maxmemory");
+    }
+    return too_large;
+}
+
+/* The passes that count what compression saves. */
+struct compressing {
+    struct pass pass;
+    struct savings *savings;
+    uint64_t *memory; /* the survey's */
+};
+
+static bool sample_key(void *owner, const struct rdb_key *key) {
+    savings_sample(((struct compressing *)owner)->savings, key->entry);
+    return true;
+}
+
+static bool compress_key(void *owner, const struct rdb_key *key) {
+    struct compressing *c = owner;
+    const struct shards *shards = &c->pass.target->shards;
+    unsigned slot = pins_slot(&shards->pins, key->db_index, entry_key(key->entry));
+    c->memory[shards->owner[slot]] -= savings_of(c->savings, key->entry);
+    return true;
+}
+
+static bool subtract_savings(struct target *t, const struct data_file *files, unsigned count,
+                             struct survey *s) {
+    struct compressing c = {{.target = t, .next = {.owner = &c, .key = sample_key}},
+                            savings_create((uint64_t)t->began_ms),
+                            s->memory};
+    bool ok = read_files(&c.pass, "Sampling strings", files, count, &(struct key_counts){0});
+    if (ok && savings_train(c.savings, t->ctl->link.io)) {
+        c.pass.next.key = compress_key;
+        ok = read_files(&c.pass, "Measuring compression", files, count, &(struct key_counts){0});
+    }
+    savings_destroy(&c.savings);
+    return ok;
+}
+
+static bool check_memory(struct target *t, const struct data_file *files, unsigned count, struct survey *s) {
+    if (needs_compression(t, s) && !subtract_savings(t, files, count, s)) return false;
     for (unsigned i = 0; i < t->shards.count; i++) {
         struct shard *sh = &t->shards.all[i];
         char needed[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
-        uint64_t limit = shard_number(sh, "maxmemory"),
-                 bytes = shard_number(sh, "used_memory_startup") + with_headroom(s->memory[i]);
+        uint64_t limit = shard_number(sh, "maxmemory"), bytes = memory_needed(sh, s->memory[i]);
         if (bytes > t->memory_expected) t->memory_expected = bytes;
         if (limit && bytes > limit)
             return ctl_error(t->ctl, "%s would need about %s, but its maxmemory is %s", sh->place->address,
@@ -261,7 +317,8 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
     s->command_max = readiness_lowest_option(&t->shards, "client-query-buffer-limit");
     if (summary) p.next = summary_sink(summary);
     bool ok = read_files(&p, "Checking", files, count, counts) && target_has_database(t, s->db_max) &&
-              check_memory(t, s) && check_libraries(t, "Choose one file's libraries with --functions-from") &&
+              check_memory(t, files, count, s) &&
+              check_libraries(t, "Choose one file's libraries with --functions-from") &&
               check_duplicates(t, files, count, &s->shared_slots);
     if (ok) target_say_missing_pins(t, &counts->pins);
     t->keys_expected = counts->keys;

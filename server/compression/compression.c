@@ -43,7 +43,6 @@
 #define DATA_BYTES_MIN   ((size_t)4 << 20) /* less does not pay for an encoder */
 #define SURVEY_DRAWS     256
 #define SAMPLE_DRAWS_MAX 100000
-#define RATIO_MAX        0.9  /* of a dictionary that is worth having */
 #define GAIN_MIN         0.9  /* of a new dictionary's ratio over the current one's */
 #define DRIFT            1.25 /* of the surveyed ratio over the expected one */
 
@@ -57,13 +56,12 @@
 #define LOAD_KEYS_PER_BUCKET 4 /* so that older keys are compressed as fast as new ones come */
 #define LOAD_DRAWS_PER_KEY   4
 
-#define URGENT_PERCENT        80 /* of the limit; a load that ends below it needs no urgent round */
-#define URGENT_GAIN_MIN       0.98
-#define URGENT_DATA_BYTES_MIN (DATA_BYTES_MIN / 8) /* compressed data may have shrunk since its training */
-#define URGENT_REPEAT_SHARE   64 /* a round that frees one part in so many is worth another */
-#define URGENT_GROWTH_SHARE   8  /* memory may grow by this part between rounds, and during the last ones */
-#define ARRIVAL_GROWTH_SHARE  32 /* a debt is paid when memory has grown by this part */
-#define BARREN_VISITS         100000 /* a sweep that changes none of so many keys is not waited for */
+#define URGENT_PERCENT       80 /* of the limit; a load that ends below it needs no urgent round */
+#define URGENT_GAIN_MIN      0.98
+#define URGENT_REPEAT_SHARE  64 /* a round that frees one part in so many is worth another */
+#define URGENT_GROWTH_SHARE  8  /* memory may grow by this part between rounds, and during the last ones */
+#define ARRIVAL_GROWTH_SHARE 32 /* a debt is paid when memory has grown by this part */
+#define BARREN_VISITS        100000 /* a sweep that changes none of so many keys is not waited for */
 
 static const struct conf_choice modes[] = {
     {"auto", COMPRESSION_AUTO}, {"yes", COMPRESSION_YES}, {"no", COMPRESSION_NO}, {NULL, 0}};
@@ -184,7 +182,8 @@ static void on_trained(void *owner, struct training_result result) {
     c->trainings++;
     if (is_too_old(c)) retire(c);
     double gain_min = c->urgent.running ? URGENT_GAIN_MIN : GAIN_MIN;
-    if (result.ratio <= RATIO_MAX && (c->encoder == NULL || result.ratio <= result.rival_ratio * gain_min)) {
+    if (result.ratio <= TRAINING_RATIO_MAX &&
+        (c->encoder == NULL || result.ratio <= result.rival_ratio * gain_min)) {
         adopt(c, result);
         c->backoff_periods = 0;
     } else {
@@ -227,7 +226,7 @@ static void draw(struct compression *c, struct database *db) {
     if (c->phase == COMPRESSION_SURVEYING) {
         if (c->survey.draws == SURVEY_DRAWS) end_survey(c);
     } else if (training_is_full(c->training) || c->survey.draws >= SAMPLE_DRAWS_MAX) {
-        if (c->urgent.running && survey_total_bytes(&c->survey) < URGENT_DATA_BYTES_MIN) {
+        if (c->urgent.running && survey_total_bytes(&c->survey) < TRAINING_DATA_BYTES_MIN) {
             training_destroy(&c->training);
             count_own_memory(c);
             sweep_or_rest(c);
@@ -361,7 +360,7 @@ static int64_t counted_bytes(const struct keyspace *ks) {
 
 /* Too few bytes are not worth a training. */
 static bool has_debt(const struct compression *c) {
-    return c->urgent.debt_bytes >= (c->encoder ? 1 : URGENT_DATA_BYTES_MIN);
+    return c->urgent.debt_bytes >= (c->encoder ? 1 : TRAINING_DATA_BYTES_MIN);
 }
 
 /* The keyspace and the loop compare used memory with numbers that are kept current here. */

@@ -5,6 +5,9 @@
 #include "common/base/slice.h"
 #include "server/compression/encoder.h"
 
+#define TRAINING_RATIO_MAX      0.9                 /* of a dictionary that is worth having */
+#define TRAINING_DATA_BYTES_MIN ((size_t)512 << 10) /* less is not trained on, even when memory is short */
+
 struct io;
 struct training;
 

@@ -66,10 +66,7 @@ class KnownFault:
     reason: str
 
 
-ESTIMATE = "torc-ctl estimates the memory that the keys need without compression"
 KNOWN_FAULTS = [
-    KnownFault(tools.backup_restore, COMPRESSED, "would need about", ESTIMATE),
-    KnownFault(tools.import_file, COMPRESSED, "would need about", ESTIMATE),
     KnownFault(tools.backup_restore, RESTART, "after a restart, .* differs", "a restore leaves empty snapshots until a save point"),
 ]
 
