@@ -63,7 +63,8 @@ static struct exec_verdict check(void *owner, struct call *call) {
     const struct pinning *p = owner;
     if (call->session->flags & (SESSION_PRIMARY | SESSION_REPLICA)) return EXEC_PASS;
     if (call->spec->id == CMD_EXEC) return exec_refusal(check_transaction(p, call));
-    if (p->changing && (call->flags & CALL_IN_SCRIPT) &&
+    /* A script across shards has only declared keys, and the change waits for their locks. */
+    if (p->changing && (call->flags & CALL_IN_SCRIPT) && call->keyspace->borrowed == NULL &&
         holds_command(owner, call->db, call->spec, call->argv, call->argc))
         return exec_refusal("TRYAGAIN The script uses undeclared keys whose pin is being changed");
     return exec_refusal(check_databases(p, call, call->spec, call->argv, call->argc));
