@@ -20,9 +20,10 @@ struct node {
 static const struct state_kind notes_state;
 
 static void each_note(void *node, state_visitor *visit, void *arg) {
-    for (char letter = 'a'; letter <= 'z'; letter++)
-        if (((struct node *)node)->notes & (1u << (letter - 'a')))
-            visit(arg, &notes_state, (struct slice){&letter, 1});
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyz";
+    for (unsigned i = 0; letters[i]; i++)
+        if (((struct node *)node)->notes & (1u << i))
+            visit(arg, &notes_state, (struct slice){&letters[i], 1});
 }
 
 static void load_note(void *node, struct slice text) {
