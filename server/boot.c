@@ -337,6 +337,7 @@ static void start_system(struct server *s, const struct server_setup *setup) {
     s->system.aof = &s->aof;
     s->system.repl = &s->repl;
     s->system.cluster = s->cluster;
+    s->system.move_bytes = &s->migration.buffers.bytes;
     s->system.tls = &s->tls;
     s->system.client_bytes = client_bytes;
     s->system.client_count = client_count;
@@ -503,8 +504,6 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     if (getenv("TORC_CHECK_FEED")) s->system.feed_check = feed_check_create(&s->keyspace);
 #endif
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
-    s->keyspace.stream_bytes = &s->repl.stream.memory;
-    s->keyspace.backlog_bytes = &s->repl.stream.backlog.size;
     s->exec = exec_create(&s->keyspace, &s->exec_conf);
     s->started = true;
     s->leave_memory = setup->leave_memory;

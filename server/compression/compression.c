@@ -94,9 +94,10 @@ static bool memory_is_above(const struct compression *c, unsigned percent) {
 
 /* The module's own memory must not cause an eviction or an OOM error. */
 static void count_own_memory(struct compression *c) {
-    c->parts.keyspace->compression_bytes = c->dictionary_count * mem_good_size(sizeof(struct dictionary)) +
-                                           (c->encoder ? value_encoder_memory() : 0) +
-                                           (c->training ? training_memory() : 0) + c->urgent.grace_bytes;
+    size_t bytes = c->dictionary_count * mem_good_size(sizeof(struct dictionary)) +
+                   (c->encoder ? value_encoder_memory() : 0) + (c->training ? training_memory() : 0) +
+                   c->urgent.grace_bytes;
+    evict_exempt(c->parts.keyspace, &c->own_memory, bytes);
 }
 
 /* --- dictionaries --- */

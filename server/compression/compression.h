@@ -5,6 +5,7 @@
 
 #include "server/compression/survey.h"
 #include "server/compression/sweep.h"
+#include "server/keyspace/background/evict.h"
 #include "server/module/module.h"
 
 #define COMPRESSION_DICTIONARIES_MAX 8
@@ -44,6 +45,7 @@ struct compression {
     struct compression_conf conf;
     struct compression_parts parts;
     struct keyspace_compressor hooks;
+    struct evict_exemption own_memory; /* dictionaries, their encoder, samples, and the grace of `urgent` */
     enum compression_phase phase;
     bool allowed;         /* by the option and the users, when they were last looked at */
     bool incompressible;  /* the latest training found nothing to save */

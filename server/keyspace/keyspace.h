@@ -164,13 +164,8 @@ struct keyspace {
      * nobody. */
     bool (*flushed)(void *owner, struct call *call);
     void *flushed_owner;
-    bool active_expire;   /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
-    size_t leaving_bytes; /* of clients that are being closed: as good as free */
-    size_t told_bytes;    /* of messages about keys that were evicted a moment ago: they leave soon */
-    size_t journal_bytes; /* of the journal's buffers, at the begin of the turn */
-    /* Borrowed: the memory of the stream, and the backlog's size. What is beyond it waits for replicas. NULL:
-     * none. */
-    const size_t *stream_bytes, *backlog_bytes;
+    bool active_expire;      /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
+    size_t exempt_bytes;     /* the sum of the modules' exemptions from maxmemory: see evict_exempt */
     bool evicting;           /* memory is being made: evict_step has work */
     uint64_t least_excess;   /* bytes over maxmemory, since eviction fell behind */
     size_t *fresh_bytes;     /* borrowed: of replies of this turn, which are about to leave; NULL: none */
@@ -186,8 +181,6 @@ struct keyspace {
     bool frozen;      /* a fenced primary: its replication stream has ended, even for messages and scripts */
     bool paused; /* CLIENT PAUSE: nothing is expired or evicted meanwhile; what is due is absent all the same
                   */
-    size_t move_bytes;        /* of the buffers of a slot move, which do not count towards maxmemory */
-    size_t compression_bytes; /* of dictionaries, their encoder and samples, which do not count either */
     const struct keyspace_compressor *compressor; /* borrowed; NULL: none */
     struct buf arrived;            /* arrival.c's: keys to compress when the command has ended */
     bool compression_makes_room;   /* so an excess over maxmemory causes neither eviction nor errors yet */

@@ -28,7 +28,7 @@ static void write_info(struct buf *out, void *module) {
     buf_printf(out, "migration_role:%s\r\n", !involved ? "none" : is_source ? "source" : "target");
     if (involved) write_move(out, m, is_source);
     buf_printf(out, "migration_buffer_bytes:%zu\r\nmigration_last_pause_usec:%" PRId64 "\r\n",
-               m->parts.keyspace->move_bytes, m->stats.last_pause_us);
+               m->buffers.bytes, m->stats.last_pause_us);
     buf_printf(out,
                "migration_slots_sent:%" PRIu64 "\r\nmigration_slots_received:%" PRIu64
                "\r\nmigration_failed_imports:%" PRIu64 "\r\n",

@@ -409,7 +409,8 @@ void migration_update(struct migration *m) {
     measure_pause(m);
     bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
     unit_set_tap(ks, copies ? &m->tap : NULL);
-    ks->move_bytes = (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import);
+    evict_exempt(ks, &m->buffers,
+                 (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import));
     m->busy = pins_busy || takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
               (guard_is_primary(g) && ks->move_mark.copy_id);
     int64_t now_us = io_now_us(m->parts.io);

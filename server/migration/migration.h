@@ -8,6 +8,7 @@
 #ifndef TORC_MIGRATION_MIGRATION_H
 #define TORC_MIGRATION_MIGRATION_H
 
+#include "server/keyspace/background/evict.h"
 #include "server/migration/closing.h"
 #include "server/migration/copies.h"
 #include "server/migration/export.h"
@@ -54,6 +55,7 @@ struct migration {
     struct pinning pinning;
 
     struct journal_sink tap;
+    struct evict_exemption buffers; /* they last only as long as the move, and evictions add to them */
     struct io_timer tick, save;
     struct move_report report; /* the current one */
     enum move_phase reported_phase;

@@ -82,12 +82,12 @@ void client_memory_note(struct client *c) {
 
 void client_memory_leaves(struct client *c) {
     c->net->memory.sums[c->kind] -= c->memory;
-    c->net->keyspace->leaving_bytes += c->memory;
+    evict_exempt(c->net->keyspace, &c->net->memory.leaving, c->net->memory.leaving.bytes + c->memory);
     list_remove(&c->by_memory);
 }
 
 void client_memory_left(struct client *c) {
-    c->net->keyspace->leaving_bytes -= c->memory;
+    evict_exempt(c->net->keyspace, &c->net->memory.leaving, c->net->memory.leaving.bytes - c->memory);
     c->memory = 0;
 }
 

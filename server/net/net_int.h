@@ -17,6 +17,7 @@
 #include "common/metrics/rate.h"
 #include "common/net/listeners.h"
 #include "common/resp/resp_parser.h"
+#include "server/keyspace/background/evict.h"
 #include "server/net/net.h"
 
 #define NET_BATCH_MAX     1024          /* requests of one exec_batch */
@@ -136,6 +137,7 @@ struct clients_by_id {
 /* The memory of all clients, and those that may be evicted, by the power of two of theirs (memory.c). */
 #define NET_MEMORY_BUCKETS 20
 struct net_memory {
+    struct evict_exemption leaving; /* clients that are being closed, whose memory is about to be freed */
     bool limited;    /* maxmemory-clients is set: sums are exact after every batch; otherwise once a second */
     bool unfinished; /* more is to be evicted in the next turn */
     size_t sums[CLIENT_KINDS];

@@ -104,7 +104,7 @@ static void write_memory(struct buf *out, void *module) {
     uint64_t kept = r->stream.backlog.end - backlog_start(&r->stream.backlog);
     if (kept > r->stream.backlog.size) kept = r->stream.backlog.size;
     LINE("mem_replication_backlog:%llu\r\nmem_total_replication_buffers:%zu\r\n", (unsigned long long)kept,
-         r->stream.memory);
+         r->stream.memory.bytes);
 }
 
 void repl_register_info(void *r, struct info_registry *registry) {

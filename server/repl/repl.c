@@ -110,7 +110,7 @@ static void follow(void *owner, const char *host, int port) {
 
 static void options_changed(void *owner) {
     struct repl *r = owner;
-    r->stream.backlog.size = r->conf.backlog_size;
+    repl_stream_set_backlog_size(&r->stream, r->conf.backlog_size);
     repl_update_role(r);
 }
 

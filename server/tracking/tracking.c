@@ -94,7 +94,7 @@ static void changed(void *owner, const struct change *change) {
     /* Exempt the memory of these messages from maxmemory, or announcing an eviction would cause more
      * evictions. */
     if (change->class & NOTIFY_EVICTED && ks->account->used > used) {
-        ks->told_bytes += (size_t)(ks->account->used - used);
+        evict_exempt(ks, &t->messages, t->messages.bytes + (size_t)(ks->account->used - used));
         /* Exempting them twice would look like free memory. */
         if (ks->fresh_bytes) *ks->fresh_bytes = fresh;
     }
@@ -330,7 +330,8 @@ static void bind_commands(void *self, struct exec *exec) {
 }
 
 static void tick(void *self, struct loop *loop) {
-    ((struct tracking *)self)->parts.keyspace->told_bytes = 0;
+    struct tracking *t = self;
+    evict_exempt(t->parts.keyspace, &t->messages, 0);
 }
 
 const struct module tracking_module = {

@@ -32,16 +32,9 @@
 #define TRIES_MAX      8   /* rounds of drawing until one is as good as it looked */
 #define GROWTH_SHARE   128 /* of maxmemory: by so much the excess may grow before eviction loses ground */
 
-/* Read anew each time: any write may add a block of a megabyte to the stream. */
-static size_t unsent_bytes(const struct keyspace *ks) {
-    if (ks->stream_bytes == NULL || *ks->stream_bytes <= *ks->backlog_bytes) return 0;
-    return *ks->stream_bytes - *ks->backlog_bytes;
-}
-
 static size_t transient_bytes(const struct keyspace *ks) {
     return reaper_pending_bytes(ks->reaper) + walk_kept_bytes(ks->walk) + walk_copied_bytes(ks->walk) +
-           ks->leaving_bytes + ks->told_bytes + ks->journal_bytes + ks->move_bytes + ks->compression_bytes +
-           unsent_bytes(ks);
+           ks->exempt_bytes;
 }
 
 static uint64_t present_excess(const struct keyspace *ks) {

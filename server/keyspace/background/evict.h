@@ -4,8 +4,24 @@
 
 #include "server/keyspace/keyspace.h"
 
-/* Used memory that does not count towards maxmemory: what is being freed, what a snapshot has twice, and the
- * journal's buffers (each eviction adds to them, and would cause the next one). */
+/* Some of used_memory must not count towards maxmemory:
+ * - Memory that eviction itself makes grow. Each evicted key adds a DEL to the journal and the replication
+ *   stream, and perhaps a message for clients. If that counted, each eviction would cause the next one, until
+ *   no key is left.
+ * - Memory that is about to be freed, or that lasts only as long as some work of the server's own. Keys
+ *   that were evicted for it would be lost for nothing.
+ *
+ * A module keeps one exemption for each such kind of memory, and says there which reason applies. */
+struct evict_exemption {
+    size_t bytes;
+};
+/* Sets the size of an exemption, which starts zeroed. The keyspace keeps only the sum, which every command
+ * reads while there is a limit. */
+static inline void evict_exempt(struct keyspace *ks, struct evict_exemption *exemption, size_t bytes) {
+    ks->exempt_bytes += bytes - exemption->bytes;
+    exemption->bytes = bytes;
+}
+/* All exemptions, with what the reaper has yet to free and what a snapshot keeps or has copied. */
 size_t evict_uncounted_bytes(const struct keyspace *ks);
 /* Bytes above the limit; 0: none, or no limit. */
 uint64_t evict_excess(const struct keyspace *ks);

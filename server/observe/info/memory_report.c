@@ -55,7 +55,8 @@ static void add_up_buffers(struct system *sys, struct memory_report *r) {
     scripts_memory(sys->scripts, &scripts);
     r->scripts = scripts.eval_scripts + scripts.function_libraries;
     r->sync_buffer = uplink_sync_buffer_bytes(&sys->repl->uplink);
-    r->backlog = sys->repl->stream.memory > r->sync_buffer ? sys->repl->stream.memory - r->sync_buffer : 0;
+    r->backlog =
+        sys->repl->stream.memory.bytes > r->sync_buffer ? sys->repl->stream.memory.bytes - r->sync_buffer : 0;
     r->cluster_links = cluster_links_bytes(sys->cluster);
     r->aof_buffer = journal_unwritten(&sys->aof->journal);
     r->snapshot_buffers = (uint64_t)persist_buffer_bytes(sys->persist);
@@ -76,7 +77,7 @@ void memory_report(struct system *sys, struct memory_report *r) {
         r->keys += database_count(ks->databases[i]);
     }
     r->overhead = r->startup + r->clients_normal + r->clients_replicas + r->backlog + r->sync_buffer +
-                  r->cluster_links + r->aof_buffer + r->snapshot_buffers + r->scripts + ks->move_bytes +
+                  r->cluster_links + r->aof_buffer + r->snapshot_buffers + r->scripts + *sys->move_bytes +
                   r->tables;
     /* The empty slot tables of one database are part of both `startup` and `tables`. */
     if (ks->databases[0]) r->overhead -= memory_slots_bytes(ks->databases[0]);

@@ -44,6 +44,7 @@ struct system {
     const struct repl *repl;
     const struct cluster *cluster;
     const struct tls_options *tls;
+    const size_t *move_bytes; /* the buffers of a slot move */
 
     struct feed_check *feed_check; /* owned; NULL except in tests */
     char run_id[41];

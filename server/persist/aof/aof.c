@@ -751,7 +751,7 @@ static void bind_commands(void *self, struct exec *exec) {
 
 static void note_buffers(void *self, struct loop *loop) {
     struct aof *a = self;
-    a->parts.keyspace->journal_bytes = journal_memory(&a->journal);
+    evict_exempt(a->parts.keyspace, &a->buffers, journal_memory(&a->journal));
 }
 
 static void write_beside_script(void *self, struct loop *loop) {

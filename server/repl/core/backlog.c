@@ -16,14 +16,14 @@
 
 struct backlog_block {
     struct backlog_block *next;
-    size_t *memory; /* the backlog's */
-    uint64_t start; /* offset of its first byte */
+    struct backlog_memory *memory; /* the backlog's */
+    uint64_t start;                /* offset of its first byte */
     size_t len, cap;
     unsigned refs;
     char bytes[];
 };
 
-void backlog_init(struct backlog *b, size_t size, size_t *memory) {
+void backlog_init(struct backlog *b, size_t size, struct backlog_memory *memory) {
     *b = (struct backlog){.size = size, .memory = memory};
 }
 
@@ -31,11 +31,16 @@ static size_t memory_of(const struct backlog_block *block) {
     return mem_good_size(sizeof(*block) + block->cap);
 }
 
+static void set_memory(struct backlog_memory *memory, size_t bytes) {
+    memory->bytes = bytes;
+    if (memory->changed) memory->changed(memory);
+}
+
 static void release(void *owner) {
     struct backlog_block *block = owner;
     must(block->refs > 0);
     if (--block->refs) return;
-    *block->memory -= memory_of(block);
+    set_memory(block->memory, block->memory->bytes - memory_of(block));
     mem_free_sized(block, sizeof(*block) + block->cap);
 }
 
@@ -65,14 +70,14 @@ void backlog_begin(struct backlog *b, uint64_t offset) {
 /* A new block holds at least `least` bytes. Normally it is a sixteenth of the backlog's size (or of its
  * memory, if slow replicas have made that larger), which is then the precision of trimming. */
 static void add_block(struct backlog *b, size_t least) {
-    size_t cap = (*b->memory > b->size ? *b->memory : b->size) / 16;
+    size_t cap = (b->memory->bytes > b->size ? b->memory->bytes : b->size) / 16;
     if (cap < BLOCK_MIN) cap = BLOCK_MIN;
     if (cap > BLOCK_MAX) cap = BLOCK_MAX;
     if (cap < least) cap = least;
     cap = mem_good_size(sizeof(struct backlog_block) + cap) - sizeof(struct backlog_block);
     struct backlog_block *block = mem_alloc(sizeof(*block) + cap);
     *block = (struct backlog_block){.memory = b->memory, .start = b->end, .cap = cap, .refs = 1};
-    *b->memory += memory_of(block);
+    set_memory(b->memory, b->memory->bytes + memory_of(block));
     if (b->last)
         b->last->next = block;
     else

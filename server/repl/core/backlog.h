@@ -7,16 +7,22 @@
 
 struct backlog_block;
 
+/* The bytes of all blocks, including those that only connections still hold. Backlogs can share one. */
+struct backlog_memory {
+    size_t bytes;
+    void (*changed)(struct backlog_memory *memory); /* optional */
+};
+
 struct backlog {
     /* NULL: empty; invariant: the blocks cover [start, end) without gaps. */
     struct backlog_block *first, *last;
-    uint64_t end;   /* the offset after the last byte */
-    size_t size;    /* repl-backlog-size: trimming keeps at least this many bytes */
-    size_t *memory; /* borrowed: bytes of all blocks, including those that only connections still hold */
+    uint64_t end;                  /* the offset after the last byte */
+    size_t size;                   /* repl-backlog-size: trimming keeps at least this many bytes */
+    struct backlog_memory *memory; /* borrowed */
 };
 
 /* `memory` must outlive every connection that was lent bytes from this backlog. */
-void backlog_init(struct backlog *b, size_t size, size_t *memory);
+void backlog_init(struct backlog *b, size_t size, struct backlog_memory *memory);
 /* Releases all blocks. */
 void backlog_clear(struct backlog *b);
 /* Empties the backlog. The next byte that is appended has this offset. */

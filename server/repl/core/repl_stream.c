@@ -107,8 +107,19 @@ void repl_stream_reset_id(struct repl_stream *s) {
 
 /* --- start, stop and roles --- */
 
+static void exempt_unsent(struct backlog_memory *memory) {
+    struct repl_stream *s = LIST_OWNER(memory, struct repl_stream, memory);
+    size_t size = s->backlog.size;
+    evict_exempt(s->keyspace, &s->unsent, memory->bytes > size ? memory->bytes - size : 0);
+}
+
+void repl_stream_set_backlog_size(struct repl_stream *s, size_t size) {
+    s->backlog.size = size;
+    if (s->keyspace) exempt_unsent(&s->memory); /* NULL while the configuration file is read */
+}
+
 void repl_stream_init(struct repl_stream *s, struct keyspace *ks, size_t size) {
-    *s = (struct repl_stream){.keyspace = ks, .db = -1};
+    *s = (struct repl_stream){.keyspace = ks, .db = -1, .memory.changed = exempt_unsent};
     s->sink = (struct journal_sink){s, append};
     backlog_init(&s->backlog, size, &s->memory);
     new_id(s);
@@ -169,6 +180,7 @@ void repl_stream_replace(struct repl_stream *s, const char *id, struct backlog *
     backlog_clear(&s->backlog);
     s->backlog = *fresh;
     *fresh = (struct backlog){.memory = s->backlog.memory, .size = s->backlog.size};
+    exempt_unsent(&s->memory);
     memcpy(s->id, id, sizeof(s->id));
     s->previous_id[0] = 0;
     s->control_begin = s->control_end = 0;

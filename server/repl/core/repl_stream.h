@@ -3,6 +3,7 @@
 #ifndef TORC_REPL_STREAM_H
 #define TORC_REPL_STREAM_H
 
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/keyspace.h"
 #include "server/persist/files/stream_point.h"
 #include "server/repl/core/backlog.h"
@@ -21,10 +22,13 @@ struct repl_stream {
     int db;         /* the database selected at `applied`; -1: the next write emits SELECT */
     bool active;    /* writes are recorded: there are replicas, or there were recently */
     bool follows;   /* the bytes come from a primary */
-    size_t memory;  /* bytes of all backlog blocks */
+    struct backlog_memory memory;
+    struct evict_exemption
+        unsent; /* memory beyond the backlog's size: evictions add to what waits for replicas */
 };
 
 void repl_stream_init(struct repl_stream *s, struct keyspace *ks, size_t size);
+void repl_stream_set_backlog_size(struct repl_stream *s, size_t size);
 void repl_stream_deinit(struct repl_stream *s); /* only after all connections have released its blocks */
 
 /* Starts recording writes, if that is off. It takes a new id, because earlier writes had no offsets. */

@@ -13,7 +13,7 @@
 #define LINE_MAX_BYTES 256
 
 void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf, uint64_t offset,
-                    size_t backlog_size, size_t *backlog_memory) {
+                    size_t backlog_size, struct backlog_memory *backlog_memory) {
     *t = (struct transfer){.receiver = rdb_receiver_create(conf)};
     backlog_init(&t->stream, backlog_size, backlog_memory);
     backlog_begin(&t->stream, offset);

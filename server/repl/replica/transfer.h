@@ -29,7 +29,7 @@ struct transfer {
 
 /* `offset` is the stream offset at which the snapshot was taken. */
 void transfer_begin(struct transfer *t, const struct rdb_receiver_conf *conf, uint64_t offset,
-                    size_t backlog_size, size_t *backlog_memory);
+                    size_t backlog_size, struct backlog_memory *backlog_memory);
 void transfer_end(struct transfer *t); /* frees all that the caller has not taken out */
 void transfer_add(struct transfer *t, const char *bytes, size_t len);
 /* Whether so much is buffered that the connection should stop reading. */

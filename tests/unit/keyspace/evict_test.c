@@ -195,6 +195,19 @@ static void test_a_flushed_database_needs_no_room(void **state) {
     assert_int_equal(evict_uncounted_bytes(&e.keyspace), 0);
 }
 
+static void test_exemptions_add_up_and_end(void **state) {
+    struct evict_exemption one = {0}, other = {0};
+    fill(EVICT_ALLKEYS_LRU, false);
+    e.keyspace.conf.maxmemory = (uint64_t)e.account.used - evict_uncounted_bytes(&e.keyspace) - 1000;
+    evict_exempt(&e.keyspace, &one, 700);
+    evict_exempt(&e.keyspace, &other, 200);
+    assert_int_equal(evict_excess(&e.keyspace), 100);
+    evict_exempt(&e.keyspace, &other, 400);
+    assert_int_equal(evict_excess(&e.keyspace), 0);
+    evict_exempt(&e.keyspace, &one, 0);
+    assert_int_equal(evict_excess(&e.keyspace), 600);
+}
+
 static void ignore_entry(void *owner, int db_index, const struct entry *entry) {}
 static void ignore_end(void *owner, const char *aborted) {}
 
@@ -286,6 +299,7 @@ int main(void) {
                                        ONE(test_lost_deadlines_refuse_nothing),
                                        ONE(test_noeviction_ends_what_was_begun),
                                        ONE(test_a_flushed_database_needs_no_room),
+                                       ONE(test_exemptions_add_up_and_end),
                                        ONE(test_what_a_snapshot_keeps_needs_no_room),
                                        ONE(test_uses_survive_a_clock_that_is_set_back),
                                        ONE(test_the_longest_idle_time_does_not_turn_into_none),

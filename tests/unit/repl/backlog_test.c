@@ -10,7 +10,7 @@
 
 struct model {
     struct backlog backlog;
-    size_t memory;
+    struct backlog_memory memory;
     char *bytes; /* every byte that was appended and not cut, from offset 0 */
 };
 
@@ -78,7 +78,7 @@ static void agrees_with_an_array(void **state) {
             check(&m, backlog_start(&m.backlog));
         }
         backlog_clear(&m.backlog);
-        assert_int_equal(m.memory, 0);
+        assert_int_equal(m.memory.bytes, 0);
         mem_free(m.bytes);
     }
     resp_pool_deinit(&pool);
